@@ -2,7 +2,11 @@
  * How commands are declared, and the options that several of them have.
  */
 import { Argument, type Command, Option } from "commander";
+import type { ExitCode } from "./shared/exit.js";
 import { dashedKey, textOfWord } from "./shared/one-line.js";
+
+/** A command tells its exit code with this. */
+export type OnExit = (exitCode: ExitCode) => void;
 
 export const CONFIG = () =>
   new Option("--config <file>", "the cluster file (default: MURMUR_CONFIG, then the project's cluster.yaml)");
