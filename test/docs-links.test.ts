@@ -16,7 +16,7 @@ const PAGES = [
   ...readdirSync(join(root, "docs")).flatMap((name) => (name.endsWith(".md") ? `docs/${name}` : [])),
 ];
 const textOf = (page: string) => readFileSync(join(root, page), "utf8");
-const FILES = ["src", "test", "bench", "torture"].flatMap((folder) =>
+const FILES = ["src", "test", "bench"].flatMap((folder) =>
   readdirSync(join(root, folder), { recursive: true, encoding: "utf8" }).map((name) => `${folder}/${name}`),
 );
 

@@ -1,7 +1,7 @@
 /** A small part of what `npm run fuzz` sends; see docs/torture.md. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fuzz } from "../torture/fuzz.js";
+import { fuzz } from "./torture/fuzz.js";
 
 test("garbage frames and garbage HTTP harm neither the node nor its other clients", async () => {
   const seed = Date.now() % 2 ** 31;

@@ -1,10 +1,10 @@
 /** Two minutes of every kind of fault on real processes; see docs/torture.md. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { textOf } from "../torture/report.js";
-import { cutStore } from "../torture/store-cuts.js";
-import { rotStore } from "../torture/store-rot.js";
-import { torture } from "../torture/torture.js";
+import { textOf } from "./torture/report.js";
+import { cutStore } from "./torture/store-cuts.js";
+import { rotStore } from "./torture/store-rot.js";
+import { torture } from "./torture/torture.js";
 
 test("five nodes lose no acknowledged write in two minutes of faults", async () => {
   const said: string[] = [];

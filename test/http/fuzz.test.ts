@@ -7,7 +7,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SeededRandom } from "../../src/util/seeded-random.js";
-import { HttpGarbage, verdictOn } from "../../torture/garbage-http.js";
+import { HttpGarbage, verdictOn } from "../torture/garbage-http.js";
 import { startEdge } from "./harness.js";
 
 const REQUESTS = 4000;

@@ -7,7 +7,7 @@ import { newInstance } from "../../src/real/transport/handshake.js";
 import { SimRandom } from "../../src/sim/random.js";
 import { NO_BYTES, utf8 } from "../../src/util/bytes.js";
 import { packFrames } from "../../src/util/frames.js";
-import { introduce, knock, partyOf } from "../../torture/hostile-peer.js";
+import { introduce, knock, partyOf } from "../torture/hostile-peer.js";
 import {
   close,
   closeAll,

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { below, happens, pick, SeededRandom } from "../../src/util/seeded-random.js";
-import { ABSENT, type Effect, judgeHistory, type Operation, type Verdict } from "../../torture/linearizability.js";
+import { ABSENT, type Effect, judgeHistory, type Operation, type Verdict } from "./linearizability.js";
 
 const NEVER = Number.POSITIVE_INFINITY;
 

@@ -5,10 +5,10 @@
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Level } from "../src/config/limits.js";
-import { contextUpTo, EMPTY_CONTEXT } from "../src/crdt/causal-context.js";
-import type { Checker } from "../src/sim/checkers/registers.js";
-import { below, between, fraction, happens, pick, type Random } from "../src/util/seeded-random.js";
+import type { Level } from "../../src/config/limits.js";
+import { contextUpTo, EMPTY_CONTEXT } from "../../src/crdt/causal-context.js";
+import type { Checker } from "../../src/sim/checkers/registers.js";
+import { below, between, fraction, happens, pick, type Random } from "../../src/util/seeded-random.js";
 import { type Availability, neededOf, type Verdict } from "./availability.js";
 import { clientDoor } from "./client-door.js";
 import { BUCKET, type TorturedCluster } from "./cluster.js";

@@ -2,7 +2,7 @@
 import { cpSync, createWriteStream, renameSync, rmSync, type WriteStream } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { Forked, within } from "../src/testing/processes.js";
+import { Forked, within } from "../../src/testing/processes.js";
 import type { NodeTask, NodeWord } from "./node-process.js";
 
 const PROCESS_FILE = fileURLToPath(new URL("./node-process.js", import.meta.url));

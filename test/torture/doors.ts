@@ -4,10 +4,10 @@
  * nobody knows.
  */
 import { Agent, type IncomingMessage, request } from "node:http";
-import { type Context, decodeContextToken, encodeContextToken, isEmptyContext } from "../src/crdt/causal-context.js";
-import type { View } from "../src/crdt/lattice.js";
-import { asBuffer, utf8 } from "../src/util/bytes.js";
-import { keyPath } from "../src/util/network.js";
+import { type Context, decodeContextToken, encodeContextToken, isEmptyContext } from "../../src/crdt/causal-context.js";
+import type { View } from "../../src/crdt/lattice.js";
+import { asBuffer, utf8 } from "../../src/util/bytes.js";
+import { keyPath } from "../../src/util/network.js";
 
 /** A change of a counter or a set. */
 export type Edit = { readonly add: number } | { readonly add: readonly string[]; readonly remove: readonly string[] };

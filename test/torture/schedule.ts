@@ -4,7 +4,7 @@
  *
  * Real time cannot be repeated, but a seed repeats the order of the faults and the nodes they hit.
  */
-import { below, between, fraction, happens, type Random, shuffled } from "../src/util/seeded-random.js";
+import { below, between, fraction, happens, type Random, shuffled } from "../../src/util/seeded-random.js";
 import { CLOCK_SKEW_MS_MAX } from "./cluster.js";
 
 export const KINDS = [

@@ -6,8 +6,8 @@
  * every key was read at ALL: no store survives the loss of all copies.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Checker } from "../src/sim/checkers/registers.js";
-import { below, between, happens, pick, SeededRandom, shuffled } from "../src/util/seeded-random.js";
+import type { Checker } from "../../src/sim/checkers/registers.js";
+import { below, between, happens, pick, SeededRandom, shuffled } from "../../src/util/seeded-random.js";
 import { flipBit } from "./bit-rot.js";
 import type { TorturedCluster } from "./cluster.js";
 import type { Member } from "./member.js";

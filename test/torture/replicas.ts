@@ -2,9 +2,9 @@
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import type Sqlite from "better-sqlite3";
-import { type NodeId, type Row, StorageDamage } from "../src/ports.js";
-import { ALL_ROWS, stateOfRecord } from "../src/replica/rows.js";
-import { differingRow } from "../src/sim/invariants.js";
+import { type NodeId, type Row, StorageDamage } from "../../src/ports.js";
+import { ALL_ROWS, stateOfRecord } from "../../src/replica/rows.js";
+import { differingRow } from "../../src/sim/invariants.js";
 import type { TorturedCluster } from "./cluster.js";
 
 const require = createRequire(import.meta.url);

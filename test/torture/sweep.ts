@@ -1,9 +1,9 @@
 /** Reads every key at ALL: no key may be missing. The reads also repair replicas that are behind or damaged. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { EMPTY_CONTEXT } from "../src/crdt/causal-context.js";
-import type { View } from "../src/crdt/lattice.js";
-import type { Checker } from "../src/sim/checkers/registers.js";
+import { EMPTY_CONTEXT } from "../../src/crdt/causal-context.js";
+import type { View } from "../../src/crdt/lattice.js";
+import type { Checker } from "../../src/sim/checkers/registers.js";
 import { BUCKET, type TorturedCluster } from "./cluster.js";
 import { type Door, plainDoor } from "./doors.js";
 import { KEYS, keyName } from "./load.js";

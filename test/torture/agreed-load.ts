@@ -9,9 +9,9 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Context, EMPTY_CONTEXT, highestTimeUs } from "../src/crdt/causal-context.js";
-import type { View } from "../src/crdt/lattice.js";
-import { below, fraction, happens, pick, type Random } from "../src/util/seeded-random.js";
+import { type Context, EMPTY_CONTEXT, highestTimeUs } from "../../src/crdt/causal-context.js";
+import type { View } from "../../src/crdt/lattice.js";
+import { below, fraction, happens, pick, type Random } from "../../src/util/seeded-random.js";
 import { clientDoor } from "./client-door.js";
 import { AGREED_BUCKET, type TorturedCluster } from "./cluster.js";
 import { type Answer, type Door, plainDoor, UNMET, type Wish } from "./doors.js";

@@ -1,7 +1,7 @@
 /** Flips single bits in the files of a stopped node. */
 import { closeSync, existsSync, openSync, readSync, statSync, writeSync } from "node:fs";
 import { join } from "node:path";
-import { below, pick, type Random } from "../src/util/seeded-random.js";
+import { below, pick, type Random } from "../../src/util/seeded-random.js";
 
 /** Flips one bit of the database or of its log. Returns which. */
 export function flipBit(random: Random, dir: string): string {

@@ -3,9 +3,9 @@
  * and notes what its disk has synced (synced.ts). It ends with the process that started it.
  */
 import { join } from "node:path";
-import { loadClusterFile } from "../src/cluster-file/cluster-file.js";
-import { startNode } from "../src/node/start.js";
-import { openLog } from "../src/real/log.js";
+import { loadClusterFile } from "../../src/cluster-file/cluster-file.js";
+import { startNode } from "../../src/node/start.js";
+import { openLog } from "../../src/real/log.js";
 import { noteSyncs } from "./synced.js";
 
 /** The process's only argument, as JSON. */

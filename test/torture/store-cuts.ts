@@ -4,10 +4,10 @@
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { EMPTY_CONTEXT } from "../src/crdt/causal-context.js";
-import { Owners } from "../src/sim/checkers/owners.js";
-import { Checker } from "../src/sim/checkers/registers.js";
-import { below, happens, SeededRandom } from "../src/util/seeded-random.js";
+import { EMPTY_CONTEXT } from "../../src/crdt/causal-context.js";
+import { Owners } from "../../src/sim/checkers/owners.js";
+import { Checker } from "../../src/sim/checkers/registers.js";
+import { below, happens, SeededRandom } from "../../src/util/seeded-random.js";
 import { BUCKET, TorturedCluster } from "./cluster.js";
 import { plainDoor, type Wish } from "./doors.js";
 import { losePower } from "./power-loss.js";

@@ -2,7 +2,7 @@
  * Garbage HTTP requests, drawn from a seed, and the check of their answers. Requests are made of valid and invalid
  * parts; some are then changed, cut off, or repeated on one connection.
  */
-import { below, happens, pick, type Random } from "../src/util/seeded-random.js";
+import { below, happens, pick, type Random } from "../../src/util/seeded-random.js";
 
 const PIECES = {
   method: ["GET", "HEAD", "PUT", "DELETE", "POST", "PATCH", "OPTIONS", "TRACE", "CONNECT", "get", "G\0T", "QUERY", ""],

@@ -7,7 +7,7 @@
  * The index is a file in shared memory, so what a killed process wrote last can be read afterwards. (The formats are
  * SQLite's: fileformat2.html section 4, and walformat.html.)
  */
-import { PAGE_BYTES } from "../src/real/storage/open.js";
+import { PAGE_BYTES } from "../../src/real/storage/open.js";
 
 export const LOG_HEADER_BYTES = 32;
 export const FRAME_BYTES = 24 + PAGE_BYTES;

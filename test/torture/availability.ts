@@ -7,7 +7,7 @@
  * notice a fault and to connect again. Shares are given in nines, -log10(1 - share). If no request failed, the result
  * is what the 95 % bound 3/n allows (Jovanovic and Levy 1997).
  */
-import { quorumOf } from "../src/coordinator/quorum.js";
+import { quorumOf } from "../../src/coordinator/quorum.js";
 
 export type Verdict = "met" | "refused" | "late" | "unmet";
 

@@ -1,6 +1,6 @@
 /** Measures a node's process: its metrics, and its memory after a full garbage collection. */
 import { existsSync, readFileSync, rmSync } from "node:fs";
-import { type ProcessCluster, until } from "../test/process-cluster.js";
+import { type ProcessCluster, until } from "../process-cluster.js";
 import { WEIGHT_FILE, type Weight } from "./weigh.js";
 
 const MIB = 1024 * 1024;

@@ -8,14 +8,14 @@
  * node itself.
  */
 import fc from "fast-check";
-import { encodeRow, orderedToken } from "../src/replica/rows.js";
-import { readMessage, writeMessage } from "../src/rpc/codec.js";
-import type { Message } from "../src/rpc/messages.js";
-import { NO_BYTES, Reader, utf8, Writer } from "../src/util/bytes.js";
-import { packFrames } from "../src/util/frames.js";
-import { tokenOf } from "../src/util/hash.js";
-import { below, happens, pick, type Random } from "../src/util/seeded-random.js";
-import { anyMessage } from "../test/rpc/any-message.js";
+import { encodeRow, orderedToken } from "../../src/replica/rows.js";
+import { readMessage, writeMessage } from "../../src/rpc/codec.js";
+import type { Message } from "../../src/rpc/messages.js";
+import { NO_BYTES, Reader, utf8, Writer } from "../../src/util/bytes.js";
+import { packFrames } from "../../src/util/frames.js";
+import { tokenOf } from "../../src/util/hash.js";
+import { below, happens, pick, type Random } from "../../src/util/seeded-random.js";
+import { anyMessage } from "../rpc/any-message.js";
 
 const MESSAGES = 4000;
 const REMAINING_MS = 1000;

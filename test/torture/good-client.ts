@@ -1,5 +1,5 @@
 /** A normal client that writes and reads while others send garbage. It checks that it reads what it wrote. */
-import type { ProcessCluster } from "../test/process-cluster.js";
+import type { ProcessCluster } from "../process-cluster.js";
 
 const BUCKET = "good";
 const KEYS = 50;

@@ -4,11 +4,11 @@
  */
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
-import type { NodeId } from "../src/ports.js";
-import type { Facts } from "../src/real/transport/handshake.js";
-import { Handshake, type HandshakeEnd, type Party } from "../src/real/transport/handshake.js";
-import { FrameParser, packFrames } from "../src/util/frames.js";
-import type { Random } from "../src/util/seeded-random.js";
+import type { NodeId } from "../../src/ports.js";
+import type { Facts } from "../../src/real/transport/handshake.js";
+import { Handshake, type HandshakeEnd, type Party } from "../../src/real/transport/handshake.js";
+import { FrameParser, packFrames } from "../../src/util/frames.js";
+import type { Random } from "../../src/util/seeded-random.js";
 
 const HOST = "127.0.0.1";
 

@@ -7,7 +7,7 @@
  */
 import { closeSync, existsSync, ftruncateSync, openSync, readFileSync, rmSync, writeSync } from "node:fs";
 import { join } from "node:path";
-import { below, happens, type Random } from "../src/util/seeded-random.js";
+import { below, happens, type Random } from "../../src/util/seeded-random.js";
 import { FRAME_BYTES, foldedFrames, framesOfLog, LOG_HEADER_BYTES, markOfIndex, saltsOfLog } from "./log-files.js";
 import { readNote } from "./synced.js";
 

@@ -8,14 +8,14 @@
  * So the value of these counters is known exactly.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { DEFAULT_LIMITS, type Level } from "../src/config/limits.js";
-import { EMPTY_CONTEXT } from "../src/crdt/causal-context.js";
-import type { Op } from "../src/crdt/operation.js";
-import { type Models, modelsOf } from "../src/sim/checkers/all-models.js";
-import type { Asked, Attempt, Model } from "../src/sim/checkers/model.js";
-import type { Owners } from "../src/sim/checkers/owners.js";
-import type { Change } from "../src/sim/script/script.js";
-import { below, between, fraction, happens, pick, type Random } from "../src/util/seeded-random.js";
+import { DEFAULT_LIMITS, type Level } from "../../src/config/limits.js";
+import { EMPTY_CONTEXT } from "../../src/crdt/causal-context.js";
+import type { Op } from "../../src/crdt/operation.js";
+import { type Models, modelsOf } from "../../src/sim/checkers/all-models.js";
+import type { Asked, Attempt, Model } from "../../src/sim/checkers/model.js";
+import type { Owners } from "../../src/sim/checkers/owners.js";
+import type { Change } from "../../src/sim/script/script.js";
+import { below, between, fraction, happens, pick, type Random } from "../../src/util/seeded-random.js";
 import { neededOf } from "./availability.js";
 import { clientDoor } from "./client-door.js";
 import type { TorturedCluster } from "./cluster.js";

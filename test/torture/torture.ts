@@ -1,8 +1,8 @@
 /** One torture run: a cluster with clients and faults, and at the end the proof that no acknowledged write was lost. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { Owners } from "../src/sim/checkers/owners.js";
-import { Checker } from "../src/sim/checkers/registers.js";
-import { happens, SeededRandom } from "../src/util/seeded-random.js";
+import { Owners } from "../../src/sim/checkers/owners.js";
+import { Checker } from "../../src/sim/checkers/registers.js";
+import { happens, SeededRandom } from "../../src/util/seeded-random.js";
 import { AgreedLoad } from "./agreed-load.js";
 import { Availability } from "./availability.js";
 import { TorturedCluster } from "./cluster.js";

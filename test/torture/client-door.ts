@@ -1,8 +1,8 @@
 /** The way to a cluster through `MurmurClient`: it chooses the nodes, and retries by itself where that is safe. */
 
-import { MurmurClient, MurmurError } from "../src/client/client.js";
-import { isEmptyContext } from "../src/crdt/causal-context.js";
-import { utf8 } from "../src/util/bytes.js";
+import { MurmurClient, MurmurError } from "../../src/client/client.js";
+import { isEmptyContext } from "../../src/crdt/causal-context.js";
+import { utf8 } from "../../src/util/bytes.js";
 import { type Answer, contextText, type Door, REFUSALS, refusalOf, UNMET, viewOf, type Wish } from "./doors.js";
 
 export function clientDoor(urls: readonly string[]): Door {

@@ -5,14 +5,14 @@
 import { copyFileSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { DEFAULT_LIMITS } from "../src/config/limits.js";
-import { StorageDamage } from "../src/ports.js";
-import { StorageOpenError } from "../src/real/storage/errors.js";
-import { openStorage, type SqliteStorage } from "../src/real/storage/storage.js";
-import { encodeRecord, encodeRow, orderedToken, stateOfRecord } from "../src/replica/rows.js";
-import { utf8 } from "../src/util/bytes.js";
-import { tokenOf } from "../src/util/hash.js";
-import { SeededRandom } from "../src/util/seeded-random.js";
+import { DEFAULT_LIMITS } from "../../src/config/limits.js";
+import { StorageDamage } from "../../src/ports.js";
+import { StorageOpenError } from "../../src/real/storage/errors.js";
+import { openStorage, type SqliteStorage } from "../../src/real/storage/storage.js";
+import { encodeRecord, encodeRow, orderedToken, stateOfRecord } from "../../src/replica/rows.js";
+import { utf8 } from "../../src/util/bytes.js";
+import { tokenOf } from "../../src/util/hash.js";
+import { SeededRandom } from "../../src/util/seeded-random.js";
 import { flipBit } from "./bit-rot.js";
 
 export interface StoreRot {
