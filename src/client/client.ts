@@ -24,7 +24,7 @@ import { badRequest, ClosedError, OverloadedError } from "./errors.js";
 import { AT_LEAST_ONE, CLIENT_LIMITS, type ClientLimits } from "./limits.js";
 import { NodeLimits } from "./node-limits.js";
 import { KnownNodes } from "./nodes.js";
-import type { BatchOptions, BatchResult, Bucket, BucketOptions, MurmurClientOptions } from "./options.js";
+import type { BatchOptions, BatchResult, Bucket, BucketOptions, ClientStats, MurmurClientOptions } from "./options.js";
 import { RingLearner } from "./ring-view.js";
 import type { ClientParts } from "./shared.js";
 import { type ClientWorld, REAL_WORLD } from "./world.js";
@@ -61,6 +61,7 @@ export type {
   CellPage,
   ChangeOptions,
   ChangeResult,
+  ClientStats,
   CompareOptions,
   CompareResult,
   Consistency,
@@ -112,7 +113,7 @@ export class MurmurClient {
     this.coalesceMs = checkedWindow(options.coalesceMs);
     const authorize = authorizeWith(options, urls);
     const ca = checkedCa(options.ca, urls);
-    const fleet = new KnownNodes(urls, world, limits, options.datacenter, authorize, ca);
+    const fleet = new KnownNodes(urls, world, limits, options.datacenter, authorize, ca, options.onlyGivenNodes);
     const rest = new ClusterApi(limits.socketsMax, limits.idleSocketMs, world, authorize, urls[0], ca);
     const clock = new ClusterClock(world);
     this.shared = {
@@ -125,6 +126,7 @@ export class MurmurClient {
       learner: new RingLearner(fleet, rest, limits, world, clock),
       retries: new TokenBucket(limits.retryTokensMax),
       hedges: new TokenBucket(limits.hedgeTokensMax),
+      stats: { hedgesSent: 0, hedgesWon: 0, retries: 0 },
       contexts: new Contexts(limits.contextsMax, (bucket) => fleet.typeOf(bucket)),
       timeoutMs: checkedTimeout(options.timeoutMs ?? limits.timeoutMs),
       mayHedge: options.hedge !== "never",
@@ -160,6 +162,11 @@ export class MurmurClient {
   async batch(options: BatchOptions): Promise<BatchResult> {
     checkBatch(options);
     return runBatch(this.shared, options);
+  }
+
+  /** How many hedges and retries this client has sent so far. */
+  stats(): ClientStats {
+    return { ...this.shared.stats };
   }
 
   /** Closes all connections. Calls under way, and all later ones, reject with a ClosedError. */

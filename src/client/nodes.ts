@@ -76,6 +76,8 @@ export class KnownNodes {
     private readonly datacenter?: string,
     private readonly authorize: Authorize = NO_TOKEN,
     private readonly ca?: Authorities,
+    /** The ring then only says which of the given nodes own a key. */
+    private readonly onlyGiven = false,
   ) {
     this.scheme = new URL(urls[0] as string).protocol;
     this.given = urls.map((url) => this.endpointAt(url, this.byUrl));
@@ -96,13 +98,15 @@ export class KnownNodes {
     const urlOf = (host: string, port: number) => new URL(`${this.scheme}//${authority(host, port)}`).origin;
     const far = new Set(cluster.nodes.flatMap((node) => (this.isNear(node) ? [] : urlOf(node.host, node.http))));
     const byUrl = new Map(this.byUrl);
-    const learned = new Map(near.map(({ node, host, http }) => [node, this.endpointAt(urlOf(host, http), byUrl)]));
+    const usable = near.filter(({ host, http }) => !this.onlyGiven || byUrl.has(urlOf(host, http)));
+    const learned = new Map(usable.map(({ node, host, http }) => [node, this.endpointAt(urlOf(host, http), byUrl)]));
     this.ring = new RingView(cluster, ring, (id) => learned.get(id));
     this.byUrl = byUrl;
     this.misfit = near.length === 0 ? misfitOf(this.datacenter, cluster.nodes) : undefined;
     const fit = this.given.filter(({ url }) => !far.has(url));
     // Without a node in the datacenter, the given ones are kept, to learn when that changes.
-    this.all = near.length === 0 ? this.given : [...new Set([...learned.values(), ...fit])];
+    const all = [...new Set([...learned.values(), ...fit])];
+    this.all = near.length === 0 || all.length === 0 ? this.given : all;
     for (const endpoint of this.byUrl.values()) {
       if (this.all.includes(endpoint) || this.given.includes(endpoint)) continue;
       this.byUrl.delete(endpoint.url);

@@ -11,7 +11,7 @@ import { ClosedError, errorOf, type MurmurError, TimeoutError } from "./errors.j
 import type { ClientLimits } from "./limits.js";
 import type { NodeLimits } from "./node-limits.js";
 import type { KnownNodes } from "./nodes.js";
-import type { Abort } from "./options.js";
+import type { Abort, ClientStats } from "./options.js";
 import { backoffMs, failureOf, isTelling, LOST_SHARE, restMsAfter, retryRuleFor, type Told } from "./retry.js";
 import type { RingLearner } from "./ring-view.js";
 import type { ClientWorld } from "./world.js";
@@ -24,6 +24,7 @@ export interface Parts {
   readonly world: ClientWorld;
   readonly retries: TokenBucket;
   readonly hedges: TokenBucket;
+  readonly stats: Record<keyof ClientStats, number>;
 }
 
 export interface KeyRequest {
@@ -120,8 +121,8 @@ export class Operation {
     this.awaitSilence(endpoint);
   }
 
-  private send(endpoint: Endpoint): void {
-    const { nodeLimits, world } = this.parts;
+  private send(endpoint: Endpoint, isHedge = false): void {
+    const { nodeLimits, stats, world } = this.parts;
     const { request } = this;
     const { method, path, query, body } = request;
     this.sentTimeoutMs = nodeLimits.timeoutMs(this.deadlineMs - world.nowMs());
@@ -132,8 +133,13 @@ export class Operation {
     const target = `${path}${query}${repeated}timeout=${this.sentTimeoutMs}ms`;
     const { beganUs } = this.attempts;
     const headers = beganUs === undefined ? request.headers : [...request.headers, "Murmur-Began", String(beganUs)];
+    if (isHedge) stats.hedgesSent++;
+    else if (this.tried.length > 0) stats.retries++;
     this.tried.push(endpoint);
-    const flight = endpoint.send({ method, path: target, headers, body }, (outcome) => this.onOutcome(flight, outcome));
+    const flight = endpoint.send({ method, path: target, headers, body }, (outcome) => {
+      if (isHedge && !this.isOver && isGood(outcome)) stats.hedgesWon++;
+      this.onOutcome(flight, outcome);
+    });
     this.underWay.add(flight);
   }
 
@@ -177,7 +183,7 @@ export class Operation {
     const mayAsk = this.tried.length < limits.attemptsMax;
     const spare = mayAsk ? fleet.spare(this.request.owners, this.tried) : undefined;
     const isPaid = spare !== undefined && (this.isWrite ? retries : hedges).spend();
-    if (isPaid) this.send(spare);
+    if (isPaid) this.send(spare, !this.isWrite);
     this.awaitSilence(isPaid ? spare : silent);
   }
 

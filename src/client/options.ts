@@ -36,6 +36,18 @@ export interface MurmurClientOptions {
   readonly coalesceMs?: number;
   /** Other limits of the client by name, such as `{ socketsMax: 16 }`. */
   readonly limits?: Partial<ClientLimits>;
+  /** @internal For the command `murmur`: send requests to `nodes` alone, and to no address that they name. */
+  readonly onlyGivenNodes?: boolean;
+}
+
+/** What a client has sent besides the first request of each call, since it was made. */
+export interface ClientStats {
+  /** Reads that the client sent to a further node, because the first was slow. Hedges of nodes are in `replicas`. */
+  readonly hedgesSent: number;
+  /** Those of them whose answer became the result. */
+  readonly hedgesWon: number;
+  /** Requests that it sent again: after a failure, or because a node seemed lost. */
+  readonly retries: number;
 }
 
 export interface BucketOptions {

@@ -507,3 +507,28 @@ test("closing the client ends the calls under way, and refuses later ones", asyn
   await assert.rejects(db.bucket("b").get("k"), { name: "ClosedError", code: "closed" });
   await db.close();
 });
+
+test("stats count the hedges that the client has sent and won, and its retries", async () => {
+  await learned();
+  const before = db.stats();
+  cluster.node("n1").instead = () => true;
+  await db.bucket("b").get("slow");
+  const after = db.stats();
+  assert.ok(after.hedgesSent > before.hedgesSent);
+  assert.deepEqual([after.hedgesWon - before.hedgesWon, after.retries], [1, 0]);
+  let refusals = 0;
+  for (const node of cluster.nodes)
+    node.instead = (_, response) => refusals++ === 0 && problem(response, 503, "failed");
+  await db.bucket("b").put("k", 1);
+  assert.equal(db.stats().retries, 1);
+});
+
+test("with onlyGivenNodes the client learns the ring, but sends nothing to other nodes", async () => {
+  await db.close();
+  db = new MurmurClient({ nodes: [cluster.node("n2").url], onlyGivenNodes: true });
+  await asksUntil(() => cluster.lookedAt >= 2);
+  for (let count = 0; count < 10; count++) await db.bucket("b").put(`k${count}`, count);
+  cluster.node("n2").instead = (_, response) => problem(response, 503, "unavailable");
+  await assert.rejects(db.bucket("b").get("k", { timeoutMs: 150 }), MurmurError);
+  assert.deepEqual([cluster.node("n1").sockets.size, cluster.node("n3").sockets.size], [0, 0]);
+});
