@@ -31,15 +31,15 @@ export function openAccess(
   const access = new Access({ shared, allowsAnonymous: anonymous, meter, wallMs: () => clock.wallMs() });
   access.setFileTokens(tokens);
   if (anonymous) log.warn("requests without a token are served too, because security.anonymous is true");
-  const close = followFiles(clock, [tokensFile], () => {
+  const readAgain = () => {
     try {
       access.setFileTokens(readTokens(tokensFile));
       log.info("the tokens file was read again", { file: tokensFile });
     } catch (error) {
       log.warn(`the former tokens stay valid: ${(error as Error).message}`);
     }
-  });
-  return { access, close };
+  };
+  return { access, close: followFiles(clock, [tokensFile], readAgain, log) };
 }
 
 export function readTokens(path: string): TokenRecord[] {

@@ -1,14 +1,14 @@
 /**
  * The certificate of a node. Its files are read again when they change, so that it can be renewed without a restart.
  */
-import { X509Certificate } from "node:crypto";
 import type { TlsFiles } from "../config/cluster.js";
 import type { Cancel, Clock, Log, Meter } from "../ports.js";
 import { followFiles } from "./secret-files.js";
-import { readTlsFiles, type TlsMaterial } from "./tls.js";
+import { type CertificateEnds, endsOf, readTlsFiles, type TlsMaterial } from "./tls.js";
 
 export class Certificate {
   private current: TlsMaterial;
+  private currentEnds: CertificateEnds;
   private readonly stopFollowing: Cancel;
   private readonly listeners: ((material: TlsMaterial) => void)[] = [];
 
@@ -20,12 +20,16 @@ export class Certificate {
     private readonly meter: Meter,
   ) {
     this.current = readTlsFiles(files);
-    this.measure();
-    this.stopFollowing = followFiles(clock, Object.values(files), () => this.readAgain());
+    this.currentEnds = this.measure();
+    this.stopFollowing = followFiles(clock, Object.values(files), () => this.readAgain(), log);
   }
 
   get material(): TlsMaterial {
     return this.current;
+  }
+
+  get ends(): CertificateEnds {
+    return this.currentEnds;
   }
 
   /** Calls `fn` with each new certificate. */
@@ -45,14 +49,17 @@ export class Certificate {
     } catch (error) {
       return this.log.warn(`the new certificate is not used, and the old one stays: ${(error as Error).message}`);
     }
-    this.measure();
+    this.currentEnds = this.measure();
     for (const listener of this.listeners) listener(this.current);
     this.log.info("the node uses its new certificate", { cert });
   }
 
   /** All nodes mostly got their certificates on one day, so they also end on one day: an alert comes before that. */
-  private measure(): void {
-    const { validTo } = new X509Certificate(this.current.cert as Buffer);
-    this.meter.gauge("murmur_certificate_expires_seconds", Date.parse(validTo) / 1000);
+  private measure(): CertificateEnds {
+    const ends = endsOf(this.current);
+    const { nodeMs, authorityMs } = ends;
+    this.meter.gauge("murmur_certificate_expires_seconds", Math.min(nodeMs, authorityMs ?? nodeMs) / 1000);
+    this.meter.gauge("murmur_authority_expires_seconds", (authorityMs ?? 0) / 1000);
+    return ends;
   }
 }

@@ -41,7 +41,10 @@ const NODE: Metrics = {
   murmur_ready: gauge("1 if /health/ready answers 200, else 0."),
   murmur_rebuilding_partitions: gauge("Partitions of this node that do not have all of their data yet."),
   murmur_certificate_expires_seconds: gauge(
-    "When the certificate of this node ends, in seconds since 1970; 0 without a certificate.",
+    "When the certificate of this node ends, or its authority if that is earlier, in seconds since 1970; 0 without a certificate.",
+  ),
+  murmur_authority_expires_seconds: gauge(
+    "When the authority that signed the certificate of this node ends, in seconds since 1970; 0 without a certificate.",
   ),
   murmur_build_info: gauge("Always 1. Its label tells which version runs.", { version: "the version of MurmurDB" }),
 };

@@ -16,6 +16,7 @@ const TLS_HANDSHAKE = 0x16;
 const FIRST_BYTE_MS = 10_000;
 /** Connections that may be in their handshake, or before it. Beyond that, the oldest is closed. */
 const OPENING_MAX = 1024;
+const PEM = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
 
 /** The certificate, key and authorities of a node. */
 export type TlsMaterial = Required<Pick<SecureContextOptions, "ca" | "cert" | "key">>;
@@ -24,6 +25,11 @@ export type TlsMaterial = Required<Pick<SecureContextOptions, "ca" | "cert" | "k
 export function readTlsFiles({ ca, cert, key }: TlsFiles, nowMs: number = Date.now()): TlsMaterial {
   const material = { ca: readFileSync(ca), cert: readFileSync(cert), key: readSecret(key) };
   const certificate = new X509Certificate(material.cert);
+  const { authorityMs } = endsOf(material);
+  // The authority comes first, because no renewal helps once it has ended.
+  if (authorityMs !== undefined && authorityMs < nowMs) {
+    throw new Error(`the authority in ${ca} has expired on ${dayOf(authorityMs)}; ${NEW_AUTHORITY}`);
+  }
   if (Date.parse(certificate.validTo) < nowMs) {
     throw new Error(`the certificate ${cert} has expired on ${certificate.validTo}; \`murmur certs\` renews it`);
   }
@@ -32,6 +38,48 @@ export function readTlsFiles({ ca, cert, key }: TlsFiles, nowMs: number = Date.n
     throw new Error(`the key ${key} does not belong to the certificate ${cert}`);
   }
   return material;
+}
+
+export const NEW_AUTHORITY = "`murmur certs --new-ca` makes a new one";
+
+/** When a node's certificate ends, and when its authority does, in milliseconds since 1970. It is valid until the first. */
+export interface CertificateEnds {
+  readonly nodeMs: number;
+  /** Undefined: none of the authorities that the node has is the issuer. */
+  readonly authorityMs: number | undefined;
+}
+
+export function endsOf({ ca, cert }: Pick<TlsMaterial, "ca" | "cert">): CertificateEnds {
+  const own = new X509Certificate(cert as Buffer);
+  // A company's authority may have further ones above it, in either file.
+  const authorities = [...certificatesOf(String(cert)).slice(1), ...certificatesOf(String(ca))];
+  return { nodeMs: endOf(own), authorityMs: issuersEndOf(own, authorities) };
+}
+
+/** When the first authority above a certificate ends. Of one that was renewed with its key, the later end counts. */
+export function issuersEndOf(certificate: X509Certificate, known: readonly X509Certificate[]): number | undefined {
+  const issuers = known.filter((each) => isIssuer(each, certificate));
+  const others = known.filter((each) => !issuers.includes(each));
+  const ends = issuers.map((issuer) => Math.min(endOf(issuer), issuersEndOf(issuer, others) ?? endOf(issuer)));
+  return ends.length === 0 ? undefined : Math.max(...ends);
+}
+
+/** All certificates in the text of a PEM file. While authorities are changed, their file has two. */
+export function certificatesOf(pem: string): X509Certificate[] {
+  return (pem.match(PEM) ?? []).map((each) => new X509Certificate(each));
+}
+
+export function isIssuer(authority: X509Certificate, certificate: X509Certificate): boolean {
+  return certificate.checkIssued(authority) && certificate.verify(authority.publicKey);
+}
+
+export function endOf({ validTo }: X509Certificate): number {
+  return Date.parse(validTo);
+}
+
+/** `2028-12-19` */
+export function dayOf(timeMs: number): string {
+  return new Date(timeMs).toISOString().slice(0, 10);
 }
 
 /** Why a TLS handshake failed, in the words of OpenSSL but without its file names. */

@@ -40,6 +40,9 @@ export interface Space {
   readonly growthBytes: number;
 }
 
+/** `low`: it is getting full. `full`: only deletes are accepted. */
+export type DiskState = "ok" | "low" | "full";
+
 interface FileSystem {
   readonly bytes: number;
   readonly freeBytes: number;
@@ -72,6 +75,10 @@ export class DiskRoom {
     private readonly log?: Log,
     private readonly meter?: Meter,
   ) {}
+
+  get state(): DiskState {
+    return this.isFull ? "full" : this.isLow ? "low" : "ok";
+  }
 
   /** See `Storage.claimRoom`. Before a refusal it looks at the disk again: a delete may just have made room. */
   claim(bytes: number, measure: () => Space): boolean {

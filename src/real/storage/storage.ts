@@ -16,7 +16,7 @@ import type { Log, Meter, Row, Storage, StorageError, Write } from "../../ports.
 import { assert } from "../../util/assert.js";
 import { bytesToMapKey } from "../../util/bytes.js";
 import { HELD_AT_LIMITS } from "./checkpoint.js";
-import { DiskRoom, limitsOnDisk, type Space } from "./disk-room.js";
+import { DiskRoom, type DiskState, limitsOnDisk, type Space } from "./disk-room.js";
 import { type StorageEngine, SyncedLogEngine } from "./engine.js";
 import { copyInThread, takeCopy } from "./rebuild.js";
 
@@ -138,6 +138,10 @@ export class SqliteStorage implements Storage {
 
   get file(): string | undefined {
     return this.store?.file;
+  }
+
+  get disk(): DiskState {
+    return this.store?.room.state ?? "ok";
   }
 
   identity(): string {
