@@ -9,15 +9,27 @@ import { addBenchCommand } from "./bench-command.js";
 import { addBackupCommands, addClusterCommands, addHealthCommands } from "./cluster-commands.js";
 import { addFileCommands } from "./file-commands.js";
 import { addKeyCommands } from "./key-commands.js";
-import { CONFIG, DATA, declare, examples, JSON_OUT, type OnExit, withCaOption, withDashRemedy } from "./options.js";
+import {
+  CONFIG,
+  DATA,
+  declare,
+  examples,
+  JSON_OUT,
+  type OnExit,
+  withCaOption,
+  withDashedKey,
+  withDashRemedy,
+} from "./options.js";
 import { addSetupCommands } from "./setup/commands.js";
-import { EXIT, type ExitCode } from "./shared/exit.js";
+import { CommandFailure, EXIT, type ExitCode } from "./shared/exit.js";
+import { invocation } from "./shared/invocation.js";
 import { visible } from "./shared/one-line.js";
+import { print, printJson, say, sayFailure } from "./shared/terminal.js";
 import { useTokenFile } from "./shared/token.js";
 import { addTokenCommands, withTokenOption } from "./token-commands.js";
 
-/** How the command went, for main.ts. */
-export interface Outcome {
+/** How the command went. */
+interface Outcome {
   exitCode: ExitCode;
   /** `--json` was given: a failure is printed as JSON too. */
   json: boolean;
@@ -27,6 +39,28 @@ const EXIT_CODES = `
 Exit codes: 0 ok, 1 failure, 2 usage, 3 not found, 4 consistency level not met, 5 unreachable,
 6 siblings need a decision, 7 a condition does not hold. Data goes to stdout, everything else to stderr.`;
 
+/** Runs the command with these arguments. An error becomes a message and an exit code. */
+export async function run(words: readonly string[]): Promise<ExitCode> {
+  const outcome: Outcome = { exitCode: EXIT.ok, json: false };
+  try {
+    const program = buildProgram(outcome);
+    await program.parseAsync(withDashedKey(program, words), { from: "user" });
+    return outcome.exitCode;
+  } catch (error) {
+    return reportError(error, outcome.json);
+  }
+}
+
+/** Prints the error, and returns the exit code for it. */
+function reportError(error: unknown, json: boolean): ExitCode {
+  if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
+  const isExpected = error instanceof CommandFailure;
+  sayFailure(error instanceof Error ? error.message : String(error));
+  if (isExpected && json && error.data !== undefined) printJson(error.data);
+  if (!isExpected && invocation().env.MURMUR_DEBUG !== undefined && error instanceof Error) say(String(error.stack));
+  return isExpected ? error.exitCode : EXIT.failure;
+}
+
 export function buildProgram(outcome: Outcome): Command {
   const onExit: OnExit = (exitCode) => {
     outcome.exitCode = exitCode;
@@ -35,7 +69,11 @@ export function buildProgram(outcome: Outcome): Command {
     .description("A leaderless, always-writable, replicated datastore.")
     .option("--version", "print the version")
     .exitOverride()
-    .configureOutput({ outputError: (message, write) => write(visible(withDashRemedy(message))) })
+    .configureOutput({
+      writeOut: (text) => invocation().stdout.write(text),
+      writeErr: (text) => invocation().stderr.write(text),
+      outputError: (message, write) => write(visible(withDashRemedy(message))),
+    })
     .showHelpAfterError("(murmur --help shows the commands)")
     .addHelpText(
       "before",
@@ -50,7 +88,7 @@ export function buildProgram(outcome: Outcome): Command {
   });
   program.on("option:version", () => {
     const version = ownVersion();
-    process.stdout.write(`${version}\n`);
+    print(version);
     throw new CommanderError(EXIT.ok, "commander.version", version);
   });
   addProcessCommands(program, onExit);

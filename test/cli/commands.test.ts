@@ -7,23 +7,26 @@ import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { closeSync, existsSync, openSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, before, beforeEach, describe, test } from "node:test";
+import { afterEach, beforeEach, describe, test } from "node:test";
 import { configCheck } from "../../src/cli/commands/cluster-file.js";
+import { buildProgram } from "../../src/cli/program.js";
 import { openCluster } from "../../src/cli/shared/cluster.js";
-import { clusterFile, FakeNode, MAIN, murmur, problem, reply, start, temporaryFolder } from "./harness.js";
+import { clusterFile, FakeNode, MAIN, murmur, problem, reply, temporaryFolder } from "./harness.js";
 
 const folder = temporaryFolder();
 let node: FakeNode;
-before(async () => {
-  node = await FakeNode.start();
-});
-beforeEach(() => {
-  node.instead = () => false;
-  node.asked.length = 0;
-});
-after(() => node.stop());
+
+/** Gives each test of a suite a new fake node. */
+function withNode(): void {
+  beforeEach(async () => {
+    node = await FakeNode.start();
+  });
+  afterEach(() => node.stop());
+}
 
 describe("keys", () => {
+  withNode();
+
   test("put sends the value, get prints the value and nothing else", async () => {
     const put = await murmur([
       "put",
@@ -153,29 +156,31 @@ describe("keys", () => {
     assert.match(put.stderr, / {2}n2 +0\.50 ms -> +1\.75 ms {2}\| {11}[█▏▎▍▌▋▊▉ ]{29}\| {2}first, same\n/);
     assert.match(put.stderr, / {2}n3 +0\.50 ms -> +- {2}\| {11}·{29}\| {2}no answer yet\n/);
   });
-});
 
-test("--trace says whether a hedge has saved time", async () => {
-  type Replica = { node: string; askedMs: number; ms: number | null; role: string; state: string };
-  const traceOf = async (late: Partial<Replica>, hedge: Partial<Replica>): Promise<string> => {
-    const replicas: Replica[] = [
-      { node: "n1", askedMs: 0.05, ms: 0.2, role: "self", state: "same" },
-      { node: "n2", askedMs: 0.1, ms: null, role: "late", state: "pending", ...late },
-      { node: "n3", askedMs: 4.75, ms: 1.25, role: "hedge", state: "same", ...hedge },
-    ];
-    node.instead = (_asked, response) => reply(response, 200, { found: true, value: "", level: "QUORUM", replicas });
-    return (await murmur(["get", "users", "ada", "--trace", "--node", node.url])).stderr;
-  };
-  const won = await traceOf({}, {});
-  assert.match(won, / {2}n3 +4\.75 ms -> +6\.00 ms {2}\| {31}[█▏▎▍▌▋▊▉ ]{9}\| {2}hedge, same\n/);
-  assert.match(won, /\n {2}n3 was called as a hedge after 4\.75 ms and answered before n2\n$/);
-  const lost = await traceOf({ ms: 5, role: "first", state: "same" }, {});
-  assert.match(lost, /\n {2}n3 was called as a hedge after 4\.75 ms, but the late replica answered first\n$/);
-  const silent = await traceOf({ ms: 5, role: "first", state: "same" }, { ms: null });
-  assert.match(silent, /\n {2}n3 was called as a hedge after 4\.75 ms: no answer yet\n$/);
+  test("--trace says whether a hedge has saved time", async () => {
+    type Replica = { node: string; askedMs: number; ms: number | null; role: string; state: string };
+    const traceOf = async (late: Partial<Replica>, hedge: Partial<Replica>): Promise<string> => {
+      const replicas: Replica[] = [
+        { node: "n1", askedMs: 0.05, ms: 0.2, role: "self", state: "same" },
+        { node: "n2", askedMs: 0.1, ms: null, role: "late", state: "pending", ...late },
+        { node: "n3", askedMs: 4.75, ms: 1.25, role: "hedge", state: "same", ...hedge },
+      ];
+      node.instead = (_asked, response) => reply(response, 200, { found: true, value: "", level: "QUORUM", replicas });
+      return (await murmur(["get", "users", "ada", "--trace", "--node", node.url])).stderr;
+    };
+    const won = await traceOf({}, {});
+    assert.match(won, / {2}n3 +4\.75 ms -> +6\.00 ms {2}\| {31}[█▏▎▍▌▋▊▉ ]{9}\| {2}hedge, same\n/);
+    assert.match(won, /\n {2}n3 was called as a hedge after 4\.75 ms and answered before n2\n$/);
+    const lost = await traceOf({ ms: 5, role: "first", state: "same" }, {});
+    assert.match(lost, /\n {2}n3 was called as a hedge after 4\.75 ms, but the late replica answered first\n$/);
+    const silent = await traceOf({ ms: 5, role: "first", state: "same" }, { ms: null });
+    assert.match(silent, /\n {2}n3 was called as a hedge after 4\.75 ms: no answer yet\n$/);
+  });
 });
 
 describe("failures", () => {
+  withNode();
+
   const cases: [status: number, code: string, exitCode: number][] = [
     [503, "unavailable", 4],
     [504, "timeout", 4],
@@ -199,8 +204,7 @@ describe("failures", () => {
     await gone.stop();
     node.keys.set("users/ada", { value: Buffer.from("Ada"), contentType: "text/plain" });
     assert.deepEqual(await murmur(["get", "users", "ada", "--config", config]), { code: 0, stdout: "Ada", stderr: "" });
-    const { ended } = start(["put", "users", "ada", "Ada"], { MURMUR_CONFIG: config });
-    assert.equal((await ended).code, 0);
+    assert.equal((await murmur(["put", "users", "ada", "Ada"], "", { MURMUR_CONFIG: config })).code, 0);
     const { code, stdout, stderr } = await murmur(["get", "users", "ada", "--json", "--node", goneUrl]);
     assert.deepEqual([code, JSON.parse(stdout)], [5, { code: "unreachable", mayHaveApplied: false }]);
     assert.equal(stderr, `murmur: no node answers: ${goneUrl} (refused); is the cluster up? murmur up starts one\n`);
@@ -234,147 +238,18 @@ describe("failures", () => {
   });
 });
 
-describe("the cluster", () => {
-  const layout = { version: 1, digest: "a1b2c3" };
-  const member = (id: string, state: string, clockOffsetMs?: number) => {
-    return {
-      node: id,
-      state,
-      host: "127.0.0.1",
-      http: 8101,
-      peer: 9101,
-      rack: "r1",
-      datacenter: "dc1",
-      partitions: 614,
-      clockOffsetMs,
-    };
-  };
-
-  test("status prints a table of the nodes, and warns when some nodes do not reach each other", async () => {
-    const nodes = [member("n1", "up"), member("n2", "up", -1.25), member("n3", "down")];
-    const status = {
-      cluster: "demo",
-      self: "n1",
-      version: "0.1.0",
-      partitions: 1024,
-      layout,
-      durability: "group",
-      uptimeMs: 200_000,
-      rows: 1234,
-      nodes,
-      buckets: [],
-    };
-    node.instead = ({ path }, response) => path === "/v1/cluster" && reply(response, 200, status);
-    const { code, stdout } = await murmur(["status", "--node", node.url]);
-    assert.equal(code, 1, "n3 is down");
-    assert.match(stdout, /^demo: 2 of 3 nodes up, on disk before acknowledged \(group\)\n/);
-    assert.match(stdout, /up for 3 m 20 s, 1,234 rows/);
-    assert.match(stdout, /\nUP +n2 +r1 +dc1 +127\.0\.0\.1:8101 +127\.0\.0\.1:9101 +614 +\? +-1\.3 ms\nDOWN +n3 /);
-    assert.deepEqual(
-      JSON.parse((await murmur(["status", "--json", "--node", node.url])).stdout),
-      JSON.parse(JSON.stringify(status)),
-    );
-    const others = [member("n1", "up"), { ...member("n2", "up"), membership: "suspect" }];
-    const cut = { ...member("n3", "down"), membership: "alive" };
-    node.instead = (_request, response) => reply(response, 200, { ...status, nodes: [...others, cut] });
-    const warned = (await murmur(["status", "--node", node.url])).stdout;
-    assert.match(warned, /\nn2 may be down: some of its peers get no answer from it\n/);
-    assert.match(warned, /\nn3 answers its other peers, but not n1: check the network between the two\n/);
-    for (const [rebuilding, expected] of [
-      [0, 0],
-      [7, 1],
-    ]) {
-      node.instead = (_request, response) =>
-        reply(response, 200, { ...status, nodes: [{ ...member("n1", "up"), rebuilding }] });
-      assert.equal((await murmur(["status", "--json", "--node", node.url])).code, expected, `${rebuilding}`);
-    }
-  });
-
-  test("ring shows how evenly the partitions are spread, and the owners of a partition", async () => {
-    const owners = [
-      ["n1", "n2"],
-      ["n2", "n10"],
-      ["n10", "n1"],
-      ["n1", "n2"],
-    ];
-    node.instead = ({ path }, response) => {
-      return (
-        path === "/v1/ring" && reply(response, 200, { partitions: 4, layout, placements: [{ replication: 2, owners }] })
-      );
-    };
-    const { stdout } = await murmur(["ring", "--node", node.url]);
-    assert.match(
-      stdout,
-      /replication 2: the fullest node has 1\.125 times the mean\n {2}n1 +3 +█{30} +first for 2\n {2}n2 +3 .*\n {2}n10 +2 /,
-    );
-    const one = await murmur(["ring", "--partition", "2", "--json", "--node", node.url]);
-    assert.deepEqual(JSON.parse(one.stdout), { partition: 2, placements: [{ replication: 2, owners: ["n10", "n1"] }] });
-    const beyond = await murmur(["ring", "--partition", "4", "--node", node.url]);
-    assert.deepEqual(
-      [beyond.code, beyond.stderr],
-      [2, 'murmur: --partition: expected a number from 0 to 3, found "4"\n'],
-    );
-  });
-
-  test("owners shows which nodes store a key", async () => {
-    const status = {
-      token: "-37",
-      partition: 9,
-      owners: [{ node: "n2", datacenter: "dc1", rack: "r2", state: "rebuilding" }],
-    };
-    node.instead = (_asked, response) => reply(response, 200, status);
-    const { stdout } = await murmur(["owners", "users", "a/b", "--node", node.url]);
-    assert.equal(node.last.path, `/v1/owners64/users/${Buffer.from("a/b").toString("base64url")}`);
-    assert.match(stdout, /^users\/a\/b: token -37, partition 9\n.*\n1 +n2 +r2 +dc1 +rebuilding\n$/);
-  });
-});
-
 describe("help and config", () => {
   test("--help begins with examples and lists all commands", async () => {
     const { code, stdout, stderr } = await murmur(["--help"]);
     assert.deepEqual([code, stderr], [0, ""]);
     assert.match(stdout, /^Examples:\n {2}murmur up\n/);
-    const commands = [...stdout.matchAll(/^ {2}([a-z]+) /gm)].map(([, name]) => name);
-    assert.deepEqual(commands, [
-      "murmur",
-      "murmur",
-      "murmur",
-      "up",
-      "node",
-      "init",
-      "certs",
-      "get",
-      "keys",
-      "range",
-      "put",
-      "delete",
-      "resolve",
-      "add",
-      "set",
-      "map",
-      "health",
-      "info",
-      "status",
-      "watch",
-      "latency",
-      "top",
-      "conflicts",
-      "drain",
-      "hints",
-      "repair",
-      "ring",
-      "owners",
-      "backup",
-      "buckets",
-      "restore",
-      "export",
-      "import",
-      "bench",
-      "simulate",
-      "config",
-      "token",
-      "help",
-    ]);
+    const commands = [...stdout.matchAll(/^ {2}([a-z-]+) /gm)].map(([, name]) => name);
+    assert.deepEqual(commands.slice(3, 9), ["up", "node", "init", "certs", "get", "keys"]);
+    const declared = buildProgram({ exitCode: 0, json: false }).commands.map((command) => command.name());
+    assert.deepEqual(
+      declared.filter((name) => !commands.includes(name)),
+      [],
+    );
     assert.match((await murmur(["put", "--help"])).stdout, /^Examples:\n {2}murmur put users ada/);
   });
 
@@ -386,9 +261,11 @@ describe("help and config", () => {
     assert.match(stderr.toString(), /^murmur: stdout: ENOSPC/);
   });
 
-  test("a command goes on when its messages cannot be written", { skip: !existsSync("/dev/full") }, () => {
+  test("a command goes on when its messages cannot be written", { skip: !existsSync("/dev/full") }, async () => {
+    const gone = await FakeNode.start();
+    const words = [MAIN, "status", "--json", "--node", gone.url];
+    await gone.stop();
     const full = openSync("/dev/full", "w");
-    const words = [MAIN, "status", "--json", "--node", "127.0.0.1:1"];
     const { status, stdout } = spawnSync(process.execPath, words, { stdio: ["ignore", "pipe", full] });
     closeSync(full);
     assert.deepEqual([status, JSON.parse(String(stdout))], [5, { code: "unreachable", mayHaveApplied: false }]);

@@ -1,14 +1,19 @@
 /**
- * What the tests of the command share: the real command in its own process, and a fake
+ * What the tests of the command share: the command in this process or in its own, and a fake
  * node with the HTTP interface, which keeps its keys in a Map and can be made to fail.
  */
+
 import { type ChildProcess, spawn } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { PassThrough } from "node:stream";
+import { buffer } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";
+import { run } from "../../src/cli/program.js";
+import { within } from "../../src/cli/shared/invocation.js";
 
 export const MAIN: string = fileURLToPath(new URL("../../src/cli/main.js", import.meta.url));
 
@@ -23,23 +28,32 @@ export interface Running {
   readonly ended: Promise<Ran>;
 }
 
+const folders = mkdtempSync(join(tmpdir(), "murmur-cli-"));
+process.once("exit", () => rmSync(folders, { recursive: true, force: true }));
+
 /** A folder that is removed when the test process ends. */
 export function temporaryFolder(): string {
-  const folder = mkdtempSync(join(tmpdir(), "murmur-cli-"));
-  process.once("exit", () => rmSync(folder, { recursive: true, force: true }));
-  return folder;
+  return mkdtempSync(join(folders, "murmur-cli-"));
 }
 
 const outsideProjects = temporaryFolder();
 
-/** Starts `murmur` with these arguments, by default in a folder that belongs to no project. */
+/** The environment of the tests, without what would change the command. */
+function plainEnvironment(): NodeJS.ProcessEnv {
+  const { MURMUR_CONFIG: _config, NO_COLOR: _colour, npm_lifecycle_event: _npm, ...env } = process.env;
+  return env;
+}
+
+/**
+ * Starts `murmur` as a process, by default in a folder that belongs to no project. It is for tests of signals, pipes
+ * and commands that run until they are stopped; `murmur` is much quicker.
+ */
 export function start(
   words: readonly string[],
   environment: Readonly<Record<string, string>> = {},
   cwd = outsideProjects,
 ): Running {
-  const { MURMUR_CONFIG: _config, NO_COLOR: _colour, npm_lifecycle_event: _npm, ...env } = process.env;
-  const child = spawn(process.execPath, [MAIN, ...words], { cwd, env: { ...env, ...environment } });
+  const child = spawn(process.execPath, [MAIN, ...words], { cwd, env: { ...plainEnvironment(), ...environment } });
   const chunks: Record<"stdout" | "stderr", string[]> = { stdout: [], stderr: [] };
   for (const name of ["stdout", "stderr"] as const) {
     child[name].setEncoding("utf8").on("data", (text: string) => chunks[name].push(text));
@@ -50,10 +64,33 @@ export function start(
   return { process: child, ended };
 }
 
-export function murmur(words: readonly string[], input?: string | Uint8Array): Promise<Ran> {
-  const { process: child, ended } = start(words);
-  child.stdin?.end(input);
-  return ended;
+/** Runs the command in this process; several may run at the same time. Only a node gets a process of its own. */
+export async function murmur(
+  words: readonly string[],
+  input: string | Uint8Array = "",
+  environment: Readonly<Record<string, string>> = {},
+): Promise<Ran> {
+  if (words[0] === "node" || words[0] === "up") return start(words, environment).ended;
+  const [stdout, stderr] = [new PassThrough(), new PassThrough()];
+  const outputs = Promise.all([buffer(stdout), buffer(stderr)]);
+  const stdin = new PassThrough().end(input);
+  const env = { ...plainEnvironment(), ...environment };
+  const code = await within({ stdin, stdout, stderr, env }, () => run(words));
+  stdout.end();
+  stderr.end();
+  const [printed, said] = await outputs;
+  return { code, stdout: String(printed), stderr: String(said) };
+}
+
+/** Runs the command in this process, in a folder. A process has only one folder, so nothing else may run meanwhile. */
+export async function murmurIn(folder: string, words: readonly string[]): Promise<Ran> {
+  const before = process.cwd();
+  process.chdir(folder);
+  try {
+    return await murmur(words);
+  } finally {
+    process.chdir(before);
+  }
 }
 
 /** One request, with the path exactly as in the request line. */

@@ -2,84 +2,84 @@
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, before, beforeEach, test } from "node:test";
-import { buildProgram } from "../../src/cli/program.js";
+import { after, before, beforeEach, describe, test } from "node:test";
 import { clusterFile, FakeNode, murmur, temporaryFolder } from "./harness.js";
 
 const folder = temporaryFolder();
 const records = join(folder, "records.ndjson");
 writeFileSync(records, '{"id":"ada"}\n');
-let node: FakeNode;
-let file: string;
-before(async () => {
-  node = await FakeNode.start();
-  // The cluster in this file is called demo.
-  file = clusterFile(folder, [node.port]);
-});
-after(() => node.stop());
-beforeEach(() => {
-  node.asked.length = 0;
-  node.instead = () => false;
-  node.buckets = undefined;
-  node.isOld = false;
-});
 
-const COMMANDS = [
-  ["put", "users", "ada", "x"],
-  ["delete", "users", "ada"],
-  ["get", "users", "ada"],
-  ["get", "users", "ada", "bob"],
-  ["add", "visits", "home", "1"],
-  ["keys", "users"],
-  ["status"],
-  ["ring"],
-  ["hints"],
-  ["repair"],
-  ["watch", "--count", "1"],
-  ["bench", "--seconds", "1"],
-  ["import", records, "--bucket", "users", "--key", "id"],
-  ["export", "users"],
-];
-
-for (const isOld of [false, true]) {
-  test(`another cluster${isOld ? " of an earlier release" : ""} gets no request except for its name`, async () => {
-    Object.assign(node, { cluster: "shop", isOld });
-    for (const words of COMMANDS) {
-      const command = buildProgram({ exitCode: 0, json: false }).parseAsync([...words, "--config", file], {
-        from: "user",
-      });
-      await assert.rejects(command, { exitCode: 1, message: /belongs to the cluster shop/ }, words.join(" "));
-    }
-    assert.equal(node.asked.length, 0);
-    const { stdout, stderr } = await murmur(["put", "users", "ada", "x", "--json", "--config", file]);
-    assert.deepEqual(JSON.parse(stdout), { code: "other-cluster", mayHaveApplied: false });
-    const remedy = `stop shop, or give demo other ports in ${file}; if you mean shop, name its file with --config`;
-    assert.equal(stderr, `murmur: ${node.url} belongs to the cluster shop, not to demo: ${remedy}\n`);
+describe("a command and another cluster", () => {
+  let node: FakeNode;
+  let file: string;
+  before(async () => {
+    node = await FakeNode.start();
+    // The cluster in this file is called demo.
+    file = clusterFile(folder, [node.port]);
   });
-}
+  after(() => node.stop());
+  beforeEach(() => {
+    node.asked.length = 0;
+    node.instead = () => false;
+    node.buckets = undefined;
+    node.isOld = false;
+  });
 
-test("--node works with a node of any cluster", async () => {
-  node.cluster = "shop";
-  assert.equal((await murmur(["put", "users", "ada", "x", "--node", node.url])).code, 0);
-  assert.equal(node.asked.length, 1);
-});
+  const COMMANDS = [
+    ["put", "users", "ada", "x"],
+    ["delete", "users", "ada"],
+    ["get", "users", "ada"],
+    ["get", "users", "ada", "bob"],
+    ["add", "visits", "home", "1"],
+    ["keys", "users"],
+    ["status"],
+    ["ring"],
+    ["hints"],
+    ["repair"],
+    ["watch", "--count", "1"],
+    ["bench", "--seconds", "1"],
+    ["import", records, "--bucket", "users", "--key", "id"],
+    ["export", "users"],
+  ];
 
-test("a node of an earlier release in the right cluster works as before", async () => {
-  Object.assign(node, { cluster: "demo", isOld: true, buckets: [] });
-  assert.equal((await murmur(["put", "users", "ada", "x", "--config", file])).code, 0);
-  assert.equal(String(node.last.body), "x");
-  const imported = await murmur(["import", records, "--bucket", "users", "--key", "id", "--config", file]);
-  assert.deepEqual([imported.code, String(node.keys.get("users/ada")?.value)], [0, '{"id":"ada"}']);
-  assert.equal(node.asked.length, 2);
-});
+  for (const isOld of [false, true]) {
+    test(`another cluster${isOld ? " of an earlier release" : ""} gets no request except for its name`, async () => {
+      Object.assign(node, { cluster: "shop", isOld });
+      for (const words of COMMANDS) {
+        const { code, stderr } = await murmur([...words, "--config", file]);
+        assert.deepEqual([code, /belongs to the cluster shop/.test(stderr)], [1, true], words.join(" "));
+      }
+      assert.equal(node.asked.length, 0);
+      const { stdout, stderr } = await murmur(["put", "users", "ada", "x", "--json", "--config", file]);
+      assert.deepEqual(JSON.parse(stdout), { code: "other-cluster", mayHaveApplied: false });
+      const remedy = `stop shop, or give demo other ports in ${file}; if you mean shop, name its file with --config`;
+      assert.equal(stderr, `murmur: ${node.url} belongs to the cluster shop, not to demo: ${remedy}\n`);
+    });
+  }
 
-test("when another cluster uses the address of one node, the other nodes are used", async () => {
-  const own = await FakeNode.start();
-  Object.assign(node, { cluster: "shop" });
-  Object.assign(own, { cluster: "demo", buckets: [] });
-  const both = clusterFile(temporaryFolder(), [node.port, own.port]);
-  assert.equal((await murmur(["put", "users", "ada", "x", "--config", both])).code, 0);
-  assert.equal((await murmur(["import", records, "--bucket", "users", "--key", "id", "--config", both])).code, 0);
-  assert.deepEqual([node.asked.length, own.asked.length], [0, 2]);
-  await own.stop();
+  test("--node works with a node of any cluster", async () => {
+    node.cluster = "shop";
+    assert.equal((await murmur(["put", "users", "ada", "x", "--node", node.url])).code, 0);
+    assert.equal(node.asked.length, 1);
+  });
+
+  test("a node of an earlier release in the right cluster works as before", async () => {
+    Object.assign(node, { cluster: "demo", isOld: true, buckets: [] });
+    assert.equal((await murmur(["put", "users", "ada", "x", "--config", file])).code, 0);
+    assert.equal(String(node.last.body), "x");
+    const imported = await murmur(["import", records, "--bucket", "users", "--key", "id", "--config", file]);
+    assert.deepEqual([imported.code, String(node.keys.get("users/ada")?.value)], [0, '{"id":"ada"}']);
+    assert.equal(node.asked.length, 2);
+  });
+
+  test("when another cluster uses the address of one node, the other nodes are used", async () => {
+    const own = await FakeNode.start();
+    Object.assign(node, { cluster: "shop" });
+    Object.assign(own, { cluster: "demo", buckets: [] });
+    const both = clusterFile(temporaryFolder(), [node.port, own.port]);
+    assert.equal((await murmur(["put", "users", "ada", "x", "--config", both])).code, 0);
+    assert.equal((await murmur(["import", records, "--bucket", "users", "--key", "id", "--config", both])).code, 0);
+    assert.deepEqual([node.asked.length, own.asked.length], [0, 2]);
+    await own.stop();
+  });
 });

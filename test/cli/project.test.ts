@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { defaultFile, expectNoneLeft, projectAt } from "../../src/cli/shared/project.js";
 import { parseClusterFile } from "../../src/cluster-file/cluster-file.js";
 import type { ClusterConfig } from "../../src/config/cluster.js";
-import { start, temporaryFolder } from "./harness.js";
+import { murmurIn, temporaryFolder } from "./harness.js";
 
 /** The search for a project ends below the home folder, so other files on this machine do not matter. */
 const home = realpathSync(temporaryFolder());
@@ -94,7 +94,7 @@ test("the default cluster has a valid name made of the project's, and its data i
 
 test("init writes the file of the default cluster only once, and every folder of the project finds it", async () => {
   const folder = folderOf({ "package.json": manifest("true"), "src/": "" });
-  const run = async (...words: string[]) => start(words, {}, join(folder, "src")).ended;
+  const run = (...words: string[]) => murmurIn(join(folder, "src"), words);
   const check = async () => JSON.parse((await run("config", "check", "--json")).stdout);
   const { file: none, ...before } = await check();
   assert.deepEqual([none, before.cluster, before.data], [undefined, "true", join(folder, "data")]);

@@ -5,11 +5,13 @@
  * A node that dies is reported, and followed again when it is back. The command fails only
  * if no node answers at the beginning: then the address is probably wrong.
  */
+
 import type { MemberEvent, Rates, StatsEvent } from "../../http/routes/events.js";
 import { countOf } from "../shared/arguments.js";
 import { type ClusterOptions, type Target, targetsOf } from "../shared/cluster.js";
 import { EventFollower, type Loss } from "../shared/event-stream.js";
 import { CommandFailure, EXIT, type ExitCode, onStopSignals } from "../shared/exit.js";
+import { invocation } from "../shared/invocation.js";
 import { figure, grouped, paint, print, printJson, say } from "../shared/terminal.js";
 import { columnsOf, width, wrapped } from "../shared/width.js";
 
@@ -72,7 +74,7 @@ class Watching {
     const initial = { state: "connecting", stats: undefined, heardMs: 0, isStopping: false } as const;
     this.nodes = targets.map(({ node }) => ({ ...initial, node, loss: undefined }));
     this.followers = targets.map((target, index) => this.follow(this.nodes[index] as Node, target));
-    if (!json) say(paint("dim", wrapped(MARKS, process.stderr), process.stderr));
+    if (!json) say(paint("dim", wrapped(MARKS, invocation().stderr), invocation().stderr));
     for (const follower of this.followers) follower.start();
     this.ticking = setInterval(() => this.tick(), LINE_EVERY_MS);
   }
@@ -186,7 +188,7 @@ class Watching {
       printJson({ event: "stats", at: Date.now(), totals, nodes });
       return;
     }
-    const isHeadDue = this.lines === 0 || (process.stdout.isTTY && this.lines % HEAD_EVERY_LINES === 0);
+    const isHeadDue = this.lines === 0 || (invocation().stdout.isTTY && this.lines % HEAD_EVERY_LINES === 0);
     const columns = columnsBeside(this.nodes);
     if (isHeadDue) print(paint("bold", headLine(columns)));
     print(totalsLine(clockTime(), totals, this.nodes, columns));
@@ -274,7 +276,7 @@ function columnsBeside(watched: readonly Watched[]): readonly Column[] {
     width(headLine(columns)) + Math.max(0, width(marks) - LAST_HEAD.length);
   let columns = COLUMNS;
   for (const least of LEAST) {
-    if (lineWidth(columns) <= columnsOf(process.stdout)) break;
+    if (lineWidth(columns) <= columnsOf(invocation().stdout)) break;
     columns = columns.filter(([head]) => head !== least);
   }
   return columns;

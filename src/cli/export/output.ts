@@ -2,6 +2,7 @@
  * The output of an export: stdout or a file. The file gets its name when it is complete. Until then, the data are in
  * `FILE.unfinished`, and `FILE.murmur-export` has the progress, with which `--resume` continues.
  */
+
 import { once } from "node:events";
 import {
   closeSync,
@@ -16,6 +17,7 @@ import {
 } from "node:fs";
 import { gzipSync } from "node:zlib";
 import { usage } from "../shared/exit.js";
+import { invocation } from "../shared/invocation.js";
 import { shellWord } from "../shared/terminal.js";
 
 /** What must be the same when an export is resumed. */
@@ -47,7 +49,7 @@ export class Stdout implements Output {
   constructor(readonly begin: ExportProgress) {}
 
   async write(text: string, { after }: ExportProgress): Promise<void> {
-    if (text !== "" && !process.stdout.write(text)) await once(process.stdout, "drain");
+    if (text !== "" && !invocation().stdout.write(text)) await once(invocation().stdout, "drain");
     this.last = after;
   }
 

@@ -3,6 +3,7 @@
  * mark, and have any encoding. If it has no mark and is not UTF-8, the user must name its encoding, because guesses go
  * wrong.
  */
+
 import { isUtf8 } from "node:buffer";
 import { createReadStream, statSync } from "node:fs";
 import { pipeline, Readable } from "node:stream";
@@ -10,6 +11,7 @@ import { createGunzip } from "node:zlib";
 import iconv from "iconv-lite";
 import { nearestName } from "../../util/text.js";
 import { usage } from "../shared/exit.js";
+import { invocation } from "../shared/invocation.js";
 import { inOneLine } from "../shared/one-line.js";
 import { say } from "../shared/terminal.js";
 
@@ -55,9 +57,9 @@ export function checkFile(file: string): { readonly size: number; readonly mtime
 export async function openSource(file: string, encoding: string | undefined): Promise<Source> {
   if (encoding !== undefined) checkEncoding(encoding);
   const name = file === STDIN ? "stdin" : file;
-  if (file === STDIN && process.stdin.isTTY) say("reading records from the terminal; end them with Ctrl-D");
+  if (file === STDIN && invocation().stdin.isTTY) say("reading records from the terminal; end them with Ctrl-D");
   let read = 0;
-  const stream = file === STDIN ? process.stdin : createReadStream(file, { highWaterMark: CHUNK_BYTES });
+  const stream = file === STDIN ? invocation().stdin : createReadStream(file, { highWaterMark: CHUNK_BYTES });
   const packed = await peeked(counted(stream, (bytes) => (read += bytes)));
   if (startsWith(packed.head, ZIP)) {
     throw usage(`${name} is a ZIP file or an Excel workbook: unpack it, or save the sheet as CSV`);

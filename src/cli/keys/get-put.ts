@@ -3,6 +3,7 @@
  * Only the value goes to stdout, so that a pipe gets its exact bytes; with `--json` it is
  * one JSON object.
  */
+
 import { isUtf8 } from "node:buffer";
 import { fstatSync, readFileSync } from "node:fs";
 import { keyPath } from "../../util/network.js";
@@ -17,6 +18,7 @@ import {
   problemFailure,
 } from "../shared/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../shared/exit.js";
+import { invocation } from "../shared/invocation.js";
 import { visible, wordFor } from "../shared/one-line.js";
 import { drawTrace, serverTimingLines, type TraceLine, toldOf } from "../shared/request-trace.js";
 import { printSiblings, type Sibling } from "../shared/siblings.js";
@@ -237,8 +239,8 @@ function linesOf(envelope: Envelope): TraceLine[] {
  * change the title of the window. So it gets them as text, and also a newline at the end, before the prompt.
  */
 function writeValue(name: string, value: Buffer, contentType: string): void {
-  if (!process.stdout.isTTY) {
-    process.stdout.write(value);
+  if (!invocation().stdout.isTTY) {
+    invocation().stdout.write(value);
     return;
   }
   if (!isUtf8(value)) {
@@ -247,7 +249,7 @@ function writeValue(name: string, value: Buffer, contentType: string): void {
   }
   const text = value.toString("utf8");
   const safe = visible(text);
-  process.stdout.write(safe.endsWith("\n") ? safe : `${safe}\n`);
+  invocation().stdout.write(safe.endsWith("\n") ? safe : `${safe}\n`);
   if (safe !== text) say(`${name}: control characters are shown as \\u001b; a pipe or a file gets them as they are`);
 }
 
@@ -259,10 +261,12 @@ async function valueBytes(value: string | undefined, file: string | undefined): 
   if (file !== undefined && value !== undefined) throw usage("give VALUE or --file, not both");
   if (file !== undefined) return readValueFile(file);
   if (value !== undefined && value !== "-") return Buffer.from(value, "utf8");
-  if (fstatSync(0).isDirectory()) throw usage("stdin is a folder; give VALUE, --file, or a file's bytes on stdin");
-  if (process.stdin.isTTY) say("reading the value from the terminal; end it with Ctrl-D");
+  const { stdin } = invocation();
+  if (stdin.fd !== undefined && fstatSync(stdin.fd).isDirectory())
+    throw usage("stdin is a folder; give VALUE, --file, or a file's bytes on stdin");
+  if (stdin.isTTY) say("reading the value from the terminal; end it with Ctrl-D");
   const chunks: Buffer[] = [];
-  for await (const chunk of process.stdin) chunks.push(chunk as Buffer);
+  for await (const chunk of stdin) chunks.push(chunk as Buffer);
   return Buffer.concat(chunks);
 }
 

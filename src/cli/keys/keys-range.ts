@@ -8,6 +8,7 @@ import { partitionPath } from "../../util/network.js";
 import { checkBucket, checkKey } from "../shared/arguments.js";
 import { sayIfUnknown } from "../shared/bucket-names.js";
 import type { ExitCode } from "../shared/exit.js";
+import { invocation } from "../shared/invocation.js";
 import { jsonLine, keyBeforeZero, keyLine, sortLine, wordFor } from "../shared/one-line.js";
 import { printPages } from "../shared/pages.js";
 import { contentLine, type Sibling } from "../shared/siblings.js";
@@ -75,6 +76,6 @@ function wayOn(next: string): string {
 function lineOf({ sort, value, siblings }: Cell): string {
   if (siblings !== undefined) return `${sortLine(sort)}\t(${siblings.length} siblings)`;
   const bytes = Buffer.from(value ?? "", "base64");
-  const isShort = process.stdout.isTTY && !isUtf8(bytes);
+  const isShort = invocation().stdout.isTTY && !isUtf8(bytes);
   return `${sortLine(sort)}\t${isShort ? `(${bytes.length} bytes)` : contentLine(bytes)}`;
 }

@@ -6,8 +6,10 @@
  * stays as a sibling. The numbers of siblings may have changed since the user saw them. With
  * the `--context` of that time, `--pick` is refused unless the siblings are still the same.
  */
+
 import { keyPath } from "../../util/network.js";
 import { EXIT, type ExitCode, usage } from "../shared/exit.js";
+import { invocation } from "../shared/invocation.js";
 import { printSiblings, type Sibling } from "../shared/siblings.js";
 import { printJson, say } from "../shared/terminal.js";
 import {
@@ -37,7 +39,7 @@ export async function resolve(bucket: string, key: string, options: ResolveOptio
   const { siblings } = envelope;
   if (siblings.length === 0) return nothingToResolve(name, envelope, options);
   // If a reader such as `head` closes stdout after the table, the command ends before the write.
-  process.exitCode = EXIT.failure;
+  invocation().exitCode = EXIT.failure;
   if (!options.json) printSiblings(siblings);
   if (options.pick !== undefined && options.context !== undefined && options.context !== envelope.context) {
     say(`${name}: the siblings have changed since that context; nothing was written`);

@@ -2,6 +2,7 @@
  * The cluster that a command works on: which cluster file is meant, and the HTTP
  * requests to its nodes. The only module of the command that knows axios.
  */
+
 import type { Agent } from "node:http";
 import { createRequire } from "node:module";
 import { relative } from "node:path";
@@ -13,6 +14,7 @@ import { authority, isLocalUrl } from "../../util/network.js";
 import { TIMER_MS_MAX } from "../../util/text.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "./exit.js";
 import { ExpectedCluster, OtherCluster, UNMET } from "./expected-cluster.js";
+import { invocation, perInvocation } from "./invocation.js";
 import { defaultFile, projectAt } from "./project.js";
 import { commandLine, shown } from "./terminal.js";
 import {
@@ -117,7 +119,7 @@ export class Cluster {
 
   private sendOnce(axios: AxiosStatic, url: string, question: ClusterRequest): Promise<AxiosResponse<Buffer>> {
     return axios.request<Buffer>({
-      baseURL: neededFor(question.method, question.path)?.role === "admin" ? (adminUrls.get(url) ?? url) : url,
+      baseURL: neededFor(question.method, question.path)?.role === "admin" ? (adminUrls().get(url) ?? url) : url,
       url: question.path,
       method: question.method,
       params: question.query,
@@ -182,15 +184,14 @@ export async function targetsOf(options: ClusterOptions): Promise<readonly Targe
 }
 
 /** The addresses for administration, by the address for clients, of nodes that have a port of its own for it. */
-const adminUrls = new Map<string, string>();
+const adminUrls = perInvocation(() => new Map<string, string>());
 
 /** The cluster file is read only when it is needed: that takes longer than most requests. */
 async function configOf(options: ClusterOptions): Promise<{ config: ClusterConfig; expected: ExpectedCluster }> {
-  const { configPath, expectedOf, loadConfig } = await import("./cluster.js");
   const path = configPath(options.config);
   const config = loadConfig(path);
   for (const node of config.nodes) {
-    if (node.admin !== undefined) adminUrls.set(urlOf(node), urlOf({ ...node, http: node.admin }));
+    if (node.admin !== undefined) adminUrls().set(urlOf(node), urlOf({ ...node, http: node.admin }));
   }
   return { config, expected: expectedOf(config, path) };
 }
@@ -346,7 +347,7 @@ function answerOf(url: string, response: AxiosResponse<Buffer>, elapsedMs: numbe
  * is undefined, and the command works on the project's default cluster.
  */
 export function configPath(option: string | undefined): string | undefined {
-  const path = option ?? (process.env.MURMUR_CONFIG || undefined);
+  const path = option ?? (invocation().env.MURMUR_CONFIG || undefined);
   if (path !== undefined) return path;
   const folder = process.cwd();
   const { file } = projectAt(folder);

@@ -1,6 +1,6 @@
 /**
  * How a command ends: the exit codes, which scripts rely on, the failure that
- * carries one of them to main.ts, and Ctrl-C.
+ * carries one of them to program.ts, and Ctrl-C.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 

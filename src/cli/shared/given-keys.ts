@@ -1,9 +1,11 @@
 /**
  * The keys that a command is given: as arguments, or on stdin.
  */
+
 import { isUtf8 } from "node:buffer";
 import { keyTrouble } from "./arguments.js";
 import { usage } from "./exit.js";
+import { invocation } from "./invocation.js";
 import { textOfLine, textOfWord } from "./one-line.js";
 import { say } from "./terminal.js";
 
@@ -20,9 +22,9 @@ export async function* keysOf(words: readonly string[]): AsyncGenerator<string> 
 }
 
 async function* keysOfStdin(): AsyncGenerator<string> {
-  if (process.stdin.isTTY) say("reading keys from the terminal, one a line; end them with Ctrl-D");
+  if (invocation().stdin.isTTY) say("reading keys from the terminal, one a line; end them with Ctrl-D");
   let number = 0;
-  for await (const line of linesOf(process.stdin)) {
+  for await (const line of linesOf(invocation().stdin)) {
     number++;
     const place = `line ${number} of stdin`;
     // Otherwise all bytes that are not UTF-8 would become the same character, and so another key.

@@ -3,6 +3,7 @@
  * page is printed before the next is requested, because all of them may not fit in memory.
  * A listing that ends early prints the option that continues it.
  */
+
 import { once } from "node:events";
 import { countOf } from "./arguments.js";
 import {
@@ -14,6 +15,7 @@ import {
   problemFailure,
 } from "./cluster.js";
 import { CommandFailure, EXIT, type ExitCode } from "./exit.js";
+import { invocation } from "./invocation.js";
 import { say } from "./terminal.js";
 
 export interface Listing<Item> {
@@ -97,5 +99,6 @@ class Pages<Item> {
 
 /** Waits while the reader of stdout is slow. */
 async function printLines(lines: readonly string[], lineEnd = "\n"): Promise<void> {
-  if (!process.stdout.write(lines.map((line) => line + lineEnd).join(""))) await once(process.stdout, "drain");
+  if (!invocation().stdout.write(lines.map((line) => line + lineEnd).join("")))
+    await once(invocation().stdout, "drain");
 }

@@ -2,7 +2,9 @@
  * `--trace`: draws one request as a timeline of the replicas that were called. It
  * shows which replica the request waited for, and which was behind.
  */
+
 import { parseServerTiming } from "../../client/values.js";
+import { invocation } from "./invocation.js";
 import { bar, paint, say, shown } from "./terminal.js";
 
 /** The call to one replica. `endMs` is undefined when the request was over before this replica answered. */
@@ -48,12 +50,13 @@ function hedgeSentence(
 /** The bar of one replica: spaces before its call, dots when it has not answered. */
 function picture(line: TraceLine, total: number): string {
   const before = Math.min(CELLS - 1, Math.floor((line.startMs / total) * CELLS));
-  if (line.endMs === undefined) return " ".repeat(before) + paint("dim", "·".repeat(CELLS - before), process.stderr);
+  if (line.endMs === undefined)
+    return " ".repeat(before) + paint("dim", "·".repeat(CELLS - before), invocation().stderr);
   const share = (line.endMs - line.startMs) / total;
   const drawn = bar(share, CELLS).slice(0, CELLS - before) || "▏";
   return (
     " ".repeat(before) +
-    paint(line.isHedge ? "magenta" : "cyan", drawn, process.stderr) +
+    paint(line.isHedge ? "magenta" : "cyan", drawn, invocation().stderr) +
     " ".repeat(CELLS - before - drawn.length)
   );
 }

@@ -4,7 +4,9 @@
  * Data goes to stdout and messages go to stderr, so that a pipe gets only data. Colours
  * are for terminals only; NO_COLOR and FORCE_COLOR are respected.
  */
+
 import { styleText } from "node:util";
+import { invocation, type OutputStream } from "./invocation.js";
 import { jsonLine, visible } from "./one-line.js";
 import { blocksOf, GAP, width, widthsOf } from "./width.js";
 
@@ -12,7 +14,7 @@ type Format = Parameters<typeof styleText>[0];
 
 /** Prints data: one line or several. */
 export function print(text: string): void {
-  process.stdout.write(`${text}\n`);
+  invocation().stdout.write(`${text}\n`);
 }
 
 export function printJson(value: unknown): void {
@@ -21,15 +23,15 @@ export function printJson(value: unknown): void {
 
 /** Prints a message: progress, advice, a problem. */
 export function say(text: string): void {
-  process.stderr.write(`${text}\n`);
+  invocation().stderr.write(`${text}\n`);
 }
 
 /** Prints why the command has failed. The sentence may have names from users. */
 export function sayFailure(sentence: string): void {
-  say(`${paint("red", "murmur:", process.stderr)} ${visible(sentence)}`);
+  say(`${paint("red", "murmur:", invocation().stderr)} ${visible(sentence)}`);
 }
 
-export function paint(format: Format, text: string, stream: NodeJS.WriteStream = process.stdout): string {
+export function paint(format: Format, text: string, stream: OutputStream = invocation().stdout): string {
   return stream.hasColors?.() ? styleText(format, text) : text;
 }
 
@@ -110,7 +112,7 @@ interface Progressed {
 /** The progress of a long command on stderr: a line that is redrawn on a terminal, else a new line every 5 seconds. */
 export class ProgressLine {
   private readonly startedMs = performance.now();
-  private readonly isTerminal = process.stderr.isTTY === true && process.env.TERM !== "dumb";
+  private readonly isTerminal = invocation().stderr.isTTY === true && invocation().env.TERM !== "dumb";
   private readonly timer: NodeJS.Timeout;
 
   /** `current` is called each time the line is drawn. */
@@ -124,26 +126,30 @@ export class ProgressLine {
 
   /** Prints a message above the progress line. */
   interject(text: string): void {
-    if (this.isTerminal) process.stderr.write(CLEAR_LINE);
+    if (this.isTerminal) invocation().stderr.write(CLEAR_LINE);
     say(text);
   }
 
   end(): void {
     clearInterval(this.timer);
-    if (this.isTerminal) process.stderr.write(CLEAR_LINE);
+    if (this.isTerminal) invocation().stderr.write(CLEAR_LINE);
   }
 
   private draw(): void {
     const { share, text } = this.current();
     const line = share === undefined ? text : `${Math.floor(Math.min(1, share) * 100)} %, ${text}`;
-    if (this.isTerminal && share === undefined) process.stderr.write(`${CLEAR_LINE}${line}`);
-    else if (this.isTerminal) process.stderr.write(`${CLEAR_LINE}${bar(share as number, CELLS).padEnd(CELLS)} ${line}`);
+    if (this.isTerminal && share === undefined) invocation().stderr.write(`${CLEAR_LINE}${line}`);
+    else if (this.isTerminal)
+      invocation().stderr.write(`${CLEAR_LINE}${bar(share as number, CELLS).padEnd(CELLS)} ${line}`);
     else say(line);
   }
 }
 
 /** Started by `npm start` or npx, there is no `murmur` on the path. */
-const COMMAND = process.env.npm_lifecycle_event === undefined ? "murmur" : "npx murmur";
+function ownName(): string {
+  return invocation().env.npm_lifecycle_event === undefined ? "murmur" : "npx murmur";
+}
+
 /** Words that need no quotes. An equals sign at the beginning has a meaning in zsh, so it needs them. */
 const PLAIN = /^[\p{L}\p{N}_@%+:,./-][\p{L}\p{N}_@%+:,./=-]*$/u;
 const VISIBLE = /^[\p{L}\p{N}\p{P}\p{S}\p{M} ]*$/u;
@@ -182,5 +188,5 @@ export function commandLine(name: string, words: readonly string[], options: Wor
   const quotedWords = words.map(shellWord);
   const isDashed = words.some((word) => word.startsWith("-"));
   const rest = isDashed ? [...quotedOptions, "--", ...quotedWords] : [...quotedWords, ...quotedOptions];
-  return [COMMAND, name, ...rest].join(" ");
+  return [ownName(), name, ...rest].join(" ");
 }

@@ -2,24 +2,32 @@
  * How a command reaches the nodes of its cluster: over https or http, and which certificates it trusts. A command works
  * on one cluster, so all its requests use the same.
  */
+
 import { readFileSync } from "node:fs";
 import type { Agent, AgentOptions } from "node:http";
 import { agentFor } from "../../client/connection/pool.js";
 import { type ClusterConfig, isLocal, tlsFilesOf } from "../../config/cluster.js";
 import { NEVER_SENT, tlsTrouble } from "../../util/network.js";
 import { usage } from "./exit.js";
+import { perInvocation } from "./invocation.js";
 
-let protocol = "http:";
-let given: Buffer | undefined;
-let configured: string | undefined;
+interface Security {
+  protocol: string;
+  /** The authorities of `--ca`, or those of the cluster file once they are read. */
+  ca?: Buffer;
+  /** The path of the authorities in the cluster file. */
+  caPath?: string | undefined;
+}
+
+const chosen = perInvocation<Security>(() => ({ protocol: "http:" }));
 
 /** Called before the command runs: `--ca`. */
 export function useCaFile(path: string): void {
-  given = readPem(path, "--ca");
+  chosen().ca = readPem(path, "--ca");
 }
 
 export function hasCaFile(): boolean {
-  return given !== undefined;
+  return chosen().ca !== undefined;
 }
 
 /**
@@ -28,24 +36,25 @@ export function hasCaFile(): boolean {
  */
 export function useSecurityOf({ security, nodes }: Pick<ClusterConfig, "security" | "nodes">): void {
   const isPlain = security.tls === undefined || (security.plainHttp === true && isLocal({ nodes }));
-  protocol = isPlain ? "http:" : "https:";
-  configured = security.tls && tlsFilesOf(security.tls, nodes[0]?.id ?? "").ca;
+  chosen().protocol = isPlain ? "http:" : "https:";
+  chosen().caPath = security.tls && tlsFilesOf(security.tls, nodes[0]?.id ?? "").ca;
 }
 
 /** Called with the address of `--node`. */
 export function useAddress(url: URL): void {
-  protocol = url.protocol;
+  chosen().protocol = url.protocol;
 }
 
 /** `https:` or `http:`, for the addresses of all nodes of the cluster. */
 export function nodeProtocol(): string {
-  return protocol;
+  return chosen().protocol;
 }
 
 /** The authorities that sign the certificates of nodes; undefined: those of the system. */
 export function trustedCa(): Buffer | undefined {
-  if (given === undefined && configured !== undefined) given = readPem(configured, "security.tls.ca");
-  return given;
+  const own = chosen();
+  if (own.caPath !== undefined) own.ca ??= readPem(own.caPath, "security.tls.ca");
+  return own.ca;
 }
 
 export function nodeAgent(url: string, settings?: AgentOptions): Agent {

@@ -2,22 +2,24 @@
  * The access token that a command presents: of `--token-file`, else of MURMUR_TOKEN. There is no option for the token
  * itself, because every user of a machine can see the words of a command.
  */
+
 import { readSecret } from "../../real/secret-files.js";
 import { isLocalUrl } from "../../util/network.js";
 import { CommandFailure, EXIT, usage } from "./exit.js";
+import { invocation, perInvocation } from "./invocation.js";
 
-let file: string | undefined;
-let token: string | undefined;
+const given = perInvocation<{ file?: string; token?: string | undefined }>(() => ({}));
 
 /** Called before the command runs. */
 export function useTokenFile(path: string): void {
-  file = path;
+  given().file = path;
 }
 
 /** The token; undefined if the command has none. */
 export function presentedToken(): string | undefined {
-  token ??= file === undefined ? process.env.MURMUR_TOKEN?.trim() || undefined : tokenIn(file);
-  return token;
+  const own = given();
+  own.token ??= own.file === undefined ? invocation().env.MURMUR_TOKEN?.trim() || undefined : tokenIn(own.file);
+  return own.token;
 }
 
 /** The header with the token, for a request to this address. */

@@ -2,6 +2,7 @@
  * How much room text takes on the screen, and how tables and sentences are made to fit the terminal. A pipe gets each
  * row and each sentence in one line.
  */
+import { invocation, type OutputStream } from "./invocation.js";
 
 /** The assumed width of a terminal that does not report one. */
 const COLUMNS = 80;
@@ -10,12 +11,12 @@ const COLUMNS = 80;
 export const GAP = "  ";
 
 /** How many columns a line has. A pipe has no end of the line. */
-export function columnsOf({ isTTY, columns }: NodeJS.WriteStream): number {
+export function columnsOf({ isTTY, columns }: OutputStream): number {
   return isTTY ? columns || COLUMNS : Number.POSITIVE_INFINITY;
 }
 
 /** A long sentence, in lines that fit the terminal. A pipe gets one line. */
-export function wrapped(text: string, stream: NodeJS.WriteStream = process.stdout): string {
+export function wrapped(text: string, stream: OutputStream = invocation().stdout): string {
   const columns = columnsOf(stream);
   const lines = [""];
   for (const word of text.split(" ")) {
@@ -34,7 +35,7 @@ const LAST_COLUMN_MIN = 20;
 /** The rows of a table with the cells of the last column cut, with `…`, so that they fit the terminal. */
 export function withLastCut(rows: Rows): Rows {
   const others = widthsOf(rows.map((row) => row.slice(0, -1)));
-  const left = others.reduce((room, each) => room - each - GAP.length, columnsOf(process.stdout));
+  const left = others.reduce((room, each) => room - each - GAP.length, columnsOf(invocation().stdout));
   return rows.map((row) => [...row.slice(0, -1), cut(row.at(-1) ?? "", Math.max(LAST_COLUMN_MIN, left))]);
 }
 
@@ -54,7 +55,7 @@ export function widthsOf(rows: Rows): readonly number[] {
 export function blocksOf(
   widths: readonly number[],
   name: number,
-  room: number = columnsOf(process.stdout),
+  room: number = columnsOf(invocation().stdout),
 ): readonly (readonly number[])[] {
   const first: number[] = [];
   const blocks = [first];
