@@ -6,9 +6,9 @@
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, readdirSync } from "node:fs";
-import { availableParallelism } from "node:os";
-import { join } from "node:path";
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { availableParallelism, tmpdir } from "node:os";
+import { basename, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 /**
@@ -19,6 +19,8 @@ const SHORT_MINUTES_MAX = 15;
 const LONG_FILE_MINUTES_MAX = 8;
 const LONG_MINUTES_MAX = 40;
 const MS_PER_MINUTE = 60_000;
+/** The folders that take longest start first, so that no core is idle at the end. */
+const SLOW_FOLDERS = ["cli", "sim", "mutants", "ports", "replica", "crdt"];
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
 const isLong = process.argv.includes("--long");
@@ -34,7 +36,28 @@ if (files.length === 0 || missing !== undefined) {
   process.stderr.write(`no compiled test ${missing ?? `for ${only.join(" ")}`}: run npm run build\n`);
   process.exit(1);
 }
-process.exitCode = isLong ? await runInTurn() : await run(files, SHORT_MINUTES_MAX);
+process.exitCode = isLong ? await runInTurn() : await runByFolder();
+
+/** Short tests run in one process for each folder: see run-files.ts. */
+async function runByFolder(): Promise<number> {
+  const rank = (folder: string) => (SLOW_FOLDERS.includes(folder) ? SLOW_FOLDERS.indexOf(folder) : SLOW_FOLDERS.length);
+  const folders = [...new Set(sources.map((name) => dirname(name)))].sort((one, other) => rank(one) - rank(other));
+  const scratch = mkdtempSync(join(tmpdir(), "murmur-tests-"));
+  const library = JSON.stringify(new URL("run-files.js", import.meta.url));
+  const entries = folders.map((folder, index) => {
+    // Node's test runner starts files in the order of their names.
+    const entry = join(scratch, `${String(index).padStart(2, "0")}-${basename(join("test", folder))}.mjs`);
+    const argv = JSON.stringify([sources.filter((name) => dirname(name) === folder), `${entry}.note`]);
+    writeFileSync(entry, `import { runFiles } from ${library};\nawait runFiles(...${argv});\n`);
+    return entry;
+  });
+  const notes = () => entries.map((entry) => `${entry}.note`).filter((note) => existsSync(note));
+  try {
+    return await run(entries, SHORT_MINUTES_MAX, () => notes().map((note) => readFileSync(note, "utf8")));
+  } finally {
+    rmSync(scratch, { recursive: true, force: true });
+  }
+}
 
 /** Long tests run one after the other, because they load the machine and measure what fails. */
 async function runInTurn(): Promise<number> {
@@ -43,7 +66,7 @@ async function runInTurn(): Promise<number> {
   for (const [index, file] of files.entries()) {
     const startedMs = performance.now();
     const minutesLeft = (endMs - startedMs) / MS_PER_MINUTE;
-    const code = minutesLeft > 0 ? await run([file], Math.min(LONG_FILE_MINUTES_MAX, minutesLeft)) : 1;
+    const code = minutesLeft > 0 ? await run([file], Math.min(LONG_FILE_MINUTES_MAX, minutesLeft), () => [file]) : 1;
     const seconds = Math.round((performance.now() - startedMs) / 1000);
     if (code !== 0) failed.push(sources[index] as string);
     process.stderr.write(`${code === 0 ? "ok" : "FAILED"} ${sources[index]} (${seconds} s)\n`);
@@ -52,7 +75,7 @@ async function runInTurn(): Promise<number> {
   return failed.length === 0 ? 0 : 1;
 }
 
-async function run(files: readonly string[], minutesMax: number): Promise<number> {
+async function run(files: readonly string[], minutesMax: number, running: () => string[]): Promise<number> {
   // By default Node leaves one core free, which is half of two.
   const concurrency = `--test-concurrency=${availableParallelism()}`;
   const runner = spawn(process.execPath, ["--test", concurrency, ...files], {
@@ -63,7 +86,7 @@ async function run(files: readonly string[], minutesMax: number): Promise<number
   const forward = (signal: NodeJS.Signals) => kill(runner, signal);
   process.on("SIGINT", forward).on("SIGTERM", forward);
   const timer = setTimeout(() => {
-    process.stderr.write(`not over after ${Math.round(minutesMax)} minutes, and ended: ${files.join(" ")}\n`);
+    process.stderr.write(`not over after ${Math.round(minutesMax)} minutes, and ended: ${running().join("; ")}\n`);
     kill(runner, "SIGKILL");
   }, minutesMax * MS_PER_MINUTE);
   const [code] = (await once(runner, "exit")) as [number | null];
