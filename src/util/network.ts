@@ -98,7 +98,9 @@ export function tlsTrouble({ code = "", message }: NodeJS.ErrnoException, ca: st
   if (UNKNOWN_AUTHORITY.has(code)) {
     return `its certificate is signed by an unknown authority (${code}); give the ca.crt of its cluster as ${ca}`;
   }
-  if (code === "CERT_HAS_EXPIRED") return "its certificate has expired; `murmur certs` renews it";
+  if (code === "CERT_HAS_EXPIRED") {
+    return "its certificate or its authority has expired; `murmur certs` renews a certificate, and `murmur certs --new-ca` replaces the authority";
+  }
   if (code === "CERT_NOT_YET_VALID") return "its certificate is not valid yet; check the clocks of both machines";
   if (code === "ERR_TLS_CERT_ALTNAME_INVALID") {
     const remedy = "use the name in cluster.yaml, or add this one to security.allowedHosts and run `murmur certs`";
@@ -110,14 +112,12 @@ export function tlsTrouble({ code = "", message }: NodeJS.ErrnoException, ca: st
 }
 
 /**
- * The codes of network errors that come before any byte of a request was sent. The request was certainly not executed,
- * so even a write can be sent again.
+ * Whether the error came before the connection was open, so that even a write can be sent again. The code does not tell:
+ * EHOSTUNREACH and ENETUNREACH also come from reads of open connections.
  */
-export const NEVER_SENT: ReadonlySet<string> = new Set([
-  "ECONNREFUSED",
-  "ENOTFOUND",
-  "EAI_AGAIN",
-  "EHOSTUNREACH",
-  "ENETUNREACH",
-  "EADDRNOTAVAIL",
-]);
+export function isConnectError({ syscall, cause, errors }: NodeJS.ErrnoException & { errors?: unknown }): boolean {
+  if (syscall !== undefined) return syscall === "connect" || syscall === "getaddrinfo";
+  // A host with several addresses gives an error for each. Libraries such as axios wrap the system's error.
+  const inner: unknown[] = Array.isArray(errors) ? errors : [cause];
+  return inner.length > 0 && inner.every((each) => typeof each === "object" && each && isConnectError(each as Error));
+}

@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import type { TLSSocket } from "node:tls";
+import nodeTls, { type TLSSocket } from "node:tls";
 import { ConnectionError, MurmurClient } from "../../src/client/client.js";
 import { Pool } from "../../src/client/connection/pool.js";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
@@ -97,4 +97,14 @@ test("options that mix http and https are refused", () => {
   for (const wrong of ["./tls/ca.crt", ca.toString().replace("MII", "M?I")]) {
     assert.throws(() => new MurmurClient({ nodes: [url], ca: wrong }), /the content of a PEM file/);
   }
+});
+
+test("an address in the certificate is accepted, also where Node.js refuses all of them", async (context) => {
+  context.mock.method(nodeTls, "checkServerIdentity", () => new Error("refused by Node.js"));
+  const db = new MurmurClient({ nodes: cluster.urls, ca });
+  await db.bucket("users").put("ada", 1);
+  await db.close();
+  const other = new MurmurClient({ nodes: cluster.urls.map((url) => url.replace("127.0.0.1", "localhost")), ca });
+  await assert.rejects(other.bucket("users").put("ada", 1), /refused by Node.js/);
+  await other.close();
 });

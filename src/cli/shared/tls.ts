@@ -7,7 +7,7 @@ import { readFileSync } from "node:fs";
 import type { Agent, AgentOptions } from "node:http";
 import { agentFor } from "../../client/connection/pool.js";
 import { type ClusterConfig, isLocal, tlsFilesOf } from "../../config/cluster.js";
-import { NEVER_SENT, tlsTrouble } from "../../util/network.js";
+import { isConnectError, tlsTrouble } from "../../util/network.js";
 import { usage } from "./exit.js";
 import { perInvocation } from "./invocation.js";
 
@@ -84,7 +84,7 @@ export function hasTlsTrouble(error: NodeJS.ErrnoException): boolean {
 
 /** Whether the request certainly did not reach the node. */
 export function wasNeverSent(error: NodeJS.ErrnoException): boolean {
-  return NEVER_SENT.has(error.code ?? "") || hasTlsTrouble(error);
+  return isConnectError(error) || hasTlsTrouble(error);
 }
 
 function readPem(path: string, name: string): Buffer {

@@ -3,6 +3,7 @@
  *
  * This is the hot path of the client, so it makes no promise and no URL object for a request.
  */
+import { X509Certificate } from "node:crypto";
 import {
   Agent,
   type AgentOptions,
@@ -12,11 +13,17 @@ import {
   request,
 } from "node:http";
 import { Agent as TlsAgent } from "node:https";
-import type { Socket } from "node:net";
+import { isIP, type Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { type ConnectionOptions, connect, createSecureContext, type SecureContext } from "node:tls";
+import tls, {
+  type ConnectionOptions,
+  connect,
+  createSecureContext,
+  type PeerCertificate,
+  type SecureContext,
+} from "node:tls";
 import { NO_BYTES } from "../../util/bytes.js";
-import { NEVER_SENT, tlsTrouble } from "../../util/network.js";
+import { isConnectError, tlsTrouble } from "../../util/network.js";
 import type { ClientLimits } from "../limits.js";
 import { Channel, tooLong } from "./channel.js";
 
@@ -162,7 +169,7 @@ export class PendingRequest implements Sent {
     if (this.isOver) return;
     const trouble = tlsTrouble(error, "the option `ca`");
     // Nothing is sent to a node whose certificate is found to be wrong.
-    const isUnsent = trouble !== undefined || error.syscall === "connect" || NEVER_SENT.has(error.code ?? "");
+    const isUnsent = trouble !== undefined || isConnectError(error);
     const reason = trouble ?? error.code ?? error.message;
     this.end({ kind: "broken", wasSent: !isUnsent && hasLeft(this.sent), reason });
   }
@@ -183,7 +190,15 @@ function hasLeft({ socket }: ClientRequest): boolean {
 
 /** An agent of node:http for addresses like `url`, with or without TLS. */
 export function agentFor(url: string, ca: Authorities, settings: AgentOptions = {}): Agent {
-  return url.startsWith("https:") ? new TlsAgent({ ...settings, ca: asCa(ca) }) : new Agent(settings);
+  return url.startsWith("https:")
+    ? new TlsAgent({ ...settings, ca: asCa(ca), checkServerIdentity })
+    : new Agent(settings);
+}
+
+/** The check of a certificate's names. Some releases of Node.js 22, 24 and 26 refuse every IPv6 address in theirs. */
+function checkServerIdentity(host: string, certificate: PeerCertificate): Error | undefined {
+  const isForAddress = isIP(host) !== 0 && new X509Certificate(certificate.raw).checkIP(host) !== undefined;
+  return isForAddress ? undefined : tls.checkServerIdentity(host, certificate);
 }
 
 /** Made once for many connections, because it parses the certificates. */
@@ -224,7 +239,7 @@ class WatchfulAgent extends Agent {
   override createConnection(...[options, onCreated]: Parameters<Agent["createConnection"]>): Duplex | null | undefined {
     const { secureContext, session: known } = this;
     if (secureContext === undefined) return super.createConnection(options, onCreated);
-    const socket = connect({ ...(options as ConnectionOptions), secureContext, session: known });
+    const socket = connect({ ...(options as ConnectionOptions), secureContext, session: known, checkServerIdentity });
     return socket.setNoDelay(true).on("session", (session) => {
       this.session = session;
     });

@@ -18,7 +18,7 @@ import type { SharedSettings } from "../../membership/shared-settings.js";
 import type { Ability, Cancel, Clock, Lane, Log, Meter, NodeId } from "../../ports.js";
 import { LaneQueue, laneBytes } from "../../rpc/lanes.js";
 import { FRAME_HEADER_BYTES } from "../../util/frames.js";
-import { NEVER_SENT } from "../../util/network.js";
+import { isConnectError } from "../../util/network.js";
 import { jitter, type Random } from "../../util/seeded-random.js";
 import { Connection } from "./connection.js";
 import { DialledWay } from "./dialled-way.js";
@@ -233,13 +233,13 @@ export class Link {
    * that was connected before and refuses connections now: the log already says that it has stopped.
    */
   private onFailed(address: string, error: NodeJS.ErrnoException, { isSecure }: Way): void {
-    const { message: reason, code, syscall } = error;
+    const { message: reason, code } = error;
     const { clock, limits, log } = this.context;
     if (isSecure && !this.isConnected && WRONG_PSK.test(reason)) {
       const refusal = { peer: this.peer.id, field: "secret", ours: "a secret", theirs: "a different secret" };
       return this.onRefused({ kind: "refused", refusal, bySenior: true });
     }
-    const isReached = syscall !== "connect" && !NEVER_SENT.has(code ?? "");
+    const isReached = !isConnectError(error);
     if (isSecure && !this.isConnected && isReached) this.way.tryNext(reason);
     log.debug?.("the connection to a peer failed", { peer: this.peer.id, address, reason });
     if (this.hasConnected && code === "ECONNREFUSED") return;
