@@ -97,7 +97,7 @@ export function idKeyOf(option: string | true | undefined, random: Random): stri
  */
 export function idOptionOf(
   type: string | undefined,
-  { idempotencyKey, stamp }: { readonly idempotencyKey?: string | true; readonly stamp?: unknown },
+  { idempotencyKey, stamp }: Pick<DeleteOptions, "idempotencyKey" | "stamp">,
 ): string | true | undefined {
   return idempotencyKey ?? (type === "agreed" && stamp === undefined ? true : undefined);
 }

@@ -86,7 +86,7 @@ export class ClientBucket implements Bucket {
 
   async create(key: string, value: unknown, options: CreateOptions = NO_OPTIONS): Promise<boolean> {
     checkOptions("create", options);
-    return (await this.swap(key, value, { idempotencyKey: true, ...options, version: undefined })) !== undefined;
+    return (await this.swap(key, value, { ...named(options), version: undefined })) !== undefined;
   }
 
   async compareAndSet<Value = unknown>(
@@ -95,7 +95,7 @@ export class ClientBucket implements Bucket {
     options: CompareOptions,
   ): Promise<CompareResult<Value>> {
     checkOptions("compareAndSet", options);
-    const written = await this.swap(key, value, { idempotencyKey: true, ...options });
+    const written = await this.swap(key, value, named(options));
     if (written !== undefined) return { ok: true, version: written.context, fence: written.fence };
     const present = await this.get<Value>(key, readingOf(options));
     return { ok: false, version: present.version, value: present.value };
@@ -112,7 +112,7 @@ export class ClientBucket implements Bucket {
       const { value, version } = await this.get<Value>(key, readingOf(options));
       const next = await change(value);
       if (next === undefined) return undefined;
-      if ((await this.swap(key, next, { idempotencyKey: true, ...options, version })) !== undefined) return next;
+      if ((await this.swap(key, next, { ...named(options), version })) !== undefined) return next;
       // Others are changing the key too: a random wait lets one after the other do it.
       await pause(world, backoffMs(tries, limits, world.random), options.signal);
     }
@@ -290,7 +290,7 @@ export class ClientBucket implements Bucket {
     query: string,
     headers: readonly string[],
     body: Uint8Array | undefined,
-    options: CellOptions & { readonly hedge?: string; readonly stamp?: number },
+    options: GetOptions & DeleteOptions,
     reject: Reject,
     onAnswer: (answer: HttpAnswer, node: string) => void,
     clock?: KeyRequest["clock"],
@@ -345,6 +345,11 @@ export class ClientBucket implements Bucket {
 
 const CREATE = ["If-None-Match", "*"];
 const QUORUM = { consistency: "QUORUM" };
+
+/** The options of a conditional write, with an idempotency key: so it can be repeated. */
+function named<Options extends CreateOptions>(options: Options): Options {
+  return { ...options, idempotencyKey: options?.idempotencyKey ?? true };
+}
 
 /** The options of the read that belongs to such a write. */
 function readingOf({ contentType: _, fence: __, ...options }: UpdateOptions & Partial<CompareOptions>): GetOptions {

@@ -48,6 +48,7 @@ export type {
   BatchChange,
   BatchDelete,
   BatchFailed,
+  BatchLevels,
   BatchOptions,
   BatchPut,
   BatchRead,
@@ -206,8 +207,9 @@ function checkedWindow(coalesceMs = 0): number {
   throw badRequest(`coalesceMs is a number of milliseconds from 0 to ${COALESCE_MS_MAX}, not ${coalesceMs}`);
 }
 
-function checkedLimits(given: Partial<ClientLimits> = {}): ClientLimits {
-  for (const [name, value] of Object.entries(given)) {
+function checkedLimits(limits: MurmurClientOptions["limits"] = {}): ClientLimits {
+  const given = Object.entries(limits).filter((entry): entry is [string, number] => entry[1] !== undefined);
+  for (const [name, value] of given) {
     if (!Object.hasOwn(CLIENT_LIMITS, name)) {
       const nearest = nearestName(name, Object.keys(CLIENT_LIMITS));
       throw badRequest(`limits: there is no ${name}${nearest === undefined ? "" : `; did you mean ${nearest}?`}`);
@@ -218,7 +220,7 @@ function checkedLimits(given: Partial<ClientLimits> = {}): ClientLimits {
     }
     if (/Ms(Max|Min)?$/.test(name)) checkedTimer(`limits.${name}`, value);
   }
-  return { ...CLIENT_LIMITS, ...given };
+  return { ...CLIENT_LIMITS, ...Object.fromEntries(given) };
 }
 
 /** The origin of each node's URL, without duplicates. */

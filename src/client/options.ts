@@ -10,7 +10,10 @@ import type { ClientLimits } from "./limits.js";
  * How many replicas must answer: `ONE`, `TWO`, `THREE`, `QUORUM`, `ALL`, `LOCAL_ONE`, `LOCAL_QUORUM`, `EACH_QUORUM`,
  * for writes also `ANY`, in any case; or a number. Default: the level of the bucket.
  */
-export type Consistency = string | number;
+export type Consistency = LevelName | (string & {}) | number;
+
+/** Editors propose these names. Any text compiles, because a level may come from a setting. */
+type LevelName = "ANY" | "ONE" | "TWO" | "THREE" | "QUORUM" | "ALL" | "LOCAL_ONE" | "LOCAL_QUORUM" | "EACH_QUORUM";
 
 export interface MurmurClientOptions {
   /**
@@ -19,25 +22,25 @@ export interface MurmurClientOptions {
    */
   readonly nodes: readonly string[];
   /** For `https://`: the content of the cluster's `ca.crt` (PEM). Default: the authorities of the system. */
-  readonly ca?: string | Uint8Array;
+  readonly ca?: string | Uint8Array | undefined;
   /** Send requests only to nodes of this datacenter, so that `LOCAL_QUORUM` always means the same one. Default: all. */
-  readonly datacenter?: string;
+  readonly datacenter?: string | undefined;
   /** The access token, or a function that returns the present one. It is called for each request. */
-  readonly token?: string | (() => string);
+  readonly token?: string | (() => string | undefined) | undefined;
   /** Send the token over `http://` to other machines too, where anybody on the way can read it. Default: false. */
-  readonly allowPlainToken?: boolean;
+  readonly allowPlainToken?: boolean | undefined;
   /** Milliseconds for a whole call, retries included. Default: 2000. */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
   /** `never`: when a node is slow to answer a read, do not send the read to a second node. */
-  readonly hedge?: "never";
+  readonly hedge?: "never" | undefined;
   /**
    * Collect increments of a counter for this many milliseconds, and send only their sum. Default: 0, send each at once.
    */
-  readonly coalesceMs?: number;
+  readonly coalesceMs?: number | undefined;
   /** Other limits of the client by name, such as `{ socketsMax: 16 }`. */
-  readonly limits?: Partial<ClientLimits>;
+  readonly limits?: { readonly [Name in keyof ClientLimits]?: number | undefined } | undefined;
   /** @internal For the command `murmur`: send requests to `nodes` alone, and to no address that they name. */
-  readonly onlyGivenNodes?: boolean;
+  readonly onlyGivenNodes?: boolean | undefined;
 }
 
 /** What a client has sent besides the first request of each call, since it was made. */
@@ -52,7 +55,7 @@ export interface ClientStats {
 
 export interface BucketOptions {
   /** As in the options of the client, for this bucket only. */
-  readonly coalesceMs?: number;
+  readonly coalesceMs?: number | undefined;
 }
 
 /**
@@ -202,16 +205,16 @@ export interface Abort {
 
 export interface CallOptions {
   /** How many replicas must answer, such as `QUORUM`. Default: the level of the bucket. */
-  readonly consistency?: Consistency;
+  readonly consistency?: Consistency | undefined;
   /** Milliseconds for the whole call, retries included. Default: the `timeoutMs` of the client. */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
   /** An AbortSignal that ends the call. An aborted write may have been applied. */
-  readonly signal?: Abort;
+  readonly signal?: Abort | undefined;
 }
 
 export interface CellOptions extends CallOptions {
   /** The sort key of a cell, in a bucket of type `row`. */
-  readonly sort?: string;
+  readonly sort?: string | undefined;
 }
 
 export interface GetOptions extends CellOptions {
@@ -219,56 +222,56 @@ export interface GetOptions extends CellOptions {
    * When the node sends the read to one more replica, because the first ones are slow: `p95`, `10ms`, `tied` or
    * `never`. With `never`, the client does not send it to a second node either.
    */
-  readonly hedge?: string;
+  readonly hedge?: string | undefined;
   /** `never`: do not repair replicas that are behind. */
-  readonly readRepair?: "never";
+  readonly readRepair?: "never" | undefined;
   /** @deprecated The same as `readRepair`, by its name in release 0.1.0. */
-  readonly mend?: "never";
+  readonly mend?: "never" | undefined;
   /** `never`: return the siblings, even if the bucket has a merge function. */
-  readonly merge?: "never";
+  readonly merge?: "never" | undefined;
   /** Reject with a SiblingsError when the key has more than one value. */
-  readonly single?: boolean;
+  readonly single?: boolean | undefined;
 }
 
 export interface DeleteOptions extends CellOptions {
   /** The `context` of an earlier answer: this write replaces what that answer has seen. */
-  readonly context?: string;
+  readonly context?: string | undefined;
   /**
    * A name for this change of the key, or `true` for a random one. The change then counts once, however often it is
    * sent, and the client repeats it when its outcome is unknown. It first reads a quorum, and the key is about 45 bytes
    * larger for a day.
    */
-  readonly idempotencyKey?: string | true;
+  readonly idempotencyKey?: string | true | undefined;
   /**
    * The time of this write in microseconds since 1970, such as `Date.now() * 1000`, in a bucket with `clientStamps`.
    * The write with the latest stamp wins, in whatever order they arrive. The client repeats such a write when its
    * outcome is unknown.
    */
-  readonly stamp?: number;
+  readonly stamp?: number | undefined;
   /**
    * Write only if the key still has this version: the `version` of a `get`, or the `context` of a write. Otherwise the call
    * rejects with the code `precondition-failed`. Needs a bucket with `writes: agreed`.
    */
-  readonly version?: string;
+  readonly version?: string | undefined;
   /**
    * The `token` of a lock. The call rejects with the code `fenced` if the key has seen a higher one. Needs a bucket with
    * `writes: agreed`.
    */
-  readonly fence?: number;
+  readonly fence?: number | undefined;
 }
 
 /** Options of `update`. `timeoutMs` is for each of its requests. */
 export interface UpdateOptions extends CellOptions {
   /** As for `put`. */
-  readonly contentType?: string;
+  readonly contentType?: string | undefined;
   /** The `token` of a lock. The call rejects with the code `fenced` if the key has seen a higher one. */
-  readonly fence?: number;
+  readonly fence?: number | undefined;
 }
 
 /** Options of `create`. */
 export interface CreateOptions extends UpdateOptions {
   /** A name for this change, as for `put`. Default: a random one, so that the client can repeat it. */
-  readonly idempotencyKey?: string | true;
+  readonly idempotencyKey?: string | true | undefined;
 }
 
 /** Options of `compareAndSet`. */
@@ -302,9 +305,9 @@ export interface LockOptions {
    * How many milliseconds to wait while another client has it; then the call rejects with the code `locked`. 0: try once.
    * Default: wait for ever.
    */
-  readonly waitMs?: number;
+  readonly waitMs?: number | undefined;
   /** An AbortSignal that ends the waiting. */
-  readonly signal?: Abort;
+  readonly signal?: Abort | undefined;
 }
 
 /** A lock that this client has. */
@@ -327,9 +330,9 @@ export type Leader = Pick<Lock, "token" | "signal">;
 
 export interface PutOptions extends DeleteOptions {
   /** The content type to store. A string and bytes are stored as they are, anything else as JSON. */
-  readonly contentType?: string;
+  readonly contentType?: string | undefined;
   /** The value expires after this time: `60s`, `12h`, or a number of milliseconds. */
-  readonly ttl?: string | number;
+  readonly ttl?: string | number | undefined;
 }
 
 export interface WriteResult {
@@ -343,9 +346,9 @@ export interface ChangeOptions extends CellOptions {
    * The `context` of an earlier answer: only what it has seen is removed. Default: whatever a quorum has. Additions
    * ignore the context.
    */
-  readonly context?: string;
+  readonly context?: string | undefined;
   /** As for `put`. */
-  readonly idempotencyKey?: string | true;
+  readonly idempotencyKey?: string | true | undefined;
 }
 
 export interface ChangeResult<Value> extends WriteResult {
@@ -355,7 +358,7 @@ export interface ChangeResult<Value> extends WriteResult {
 
 export interface AddManyOptions extends CallOptions {
   /** A name for the whole call, or `true` for a random one. The same increments under the same name count once. */
-  readonly idempotencyKey?: string | true;
+  readonly idempotencyKey?: string | true | undefined;
 }
 
 /** The result of an item that failed. The other items have their own results. */
@@ -371,22 +374,22 @@ export type AddResult = ({ readonly ok: true } & ChangeResult<number>) | BatchFa
 
 /** A change of a set. No element may be in both lists. */
 export interface SetEdit {
-  readonly add?: readonly string[];
-  readonly remove?: readonly string[];
+  readonly add?: readonly string[] | undefined;
+  readonly remove?: readonly string[] | undefined;
 }
 
 /** A change of the fields of a map. No field may come twice. */
 export interface MapEdit {
   /** Fields to set, with any JSON values. */
-  readonly set?: Readonly<Record<string, unknown>>;
+  readonly set?: Readonly<Record<string, unknown>> | undefined;
   /** Counters, and what to add to each. */
-  readonly counters?: Readonly<Record<string, number>>;
+  readonly counters?: Readonly<Record<string, number>> | undefined;
   /** Sets, and the change of each. */
-  readonly sets?: Readonly<Record<string, SetEdit>>;
+  readonly sets?: Readonly<Record<string, SetEdit>> | undefined;
   /** Maps in this map, and the change of each. */
-  readonly maps?: Readonly<Record<string, MapEdit>>;
+  readonly maps?: Readonly<Record<string, MapEdit>> | undefined;
   /** Names of fields to remove. */
-  readonly remove?: readonly string[];
+  readonly remove?: readonly string[] | undefined;
 }
 
 /** The fields of a map by name: a counter is a number, a set an array of strings, a map an object. */
@@ -405,18 +408,18 @@ export interface ReadResult<Value> {
 
 export interface KeysOptions extends CallOptions {
   /** The most keys of one page. The node has its own limit, 1000 by default. */
-  readonly limit?: number;
+  readonly limit?: number | undefined;
   /** The `next` of the previous page. */
-  readonly after?: string;
+  readonly after?: string | undefined;
 }
 
 export interface RangeOptions extends CallOptions {
   /** The first sort key, or the `next` of the previous page. */
-  readonly from?: string;
+  readonly from?: string | undefined;
   /** The end: cells with this sort key or a later one are left out. */
-  readonly to?: string;
+  readonly to?: string | undefined;
   /** The most cells of one page. The node has its own limit, 1000 by default. */
-  readonly limit?: number;
+  readonly limit?: number | undefined;
 }
 
 /** One of several values that were written concurrently. */
@@ -487,63 +490,69 @@ export interface BatchRead {
   readonly bucket: string;
   readonly key: string;
   /** The sort key of a cell, in a bucket of type `row`. */
-  readonly sort?: string;
+  readonly sort?: string | undefined;
 }
 
 /** A `put` in a batch, with its options. */
 export interface BatchPut extends BatchRead {
   readonly value: unknown;
-  readonly contentType?: string;
-  readonly ttl?: string | number;
-  readonly context?: string;
-  readonly idempotencyKey?: string | true;
-  readonly stamp?: number;
+  readonly contentType?: string | undefined;
+  readonly ttl?: string | number | undefined;
+  readonly context?: string | undefined;
+  readonly idempotencyKey?: string | true | undefined;
+  readonly stamp?: number | undefined;
   /** Only if the key has no value, as `create`. Otherwise its result has the error `precondition-failed`. */
-  readonly ifAbsent?: boolean;
-  readonly version?: string;
-  readonly fence?: number;
+  readonly ifAbsent?: boolean | undefined;
+  readonly version?: string | undefined;
+  readonly fence?: number | undefined;
 }
 
 /** A `delete` in a batch, with its options. */
 export interface BatchDelete extends BatchRead {
   readonly delete: true;
-  readonly context?: string;
-  readonly idempotencyKey?: string | true;
-  readonly stamp?: number;
-  readonly version?: string;
-  readonly fence?: number;
+  readonly context?: string | undefined;
+  readonly idempotencyKey?: string | true | undefined;
+  readonly stamp?: number | undefined;
+  readonly version?: string | undefined;
+  readonly fence?: number | undefined;
 }
 
 /** A change of a counter, a set or a map in a batch. */
 export interface BatchChange extends BatchRead {
   /** What `add`, `editSet` or `editMap` take: `{ add: 1 }`, `{ add: ['red'] }`, `{ set: { name: 'Ada' } }`. */
   readonly op: { readonly add: number } | SetEdit | MapEdit;
-  readonly context?: string;
-  readonly idempotencyKey?: string | true;
+  readonly context?: string | undefined;
+  readonly idempotencyKey?: string | true | undefined;
+}
+
+/** The levels of a batch whose reads and writes need different ones. */
+export interface BatchLevels {
+  readonly read?: Consistency | undefined;
+  readonly write?: Consistency | undefined;
 }
 
 export interface BatchOptions {
-  readonly reads?: readonly BatchRead[];
+  readonly reads?: readonly BatchRead[] | undefined;
   /** A key or cell may come only once, because writes of a batch have no order. Increments may come more often. */
-  readonly writes?: readonly (BatchPut | BatchDelete | BatchChange)[];
+  readonly writes?: readonly (BatchPut | BatchDelete | BatchChange)[] | undefined;
   /** One level for all items, or `{ read: 'ONE', write: 'QUORUM' }`. */
-  readonly consistency?: Consistency | { readonly read?: Consistency; readonly write?: Consistency };
+  readonly consistency?: Consistency | BatchLevels | undefined;
   /** Milliseconds for the whole batch, retries included. Default: the `timeoutMs` of the client. */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
   /** As for `get`. */
-  readonly hedge?: string;
+  readonly hedge?: string | undefined;
   /** `never`: do not repair replicas that are behind. */
-  readonly readRepair?: "never";
+  readonly readRepair?: "never" | undefined;
   /** @deprecated The same as `readRepair`, by its name in release 0.1.0. */
-  readonly mend?: "never";
+  readonly mend?: "never" | undefined;
   /** `never`: return the siblings, even if a bucket has a merge function. */
-  readonly merge?: "never";
+  readonly merge?: "never" | undefined;
   /** False: reject when any item fails. Default: each item has its own result. */
-  readonly partial?: boolean;
+  readonly partial?: boolean | undefined;
   /** `minimal`: the results of writes have no values and no contexts. */
-  readonly return?: "minimal" | "representation";
+  readonly return?: "minimal" | "representation" | undefined;
   /** An AbortSignal that ends the call. Its writes may have been applied. */
-  readonly signal?: Abort;
+  readonly signal?: Abort | undefined;
 }
 
 /** The most items that a node takes in one batch, by default. */

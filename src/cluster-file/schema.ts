@@ -4,6 +4,7 @@
  */
 import { isIP } from "node:net";
 import { z } from "zod";
+import type { BucketSettings } from "../config/bucket-settings.js";
 import type { Durability, Replication } from "../config/cluster.js";
 import { HEDGE_EXPECTED, parseHedgePolicy } from "../config/hedge-policy.js";
 import { LEVEL_NAMES, LIMITS, READ_LEVEL_NAMES } from "../config/limits.js";
@@ -170,7 +171,7 @@ const bucket = section("a map such as { type: register }", {
   clientStamps: flag.optional(),
   coalesce: duration("a duration such as 5ms").optional(),
   writes: word("agreed (or no such line)", ["agreed"]).optional(),
-}).nullish();
+} satisfies Record<keyof BucketSettings, unknown>).nullish();
 
 const partitions = leaf<number>(
   `a power of two from 1 to ${PARTITIONS_MAX}`,

@@ -9,22 +9,23 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { inspect } from "node:util";
 import { loadClusterFile } from "../cluster-file/cluster-file.js";
+import type { BucketSettings, HedgeSettings, LevelSettings } from "../config/bucket-settings.js";
 import type { ClusterConfig, Durability, Replication } from "../config/cluster.js";
-import type { Level, Limits } from "../config/limits.js";
+import type { Limits } from "../config/limits.js";
 import { nearestName, TIMER_MS_MAX } from "../util/text.js";
 import type { TokenRoles } from "./tokens.js";
 
 export interface ClusterOptions extends ClusterSettings {
   /** The number of nodes, named n1, n2, …; or a list such as `[{ id: 'a', datacenter: 'dc1' }]`. Default: 3. */
-  readonly nodes?: number | readonly TestNodeOptions[];
+  readonly nodes?: number | readonly TestNodeOptions[] | undefined;
   /** Access tokens with their roles, such as `{ shop: ['read', 'write:carts'] }`. Default: none are needed. */
-  readonly tokens?: TokenRoles;
+  readonly tokens?: TokenRoles | undefined;
   /** Called with each line of the nodes' logs. Default: only errors show the last lines. */
-  readonly log?: (line: string) => void;
+  readonly log?: ((line: string) => void) | undefined;
   /** The additional delay of a message to another datacenter, one way, in milliseconds. Default: 0. */
-  readonly distanceMs?: number;
+  readonly distanceMs?: number | undefined;
   /** The time for each command, such as `start` or `heal`, in milliseconds. Default: 30,000. */
-  readonly deadlineMs?: number;
+  readonly deadlineMs?: number | undefined;
 }
 
 /** A sentence that says what is expected, and the check. */
@@ -105,60 +106,30 @@ function isObject(value: unknown): boolean {
 /** One node of a cluster with several racks or datacenters. */
 interface TestNodeOptions {
   readonly id: string;
-  readonly rack?: string;
-  readonly datacenter?: string;
-}
-
-interface LevelOptions {
-  readonly read?: Level;
-  readonly write?: Level;
-}
-
-interface HedgeOptions {
-  /** When a slow read goes to one more replica, such as `max(p95,2ms)` or `never`. */
-  readonly after?: string;
-  /** The most additional reads, in percent of all reads. */
-  readonly budgetPercent?: number;
-}
-
-interface TestBucketOptions {
-  /** `register`, `siblings`, `counter`, `set`, `map` or `row`. */
-  readonly type?: string;
-  /** The type of the cells, in a bucket of type `row`. */
-  readonly cells?: string;
-  readonly replication?: Replication;
-  readonly consistency?: LevelOptions;
-  readonly hedge?: HedgeOptions;
-  /** How long values live, such as `60s`. */
-  readonly ttl?: string;
-  /** Whether clients may set the timestamps of their writes, in a bucket of type `register`. */
-  readonly clientStamps?: boolean;
-  /** The absolute path of a merge function, in a bucket of type `siblings`. */
-  readonly merge?: string;
-  /** How long nodes collect increments to apply them together, such as `5ms`, in a bucket of type `counter`. */
-  readonly coalesce?: string;
+  readonly rack?: string | undefined;
+  readonly datacenter?: string | undefined;
 }
 
 /** Options with the names and rules of `cluster.yaml`. */
 interface ClusterSettings {
   /** The number of replicas, or the number for each datacenter, such as `{ dc1: 3, dc2: 2 }`. */
-  readonly replication?: Replication;
+  readonly replication?: Replication | undefined;
   /** The number of partitions of the ring, a power of two. Default: 64. */
-  readonly partitions?: number;
+  readonly partitions?: number | undefined;
   /** The default consistency levels, such as `{ read: 'ONE', write: 'QUORUM' }`. */
-  readonly consistency?: LevelOptions;
+  readonly consistency?: LevelSettings | undefined;
   /** When a slow read goes to one more replica. */
-  readonly hedge?: HedgeOptions;
+  readonly hedge?: HedgeSettings | undefined;
   /** The options of buckets by name, such as `{ visits: { type: 'counter' } }`. */
-  readonly buckets?: Readonly<Record<string, TestBucketOptions>>;
+  readonly buckets?: Readonly<Record<string, BucketSettings>> | undefined;
   /** The options of all other buckets. */
-  readonly defaults?: TestBucketOptions;
+  readonly defaults?: BucketSettings | undefined;
   /** When a write counts as durable. Default: `os`, which is faster; killing a node loses nothing with either value. */
-  readonly durability?: Durability;
+  readonly durability?: Durability | undefined;
   /**
    * Limits of the nodes, such as `{ valueBytesMax: 1000 }`. Default: failures are noticed faster than in production.
    */
-  readonly limits?: Partial<Limits>;
+  readonly limits?: { readonly [Name in keyof Limits]?: Limits[Name] | undefined } | undefined;
 }
 
 /** Failures are noticed faster than in production, where a false alarm costs more than waiting a second. */
@@ -191,9 +162,9 @@ export function writeClusterFile(
     partitions: TEST_PARTITIONS,
     durability: "os",
     data: join(folder, "data"),
-    ...settings,
+    ...defined(settings),
     ...(tokensFile === undefined ? {} : { security: { tokensFile } }),
-    limits: { ...TEST_LIMITS, ...settings.limits },
+    limits: { ...TEST_LIMITS, ...defined(settings.limits ?? {}) },
     nodes: nodes.map((node, index) => {
       const [http, peer] = [ports[2 * index], ports[2 * index + 1]];
       return { ...node, host: "127.0.0.1", http, peer };
@@ -206,4 +177,9 @@ export function writeClusterFile(
   if (!Array.isArray(config)) return { file, config };
   const mistakes = config.map(({ key, sentence }) => `${key}: ${sentence}`);
   throw new TypeError(`the options of startCluster are not valid:\n${mistakes.join("\n")}`);
+}
+
+/** The settings without those that are undefined, which would replace the defaults for tests. */
+function defined(settings: object): object {
+  return Object.fromEntries(Object.entries(settings).filter(([, value]) => value !== undefined));
 }

@@ -1,0 +1,43 @@
+/**
+ * The settings of a bucket, as users write them: in cluster.yaml, and in the options of `startCluster`. The schema of the
+ * cluster file has exactly these names, or it does not compile.
+ */
+import type { Replication } from "./cluster.js";
+import type { Level } from "./limits.js";
+
+export interface LevelSettings {
+  readonly read?: Level | undefined;
+  readonly write?: Level | undefined;
+}
+
+export interface HedgeSettings {
+  /** When a slow read goes to one more replica, such as `max(p95,2ms)` or `never`. */
+  readonly after?: string | undefined;
+  /** The most additional reads, in percent of all reads. */
+  readonly budgetPercent?: number | undefined;
+}
+
+/** Editors propose these names. Any text compiles, because a name in a variable has the type `string`. */
+type OneOf<Name extends string> = Name | (string & {});
+
+type CellType = "register" | "siblings" | "counter" | "set" | "map";
+
+export interface BucketSettings {
+  /** Default: `register`. */
+  readonly type?: OneOf<CellType | "row"> | undefined;
+  /** The type of the cells, in a bucket of type `row`. */
+  readonly cells?: OneOf<CellType> | undefined;
+  readonly replication?: Replication | undefined;
+  readonly consistency?: LevelSettings | undefined;
+  readonly hedge?: HedgeSettings | undefined;
+  /** How long values live, such as `60s`. */
+  readonly ttl?: string | undefined;
+  /** Whether clients may set the timestamps of their writes, in a bucket of type `register`. */
+  readonly clientStamps?: boolean | undefined;
+  /** The path of a merge function, in a bucket of type `siblings`. For `startCluster` it is absolute. */
+  readonly merge?: string | undefined;
+  /** How long nodes collect increments to apply them together, such as `5ms`, in a bucket of type `counter`. */
+  readonly coalesce?: string | undefined;
+  /** `agreed`: a majority agrees on each write of a register, as compare-and-set and locks need it. */
+  readonly writes?: OneOf<"agreed"> | undefined;
+}
