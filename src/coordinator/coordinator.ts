@@ -221,6 +221,8 @@ export interface ReplicaCall {
    * - `pending`: no answer yet.
    */
   readonly state: "same" | "behind" | "failed" | "pending";
+  /** The owner for which this node was asked to keep a hint. */
+  readonly hintFor?: NodeId;
 }
 
 export type FailureKind =

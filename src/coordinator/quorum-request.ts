@@ -140,6 +140,7 @@ interface OwnerCall {
   answeredMs: number | undefined;
   state: ReplicaCall["state"];
   recall: Recall | undefined;
+  hintFor?: NodeId;
 }
 
 interface ReplicaCallsHost {
@@ -206,6 +207,7 @@ export class ReplicaCalls {
   /** Asks a node to keep a hint. The call is reported only while the client waits. */
   askToKeep(node: NodeId, request: KeepHint, onKept: (isKept: boolean) => void): void {
     const call = this.newCall(node, "hint");
+    call.hintFor = request.target;
     if (!this.finished) this.hintCalls.push(call);
     this.send(node, request, (reply) => {
       const isKept = reply?.kind === "keep-hint-reply" && reply.kept[0] === true;
@@ -252,13 +254,11 @@ export class ReplicaCalls {
 
   /** All calls for the client: owners first, each in the order of asking. */
   report(): ReplicaCall[] {
-    return [...this.calls, ...this.hintCalls].map(({ node, askedMs, answeredMs, role, state }) => ({
-      node,
-      askedMs,
-      answeredMs,
-      role: answeredMs === undefined ? "late" : role,
-      state,
-    }));
+    const reported = ({ node, askedMs, answeredMs, role, state, hintFor }: OwnerCall): ReplicaCall => {
+      const call = { node, askedMs, answeredMs, role: answeredMs === undefined ? "late" : role, state };
+      return hintFor === undefined ? call : { ...call, hintFor };
+    };
+    return [...this.calls, ...this.hintCalls].map(reported);
   }
 
   /** An owner that is asked a second time keeps its one entry in the report. */

@@ -165,7 +165,8 @@ function timing(asked: ReplicaCall): string {
   const [begun, ms] = [startMs(asked), tookMs(asked)];
   const start = begun === 0 ? "" : `;start=${begun}`;
   const duration = ms === undefined ? "" : `;dur=${ms}`;
-  return `${asked.node}${start}${duration};desc="${asked.role} ${asked.state}"`;
+  const owner = asked.hintFor === undefined ? "" : `;for=${asked.hintFor}`;
+  return `${asked.node}${start}${duration};desc="${asked.role} ${asked.state}"${owner}`;
 }
 
 /**

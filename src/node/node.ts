@@ -30,6 +30,7 @@ import type { Reply, Request } from "../rpc/messages.js";
 import { Turn } from "../turn.js";
 import { unreachable } from "../util/assert.js";
 import { EarlyRequests, type Timed } from "./early-requests.js";
+import { type ReplicaCopy, type ReplicasRequest, readReplicas } from "./replicas.js";
 import { type MemberOptions, type MemberParts, openParts } from "./wiring.js";
 
 /** The size of one limited queue or cache. */
@@ -168,6 +169,12 @@ export class Member {
   range(request: RangeRequest, done: (outcome: RangeOutcome) => void): void {
     this.parts.coordinators.hotKeys.record(nameOf(request.bucket, request.key), "read");
     this.serve(request, (begun, answer) => range(this.parts.coordinators.lists, begun, answer), done);
+  }
+
+  /** What each owner of a key holds, without any repair; `done` comes exactly once. */
+  replicas(request: ReplicasRequest, done: (copies: readonly ReplicaCopy[]) => void): void {
+    const { single, nodeOf } = this.parts.coordinators;
+    this.serve(request, (begun, answer) => readReplicas(single, nodeOf, begun, answer), done);
   }
 
   /** The hints that this node keeps for each owner. */

@@ -433,7 +433,7 @@ function openCoordinators({ node, incarnation, store, network }: Opened) {
   const increments = new CoalescedIncrements({ parts: many, alone: single, windowMsOf });
   const ownersOf = (row: Uint8Array) => ring.ownersOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
   const agreedCells = new AgreedCells({ ...single, call: withLateMerges(single), random, ownersOf });
-  return { single, many, lists, breaker, hotKeys, coalescedReads, increments, lostUpdates, agreedCells };
+  return { single, many, lists, breaker, hotKeys, coalescedReads, increments, lostUpdates, agreedCells, nodeOf };
 }
 
 /** What a ping reports of this node. The fields are copied one by one: spreading an object with getters is slow. */

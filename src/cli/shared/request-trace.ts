@@ -67,10 +67,20 @@ function milliseconds(durationMs: number): string {
 
 /** The replicas in the Server-Timing header of an answer. */
 export function serverTimingLines(header: string): TraceLine[] {
-  return parseServerTiming(header).map(({ node, askedMs, ms, role, state }) => {
+  const entries = header.split(", ");
+  return parseServerTiming(header).map(({ node, askedMs, ms, role, state }, index) => {
     const endMs = ms === undefined ? undefined : askedMs + ms;
-    return { node, startMs: askedMs, endMs, isHedge: role === "hedge", note: toldOf(role, state) };
+    const owner = /;for=([^;]+)/.exec(entries[index] ?? "")?.[1];
+    const note = role === "hint" || owner !== undefined ? hintText(state, owner) : toldOf(role, state);
+    return { node, startMs: askedMs, endMs, isHedge: role === "hedge", note };
   });
+}
+
+/** Nodes of earlier releases do not say for which owner a hint is. */
+function hintText(state: string, owner: string | undefined): string {
+  const whom = owner === undefined ? "an owner that has missed it" : shown(owner);
+  if (state === "pending") return `asked to keep it for ${whom}, no answer yet`;
+  return state === "failed" ? `could not keep it for ${whom}` : `keeps it for ${whom}`;
 }
 
 /** The role `late` is left out: a write calls all replicas and waits for some. The others are not slow. */
