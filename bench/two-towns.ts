@@ -1,4 +1,4 @@
-/** Two datacenters of three hosts each, set up as docs/datacenters.md says, with a long line between them. */
+/** Two datacenters of three hosts each, set up as docs/deployment.md says, with a long line between them. */
 import { type ChildProcess, execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";

@@ -3,7 +3,7 @@
  *
  * The state of an order and the events that tell of it are one value in an agreed bucket. So both are written, or none.
  * Each event is published at least once, also if the shop is killed between two steps. A receiver that keeps the ids of
- * the events with its own state applies each once. docs/outbox.md says why the steps have this order.
+ * the events with its own state applies each once. docs/agreement.md says why the steps have this order.
  *
  *     buckets:
  *       orders: { type: register, writes: agreed }

@@ -1,5 +1,5 @@
 /**
- * A shop that sells tea, and a stock that hears of each sale by an event: docs/outbox.md.
+ * A shop that sells tea, and a stock that hears of each sale by an event: docs/agreement.md.
  *
  *     node examples/shop.js http://127.0.0.1:8101
  */

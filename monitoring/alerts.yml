@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. They expect a job named murmur that scrapes the nodes: docs/monitoring.md.
+# Alert rules for Prometheus. They expect a job named murmur that scrapes the nodes: docs/metrics.md.
 groups:
   - name: murmurdb
     rules:

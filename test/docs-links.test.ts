@@ -3,7 +3,7 @@
  * of YAML can be read.
  */
 import assert from "node:assert/strict";
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
@@ -13,6 +13,7 @@ const root = fileURLToPath(new URL("../../", import.meta.url));
 const PAGES = [
   "README.md",
   "CONTRIBUTING.md",
+  "CHANGELOG.md",
   ...readdirSync(join(root, "docs")).flatMap((name) => (name.endsWith(".md") ? `docs/${name}` : [])),
 ];
 const textOf = (page: string) => readFileSync(join(root, page), "utf8");
@@ -37,6 +38,19 @@ test("every link leads to a file and a heading that exist", () => {
       if (!existsSync(join(root, target))) return `${page}: ${link}`;
       return anchor === undefined || anchorsOf(target).includes(anchor) ? [] : `${page}: ${link}`;
     }),
+  );
+  assert.deepEqual(dead, []);
+});
+
+test("every page that code, messages or shipped files name exists", () => {
+  const shipped = ["deploy", "monitoring", "examples"].flatMap((folder) =>
+    readdirSync(join(root, folder), { recursive: true, encoding: "utf8" }).map((name) => `${folder}/${name}`),
+  );
+  const files = [...FILES, ...shipped, "cluster.yaml"].filter((file) => statSync(join(root, file)).isFile());
+  const dead = files.flatMap((file) =>
+    [...textOf(file).matchAll(/(docs\/[a-z-]+\.md)(?:#([\w-]+))?/g)].flatMap(([link, page = "", anchor]) =>
+      PAGES.includes(page) && (anchor === undefined || anchorsOf(page).includes(anchor)) ? [] : `${file}: ${link}`,
+    ),
   );
   assert.deepEqual(dead, []);
 });

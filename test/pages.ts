@@ -3,22 +3,9 @@
  *
  * `node dist/test/pages.js` writes them again; pages.test.ts checks that they are up to date.
  */
-import { readFileSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath, pathToFileURL } from "node:url";
-import { LIMIT_PAIRS } from "../src/cluster-file/rules.js";
-import {
-  CORE_LIMITS,
-  EDGE_LIMITS,
-  HOUR_MS,
-  KIB,
-  type Limit,
-  MERGE_LIMITS,
-  MIB,
-  MINUTE_MS,
-  RELAY_LIMITS,
-  SECOND_MS,
-  YEAR_MS,
-} from "../src/config/limits.js";
+import { HOUR_MS, KIB, LIMITS, MIB, MINUTE_MS, SECOND_MS, YEAR_MS } from "../src/config/limits.js";
 import { METRIC_GROUPS } from "../src/real/metrics.js";
 
 export const ROOT = new URL("../../", import.meta.url);
@@ -26,11 +13,7 @@ export const ROOT = new URL("../../", import.meta.url);
 /** By page: the content of its tables, by name. */
 export const TABLES: Readonly<Record<string, Readonly<Record<string, () => string>>>> = {
   "docs/limits.md": {
-    edge: () => limitsTable(EDGE_LIMITS),
-    core: () => limitsTable(CORE_LIMITS),
-    relay: () => limitsTable(RELAY_LIMITS),
-    merge: () => limitsTable(MERGE_LIMITS),
-    pairs: pairsTable,
+    limits: limitsTable,
   },
   "docs/metrics.md": { metrics: metricsTables },
 };
@@ -50,36 +33,28 @@ export function pageText(page: string): string {
   return readFileSync(new URL(page, ROOT), "utf8");
 }
 
-function limitsTable(limits: Readonly<Record<string, Limit>>): string {
-  const rows = Object.entries(limits).map(([name, { value, least, most, reason }]) => [
-    `\`${name}\``,
-    withUnit(name, value),
-    `${withUnit(name, least)} to ${withUnit(name, most)}`,
-    reason,
-  ]);
-  return tableOf(["limit", "default", "from, to", "why"], rows);
-}
+/** The limits that people set are those that another page or an alert names, and these. */
+const SIZES = ["keyBytesMax", "valueBytesMax", "batchItemsMax", "batchBytesMax", "listKeysMax", "rangeItemsMax"];
 
-function pairsTable(): string {
-  const rows = LIMIT_PAIRS.map(([smaller, larger, times, why]) => [
-    `\`${larger}\``,
-    times === 1 ? `\`${smaller}\`` : `${times} times \`${smaller}\``,
-    why,
-  ]);
-  return tableOf(["limit", "is at least", "why"], rows);
+function limitsTable(): string {
+  const pages = readdirSync(new URL("docs/", ROOT)).filter(
+    (name) => name.endsWith(".md") && !/^(limits|client)/.test(name),
+  );
+  const texts = [...pages.map((name) => `docs/${name}`), "monitoring/alerts.yml"].map(pageText);
+  const words = new Set([...SIZES, ...texts.join(" ").split(/\W+/)]);
+  const rows = Object.entries(LIMITS)
+    .filter(([name]) => words.has(name))
+    .map(([name, { value, reason }]) => [`\`${name}\``, withUnit(name, value), reason]);
+  return tableOf(["limit", "default", "why"], rows);
 }
 
 function metricsTables(): string {
   const parts = Object.entries(METRIC_GROUPS).map(([heading, metrics]) => {
-    const rows = Object.entries(metrics).map(([name, { kind, labels, help }]) => [
+    const rows = Object.entries(metrics).map(([name, { labels, help }]) => [
       `\`${name}\``,
-      kind,
-      Object.entries(labels)
-        .map(([label, values]) => `\`${label}\`: ${values}`)
-        .join("; "),
-      help,
+      [help, ...Object.entries(labels).map(([label, values]) => `\`${label}\`: ${values}.`)].join(" "),
     ]);
-    return `\n## ${heading}\n\n${tableOf(["metric", "kind", "labels", "tells"], rows)}`;
+    return `\n## ${heading}\n\n${tableOf(["metric", "tells, with its labels"], rows)}`;
   });
   return parts.join("");
 }
@@ -102,11 +77,11 @@ const TIMES: readonly (readonly [string, number])[] = [
   ["s", SECOND_MS],
 ];
 
-/** The value as written in the file, and in a larger unit. */
+/** The value in the largest unit that fits. */
 function withUnit(name: string, value: number): string {
   const units = name.includes("Bytes") ? BYTES : /Ms(Max|Min)?$/.test(name) ? TIMES : [];
   const fitting = units.find(([, size]) => value >= size && value % size === 0);
-  return fitting === undefined ? String(value) : `${value} (${value / fitting[1]} ${fitting[0]})`;
+  return fitting === undefined ? String(value) : `${value / fitting[1]} ${fitting[0]}`;
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {

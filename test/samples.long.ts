@@ -11,7 +11,7 @@ import type { ClusterConfig } from "../src/config/cluster.js";
 import { freePorts } from "../src/testing/processes.js";
 import { startCluster, type TestCluster } from "../src/testing/start-cluster.js";
 import { MAIN_FILE as MAIN } from "./process-cluster.js";
-import { FOR_RUNNER, samples } from "./samples.js";
+import { samples } from "./samples.js";
 
 /** Inside the package, so that `murmurdb/…` is this checkout. */
 const folder = fileURLToPath(new URL("./samples/", import.meta.url));
@@ -53,7 +53,7 @@ function runs([command]: readonly string[]): boolean {
   return spawnSync("sh", ["-c", `command -v ${command}`]).status === 0;
 }
 
-for (const [name, code] of [...samples()].filter(([name]) => isShort(name) && !FOR_RUNNER.test(name))) {
+for (const [name, code] of [...samples()].filter(([name]) => isShort(name))) {
   const words = COMMANDS[extname(name).slice(1)] as readonly string[];
   test(`the sample ${name} runs`, { skip: !runs(words) }, async () => {
     const file = join(folder, name);

@@ -15,9 +15,6 @@ const FENCE = /^```\w*\n(.*?)^```$/gms;
 /** Code that readers can run: it imports the package. */
 const IMPORT = /from ['"]murmurdb/;
 
-/** Samples for test runners that are no dependencies of this project. */
-export const FOR_RUNNER = /\.(jest|vitest)\./;
-
 /** The samples by name. Throws if code that imports the package is not marked as a sample. */
 export function samples(): Map<string, string> {
   const pages = ["README.md", ...readdirSync(join(ROOT, "docs")).map((name) => join("docs", name))];
@@ -40,5 +37,5 @@ export function samples(): Map<string, string> {
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
   const [folder] = process.argv.slice(2) as [string];
-  for (const [name, code] of samples()) if (!FOR_RUNNER.test(name)) writeFileSync(join(folder, name), code);
+  for (const [name, code] of samples()) writeFileSync(join(folder, name), code);
 }

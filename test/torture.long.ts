@@ -1,4 +1,4 @@
-/** Two minutes of every kind of fault on real processes; see docs/torture.md. */
+/** Two minutes of every kind of fault on real processes; see CONTRIBUTING.md. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { textOf } from "./torture/report.js";

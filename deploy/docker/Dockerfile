@@ -2,7 +2,7 @@
 #
 #   npm pack && docker build -t murmurdb -f deploy/docker/Dockerfile .
 #
-# docs/docker.md tells how to run it.
+# docs/deployment.md tells how to run it.
 
 # This stage has a compiler, for machines without a prebuilt SQLite binding.
 FROM node:24 AS install

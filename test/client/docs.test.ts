@@ -33,7 +33,8 @@ test("the code samples of docs/client.md type-check without other types, and run
     const folder = join(cluster.folder, "project");
     mkdirSync(join(folder, "node_modules"), { recursive: true });
     symlinkSync(root, join(folder, "node_modules", "murmurdb"));
-    const samples = [...readFileSync(join(root, "docs", "client.md"), "utf8").matchAll(/```ts\n(.*?)```/gs)];
+    const pages = ["client.md", "agreement.md"].map((page) => readFileSync(join(root, "docs", page), "utf8"));
+    const samples = [...pages.join("").matchAll(/```ts\n(.*?)```/gs)];
     assert.ok(samples.length >= 4);
     const program = [HEAD, ...samples.map(([, code]) => code), "await db.close();"].join("\n");
     writeFileSync(join(folder, "console.d.ts"), "declare const console: { log(...words: unknown[]): void };\n");

@@ -1,7 +1,6 @@
 /** Locks of real processes, and examples/outbox.js, on real nodes. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { readFileSync } from "node:fs";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
@@ -70,11 +69,8 @@ test("of many leaders at once there is one, and all others follow", async () => 
   assert.deepEqual(tokens, rising);
 });
 
-test("the example of docs/outbox.md runs, and counts each sale once", async () => {
+test("the example of the outbox runs, and counts each sale once", async () => {
   const root = fileURLToPath(new URL("../../../", import.meta.url));
-  const page = readFileSync(`${root}docs/outbox.md`, "utf8");
-  const [, code = "not found"] = /```js\n(.*?)```/s.exec(page) ?? [];
-  assert.ok(readFileSync(`${root}examples/shop.js`, "utf8").includes(code), "the page shows the example as it is");
   for (const count of [2, 4]) {
     const ran = await promisify(execFile)(process.execPath, [`${root}examples/shop.js`, cluster.url("n1")]);
     assert.equal(ran.stdout, `ordered: ${count}, sold: ${count}\n`);

@@ -5,7 +5,7 @@
  *     npm run mutants -- NAME ...          these alone
  *     npm run mutants -- --fresh           without the record: the first of 500 seeds that kills, small runs first
  *     npm run mutants -- --seeds 50        looks at these first seeds only
- *     npm run mutants -- --write           and write the record, and the table in docs/simulation.md
+ *     npm run mutants -- --write           and write the record
  *
  * The exit code is 1 when a mutant survives, and when a seed fails without a defect.
  */

@@ -1,4 +1,4 @@
-/** docs/a-put.md names the functions that run for a PUT, in files that exist: three nodes in this process show it. */
+/** docs/architecture.md names the functions that run for a PUT, in files that exist: three nodes in this process show it. */
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { Session } from "node:inspector/promises";
@@ -14,12 +14,9 @@ const SILENT = { info() {}, warn() {}, error() {} };
 
 /** The steps of the page: a file and a function each. */
 function steps(): string[] {
-  const page = readFileSync(join(ROOT, "docs/a-put.md"), "utf8");
-  return page.split("\n").flatMap((line) => {
-    const [, number, files = "", name = ""] = line.split("|").map((cell) => cell.trim());
-    if (!/^\d+$/.test(number ?? "")) return [];
-    return [...files.matchAll(/`(.*?)\.ts`/g)].map(([, file]) => `${file} ${name.replaceAll("`", "")}`);
-  });
+  const page = readFileSync(join(ROOT, "docs/architecture.md"), "utf8");
+  const [, block = ""] = /^```put\n(.*?)^```/ms.exec(page) ?? [];
+  return [...block.matchAll(/^(\S+)\.ts (\w+)/gm)].map(([, file, name]) => `${file} ${name}`);
 }
 
 test("a PUT takes the way that the docs describe", async () => {
@@ -56,7 +53,7 @@ test("a PUT takes the way that the docs describe", async () => {
           .map(({ functionName }) => `${url.split("/dist/src/")[1]?.replace(/\.js$/, "")} ${functionName}`),
       ),
     );
-    assert.ok(steps().length > 20);
+    assert.ok(steps().length > 15);
     assert.deepEqual(
       steps().filter((step) => !called.has(step)),
       [],

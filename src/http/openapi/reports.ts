@@ -171,7 +171,7 @@ const CONFLICTS = report("Conflicts", {
         bucket: text("Its bucket."),
         key: text("The key."),
         sort: text("The sort key, in a row bucket."),
-        kind: { type: "string", enum: ["stale", "blind", "beaten", "apart"], description: "See docs/conflicts.md." },
+        kind: { type: "string", enum: ["stale", "blind", "beaten", "apart"], description: "See docs/types.md." },
         at: text("When it was noticed, as in RFC 3339."),
         lost: STAMP,
         kept: STAMP,
