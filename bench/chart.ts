@@ -4,6 +4,7 @@
  * The axis begins at zero, so that lengths compare like values. If the values differ too much it is logarithmic, and
  * says so. The chart has its own colours and a light background, so it looks the same in a browser and in a README.
  */
+import { escaped, tickText } from "../src/cli/bench/svg.js";
 import type { Spread } from "./spread.js";
 
 export interface Bar {
@@ -113,14 +114,4 @@ function barMark({ label, spread, text, isReference }: Bar, scale: Scale, leftPx
     spread.least === spread.most ? "" : `<path class="whisker" d="${whisker}"/>`,
     `<text x="${(Math.max(Number(end), Number(most)) + 6).toFixed(1)}" y="${middlePx + 4}">${escaped(text)}</text>`,
   ].join("");
-}
-
-export function tickText(tick: number): string {
-  return tick.toLocaleString("en-US", { maximumSignificantDigits: 6 });
-}
-
-const ENTITIES: Readonly<Record<string, string>> = { "&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;" };
-
-export function escaped(text: string): string {
-  return text.replace(/[&<>"]/g, (character) => ENTITIES[character] ?? character);
 }

@@ -10,10 +10,10 @@
  * that does nothing.
  */
 import { DEFAULT_LIMITS, type Limits } from "../src/config/limits.js";
-import { NEVER_SENT, NO_ROOM } from "../src/load/http.js";
 import type { LoadPlan } from "../src/load/plan.js";
 import { LoadProcess } from "../src/load/process.js";
 import { type LoadReport, merged } from "../src/load/report.js";
+import { NEVER_SENT, NO_ROOM } from "../src/load/sender.js";
 import { startCluster } from "../src/testing/start-cluster.js";
 import type { TestCluster } from "../src/testing/test-cluster.js";
 import { closingAfter } from "./closing.js";
@@ -103,16 +103,15 @@ async function generatorMost({ warmUpMs }: Sizes): Promise<number> {
       underWayMax: CLOSED_UNDER_WAY,
     } as const;
     await load.run(closed);
-    const { errors, seconds } = await load.run(closed);
-    return errors.reduce((sum, [, count]) => sum + count, 0) / seconds;
+    const { answered, seconds } = await load.run(closed);
+    return answered / seconds;
   });
 }
 
 function planFor(urls: readonly string[], keys: number): LoadPlan {
   return {
     ...{ urls, bucket: "overload", keys, distribution: "uniform", valueBytes: 100, readShare: 0.5 },
-    readQuery: `r=QUORUM&timeout=${TIMEOUT_MS}ms`,
-    writeQuery: `w=QUORUM&timeout=${TIMEOUT_MS}ms`,
+    ...{ via: "http", readLevel: "QUORUM", writeLevel: "QUORUM", deadlineMs: TIMEOUT_MS },
     ...{ arrivals: { kind: "each" }, lastingMs: 0, timeoutMs: 5 * TIMEOUT_MS, underWayMax: 32, seed: "overload" },
   };
 }
@@ -213,7 +212,7 @@ function rowOf(factor: number, { report, rssMib, nodesCores }: Sample, best: num
   const failed = (isKind: (code: string) => boolean) =>
     errors.reduce((sum, [code, count]) => sum + (isKind(code) ? count : 0), 0) / seconds;
   const neverSent = failed((code) => NOT_SENT.has(code));
-  const all = merged([report.reads, report.writes]);
+  const all = merged([...report.readRounds, report.writes]);
   return {
     load: `${factor} x`,
     "due/s": good + failed(() => true),

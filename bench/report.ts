@@ -5,8 +5,8 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { availableParallelism, loadavg } from "node:os";
 import { join } from "node:path";
+import { type CurvePanel, curveChart } from "../src/cli/bench/svg.js";
 import { barChart } from "./chart.js";
-import { type CurvePanel, curveChart } from "./curves.js";
 import type { Spread } from "./spread.js";
 
 /** How much of a bench to run. */

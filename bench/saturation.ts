@@ -1,78 +1,36 @@
 /**
- * When does hedging begin to hurt? Measures the latency at a quarter, a half, three quarters and nine tenths of the
- * machine's capacity, with hedging off and on, while one replica stops for 150 ms each second. A hedged request is
- * extra work, and a loaded cluster has enough of that.
+ * When does hedging begin to hurt? Runs `murmur bench --compare --fault stall` at a quarter, a half, three quarters and
+ * nine tenths of the machine's capacity. A hedged request is extra work, and a loaded cluster has enough of that.
  */
-import { allErrors, extraReadsPercent, summed } from "../src/load/report.js";
-import { closingAfter } from "./closing.js";
-import type { BenchOptions, Result, Row } from "./report.js";
-import { TailBench } from "./tail-bench.js";
-import { STOPS } from "./tail-faults.js";
-import { allReads, type Pair, panelOf, SIDES, type SideName } from "./tail-result.js";
+import { panelOf } from "../src/cli/bench/describe.js";
+import { FAULT_TEXTS } from "../src/cli/bench/own-cluster.js";
+import type { Judged } from "../src/cli/bench/verdict.js";
+import { COLUMNS, compare, rowsOf } from "./hedging.js";
+import type { BenchOptions, Result } from "./report.js";
 
 const SHARES = [0.25, 0.5, 0.75, 0.9];
-const PERCENTILES = [
-  ["p50 ms", 0.5],
-  ["p99 ms", 0.99],
-  ["p99.9 ms", 0.999],
-] as const;
-
-interface Load {
-  readonly share: number;
-  readonly perSecond: number;
-  readonly rounds: Pair[];
-}
+const TINY_PER_SECOND = 400;
 
 export async function run(options: BenchOptions): Promise<Result> {
-  const { tiny, quick, onProgress: say = () => {} } = options;
-  return closingAfter(async (keep) => {
-    const bench = await TailBench.start(options, keep);
-    const [rounds, lastingMs] = tiny ? [1, 200] : quick ? [1, 2_000] : [3, 4_000];
-    const most = tiny ? 1_000 : bench.mostPerSecond;
-    const loads: Load[] = SHARES.map((share) => ({ share, perSecond: Math.round(share * most), rounds: [] }));
-    for (let round = 0; round < rounds; round++) {
-      for (const { perSecond, rounds: done } of loads) {
-        say(`round ${round + 1} of ${rounds} at ${perSecond}/s`);
-        done.push(await bench.compare({ perSecond, lastingMs }, STOPS, round));
-      }
-    }
-    return {
-      name: "saturation",
-      command: "npm run bench -- saturation",
-      title: `QUORUM reads over load, hedging off and on, 5 nodes: ${STOPS.name}`,
-      columns: [
-        { name: "of the most", isLabel: true },
-        { name: "hedging", isLabel: true },
-        ...["reads/s", ...PERCENTILES.map(([name]) => name), "extra reads %", "refused", "errors"].map((name) => ({
-          name,
-        })),
-      ],
-      rows: loads.flatMap((load) => SIDES.map((side) => rowOf(load, side))),
-      notes: [
-        `${rounds} alternating rounds of ${(lastingMs / 1000).toFixed(1)} s, open loop; capacity in a closed loop: ${bench.mostPerSecond.toFixed(0)} reads/s.`,
-        "Percentiles are of all rounds together; those with fewer than ten samples above are left out.",
-      ],
-      panels: loads.map(({ share, perSecond, rounds: done }) => panelOf(`${percent(share)}: ${perSecond}/s`, done)),
-    };
-  });
-}
-
-function rowOf({ share, perSecond, rounds }: Load, name: SideName): Row {
-  const reads = allReads(rounds, name);
-  const sides = rounds.map((round) => round[name]);
-  const counts = summed(sides.map((side) => side.counts));
-  const errors = [...allErrors(sides.map(({ report }) => report)).values()];
+  const { tiny, quick } = options;
+  const seconds = tiny ? 1 : quick ? 3 : 10;
+  // The warm-up of a run finds the capacity.
+  const most = tiny ? TINY_PER_SECOND : ((await compare("none", 100, seconds, options)).mostPerSecond ?? 0);
+  const runs: Array<{ readonly load: string; readonly result: Judged }> = [];
+  for (const share of tiny ? [0.5] : SHARES) {
+    const rate = Math.round(share * most);
+    runs.push({ load: `${100 * share} %: ${rate}/s`, result: await compare("stall", rate, seconds, options) });
+  }
   return {
-    "of the most": percent(share),
-    hedging: name,
-    "reads/s": perSecond,
-    ...Object.fromEntries(PERCENTILES.map(([percentile, part]) => [percentile, reads.quantile(part)])),
-    "extra reads %": extraReadsPercent(counts),
-    refused: counts.hedges.get("refused") ?? 0,
-    errors: errors.reduce((sum, count) => sum + count, 0),
+    name: "saturation",
+    command: "npm run bench -- saturation",
+    title: `Reads over load, without hedging and with it: ${FAULT_TEXTS.stall}`,
+    columns: [{ name: "of the most", isLabel: true }, ...COLUMNS],
+    rows: runs.flatMap(({ load, result }) => rowsOf(result).map((row) => ({ "of the most": load, ...row }))),
+    notes: [
+      `${seconds} s for each side, in turns, open loop; capacity in a closed loop: ${most} reads/s.`,
+      ...runs.map(({ load, result }) => `${load}: ${result.verdict.sentence}`),
+    ],
+    panels: runs.map(({ load, result }) => ({ ...panelOf(result), title: load })),
   };
-}
-
-function percent(share: number): string {
-  return `${100 * share} %`;
 }

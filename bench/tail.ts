@@ -1,41 +1,31 @@
 /**
- * Tail latency: hedging off and on, in a cluster of real processes without faults, with a replica that stops, and
- * with replicas that answer late.
- *
- * Five nodes, three replicas, QUORUM reads in an open loop: requests are due on a Poisson schedule, whether or not
- * the last one was answered, and are timed from the moment when they were due. All settings are the defaults. Both
- * sides of a round have the same fault, keys and schedule, and take turns at going first.
+ * Tail latency with hedging off and on: `murmur bench --compare --fault …`, once for each fault, in one table and one
+ * picture.
  */
-import { closingAfter } from "./closing.js";
+import { panelOf, settingLines } from "../src/cli/bench/describe.js";
+import { FAULT_TEXTS } from "../src/cli/bench/own-cluster.js";
+import type { Fault } from "../src/cli/bench/settings.js";
+import type { Judged } from "../src/cli/bench/verdict.js";
+import { COLUMNS, compare, rowsOf } from "./hedging.js";
 import type { BenchOptions, Result } from "./report.js";
-import { TailBench } from "./tail-bench.js";
-import { FAULTS } from "./tail-faults.js";
-import { type Arm, type TailPlan, tailResult } from "./tail-result.js";
-
-const CPU_SHARE = 0.25;
-const PER_SECOND_MAX = 2000;
-const ROUND_MS = 5_000;
 
 export async function run(options: BenchOptions): Promise<Result> {
-  const say = options.onProgress ?? (() => {});
-  return closingAfter(async (keep) => {
-    const bench = await TailBench.start(options, keep);
-    const plan = planOf(options, bench.mostPerSecond);
-    const arms: Arm[] = FAULTS.map((fault) => ({ fault, rounds: [] }));
-    for (let round = 0; round < plan.rounds; round++) {
-      for (const { fault, rounds } of arms) {
-        say(`round ${round + 1} of ${plan.rounds} at ${plan.perSecond}/s: ${fault.name}`);
-        rounds.push(await bench.compare(plan, fault, round));
-      }
-    }
-    return tailResult(arms, plan, bench.base.keys);
-  });
-}
-
-function planOf({ quick, tiny }: BenchOptions, mostPerSecond: number): TailPlan {
-  const most = { mostPerSecond };
-  if (tiny) return { ...most, rounds: 1, perSecond: 400, lastingMs: 150 };
-  const perSecond = Math.min(PER_SECOND_MAX, Math.max(50, 50 * Math.floor((mostPerSecond * CPU_SHARE) / 50)));
-  if (quick) return { ...most, rounds: 2, perSecond, lastingMs: 2_000 };
-  return { ...most, rounds: 5, perSecond, lastingMs: ROUND_MS };
+  const faults: readonly Fault[] = options.tiny ? ["late"] : ["none", "stall", "late"];
+  const [rate, seconds] = options.tiny ? [200, 1] : [1000, options.quick ? 11 : 20];
+  const runs: Array<{ readonly fault: string; readonly result: Judged }> = [];
+  for (const fault of faults)
+    runs.push({ fault: FAULT_TEXTS[fault], result: await compare(fault, rate, seconds, options) });
+  const settings = settingLines(runs[0]?.result as Judged).filter(([subject]) => subject !== "fault");
+  return {
+    name: "tail",
+    command: "npm run bench -- tail",
+    title: `How long reads took, ${rate} a second, without hedging and with it`,
+    columns: [{ name: "fault", isLabel: true }, ...COLUMNS],
+    rows: runs.flatMap(({ fault, result }) => rowsOf(result).map((row) => ({ fault, ...row }))),
+    notes: [
+      ...settings.map(([subject, text]) => `${subject}: ${text}`),
+      ...runs.map(({ fault, result }) => `${fault}: ${result.verdict.sentence}`),
+    ],
+    panels: runs.map(({ fault, result }) => ({ ...panelOf(result), title: fault })),
+  };
 }

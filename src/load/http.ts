@@ -7,7 +7,9 @@
  */
 import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
-import type { LoadPlan } from "./plan.js";
+import { parseServerTiming } from "../client/values.js";
+import { keyName, type LoadPlan } from "./plan.js";
+import { type Ended, type LoadRequest, NO_ANSWER, NO_VALUE, type Sender, type Trouble } from "./sender.js";
 
 export interface Answer {
   readonly status: number;
@@ -15,11 +17,14 @@ export interface Answer {
   readonly isLast: boolean;
   /** The beginning of the body, if the answer is an error. */
   readonly text: string;
+  /** Its `Server-Timing`, if that tells of a hedge. */
+  readonly timing?: string;
 }
 
 const TEXT_CHARACTERS_MAX = 4096;
 const HEAD_BYTES_MAX = 65_536;
 const HEAD_END = "\r\n\r\n";
+const HEDGED_TIMING = /\r\nserver-timing: *([^\r]*"(?:hedge|late) [^\r]*)/i;
 
 /** The missing part of a body: a number of bytes, chunks, or everything until the connection ends. */
 type Rest = number | "chunks" | "all";
@@ -31,6 +36,7 @@ export class AnswerReader {
   private isLast = false;
   private rest: Rest = 0;
   private text = "";
+  private timing: string | undefined;
   /** The part of a chunked body that is not read yet, and the missing length of the current chunk. */
   private chunks = "";
   private chunkLeft = 0;
@@ -55,6 +61,7 @@ export class AnswerReader {
     if (!head.startsWith("HTTP/1.1 ")) return false;
     this.status = Number(head.slice(9, 12));
     this.isLast = /\r\nconnection: *close\r\n/i.test(head);
+    this.timing = HEDGED_TIMING.exec(head)?.[1];
     const length = /\r\ncontent-length: *(\d+)\r\n/i.exec(head)?.[1];
     if (this.status === 204 || this.status === 304) this.rest = 0;
     else if (length !== undefined) this.rest = Number(length);
@@ -91,9 +98,10 @@ export class AnswerReader {
   }
 
   private whole(): Answer {
-    const { status, isLast, rest, text } = this;
+    const { status, isLast, rest, text, timing } = this;
     Object.assign(this, { head: "", status: 0, isLast: false, rest: 0, text: "", chunks: "", chunkLeft: 0 });
-    return { status, isLast: isLast || rest === "all", text };
+    const answer = { status, isLast: isLast || rest === "all", text };
+    return timing === undefined ? answer : { ...answer, timing };
   }
 }
 
@@ -167,30 +175,8 @@ class Connection {
   }
 }
 
-/** Undefined after a success, else the code of a node's problem or a network error, or one of the codes below. */
-export type Trouble = string | undefined;
-
-/** The time was over before an answer came. */
-export const NO_ANSWER = "no-answer";
-/** Too many requests were under way until its time was over. */
-export const NEVER_SENT = "never-sent";
-/** Too many requests were under way when it was due, and the plan does not let it wait (`failsBeyondMax`). */
-export const NO_ROOM = "no-room";
-
-/** Requests that got no answer. Their durations count as latencies, because a client would have waited so long. */
-export const SILENT: ReadonlySet<string> = new Set([NO_ANSWER, NEVER_SENT, "timeout"]);
-
-export interface LoadRequest {
-  readonly target: number;
-  readonly method: "GET" | "PUT";
-  readonly path: string;
-  readonly body?: Buffer;
-}
-
 /** Errors of a connection that the node has closed. */
 const CLOSED: ReadonlySet<string> = new Set(["ECONNRESET", "EPIPE"]);
-
-type Ended = (trouble: Trouble) => void;
 
 /** A node, and its idle connections, the most recently used last. */
 interface Target {
@@ -208,10 +194,18 @@ interface Target {
 /** Opening a connection takes longer than a request. If too many were opened at once, all of them would be late. */
 const OPENING_MAX = 32;
 
-export class LoadHttpClient {
+export class LoadHttpClient implements Sender {
+  readonly hedges = 0;
   private readonly targets: readonly Target[];
+  private readonly path: string;
+  private readonly readQuery: string;
+  private readonly writeQuery: string;
 
-  constructor({ urls, ca, token }: LoadPlan) {
+  constructor({ urls, ca, token, bucket, readLevel, writeLevel, deadlineMs }: LoadPlan, hedge: string | undefined) {
+    const timeout = deadlineMs === undefined ? undefined : `${deadlineMs}ms`;
+    this.path = `/v1/buckets/${bucket}/keys/`;
+    this.readQuery = queryOf({ r: readLevel, hedge, timeout });
+    this.writeQuery = queryOf({ w: writeLevel, timeout });
     const authorization = token === undefined ? "" : `Authorization: Bearer ${token}\r\n`;
     this.targets = urls.map((url) => {
       const { protocol, hostname, port, host } = new URL(url);
@@ -228,12 +222,11 @@ export class LoadHttpClient {
   }
 
   /** Whether a connection to this node is idle or may be opened now. */
-  hasLine(target: number): boolean {
+  hasRoom(target: number): boolean {
     const { idle, opening } = this.targets[target] as Target;
     return idle.length > 0 || opening < OPENING_MAX;
   }
 
-  /** Sends a request. `ended` is called exactly once, after `restMs` at the latest. */
   ask(question: LoadRequest, restMs: number, ended: Ended): void {
     const target = this.targets[question.target] as Target;
     let connection: Connection | undefined;
@@ -241,17 +234,17 @@ export class LoadHttpClient {
       connection?.close();
       ended(NO_ANSWER);
     }, restMs);
-    const end = (trouble: Trouble) => {
+    const end: Ended = (trouble, replicas) => {
       clearTimeout(timer);
-      ended(trouble);
+      ended(trouble, replicas);
     };
     const send = () => {
       connection = idleConnection(target) ?? open(target);
       const used = connection;
-      used.ask(headOf(question, target.headers), question.body, {
+      used.ask(this.headOf(question, target), question.value, {
         answered: (answer) => {
           if (!answer.isLast) target.idle.push(used);
-          end(troubleOf(answer));
+          end(troubleOf(answer), answer.timing === undefined ? undefined : parseServerTiming(answer.timing));
         },
         // The node may close a connection while it is idle. That is no error: the request is sent again on another one.
         lost: (code, hadAnswered) => (hadAnswered && CLOSED.has(code) ? send() : end(code)),
@@ -262,6 +255,12 @@ export class LoadHttpClient {
 
   close(): void {
     for (const { idle } of this.targets) for (const connection of idle) connection.close();
+  }
+
+  private headOf({ rank, value }: LoadRequest, { headers }: Target): string {
+    const path = `${this.path}${keyName(rank)}`;
+    if (value === undefined) return `GET ${path}${this.readQuery} HTTP/1.1\r\n${headers}\r\n`;
+    return `PUT ${path}${this.writeQuery} HTTP/1.1\r\n${headers}Content-Length: ${value.length}\r\n\r\n`;
   }
 }
 
@@ -276,12 +275,15 @@ function open(target: Target): Connection {
   return new Connection(target, () => target.opening--);
 }
 
-function headOf({ method, path, body }: LoadRequest, headers: string): string {
-  const length = body === undefined ? "" : `Content-Length: ${body.length}\r\n`;
-  return `${method} ${path} HTTP/1.1\r\n${headers}${length}\r\n`;
+function queryOf(parameters: Readonly<Record<string, string | undefined>>): string {
+  const given = Object.entries(parameters).flatMap(([name, value]) =>
+    value === undefined ? [] : `${name}=${encodeURIComponent(value)}`,
+  );
+  return given.length === 0 ? "" : `?${given.join("&")}`;
 }
 
 function troubleOf({ status, text }: Answer): Trouble {
+  if (status === 404) return NO_VALUE;
   return status >= 200 && status < 300 ? undefined : (codeOf(text) ?? `status ${status}`);
 }
 

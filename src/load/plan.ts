@@ -20,9 +20,30 @@ type Arrivals =
 
 export type Distribution = "uniform" | "zipfian";
 
+/**
+ * One of the things that a run measures in turns: the cluster with a hedging policy (undefined: the bucket's own), or
+ * the floor of this machine (floor.ts).
+ */
+export type Side = { readonly kind: "cluster"; readonly hedge?: string | undefined } | { readonly kind: "floor" };
+
+export const TURN_MS = 1000;
+
+/** A second of the schedule. All requests that are due in it go to one side. */
+export interface Turn {
+  /** The index of its side in the plan. */
+  readonly side: number;
+  /** The round in which its requests count; undefined: they only warm up. */
+  readonly round: number | undefined;
+}
+
 export interface LoadPlan {
-  /** Base URLs of the nodes. Each request goes to a random one. */
+  /** Base URLs of the nodes. */
   readonly urls: readonly string[];
+  /**
+   * `client`: through `MurmurClient`, which chooses the node and hedges by itself.
+   * `http`: plain HTTP to a random one of `urls`, and to no other node.
+   */
+  readonly via: "client" | "http";
   /** The access token; undefined: none is needed. */
   readonly token?: string | undefined;
   /** For `https://`: the authorities that sign the certificates of the nodes (PEM). */
@@ -34,9 +55,15 @@ export interface LoadPlan {
   readonly valueBytes: number;
   /** From 0 (writes only) to 1 (reads only). */
   readonly readShare: number;
-  /** The query of each read and of each write, without the `?`. */
-  readonly readQuery: string;
-  readonly writeQuery: string;
+  /** Undefined: the level of the bucket. */
+  readonly readLevel?: string | undefined;
+  readonly writeLevel?: string | undefined;
+  /** For `http`: how long a node may wait for the replicas. Undefined: as long as it does by default. */
+  readonly deadlineMs?: number;
+  /** Default: the cluster, with the bucket's policy. */
+  readonly sides?: readonly Side[];
+  /** One for each second of `lastingMs`. Default: all requests go to the first side, and count. */
+  readonly turns?: readonly Turn[];
   readonly arrivals: Arrivals;
   /** The time in which requests become due. After it, the run waits for the last answers. */
   readonly lastingMs: number;
@@ -61,9 +88,12 @@ export const ZIPF_EXPONENT = 0.99;
 /** The limit exists because a Zipf distribution needs a table with an entry for each key. */
 export const KEYS_MAX = 1_000_000;
 
-/** The key with this rank; 0 is the most popular. The hash of the key spreads popular keys over the nodes. */
+/**
+ * The key with this rank; 0 is the most popular. The hash of the key spreads popular keys over the nodes. The bucket may
+ * have the user's own keys too, so the name is one that only the bench uses.
+ */
 export function keyName(rank: number): string {
-  return `key-${rank}`;
+  return `murmur-bench-${rank}`;
 }
 
 /** The times at which requests are due, in order, in milliseconds since the start. */

@@ -14,7 +14,15 @@ export type LoadOrder = { readonly kind: "run"; readonly plan: LoadPlan } | { re
 
 export type LoadNews =
   | { readonly kind: "progress"; readonly progress: LoadProgress }
-  | { readonly kind: "report"; readonly report: LoadReport };
+  | { readonly kind: "reports"; readonly reports: readonly LoadReport[] };
+
+/**
+ * The generator's own collections would look like latency of the store. With a large heap it makes few small ones, and
+ * no full one in a run of the usual length.
+ */
+const HEAP_FLAGS = ["--min-semi-space-size=16", "--initial-old-space-size=256", "--no-memory-reducer"];
+
+type OnProgress = (progress: LoadProgress) => void;
 
 export class LoadProcess {
   private readonly child: ChildProcess;
@@ -22,20 +30,26 @@ export class LoadProcess {
   private onNews: (news: LoadNews) => void = () => {};
 
   constructor() {
-    this.child = fork(CHILD, { serialization: "advanced" });
+    this.child = fork(CHILD, { serialization: "advanced", execArgv: [...process.execArgv, ...HEAP_FLAGS] });
     this.exited = once(this.child, "exit");
     this.child.on("message", (news) => this.onNews(news as LoadNews));
   }
 
-  /** Runs a plan, and resolves with its report. Only one plan may run at a time. */
-  run(plan: LoadPlan, onProgress: (progress: LoadProgress) => void = () => {}): Promise<LoadReport> {
+  /** Runs a plan with one side. */
+  async run(plan: LoadPlan, onProgress?: OnProgress): Promise<LoadReport> {
+    return (await this.runSides(plan, onProgress))[0] as LoadReport;
+  }
+
+  /**
+   * Runs a plan, and resolves with a report for each side. Only one plan may run at a time. The first progress comes when
+   * the schedule begins.
+   */
+  runSides(plan: LoadPlan, onProgress: OnProgress = () => {}): Promise<readonly LoadReport[]> {
     return new Promise((resolve, reject) => {
-      const onExit = () => reject(new Error("the load generator ended without a report"));
-      this.child.once("exit", onExit);
+      void this.exited.then(() => reject(new Error("the load generator ended without a report")));
       this.onNews = (news) => {
-        if (news.kind === "progress") return onProgress(news.progress);
-        this.child.off("exit", onExit);
-        resolve(news.report);
+        if (news.kind === "progress") onProgress(news.progress);
+        else resolve(news.reports);
       };
       this.order({ kind: "run", plan });
     });
@@ -52,6 +66,7 @@ export class LoadProcess {
   }
 
   private order(order: LoadOrder): void {
-    if (this.child.connected) this.child.send(order);
+    // Errors are ignored: the process has ended then, and its exit tells that.
+    this.child.send(order, () => {});
   }
 }

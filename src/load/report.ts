@@ -1,17 +1,14 @@
 /**
- * The results of load tests: latency histograms, the report of a run, and the hedging metrics of the nodes. All of them
- * can be added up over several processes and rounds.
+ * The results of load tests: latency histograms, and the report of a run. Both can be added up over several processes
+ * and rounds.
  */
 
-import { get } from "node:http";
-import { Agent } from "node:https";
 import { assert } from "../util/assert.js";
-import type { LoadPlan } from "./plan.js";
 
 const LEAST_MS = 0.001;
 const BUCKETS_PER_DOUBLING = 64;
 /** Enough for about 70 minutes. */
-const BUCKETS = 32 * BUCKETS_PER_DOUBLING;
+export const BUCKETS: number = 32 * BUCKETS_PER_DOUBLING;
 /** A percentile is reported only if at least so many samples lie above it. With fewer, it would be chance. */
 const SAMPLES_ABOVE_MIN = 10;
 
@@ -104,25 +101,41 @@ function bucketOf(durationMs: number): number {
 }
 
 /** The geometric middle of a bucket, so that the error is the same in both directions. */
-function middleMs(bucket: number): number {
+export function middleMs(bucket: number): number {
   return LEAST_MS * 2 ** ((bucket + 0.5) / BUCKETS_PER_DOUBLING);
 }
 
-/** The results of one run, as the process of the generator sends them. */
+/** How many samples a percentile needs. */
+export function samplesFor(share: number): number {
+  return Math.round(SAMPLES_ABOVE_MIN / (1 - share));
+}
+
+/** The results of one side of a run, without its warm-up. */
 export interface LoadReport {
-  readonly reads: Counts;
+  /** Latencies from due to answered or given up, of each round. Requests that were refused are not in it. */
+  readonly readRounds: readonly Counts[];
   readonly writes: Counts;
+  /** Times from due to sent. They are the delay of the generator itself. */
   readonly waits: Counts;
   readonly errors: ReadonlyArray<readonly [code: string, count: number]>;
   readonly answered: number;
+  /** Answered reads that found no value. */
+  readonly missing: number;
+  /** Spare replicas that nodes have asked, as their answers tell. */
+  readonly nodeHedges: number;
+  /** Reads that the client has sent to a second node. */
+  readonly clientHedges: number;
+  /** The time of its turns, and of the wait for its last answers. */
   readonly seconds: number;
+  /** That wait alone. It is long if the cluster is behind the schedule. */
+  readonly overrunSeconds: number;
   /** The CPU time of the generator. */
   readonly cpuMicros: number;
   /** The 99th percentile of the delays of its event loop. */
   readonly loopLagMs: number;
 }
 
-/** The progress of a run. */
+/** The progress of a run, warm-up included. */
 export interface LoadProgress {
   readonly elapsedMs: number;
   readonly answered: number;
@@ -146,85 +159,10 @@ export function merged(counts: readonly Counts[]): Histogram {
 }
 
 /** The errors of all runs, the most frequent first. */
-export function allErrors(reports: readonly LoadReport[]): Map<string, number> {
+export function allErrors(reports: readonly Pick<LoadReport, "errors">[]): Map<string, number> {
   const errors = new Map<string, number>();
   for (const [code, count] of reports.flatMap((report) => report.errors)) {
     errors.set(code, (errors.get(code) ?? 0) + count);
   }
   return new Map([...errors].sort(([, one], [, other]) => other - one));
-}
-
-/** The reads and hedges of all nodes, from their metrics. The difference between two scrapes is the cost of a run. */
-export interface HedgeCounts {
-  readonly reads: number;
-  /** Hedged replica calls by outcome, as in the metric: sent, won, wasted, cancelled, refused. */
-  readonly hedges: ReadonlyMap<string, number>;
-}
-
-export const OUTCOMES = ["sent", "won", "wasted", "cancelled", "refused"] as const;
-
-const SCRAPE_MS_MAX = 5000;
-const READS = "murmur_reads_total";
-const HEDGES = "murmur_hedges_total";
-const SAMPLE = /^(\w+)(?:\{(.*)\})? (\S+)$/;
-const OUTCOME = /\boutcome="(\w+)"/;
-
-/** `token` and `ca`: as in the plan. */
-export async function scrape(urls: readonly string[], { token, ca }: Access = {}): Promise<HedgeCounts> {
-  const texts = await Promise.all(urls.map((url) => textOf(`${url}/metrics`, { token, ca })));
-  return countsOf(texts.join("\n"));
-}
-
-/** Adds up the samples of one or more nodes, in the text format of Prometheus. */
-export function countsOf(text: string): HedgeCounts {
-  let reads = 0;
-  const hedges = new Map<string, number>(OUTCOMES.map((outcome) => [outcome, 0]));
-  for (const line of text.split("\n")) {
-    const [, name, labels = "", value] = SAMPLE.exec(line) ?? [];
-    if (name === READS) reads += Number(value);
-    const outcome = name === HEDGES ? OUTCOME.exec(labels)?.[1] : undefined;
-    if (outcome !== undefined) hedges.set(outcome, (hedges.get(outcome) ?? 0) + Number(value));
-  }
-  return { reads, hedges };
-}
-
-/** The difference between two scrapes. */
-export function between(before: HedgeCounts, after: HedgeCounts): HedgeCounts {
-  const since = ([outcome, count]: [string, number]): [string, number] => [
-    outcome,
-    count - (before.hedges.get(outcome) ?? 0),
-  ];
-  return { reads: after.reads - before.reads, hedges: new Map([...after.hedges].map(since)) };
-}
-
-export function summed(counts: readonly HedgeCounts[]): HedgeCounts {
-  const hedges = new Map<string, number>();
-  for (const [outcome, count] of counts.flatMap((each) => [...each.hedges])) {
-    hedges.set(outcome, (hedges.get(outcome) ?? 0) + count);
-  }
-  return { reads: counts.reduce((sum, { reads }) => sum + reads, 0), hedges };
-}
-
-/** Hedged replica calls in percent of all reads. */
-export function extraReadsPercent({ reads, hedges }: HedgeCounts): number {
-  return reads === 0 ? 0 : (100 * (hedges.get("sent") ?? 0)) / reads;
-}
-
-type Access = Pick<LoadPlan, "token" | "ca">;
-
-function textOf(url: string, { token, ca }: Access): Promise<string> {
-  const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
-  const tls = url.startsWith("https:") ? { agent: new Agent({ ca }) } : {};
-  return new Promise((resolve, reject) => {
-    const request = get(url, { timeout: SCRAPE_MS_MAX, headers, ...tls }, (response) => {
-      if (response.statusCode !== 200) reject(new Error(`${url} answered ${response.statusCode}`));
-      let text = "";
-      response.setEncoding("utf8").on("data", (part: string) => {
-        text += part;
-      });
-      response.on("error", reject).on("end", () => resolve(text));
-    });
-    request.on("timeout", () => request.destroy(new Error(`${url} did not answer within ${SCRAPE_MS_MAX} ms`)));
-    request.on("error", reject);
-  });
 }

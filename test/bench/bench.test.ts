@@ -59,7 +59,7 @@ test("a picture has bars, whiskers and a logarithmic axis where values span deca
 test("a picture of distributions has every curve on the same two logarithmic axes", () => {
   const curve = {
     name: "on",
-    isReference: false,
+    kind: "subject",
     points: [
       [1, 0.5],
       [10, 0.01],
@@ -68,7 +68,7 @@ test("a picture of distributions has every curve on the same two logarithmic axe
   } as const;
   const slow = {
     name: "off",
-    isReference: true,
+    kind: "reference",
     points: [
       [2, 0.5],
       [900, 0.002],
@@ -79,9 +79,9 @@ test("a picture of distributions has every curve on the same two logarithmic axe
   const svg = chartText({ ...SMALL, panels }, MEASURED);
   assert.match(svg, /b &amp; c/);
   const ticks = svg.match(/text-anchor="(?:middle|end)">[^<]+/g)?.map((text) => text.replace(/.*>/, ""));
-  const panel = ["1", "10", "100", "1,000", "0.1 %", "1 %", "10 %", "100 %", "off", "on"];
+  const panel = ["1 ms", "10 ms", "100 ms", "1,000 ms", "0.1 %", "1 %", "10 %", "100 %"];
   assert.deepEqual(ticks, [...panel, ...panel]);
-  const paths = svg.match(/ d="[^"]+/g)?.map((path) => path.match(/[ML]/g)?.join(""));
+  const paths = svg.match(/class="curve \w+" d="[^"]+/g)?.map((path) => path.match(/[ML]/g)?.join(""));
   assert.deepEqual(paths, ["ML", "ML", "ML", "ML"], "where nothing is above, a curve ends");
 });
 

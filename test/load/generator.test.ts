@@ -6,13 +6,14 @@ import assert from "node:assert/strict";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterEach, test } from "node:test";
+import { parseServerTiming } from "../../src/client/values.js";
 import { Generator } from "../../src/load/generator.js";
-import { NEVER_SENT, NO_ANSWER, NO_ROOM } from "../../src/load/http.js";
 import { SCHEDULE_STREAM } from "../../src/load/metronome.js";
 import type { LoadPlan } from "../../src/load/plan.js";
 import { poisson } from "../../src/load/plan.js";
 import { LoadProcess } from "../../src/load/process.js";
-import { allErrors, merged } from "../../src/load/report.js";
+import { allErrors, type LoadReport, merged } from "../../src/load/report.js";
+import { hedgesAmong, NEVER_SENT, NO_ANSWER, NO_ROOM } from "../../src/load/sender.js";
 import { SeededRandom } from "../../src/util/seeded-random.js";
 import { problem } from "../cli/harness.js";
 import { until } from "../ports/until.js";
@@ -44,8 +45,9 @@ function planFor(url: string, changed: Partial<LoadPlan> = {}): LoadPlan {
     distribution: "uniform",
     valueBytes: 20,
     readShare: 1,
-    readQuery: "r=QUORUM",
-    writeQuery: "w=ALL",
+    via: "http",
+    readLevel: "QUORUM",
+    writeLevel: "ALL",
     arrivals: { kind: "poisson", perSecond: 200 },
     lastingMs: 500,
     timeoutMs: 30_000,
@@ -53,6 +55,12 @@ function planFor(url: string, changed: Partial<LoadPlan> = {}): LoadPlan {
     seed: "test",
     ...changed,
   };
+}
+
+/** The report of a plan with one side, with its histograms and errors as objects. */
+async function outcomeOf(generator: Generator) {
+  const [report] = (await generator.run()) as [LoadReport];
+  return { ...report, reads: merged(report.readRounds), writes: merged([report.writes]), errors: allErrors([report]) };
 }
 
 test("a stall counts for all requests that were due during it, not only for those under way", async () => {
@@ -74,17 +82,63 @@ test("a stall counts for all requests that were due during it, not only for thos
   });
   // A closed loop with two connections would have measured only two slow requests.
   const generator = new Generator(planFor(url, { underWayMax: 2, lastingMs: 1000 }));
-  await generator.run();
-  const { reads, answered, errors } = generator.tally;
+  const { reads, answered, errors } = await outcomeOf(generator);
   assert.deepEqual([answered, errors.size], [reads.count, 0]);
   const shareAbove = reads.steps().findLast(({ ms }) => ms < STALL_MS / 3)?.shareAbove ?? 1;
   // At 200 requests a second, 40 are due in two thirds of the stall.
   assert.ok(shareAbove * reads.count > 25, `${shareAbove * reads.count} of ${reads.count} were slow`);
 });
 
+test("sides take turns on one schedule, without a wait for answers, and the warm-up does not count", async () => {
+  const schedule = poisson(new SeededRandom("test").fork(SCHEDULE_STREAM), 20, 3000);
+  const due: number[] = [];
+  for (let dueMs = schedule.next(0); dueMs !== undefined; dueMs = schedule.next(0)) due.push(Math.floor(dueMs / 1000));
+  const [warmUp, hedged, floor] = [0, 1, 2].map((turn) => due.filter((each) => each === turn).length) as number[];
+  const held: ServerResponse[] = [];
+  const policies: Array<string | undefined> = [];
+  const url = await serve((request, response) => {
+    policies.push(/hedge=(\w+)/.exec(request.url ?? "")?.[1]);
+    response.setHeader(
+      "Server-Timing",
+      'n1;dur=1;desc="self same", n2;dur=1;desc="first same", n3;start=2;desc="late pending"',
+    );
+    // No request is answered before the last one has arrived.
+    if (held.push(response) === Number(warmUp) + Number(hedged)) for (const each of held) each.end();
+  });
+  const plan = planFor(url, {
+    sides: [{ kind: "cluster", hedge: "never" }, { kind: "cluster", hedge: "p95" }, { kind: "floor" }],
+    turns: [
+      { side: 0, round: undefined },
+      { side: 1, round: 0 },
+      { side: 2, round: 0 },
+    ],
+    ...{ arrivals: { kind: "poisson", perSecond: 20 }, lastingMs: 3000, underWayMax: 1000 },
+  });
+  const reports = await new Generator(plan).run();
+  assert.deepEqual(
+    reports.map(({ answered, nodeHedges }) => [answered, nodeHedges]),
+    [
+      [0, 0],
+      [hedged, hedged],
+      [floor, 0],
+    ],
+  );
+  assert.equal(policies.filter((policy) => policy === "never").length, warmUp);
+});
+
+test("a hedge counts whether or not its spare has answered, a spare for a failed replica does not", () => {
+  const count = (...calls: string[]) =>
+    hedgesAmong(parseServerTiming(calls.map((call) => `n;desc="${call}"`).join(", ")));
+  assert.equal(count("self same", "first same"), 0);
+  assert.equal(count("self same", "late pending", "hedge same"), 1);
+  assert.equal(count("self same", "first same", "late pending"), 1);
+  assert.equal(count("self same", "first behind", "hedge same"), 1);
+  assert.equal(count("self same", "first failed", "hedge same"), 0);
+});
+
 test("errors are counted by code, and requests without an answer count with the time that they waited", async () => {
   const url = await serve((request, response) => {
-    const key = Number(/key-(\d+)\?/.exec(request.url ?? "")?.[1]);
+    const key = Number(/murmur-bench-(\d+)\?/.exec(request.url ?? "")?.[1]);
     if (key < 3) problem(response, 503, "unavailable");
     else if (key < 5) problem(response, 504, "timeout");
     else if (key < 6) response.writeHead(502).end("<html>");
@@ -93,8 +147,7 @@ test("errors are counted by code, and requests without an answer count with the 
     else response.writeHead(204).end();
   });
   const generator = new Generator(planFor(url, { keys: 20, arrivals: { kind: "each" }, timeoutMs: 400 }));
-  await generator.run();
-  const { writes, reads, errors, answered } = generator.tally;
+  const { writes, reads, errors, answered } = await outcomeOf(generator);
   assert.deepEqual(Object.fromEntries(errors), {
     unavailable: 3,
     timeout: 2,
@@ -115,8 +168,7 @@ test("no more requests are under way than allowed, and all that were due are cou
     response.on("close", () => underWay--);
   });
   const generator = new Generator(planFor(url, { underWayMax: 3, timeoutMs: 50, lastingMs: 300 }));
-  await generator.run();
-  const { reads, errors, answered } = generator.tally;
+  const { reads, errors, answered } = await outcomeOf(generator);
   assert.equal(answered, 0);
   assert.ok(most > 0 && most <= 3);
   const schedule = poisson(new SeededRandom("test").fork(SCHEDULE_STREAM), 200, 300);
@@ -133,12 +185,11 @@ test("with failsBeyondMax, requests above the limit fail at once, and all that w
   const waiting: ServerResponse[] = [];
   const url = await serve((_request, response) => waiting.push(response));
   const generator = new Generator(planFor(url, { arrivals, underWayMax: 2, lastingMs: 100, failsBeyondMax: true }));
-  const running = generator.run();
-  const { reads, errors } = generator.tally;
-  await until(() => waiting.length === 2 && errors.get(NO_ROOM) === due - 2);
+  const running = outcomeOf(generator);
+  await until(() => waiting.length === 2 && generator.progress.failed === due - 2);
   for (const response of waiting) response.end();
-  await running;
-  assert.deepEqual([generator.tally.answered, reads.count, [...errors]], [2, 2, [[NO_ROOM, due - 2]]]);
+  const { answered, reads, errors } = await running;
+  assert.deepEqual([answered, reads.count, [...errors]], [2, 2, [[NO_ROOM, due - 2]]]);
 });
 
 test("an idle connection that the node has closed causes no error", async () => {
@@ -149,8 +200,8 @@ test("an idle connection that the node has closed causes no error", async () => 
     setTimeout(() => request.socket.destroy(), 1);
   });
   const generator = new Generator(planFor(url, { arrivals: { kind: "each" }, keys: 30, underWayMax: 1 }));
-  await generator.run();
-  assert.deepEqual([generator.tally.answered, [...generator.tally.errors]], [30, []]);
+  const { answered, errors } = await outcomeOf(generator);
+  assert.deepEqual([answered, [...errors]], [30, []]);
   assert.ok(closed >= 30);
 });
 
@@ -167,8 +218,8 @@ test("the same seed gives the same requests, another seed gives others", async (
   const [first, again, other] = asked as [string[], string[], string[]];
   assert.deepEqual(again, first);
   assert.notDeepEqual(other, first);
-  assert.ok(first.some((line) => /^GET \/v1\/buckets\/bench\/keys\/key-\d+\?r=QUORUM$/.test(line)));
-  assert.ok(first.some((line) => /^PUT \/v1\/buckets\/bench\/keys\/key-\d+\?w=ALL$/.test(line)));
+  assert.ok(first.some((line) => /^GET \/v1\/buckets\/bench\/keys\/murmur-bench-\d+\?r=QUORUM$/.test(line)));
+  assert.ok(first.some((line) => /^PUT \/v1\/buckets\/bench\/keys\/murmur-bench-\d+\?w=ALL$/.test(line)));
 });
 
 test("with `each`, every key is written once, with a value of the right length", async () => {
@@ -193,7 +244,7 @@ test("a load process runs one plan after another, and reports progress and resul
       progressed = answered;
     });
     assert.ok(progressed > 0);
-    assert.equal(merged([report.reads]).count, report.answered);
+    assert.equal(merged(report.readRounds).count, report.answered);
     assert.equal(merged([report.waits]).count, report.answered);
     assert.deepEqual([...allErrors([filled, report])], []);
     assert.ok(report.cpuMicros > 0 && report.loopLagMs >= 0 && report.seconds >= 0.5);
@@ -219,7 +270,7 @@ test("a run that is stopped early still reports its results", async () => {
 });
 
 test("errors of several runs are added up, the most frequent first", () => {
-  const errors = (...list: Array<[string, number]>) => ({ errors: list }) as never;
+  const errors = (...list: Array<[string, number]>) => ({ errors: list });
   const all = allErrors([errors(["timeout", 1], ["unavailable", 2]), errors(["timeout", 5])]);
   assert.deepEqual(
     [...all],

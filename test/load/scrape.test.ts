@@ -1,7 +1,7 @@
 /** Reads and hedges are read from the metrics of the nodes. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { between, countsOf, extraReadsPercent, summed } from "../../src/load/report.js";
+import { between, countsOf, extraReadsPercent } from "../../src/load/scrape.js";
 
 const TEXT = `# HELP murmur_reads_total Reads that this node coordinated, by level and result.
 # TYPE murmur_reads_total counter
@@ -26,6 +26,5 @@ test("the difference of two scrapes gives the hedges in between, in percent of t
   const came = between(one, two);
   assert.deepEqual(came, one);
   assert.equal(extraReadsPercent(came), 3);
-  assert.deepEqual(summed([came, came]), two);
   assert.equal(extraReadsPercent(countsOf("")), 0);
 });

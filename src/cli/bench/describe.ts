@@ -1,0 +1,125 @@
+/**
+ * The parts of a result that the terminal and the page have in common: settings, table, counts and curves.
+ */
+import { availableParallelism } from "node:os";
+import { type Histogram, PERCENTILES } from "../../load/report.js";
+import { counted, figure, grouped } from "../shared/terminal.js";
+import { FAULT_TEXTS } from "./own-cluster.js";
+import type { Curve, CurvePanel } from "./svg.js";
+import type { Figures, Judged } from "./verdict.js";
+
+const FLOOR = "floor";
+export const FLOOR_TEXT = "a byte through two bare Node.js processes on this machine, on the same schedule";
+
+/** The levels that were used; undefined: the bucket's, which nobody has told. */
+export function levelsOf({ settings, setup }: Judged): { read: string | undefined; write: string | undefined } {
+  return {
+    read: settings.readLevel ?? setup.consistency?.read.toString(),
+    write: settings.writeLevel ?? setup.consistency?.write.toString(),
+  };
+}
+
+/** The policy of each side, as the options name it. */
+export function sideNames({ settings }: Judged): string[] {
+  return settings.policies.map((policy) => policy ?? "default");
+}
+
+/** What was done, by subject. */
+export function settingLines(result: Judged): Array<readonly [subject: string, text: string]> {
+  const { settings, setup, isWhole } = result;
+  const { rate, seconds, warmUpSeconds, readShare, keys, valueBytes, distribution, bucket, policies, fault } = settings;
+  const { read = "the bucket's level", write = "the bucket's level" } = levelsOf(result);
+  const mix = readShare === 1 ? `reads at ${read}` : `${100 * readShare} % reads at ${read}, writes at ${write}`;
+  const hedging = policies.map((policy) => policy ?? `default (${setup.hedge ?? "the bucket's"})`).join(" and ");
+  const time = `${seconds} s${policies.length > 1 ? " each, in turns" : ""}, after ${warmUpSeconds} s of warm-up`;
+  const via = setup.via === "client" ? "through MurmurClient" : "plain HTTP";
+  return [
+    ["load", `${mix}, ${grouped(rate)} a second, ${via}`],
+    ["hedging", `${hedging}; ${time}; ${isWhole ? "the run was whole" : "stopped early"}`],
+    ["cluster", clusterText(result)],
+    ...(fault === undefined ? [] : [["fault", FAULT_TEXTS[fault]] as const]),
+    ["data", `${counted(keys, "key")} of ${counted(valueBytes, "byte")} in the bucket ${bucket}, ${distribution}`],
+  ];
+}
+
+function clusterText({ setup: { urls, via, replication, source } }: Judged): string {
+  const nodes = counted(urls.length, "node");
+  const replicas = replication === undefined ? "" : `, replication ${JSON.stringify(replication).replaceAll('"', "")}`;
+  if (source === undefined) return `${via === "http" ? `${urls[0]} alone` : `the running one, ${nodes} up`}${replicas}`;
+  const fewer = source.nodes > urls.length ? ` in place of ${source.nodes}` : "";
+  const settings = `the settings of ${source.name}, but not its hosts, ports, data or security`;
+  return `its own, ${nodes}${fewer} on this machine${replicas}; ${settings}`;
+}
+
+/** When and on what it was measured. */
+export function machineText(): string {
+  return `${new Date().toISOString().slice(0, 10)}, Node.js ${process.version}, ${counted(availableParallelism(), "core")}`;
+}
+
+/** The table of latencies, with its head. */
+export function tableRows(result: Judged): string[][] {
+  const { figures, floorFigures, ratios } = result;
+  const names = sideNames(result);
+  const rowOf = (name: string, histogram: Histogram) => {
+    const percentiles = PERCENTILES.map(([, share]) => figure(histogram.quantile(share)));
+    return histogram.count === 0 ? [] : [[name, ...percentiles, figure(histogram.mostMs), grouped(histogram.count)]];
+  };
+  const rowsOf = (kind: "reads" | "writes") =>
+    figures.flatMap((side, index) => rowOf(names.length > 1 ? `${kind}, hedge ${names[index]}` : kind, side[kind]));
+  const all = [...ratios.values()];
+  const comparison = [
+    [`reads, ${names.join(" / ")}`, ...all.map((ratio) => figure(ratio?.value))],
+    ["  spread, from", ...all.map((ratio) => figure(ratio?.spread?.[0]))],
+    ["  spread, to", ...all.map((ratio) => figure(ratio?.spread?.[1]))],
+  ];
+  return [
+    ["ms", ...PERCENTILES.map(([name]) => name), "longest", "requests"],
+    ...rowsOf("reads"),
+    ...rowsOf("writes"),
+    ...rowOf(FLOOR, floorFigures.reads),
+    // A ratio without its spread would be taken for a result.
+    ...(all.some((ratio) => ratio?.spread !== undefined) ? comparison : []),
+  ];
+}
+
+/** For each side its requests, errors and hedges, and the load of the generator. */
+export function countLines(result: Judged): string[][] {
+  const names = sideNames(result);
+  return result.figures.map((side, index) => {
+    const { requests, perSecond, errors, report, waitedMs } = side;
+    const rates = `reached ${grouped(perSecond)}/s, asked ${grouped(result.settings.rate)}/s`;
+    const failed = [...errors].map(([code, count]) => `${grouped(count)} ${code}`).join(", ") || "none";
+    const waited = waitedMs === undefined ? "" : `, requests left ${figure(waitedMs)} ms late at p99`;
+    const hedges = `${grouped(report.nodeHedges)} by nodes, ${grouped(report.clientHedges)} by the client`;
+    return [
+      `${names.length > 1 ? `hedge ${names[index]}: ` : ""}${counted(requests, "request")}, ${rates}; errors: ${failed}`,
+      `hedges: ${side.extraPercent.toFixed(2)} % of the reads (${hedges})`,
+      `generator: ${coresOf(side).toFixed(2)} of a core, loop lag ${figure(report.loopLagMs)} ms at p99${waited}`,
+    ];
+  });
+}
+
+export function coresOf({ report }: Figures): number {
+  return report.cpuMicros / 1e6 / Math.max(0.001, report.seconds);
+}
+
+/** The reads of each side and of the floor, with the kind of curve that they get. */
+export function distributions(result: Judged): Array<Omit<Curve, "points"> & { readonly reads: Histogram }> {
+  const { figures, floorFigures } = result;
+  const sides = sideNames(result).map((name, index) => {
+    const kind = index < figures.length - 1 ? "reference" : "subject";
+    return { name: `hedge ${name}`, kind, reads: (figures[index] as Figures).reads } as const;
+  });
+  return [...sides, { name: FLOOR, kind: "floor", reads: floorFigures.reads } as const].filter(
+    ({ reads }) => reads.count > 0,
+  );
+}
+
+export function panelOf(result: Judged): CurvePanel {
+  const { fault, rate } = result.settings;
+  const curves = distributions(result).map(({ name, kind, reads }) => {
+    return { name, kind, points: reads.steps().map(({ ms, shareAbove }) => [ms, shareAbove] as const) };
+  });
+  const load = `${grouped(rate)} requests a second`;
+  return { title: fault === undefined ? load : `${load}, ${FAULT_TEXTS[fault]}`, curves };
+}

@@ -1,0 +1,199 @@
+/**
+ * One run of the bench: finds or starts the cluster, writes the keys, warms up, and measures all sides on one schedule.
+ */
+import { randomInt } from "node:crypto";
+import { type LoadPlan, type Side, TURN_MS, type Turn } from "../../load/plan.js";
+import { LoadProcess } from "../../load/process.js";
+import { allErrors, type LoadProgress, type LoadReport } from "../../load/report.js";
+import { between, type HedgeCounts, scrape } from "../../load/scrape.js";
+import { SeededRandom } from "../../util/seeded-random.js";
+import type { ClusterOptions } from "../shared/cluster.js";
+import { CommandFailure, EXIT } from "../shared/exit.js";
+import { counted, grouped } from "../shared/terminal.js";
+import { disturb } from "./own-cluster.js";
+import { type Settings, turnsOf } from "./settings.js";
+import { ownTarget, runningTarget, type Setup, type Target, tryRequests } from "./target.js";
+
+export interface Measurement {
+  readonly settings: Settings;
+  readonly setup: Setup;
+  /** One for each policy of the settings. */
+  readonly sides: readonly LoadReport[];
+  readonly floor: LoadReport;
+  /** False: it was stopped before its end. */
+  readonly isWhole: boolean;
+  /** What all nodes have counted meanwhile, for all programs; undefined if one did not tell. */
+  readonly clusterCounts: HedgeCounts | undefined;
+  /** The reads a second that a cluster of the command's own served at most, while it warmed up. */
+  readonly mostPerSecond: number | undefined;
+}
+
+/** Who waits for a run. */
+export interface Watcher {
+  /** Ends the run early. What was measured until then is its result. */
+  readonly signal: AbortSignal;
+  onStep(text: string): void;
+  onProgress?(share: number, text: string): void;
+}
+
+/** Requests at the same time while keys are written, and while new nodes warm up. */
+const CLOSED_UNDER_WAY = 32;
+/** As many as a client takes by default. */
+const UNDER_WAY_MAX = 4096;
+/** Longer than a client's default, so that slow requests are measured, not cut off. */
+const TIMEOUT_MS = 10_000;
+/** Nodes need some milliseconds for their metrics, so these are read before the measurement begins. */
+const SCRAPE_AHEAD_MS = 400;
+
+export async function measure(settings: Settings, options: ClusterOptions, watcher: Watcher): Promise<Measurement> {
+  let target: Target | undefined;
+  const load = new LoadProcess();
+  const stop = () => load.stop();
+  watcher.signal.addEventListener("abort", stop);
+  try {
+    if (settings.fault !== undefined) watcher.onStep("starting a cluster of its own, on free ports");
+    target = await (settings.fault === undefined ? runningTarget : ownTarget)(settings, options);
+    return await new Run(settings, target, load, watcher).finish();
+  } catch (error) {
+    // Ctrl-C also ends processes that are just starting, which needs no other message.
+    throw watcher.signal.aborted ? new CommandFailure(EXIT.failure, "stopped before anything was measured") : error;
+  } finally {
+    watcher.signal.removeEventListener("abort", stop);
+    await Promise.all([load.close(), target?.own?.stop()]);
+  }
+}
+
+class Run {
+  private readonly base: LoadPlan;
+  private readonly policies: readonly Side[];
+
+  constructor(
+    private readonly settings: Settings,
+    private readonly target: Target,
+    private readonly load: LoadProcess,
+    private readonly watcher: Watcher,
+  ) {
+    const { bucket, keys, distribution, valueBytes, readShare, readLevel, writeLevel } = settings;
+    this.policies = settings.policies.map((hedge) => ({ kind: "cluster", hedge }));
+    this.base = {
+      ...{ urls: target.setup.urls, via: target.setup.via, ...target.access },
+      ...{ bucket, keys, distribution, valueBytes, readShare, readLevel, writeLevel },
+      arrivals: { kind: "each" },
+      lastingMs: 0,
+      timeoutMs: TIMEOUT_MS,
+      underWayMax: CLOSED_UNDER_WAY,
+      seed: randomInt(2 ** 32),
+    };
+  }
+
+  async finish(): Promise<Measurement> {
+    const { settings, target, watcher } = this;
+    watcher.signal.throwIfAborted();
+    await tryRequests(target, settings);
+    await this.fill();
+    const mostPerSecond = target.own === undefined ? undefined : await this.warmNewNodes();
+    const { reports, countsBefore } = await this.runSchedule();
+    const isWhole = !watcher.signal.aborted;
+    const sides = reports.slice(0, -1);
+    if (sides.every(({ seconds }) => seconds === 0)) watcher.signal.throwIfAborted();
+    const [before, after] = await Promise.all([countsBefore, this.counts()]);
+    const clusterCounts = before && after && between(before, after);
+    return {
+      settings,
+      setup: target.setup,
+      sides,
+      floor: reports.at(-1) as LoadReport,
+      isWhole,
+      clusterCounts,
+      mostPerSecond,
+    };
+  }
+
+  private async fill(): Promise<void> {
+    const { bucket, keys, valueBytes } = this.settings;
+    const fate = this.target.own === undefined ? "; they stay there" : "";
+    this.watcher.onStep(
+      `writing ${counted(keys, "key")} of ${counted(valueBytes, "byte")} into the bucket ${bucket}${fate}`,
+    );
+    const reports = await this.run(this.base, ({ answered }) => [answered / keys, "writing"]);
+    const [worst] = allErrors(reports);
+    if (worst === undefined) return;
+    throw new CommandFailure(EXIT.failure, `${counted(worst[1], "key")} could not be written: ${worst[0]}`);
+  }
+
+  /**
+   * Nodes that have just started need more requests until their code is compiled than the rate gives them in a short
+   * time. So they get as many as they can take. Resolves with the requests a second at the end.
+   */
+  private async warmNewNodes(): Promise<number | undefined> {
+    const seconds = this.settings.warmUpSeconds;
+    if (seconds === 0) return undefined;
+    const turns = Array.from({ length: seconds }, (_, second) => {
+      return { side: second % this.policies.length, round: second === seconds - 1 ? 0 : undefined };
+    });
+    const plan: LoadPlan = {
+      ...this.base,
+      sides: this.policies,
+      turns,
+      arrivals: { kind: "closed" },
+      lastingMs: seconds * TURN_MS,
+    };
+    const reports = await this.run(plan, ({ elapsedMs }) => [elapsedMs / plan.lastingMs, "warming the new nodes up"]);
+    return reports.reduce((sum, { answered }) => sum + answered, 0);
+  }
+
+  private async runSchedule() {
+    const { settings, target, policies } = this;
+    const turns = turnsOf(settings, new SeededRandom(this.base.seed).fork("turns"));
+    const plan: LoadPlan = {
+      ...this.base,
+      sides: [...policies, { kind: "floor" }],
+      turns,
+      arrivals: { kind: "poisson", perSecond: settings.rate },
+      lastingMs: turns.length * TURN_MS,
+      underWayMax: UNDER_WAY_MAX,
+    };
+    const countedFromMs = TURN_MS * turns.findIndex(({ side, round }) => round !== undefined && side < policies.length);
+    const ending = new AbortController();
+    let countsBefore: Promise<HedgeCounts | undefined> | undefined;
+    let disturbing: Promise<unknown> | undefined;
+    this.watcher.onStep(`measuring for ${turns.length} s, warm-up and the floor of this machine included`);
+    try {
+      const reports = await this.run(plan, ({ elapsedMs }) => {
+        if (target.own !== undefined) {
+          disturbing ??= disturb(target.own, settings.fault ?? "none", ending.signal).catch((error) => {
+            this.load.stop();
+            return error;
+          });
+        }
+        if (elapsedMs >= countedFromMs - SCRAPE_AHEAD_MS) countsBefore ??= this.counts();
+        return [elapsedMs / plan.lastingMs, this.nameOf(turns[Math.floor(elapsedMs / TURN_MS)])];
+      });
+      ending.abort();
+      const trouble = await disturbing;
+      if (trouble instanceof Error) throw new CommandFailure(EXIT.failure, `--fault: ${trouble.message}`);
+      return { reports, countsBefore };
+    } finally {
+      ending.abort();
+    }
+  }
+
+  private nameOf(turn: Turn | undefined): string {
+    if (turn === undefined) return "waiting for the last answers";
+    return turn.round === undefined ? "warming up" : "measuring";
+  }
+
+  private run(plan: LoadPlan, stateOf: (progress: LoadProgress) => [share: number, name: string]) {
+    this.watcher.signal.throwIfAborted();
+    return this.load.runSides(plan, (progress) => {
+      const [share, name] = stateOf(progress);
+      const failed = progress.failed > 0 ? `, ${grouped(progress.failed)} failed` : "";
+      this.watcher.onProgress?.(share, `${name}: ${grouped(progress.answered)} answered${failed}`);
+    });
+  }
+
+  /** If a node does not answer, the counts are unknown; the bench goes on. */
+  private counts(): Promise<HedgeCounts | undefined> {
+    return scrape(this.base.urls, this.target.access).catch(() => undefined);
+  }
+}

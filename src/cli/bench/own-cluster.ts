@@ -1,0 +1,112 @@
+/**
+ * The cluster that `murmur bench --fault` starts for itself, and the faults of one of its replicas.
+ *
+ * It has the settings of the user's cluster file, and the defaults of production where that says nothing. It never has
+ * the file's hosts, ports, data or security, so it cannot meet the user's real cluster.
+ */
+import { readFileSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+import { parse } from "yaml";
+import { loadClusterFile, parseClusterFile } from "../../cluster-file/cluster-file.js";
+import type { ClusterConfig, NodeConfig, Replication } from "../../config/cluster.js";
+import { hedgePolicyText } from "../../config/hedge-policy.js";
+import { TURN_MS } from "../../load/plan.js";
+import { type ClusterOptions, startCluster, type TestCluster } from "../../testing/start-cluster.js";
+import { durationText } from "../../util/text.js";
+import { loadConfig } from "../shared/cluster.js";
+import { CommandFailure, EXIT, usage } from "../shared/exit.js";
+import type { Fault } from "./settings.js";
+
+/** More nodes on one machine would measure how they wait for its cores. */
+const NODES_MAX = 5;
+const STALL_MS = 150;
+/** A stall ends this long before its turn does, so that the next side does not get its backlog. */
+const RECOVERY_MS = 200;
+const LATE = { percent: 1.5, delayMs: 100 };
+
+export const FAULT_TEXTS: Readonly<Record<Fault, string>> = {
+  none: "no fault",
+  stall: `one node stands still for ${STALL_MS} ms in each second`,
+  late: `one node sends ${LATE.percent} % of its messages ${LATE.delayMs} ms late`,
+};
+
+/** The user's cluster file. Its secrets and its data folder may be on other machines only: they are not needed. */
+export function settingsIn(path: string | undefined): ClusterConfig {
+  const loaded = path === undefined ? undefined : loadClusterFile(path);
+  if (loaded !== undefined && !Array.isArray(loaded)) return loaded;
+  if (path === undefined || loaded?.some(({ key }) => !/^(security|data)\b/.test(key))) return loadConfig(path);
+  const { security: _security, data: _data, ...file } = parse(readFileSync(path, "utf8"), { merge: true });
+  const nodes = (file.nodes as NodeConfig[]).map(({ id, rack, datacenter }, index) => {
+    return { id, rack, datacenter, host: "127.0.0.1", http: 10_000 + 2 * index, peer: 10_001 + 2 * index };
+  });
+  const local = parseClusterFile(JSON.stringify({ ...file, nodes }), path);
+  return Array.isArray(local) ? loadConfig(path) : local;
+}
+
+/** The options of a cluster that is as near to the user's as one machine allows. All its buckets are like this one. */
+export function optionsLike(config: ClusterConfig, bucket: string): ClusterOptions {
+  const { replication, consistency, hedge, ttlMs, isAgreed } = config.buckets.get(bucket) ?? config.defaults;
+  const nodes = someOf(config.nodes, replication);
+  const defaults = { ...(ttlMs && { ttl: durationText(ttlMs) }), ...(isAgreed && { writes: "agreed" }) };
+  return {
+    nodes: nodes.map(({ id, rack, datacenter }) => ({ id, rack, datacenter })),
+    replication: fitted(replication, nodes),
+    partitions: config.partitions,
+    durability: config.durability,
+    limits: config.limits,
+    consistency,
+    hedge: { after: hedgePolicyText(hedge.after), budgetPercent: hedge.budgetPercent },
+    defaults: { type: "register", ...defaults },
+  };
+}
+
+/** Nodes that have replicas, from as many datacenters and racks as possible. */
+function someOf(all: readonly NodeConfig[], replication: Replication): NodeConfig[] {
+  const left = all.filter(({ datacenter }) => typeof replication === "number" || replication[datacenter]);
+  const chosen: NodeConfig[] = [];
+  const crowding = ({ datacenter, rack }: NodeConfig) => {
+    const near = chosen.filter((node) => node.datacenter === datacenter);
+    return near.length * NODES_MAX + near.filter((node) => node.rack === rack).length;
+  };
+  while (chosen.length < NODES_MAX && left.length > 0) {
+    chosen.push(left.sort((one, other) => crowding(one) - crowding(other)).shift() as NodeConfig);
+  }
+  return all.filter((node) => chosen.includes(node));
+}
+
+function fitted(replication: Replication, nodes: readonly NodeConfig[]): Replication {
+  if (typeof replication === "number") return Math.min(replication, nodes.length);
+  const nodesIn = (name: string) => nodes.filter(({ datacenter }) => datacenter === name).length;
+  const counts = Object.entries(replication).map(([name, count]) => [name, Math.min(count, nodesIn(name))] as const);
+  return Object.fromEntries(counts.filter(([, count]) => count > 0));
+}
+
+export async function startOwn(options: ClusterOptions): Promise<TestCluster> {
+  try {
+    return await startCluster(options);
+  } catch (error) {
+    const { message } = error as Error;
+    if (error instanceof TypeError) throw usage(`--fault: the settings do not fit ${NODES_MAX} nodes: ${message}`);
+    throw new CommandFailure(EXIT.failure, `--fault: the cluster does not start: ${message}`);
+  }
+}
+
+/**
+ * Disturbs the last node until `signal` ends it. Called when the schedule begins, so that each turn has one whole stall.
+ * A stall is SIGSTOP and SIGCONT: a long garbage collection or a busy host looks the same.
+ */
+export async function disturb(cluster: TestCluster, fault: Fault, signal: AbortSignal): Promise<void> {
+  const id = cluster.nodes.at(-1)?.id as string;
+  if (fault === "late") await cluster.slow(id, LATE);
+  if (fault !== "stall") return;
+  const beganMs = performance.now();
+  const wait = (durationMs: number) => sleep(Math.max(0, durationMs), undefined, { signal }).catch(() => {});
+  // A turn that has passed while this process was held up gets no stall afterwards.
+  for (let turn = 0; ; turn = Math.max(turn + 1, Math.floor((performance.now() - beganMs) / TURN_MS))) {
+    await wait(beganMs + turn * TURN_MS + Math.random() * (TURN_MS - STALL_MS - RECOVERY_MS) - performance.now());
+    if (signal.aborted) return;
+    await cluster.pause(id);
+    await wait(STALL_MS);
+    await cluster.resume(id);
+  }
+}

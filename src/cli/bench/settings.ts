@@ -1,0 +1,126 @@
+/**
+ * The options of `murmur bench`, checked, and the order of the turns that follows from them.
+ */
+import { type Distribution, KEYS_MAX, MIXES, type Turn } from "../../load/plan.js";
+import { samplesFor } from "../../load/report.js";
+import { type Random, shuffled } from "../../util/seeded-random.js";
+import { checkBucket, countOf } from "../shared/arguments.js";
+import type { ClusterOptions } from "../shared/cluster.js";
+import { usage } from "../shared/exit.js";
+
+export type Fault = "stall" | "late" | "none";
+
+export interface BenchOptions extends ClusterOptions {
+  readonly rate: string;
+  readonly seconds: string;
+  readonly warmUp?: string;
+  readonly mix: string;
+  readonly keys: string;
+  readonly distribution: Distribution;
+  readonly valueBytes: string;
+  readonly bucket: string;
+  readonly consistency?: string;
+  readonly readConsistency?: string;
+  readonly writeConsistency?: string;
+  readonly hedge?: string;
+  readonly compare?: boolean;
+  readonly fault?: Fault;
+  readonly html?: string;
+  readonly svg?: string;
+}
+
+export interface Settings {
+  readonly rate: number;
+  /** The time of each policy. */
+  readonly seconds: number;
+  readonly warmUpSeconds: number;
+  readonly readShare: number;
+  readonly keys: number;
+  readonly distribution: Distribution;
+  readonly valueBytes: number;
+  readonly bucket: string;
+  /** Undefined: the level of the bucket. */
+  readonly readLevel: string | undefined;
+  readonly writeLevel: string | undefined;
+  /** The hedging policies that take turns; undefined is that of the bucket. */
+  readonly policies: readonly (string | undefined)[];
+  /** Undefined: the running cluster is measured. */
+  readonly fault: Fault | undefined;
+}
+
+export const NEVER = "never";
+
+const RATE_MAX = 100_000;
+const SECONDS_MAX = 86_400;
+const VALUE_BYTES_MAX = 1_048_576;
+/** Node.js compiles code when it has run some thousand times in a process. */
+const WARM_UP_SECONDS = 10;
+/** In a longer run a round has several turns of each side, so that the memory does not grow. */
+const ROUNDS_MAX = 40;
+const FLOOR_SECONDS_MAX = 12;
+
+export function settingsOf(options: BenchOptions, platform: NodeJS.Platform = process.platform): Settings {
+  const { bucket, distribution, consistency, hedge, compare, fault, warmUp } = options;
+  checkBucket(bucket);
+  if (compare && hedge === NEVER)
+    throw usage("--compare --hedge never: both sides would be the same; name another policy");
+  if (fault === "stall" && platform === "win32") {
+    throw usage("--fault stall: Windows cannot pause a process; --fault late works here");
+  }
+  const readShare = Object.hasOwn(MIXES, options.mix) ? MIXES[options.mix] : undefined;
+  if (readShare === undefined)
+    throw usage(`--mix: expected one of ${Object.keys(MIXES).join(", ")}, found ${options.mix}`);
+  const seconds = countOf("--seconds", options.seconds, SECONDS_MAX);
+  const ownWarmUp = warmUp === undefined || warmUp === "0" ? 0 : countOf("--warm-up", warmUp, SECONDS_MAX);
+  return {
+    rate: countOf("--rate", options.rate, RATE_MAX),
+    seconds,
+    warmUpSeconds: warmUp === undefined ? Math.min(WARM_UP_SECONDS, seconds) : ownWarmUp,
+    readShare,
+    keys: countOf("--keys", options.keys, KEYS_MAX),
+    distribution,
+    valueBytes: countOf("--value-bytes", options.valueBytes, VALUE_BYTES_MAX),
+    bucket,
+    readLevel: options.readConsistency ?? consistency,
+    writeLevel: options.writeConsistency ?? consistency,
+    policies: compare ? [NEVER, hedge] : [hedge],
+    fault,
+  };
+}
+
+/**
+ * The turns of a run. The sides are the policies, and after them the floor.
+ *
+ * The order within a round is drawn, so that nothing that repeats on the machine meets one side only. With a cluster of
+ * the command's own, the floor is in every round: it has to show what else this machine did meanwhile. A running cluster
+ * gets its load without a gap, in which it could catch up; the floor comes before and after.
+ */
+export function turnsOf({ policies, seconds, warmUpSeconds, rate, fault }: Settings, random: Random): Turn[] {
+  const floor = policies.length;
+  const sides = [...policies.keys()];
+  const rounds = Math.min(ROUNDS_MAX, seconds);
+  const times = (count: number, turns: readonly Turn[]) => Array.from({ length: count }, () => turns).flat();
+  const warmUp = (some: readonly number[], inAll: number) =>
+    times(
+      Math.ceil(inAll / some.length),
+      some.map((side) => ({ side, round: undefined })),
+    );
+  const measured = (some: readonly number[]) =>
+    Array.from({ length: seconds }, (_, second) =>
+      shuffled(random, some).map((side) => ({ side, round: Math.floor((second * rounds) / seconds) })),
+    ).flat();
+  if (fault !== undefined) return [...warmUp([floor, ...sides], warmUpSeconds), ...measured([...sides, floor])];
+  const floorSeconds = Math.min(seconds, FLOOR_SECONDS_MAX, secondsFor(0.999, rate));
+  return [
+    ...warmUp([floor], Math.min(1, warmUpSeconds)),
+    ...times(Math.ceil(floorSeconds / 2), [{ side: floor, round: 0 }]),
+    ...warmUp(sides, warmUpSeconds),
+    ...measured(sides),
+    ...times(Math.floor(floorSeconds / 2), [{ side: floor, round: 0 }]),
+  ];
+}
+
+/** How long it takes until a percentile has enough samples. It is 4 % more, because requests come by chance. */
+export function secondsFor(share: number, perSecond: number): number {
+  return Math.ceil((1.04 * samplesFor(share)) / perSecond);
+}

@@ -1,0 +1,107 @@
+/**
+ * The cluster that is measured: the running one, or one of the command's own. Everything that can refuse a run is asked
+ * here, before the first write.
+ */
+import type { ClusterConfig, Consistency } from "../../config/cluster.js";
+import { hedgePolicyText } from "../../config/hedge-policy.js";
+import type { ClusterStatus } from "../../http/node-api.js";
+import { keyName, type LoadPlan } from "../../load/plan.js";
+import type { TestCluster } from "../../testing/start-cluster.js";
+import { keyPath } from "../../util/network.js";
+import {
+  askJson,
+  Cluster,
+  type ClusterOptions,
+  configPath,
+  loadConfig,
+  openCluster,
+  PATIENCE_MS,
+  problemFailure,
+  sourceOf,
+  urlOf,
+} from "../shared/cluster.js";
+import { usage } from "../shared/exit.js";
+import { trustedCa } from "../shared/tls.js";
+import { presentedToken, tokenHeaders } from "../shared/token.js";
+import { optionsLike, settingsIn, startOwn } from "./own-cluster.js";
+import type { Settings } from "./settings.js";
+
+/** What a result says about the cluster. */
+export interface Setup {
+  readonly urls: readonly string[];
+  readonly via: LoadPlan["via"];
+  readonly replication: unknown;
+  /** The settings of the bucket; undefined if neither a node nor a cluster file tells them. */
+  readonly consistency: Consistency | undefined;
+  readonly hedge: string | undefined;
+  /** For a cluster of the command's own: where its settings are from, and how many nodes that has. */
+  readonly source?: { readonly name: string; readonly nodes: number };
+}
+
+export interface Target {
+  readonly setup: Setup;
+  readonly access: Pick<LoadPlan, "token" | "ca">;
+  readonly cluster: Cluster;
+  /** Only a cluster that the command has started can be disturbed. */
+  readonly own?: TestCluster;
+}
+
+/** The part of a bucket's status that is used here. Nodes of earlier releases tell no levels and no policy. */
+interface BucketFacts {
+  readonly type?: string;
+  readonly replication?: unknown;
+  readonly consistency?: Consistency | undefined;
+  readonly hedge?: string | undefined;
+}
+
+export async function runningTarget({ bucket }: Settings, options: ClusterOptions): Promise<Target> {
+  const cluster = await openCluster(options);
+  const status = await askJson<ClusterStatus>(cluster, "/v1/cluster");
+  const isAlone = options.node !== undefined;
+  const urls = isAlone ? cluster.urls : status.nodes.filter(({ state }) => state === "up").map(urlOf);
+  // Refuses an address to which the token must not be sent.
+  for (const url of urls) tokenHeaders(url);
+  const written = isAlone ? {} : factsIn(loadConfig(configPath(options.config)), bucket);
+  const told = status.buckets?.find((each) => each.bucket === bucket) ?? status.defaults;
+  const { type, replication, consistency, hedge }: BucketFacts = { ...written, ...told };
+  checkType(bucket, type);
+  const ca = urls[0]?.startsWith("https:") ? trustedCa()?.toString() : undefined;
+  const setup: Setup = { urls, via: isAlone ? "http" : "client", replication, consistency, hedge };
+  return { setup, access: { token: presentedToken(), ca }, cluster };
+}
+
+/** The caller stops `own`. */
+export async function ownTarget({ bucket }: Settings, options: ClusterOptions): Promise<Target> {
+  const path = configPath(options.config);
+  const config = settingsIn(path);
+  checkType(bucket, config.buckets.get(bucket)?.type);
+  const like = optionsLike(config, bucket);
+  const own = await startOwn(like);
+  const { consistency, hedge } = factsIn(config, bucket);
+  const source = { name: sourceOf(path), nodes: config.nodes.length };
+  const setup: Setup = { urls: own.urls, via: "client", replication: like.replication, consistency, hedge, source };
+  return { setup, access: {}, cluster: new Cluster(own.urls, PATIENCE_MS), own };
+}
+
+function factsIn(config: ClusterConfig, bucket: string): BucketFacts {
+  const { consistency, hedge } = config.buckets.get(bucket) ?? config.defaults;
+  return { consistency, hedge: hedgePolicyText(hedge.after) };
+}
+
+/** In a bucket of siblings each write would add a value, and the other types take no bytes. */
+function checkType(bucket: string, type: string | undefined): void {
+  if (type === undefined || type === "register") return;
+  throw usage(
+    `--bucket: the bench needs a bucket of the type register, and ${bucket} has the type ${type}; name another`,
+  );
+}
+
+/** Sends a read, and then a write: a mistake in the options is one clear error, not ten thousand, and writes nothing. */
+export async function tryRequests({ cluster }: Target, settings: Settings): Promise<void> {
+  const { bucket, readLevel, writeLevel, policies } = settings;
+  const path = keyPath(bucket, keyName(0));
+  const read = await cluster.ask({ method: "GET", path, query: { r: readLevel, hedge: policies.at(-1) } });
+  if (read.status !== 200 && read.status !== 404) throw problemFailure(read);
+  const written = await cluster.ask({ method: "PUT", path, query: { w: writeLevel }, body: Buffer.from("murmur") });
+  if (written.status >= 300) throw problemFailure(written);
+}

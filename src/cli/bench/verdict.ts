@@ -1,0 +1,181 @@
+/**
+ * What a measurement allows to say: its figures, what was wrong with the run, and one sentence. The sentence claims a
+ * difference only if the run was sound and the spread of the ratio does not include 1.
+ */
+import { type Ratio, ROUNDS_MIN, ratioOf } from "../../load/ratio.js";
+import { allErrors, type Histogram, type LoadReport, merged, PERCENTILES, samplesFor } from "../../load/report.js";
+import { counted, figure, grouped } from "../shared/terminal.js";
+import type { Measurement } from "./measure.js";
+import { NEVER, secondsFor } from "./settings.js";
+
+/** With a larger share of failed requests, the run has failed. */
+const FAILED_SHARE_MAX = 0.01;
+/** With a smaller share of its requests answered in time, the rate was not reached. */
+const REACHED_SHARE_MIN = 0.9;
+/** A machine is too busy if one in a hundred of the floor's bytes, or of the generator's requests, waits this long. */
+const BUSY_MS = 25;
+const TAIL = 0.999;
+
+/** The percentiles that a sentence can be about, the highest first. */
+const SLOWEST: ReadonlyArray<readonly [percentile: string, share: number, among: string]> = [
+  ["p99.9", TAIL, "a thousand"],
+  ["p99", 0.99, "a hundred"],
+  ["p90", 0.9, "ten"],
+];
+
+/** The figures of one side. */
+export interface Figures {
+  readonly report: LoadReport;
+  readonly reads: Histogram;
+  readonly writes: Histogram;
+  readonly errors: ReadonlyMap<string, number>;
+  readonly requests: number;
+  readonly perSecond: number;
+  /** The hedges of nodes and client, in percent of the reads. */
+  readonly extraPercent: number;
+  /** How late requests left the generator, at p99. */
+  readonly waitedMs: number | undefined;
+}
+
+export interface Verdict {
+  /** `gain` and `loss`: of the second policy against the first. `measured`: a sound run of one policy. */
+  readonly kind: "gain" | "loss" | "unknown" | "measured";
+  readonly sentence: string;
+}
+
+export interface Judged extends Measurement {
+  readonly figures: readonly Figures[];
+  readonly floorFigures: Figures;
+  /** By percentile; empty without a comparison. */
+  readonly ratios: ReadonlyMap<string, Ratio | undefined>;
+  readonly warnings: readonly string[];
+  readonly verdict: Verdict;
+  readonly hasFailed: boolean;
+}
+
+export function judged(measurement: Measurement): Judged {
+  const { sides, isWhole } = measurement;
+  const figures = sides.map(figuresOf);
+  const floorFigures = figuresOf(measurement.floor);
+  const [first, second] = sides;
+  const compared = (share: number) => first && second && ratioOf(first.readRounds, second.readRounds, share);
+  const ratios = new Map(second === undefined ? [] : PERCENTILES.map(([name, share]) => [name, compared(share)]));
+  const flaws = flawsOf(measurement, figures, floorFigures);
+  const warnings = [...flaws, ...remarksOn(measurement, figures)];
+  const verdict =
+    second === undefined ? aboutOne(figures[0] as Figures, floorFigures, flaws) : aboutTwo(figures, ratios, flaws);
+  const hasFailed = !isWhole || figures.some(hasTooManyErrors);
+  return { ...measurement, figures, floorFigures, ratios, warnings, verdict, hasFailed };
+}
+
+function figuresOf(report: LoadReport): Figures {
+  const errors = allErrors([report]);
+  const reads = merged(report.readRounds);
+  return {
+    report,
+    reads,
+    writes: merged([report.writes]),
+    errors,
+    requests: report.answered + sumOf([...errors.values()]),
+    perSecond: report.answered / Math.max(0.001, report.seconds),
+    extraPercent: (100 * (report.nodeHedges + report.clientHedges)) / Math.max(1, reads.count),
+    waitedMs: merged([report.waits]).quantile(0.99),
+  };
+}
+
+function hasTooManyErrors({ requests, report }: Figures): boolean {
+  return requests - report.answered > FAILED_SHARE_MAX * requests;
+}
+
+/** Reasons not to believe the figures. */
+function flawsOf({ settings, sides, isWhole }: Measurement, figures: readonly Figures[], floor: Figures): string[] {
+  const flaws = isWhole ? [] : ["the run was stopped before its end"];
+  const requests = sumOf(figures.map((side) => side.requests));
+  const answered = sumOf(sides.map((side) => side.answered));
+  if (figures.some(hasTooManyErrors)) {
+    const limit = `more than ${100 * FAILED_SHARE_MAX} %${figures.length > 1 ? " of one side" : ""}`;
+    flaws.push(`${grouped(requests - answered)} of ${counted(requests, "request")} failed, ${limit}`);
+  }
+  // Requests come by chance, so the rate is compared with those that were due.
+  const seconds = sumOf(sides.map((side) => side.seconds));
+  const dueSeconds = seconds - sumOf(sides.map((side) => side.overrunSeconds));
+  if (answered / seconds < (REACHED_SHARE_MIN * requests) / dueSeconds) {
+    flaws.push(`the rate was not reached: asked ${grouped(settings.rate)}/s, reached ${grouped(answered / seconds)}/s`);
+  }
+  const floorMs = floor.reads.quantile(0.99) ?? 0;
+  const waitedMs = Math.max(...figures.map((side) => side.waitedMs ?? 0));
+  if (floorMs > BUSY_MS) flaws.push(`this machine was too busy: p99 of its floor was ${figure(floorMs)} ms`);
+  else if (waitedMs > BUSY_MS)
+    flaws.push(`this machine was too busy: requests left ${figure(waitedMs)} ms late at p99`);
+  return flaws;
+}
+
+/** What a reader should know, although the figures are right. */
+function remarksOn({ settings, setup, sides }: Measurement, figures: readonly Figures[]): string[] {
+  const { rate, readShare, policies, seconds } = settings;
+  const remarks: string[] = [];
+  const enough = secondsFor(TAIL, rate * readShare);
+  if (figures.some(({ reads }) => reads.count < samplesFor(TAIL))) {
+    remarks.push(`p99.9 needs ${grouped(samplesFor(TAIL))} reads${seconds < enough ? `: --seconds ${enough}` : ""}`);
+  }
+  if (policies.length > 1 && (policies[1] ?? setup.hedge) === NEVER) {
+    remarks.push(
+      "the bucket's policy is never, so the nodes do the same on both sides; --hedge p95 compares with another",
+    );
+  }
+  const missing = sumOf(sides.map((side) => side.missing));
+  if (missing > 0)
+    remarks.push(`${counted(missing, "read")} found no value: it had expired, or not yet reached that replica`);
+  return remarks;
+}
+
+function aboutOne({ reads }: Figures, floor: Figures, flaws: readonly string[]): Verdict {
+  if (flaws[0] !== undefined) return unknown(flaws[0]);
+  const [, share, among] = SLOWEST.find(([, each]) => reads.quantile(each) !== undefined) ?? [];
+  if (share === undefined) return unknown("there were too few reads");
+  const floorMs = floor.reads.quantile(share);
+  const beside = floorMs === undefined ? "" : `; the floor of this machine is ${rounded(floorMs)} ms`;
+  const sentence = `The slowest read in ${among} took ${rounded(reads.quantile(share))} ms${beside}.`;
+  return { kind: "measured", sentence };
+}
+
+function aboutTwo(figures: readonly Figures[], ratios: Judged["ratios"], flaws: readonly string[]): Verdict {
+  const [never, hedged] = figures as [Figures, Figures];
+  if (flaws[0] !== undefined) return unknown(flaws[0]);
+  if (hedged.extraPercent === 0) {
+    return unknown(
+      "no hedge was sent, so both sides did the same: no read was slow, or its level leaves no spare replica",
+    );
+  }
+  // One pause of the machine can hide a gain at the highest percentile, so the next one is looked at too.
+  const known = SLOWEST.flatMap(([name, share, among]) => {
+    const ratio = ratios.get(name);
+    return ratio?.spread === undefined ? [] : [{ share, among, value: ratio.value, spread: ratio.spread }];
+  }).slice(0, 2);
+  const clear = known.find(({ spread: [least, most] }) => least > 1 || most < 1);
+  const told = clear ?? known[0];
+  if (told === undefined) return unknown(`a comparison needs at least 100 reads and --seconds ${ROUNDS_MIN}`);
+  const [withMs, withoutMs] = [hedged, never].map(({ reads }) => rounded(reads.quantile(told.share)));
+  const took = `the slowest read in ${told.among} took ${withMs} ms`;
+  if (clear === undefined) {
+    const spread = told.spread.map(figure).join(" to ");
+    return unknown(
+      `${took} with hedging and ${withoutMs} without, but the spread of their ratio (${spread}) includes 1`,
+    );
+  }
+  const cost = `for ${hedged.extraPercent < 0.1 ? "less than 0.1" : rounded(hedged.extraPercent)} % more reads`;
+  if (clear.value > 1) return { kind: "gain", sentence: `With hedging ${took} in place of ${withoutMs}, ${cost}.` };
+  return { kind: "loss", sentence: `Hedging did harm: ${took} in place of ${withoutMs}, ${cost}.` };
+}
+
+function unknown(reason: string): Verdict {
+  return { kind: "unknown", sentence: `Nothing can be told: ${reason}.` };
+}
+
+function rounded(value = 0): string {
+  return value < 9.95 ? value.toFixed(1) : grouped(value);
+}
+
+function sumOf(values: readonly number[]): number {
+  return values.reduce((sum, value) => sum + value, 0);
+}

@@ -1,0 +1,56 @@
+/**
+ * The floor of this machine: one byte through two bare Node.js processes and back, the way of a read from its client to
+ * a coordinator and a replica. No store on this machine can have a shorter tail. A high floor tells that the machine is
+ * busy with other work.
+ */
+import { type ChildProcess, fork } from "node:child_process";
+import { once } from "node:events";
+import { connect, type Socket } from "node:net";
+import { fileURLToPath } from "node:url";
+import type { Ended, LoadRequest, Sender } from "./sender.js";
+
+const RELAY = fileURLToPath(new URL("./floor-relay.js", import.meta.url));
+const BYTE = Buffer.from("x");
+const BROKEN = "connection";
+
+export class FloorSender implements Sender {
+  readonly hedges = 0;
+  private readonly relays: ChildProcess[] = [];
+  /** Bytes come back in the order in which they were sent. */
+  private readonly waiting: Ended[] = [];
+  private socket: Socket | undefined;
+
+  async open(): Promise<void> {
+    const port = await this.startRelay(await this.startRelay(0));
+    this.socket = connect({ host: "127.0.0.1", port, noDelay: true })
+      .on("data", (bytes) => this.end(bytes.length, undefined))
+      .on("error", () => {})
+      .on("close", () => this.end(this.waiting.length, BROKEN));
+    await once(this.socket, "connect");
+  }
+
+  ask(_request: LoadRequest, _restMs: number, ended: Ended): void {
+    if (this.socket?.writable !== true) return void setImmediate(ended, BROKEN);
+    this.waiting.push(ended);
+    this.socket.write(BYTE);
+  }
+
+  close(): void {
+    this.socket?.destroy();
+    for (const relay of this.relays) relay.kill("SIGKILL");
+  }
+
+  private end(count: number, trouble: string | undefined): void {
+    for (const ended of this.waiting.splice(0, count)) ended(trouble);
+  }
+
+  /** Resolves with its port. It gets a process group of its own, because the generator decides when Ctrl-C ends it. */
+  private async startRelay(nextPort: number): Promise<number> {
+    const relay = fork(RELAY, [String(nextPort)], { execArgv: [], detached: process.platform !== "win32" });
+    this.relays.push(relay);
+    return new Promise((resolve, reject) => {
+      relay.once("message", (port) => resolve(port as number));
+      relay.once("exit", () => reject(new Error("a process for the floor ended while it started")));
+    });
+  }
+}
