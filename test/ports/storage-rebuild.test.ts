@@ -1,6 +1,16 @@
 /** The rebuild of a real store whose tree was damaged by flipped bits. */
 import assert from "node:assert/strict";
-import { closeSync, openSync, readdirSync, readFileSync, readSync, rmSync, writeFileSync, writeSync } from "node:fs";
+import {
+  closeSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  readSync,
+  rmSync,
+  writeFileSync,
+  writeSync,
+} from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import { DEFAULT_LIMITS } from "../../src/config/limits.js";
@@ -122,6 +132,30 @@ describe("the rebuild of a store on disk", () => {
       assert.equal(rows.length, ROWS);
       assert.ok(rows.every(({ key }, at) => at === 0 || Buffer.compare(rows[at - 1]?.key as Uint8Array, key) < 0));
       assert.equal(rows.filter(({ key, value }) => isSoundRecord(key, value)).length, ROWS * 0.9);
+      await close(storage);
+    }));
+
+  test("of two rows that damage has given the same key, the sound one is kept", () =>
+    inFolder(async (dir) => {
+      const rows = Array.from({ length: ROWS }, (_, index) => Buffer.from(rowAt(index))).sort(Buffer.compare);
+      const [first, ...later] = rows.filter(({ length }) => length === rowAt(ROWS - 1).length) as [Buffer, ...Buffer[]];
+      const twin = later[1] as Buffer;
+      const storage = await spoilt(dir, (file) => {
+        for (let at = file.indexOf(first); at >= 0; at = file.indexOf(first, at + 1)) twin.copy(file, at);
+      });
+      assert.equal(await rebuild(storage), ROWS - 1);
+      assert.ok(isSoundRecord(twin, storage.durable(twin) as Uint8Array));
+      await close(storage);
+    }));
+
+  test("a rebuild that fails logs its error", () =>
+    inFolder(async (dir) => {
+      const errors: unknown[] = [];
+      const log = { info: () => {}, warn: (_: string, facts?: Record<string, unknown>) => errors.push(facts?.error) };
+      const storage = openStorage({ dir, durability: "os", limits: DEFAULT_LIMITS, log });
+      mkdirSync(join(dir, "store.db.salvaged"));
+      assert.equal(await rebuild(storage), undefined);
+      assert.match(errors.join(), /store\.db\.salvaged/);
       await close(storage);
     }));
 

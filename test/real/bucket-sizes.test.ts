@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { after, test } from "node:test";
 import { bucketSizesIn } from "../../src/real/storage/bucket-sizes.js";
-import { writeStore } from "../../src/real/storage/open.js";
+import { connect, writeStore } from "../../src/real/storage/open.js";
 import { encodeRow, ownKey } from "../../src/replica/rows.js";
 import { NO_BYTES } from "../../src/util/bytes.js";
 
@@ -31,4 +31,18 @@ test("each bucket has its own rows, whatever their tokens and placements are", (
       return { bucket, rows, bytes: rows * bytesOf(bucket) };
     }),
   );
+});
+
+test("counting needs no temporary file, as SQLite sorts nothing for it", (context) => {
+  const store = join(mkdtempSync(join(tmpdir(), "murmur-sizes-")), "store.db");
+  context.after(() => rmSync(dirname(store), { recursive: true }));
+  writeStore(store, "WAL", () => {});
+  const connection = connect(store);
+  const prepare = context.mock.method(Object.getPrototypeOf(connection) as typeof connection, "prepare");
+  bucketSizesIn(store);
+  const queries = prepare.mock.calls.map((call) => String(call.arguments[0]));
+  const plans = queries.map((query) => connection.prepare(`EXPLAIN QUERY PLAN ${query}`).all(0, 1));
+  connection.close();
+  assert.match(JSON.stringify(plans), /USING PRIMARY KEY/);
+  assert.doesNotMatch(JSON.stringify(plans), /TEMP/);
 });

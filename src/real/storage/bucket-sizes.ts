@@ -16,12 +16,19 @@ export interface BucketSize {
 export function bucketSizesIn(store: string): BucketSize[] {
   const reader = connectReader(store);
   try {
-    reader.function("bucket_of", { deterministic: true }, (key) => bucketOfRow(key as Uint8Array));
-    const sizes = reader.prepare<[Uint8Array, Uint8Array], BucketSize>(
-      `SELECT bucket_of(key) AS bucket, count(*) AS rows, sum(length(key) + length(value)) AS bytes
-       FROM rows WHERE key >= ? AND key < ? GROUP BY 1 ORDER BY 1`,
+    // The sums are made here: for GROUP BY, SQLite would sort a copy of all values in a temporary file.
+    const rows = reader.prepare<[Uint8Array, Uint8Array], [Uint8Array, number]>(
+      "SELECT key, length(value) FROM rows WHERE key >= ? AND key < ?",
     );
-    return sizes.all(ALL_ROWS.from, ALL_ROWS.to);
+    const sizes = new Map<string, { bucket: string; rows: number; bytes: number }>();
+    for (const [key, valueBytes] of rows.raw().iterate(ALL_ROWS.from, ALL_ROWS.to)) {
+      const bucket = bucketOfRow(key);
+      const size = sizes.get(bucket) ?? { bucket, rows: 0, bytes: 0 };
+      size.rows++;
+      size.bytes += key.length + valueBytes;
+      sizes.set(bucket, size);
+    }
+    return [...sizes.values()].sort((a, b) => (a.bucket < b.bucket ? -1 : 1));
   } finally {
     reader.close();
   }

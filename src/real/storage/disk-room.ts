@@ -8,7 +8,7 @@
  * Free room is what the file system has, and the free pages in store.db, less what the files take even without new
  * rows: the database grows when the log is copied into it, and the log grows up to its limit.
  */
-import { existsSync, statfsSync } from "node:fs";
+import { existsSync, type StatsFs, statfsSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import type { Limits } from "../../config/limits.js";
 import type { Log, Meter } from "../../ports.js";
@@ -156,12 +156,15 @@ export class DiskRoom {
 }
 
 /** The file system of a folder, or of its nearest parent that exists. Undefined: it does not tell its size. */
-function fileSystemOf(dir: string): FileSystem | undefined {
+export function fileSystemOf(dir: string): FileSystem | undefined {
   const path = resolve(dir);
   if (!existsSync(path)) return path === dirname(path) ? undefined : fileSystemOf(dirname(path));
   try {
-    const { bavail, blocks, bsize } = statfsSync(path);
-    return blocks === 0 ? undefined : { bytes: blocks * bsize, freeBytes: bavail * bsize };
+    // Blocks are counted in `frsize`, which older releases of Node.js lack. In a folder that Docker Desktop shares,
+    // `bsize` is 256 times as large.
+    const { bavail, blocks, bsize, frsize }: StatsFs & { frsize?: number } = statfsSync(path);
+    const blockBytes = frsize || bsize;
+    return blocks === 0 ? undefined : { bytes: blocks * blockBytes, freeBytes: bavail * blockBytes };
   } catch {
     return undefined;
   }

@@ -48,9 +48,17 @@ export function syncFile(path: string): void {
   syncPath(path, "r+");
 }
 
+/** Makes the names in a directory durable, where the system offers that: Windows and some shared folders do not. */
 export function syncDirectory(path: string): void {
-  syncPath(path, "r");
+  if (process.platform === "win32") return;
+  try {
+    syncPath(path, "r");
+  } catch (error) {
+    if (!NOT_OFFERED.test((error as NodeJS.ErrnoException).code ?? "")) throw error;
+  }
 }
+
+const NOT_OFFERED = /^(EINVAL|ENOTSUP)$/;
 
 function syncPath(path: string, flags: "r" | "r+"): void {
   const file = openSync(path, flags);

@@ -146,15 +146,20 @@ function lockOf(file: string): Connection {
  *
  * `synchronous = NORMAL`: SQLite syncs only where a power cut could damage the database, that is around a checkpoint
  * and when the log starts anew (half a millisecond once in `walBytesMax`). The engine syncs the commits. Automatic
- * checkpoints are off, because they would block the event loop.
+ * checkpoints are off, because they would block the event loop. `fullfsync` is for macOS, where a plain sync leaves the
+ * data in the cache of the drive.
  */
 export function connect(file: string): Connection {
   // Loaded here, so that a missing native part becomes an error with a remedy.
   const Database = require("better-sqlite3") as typeof Sqlite;
   const connection = new Database(file, { timeout: BUSY_MS_MAX });
-  connection.pragma("synchronous = NORMAL");
-  connection.pragma("wal_autocheckpoint = 0");
-  return connection;
+  try {
+    connection.exec("PRAGMA synchronous = NORMAL; PRAGMA wal_autocheckpoint = 0; PRAGMA fullfsync = ON");
+    return connection;
+  } catch (error) {
+    connection.close();
+    throw error;
+  }
 }
 
 /**
@@ -264,7 +269,8 @@ function reserveIndex(file: number, logBytes: number): void {
  */
 function makeDirectory(path: string): void {
   const found = statSync(path, { throwIfNoEntry: false });
-  if (found === undefined) makeDirectory(dirname(path));
+  // A drive that Windows does not have is its own parent.
+  if (found === undefined && dirname(path) !== path) makeDirectory(dirname(path));
   try {
     if (found?.isDirectory() !== true) mkdirSync(path);
   } catch (error) {

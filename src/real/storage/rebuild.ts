@@ -88,7 +88,7 @@ class Copy {
   constructor(connection: Connection) {
     this.insert = connection.prepare<[Uint8Array, Uint8Array]>("INSERT OR IGNORE INTO rows (key, value) VALUES (?, ?)");
     this.find = connection.prepare<[Uint8Array], Uint8Array>("SELECT value FROM rows WHERE key = ?").pluck();
-    this.replace = connection.prepare<[Uint8Array, Uint8Array]>("UPDATE rows SET value = ?2 WHERE key = ?1");
+    this.replace = connection.prepare<[Uint8Array, Uint8Array]>("UPDATE rows SET value = ? WHERE key = ?");
   }
 
   /** Copies rows along the pages of the tree, from one end. False: an unreadable page ended the walk. */
@@ -141,7 +141,7 @@ class Copy {
     if (this.insert.run(key, value).changes > 0) {
       this.rows++;
     } else if (isSound(row) && !isSoundRecord(key, this.find.get(key) as Uint8Array)) {
-      this.replace.run(key, value);
+      this.replace.run(value, key);
     }
   }
 }

@@ -9,9 +9,10 @@
  * may be applied once more. A crash at any point leaves such a pair and the mark, and the next start does all this
  * again.
  */
-import { closeSync, existsSync, fsyncSync, openSync, readSync, statfsSync, statSync, writeFileSync } from "node:fs";
+import { closeSync, existsSync, fsyncSync, openSync, readSync, statSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import type { Log } from "../../ports.js";
+import { fileSystemOf } from "./disk-room.js";
 import { errorCode, isOutOfRoom, StorageOpenError } from "./errors.js";
 import { copyOf, putInPlace, removeCopy, type Suffix, shareName } from "./files.js";
 import { clearSuspect, isSuspect } from "./suspect-mark.js";
@@ -37,9 +38,8 @@ function renew(file: string, suffix: Suffix, pageBytes: number): number {
   if (!existsSync(file) || !existsSync(file + suffix)) return 0;
   const { size } = statSync(file + suffix);
   try {
-    const { bavail, bsize } = statfsSync(dirname(file));
     // Checked before copying, so that the disk is not filled up to find out.
-    if (bavail * bsize < size) throw noRoom(file, size);
+    if ((fileSystemOf(dirname(file))?.freeBytes ?? size) < size) throw noRoom(file, size);
     copy(file + suffix, copyOf(file, suffix), { pageBytes, mayLackPages: suffix === "" });
     if (suffix === "") shareName(file);
   } catch (error) {

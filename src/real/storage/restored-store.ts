@@ -6,9 +6,10 @@
  */
 import { chownSync, existsSync, mkdirSync, renameSync, rmSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
+import type { Write } from "../../ports.js";
 import { openErrorOf } from "./errors.js";
-import { copyOf, removeCopy, syncDirectory } from "./files.js";
-import { type Connection, lockDirectory } from "./open.js";
+import { copyOf, removeCopy, syncDirectory, syncFile } from "./files.js";
+import { type Connection, closeLast, connect, lockDirectory } from "./open.js";
 
 export class RestoredStore {
   /** Whether the directory has a store already. */
@@ -40,11 +41,24 @@ export class RestoredStore {
     return statSync(this.dir).dev !== statSync(dirname(this.dir)).dev;
   }
 
+  /** Replaces one of the node's own records in the new file. */
+  put({ key, value }: Write): void {
+    const to = connect(this.target);
+    try {
+      to.prepare("REPLACE INTO rows (key, value) VALUES (?, ?)").run(key, value);
+    } finally {
+      closeLast(to);
+    }
+    syncFile(this.target);
+  }
+
   /** Puts the new file in place. A directory that has data is renamed to `aside` first. */
   finish(aside: string): void {
     const { dir, file, target } = this;
     if (this.hasData) {
       const { mode, uid, gid } = statSync(dir);
+      // Windows renames no directory with an open file. For the same reason it fails if a node starts just now.
+      if (process.platform === "win32") this.lock.close();
       renameSync(dir, aside);
       mkdirSync(dir, { mode });
       giveTo({ uid, gid }, dir);

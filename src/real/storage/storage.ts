@@ -47,7 +47,7 @@ export function openStorage(options: OpenOptions): SqliteStorage {
   const limits = limitsOnDisk(dir, options.limits, stores);
   const open = () => new SyncedLogEngine(dir, durability, limits, log);
   const room = new DiskRoom(dir, limits, (stores - 1) * HELD_AT_LIMITS * limits.walBytesMax, log, meter);
-  return new SqliteStorage(open(), limits, { file: join(dir, "store.db"), open, room });
+  return new SqliteStorage(open(), limits, { file: join(dir, "store.db"), open, room, log });
 }
 
 /** The file of the engine, the way to open it again, and the free room on its disk. */
@@ -55,6 +55,7 @@ interface Store {
   readonly file: string;
   readonly open: () => StorageEngine;
   readonly room: DiskRoom;
+  readonly log?: Log | undefined;
 }
 
 /** Commits that go to the disk together. */
@@ -255,9 +256,14 @@ export class SqliteStorage implements Storage {
       return;
     }
     copyInThread(store.file, (copied) => {
-      if ("error" in copied) return finish(undefined);
+      if ("error" in copied) {
+        store.log?.warn("the rows could not be copied into a new file", { file: store.file, error: copied.error });
+        return finish(undefined);
+      }
       this.engine.close(() => {
         const isReplaced = takeCopy(store.file);
+        if (!isReplaced)
+          store.log?.warn("the new file is not used: another process, such as a backup, reads the old one");
         this.engine = store.open();
         finish(isReplaced ? copied.rows : undefined);
       });
