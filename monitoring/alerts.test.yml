@@ -130,6 +130,8 @@ tests:
       - { series: 'murmur_clock_verdicts_total{job="murmur", instance="n2", verdict="right"}', values: '0x5 1x10' }
       - { series: 'murmur_certificate_expires_seconds{job="murmur", instance="n1"}', values: '1814700x20' }
       - { series: 'murmur_certificate_expires_seconds{job="murmur", instance="n2"}', values: '0x20' }
+      - { series: 'murmur_authority_expires_seconds{job="murmur", instance="n1"}', values: '5184300x20' }
+      - { series: 'murmur_authority_expires_seconds{job="murmur", instance="n2"}', values: '0x20' }
       - { series: 'murmur_connections_refused_total{job="murmur", instance="n1"}', values: '0x5 1x10' }
       - { series: 'murmur_disk_refusals_total{job="murmur", instance="n1"}', values: '0x5 1x10' }
     alert_rule_test:
@@ -137,6 +139,7 @@ tests:
       - { alertname: MurmurWritesLost, eval_time: 5m, exp_alerts: [] }
       - { alertname: MurmurClockOff, eval_time: 5m, exp_alerts: [] }
       - { alertname: MurmurCertificateEnds, eval_time: 5m, exp_alerts: [] }
+      - { alertname: MurmurAuthorityEnds, eval_time: 5m, exp_alerts: [] }
       - { alertname: MurmurDiskFull, eval_time: 5m, exp_alerts: [] }
       - { alertname: MurmurConnectionsRefused, eval_time: 5m, exp_alerts: [] }
       - alertname: MurmurDamagedRows
@@ -173,7 +176,14 @@ tests:
           - exp_labels: { severity: warning, job: murmur, instance: n1 }
             exp_annotations:
               summary: The certificate of n1 ends within three weeks
-              description: 'Run `murmur certs` where ca.key is, and copy the folders that it names: docs/deployment.md.'
+              description: 'Run `murmur certs` where ca.key is, and copy the folders that it names. If it says that the authority ends, begin with `murmur certs --new-ca`: docs/deployment.md.'
+      - alertname: MurmurAuthorityEnds
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: murmur }
+            exp_annotations:
+              summary: The authority of the certificates ends within 60 days
+              description: 'Renewing certificates does not help. Replace the authority with `murmur certs --new-ca`, and give all clients the new ca.crt: docs/deployment.md.'
       - alertname: MurmurConnectionsRefused
         eval_time: 7m
         exp_alerts:

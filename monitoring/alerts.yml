@@ -110,7 +110,15 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The certificate of {{ $labels.instance }} ends within three weeks'
-          description: 'Run `murmur certs` where ca.key is, and copy the folders that it names: docs/deployment.md.'
+          description: 'Run `murmur certs` where ca.key is, and copy the folders that it names. If it says that the authority ends, begin with `murmur certs --new-ca`: docs/deployment.md.'
+
+      # Earlier than for a certificate, because every client needs the new authority.
+      - alert: MurmurAuthorityEnds
+        expr: min by (job) (murmur_authority_expires_seconds > 0) < time() + 60 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: 'The authority of the certificates ends within 60 days'
+          description: 'Renewing certificates does not help. Replace the authority with `murmur certs --new-ca`, and give all clients the new ca.crt: docs/deployment.md.'
 
       - alert: MurmurConnectionsRefused
         expr: increase(murmur_connections_refused_total[5m]) > 0

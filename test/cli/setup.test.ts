@@ -1,16 +1,19 @@
 /** `murmur init --hosts`, `murmur certs`, and what `murmur config check` says of their files. */
 import assert from "node:assert/strict";
-import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { spawnSync } from "node:child_process";
+import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
-import { certificatesIn, isIssuer } from "../../src/cli/setup/certificate-facts.js";
-import { newNodeCertificate } from "../../src/cli/setup/certificates.js";
+import { certificatesIn } from "../../src/cli/setup/certificate-facts.js";
+import { newAuthority, newNodeCertificate } from "../../src/cli/setup/certificates.js";
 import { fileMistakes, fileWarnings, startTrouble } from "../../src/cli/setup/check.js";
 import { type AuthorityChange, type IssuedFiles, issueFiles, type NodeCertificate } from "../../src/cli/setup/issue.js";
 import { loadClusterFile } from "../../src/cluster-file/cluster-file.js";
 import type { ClusterConfig, TlsFiles } from "../../src/config/cluster.js";
 import { hashOfToken, parseTokens } from "../../src/http/tokens.js";
-import { readTlsFiles } from "../../src/real/tls.js";
+import type { Clock } from "../../src/ports.js";
+import { Certificate } from "../../src/real/certificate.js";
+import { isIssuer, readTlsFiles } from "../../src/real/tls.js";
 import { start, temporaryFolder } from "./harness.js";
 
 const NODES =
@@ -143,4 +146,125 @@ test("the old authority stays while it has signed a certificate in use", async (
   await issue(path);
   await issue(path, "new");
   await assert.rejects(issue(path, "remove-old"), /n1 is still signed by the old authority/);
+});
+
+const DAY_MS = 86_400_000;
+const TOGETHER = `cluster: shop\n${NODES}\n${SECURITY.replaceAll("node.", "{id}.")}\n`;
+
+/** A cluster file with an authority that has so many days left, and the certificates that it has signed back then. */
+async function withAuthority(days: number): Promise<{ path: string; files: TlsFiles }> {
+  const path = written(TOGETHER);
+  const tls = (name: string) => join(dirname(path), "tls", name);
+  const authority = await newAuthority("shop", Date.now() - (3650 - days) * DAY_MS);
+  const signed = (id: string, host: string) =>
+    newNodeCertificate(authority, { cluster: "shop", id, hosts: [host] }, Date.now() - 100 * DAY_MS);
+  mkdirSync(tls(""));
+  for (const [name, issued] of Object.entries({
+    ca: authority,
+    n1: await signed("n1", "db1"),
+    n2: await signed("n2", "db2"),
+  })) {
+    writeFileSync(tls(`${name}.crt`), issued.cert);
+    writeFileSync(tls(`${name}.key`), issued.key, { mode: 0o600 });
+  }
+  return { path, files: { ca: tls("ca.crt"), cert: tls("n1.crt"), key: tls("n1.key") } };
+}
+
+test("an authority in its last weeks is told by each command, with the step that helps next", async () => {
+  const { path } = await withAuthority(10);
+  const warnings = () =>
+    fileWarnings(read(path), path)
+      .map(({ sentence }) => sentence)
+      .join("\n");
+  const issued = await issue(path);
+  assert.deepEqual(changesOf(issued), ["kept", "kept"], "new certificates would end on the same day");
+  assert.equal(issued.nodes[0]?.until, issued.authorities[0]);
+  assert.match(issued.warning ?? "", /^the authority ends on .*`murmur certs --new-ca` makes a new one$/);
+  assert.equal(warnings(), issued.warning);
+  assert.deepEqual(changesOf(await issue(path, "new")), ["kept", "kept"], "no host trusts the new authority yet");
+  assert.match(warnings(), /^certificates end soon: n1 until .*`murmur certs` renews them$/);
+  assert.deepEqual(changesOf(await issue(path)), ["renewed", "renewed"]);
+  assert.equal(warnings(), "");
+});
+
+test("after the end of the authority, nodes and commands name --new-ca, which mends it at once", async () => {
+  const { path, files } = await withAuthority(-2);
+  const advice = /the authority in .* has expired on .*`murmur certs --new-ca`/;
+  assert.throws(() => readTlsFiles(files), advice);
+  assert.match(fileMistakes(read(path), path).at(-1)?.sentence ?? "", advice);
+  await assert.rejects(issue(path), advice);
+  assert.deepEqual(changesOf(await issue(path, "new")), ["renewed", "renewed"]);
+  assert.deepEqual(fileMistakes(read(path), path), []);
+});
+
+test("a node measures the earlier of both ends, and warns once when its files stay away", async (context) => {
+  const { files } = await withAuthority(10);
+  // Certificates of earlier releases outlive their authority.
+  const words = ["x509", "-in", files.cert, "-CA", files.ca, "-CAkey", files.ca.replace(/crt$/, "key"), "-days", "700"];
+  const longer = spawnSync("openssl", [...words, "-set_serial", "1"]);
+  if (longer.status !== 0) return context.skip("OpenSSL is not installed");
+  writeFileSync(files.cert, longer.stdout);
+  const gauges = new Map<string, number>();
+  const warnings: string[] = [];
+  let look = () => {};
+  const after = (_delayMs: number, next: () => void) => {
+    look = next;
+    return () => {};
+  };
+  const meter = { count: () => {}, time: () => {}, gauge: (name: string, value: number) => gauges.set(name, value) };
+  const { ends } = new Certificate(
+    files,
+    { after } as Clock,
+    { info: () => {}, warn: (line) => warnings.push(line) },
+    meter,
+  );
+  assert.ok(ends.nodeMs > Date.now() + 600 * DAY_MS);
+  const seconds = Date.parse(certificatesIn(files.ca)[0]?.validTo ?? "") / 1000;
+  assert.deepEqual(Object.fromEntries(gauges), {
+    murmur_certificate_expires_seconds: seconds,
+    murmur_authority_expires_seconds: seconds,
+  });
+  rmSync(files.key);
+  look();
+  assert.deepEqual(warnings.length, 0, "it may just be replaced");
+  for (let count = 0; count < 5; count++) look();
+  assert.match(warnings.join("\n"), /^missing: \S+n1\.key; .*cannot start again.*$/);
+});
+
+test("a company's authority signs, whatever its key, name and key identifier are", async (context) => {
+  const openssl = (cwd: string, words: string) => spawnSync("openssl", words.split(" "), { cwd, encoding: "utf8" });
+  if (openssl(".", "version").status !== 0) return context.skip("OpenSSL is not installed");
+  const authority =
+    "req -x509 -new -key ca.key -subj /O=Acme/CN=CA -days 3000 -out ca.crt -addext subjectKeyIdentifier=0102";
+  const begun = (key: string, more = "") => {
+    const path = written(TOGETHER);
+    const folder = join(dirname(path), "tls");
+    mkdirSync(folder);
+    const root = "req -x509 -newkey ed25519 -nodes -keyout root.key -subj /CN=Root -days 2000 -out root.crt";
+    for (const words of [root, key, authority + more]) assert.equal(openssl(folder, words).status, 0, words);
+    return { path, folder };
+  };
+  const keys = [
+    "genrsa -out ca.key 2048",
+    "ecparam -genkey -name secp384r1 -out ca.key",
+    "genpkey -algorithm ed25519 -out ca.key",
+  ];
+  for (const key of keys) {
+    const { path, folder } = begun(key, " -addext authorityKeyIdentifier=none");
+    await issue(path);
+    assert.equal(openssl(folder, "verify -CAfile ca.crt n1.crt").stdout, "n1.crt: OK\n", key);
+    const nameOf = (words: string) =>
+      openssl(folder, `x509 -noout -nameopt show_type ${words}`).stdout.replace(/^\w+=/, "");
+    assert.equal(nameOf("-in n1.crt -issuer"), nameOf("-in ca.crt -subject"));
+  }
+  await assert.rejects(
+    issue(begun("ecparam -genkey -name secp256k1 -out ca.key", " -addext authorityKeyIdentifier=none").path),
+    /is secp256k1, which cannot sign/,
+  );
+  const { path, folder } = begun(keys[1] as string, " -CA root.crt -CAkey root.key");
+  await assert.rejects(issue(path), /has no root: add the certificates/);
+  writeFileSync(join(folder, "ca.crt"), readFileSync(join(folder, "root.crt")), { flag: "a" });
+  await issue(path);
+  await issue(path, "remove-old");
+  assert.equal(openssl(folder, "verify -CAfile ca.crt n1.crt").stdout, "n1.crt: OK\n");
 });

@@ -1,11 +1,11 @@
 /**
  * Whether a node can use its certificate, and until when. This needs no library, and no private key of an authority.
  */
-import { X509Certificate } from "node:crypto";
+import type { X509Certificate } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
 import { isIP } from "node:net";
 import { nodeUri, type TlsFiles } from "../../config/cluster.js";
-import { readTlsFiles } from "../../real/tls.js";
+import { certificatesOf, dayOf, endOf, isIssuer, issuersEndOf, NEW_AUTHORITY, readTlsFiles } from "../../real/tls.js";
 import { shown } from "../shared/terminal.js";
 
 /** The node of a certificate, and the names and addresses that others dial. */
@@ -18,24 +18,26 @@ export interface NodeNames {
 const DAY_MS = 86_400_000;
 /** `murmur certs` renews a certificate in its last days, so that running it once a month is often enough. */
 const RENEWAL_DAYS = 60;
-const PEM = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
 
-/** All certificates of a PEM file. While authorities are changed, their file has two. */
 export function certificatesIn(path: string): X509Certificate[] {
-  return (readFileSync(path, "utf8").match(PEM) ?? []).map((pem) => new X509Certificate(pem));
+  return certificatesOf(readFileSync(path, "utf8"));
 }
 
-/** `2028-12-19` */
-export function lastDayOf({ validTo }: X509Certificate): string {
-  return new Date(validTo).toISOString().slice(0, 10);
+export function lastDayOf(certificate: X509Certificate): string {
+  return dayOf(endOf(certificate));
 }
 
-export function endsSoon({ validTo }: X509Certificate, nowMs: number = Date.now()): boolean {
-  return Date.parse(validTo) < nowMs + RENEWAL_DAYS * DAY_MS;
+export function endsSoon(endMs: number): boolean {
+  return endMs < Date.now() + RENEWAL_DAYS * DAY_MS;
 }
 
-export function isIssuer(authority: X509Certificate, certificate: X509Certificate): boolean {
-  return certificate.checkIssued(authority) && certificate.verify(authority.publicKey);
+/** When an authority ends, or one above it in the same file if that is earlier. */
+export function authorityEndOf(authority: X509Certificate, trusted: readonly X509Certificate[]): number {
+  return Math.min(endOf(authority), issuersEndOf(authority, trusted) ?? Number.POSITIVE_INFINITY);
+}
+
+export function authorityEnding(endMs: number): string {
+  return `the authority ends on ${dayOf(endMs)}, and all certificates with it; ${NEW_AUTHORITY}`;
 }
 
 /** Why a node cannot use its files; undefined: it can. */
@@ -44,8 +46,10 @@ export function troubleOf(files: TlsFiles, names: NodeNames): string | undefined
   if (missing !== undefined) return `${shown(missing)} is missing`;
   try {
     readTlsFiles(files);
-    const [certificate] = certificatesIn(files.cert) as [X509Certificate];
-    if (!certificatesIn(files.ca).some((authority) => isIssuer(authority, certificate))) {
+    // A company's certificate may be followed by those of the authorities between it and the trusted one.
+    const chain = certificatesIn(files.cert);
+    const [certificate] = chain as [X509Certificate];
+    if (!certificatesIn(files.ca).some((authority) => chain.some((each) => isIssuer(authority, each)))) {
       return `${shown(files.cert)} is signed by no authority in ${shown(files.ca)}`;
     }
     const lacking = lackingNames(certificate, names);

@@ -7,7 +7,7 @@
  * Only commands that make certificates load this file, because its library takes long to start.
  */
 import "reflect-metadata";
-import { randomBytes, type webcrypto } from "node:crypto";
+import { createPrivateKey, randomBytes, type webcrypto } from "node:crypto";
 import { isIP } from "node:net";
 import {
   AuthorityKeyIdentifierExtension,
@@ -24,6 +24,7 @@ import {
   X509CertificateGenerator,
 } from "@peculiar/x509";
 import { nodeUri } from "../../config/cluster.js";
+import { CommandFailure, EXIT } from "../shared/exit.js";
 import type { NodeNames } from "./certificate-facts.js";
 
 /** A certificate and its private key, as PEM. */
@@ -60,7 +61,7 @@ export async function newAuthority(cluster: string, nowMs: number = Date.now()):
   return issued(certificate, keys);
 }
 
-/** `nowMs` is the time from which on it is valid, for about two years. */
+/** `nowMs` is the time from which on it is valid: for about two years, and no longer than its authority. */
 export async function newNodeCertificate(
   authority: Issued,
   names: NodeNames,
@@ -68,19 +69,22 @@ export async function newNodeCertificate(
 ): Promise<Issued> {
   const keys = await newKeys();
   const signer = new X509Certificate(authority.cert);
+  const { notBefore, notAfter } = validity(NODE_DAYS, nowMs);
+  const signerId = signer.getExtension(SubjectKeyIdentifierExtension)?.keyId;
   const certificate = await X509CertificateGenerator.create({
     subject: [{ O: [names.cluster] }, { CN: [names.id] }],
-    issuer: signer.subjectName.toJSON(),
+    // Programs find the authority by the bytes of its name and by its own key identifier, so both are copied.
+    issuer: signer.subjectName,
     publicKey: keys.publicKey,
-    signingKey: await signingKey(authority.key),
-    signingAlgorithm: ALGORITHM,
-    ...validity(NODE_DAYS, nowMs),
+    ...(await signingWith(authority.key)),
+    notBefore,
+    notAfter: signer.notAfter < notAfter ? signer.notAfter : notAfter,
     extensions: [
       new BasicConstraintsExtension(false, undefined, true),
       new KeyUsagesExtension(KeyUsageFlags.digitalSignature, true),
       new ExtendedKeyUsageExtension([ExtendedKeyUsage.serverAuth, ExtendedKeyUsage.clientAuth]),
       new SubjectAlternativeNameExtension(alternativeNames(names)),
-      await AuthorityKeyIdentifierExtension.create(signer),
+      signerId ? new AuthorityKeyIdentifierExtension(signerId) : await AuthorityKeyIdentifierExtension.create(signer),
       await SubjectKeyIdentifierExtension.create(keys.publicKey),
     ],
   });
@@ -103,8 +107,30 @@ function newKeys(): Promise<webcrypto.CryptoKeyPair> {
   return crypto.subtle.generateKey(ALGORITHM, true, ["sign", "verify"]) as Promise<webcrypto.CryptoKeyPair>;
 }
 
-function signingKey(pem: string): Promise<webcrypto.CryptoKey> {
-  return crypto.subtle.importKey("pkcs8", PemConverter.decodeFirst(pem), ALGORITHM, false, ["sign"]);
+/** How the keys of companies' authorities sign, by their curve or their type. */
+const SIGNING_ALGORITHMS: Readonly<Record<string, { name: string; namedCurve?: string; hash?: string }>> = {
+  prime256v1: ALGORITHM,
+  secp384r1: { name: "ECDSA", namedCurve: "P-384", hash: "SHA-384" },
+  secp521r1: { name: "ECDSA", namedCurve: "P-521", hash: "SHA-512" },
+  rsa: { name: "RSASSA-PKCS1-v1_5", hash: "SHA-256" },
+  ed25519: { name: "Ed25519" },
+};
+
+async function signingWith(
+  pem: string,
+): Promise<{ signingKey: webcrypto.CryptoKey; signingAlgorithm: { name: string } }> {
+  const key = createPrivateKey(pem);
+  const kind = key.asymmetricKeyDetails?.namedCurve ?? String(key.asymmetricKeyType);
+  const signingAlgorithm = SIGNING_ALGORITHMS[kind];
+  if (signingAlgorithm === undefined) {
+    const remedy = "use an authority with RSA, P-256, P-384, P-521 or Ed25519, or let it issue the certificates itself";
+    throw new CommandFailure(EXIT.failure, `the key of the authority is ${kind}, which cannot sign here: ${remedy}`);
+  }
+  const pkcs8 = key.export({ type: "pkcs8", format: "der" });
+  return {
+    signingKey: await crypto.subtle.importKey("pkcs8", pkcs8, signingAlgorithm, false, ["sign"]),
+    signingAlgorithm,
+  };
 }
 
 async function issued(certificate: X509Certificate, { privateKey }: webcrypto.CryptoKeyPair): Promise<Issued> {

@@ -8,8 +8,10 @@ import type { TlsFiles } from "../../config/cluster.js";
 import { isLoopback } from "../../util/network.js";
 import { configPath, loadConfig } from "../shared/cluster.js";
 import { EXIT, type ExitCode, usage } from "../shared/exit.js";
+import { invocation } from "../shared/invocation.js";
 import { print, printJson, say, shellWord, shown, table } from "../shared/terminal.js";
 import { type AuthorityChange, type IssuedFiles, issueFiles } from "./issue.js";
+import { keepOutputPrivate } from "./private-files.js";
 
 export interface CertsOptions {
   readonly config?: string;
@@ -25,6 +27,7 @@ export async function certs(options: CertsOptions): Promise<ExitCode> {
   expectNames(path);
   const config = loadConfig(path);
   const issued = await issueFiles(config, config.security.tls as TlsFiles, path, change);
+  if (issued.token !== undefined) keepOutputPrivate();
   if (options.json) printJson({ file: path, ...reportOf(issued) });
   else {
     for (const { file, isReplaced } of issued.written) say(`${shown(file)}: ${isReplaced ? "replaced" : "written"}`);
@@ -32,6 +35,7 @@ export async function certs(options: CertsOptions): Promise<ExitCode> {
     const tell = issued.token === undefined ? print : say;
     tell(certificateTable(issued));
     tell(`authority: until ${issued.authorities.join(", the old one until ")}`);
+    if (issued.warning !== undefined) say(`warning: ${issued.warning}`);
     if (issued.token !== undefined) sayToken(issued.token);
     sayNext(issued, change);
   }
@@ -54,7 +58,7 @@ function expectNames(path: string): void {
   throw usage(`${path} names no certificates. ${remedy}:\n\n${lines.join("\n")}`);
 }
 
-export function reportOf({ nodes, authorities, written, token }: IssuedFiles): object {
+export function reportOf({ nodes, authorities, warning, written, token }: IssuedFiles): object {
   return {
     nodes: nodes.map(({ files: { node, tls }, until, change, reason }) => ({
       id: node.id,
@@ -65,6 +69,7 @@ export function reportOf({ nodes, authorities, written, token }: IssuedFiles): o
       reason,
     })),
     authorities,
+    warning,
     written,
     token,
   };
@@ -83,7 +88,7 @@ function certificateTable({ nodes }: IssuedFiles): string {
 
 /** The token alone goes to stdout, so that `murmur certs > admin.token` makes a file for `--token-file`. */
 export function sayToken(token: string): void {
-  const place = process.stdout.isTTY ? "here, keep it in a file that only you can read:\n" : "on stdout";
+  const place = invocation().stdout.isTTY ? "here, keep it in a file that only you can read:\n" : "on stdout";
   say(`\nThe first token of an administrator is shown only once: ${place}`);
   print(token);
 }

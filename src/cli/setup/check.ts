@@ -1,16 +1,18 @@
 /**
  * What `murmur config check` and `murmur node` say of the certificates and tokens that a cluster file names.
  */
+import type { X509Certificate } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
 import { basename, dirname, join, relative } from "node:path";
 import { type ConfigMistake, mistakesAt, type Path } from "../../cluster-file/cluster-file.js";
 import { type ClusterConfig, nodeUri, tlsFilesOf } from "../../config/cluster.js";
 import { parseTokens } from "../../http/tokens.js";
 import { readSecret } from "../../real/secret-files.js";
+import { dayOf, endsOf, isIssuer, readTlsFiles } from "../../real/tls.js";
 import type { ConfigWarning } from "../shared/config-warnings.js";
 import { shown } from "../shared/terminal.js";
-import { certificatesIn, endsSoon, lastDayOf, troubleOf, urisOf } from "./certificate-facts.js";
-import { commonFiles, namesOf, nodeFilesOf } from "./host-folders.js";
+import { authorityEnding, authorityEndOf, certificatesIn, endsSoon, troubleOf, urisOf } from "./certificate-facts.js";
+import { commonFiles, type NodeFiles, namesOf, nodeFilesOf } from "./host-folders.js";
 
 const REMEDY = "`murmur certs` makes what is missing";
 
@@ -75,10 +77,6 @@ export function fileWarnings(config: ClusterConfig, path: string): ConfigWarning
   const { tls } = config.security;
   if (tls === undefined) return [];
   const places = nodeFilesOf(config, tls, path);
-  const ending = places.flatMap(({ node, tls: { cert } }) => {
-    const [certificate] = certificatesIn(cert);
-    return certificate !== undefined && endsSoon(certificate) ? `${node.id} until ${lastDayOf(certificate)}` : [];
-  });
   const home = dirname(path);
   const isOld = (folder: string, file: string) => {
     const copy = join(folder, file === basename(path) ? "cluster.yaml" : file);
@@ -88,16 +86,30 @@ export function fileWarnings(config: ClusterConfig, path: string): ConfigWarning
     folder !== undefined && commonFiles(config, path).some((file) => isOld(folder, file)) ? relative("", folder) : [],
   );
   return [
-    ...(ending.length === 0
-      ? []
-      : [
-          {
-            keys: ["security.tls"],
-            sentence: `certificates end soon: ${ending.join(", ")}; \`murmur certs\` renews them`,
-          },
-        ]),
+    ...endings(places).map((sentence) => ({ keys: ["security.tls"], sentence })),
     ...(outdated.length === 0
       ? []
       : [{ keys: ["hosts"], sentence: `${outdated.join(", ")}: other files than here; \`murmur certs\` copies them` }]),
   ];
+}
+
+/** What ends soon. A certificate that ends with its authority cannot be renewed before there is a later authority. */
+function endings(places: readonly NodeFiles[]): string[] {
+  const sentences = new Set<string>();
+  const renewable = places.flatMap(({ node, tls }) => {
+    const { nodeMs, authorityMs = Number.POSITIVE_INFINITY } = endsOf(readTlsFiles(tls));
+    const endMs = Math.min(nodeMs, authorityMs);
+    if (!endsSoon(endMs)) return [];
+    // After `--new-ca` the first authority of the file is a later one, which has not signed this certificate.
+    const trusted = certificatesIn(tls.ca);
+    const [first] = trusted as [X509Certificate];
+    const above = [...certificatesIn(tls.cert), ...trusted.slice(1)];
+    const isReplaced = !endsSoon(authorityEndOf(first, trusted)) && !above.some((each) => isIssuer(first, each));
+    if (!endsSoon(authorityMs) || isReplaced) return `${node.id} until ${dayOf(endMs)}`;
+    sentences.add(authorityEnding(authorityMs));
+    return [];
+  });
+  if (renewable.length > 0)
+    sentences.add(`certificates end soon: ${renewable.join(", ")}; \`murmur certs\` renews them`);
+  return [...sentences];
 }

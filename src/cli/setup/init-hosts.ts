@@ -13,6 +13,7 @@ import { printJson, say, shown } from "../shared/terminal.js";
 import { copyCommand, reportOf, sayToken } from "./certs.js";
 import { HOSTS } from "./host-folders.js";
 import { type IssuedFiles, issueFiles } from "./issue.js";
+import { keepOutputPrivate } from "./private-files.js";
 
 export interface InitHostsOptions {
   readonly hosts: string;
@@ -42,6 +43,7 @@ export async function initHosts(options: InitHostsOptions): Promise<ExitCode> {
   }
   writeFileSync(FILE, text, { flag: "wx", mode: 0o600 });
   const issued = await issueFiles(config, config.security.tls as TlsFiles, FILE, undefined);
+  keepOutputPrivate();
   if (options.json) printJson({ file: FILE, cluster: name, ...reportOf(issued) });
   else tell(name, issued);
   return EXIT.ok;

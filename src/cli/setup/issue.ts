@@ -2,17 +2,25 @@
  * Makes the files that the nodes of a cluster need to trust each other and their clients: what is missing, and what can
  * no longer be used. All else stays as it is.
  */
-import { createPrivateKey, type X509Certificate } from "node:crypto";
-import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
-import { basename, dirname, join, relative, resolve } from "node:path";
+import { createPrivateKey, type KeyObject, type X509Certificate } from "node:crypto";
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { basename, dirname, join, relative, resolve, sep } from "node:path";
 import type { ClusterConfig, TlsFiles } from "../../config/cluster.js";
 import { hashOfToken, newToken, tokenLine } from "../../http/tokens.js";
 import { readSecret } from "../../real/secret-files.js";
+import { dayOf, endOf, isIssuer, NEW_AUTHORITY } from "../../real/tls.js";
 import { CommandFailure, EXIT } from "../shared/exit.js";
-import { keepPrivate } from "../shared/project.js";
-import { certificatesIn, endsSoon, isIssuer, lastDayOf, troubleOf } from "./certificate-facts.js";
+import {
+  authorityEnding,
+  authorityEndOf,
+  certificatesIn,
+  endsSoon,
+  lastDayOf,
+  troubleOf,
+} from "./certificate-facts.js";
 import type { Issued } from "./certificates.js";
 import { commonFiles, HOSTS, type NodeFiles, namesOf, nodeFilesOf } from "./host-folders.js";
+import { ignoreInGit, ignoreLineOf } from "./private-files.js";
 
 /** `renewed` and `made` are new keys too. */
 export interface NodeCertificate {
@@ -27,6 +35,8 @@ export interface IssuedFiles {
   readonly nodes: readonly NodeCertificate[];
   /** The last days of the authorities that are trusted, the one that signs first. */
   readonly authorities: readonly string[];
+  /** Says that the authority that signs ends soon, with the remedy. */
+  readonly warning: string | undefined;
   /** The other files that were written. */
   readonly written: readonly { readonly file: string; readonly isReplaced: boolean }[];
   /** The first token of an administrator, if it was made now. Only its hash is in a file. */
@@ -39,6 +49,7 @@ export type AuthorityChange = "new" | "remove-old" | undefined;
 interface Authority {
   readonly certificate: X509Certificate;
   readonly key: string | undefined;
+  readonly endMs: number;
 }
 
 const PUBLIC = 0o644;
@@ -58,6 +69,7 @@ export async function issueFiles(
     written.push({ file: relative("", file), isReplaced });
   };
   const places = nodeFilesOf(config, tls, path);
+  keepOutOfGit(config, tls, places, resolve(dirname(path)));
   const authority = await authorityOf(config.cluster, tls.ca, change, write);
   if (change === "remove-old") removeOld(places, tls.ca, authority, write);
   // After all that may be refused: the token is shown only at the end.
@@ -77,18 +89,38 @@ export async function issueFiles(
   }
   const nodes: NodeCertificate[] = [];
   for (const files of places) nodes.push(await certificateFor(config, files, authority, change));
-  const home = resolve(dirname(path));
-  // Not the folder of cluster.yaml itself, which may well belong into a repository.
-  for (const folder of [dirname(tls.ca), join(home, HOSTS)]) {
-    if (folder !== home && existsSync(folder)) keepPrivate(folder);
+  const warning = endsSoon(authority.endMs) ? authorityEnding(authority.endMs) : undefined;
+  return { nodes, authorities: certificatesIn(tls.ca).map(lastDayOf), warning, written, token };
+}
+
+/**
+ * Comes before the first key is written. The folder of the authority and hosts/ are ignored whole. Elsewhere only the
+ * secrets are, because cluster.yaml may well belong into a repository.
+ */
+function keepOutOfGit({ security }: ClusterConfig, tls: TlsFiles, places: readonly NodeFiles[], home: string): void {
+  const hasHosts = places.some(({ folder }) => folder !== undefined);
+  const whole = [dirname(tls.ca), ...(hasHosts ? [join(home, HOSTS)] : [])].filter((folder) => {
+    return folder.startsWith(home + sep) && !existsSync(join(folder, ".gitignore"));
+  });
+  for (const folder of whole) ignoreInGit(folder, ["*"]);
+  const keys = places.flatMap(({ folder, tls: { key } }) => (folder === undefined ? key : []));
+  for (const file of [keyFileOf(tls.ca), ...keys, security.tokensFile, security.secretFile]) {
+    if (file !== undefined) ignoreInGit(dirname(file), [ignoreLineOf(file)]);
   }
-  return { nodes, authorities: certificatesIn(tls.ca).map(lastDayOf), written, token };
+  // The docs call the files with tokens so, such as admin.token.
+  if (security.tokensFile !== undefined) ignoreInGit(home, ["*.token"]);
+}
+
+function keyFileOf(ca: string): string {
+  return ca.replace(/(\.[^./\\]*)?$/, ".key");
 }
 
 /** Readers find the old content or the new one, never a part, and others can at no moment read a key. */
 function replaceFile(file: string, content: string | Buffer, mode: number): void {
   mkdirSync(dirname(file), { recursive: true });
   const next = `${file}.new`;
+  // A file that was left would keep its own mode.
+  rmSync(next, { force: true });
   writeFileSync(next, content, { mode });
   renameSync(next, file);
 }
@@ -96,7 +128,7 @@ function replaceFile(file: string, content: string | Buffer, mode: number): void
 type Write = (file: string, content: string, mode: number) => void;
 
 async function authorityOf(cluster: string, ca: string, change: AuthorityChange, write: Write): Promise<Authority> {
-  const keyFile = ca.replace(/(\.[^./\\]*)?$/, ".key");
+  const keyFile = keyFileOf(ca);
   if (change === "new" || !(existsSync(ca) || existsSync(keyFile))) {
     const { newAuthority } = await import("./certificates.js");
     const { cert, key } = await newAuthority(cluster);
@@ -109,10 +141,36 @@ async function authorityOf(cluster: string, ca: string, change: AuthorityChange,
   }
   const trusted = certificatesIn(ca);
   const key = existsSync(keyFile) ? readSecret(keyFile).toString() : undefined;
-  const own = key === undefined ? undefined : createPrivateKey(key);
-  const certificate = own === undefined ? trusted[0] : trusted.find((each) => each.checkPrivateKey(own));
-  if (certificate !== undefined) return { certificate, key };
-  throw failure(`${ca} has no certificate${own === undefined ? "" : ` that belongs to ${keyFile}`}`);
+  const own = key === undefined ? undefined : privateKeyOf(key, keyFile);
+  const candidates = own === undefined ? trusted.slice(0, 1) : trusted.filter((each) => each.checkPrivateKey(own));
+  // An authority that was renewed with its key may be there twice.
+  const [certificate] = candidates.sort((a, b) => endOf(b) - endOf(a));
+  if (certificate === undefined) {
+    throw failure(`${ca} has no certificate${own === undefined ? "" : ` that belongs to ${keyFile}`}`);
+  }
+  if (own !== undefined && !certificate.ca) {
+    throw failure(`the certificate in ${ca} may not sign others (it lacks CA:TRUE); ${NEW_AUTHORITY}`);
+  }
+  if (!trusted.some((each) => isIssuer(each, each))) {
+    throw failure(
+      `${ca} has no root: add the certificates of the authorities above yours to it, or nodes trust nobody`,
+    );
+  }
+  const endMs = authorityEndOf(certificate, trusted);
+  if (endMs < Date.now()) throw failure(`the authority in ${ca} has expired on ${dayOf(endMs)}; ${NEW_AUTHORITY}`);
+  return { certificate, key, endMs };
+}
+
+function privateKeyOf(pem: string, file: string): KeyObject {
+  // Checked first, because OpenSSL would ask for the passphrase on the terminal.
+  if (pem.includes("ENCRYPTED")) {
+    throw failure(`${file} has a passphrase: put a copy without one there, which \`openssl pkey\` makes`);
+  }
+  try {
+    return createPrivateKey(pem);
+  } catch {
+    throw failure(`${file} is no private key in the format PEM: put the key of the authority there`);
+  }
 }
 
 /** Ends the change of the authority: nothing that the old one has signed is trusted any more. */
@@ -125,7 +183,14 @@ function removeOld(places: readonly NodeFiles[], ca: string, { certificate, key 
     const remedy = "run `murmur certs`, and copy the new certificates to their hosts first";
     throw failure(`the certificate of ${late.node.id} is still signed by the old authority: ${remedy}`);
   }
-  write(ca, certificate.toString(), PUBLIC);
+  const kept = [certificate];
+  // A company's authority needs those above it. The loop also visits what it adds.
+  for (const below of kept) {
+    const isKept = (each: X509Certificate) => kept.some(({ raw }) => raw.equals(each.raw));
+    if (!isIssuer(below, below))
+      kept.push(...certificatesIn(ca).filter((each) => isIssuer(each, below) && !isKept(each)));
+  }
+  write(ca, kept.join(""), PUBLIC);
 }
 
 const NO_KEY = "the private key of the authority (ca.key) is not here: run this on the machine that has it";
@@ -160,11 +225,10 @@ async function certificateFor(
  */
 function reasonToRenew({ cert }: TlsFiles, authority: Authority, change: AuthorityChange): string | undefined {
   const [certificate] = certificatesIn(cert) as [X509Certificate];
-  if (authority.key === undefined) return undefined;
-  if (endsSoon(certificate)) return `it ends on ${lastDayOf(certificate)}`;
-  return change === "new" || isIssuer(authority.certificate, certificate)
-    ? undefined
-    : "the old authority has signed it";
+  if (authority.key === undefined || change === "new") return undefined;
+  const endMs = endOf(certificate);
+  if (endsSoon(endMs) && endMs < authority.endMs) return `it ends on ${dayOf(endMs)}`;
+  return isIssuer(authority.certificate, certificate) ? undefined : "the old authority has signed it";
 }
 
 function failure(sentence: string): CommandFailure {
