@@ -38,6 +38,7 @@ export function addTokenCommands(program: Command, onExit: (exitCode: ExitCode) 
     .action(async (options) => onExit(await (await import("./commands/token.js")).listTokens(options)));
   declare(token, "revoke", "revoke a token for ever, on all nodes", ["murmur token revoke shop"])
     .argument("<name>")
+    .option("--force", "also if it is the last token of an administrator")
     .addOption(CONFIG())
     .addOption(NODE())
     .addOption(JSON_OUT())

@@ -140,9 +140,8 @@ const NAME_KEY = ownKey("cluster");
  * gets the name. A copied cluster file often still has the data directory of the first cluster.
  */
 export function otherCluster(storage: Storage, name: string): string | undefined {
-  const stored = readOwnRecord(storage, NAME_KEY);
-  if (stored !== undefined) {
-    const known = Buffer.from(stored).toString();
+  const known = clusterOf(storage);
+  if (known !== undefined) {
     if (known === name) return undefined;
     const remedy = `write the name ${known} into cluster.yaml again (murmur init creates such a file), or choose another data directory`;
     return `the store belongs to the cluster ${known}, not to ${name}: ${remedy}`;
@@ -150,4 +149,10 @@ export function otherCluster(storage: Storage, name: string): string | undefined
   storage.commit([ownRecord(NAME_KEY, utf8(name))], () => {});
   storage.release();
   return undefined;
+}
+
+/** The name of the cluster that a store belongs to; undefined: no node has used it yet. */
+export function clusterOf(storage: Pick<Storage, "durable">): string | undefined {
+  const stored = readOwnRecord(storage, NAME_KEY);
+  return stored === undefined ? undefined : Buffer.from(stored).toString();
 }

@@ -8,7 +8,7 @@
  * tokens with roles that only a later version knows.
  */
 
-import type { Log, Storage } from "../ports.js";
+import type { Log, Storage, Write } from "../ports.js";
 import { equalBytes, MalformedBytes, NO_BYTES, Reader, Writer } from "../util/bytes.js";
 import { ownKey, ownRecord, readOwnRecord } from "./rows.js";
 
@@ -68,13 +68,9 @@ export class TokenTable {
   }
 
   private take(bytes: Uint8Array): void {
-    const reader = new Reader(bytes);
-    if (reader.u8() !== RECORD_FORMAT) throw new MalformedBytes("the stored tokens have an unknown format");
-    const readTexts = () => Array.from({ length: reader.u32() }, () => reader.text());
-    const [tokens, revoked] = [readTexts(), readTexts()];
-    reader.end();
-    for (const line of tokens) this.tokens.add(line);
-    for (const id of revoked) this.revoked.add(id);
+    const { lines, revokedIds } = decode(bytes);
+    for (const line of lines) this.tokens.add(line);
+    for (const id of revokedIds) this.revoked.add(id);
   }
 
   private save(onDone: OnStored): void {
@@ -94,16 +90,46 @@ export class TokenTable {
 
   private encode(): Uint8Array {
     for (const line of this.tokens) if (this.revoked.has(idOf(line))) this.tokens.delete(line);
-    if (this.tokens.size + this.revoked.size === 0) return NO_BYTES;
-    const writer = new Writer().u8(RECORD_FORMAT);
-    for (const texts of [this.tokens, this.revoked]) {
-      writer.u32(texts.size);
-      for (const text of [...texts].sort()) writer.text(text);
-    }
-    return writer.finish();
+    return encode(this);
   }
 }
 
-function idOf(line: string): string {
+/** The content of a table. */
+export interface Tokens {
+  readonly lines: readonly string[];
+  readonly revokedIds: readonly string[];
+}
+
+/** The table in a store that no node has open. */
+export function storedTokens(storage: Pick<Storage, "durable">): Tokens {
+  const record = readOwnRecord(storage, RECORD_KEY);
+  return record === undefined ? { lines: [], revokedIds: [] } : decode(record);
+}
+
+/** The record of a table for such a store. The table must not be empty. */
+export function tokensRecord(tokens: Tokens): Write {
+  return ownRecord(RECORD_KEY, encode(tokens));
+}
+
+function decode(bytes: Uint8Array): Tokens {
+  const reader = new Reader(bytes);
+  if (reader.u8() !== RECORD_FORMAT) throw new MalformedBytes("the stored tokens have an unknown format");
+  const readTexts = () => Array.from({ length: reader.u32() }, () => reader.text());
+  const tokens = { lines: readTexts(), revokedIds: readTexts() };
+  reader.end();
+  return tokens;
+}
+
+function encode({ lines, revokedIds }: Tokens): Uint8Array {
+  if (lines.length + revokedIds.length === 0) return NO_BYTES;
+  const writer = new Writer().u8(RECORD_FORMAT);
+  for (const texts of [lines, revokedIds]) {
+    writer.u32(texts.length);
+    for (const text of [...texts].sort()) writer.text(text);
+  }
+  return writer.finish();
+}
+
+export function idOf(line: string): string {
   return line.slice(0, line.indexOf(" "));
 }

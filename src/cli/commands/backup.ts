@@ -3,14 +3,15 @@
  * they run or stopped. It reads their files, and sends no requests.
  */
 import { isUtf8 } from "node:buffer";
-import { constants, setPriority } from "node:os";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { ClusterConfig } from "../../config/cluster.js";
 import { type Backup, BackupError, backupsIn, NewBackup } from "../../real/storage/backup-folder.js";
 import type { Copied } from "../../real/storage/backup-rows.js";
 import { type JobResult, runJobs } from "../../real/storage/backup-threads.js";
 import { errorCode } from "../../real/storage/errors.js";
-import { nearestName } from "../../util/text.js";
+import { nearestName, parseDurationMs } from "../../util/text.js";
 import { configPath, loadConfig, sourceOf } from "../shared/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../shared/exit.js";
 import { inOneLine } from "../shared/one-line.js";
@@ -20,18 +21,20 @@ export interface BackupOptions {
   readonly config?: string;
   readonly data?: string;
   readonly list?: boolean;
+  readonly timeout?: string;
   readonly json?: boolean;
 }
 
 const MIB = 1024 * 1024;
+/** How long a backup waits for others in its folder. There is a limit, so that cron jobs do not pile up for ever. */
+const WAIT = "6h";
+const RETRY_MS = 250;
 
 export async function backup(dir: string, ids: readonly string[], options: BackupOptions): Promise<ExitCode> {
   if (options.list) return list(dir, ids, options);
   const startedMs = performance.now();
-  const { config, nodes } = nodesNamed(ids, options);
-  // The nodes on this machine serve clients, which are more urgent than a backup.
-  setPriority(constants.priority.PRIORITY_BELOW_NORMAL);
-  const fresh = withRemedy(dir, () => new NewBackup(dir, config.cluster, Date.now()));
+  const { config, nodes } = nodesHere(ids, options);
+  const fresh = await backupInTurn(dir, config.cluster, options.timeout ?? WAIT);
   const plans = nodes.map((node) => ({ node, ...fresh.plan(node) }));
   const storeOf = (node: string) => join(options.data ?? config.data, node, "store.db");
   const results = await runJobs(
@@ -56,10 +59,33 @@ export async function backup(dir: string, ids: readonly string[], options: Backu
   if (options.json) printJson({ ok: isWhole, ...done });
   else if (Object.keys(done.nodes).length > 0) {
     print(table([HEAD, ...linesOf(done)], NUMBERS));
-    const command = commandLine("restore", [dir], { at: done.time, config: options.config, data: options.data });
+    const saved = Object.keys(done.nodes);
+    const words = saved.length === config.nodes.length ? [dir] : [dir, ...saved];
+    const command = commandLine("restore", words, { at: done.time, config: options.config, data: options.data });
     say(`backed up in ${span(performance.now() - startedMs)}; to restore it: ${command}`);
   }
   return isWhole ? EXIT.ok : EXIT.failure;
+}
+
+/** Begins a backup when no other is written into the folder: the hosts of a cluster may share it. */
+async function backupInTurn(dir: string, cluster: string, timeout: string): Promise<NewBackup> {
+  const timeoutMs = parseDurationMs(timeout);
+  if (timeoutMs === undefined)
+    throw usage(`--timeout: expected a duration such as 30m, found ${JSON.stringify(timeout)}`);
+  const untilMs = performance.now() + timeoutMs;
+  for (let isFirst = true; ; isFirst = false) {
+    const fresh = withRemedy(dir, () => NewBackup.ifFree(dir, cluster, Date.now()));
+    if (fresh !== undefined) return fresh;
+    if (performance.now() >= untilMs) {
+      throw new CommandFailure(
+        EXIT.failure,
+        `another backup into ${dir} is running: wait for its end, or give a longer --timeout`,
+      );
+    }
+    if (isFirst) say(`another backup into ${dir} is running: waiting for its end, for at most ${timeout}`);
+    // Two that try at the same moment can both fail, so their pauses differ.
+    await sleep(RETRY_MS * (1 + Math.random()));
+  }
 }
 
 function list(dir: string, ids: readonly string[], options: BackupOptions): ExitCode {
@@ -96,6 +122,20 @@ export function nodesNamed(
   throw usage(`${sourceOf(path)} has no node ${JSON.stringify(unknown)}; ${hint}`);
 }
 
+/** The nodes that a command names, or those of this machine: all but the ones on hosts of which no store is here. */
+export function nodesHere(
+  ids: readonly string[],
+  options: Pick<BackupOptions, "config" | "data">,
+): ReturnType<typeof nodesNamed> {
+  const named = nodesNamed(ids, options);
+  const { config } = named;
+  const stored = config.nodes.filter(({ id }) => existsSync(join(options.data ?? config.data, id)));
+  if (ids.length > 0 || stored.length === 0) return named;
+  const others = config.nodes.filter(({ host }) => !stored.some((node) => node.host === host)).map(({ id }) => id);
+  if (others.length > 0) say(`left out, as on other hosts: ${others.join(", ")}; run this command there too`);
+  return { config, nodes: named.nodes.filter((id) => !others.includes(id)) };
+}
+
 /** Tells which rows were left out. Other replicas have them. */
 export function sayDamage(node: string, { damaged, firstDamaged, gaps }: Copied): void {
   for (const { bucket, key } of firstDamaged) {
@@ -116,9 +156,6 @@ export function withRemedy<Result>(dir: string, use: () => Result): Result {
     const code = errorCode(error);
     if (error instanceof BackupError) throw new CommandFailure(EXIT.failure, error.message);
     if (code === "") throw error;
-    const sentence = code.startsWith("SQLITE_BUSY")
-      ? `another backup into ${dir} is running: wait for its end`
-      : `the folder ${dir} cannot be used for backups: ${(error as Error).message}`;
-    throw new CommandFailure(EXIT.failure, sentence);
+    throw new CommandFailure(EXIT.failure, `the folder ${dir} cannot be used for backups: ${(error as Error).message}`);
   }
 }

@@ -7,7 +7,7 @@ import type { ClusterConfig } from "../../config/cluster.js";
 import { type BucketSize, bucketSizesIn } from "../../real/storage/bucket-sizes.js";
 import { EXIT, type ExitCode } from "../shared/exit.js";
 import { grouped, print, printJson, say, sayFailure, table } from "../shared/terminal.js";
-import { nodesNamed } from "./backup.js";
+import { nodesHere } from "./backup.js";
 
 export interface BucketsOptions {
   readonly config?: string;
@@ -18,7 +18,7 @@ export interface BucketsOptions {
 const MIB = 1024 * 1024;
 
 export function buckets(ids: readonly string[], options: BucketsOptions): ExitCode {
-  const { config, nodes } = nodesNamed(ids, options);
+  const { config, nodes } = nodesHere(ids, options);
   const sums = new Map<string, BucketSize>();
   let isWhole = true;
   for (const node of nodes) {

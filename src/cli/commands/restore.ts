@@ -16,6 +16,7 @@ import { RestoredStore } from "../../real/storage/restored-store.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../shared/exit.js";
 import { commandLine, grouped, print, printJson, say, table } from "../shared/terminal.js";
 import { nodesNamed, sayDamage, withRemedy } from "./backup.js";
+import { keepRevocations, type RestoredTokens, sayTokens } from "./restore-tokens.js";
 
 export interface RestoreOptions {
   readonly config?: string;
@@ -60,7 +61,8 @@ export async function restore(dir: string, ids: readonly string[], options: Rest
       if (!("error" in result)) return result;
       throw failure(`${plans[index]?.node} cannot be restored, and nothing was changed: ${result.error}`);
     });
-    return finish(plans, copied, options);
+    const tokens = keepRevocations(plans, { config, data: options.data, dir, backups });
+    return finish(plans, copied, tokens, options);
   } catch (error) {
     for (const { store } of plans) store.cancel();
     throw error;
@@ -68,7 +70,12 @@ export async function restore(dir: string, ids: readonly string[], options: Rest
 }
 
 /** Puts the new stores in place, and says what became of the old ones. */
-function finish(plans: readonly Plan[], results: readonly Copied[], options: RestoreOptions): ExitCode {
+function finish(
+  plans: readonly Plan[],
+  results: readonly Copied[],
+  tokens: RestoredTokens,
+  options: RestoreOptions,
+): ExitCode {
   const suffix = `.replaced-${new Date().toISOString().replaceAll(":", "-")}`;
   const nodes = plans.map(({ node, time, dataDir, store }, index) => {
     const { rows, damaged, gaps } = results[index] as Copied;
@@ -86,12 +93,13 @@ function finish(plans: readonly Plan[], results: readonly Copied[], options: Res
   });
   for (const [index, { node }] of plans.entries()) sayDamage(node, results[index] as Copied);
   const isWhole = nodes.every(({ damaged, gaps }) => damaged + gaps === 0);
-  if (options.json) printJson({ ok: isWhole, nodes });
+  if (options.json) printJson({ ok: isWhole, nodes, tokens });
   else {
     const lines = nodes.map(({ node, time, rows, data }) => [node, time, grouped(rows), data]);
     print(table([["NODE", "BACKUP", "ROWS", "DATA"], ...lines], [2]));
     for (const { node, replaced } of nodes)
       if (replaced !== undefined) say(`the old data of ${node} are in ${replaced}`);
+    sayTokens(tokens);
     say("start the nodes together: each is ready when it has compared its rows with the others");
   }
   return isWhole ? EXIT.ok : EXIT.failure;
@@ -110,9 +118,8 @@ function chosenBackup(backups: readonly Backup[], node: string, at: string | und
   const chosen = backupAt(backups, node, at);
   if (chosen !== undefined) return chosen;
   const until = at === undefined ? "" : ` until ${at}`;
-  throw failure(
-    `${dir} has no backup of ${node}${until}: ${commandLine("backup", [dir], { list: true })} shows them all`,
-  );
+  const remedy = `${commandLine("backup", [dir], { list: true })} shows them all; to restore only some nodes, name them`;
+  throw failure(`${dir} has no backup of ${node}${until}: ${remedy}`);
 }
 
 /** The files of a node's backup, which must be there and fit the cluster file. */

@@ -16,8 +16,9 @@ import {
 } from "../../http/tokens.js";
 import { readSecret } from "../../real/secret-files.js";
 import { parseDurationMs } from "../../util/text.js";
+import { keepOutputPrivate } from "../setup/private-files.js";
 import { askJson, type ClusterOptions, openCluster } from "../shared/cluster.js";
-import { EXIT, type ExitCode, usage } from "../shared/exit.js";
+import { CommandFailure, EXIT, type ExitCode, usage } from "../shared/exit.js";
 import { paint, print, printJson, say, shown, table } from "../shared/terminal.js";
 
 interface CreateOptions extends ClusterOptions {
@@ -38,6 +39,7 @@ export async function createToken(id: string, options: CreateOptions): Promise<E
   const grants = role.map(grantOf);
   const ttlMs = ttl === undefined ? undefined : parseDurationMs(ttl);
   if (ttl !== undefined && !ttlMs) throw usage(`--ttl: expected a duration such as 12h or 720h, found ${ttl}`);
+  keepOutputPrivate();
   if (file !== undefined) {
     const token = addTo(file, id, grants, ttlMs);
     if (options.json) printJson({ id, roles: role, token, file });
@@ -59,12 +61,36 @@ export async function createToken(id: string, options: CreateOptions): Promise<E
   return EXIT.ok;
 }
 
-export async function revokeToken(id: string, options: ClusterOptions): Promise<ExitCode> {
+/** The way back in for whoever can write the tokens file. It needs no restart. */
+export const LOCKED_OUT =
+  "`murmur token create NAME --role admin --file FILE` adds one to the nodes' security.tokensFile, which they read again by themselves";
+
+export async function revokeToken(
+  id: string,
+  options: ClusterOptions & { readonly force?: boolean },
+): Promise<ExitCode> {
+  const cluster = await openCluster(options);
+  const { tokens } = await askJson<TokensReport>(cluster, "/v1/tokens");
+  const admins = tokens.filter(({ roles, expiresAt }) => {
+    return roles.includes("admin") && (expiresAt === undefined || Date.parse(expiresAt) > Date.now());
+  });
+  const others = admins.filter((token) => token.id !== id);
+  const isLast = admins.length > 0 && others.length === 0;
+  if (isLast && !options.force) {
+    const remedy = "first `murmur token create NAME --role admin`, or revoke it with --force";
+    const sentence = `${shown(id)} is the last token of an administrator, and nobody could create or revoke tokens without it: ${remedy}`;
+    throw new CommandFailure(EXIT.failure, sentence, { code: "last-admin", id });
+  }
   const path = `/v1/tokens/${encodeURIComponent(id)}`;
-  const revoked = await askJson<Changed>(await openCluster(options), { method: "DELETE", path, isRepeatable: true });
+  const revoked = await askJson<Changed>(cluster, { method: "DELETE", path, isRepeatable: true });
   if (options.json) printJson(revoked);
   else print(`revoked ${shown(id)}; no token can have this name again`);
   sayMissing(revoked);
+  const ends = others.map(({ expiresAt }) => expiresAt);
+  if (isLast) say(`no token of an administrator is left; ${LOCKED_OUT}`);
+  else if (others.length < admins.length && !ends.includes(undefined)) {
+    say(`the last token of an administrator now expires at ${ends.sort().at(-1)}`);
+  }
   return EXIT.ok;
 }
 

@@ -11,6 +11,7 @@
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { errorCode } from "./errors.js";
 import { syncDirectory, syncFile } from "./files.js";
 import { type Connection, lockDirectory } from "./open.js";
 
@@ -106,6 +107,16 @@ export class NewBackup {
   private readonly nodes: Record<string, NodeBackup> = {};
   private readonly lock: Connection;
   private readonly earlier: readonly Backup[];
+
+  /** Undefined: another backup is being written into this folder. */
+  static ifFree(dir: string, cluster: string, nowMs: number): NewBackup | undefined {
+    try {
+      return new NewBackup(dir, cluster, nowMs);
+    } catch (error) {
+      if (errorCode(error).startsWith("SQLITE_BUSY")) return undefined;
+      throw error;
+    }
+  }
 
   /** Throws SQLITE_BUSY if another backup is being written into this folder. */
   constructor(

@@ -1,7 +1,7 @@
 /**
  * Runs the copies of several nodes side by side, one thread for each processor.
  */
-import { availableParallelism } from "node:os";
+import { availableParallelism, constants, getPriority, setPriority } from "node:os";
 import { Worker } from "node:worker_threads";
 import type { Copied } from "./backup-rows.js";
 
@@ -34,4 +34,14 @@ function runJob(job: Job): Promise<JobResult> {
     worker.on("error", (error) => resolve({ error: String(error) }));
     worker.on("exit", () => resolve({ error: "the worker thread ended" }));
   });
+}
+
+/** Called by a backup's thread. The nodes on this machine serve clients, which are more urgent. */
+export function lowerPriority(): void {
+  const { PRIORITY_BELOW_NORMAL } = constants.priority;
+  try {
+    if (getPriority() < PRIORITY_BELOW_NORMAL) setPriority(PRIORITY_BELOW_NORMAL);
+  } catch {
+    // A sandbox may forbid the call. The backup does not need it.
+  }
 }

@@ -6,7 +6,7 @@ import { dirname } from "node:path";
 import { parentPort, workerData } from "node:worker_threads";
 import { assert } from "../../util/assert.js";
 import { copyChanges, copyState } from "./backup-rows.js";
-import type { Job, JobResult } from "./backup-threads.js";
+import { type Job, type JobResult, lowerPriority } from "./backup-threads.js";
 import { errorCode, hasNoRoom, isOutOfRoom } from "./errors.js";
 
 const port = parentPort;
@@ -14,6 +14,7 @@ assert(port !== null, "this file runs as a worker thread of a backup");
 
 function run(job: Job): JobResult {
   const { store, files, target } = job;
+  if (store !== undefined) lowerPriority();
   try {
     const copied = store === undefined ? copyState(files, target) : copyChanges(store, files, target);
     return { ...copied, bytes: statSync(target).size };
