@@ -1,6 +1,11 @@
 /** The files in deploy/ are valid, fit together, and agree with the commands, ports and limits that they use. */
 import assert from "node:assert/strict";
-import { spawnSync } from "node:child_process";
+import { execFile, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { parse, parseAllDocuments } from "yaml";
@@ -9,6 +14,7 @@ import { EXIT } from "../src/cli/shared/exit.js";
 import { parseClusterFile } from "../src/cluster-file/cluster-file.js";
 import type { ClusterConfig } from "../src/config/cluster.js";
 import { DEFAULT_LIMITS } from "../src/config/limits.js";
+import { murmur, temporaryFolder } from "./cli/harness.js";
 import { pageText, ROOT } from "./pages.js";
 
 /** A node ends at the latest this long after it was told to stop. */
@@ -47,6 +53,7 @@ test("compose.yaml: a service for each node, with the folder that `murmur init -
     expectCommand(service.command?.split(" ") ?? []);
     assert.equal(service.command, `node ${name} --data /data`);
     assert.deepEqual(service.volumes, [`./hosts/${name}:/etc/murmur:ro`, `${name}:/data`]);
+    assert.equal(service.restart, "unless-stopped", "on-failure leaves a node down after a reboot");
     assert.ok(Number.parseInt(service.stop_grace_period as string, 10) > STOP_SECONDS);
   }
 });
@@ -87,7 +94,7 @@ test("Kubernetes: the pods are the nodes of the cluster file, and find each othe
   const probes = [container.startupProbe, container.livenessProbe, container.readinessProbe];
   assert.deepEqual(
     probes.map(({ httpGet }) => [httpGet.path, httpGet.scheme]),
-    ["live", "live", "ready"].map((name) => [`/health/${name}`, "HTTPS"]),
+    ["live", "live", "serving"].map((name) => [`/health/${name}`, "HTTPS"]),
   );
   const [, waits] = /timeout (\d+) /.exec(container.lifecycle.preStop.exec.command.at(-1)) ?? [];
   assert.ok(template.spec.terminationGracePeriodSeconds > Number(waits) + STOP_SECONDS);
@@ -98,4 +105,54 @@ test("Kubernetes: the Secret has each file that the cluster file names, and not 
   const { nodes } = parse(pageText("deploy/kubernetes/cluster.yaml"));
   const own = nodes.flatMap(({ id }: { id: string }) => [`${id}.crt`, `${id}.key`]);
   assert.deepEqual(secretGenerator[0].files, ["cluster.yaml", "tokens", "metrics.token", "ca.crt", ...own]);
+});
+
+test("the health check of the image finds a node that listens on one address alone", async (context) => {
+  if (process.platform !== "linux") return context.skip("only Linux has 127.0.0.2");
+  const server = createServer((_request, response) => response.end()).listen(0, "127.0.0.2");
+  context.after(() => server.close());
+  await once(server, "listening");
+  const file = join(temporaryFolder(), "cluster.yaml");
+  const env = { MURMUR_CONFIG: file, MURMUR_HTTP_PORT: String((server.address() as AddressInfo).port) };
+  const isHealthy = (nodes: string) => {
+    writeFileSync(file, `nodes: [${nodes}]`);
+    const check = fileURLToPath(new URL("deploy/docker/health.mjs", ROOT));
+    return new Promise((resolve) => execFile(process.execPath, [check], { env }, (error) => resolve(error === null)));
+  };
+  assert.equal(await isHealthy("{ host: 127.0.0.3 }, { host: 127.0.0.2 }"), true);
+  assert.equal(await isHealthy("{ host: 127.0.0.3 }"), false);
+});
+
+test("Kubernetes: git takes no key and no token after the steps, also without the .gitignore that npm drops", async () => {
+  const folder = temporaryFolder();
+  cpSync(new URL("deploy/kubernetes", ROOT), folder, { recursive: true });
+  rmSync(join(folder, ".gitignore"));
+  const { code, stdout, stderr } = await murmur(["certs", "--config", join(folder, "cluster.yaml")]);
+  assert.equal(code, 0, stderr);
+  writeFileSync(join(folder, "metrics.token"), stdout);
+  const git = (...words: string[]) => spawnSync("git", words, { cwd: folder, encoding: "utf8" }).stdout;
+  git("init");
+  const taken = git("ls-files", "--others", "--exclude-standard").split("\n");
+  assert.deepEqual(
+    taken.filter((name) => /\.key$|token/.test(name)),
+    [],
+  );
+  assert.ok(taken.includes("cluster.yaml") && taken.includes("ca.crt"));
+});
+
+test("Kubernetes: no rollout stops pods; restart.sh stops each when it may, and waits until it is back", () => {
+  assert.match(pageText("deploy/kubernetes/murmur.yaml"), /^ {2}updateStrategy: \{ type: OnDelete \}$/m);
+  const folder = temporaryFolder();
+  // This kubectl has two pods, and says no to the first ok-to-stop.
+  const kubectl = 'echo "$*" >> calls\ncase $1 in get) echo a b ;; exec) [ -e asked ] || ! touch asked ;; esac';
+  writeFileSync(join(folder, "kubectl"), `#!/bin/sh\n${kubectl}\n`, { mode: 0o755 });
+  writeFileSync(join(folder, "sleep"), "#!/bin/sh\n", { mode: 0o755 });
+  const script = fileURLToPath(new URL("deploy/kubernetes/restart.sh", ROOT));
+  const { status } = spawnSync("sh", [script], { cwd: folder, env: { PATH: `${folder}:${process.env.PATH}` } });
+  const calls = readFileSync(join(folder, "calls"), "utf8");
+  assert.deepEqual(
+    [status, calls.match(/ok-to-stop \w|delete pod \w|Ready pod\/\w/g)],
+    [0, ["ok-to-stop a", "ok-to-stop a", "delete pod a", "Ready pod/a", "ok-to-stop b", "delete pod b", "Ready pod/b"]],
+  );
+  expectCommand(/murmur (ok-to-stop.*)/.exec(calls)?.[1]?.split(" ") ?? []);
 });

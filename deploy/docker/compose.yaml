@@ -10,7 +10,8 @@ x-node: &node
   image: murmurdb
   # The owner of the keys in hosts/: they are readable for nobody else. `id -u` and `id -g` tell yours.
   user: ${MURMUR_USER:-1000:1000}
-  restart: on-failure
+  # Not on-failure: a node ends with 0 when its machine shuts down, and would stay down after the reboot.
+  restart: unless-stopped
   # More than drainMsMax, in which a node finishes its requests.
   stop_grace_period: 15s
 

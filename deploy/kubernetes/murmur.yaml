@@ -12,7 +12,7 @@ spec:
     - { name: http, port: 8101 }
     - { name: peer, port: 9101 }
 ---
-# For clients: any node that is ready.
+# For clients: any node that can serve them, see readinessProbe.
 apiVersion: v1
 kind: Service
 metadata:
@@ -42,6 +42,8 @@ spec:
   replicas: 5
   # A new node is ready when it has found others. Started one by one, the first would wait for ever.
   podManagementPolicy: Parallel
+  # A rolling update would stop a second node while another is down, as it heeds no disruption budget: use restart.sh.
+  updateStrategy: { type: OnDelete }
   selector:
     matchLabels: { app: murmur }
   template:
@@ -90,8 +92,9 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+          # It chooses the pods of murmur-clients, which is a load balancer: a node that is cut off must leave it.
           readinessProbe:
-            httpGet: { path: /health/ready, port: http, scheme: HTTPS }
+            httpGet: { path: /health/serving, port: http, scheme: HTTPS }
             periodSeconds: 5
             timeoutSeconds: 5
           lifecycle:
