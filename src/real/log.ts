@@ -28,7 +28,13 @@ export function openLog(node: string, format: LogFormat): Log {
     }
     process.stderr.write(format === "json" ? json : `${lineOf(JSON.parse(json), node)}\n`);
   };
-  const logger = pino({ base: { node } }, { write });
+  // `time` and `level` are numbers, for programs. People search for `timestamp` and `severity`.
+  const timestamp = () => {
+    const now = new Date();
+    return `,"time":${now.getTime()},"timestamp":"${now.toISOString()}"`;
+  };
+  const formatters = { level: (severity: string, level: number) => ({ level, severity }) };
+  const logger = pino({ base: { node }, timestamp, formatters }, { write });
   return {
     get level() {
       return logger.level as LogLevel;
@@ -54,7 +60,17 @@ function unblockTerminal(): void {
 
 /** `12:03:09 n1: n2 is up  layout=1` */
 function lineOf(record: Record<string, unknown>, node: string): string {
-  const { level, time, msg, node: _node, pid: _pid, hostname: _hostname, ...facts } = record;
+  const {
+    level,
+    severity: _severity,
+    time,
+    timestamp: _timestamp,
+    msg,
+    node: _node,
+    pid: _pid,
+    hostname: _hostname,
+    ...facts
+  } = record;
   const clock = new Date(Number(time)).toTimeString().slice(0, 8);
   const details = Object.entries(facts).map(([name, value]) => ` ${name}=${JSON.stringify(value)}`);
   const line = `${clock} ${node}: ${LEVELS[Number(level)] ?? ""}${msg}${details.length > 0 ? " " : ""}${details.join("")}`;
