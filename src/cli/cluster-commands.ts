@@ -26,7 +26,7 @@ export function addHealthCommands(program: Command, onExit: OnExit): void {
     .addOption(NODE())
     .addOption(JSON_OUT())
     .action(async (node, options) => onExit(await (await import("./commands/health-info.js")).info(node, options)));
-  declare(program, "status", "show which nodes are up, as one node sees it: exit code 1 unless all are up and ready", [
+  declare(program, "status", "say whether all is well, and show the nodes: exit code 1 unless all are up and ready", [
     "murmur status",
     "murmur status --node http://127.0.0.1:8103",
   ])
@@ -178,8 +178,9 @@ export function addBackupCommands(program: Command, onExit: OnExit): void {
     "murmur backup /backup/shop --list",
   ])
     .argument("<dir>", "the folder of all backups of this cluster")
-    .argument("[node...]", "ids of nodes (default: all of the cluster file)")
+    .argument("[node...]", "ids of nodes (default: those of this machine)")
     .option("--list", "list the backups in the folder, and make none")
+    .option("--timeout <duration>", "wait at most this long for other backups into the folder (default: 6h)")
     .addOption(CONFIG())
     .addOption(DATA())
     .addOption(JSON_OUT())
@@ -190,7 +191,7 @@ export function addBackupCommands(program: Command, onExit: OnExit): void {
     "murmur buckets",
     "murmur buckets n1 --json",
   ])
-    .argument("[node...]", "ids of nodes (default: all of the cluster file)")
+    .argument("[node...]", "ids of nodes (default: those of this machine)")
     .addOption(CONFIG())
     .addOption(DATA())
     .addOption(JSON_OUT())

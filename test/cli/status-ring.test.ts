@@ -15,7 +15,7 @@ describe("the cluster", () => {
       node: id,
       state,
       host: "127.0.0.1",
-      http: 8101,
+      http: node.port,
       peer: 9101,
       rack: "r1",
       datacenter: "dc1",
@@ -41,13 +41,16 @@ describe("the cluster", () => {
     node.instead = ({ path }, response) => path === "/v1/cluster" && reply(response, 200, status);
     const { code, stdout } = await murmur(["status", "--node", node.url]);
     assert.equal(code, 1, "n3 is down");
-    assert.match(stdout, /^demo: 2 of 3 nodes up, on disk before acknowledged \(group\)\n/);
+    assert.match(stdout, /^n3 is down: run `murmur node n3` on its host\.\n\ndemo: 2 of 3 nodes up, on disk before/);
     assert.match(stdout, /up for 3 m 20 s, 1,234 rows/);
-    assert.match(stdout, /\nUP +n2 +r1 +dc1 +127\.0\.0\.1:8101 +127\.0\.0\.1:9101 +614 +\? +-1\.3 ms\nDOWN +n3 /);
-    assert.deepEqual(
-      JSON.parse((await murmur(["status", "--json", "--node", node.url])).stdout),
-      JSON.parse(JSON.stringify(status)),
+    assert.match(
+      stdout,
+      /\nUP +n2 +r1 +dc1 +127\.0\.0\.1:\d+ +127\.0\.0\.1:9101 +614 +\? +-1\.3 ms +\? +\?\nDOWN +n3 /,
     );
+    const { verdict, ...json } = JSON.parse((await murmur(["status", "--json", "--node", node.url])).stdout);
+    assert.deepEqual([verdict.level, verdict.command], ["warning", "murmur node n3"]);
+    const known = [{ ...nodes[0], version: "0.1.0" }, ...nodes.slice(1)];
+    assert.deepEqual(json, JSON.parse(JSON.stringify({ ...status, nodes: known })));
     const others = [member("n1", "up"), { ...member("n2", "up"), membership: "suspect" }];
     const cut = { ...member("n3", "down"), membership: "alive" };
     node.instead = (_request, response) => reply(response, 200, { ...status, nodes: [...others, cut] });
@@ -62,6 +65,22 @@ describe("the cluster", () => {
         reply(response, 200, { ...status, nodes: [{ ...member("n1", "up"), rebuilding }] });
       assert.equal((await murmur(["status", "--json", "--node", node.url])).code, expected, `${rebuilding}`);
     }
+  });
+
+  test("status and health ask each node for what only it knows: its version and its disk", async (context) => {
+    const other = await FakeNode.start();
+    context.after(() => other.stop());
+    const nodes = [member("n1", "up"), { ...member("n2", "up"), http: other.port }];
+    const common = { cluster: "demo", partitions: 8, layout, uptimeMs: 0, rows: 0, nodes, buckets: [] };
+    node.instead = (_request, response) => reply(response, 200, { ...common, self: "n1", version: "0.1.0" });
+    other.instead = (_request, response) =>
+      reply(response, 200, { ...common, self: "n2", version: "0.2.0", disk: "full" });
+    const { code, stdout } = await murmur(["status", "--node", node.url]);
+    assert.equal(code, 0, "all are up and ready");
+    assert.match(stdout, /^The disk of n2 is full.*\nThe versions are mixed, with 0\.1\.0 on n1 beside 0\.2\.0/);
+    assert.match(stdout, /\nUP +n1 .* \? +0\.1\.0\nUP +n2 .* FULL +0\.2\.0\n/);
+    other.health = { status: 200, answer: { ready: true, disk: "full" } };
+    assert.match((await murmur(["health", "--node", other.url])).stdout, /ready \(its disk is full/);
   });
 
   test("ring shows how evenly the partitions are spread, and the owners of a partition", async () => {

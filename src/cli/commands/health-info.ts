@@ -30,14 +30,26 @@ export async function health(options: ClusterOptions): Promise<ExitCode> {
 }
 
 function healthOf({ target, status, failure }: NodeAnswer<Readied>): object {
-  return { node: target.node, ready: status?.isReady === true, reason: status?.reason ?? failure?.message };
+  return {
+    node: target.node,
+    ready: status?.isReady === true,
+    reason: status?.reason ?? failure?.message,
+    disk: status?.disk,
+  };
 }
 
 function healthRow({ target, status, failure }: NodeAnswer<Readied>): string[] {
   if (status === undefined) return [target.node, paint("red", failure?.message ?? "")];
-  if (status.isReady) return [target.node, paint("green", "ready")];
+  const disk = status.disk === undefined ? "" : ` (${diskMark(status.disk)})`;
+  if (status.isReady) return [target.node, paint("green", "ready") + disk];
   const reason = status.reason === undefined ? "" : `: ${status.reason}`;
-  return [target.node, paint("yellow", `not ready${reason}`)];
+  return [target.node, paint("yellow", `not ready${reason}`) + disk];
+}
+
+function diskMark(disk: "low" | "full"): string {
+  return disk === "full"
+    ? paint("red", "its disk is full: it accepts only deletes")
+    : paint("yellow", "its disk is getting full");
 }
 
 export async function info(id: string | undefined, options: ClusterOptions): Promise<ExitCode> {

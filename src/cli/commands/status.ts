@@ -1,22 +1,45 @@
 /**
- * `murmur status`, `murmur ring` and `murmur owners`: the cluster as one of its nodes sees it.
+ * `murmur status`, `murmur ring` and `murmur owners`: the cluster as one of its nodes sees it. For its verdict,
+ * `murmur status` also asks the others what only they know: their versions, disks, certificates and hints.
  */
 
 import type { ClusterStatus, NodeStatus, OwnersStatus, RingStatus } from "../../http/node-api.js";
+import { type Finding, type NodeReport, type Verdict, verdictOf } from "../../http/verdict.js";
 import { authority, ownersPath } from "../../util/network.js";
 import { checkBucket, checkKey } from "../shared/arguments.js";
-import { askJson, type ClusterOptions, openCluster } from "../shared/cluster.js";
-import { EXIT, type ExitCode, usage } from "../shared/exit.js";
+import { askJson, Cluster, type ClusterOptions, openCluster, PATIENCE_MS, urlOf } from "../shared/cluster.js";
+import { CommandFailure, EXIT, type ExitCode, usage } from "../shared/exit.js";
+import { visible } from "../shared/one-line.js";
 import { bar, counted, grouped, paint, print, printJson, shown, span, table } from "../shared/terminal.js";
 
+/** A node that is seen as down may only be cut off, so it is asked too. Mostly it is not there, so not for long. */
+const DOWN_PATIENCE_MS = 1000;
+/** The exit code tells whether all nodes are up and ready. Other findings leave it 0. */
+const NOT_READY: readonly Finding["kind"][] = ["down", "clock", "not-ready"];
+const COLOURS = { ok: "green", warning: "yellow", error: "red" } as const;
+
 export async function status(options: ClusterOptions): Promise<ExitCode> {
-  const cluster = await askJson<ClusterStatus>(await openCluster(options), "/v1/cluster");
-  const exitCode = isWhole(cluster) ? EXIT.ok : EXIT.failure;
+  const asked = await openCluster(options);
+  const cluster = await askJson<ClusterStatus>(asked, "/v1/cluster");
+  const reports = [cluster, ...(await reportsOfOthers(cluster))] as const;
+  const isAnyDown = reports.some(({ nodes }) => nodes.some(({ state }) => state === "down"));
+  const answering = new Cluster(cluster.nodes.filter(({ state }) => state === "up").map(urlOf), PATIENCE_MS);
+  const ring = isAnyDown
+    ? await ifAnswered<RingStatus>(options.node === undefined ? answering : asked, "/v1/ring")
+    : undefined;
+  const verdict = verdictOf(reports, ring?.placements);
+  const isReady = isWhole(cluster) && !verdict.findings.some(({ kind }) => NOT_READY.includes(kind));
+  const exitCode = isReady ? EXIT.ok : EXIT.failure;
+  const nodes = cluster.nodes.map((node) => {
+    const own: NodeReport | undefined = reports.find(({ self }) => self === node.node);
+    return { ...node, version: own?.version, disk: own?.disk };
+  });
   if (options.json) {
-    printJson(cluster);
+    printJson({ verdict, ...cluster, nodes });
     return exitCode;
   }
-  const { nodes, layout } = cluster;
+  printVerdict(verdict);
+  const { layout } = cluster;
   const up = nodes.filter(({ state }) => state === "up").length;
   print(`${paint("bold", cluster.cluster)}: ${up} of ${nodes.length} nodes up, ${durabilityOf(cluster)}`);
   print(`${layoutOf(layout)}, ${counted(cluster.partitions, "partition")}`);
@@ -26,7 +49,19 @@ export async function status(options: ClusterOptions): Promise<ExitCode> {
   if (cluster.refusing !== undefined)
     print(paint("red", `${cluster.self} refuses all client requests: ${cluster.refusing}`));
   for (const line of lossOf(cluster)) print(paint("red", line));
-  const head = ["state", "node", "rack", "datacenter", "http", "peer", "partitions", "rebuilding", "clock"];
+  const head = [
+    "state",
+    "node",
+    "rack",
+    "datacenter",
+    "http",
+    "peer",
+    "partitions",
+    "rebuilding",
+    "clock",
+    "disk",
+    "version",
+  ];
   print(`\n${table([head, ...nodes.map((node) => nodeRow(node, cluster.self))], [6, 7, 8], 1)}`);
   for (const warning of nodes.flatMap((node) => warningsOf(node, cluster.self))) print(paint("yellow", warning));
   for (const line of differencesOf(cluster)) print(paint("yellow", line));
@@ -35,6 +70,31 @@ export async function status(options: ClusterOptions): Promise<ExitCode> {
   });
   if (buckets.length > 0) print(`\n${table([["bucket", "type", "replication"], ...buckets])}`);
   return exitCode;
+}
+
+/** The reports of the other nodes that answer. */
+async function reportsOfOthers({ cluster, self, nodes }: ClusterStatus): Promise<ClusterStatus[]> {
+  const pending = nodes.map(async (node) => {
+    if (node.node === self) return [];
+    const other = new Cluster([urlOf(node)], node.state === "up" ? PATIENCE_MS : DOWN_PATIENCE_MS);
+    const report = await ifAnswered<ClusterStatus>(other, "/v1/cluster");
+    // Behind a tunnel or in containers, a node's address may be another node's from here.
+    return report?.cluster === cluster && report.self === node.node ? [report] : [];
+  });
+  return (await Promise.all(pending)).flat();
+}
+
+function ifAnswered<Report>(cluster: Cluster, path: string): Promise<Report | undefined> {
+  return askJson<Report>(cluster, path).catch((error: unknown) => {
+    if (error instanceof CommandFailure) return undefined;
+    throw error;
+  });
+}
+
+function printVerdict({ level, sentence, findings }: Verdict): void {
+  print(paint(["bold", COLOURS[level]], visible(sentence)));
+  for (const other of findings.slice(1)) print(paint(COLOURS[other.level], visible(other.sentence)));
+  print("");
 }
 
 /** All nodes are up, and none is known not to be ready. */
@@ -81,7 +141,10 @@ function warningsOf({ node, state, membership }: NodeStatus, self: string): stri
   return [];
 }
 
-function nodeRow(node: NodeStatus, self: string): string[] {
+function nodeRow(
+  node: NodeStatus & Pick<NodeReport, "disk"> & { readonly version: string | undefined },
+  self: string,
+): string[] {
   const offset = node.clockOffsetMs;
   return [
     node.state === "up" ? paint("green", "UP") : paint("red", "DOWN"),
@@ -93,6 +156,8 @@ function nodeRow(node: NodeStatus, self: string): string[] {
     grouped(node.partitions),
     node.rebuilding === undefined ? "?" : grouped(node.rebuilding),
     node.node === self ? "here" : offset == null ? "?" : clockText(offset),
+    node.disk === "full" ? paint("red", "FULL") : node.disk === "low" ? paint("yellow", "low") : (node.disk ?? "?"),
+    node.version === undefined ? "?" : shown(node.version),
   ];
 }
 

@@ -10,6 +10,7 @@ import { countOf } from "../shared/arguments.js";
 import type { ClusterOptions } from "../shared/cluster.js";
 import { askEach, exitCodeOfAll, type NodeAnswer, sayFailures, silentOf } from "../shared/each-node.js";
 import { EXIT, type ExitCode, Waits } from "../shared/exit.js";
+import { invocation } from "../shared/invocation.js";
 import { figure, paint, print, printJson, say, shown, table } from "../shared/terminal.js";
 import { withLastCut } from "../shared/width.js";
 
@@ -44,7 +45,8 @@ export async function top(options: TopOptions): Promise<ExitCode> {
 function show(answers: readonly NodeAnswer<TopReport>[], keysMax: number, { json, once }: TopOptions): void {
   const keys = summedUp(answers.flatMap(({ status }) => status ?? [])).slice(0, keysMax);
   if (json) return printJson({ at: Date.now(), silent: silentOf(answers), keys });
-  if (process.stdout.isTTY && !once) process.stdout.write(CLEAR);
+  const { stdout } = invocation();
+  if (stdout.isTTY && !once) stdout.write(CLEAR);
   const rows = keys.map(({ bucket, key, readsPerSecond, writesPerSecond, errorPerSecond }) => [
     ...[readsPerSecond, writesPerSecond].map(figure),
     errorPerSecond === 0 ? "" : `± ${figure(errorPerSecond)}`,

@@ -10,6 +10,7 @@ interface Readiness {
   readonly rebuilding?: number;
   readonly refusing?: string;
   readonly waitsFor?: string;
+  readonly disk?: "low" | "full";
   /** A stopping node answers with a problem. */
   readonly code?: string;
 }
@@ -18,13 +19,15 @@ export interface Readied {
   readonly isReady: boolean;
   /** Why the node is not ready, if it says so. */
   readonly reason: string | undefined;
+  /** Undefined while its disk has room. */
+  readonly disk: Readiness["disk"];
 }
 
 export async function askReadiness(node: Cluster): Promise<Readied> {
   const readiness = jsonOf(await node.ask({ method: "GET", path: "/health/ready" })) as Readiness;
-  const { ready = false, rebuilding = 0, refusing } = readiness;
-  if (ready && rebuilding === 0 && refusing === undefined) return { isReady: true, reason: undefined };
-  return { isReady: false, reason: reasonOf(readiness) };
+  const { ready = false, rebuilding = 0, refusing, disk } = readiness;
+  if (ready && rebuilding === 0 && refusing === undefined) return { isReady: true, reason: undefined, disk };
+  return { isReady: false, reason: reasonOf(readiness), disk };
 }
 
 function reasonOf({ draining, code, waitsFor, refusing, rebuilding = 0 }: Readiness): string | undefined {

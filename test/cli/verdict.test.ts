@@ -1,0 +1,118 @@
+/** The sentence with which `murmur status` begins, for each thing that can be wrong. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { type NodeReport, type Verdict, verdictOf } from "../../src/http/verdict.js";
+
+const NOW_MS = Date.UTC(2027, 0, 1);
+const IDS = ["n1", "n2", "n3", "n4"];
+const PLACEMENTS = [{ replication: 3, owners: IDS.map((left) => IDS.filter((id) => id !== left)) }];
+
+/** What nodes report beyond a healthy node's facts. `misses`: whom it sees as down. `silent`: it does not answer. */
+type Changes = Readonly<Record<string, (Partial<NodeReport> & { readonly misses?: readonly string[] }) | "silent">>;
+
+function verdict(changes: Changes, down: readonly string[] = []): Verdict {
+  const reports = IDS.flatMap((self): NodeReport[] => {
+    const own = changes[self] ?? {};
+    if (own === "silent" || down.includes(self)) return [];
+    const nodes = IDS.map((node) => {
+      const state = (own.misses ?? down).includes(node) ? ("down" as const) : ("up" as const);
+      return { node, state, rebuilding: 0, clockOffsetMs: 0 };
+    });
+    return [{ self, version: "0.2.0", clockMs: NOW_MS, nodes, ...own }];
+  });
+  return verdictOf(reports as [NodeReport], PLACEMENTS);
+}
+
+const ending = (nodeDays: number, authorityDays: number) => {
+  return {
+    certificateEnds: { nodeMs: NOW_MS + nodeDays * 86_400_000, authorityMs: NOW_MS + authorityDays * 86_400_000 },
+  };
+};
+const seeing = (n2: object) => {
+  const seen = { state: "up" as const, rebuilding: 0, clockOffsetMs: 0 };
+  return { nodes: IDS.map((node) => ({ node, ...seen, ...(node === "n2" && n2) })) };
+};
+const hints = { hints: [{ node: "n2", hints: 600 }] };
+
+test("each trouble has a level, a sentence that names the node, and a command", () => {
+  const cases: readonly (readonly [Verdict, Verdict["level"], RegExp, string?])[] = [
+    [verdict({ n1: ending(22, 61) }), "ok", /^All is well: all 4 nodes are up and ready\.$/],
+    [verdict({ n2: "silent" }), "ok", /as far as n1 knows, but n2 could not be asked/],
+    [verdict({}, ["n2"]), "warning", /^n2 is down, but every key still answers/, "murmur node n2"],
+    [
+      verdict({ n1: hints, n3: hints }, ["n2"]),
+      "warning",
+      /^n2 is down \(1,200 writes wait for it\)/,
+      "murmur node n2",
+    ],
+    [verdict({}, ["n2", "n4"]), "error", /^n2 and n4 are down, so QUORUM fails in 2 of 4/, "murmur node n2"],
+    [verdict({ n3: { waitsFor: "…" } }, ["n2"]), "error", /QUORUM may fail while n3 is not ready/, "murmur node n2"],
+    [
+      verdict({ n1: { misses: IDS.slice(1) } }),
+      "error",
+      /^n1 runs, but is cut off from n2, n3 and n4/,
+      "murmur config check",
+    ],
+    [verdict({ n1: { misses: ["n3"] } }), "warning", /^n1 runs, but is cut off from n3:/, "murmur config check"],
+    [verdict({ n2: { waitsFor: "start `n9`" } }), "warning", /^n2 is not ready \(start `n9`\)/, "murmur health"],
+    [
+      verdict({ n1: seeing({ rebuilding: 7 }), n2: "silent" }),
+      "warning",
+      /^n2 is not ready \(it is fetching 7/,
+      "murmur health",
+    ],
+    [
+      verdict({ n2: { refusing: "…", waitsFor: "…" } }),
+      "error",
+      /^The clock of n2 is off, so it refuses/,
+      "murmur health",
+    ],
+    [
+      verdict({ n1: seeing({ clockOffsetMs: -60_000 }), n2: "silent" }),
+      "warning",
+      /^The clock of n2 is off:/,
+      "murmur health",
+    ],
+    [verdict({ n3: { disk: "full" } }), "error", /^The disk of n3 is full/, "murmur buckets n3"],
+    [
+      verdict({ n3: { disk: "low" }, n4: { disk: "low" } }),
+      "warning",
+      /^The disks of n3 and n4 are getting/,
+      "murmur buckets n3",
+    ],
+    [verdict({ n2: ending(9, 900) }), "warning", /^The certificate of n2 ends on 2027-01-10/, "murmur certs"],
+    [verdict({ n2: ending(-1, 900) }), "error", /^The certificate of n2 has expired on 2026-12-31/, "murmur certs"],
+    [verdict({ n2: ending(9, 9) }), "warning", /^The authority of n2 ends on 2027-01-10/, "murmur certs --new-ca"],
+    [verdict({ n1: hints }), "warning", /^n2 is catching up, and 600 writes wait/, "murmur hints --wait"],
+    [
+      verdict({ n2: { version: "0.10.0" }, n3: { version: "0.10.0" } }),
+      "warning",
+      /0\.2\.0 on n1 and n4 beside 0\.10\.0/,
+      "murmur ok-to-stop n1",
+    ],
+    [
+      verdict({ n1: { differences: [{ node: "n2", field: "ttl", here: "1h", there: "2h" }] } }),
+      "warning",
+      /^n1 and n2 differ in the setting ttl/,
+      "murmur config check",
+    ],
+    [
+      verdict({ n4: { dataLoss: { nodes: ["n1", "n2"], partitions: 2, empty: 0 } } }),
+      "error",
+      /^Writes may be lost in 2 partitions/,
+      "murmur accept-data-loss",
+    ],
+  ];
+  for (const [found, level, sentence, command] of cases) {
+    assert.match(found.sentence, sentence);
+    assert.deepEqual([found.level, found.command], [level, command], found.sentence);
+  }
+});
+
+test("errors come before warnings, and each trouble is told once", () => {
+  const { findings } = verdict({ n1: { ...hints, ...ending(9, 9), version: "0.1.0" }, n3: { disk: "full" } }, ["n2"]);
+  assert.deepEqual(
+    findings.map(({ kind, nodes }) => `${kind} ${nodes}`),
+    ["disk n3", "down n2", "authority n1", "versions n1"],
+  );
+});
