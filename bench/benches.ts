@@ -2,29 +2,71 @@
  * All benches by name, in the order of a full run. Each is a module with a function `run`, and is loaded only when it
  * is used.
  */
-import type { BenchOptions, Result } from "./report.js";
+import type { BenchOptions, Result } from "./shared/report.js";
 
-export interface Bench {
-  run(options: BenchOptions): Promise<Result>;
+interface Bench {
+  /** What it measures, for the list. */
+  readonly purpose: string;
+  load(): Promise<{ run(options: BenchOptions): Promise<Result> }>;
 }
 
-export const BENCHES: ReadonlyMap<string, () => Promise<Bench>> = new Map<string, () => Promise<Bench>>([
-  ["layout", () => import("./layout.js")],
-  ["detection", () => import("./detection.js")],
-  ["fan-out", () => import("./fan-out.js")],
-  ["lattices", () => import("./lattices.js")],
-  ["storage", () => import("./storage.js")],
-  ["transport", () => import("./transport.js")],
-  ["start", () => import("./start.js")],
-  ["levels", () => import("./levels.js")],
-  ["client", () => import("./client.js")],
-  ["peers", () => import("./peers/peers.js")],
-  ["agreed", () => import("./agreed.js")],
-  ["security", () => import("./security.js")],
-  ["datacenters", () => import("./datacenters.js")],
-  ["anti-entropy", () => import("./anti-entropy.js")],
-  ["tail", () => import("./tail.js")],
-  ["saturation", () => import("./saturation.js")],
-  ["counter", () => import("./counter.js")],
-  ["overload", () => import("./overload.js")],
-]);
+export const BENCHES: ReadonlyMap<string, Bench> = new Map(
+  Object.entries<Bench>({
+    tail: {
+      purpose: "what hedging gains when a replica stalls or is late: murmur bench --compare --fault",
+      load: () => import("./hedging/tail.js"),
+    },
+    saturation: { purpose: "at what load hedging begins to hurt", load: () => import("./hedging/saturation.js") },
+    "fan-out": {
+      purpose: "one read of 1,000 keys on 100 servers, beside The Tail at Scale (simulated)",
+      load: () => import("./hedging/fan-out.js"),
+    },
+    peers: {
+      purpose: "requests a second beside Cassandra, Redis and etcd, where they are installed",
+      load: () => import("./other-stores/side-by-side.js"),
+    },
+    levels: {
+      purpose: "put and get at each consistency level, beside plain node:http",
+      load: () => import("./requests/consistency-levels.js"),
+    },
+    client: {
+      purpose: "what a request costs through MurmurClient, over HTTP and in frames",
+      load: () => import("./requests/client-frames.js"),
+    },
+    security: { purpose: "what TLS costs", load: () => import("./requests/tls-cost.js") },
+    overload: {
+      purpose: "what is still answered at up to ten times the capacity",
+      load: () => import("./requests/overload.js"),
+    },
+    transport: { purpose: "messages between nodes, beside plain TCP", load: () => import("./requests/transport.js") },
+    agreed: {
+      purpose: "compare-and-set, beside ordinary writes and etcd",
+      load: () => import("./compare-and-set/compare-and-set.js"),
+    },
+    counter: {
+      purpose: "increments a second in three datacenters, and whether the totals are exact",
+      load: () => import("./counters/increments.js"),
+    },
+    datacenters: {
+      purpose: "each level over a long line between two datacenters (needs root)",
+      load: () => import("./datacenters/long-distance.js"),
+    },
+    "anti-entropy": {
+      purpose: "what it costs to compare replicas, and how soon they are equal",
+      load: () => import("./data/anti-entropy.js"),
+    },
+    lattices: { purpose: "size and CPU time of each type of value", load: () => import("./data/type-costs.js") },
+    detection: {
+      purpose: "how soon a crash is noticed, and how often a live node is taken for dead (simulated)",
+      load: () => import("./membership/failure-detection.js"),
+    },
+    layout: {
+      purpose: "how evenly the ring is divided, and how much a join or leave moves",
+      load: () => import("./membership/ring-balance.js"),
+    },
+    start: {
+      purpose: "how long a node takes to start, and its idle memory",
+      load: () => import("./membership/start-time.js"),
+    },
+  }),
+);

@@ -1,30 +1,46 @@
 /**
- * `npm run bench` runs all benches, `npm run bench -- levels --quick` runs the named ones, quickly. Tables go to
+ * `npm run bench` lists the benches, `npm run bench -- levels --quick` runs the named ones, quickly. Tables go to
  * stdout, progress to stderr, JSON, pictures and tables in Markdown to bench/results/.
  */
 import { relative } from "node:path";
 import { fileURLToPath } from "node:url";
-import { onStopSignals } from "../src/cli/shared/exit.js";
 import { BENCHES } from "./benches.js";
-import { closeAll } from "./closing.js";
-import { circumstances, save, tableText } from "./report.js";
+import { closeAll, INTERRUPTED, interruptWith } from "./shared/closing.js";
+import { circumstances, save, tableText } from "./shared/report.js";
 
 const RESULTS_FOLDER = fileURLToPath(new URL("../../bench/results/", import.meta.url));
-const EXIT = { ok: 0, failure: 1, usage: 2, interrupted: 130 } as const;
+const EXIT = { ok: 0, failure: 1, usage: 2 } as const;
 
 let isInterrupted = false;
 
 async function main(words: readonly string[]): Promise<number> {
   const quick = words.includes("--quick");
-  const asked = words.filter((word) => word !== "--quick");
+  const asked = words.flatMap((word) => (word === "all" ? [...BENCHES.keys()] : word === "--quick" ? [] : word));
+  if (asked.length === 0 || asked.includes("--help")) {
+    process.stdout.write(`${listText()}\n`);
+    return EXIT.ok;
+  }
   const unknown = asked.find((name) => !BENCHES.has(name));
   if (unknown !== undefined) {
-    say(`there is no bench ${JSON.stringify(unknown)}; there are ${[...BENCHES.keys()].join(", ")}, and --quick`);
+    say(`there is no bench ${JSON.stringify(unknown)}\n\n${listText()}`);
     return EXIT.usage;
   }
-  onStopSignals(interrupt, () => process.exit(EXIT.interrupted));
-  for (const name of asked.length === 0 ? BENCHES.keys() : asked) await runOne(name, quick);
+  interruptWith(interrupt);
+  for (const name of asked) await runOne(name, quick);
   return EXIT.ok;
+}
+
+function listText(): string {
+  const rows: [string, string][] = [...BENCHES].map(([name, { purpose }]) => [name, purpose]);
+  rows.push(["all", "all of them, one after the other"]);
+  const lines = rows.map(([name, purpose]) => `  ${name.padEnd(14)}${purpose}`);
+  return [
+    "npm run bench -- NAME… [--quick]",
+    "",
+    ...lines,
+    "",
+    "--quick shows that a bench works; do not quote its figures.",
+  ].join("\n");
 }
 
 async function runOne(name: string, quick: boolean): Promise<void> {
@@ -32,9 +48,9 @@ async function runOne(name: string, quick: boolean): Promise<void> {
   const onProgress = (text: string) => say(`${name} ${((performance.now() - startedMs) / 1000).toFixed(0)} s: ${text}`);
   const options = { quick, onProgress };
   const measured = circumstances(options);
-  const bench = await BENCHES.get(name)?.();
+  const bench = await BENCHES.get(name)?.load();
   const result = await bench?.run(options);
-  if (result === undefined) return;
+  if (result === undefined || isInterrupted) return;
   process.stdout.write(`\n${tableText(result, measured)}`);
   const files = save(result, measured, RESULTS_FOLDER).map((path) => relative(process.cwd(), path));
   process.stdout.write(`files: ${files.join(", ")}\n\n`);
@@ -44,7 +60,7 @@ async function runOne(name: string, quick: boolean): Promise<void> {
 function interrupt(): void {
   isInterrupted = true;
   say("stopping");
-  void closeAll().then(() => process.exit(EXIT.interrupted));
+  void closeAll().then(() => process.exit(INTERRUPTED));
 }
 
 function say(text: string): void {

@@ -5,10 +5,10 @@ import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { BENCHES } from "../../bench/benches.js";
-import { barChart } from "../../bench/chart.js";
-import { closeAll, closingAfter, temporaryFolder } from "../../bench/closing.js";
-import { chartText, type Result, save, tableText } from "../../bench/report.js";
-import { ratioSpread, spreadOf } from "../../bench/spread.js";
+import { barChart } from "../../bench/shared/bar-chart.js";
+import { closeAll, closingAfter, temporaryFolder } from "../../bench/shared/closing.js";
+import { chartText, type Result, save, tableText } from "../../bench/shared/report.js";
+import { ratioSpread, spreadOf } from "../../bench/shared/spread.js";
 import { ALONE, assertRuns, MEASURED } from "./shape.js";
 
 for (const name of ALONE) test(`bench ${name}`, () => assertRuns(name));

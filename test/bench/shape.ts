@@ -4,17 +4,17 @@
  */
 import assert from "node:assert/strict";
 import { BENCHES } from "../../bench/benches.js";
-import { type Cell, chartText, circumstances, type Result, type Table, tableText } from "../../bench/report.js";
+import { type Cell, chartText, circumstances, type Result, type Table, tableText } from "../../bench/shared/report.js";
 
 const OPTIONS = { quick: true, tiny: true } as const;
 export const MEASURED = circumstances(OPTIONS);
 
 /** Those that start no processes are run with every test, the others in bench.long.ts. */
-export const ALONE: readonly string[] = ["layout", "detection", "fan-out", "lattices", "storage", "transport"];
+export const ALONE: readonly string[] = ["layout", "detection", "fan-out", "lattices", "transport"];
 
 /** Runs a bench tiny and looks at what it says. */
 export async function assertRuns(name: string): Promise<void> {
-  const load = BENCHES.get(name);
+  const load = BENCHES.get(name)?.load;
   assert.ok(load !== undefined, `there is no bench ${name}`);
   const result = await (await load()).run(OPTIONS);
   assert.equal(result.name, name);

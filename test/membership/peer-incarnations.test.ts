@@ -1,7 +1,7 @@
 /** What a peer remembers of the incarnations of a store, and answers to an earlier one. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Flock } from "../../bench/flock.js";
+import { Flock } from "../../bench/membership/simulated-members.js";
 import { encodeTable, NOBODY } from "../../src/membership/member-table.js";
 import { FORMER_BOUND_US, FORMER_INCARNATIONS_MAX } from "../../src/membership/peer-incarnations.js";
 

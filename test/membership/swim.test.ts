@@ -1,7 +1,7 @@
 /** Failure detection in a small simulated cluster: by the common table of members, and by each node's own pings. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Flock, type FlockOptions } from "../../bench/flock.js";
+import { Flock, type FlockOptions } from "../../bench/membership/simulated-members.js";
 import { DEFAULT_LIMITS } from "../../src/config/limits.js";
 import { encodeTable, type MemberStatus } from "../../src/membership/member-table.js";
 import { NO_BYTES } from "../../src/util/bytes.js";

@@ -10,7 +10,7 @@ import { rmSync, writeFileSync } from "node:fs";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { spreadOf } from "../../bench/spread.js";
+import { spreadOf } from "../../bench/shared/spread.js";
 import { loadClusterFile } from "../../src/cluster-file/cluster-file.js";
 import { factsOf } from "../../src/node/start.js";
 import { Handshake, newInstance, type Party } from "../../src/real/transport/handshake.js";

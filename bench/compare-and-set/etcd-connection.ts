@@ -1,0 +1,171 @@
+/**
+ * A client of etcd that needs little CPU, like closed-loop.ts: gRPC on a plain socket that stays open, one call at a time. The JSON
+ * gateway of etcd would be simpler, but it makes a second call inside the server.
+ *
+ * It knows only `Txn`, and writes the bytes of HTTP/2 and protobuf by hand. Of an answer it reads the few fields that it
+ * needs. The names of fields are those in etcd's rpc.proto.
+ */
+import { once } from "node:events";
+import { connect, type Socket } from "node:net";
+import { Reader, utf8 } from "../../src/util/bytes.js";
+import type { Changer, End } from "./changer.js";
+
+const FRAME = { data: 0, headers: 1, settings: 4, ping: 6, goaway: 7, windowUpdate: 8 } as const;
+const ACK = 1;
+const END_STREAM = 1;
+const END_HEADERS = 4;
+const FRAME_HEAD_BYTES = 9;
+/** Before the message: whether it is compressed, and its length. */
+const MESSAGE_HEAD_BYTES = 5;
+/** As much as a connection may ever receive without asking for more. */
+const WINDOW_BYTES = 2 ** 31 - 2 ** 16;
+
+const HEADERS = Buffer.concat([
+  // ":method: POST" and ":scheme: http" have numbers, and so has the name ":path".
+  Buffer.of(0x83, 0x86, 0x04),
+  text("/etcdserverpb.KV/Txn"),
+  ...["content-type", "application/grpc", "te", "trailers"].map((word, index) =>
+    index % 2 === 0 ? Buffer.concat([Buffer.of(0), text(word)]) : text(word),
+  ),
+]);
+
+export class EtcdConnection implements Changer {
+  private readonly socket: Socket;
+  private received: Buffer = Buffer.alloc(0);
+  private stream = -1;
+  private end: End | undefined;
+  private onEnd: ((end: End) => void) | undefined;
+
+  private constructor(port: number) {
+    this.socket = connect({ host: "127.0.0.1", port });
+    this.socket.setNoDelay(true);
+    this.socket.on("data", (chunk) => this.onData(chunk));
+    this.socket.on("error", () => {});
+    this.socket.on("close", () => this.finish());
+  }
+
+  static async open(port: number): Promise<EtcdConnection> {
+    const connection = new EtcdConnection(port);
+    await once(connection.socket, "connect");
+    const window = Buffer.alloc(4);
+    window.writeUInt32BE(WINDOW_BYTES);
+    const preface = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
+    const opening = [preface, frame(FRAME.settings, 0, 0), frame(FRAME.windowUpdate, 0, 0, window)];
+    connection.socket.write(Buffer.concat(opening));
+    return connection;
+  }
+
+  /** `version`: the `mod_revision` of the key. */
+  change(key: string, version: string | undefined, value: string, onEnd: (end: End) => void): void {
+    this.onEnd = onEnd;
+    this.end = undefined;
+    this.stream += 2;
+    const message = transaction(key, Number(version ?? 0), value);
+    const head = Buffer.alloc(MESSAGE_HEAD_BYTES);
+    head.writeUInt32BE(message.length, 1);
+    const headers = frame(FRAME.headers, END_HEADERS, this.stream, HEADERS);
+    const data = frame(FRAME.data, END_STREAM, this.stream, Buffer.concat([head, message]));
+    this.socket.write(Buffer.concat([headers, data]));
+  }
+
+  close(): void {
+    this.onEnd = undefined;
+    this.socket.destroy();
+  }
+
+  private onData(chunk: Buffer): void {
+    let bytes = this.received.length === 0 ? chunk : Buffer.concat([this.received, chunk]);
+    while (bytes.length >= FRAME_HEAD_BYTES) {
+      const end = FRAME_HEAD_BYTES + bytes.readUIntBE(0, 3);
+      if (bytes.length < end) break;
+      this.onFrame(bytes[3] as number, bytes[4] as number, bytes.subarray(FRAME_HEAD_BYTES, end));
+      bytes = bytes.subarray(end);
+    }
+    this.received = bytes;
+  }
+
+  private onFrame(type: number, flags: number, body: Buffer): void {
+    if (type === FRAME.settings && (flags & ACK) === 0) this.socket.write(frame(FRAME.settings, ACK, 0));
+    if (type === FRAME.ping && (flags & ACK) === 0) this.socket.write(frame(FRAME.ping, ACK, 0, body));
+    if (type === FRAME.goaway) this.socket.destroy();
+    if (type === FRAME.data && body.length > MESSAGE_HEAD_BYTES) this.end = endIn(body.subarray(MESSAGE_HEAD_BYTES));
+    if (type === FRAME.headers && (flags & END_STREAM) !== 0) this.finish();
+  }
+
+  /** Without a message, the call has failed. */
+  private finish(): void {
+    const { onEnd } = this;
+    this.onEnd = undefined;
+    onEnd?.(this.end ?? { kind: "failed" });
+  }
+}
+
+function frame(type: number, flags: number, stream: number, body: Uint8Array = Buffer.alloc(0)): Buffer {
+  const head = Buffer.alloc(FRAME_HEAD_BYTES);
+  head.writeUIntBE(body.length, 0, 3);
+  head[3] = type;
+  head[4] = flags;
+  head.writeUInt32BE(stream, 5);
+  return Buffer.concat([head, body]);
+}
+
+/** A short text with its length, as in HTTP/2 headers. */
+function text(word: string): Buffer {
+  return Buffer.concat([Buffer.of(word.length), Buffer.from(word)]);
+}
+
+/** If the key has this revision, puts the value, otherwise reads the key. */
+function transaction(key: string, revision: number, value: string): Buffer {
+  const [name, MOD] = [bytesField(1, utf8(key)), 2];
+  const compare = Buffer.concat([numberField(2, MOD), bytesField(3, utf8(key)), numberField(6, revision)]);
+  const put = bytesField(2, Buffer.concat([name, bytesField(2, utf8(value))]));
+  return Buffer.concat([bytesField(1, compare), bytesField(2, put), bytesField(3, bytesField(1, name))]);
+}
+
+function numberField(field: number, value: number): Buffer {
+  return Buffer.concat([varint(field * 8), varint(value)]);
+}
+
+function bytesField(field: number, bytes: Uint8Array): Buffer {
+  return Buffer.concat([varint(field * 8 + 2), varint(bytes.length), bytes]);
+}
+
+function varint(value: number): Buffer {
+  const bytes: number[] = [];
+  let rest = value;
+  for (; rest > 127; rest = Math.floor(rest / 128)) bytes.push((rest % 128) + 128);
+  return Buffer.of(...bytes, rest);
+}
+
+/** The fields of a message; of those with the same number the last. */
+function fieldsOf(bytes: Uint8Array): ReadonlyMap<number, number | Uint8Array> {
+  const fields = new Map<number, number | Uint8Array>();
+  const reader = new Reader(bytes);
+  while (reader.remaining > 0) {
+    const tag = varintIn(reader);
+    fields.set(Math.floor(tag / 8), tag % 8 === 2 ? reader.raw(varintIn(reader)) : varintIn(reader));
+  }
+  return fields;
+}
+
+/** Ids have 64 bits and lose the last ones, which nobody reads. */
+function varintIn(reader: Reader): number {
+  let [value, factor] = [0, 1];
+  for (;;) {
+    const byte = reader.u8();
+    value += (byte % 128) * factor;
+    if (byte < 128) return value;
+    factor *= 128;
+  }
+}
+
+/** What a TxnResponse says: the revision of a made change is in its header, another one in the key that was read. */
+function endIn(message: Uint8Array): End {
+  const inside = (bytes: Uint8Array, path: readonly number[]) =>
+    path.reduce<number | Uint8Array | undefined>(
+      (found, field) => (found instanceof Uint8Array ? fieldsOf(found).get(field) : undefined),
+      bytes,
+    );
+  if (inside(message, [2]) === 1) return { kind: "made", version: String(inside(message, [1, 3])) };
+  return { kind: "refused", version: String(inside(message, [3, 1, 2, 3]) ?? 0) };
+}

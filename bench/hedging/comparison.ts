@@ -1,0 +1,61 @@
+/** What the benches of hedging share: a run of `murmur bench --compare --fault`, and its rows in a table. */
+import { distributions } from "../../src/cli/bench/describe.js";
+import { measure } from "../../src/cli/bench/measure.js";
+import { type Fault, settingsOf } from "../../src/cli/bench/settings.js";
+import { type Judged, judged } from "../../src/cli/bench/verdict.js";
+import { closingAfter } from "../shared/closing.js";
+import type { BenchOptions, Column, Row } from "../shared/report.js";
+
+const PERCENTILES = [
+  ["p50 ms", 0.5],
+  ["p99 ms", 0.99],
+  ["p99.9 ms", 0.999],
+] as const;
+
+export const COLUMNS: readonly Column[] = [
+  { name: "side", isLabel: true },
+  ...[...PERCENTILES.map(([name]) => name), "p99.9 better by", "extra reads %", "errors"].map((name) => ({ name })),
+];
+
+/** Runs the command's own measurement, with the cluster file of the project. Ctrl-C stops it, and its cluster. */
+export function compare(fault: Fault, rate: number, seconds: number, options: BenchOptions): Promise<Judged> {
+  const settings = settingsOf({
+    ...{ compare: true, fault, rate: String(rate), seconds: String(seconds), ...(options.tiny && { warmUp: "0" }) },
+    ...{
+      mix: "reads",
+      keys: options.tiny ? "50" : "10000",
+      distribution: "zipfian",
+      valueBytes: "100",
+      bucket: "tail",
+    },
+  });
+  const onStep = (text: string) => options.onProgress?.(`fault ${fault}, ${rate}/s: ${text}`);
+  return closingAfter(async (keep) => {
+    const stopping = new AbortController();
+    const running = measure(settings, {}, { signal: stopping.signal, onStep });
+    keep({
+      close: async () => {
+        stopping.abort();
+        await running.catch(() => {});
+      },
+    });
+    return judged(await running);
+  });
+}
+
+/** A row without hedging, one with it, and one for the floor. */
+export function rowsOf(result: Judged): Row[] {
+  const { value, spread } = result.ratios.get("p99.9") ?? {};
+  const betterBy =
+    value === undefined || spread === undefined ? undefined : { median: value, least: spread[0], most: spread[1] };
+  return distributions(result).map(({ name, kind, reads }, index) => {
+    const side = kind === "floor" ? undefined : result.figures[index];
+    return {
+      side: name,
+      ...Object.fromEntries(PERCENTILES.map(([percentile, share]) => [percentile, reads.quantile(share)])),
+      "p99.9 better by": kind === "subject" ? betterBy : undefined,
+      "extra reads %": side?.extraPercent,
+      errors: side && side.requests - side.report.answered,
+    };
+  });
+}

@@ -1,0 +1,29 @@
+/** What the bench knows of a store: three nodes with three replicas, each node a process on this machine. */
+import type { Keep } from "../shared/closing.js";
+
+export const NODES = 3;
+
+export interface Store {
+  /** Its version, and what it does at `ONE` and `QUORUM`. */
+  readonly about: string;
+  readonly pids: readonly (number | undefined)[];
+  readonly access: Access;
+  /** The time under load until it is hardly faster any more: what runs often is compiled while it runs. */
+  readonly warmUpMs: number;
+}
+
+/** How a load generator reaches a store. */
+export interface Access {
+  readonly client: "murmurdb" | "cassandra-driver" | "redis" | "etcd3";
+  /** The folder where the npm package of that name is installed; for MurmurDB unused. */
+  readonly folder: string;
+  readonly addresses: readonly string[];
+}
+
+/** Starts a store, and keeps each of its processes as soon as it runs. */
+export type Start = (keep: Keep, say: (text: string) => void) => Promise<Store>;
+
+/** A store cannot run here. That is no failure: the bench goes on without it. */
+export class Missing extends Error {
+  override readonly name = "Missing";
+}
