@@ -9,7 +9,8 @@
  * would have met them wait in the sockets. The poll phase reads them first, so that a pause does not look as if all
  * peers were silent.
  *
- * A timer never runs before its time on `nowMs`. Node's own timers may be up to a millisecond early.
+ * A timer never runs before its time on `nowMs`. Node's own timers may be up to a millisecond early, and they hold
+ * no more than 24 days. So any delay is taken here, and no caller has to bound what comes from a request or a setting.
  */
 
 import type { Cancel, Clock } from "../ports.js";
@@ -28,9 +29,9 @@ export class RealClock implements Clock {
   }
 
   after(delayMs: number, fn: () => void): Cancel {
-    assert(delayMs >= 0 && delayMs <= TIMER_MS_MAX, "a delay must be between 0 and 2^31 - 1 milliseconds");
+    assert(!Number.isNaN(delayMs), "a delay is a number");
     // A delay of 0 means "after the inputs that are ready now"; a timer would wait for a whole millisecond.
-    if (delayMs === 0) {
+    if (delayMs <= 0) {
       const immediate = setImmediate(fn);
       return () => clearImmediate(immediate);
     }
@@ -51,7 +52,7 @@ class Timer {
   ) {}
 
   arm(waitMs: number): void {
-    this.timeout = setTimeout(onElapsed, waitMs, this);
+    this.timeout = setTimeout(onElapsed, Math.min(waitMs, TIMER_MS_MAX), this);
   }
 
   cancel(): void {
@@ -64,7 +65,8 @@ class Timer {
   }
 
   onDue(): void {
-    if (performance.now() < this.dueMs) this.arm(1);
+    const leftMs = this.dueMs - performance.now();
+    if (leftMs > 0) this.arm(Math.ceil(leftMs));
     else this.fn();
   }
 }
