@@ -47,7 +47,7 @@ export function stampRefusal(
   name = "stamp",
 ): Problem | undefined {
   if (stampUs === undefined) return undefined;
-  if (stampUs > edge.store.latestStampMs() * US_PER_MS) {
+  if (stampUs > edge.store.describe().latestSaneMs * US_PER_MS) {
     return badRequest(`${name} is from too far in the future: it takes microseconds since 1970`);
   }
   if (stampUs > highestTimeUs(context)) return undefined;

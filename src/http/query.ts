@@ -252,18 +252,17 @@ function unknownLevel(name: string, levels: readonly string[], value: string, bu
 }
 
 function takeTimeout(query: KeyQuery, value: string, _bucket: BucketConfig, limits: Limits): Problem | undefined {
-  const timeoutMs = parseDurationMs(value);
-  if (timeoutMs === undefined || timeoutMs === 0) {
-    return badRequest(`timeout takes a duration such as 500ms or 2s, not ${quoted(value)}`);
-  }
-  if (timeoutMs > limits.requestDeadlineMsMax) {
-    return timeoutBeyond(limits);
-  }
+  const timeoutMs = timeoutMsOf(value, limits);
+  if (timeoutMs instanceof Problem) return timeoutMs;
   query.deadlineMs = timeoutMs;
   return undefined;
 }
 
-export function timeoutBeyond({ requestDeadlineMsMax }: Limits): Problem {
+/** The value of a parameter `timeout`, or what is wrong with it. */
+export function timeoutMsOf(text: string, { requestDeadlineMsMax }: Limits): number | Problem {
+  const timeoutMs = parseDurationMs(text);
+  if (!timeoutMs) return badRequest(`timeout takes a duration such as 500ms or 2s, not ${quoted(text)}`);
+  if (timeoutMs <= requestDeadlineMsMax) return timeoutMs;
   return beyond("bad-request", `timeout is at most ${requestDeadlineMsMax}ms (requestDeadlineMsMax)`, {
     requestDeadlineMsMax,
   });

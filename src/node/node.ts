@@ -14,7 +14,7 @@ import { type ListOutcome, type ListRequest, list } from "../coordinator/list.js
 import type { LostUpdate } from "../coordinator/lost-updates.js";
 import { type RangeOutcome, type RangeRequest, range } from "../coordinator/range.js";
 import type { LatencyStatus } from "../coordinator/replica-latency.js";
-import type { SharedTokens } from "../http/node-api.js";
+import type { NodeApi, SharedTokens } from "../http/node-api.js";
 import type { MemberStatus } from "../membership/member-table.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
 import type { MemberChange } from "../membership/peers.js";
@@ -92,7 +92,8 @@ interface HedgeAfter {
   readonly hedgeAfterMs: number | undefined;
 }
 
-export class Member {
+export class Member implements NodeApi {
+  readonly self: NodeId;
   readonly ring: Ring;
   /** Called when the state of a member changes for this node, its own included. */
   onMemberChange: (node: NodeId, change: MemberChange) => void = () => {};
@@ -108,6 +109,7 @@ export class Member {
     world: World,
     private readonly options: MemberOptions,
   ) {
+    this.self = options.self;
     this.ring = new Ring(options.layout, options.self, options.config);
     this.turn = new Turn(world);
     this.world = this.turn.world;
@@ -282,11 +284,13 @@ export class Member {
     return this.parts.incarnation.lostData.describe();
   }
 
-  /** The operator accepts that this data is lost. */
-  acceptLoss(): void {
+  /** The operator accepts that this data is lost. Returns what was accepted. */
+  acceptLoss(): LossSummary {
     const { incarnation, store } = this.parts;
+    const accepted = this.lostData();
     // In the cluster's time, because all nodes copy it: a time in the future would accept later losses too.
     this.turn.run(() => incarnation.lostData.accept(store.entryAges.nowUs()));
+    return accepted;
   }
 
   /** The address that a member has reported of itself; undefined: none. */

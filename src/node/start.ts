@@ -28,7 +28,7 @@ import type { Layout } from "../ring/layout.js";
 import { layoutSpecOf, replicationText } from "../ring/ring.js";
 import { asStored, changedBucket, noteSpelling, openLayout, otherCluster } from "./data-directory.js";
 import { Member } from "./node.js";
-import { type Host, nodeApiOf } from "./status.js";
+import { type Host, reportsOf } from "./status.js";
 import { type OpenAccess, openAccess, readTokens } from "./tokens-file.js";
 
 /** File descriptors that clients do not get: for the store and its threads, for peers, and for modules loaded later. */
@@ -243,11 +243,11 @@ class Starting {
       return this.fail((error as Error).message);
     }
     const http: HttpServer = createHttpServer({
-      store: nodeApiOf(
+      store: member,
+      reports: reportsOf(
         member,
         config,
-        node.id,
-        this.host(() => http.connections),
+        this.host(member, () => http.connections),
       ),
       config,
       node,
@@ -257,7 +257,6 @@ class Starting {
       mergers: this.mergers,
       access: this.access.access,
       certificate: this.certificate,
-      ready: () => readiness(member, config),
       wallMs: () => clock.wallMs(),
     });
     http.listen((error) => {
@@ -269,15 +268,22 @@ class Starting {
     });
   }
 
-  private host(connections: () => number): Host {
+  private host(member: Member, connections: () => number): Host {
     const data = resolve(this.options.dataDir);
     return {
       version: VERSION,
       describe: () => {
         return { pid: process.pid, data, memoryBytes: process.memoryUsage.rss(), connections: connections() };
       },
+      waitsFor: () => this.waitsFor(member),
       stopper: () => this.onStopRequest,
     };
+  }
+
+  /** Why the node is not ready. Anybody may ask for it, so the settings that differ are named in the log only. */
+  private waitsFor(member: Member): string | undefined {
+    if (this.transport?.isSuspect !== true) return member.waitsFor();
+    return `the other nodes refuse ${member.self}, and none has accepted it: its log says why`;
   }
 
   /**
@@ -288,7 +294,7 @@ class Starting {
   private awaitReadiness(member: Member, http: HttpServer, node: NodeConfig, untilMs: number): void {
     if (this.isOver) return;
     const isSuspect = this.transport?.isSuspect === true;
-    const isSettling = !isReady(member) && member.describe().refusing === undefined;
+    const isSettling = member.waitsFor() !== undefined && member.describe().refusing === undefined;
     if (isSuspect || (isSettling && this.clock.nowMs() < untilMs)) {
       this.clock.after(READINESS_CHECK_MS, () => this.awaitReadiness(member, http, node, untilMs));
       return;
@@ -299,7 +305,7 @@ class Starting {
       running: {
         httpUrl: clientUrl(this.config.security, { host: node.host, http: http.port }),
         peerPort: (this.transport as TcpTransport).port,
-        waitsFor: () => member.waitsFor(),
+        waitsFor: () => this.waitsFor(member),
         onReady: (fn) => this.awaitReady(member, fn),
         stop: (onStopped) => this.leave(() => this.close(onStopped)),
         onStopRequest: (fn) => {
@@ -315,7 +321,7 @@ class Starting {
 
   private awaitReady(member: Member, onReady: () => void): void {
     if (this.isClosing) return;
-    if (isReady(member)) onReady();
+    if (this.waitsFor(member) === undefined) onReady();
     else this.clock.after(READY_CHECK_MS, () => this.awaitReady(member, onReady));
   }
 
@@ -367,22 +373,6 @@ export function factsOf(config: ClusterConfig, layout: Layout): Facts {
     ["buckets", [...schema, `*=${defaults}`].join(" ")],
     ["layout", layout.digest],
   ];
-}
-
-/** The same as `waitsFor() === undefined`, but cheaper, because it makes no text. */
-function isReady(member: Member): boolean {
-  const { stamps, rebuilding, missesPromises } = member.describe();
-  return stamps && rebuilding === 0 && !missesPromises;
-}
-
-/**
- * The answer of /health/ready. It depends on this node alone, so that a load balancer keeps it when others are down.
- */
-function readiness(member: Member, config: ClusterConfig): { ready: boolean; detail: object } {
-  const { rebuilding, refusing } = member.describe();
-  const waitsFor = member.waitsFor();
-  const sees = config.nodes.filter(({ id }) => member.opinionOf(id).alive).map(({ id }) => id);
-  return { ready: waitsFor === undefined, detail: { sees, rebuilding, refusing, waitsFor } };
 }
 
 function lastRunText(storage: Storage): string {

@@ -1,5 +1,5 @@
 /**
- * The node as the HTTP server uses it: requests for data, and the reports of /v1/cluster, /v1/ring and similar routes.
+ * The reports about a node: those of /v1/cluster, /v1/ring, the probes of health and similar routes.
  */
 
 import {
@@ -11,14 +11,15 @@ import {
 } from "../config/cluster.js";
 import { hedgePolicyText } from "../config/hedge-policy.js";
 import type { LostUpdate } from "../coordinator/lost-updates.js";
+import { quorumOf } from "../coordinator/quorum.js";
 import type {
   ClusterStatus,
   ConflictsReport,
   LatencyReport,
-  NodeApi,
   NodeStatus,
   OwnersStatus,
   ProcessStatus,
+  Reports,
   RingStatus,
   StampReport,
   TopReport,
@@ -32,42 +33,52 @@ import type { Member } from "./node.js";
 export interface Host {
   readonly version: string;
   describe(): ProcessStatus;
-  stopper: NodeApi["stopper"];
+  /** Why the node is not ready; undefined: it is. */
+  waitsFor(): string | undefined;
+  stopper: Reports["stopper"];
 }
 
-export function nodeApiOf(member: Member, config: ClusterConfig, self: NodeId, host: Host): NodeApi {
+export function reportsOf(member: Member, config: ClusterConfig, host: Host): Reports {
+  const { self } = member;
   const startedMs = performance.now();
   return {
-    self,
-    read: (request, done) => member.read(request, done),
-    write: (request, done) => member.write(request, done),
-    batch: (request, done) => member.batch(request, done),
-    list: (request, done) => member.list(request, done),
-    range: (request, done) => member.range(request, done),
-    unknownBucket: (bucket) => member.unknownBucket(bucket),
-    latestStampMs: () => member.describe().latestSaneMs,
     cluster: () => clusterStatus(member, config, self, host, performance.now() - startedMs),
     ring: () => ringStatus(member),
     owners: (bucket, key) => ownersStatus(member, config, bucket, key),
     latency: () => latencyReport(member, config, self),
     conflicts: (bucket, itemsMax) => conflictsReport(member, self, bucket, itemsMax),
-    hints: () => ({ node: self, targets: member.hints() }),
-    flushHints: (timeoutMs, done) => member.flushHints(timeoutMs, done),
-    repair: (order) => member.repair(order),
-    repairStatus: () => member.repairStatus(),
     top: () => topReport(member, self),
-    tokens: () => member.tokens(),
-    stopper: () => host.stopper(),
-    acceptLoss: () => {
-      const accepted = member.lostData();
-      member.acceptLoss();
-      return accepted;
+    readiness: () => {
+      const { rebuilding, refusing } = member.describe();
+      const sees = config.nodes.map(({ id }) => id).filter((id) => member.opinionOf(id).alive);
+      return { sees, rebuilding, refusing, waitsFor: host.waitsFor() };
     },
-    condition: () => member.describe(),
-    followMembers: (onChange) => {
-      member.onMemberChange = onChange;
-    },
+    cutOff: () => cutOff(member, config),
+    stopper: host.stopper,
   };
+}
+
+/**
+ * Why a load balancer should not use this node: in most partitions of the default replication it reaches no quorum of
+ * ready owners. A lower share would not do: with two of five nodes down, the others still serve most keys, and must
+ * get the requests. Where the default levels are local, only the owners in its own datacenter count.
+ */
+export function cutOff(member: Member, { defaults, nodes }: ClusterConfig): string | undefined {
+  const { ring, self } = member;
+  const isLocal = Object.values(defaults.consistency).every((level) => String(level).startsWith("LOCAL_"));
+  const counts = (node: NodeId) => !isLocal || ring.datacenterOf(node) === ring.datacenterOf(self);
+  // No bucket has this name, so it has the defaults.
+  const placement = ring.placementOf("");
+  let served = 0;
+  for (let partition = 0; partition < ring.partitions; partition++) {
+    const owners = ring.ownersOf(placement, partition).filter(counts);
+    const up = owners.filter((node) => ownerState(member, node, placement, partition) === "up");
+    if (up.length >= quorumOf(owners.length)) served++;
+  }
+  if (2 * served >= ring.partitions) return undefined;
+  const down = nodes.map(({ id }) => id).filter((id) => counts(id) && !member.opinionOf(id).alive);
+  const cause = down.length === 0 ? "too few of their owners are ready" : `it does not reach ${down.join(", ")}`;
+  return `${self} has a quorum in ${served} of ${ring.partitions} partitions; ${cause}`;
 }
 
 function clusterStatus(

@@ -74,6 +74,7 @@ const ALLOWED: Readonly<Record<string, readonly (string | undefined)[]>> = {
   "get /v1/ring": ALL,
   "get /health/live": PUBLIC,
   "get /health/ready": PUBLIC,
+  "get /health/serving": PUBLIC,
   "get /metrics": METRICS,
   "get /v1/latency": METRICS,
   "get /v1/events": METRICS,

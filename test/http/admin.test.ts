@@ -36,7 +36,7 @@ test("the state of the cluster is answered as the store reports it", async () =>
     ["/v1/top", edge.store.top()],
     ["/v1/conflicts", edge.store.conflicts(undefined, 100)],
     ["/v1/conflicts?bucket=b&limit=1", edge.store.conflicts("b", 1)],
-    ["/v1/hints", edge.store.hints()],
+    ["/v1/hints", { node: "n1", targets: edge.store.hints() }],
     ["/v1/repair", { node: "n1", ...edge.store.repairStatus() }],
     ["/v1/owners/users/a%2Fb", { token: "users:612f62", partition: 3, owners: [] }],
     ["/v1/owners/users/%00", { token: "users:00", partition: 3, owners: [] }],
@@ -57,15 +57,26 @@ test("the state of the cluster is answered as the store reports it", async () =>
 });
 
 test("/health/ready says whether the node is ready, and why not", async () => {
-  edge.ready = false;
+  edge.store.waitsFor = "start n2";
   const got = await edge.ask("GET", "/health/ready");
   const scraped = await edge.ask("GET", "/metrics");
-  edge.ready = true;
+  edge.store.waitsFor = undefined;
   assert.match(scraped.body.toString(), /^murmur_ready 0$/m);
   assert.match((await edge.ask("GET", "/metrics")).body.toString(), /^murmur_ready 1$/m);
   assert.equal(got.status, 503);
-  assert.deepEqual(got.json, { ready: false, draining: false, sees: ["n1"] });
+  assert.deepEqual(got.json, { ready: false, draining: false, sees: ["n1"], waitsFor: "start n2" });
   assert.equal((await edge.ask("GET", "/health/live")).status, 200);
+});
+
+test("/health/serving fails while the node is not ready or is cut off, and /health/ready only for the first", async () => {
+  const probes = async (waitsFor?: string, cutOffBy?: string) => {
+    Object.assign(edge.store, { waitsFor, cutOffBy });
+    const serving = await edge.ask("GET", "/health/serving", { headers: { host: "10.0.0.7:8101" } });
+    return [(await edge.ask("GET", "/health/ready")).status, serving.status, serving.json];
+  };
+  assert.deepEqual(await probes("start n2"), [503, 503, { serving: false, waitsFor: "start n2" }]);
+  assert.deepEqual(await probes(undefined, "no quorum"), [200, 503, { serving: false, waitsFor: "no quorum" }]);
+  assert.deepEqual(await probes(), [200, 200, { serving: true }]);
 });
 
 test("only a POST accepts lost data, and its answer says what was lost", async () => {
@@ -200,6 +211,7 @@ test("a POST begins a repair, and a GET reports on it", async () => {
     ["PUT", "", 405, /GET, HEAD, POST/],
     ["POST", "?check=yes", 400, /^check takes true or false, not "yes"/],
     ["POST", "?bucket=", 400, /^a bucket's name is/],
+    ["POST", "?bucket=users&bucket=carts", 400, /^bucket is given twice/],
     ["POST", "?buckets=users", 400, /^a repair takes no parameter but check and bucket/],
   ];
   for (const [method, query, status, detail] of refusals) {

@@ -119,7 +119,7 @@ describe("the stream of events", () => {
   });
 
   test("says why the node coordinates no requests, and how busy it is", async () => {
-    edge.store.condition = () => ({ rows: 5, rebuilding: 2, refusing: "its clock is off" });
+    edge.store.describe = () => ({ latestSaneMs: 0, rows: 5, rebuilding: 2, refusing: "its clock is off" });
     const stats = await (await listen()).next("stats");
     assert.deepEqual([stats.rows, stats.rebuilding, stats.refusing], [5, 2, "its clock is off"]);
     assert.ok(stats.rssBytes > stats.heapBytes && stats.heapBytes > 1_000_000);
@@ -145,9 +145,9 @@ describe("the stream of events", () => {
     first.close();
     await until(() => listeners() === 1);
     let isAsked = false;
-    edge.store.condition = () => {
+    edge.store.describe = () => {
       isAsked = true;
-      return { rows: 0, rebuilding: 0, refusing: undefined };
+      return { rows: 0, rebuilding: 0, refusing: undefined, latestSaneMs: 0 };
     };
     const beats = () => (second.text.match(/^:$/gm) ?? []).length;
     const from = beats();

@@ -21,10 +21,10 @@ import type {
   ClusterStatus,
   Condition,
   ConflictsReport,
-  HintsReport,
   LatencyReport,
   NodeApi,
   OwnersStatus,
+  Reports,
   RingStatus,
   SharedTokens,
   TopReport,
@@ -53,7 +53,7 @@ export const REPLICAS: readonly ReplicaCall[] = [
  * A store in memory, with one state for each key, of the type of its bucket. Writes are stamped in their order. Tests
  * can look at its requests, and hold its answers back.
  */
-export class FakeStore implements NodeApi {
+export class FakeStore implements NodeApi, Reports {
   readonly self = "n1";
   readonly reads: ReadRequest[] = [];
   readonly writes: WriteRequest[] = [];
@@ -66,7 +66,10 @@ export class FakeStore implements NodeApi {
   /** While set, reads and writes have these outcomes. */
   readOutcome: ReadOutcome | undefined;
   writeOutcome: WriteOutcome | undefined;
-  onMemberChange: Parameters<NodeApi["followMembers"]>[0] = () => {};
+  onMemberChange: NodeApi["onMemberChange"] = () => {};
+  /** Why the node is not ready, and why it reaches no quorums. */
+  waitsFor: string | undefined;
+  cutOffBy: string | undefined;
   nowMs = NOW_MS;
   private readonly states = new Map<string, unknown>();
   private lastUs = NOW_MS * 1000;
@@ -126,8 +129,12 @@ export class FakeStore implements NodeApi {
     this.later(() => done(this.rangeOutcome));
   }
 
-  latestStampMs(): number {
-    return NOW_MS + 10_000;
+  readiness(): ReturnType<Reports["readiness"]> {
+    return { sees: ["n1"], waitsFor: this.waitsFor };
+  }
+
+  cutOff(): string | undefined {
+    return this.cutOffBy;
   }
 
   cluster(): ClusterStatus {
@@ -173,9 +180,9 @@ export class FakeStore implements NodeApi {
     return { node: "n1", conflicts: [conflict, conflict].slice(0, itemsMax) };
   }
 
-  hints(): HintsReport {
+  hints(): ReturnType<NodeApi["hints"]> {
     const counts = { node: "n3", hints: 2, bytes: 345, oldestAgeMs: 61_000 };
-    return { node: "n1", targets: [{ ...counts, state: "waiting" }] };
+    return [{ ...counts, state: "waiting" }];
   }
 
   /** The shared tokens, and the nodes that do not hear of a change. */
@@ -248,12 +255,8 @@ export class FakeStore implements NodeApi {
     return bucket === "unheard-of" ? "n1 does not know this bucket yet" : undefined;
   }
 
-  condition(): Condition {
-    return { rows: this.states.size, rebuilding: 0, refusing: undefined };
-  }
-
-  followMembers(onChange: Parameters<NodeApi["followMembers"]>[0]): void {
-    this.onMemberChange = onChange;
+  describe(): Condition {
+    return { rows: this.states.size, rebuilding: 0, refusing: undefined, latestSaneMs: NOW_MS + 10_000 };
   }
 
   owners(bucket: string, key: Uint8Array): OwnersStatus {
@@ -301,7 +304,6 @@ export interface TestEdge {
   readonly store: FakeStore;
   readonly meter: PromMeter;
   readonly warnings: string[];
-  ready: boolean;
   ask(method: string, path: string, sent?: Sent): Promise<Answer>;
   /** Sends raw bytes, and returns all that comes back until the node closes. `last` ends the sending side. */
   raw(bytes: string | Uint8Array, last?: boolean): Promise<string>;
@@ -359,7 +361,6 @@ export async function startEdge(changes: Changes = {}): Promise<TestEdge> {
   const meter = new PromMeter();
   const warnings: string[] = [];
   const log: Log = { info: () => {}, warn: (sentence) => void warnings.push(sentence), ...changes.log };
-  const ready = () => ({ ready: edge.ready, detail: { sees: ["n1"] } });
   const node = config.nodes[0] as NodeConfig;
   const wallMs = () => NOW_MS;
   const { certificate, mergers } = changes;
@@ -367,14 +368,13 @@ export async function startEdge(changes: Changes = {}): Promise<TestEdge> {
   const allowsAnonymous = config.security.anonymous === true;
   const access = changes.tokens && new Access({ shared: store.tokens(), allowsAnonymous, meter, wallMs });
   access?.setFileTokens(parseTokens(changes.tokens?.join("\n") ?? "", "tokens"));
-  const options = { store, config, node, meter, log, limits: config.limits, ready, wallMs, access, ...more };
+  const options = { store, reports: store, config, node, meter, log, limits: config.limits, wallMs, access, ...more };
   const server = createHttpServer(options);
   const edge: TestEdge = {
     server,
     store,
     meter,
     warnings,
-    ready: true,
     ask: (method, path, sent) => ask(server.port, method, path, sent),
     raw: (bytes, last = false) => raw(server.port, bytes, last),
     stop: () => new Promise((resolve) => server.drain(resolve)),

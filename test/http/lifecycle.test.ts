@@ -50,11 +50,12 @@ test("a server that cannot listen says why, and what to do", async () => {
     new Promise<Error | undefined>((resolve) => {
       const config = configOf({ node });
       const log = { info: () => {}, warn: () => {} };
-      const ready = () => ({ ready: true, detail: {} });
       const { limits, nodes } = config;
       const store = new FakeStore();
       const [own] = nodes as [(typeof nodes)[number]];
-      createHttpServer({ store, config, node: own, meter: new PromMeter(), log, limits, ready }).listen(resolve);
+      createHttpServer({ store, reports: store, config, node: own, meter: new PromMeter(), log, limits }).listen(
+        resolve,
+      );
     });
   const taken = await startEdge();
   assert.match((await listen({ bind: "192.0.2.1" }))?.message ?? "", /this machine has no such address. Set "bind"/);

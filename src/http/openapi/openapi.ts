@@ -1,18 +1,21 @@
 /**
  * The description of the HTTP API, in OpenAPI 3.1.
  *
- * Parameters and error codes come from the tables that the server uses, so that the description cannot promise what the
+ * Administrative routes, parameters and error codes come from the tables that the server uses, so that the description cannot promise what the
  * server refuses.
  */
 
 import { HEDGE_EXPECTED } from "../../config/hedge-policy.js";
 import { LEVEL_NAMES, type Limits, READ_LEVEL_NAMES } from "../../config/limits.js";
-import { LOG_LEVELS } from "../../ports.js";
+import { essenceOf } from "../../util/json-value.js";
 import { ENVELOPE_TYPE } from "../headers.js";
 import { JSON_TYPE } from "../operations.js";
 import type { ProblemCode } from "../problem.js";
 import { LEVEL_PARAMETER, type Operation, PARAMETERS } from "../query.js";
-import { REPORTS } from "./reports.js";
+import { EVENTS } from "../reports/events.js";
+import { jsonSchemaOf } from "../reports/fields.js";
+import { ROUTES } from "../routes/admin.js";
+import { parametersOf, type Route } from "../routes/route.js";
 import {
   ANSWER_HEADERS,
   answer,
@@ -21,16 +24,17 @@ import {
   batchSchema,
   CHANGED_SCHEMA,
   CONTEXT_PARAMETER,
+  COUNT_SCHEMA,
   DELETE_OPTION,
   DELETE_PARAMETERS,
   DELETED_SCHEMA,
   DURATION_SCHEMA,
   ENVELOPE_SCHEMA,
-  EVENT_SCHEMAS,
   headerParameter,
   ID_PARAMETER,
   type Json,
   jsonOf,
+  NAME_SCHEMA,
   NEVER_SCHEMA,
   opSchema,
   PAGE_SCHEMA,
@@ -41,31 +45,28 @@ import {
   RANGE_SCHEMA,
   SIBLINGS_SCHEMA,
 } from "./schemas.js";
-import { TOKEN_SCHEMES, tokenPaths } from "./tokens.js";
 
 export function openApi(version: string, limits: Limits): Json {
   return {
     openapi: "3.1.0",
     info: { title: "MurmurDB", version, description: "A leaderless, always-writable, replicated key-value store." },
-    paths: {
-      ...{ ...keyPaths(limits), ...manyPaths(limits), ...rangePaths(), ...ownersPaths() },
-      ...{ ...adminPaths(), ...tokenPaths() },
-    },
+    paths: { ...keyPaths(limits), ...manyPaths(limits), ...rangePaths(), ...adminPaths() },
     // Whether a token is needed depends on the cluster file.
     security: [{ token: [] }, {}],
     components: {
-      securitySchemes: TOKEN_SCHEMES,
-      schemas: { Problem: PROBLEM_SCHEMA, Envelope: ENVELOPE_SCHEMA, ...EVENT_SCHEMAS },
+      securitySchemes: {
+        token: { type: "http", scheme: "bearer", description: "Needed if the cluster file has a tokensFile." },
+      },
+      schemas: { Problem: PROBLEM_SCHEMA, Envelope: ENVELOPE_SCHEMA, ...eventSchemas() },
       headers: ANSWER_HEADERS,
     },
   };
 }
 
-const BUCKET = pathParameter("bucket", "A bucket's name.", { type: "string", pattern: "^[A-Za-z0-9_.-]{1,64}$" });
+const BUCKET = pathParameter("bucket", "A bucket's name.", NAME_SCHEMA);
 const KEY = pathParameter("key", "UTF-8, percent-encoded once; a / is %2F. At most 1,024 bytes.", { type: "string" });
 const KEY64 = pathParameter("key", "The key's UTF-8 bytes in base64url without padding.", { type: "string" });
 
-const COUNT_SCHEMA = { type: "integer", format: "int64", minimum: 1 };
 const LEVEL_SCHEMA = { type: "string", minLength: 1, examples: ["QUORUM", "2"] };
 
 /** The schemas of the query parameters in http/query.ts. */
@@ -313,168 +314,52 @@ function rangePaths(): Json {
   };
 }
 
-function ownersPaths(): Json {
-  const get = {
-    summary: "The owners of a key in preference order.",
-    responses: {
-      200: jsonOf("The key's token, its partition, and its owners.", REPORTS.owners),
-      ...problems("bad-request"),
-    },
-  };
-  const operations = { get: ["getOwners", get] } as const;
-  return {
-    "/v1/owners/{bucket}/{key}": { parameters: [BUCKET, KEY], ...named("cluster", operations) },
-    "/v1/owners64/{bucket}/{key}": { parameters: [BUCKET, KEY64], ...named("cluster", operations, "64") },
-  };
-}
+/** The names in braces in the paths of administrative routes. */
+const PATH_PARAMETERS: Readonly<Record<string, Json>> = {
+  bucket: BUCKET,
+  key: KEY,
+  id: pathParameter("id", "The name of a token.", NAME_SCHEMA),
+};
 
-function events(): Json {
-  return {
-    summary: "A live stream of what happens at this node, as Server-Sent Events.",
-    description: "The data of each event is JSON: see the schemas HelloEvent, MemberEvent, StatsEvent and ByeEvent.",
-    parameters: [{ name: "stats", in: "query", description: "never: no stats events.", schema: NEVER_SCHEMA }],
-    responses: {
-      200: {
-        description: "The events hello (first, once), member, stats (each second), bye (last, when the node stops).",
-        content: { "text/event-stream": { schema: { type: "string" } } },
-      },
-      ...problems("bad-request", "overloaded"),
-    },
-  };
-}
-
-function reportOf(summary: string, schema: Json, more: Json = {}): Json {
-  return { summary, responses: { 200: jsonOf("The report.", schema), ...problems("unknown-host") }, ...more };
-}
-
-/** The paths that are not about data: the state of the cluster, and its administration. */
+/** The paths that are not about data, from the declarations of their routes. */
 function adminPaths(): Json {
-  const get = (name: string, operation: Json) => named("cluster", { get: [name, operation] });
-  const post = (name: string, operation: Json) => named("cluster", { post: [name, operation] });
-  return {
-    "/": get("getIndex", reportOf("The name of this node and links to the other paths.", REPORTS.index)),
-    "/v1/cluster": get("getCluster", reportOf("All members as this node sees them.", REPORTS.cluster)),
-    "/v1/ring": get("getRing", reportOf("The owners of every partition.", REPORTS.ring)),
-    "/v1/latency": get("getLatency", reportOf(LATENCY, REPORTS.latency)),
-    "/v1/top": get(
-      "getTop",
-      reportOf("The hot keys of this node, with their rates and how far those may be off.", REPORTS.top),
-    ),
-    "/v1/conflicts": get("getConflicts", conflicts()),
-    "/v1/hints": get("getHints", reportOf(HINTS, REPORTS.hints)),
-    "/v1/hints/flush": post("flushHints", flush()),
-    "/v1/data-loss/accept": post("acceptDataLoss", acceptLoss()),
-    "/v1/drain": post("drain", drain()),
-    "/v1/repair": named("cluster", {
-      get: [
-        "getRepair",
-        reportOf("The progress of this node's repair, or the result of its last one.", REPORTS.repair),
-      ],
-      post: ["beginRepair", repair()],
-    }),
-    "/v1/log-level": named("cluster", {
-      get: ["getLogLevel", reportOf("What this node logs.", REPORTS.logLevel)],
-      post: ["setLogLevel", logLevel()],
-    }),
-    "/v1/events": get("getEvents", events()),
-    "/health/live": get("getLiveness", reportOf("Whether the process is alive.", REPORTS.live)),
-    "/health/ready": get("getReadiness", readiness()),
-    "/metrics": get("getMetrics", {
-      summary: "Metrics for Prometheus.",
-      responses: {
-        200: { description: "Text format.", content: { "text/plain": { schema: { type: "string" } } } },
-        ...problems("unknown-host"),
-      },
-    }),
-    "/openapi.json": get("getDescription", reportOf("This description.", { type: "object" })),
-  };
+  const paths: Record<string, Json> = {};
+  for (const route of ROUTES) {
+    const { path, method, name } = route;
+    const parameters = [...path.matchAll(/\{(\w+)\}/g)].map(([, each = ""]) =>
+      each === "key" && path.includes("64/") ? KEY64 : PATH_PARAMETERS[each],
+    );
+    const operation = named("cluster", { [method.toLowerCase()]: [name, operationOf(route)] });
+    paths[path] = { ...(parameters.length > 0 && { parameters }), ...paths[path], ...operation };
+  }
+  return paths;
 }
 
-const LATENCY = "How long peers take to answer this node's reads, and after how long a read is hedged.";
-const HINTS = "The hints that this node keeps, by owner: how many, how large, how old, and how their delivery goes.";
-
-function conflicts(): Json {
-  const bucket = { description: "Only conflicts in this bucket.", schema: { type: "string" } };
-  const limit = { description: "How many at most. Default: 100.", schema: COUNT_SCHEMA };
+function operationOf(route: Route): Json {
+  const { summary, description, problems: codes = ["unknown-host"] } = route;
+  const { schema, contentType = JSON_TYPE, failure, description: answered = "The report." } = route.answer;
+  const content = { [essenceOf(contentType)]: { schema: schema ? jsonSchemaOf(schema) : { type: "string" } } };
+  const parameters = parametersOf(route).map(([name, { parse: _, ...parameter }]) => ({
+    name,
+    in: "query",
+    ...parameter,
+  }));
   return {
-    summary: "The last lost updates through this node: writes that replaced a value which their client had not read.",
-    parameters: [
-      { name: "bucket", in: "query", ...bucket },
-      { name: "limit", in: "query", ...limit },
-    ],
-    responses: { 200: jsonOf("The report.", REPORTS.conflicts), ...problems("bad-request") },
-  };
-}
-
-function readiness(): Json {
-  return {
-    summary: "Whether this node takes requests, and its replica is ready in all partitions that it owns.",
+    summary,
+    ...(description !== undefined && { description }),
+    ...(parameters.length > 0 && { parameters }),
     responses: {
-      200: jsonOf("It is ready.", REPORTS.readiness),
-      503: jsonOf("Not yet, or no longer. `waitsFor` says what is missing.", REPORTS.readiness),
-      ...problems("unknown-host"),
+      200: { description: answered, content },
+      ...(failure && { 503: { description: failure.description, content } }),
+      ...problems(...codes),
     },
   };
 }
 
-function acceptLoss(): Json {
-  return {
-    summary:
-      "Accepts that data is lost because too many disks were replaced at once. Reads of lost keys then answer 404.",
-    responses: { 200: jsonOf("What was accepted.", REPORTS.accepted), ...problems("forbidden") },
-  };
-}
-
-function drain(): Json {
-  return {
-    summary: "Stops this node in order: it finishes its requests, refuses new ones, and its process ends.",
-    responses: {
-      200: jsonOf("It stops, after at most `drainMsMax` milliseconds.", REPORTS.draining),
-      ...problems("forbidden"),
-    },
-  };
-}
-
-function flush(): Json {
-  const timeout = { name: "timeout", in: "query", description: "How long to wait at most.", schema: DURATION_SCHEMA };
-  return {
-    summary: "Waits until all hints that this node keeps now are delivered or dropped.",
-    parameters: [timeout],
-    responses: {
-      200: jsonOf("How many hints there were, how many are left, and whether that is none.", REPORTS.flushed),
-      ...problems("bad-request", "forbidden", "overloaded"),
-    },
-  };
-}
-
-function logLevel(): Json {
-  const schema = { enum: LOG_LEVELS };
-  return {
-    summary: "Sets what this node logs, until it ends.",
-    parameters: [
-      { name: "level", in: "query", required: true, description: "The least level that is logged.", schema },
-    ],
-    responses: { 200: jsonOf("The new level.", REPORTS.logLevel), ...problems("bad-request", "forbidden") },
-  };
-}
-
-function repair(): Json {
-  const check = {
-    description: "true: only count differences and damage, and repair nothing.",
-    schema: { type: "boolean" },
-  };
-  const bucket = { description: "Only the rows of this bucket.", schema: { type: "string" } };
-  return {
-    summary: "Begins a repair: checks all data of this node against its checksums, and compares it with every peer.",
-    parameters: [
-      { name: "check", in: "query", ...check },
-      { name: "bucket", in: "query", ...bucket },
-    ],
-    responses: {
-      200: jsonOf("The status, as from GET. `begun` is false if another repair is under way.", REPORTS.repair),
-      ...problems("bad-request", "forbidden"),
-    },
-  };
+/** The event `hello` is `HelloEvent`, and so on. */
+function eventSchemas(): Json {
+  const titleOf = (name: string) => `${name.charAt(0).toUpperCase()}${name.slice(1)}Event`;
+  return Object.fromEntries(Object.entries(EVENTS).map(([name, schema]) => [titleOf(name), jsonSchemaOf(schema)]));
 }
 
 function queryParameters(operation: Operation): Json[] {

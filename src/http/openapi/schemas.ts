@@ -1,5 +1,5 @@
 /**
- * The parts of the API's description: JSON Schemas of bodies and events, parameters, headers and answers.
+ * The parts of the API's description: JSON Schemas of bodies, parameters, headers and answers.
  *
  * People make clients from it with openapi-generator, which knows little of what JSON Schema can say. So where several
  * types are possible, the schema says in words which ones, and a title names what would else have a long made-up name.
@@ -9,20 +9,6 @@ import type { ReplicaCall } from "../../coordinator/coordinator.js";
 import { PROBLEMS, type ProblemCode } from "../problem.js";
 
 export type Json = Readonly<Record<string, unknown>>;
-
-export const text = (description: string): Json => ({ type: "string", description });
-// The formats make generated clients of some languages use types that are large enough.
-export const number = (description: string): Json => ({ type: "number", format: "double", minimum: 0, description });
-export const count = (description: string): Json => ({ type: "integer", format: "int64", minimum: 0, description });
-
-/**
- * An object in an answer, with all these fields except perhaps the optional ones. Other fields are allowed, because
- * later versions may add some. Generated clients name its type after the title.
- */
-export function report(title: string, fields: Json, optional: readonly string[] = []): Json {
-  const required = Object.keys(fields).filter((name) => !optional.includes(name));
-  return { title, type: "object", required, properties: fields };
-}
 
 const SIBLING_SCHEMA = {
   title: "Sibling",
@@ -41,12 +27,17 @@ export const SIBLINGS_SCHEMA = {
   },
 };
 
-export const CHANGED_SCHEMA = report("Changed", {
-  value: {
-    description: "A counter's sum (an integer), a set's elements (a list of texts), or a map's fields (an object).",
+export const CHANGED_SCHEMA = {
+  title: "Changed",
+  type: "object",
+  required: ["value", "context"],
+  properties: {
+    value: {
+      description: "A counter's sum (an integer), a set's elements (a list of texts), or a map's fields (an object).",
+    },
+    context: { type: "string" },
   },
-  context: { type: "string" },
-});
+};
 
 const INTEGER = {
   type: "integer",
@@ -330,89 +321,9 @@ export const RANGE_SCHEMA = {
   },
 };
 
-/** An object that has all these fields, except perhaps the optional ones, and no others. */
-function object(fields: Json, optional: readonly string[] = []): Json {
-  const required = Object.keys(fields).filter((name) => !optional.includes(name));
-  return { type: "object", required, properties: fields, additionalProperties: false };
-}
-
-const AT = count("Milliseconds since 1970, by the clock of the node.");
-const rates = (description: string): Json => ({
-  type: "object",
-  additionalProperties: { type: "number" },
-  description,
-});
-
-const MEMBER = object(
-  {
-    node: text("Its id."),
-    state: { enum: ["up", "down"] },
-    rebuilding: count(
-      "Owned partitions in which its replica is not ready yet. Left out if this node does not know it.",
-    ),
-  },
-  ["rebuilding"],
-);
-
-const REQUESTS = object(
-  {
-    pending: count("Under way now."),
-    answered: count("Answered in the interval."),
-    p50Ms: number("The median time from the end of a request to its answer."),
-    p99Ms: number("The 99th percentile of the same."),
-    maxMs: number("The longest of the same."),
-  },
-  ["p50Ms", "p99Ms", "maxMs"],
-);
-
-/** The events of `/v1/events`, as in http/routes/events.ts. A test compares them with a real stream. */
-export const EVENT_SCHEMAS: Json = {
-  HelloEvent: object({
-    at: AT,
-    node: text("Whose stream this is."),
-    cluster: text("The cluster's name."),
-    version: text("The node's version of MurmurDB."),
-    layout: object({
-      version: count("Increases with each change."),
-      digest: text("Equal at nodes with equal layouts."),
-    }),
-    members: { type: "array", items: MEMBER },
-  }),
-  MemberEvent: object({
-    at: AT,
-    by: text("The node whose stream this is."),
-    node: text("The member that has changed, as that node sees it."),
-    change: {
-      enum: ["up", "down", "rebuilding", "rebuilt"],
-      description: "rebuilding: its replica is not ready in all partitions that it owns. rebuilt: it is ready again.",
-    },
-  }),
-  StatsEvent: object(
-    {
-      at: AT,
-      intervalMs: count("The time that the event covers."),
-      node: text("Whose stream this is."),
-      perSecond: object({
-        reads: rates("Reads that this node coordinated, by result. Results that did not happen are left out."),
-        writes: rates("The same for writes."),
-        hedges: rates("Hedged requests, by outcome: sent, won, wasted, cancelled, refused."),
-        readRepairs: number("Replicas that were behind and that a read has repaired."),
-        mends: number("The same as readRepairs."),
-      }),
-      requests: REQUESTS,
-      rows: count("Rows of this node's own replica."),
-      hintsPending: count("Writes kept for owners that are down."),
-      rebuilding: count("Owned partitions in which this node's replica is not ready yet."),
-      refusing: text("Why this node coordinates no requests; left out when it does."),
-      loopLagMs: number("The longest delay of a timer, because the event loop was busy."),
-      rssBytes: count("Memory of the process."),
-      heapBytes: count("JavaScript's heap in use, which is a part of it."),
-    },
-    ["refusing"],
-  ),
-  ByeEvent: object({ at: AT, node: text("Whose stream this is."), reason: { const: "stopping" } }),
-};
-
+export const COUNT_SCHEMA = { type: "integer", format: "int64", minimum: 1 };
+/** The name of a bucket or of a token. */
+export const NAME_SCHEMA = { type: "string", pattern: "^[A-Za-z0-9_.-]{1,64}$" };
 export const DURATION_SCHEMA = { type: "string", pattern: "^[0-9]+(ms|s|m|h)$", examples: ["500ms"] };
 
 export function pathParameter(name: string, description: string, schema: Json): Json {

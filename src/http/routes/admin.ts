@@ -1,337 +1,347 @@
 /**
- * The administrative paths: the state of the cluster, owners of keys, hints, repair, health, metrics and the
- * description of the API.
- *
- * Express serves them, because none of them has to be fast. It is loaded with the first such request: it costs a node
- * more memory and more time to start than the rest of the HTTP server.
- *
- * Unknown paths and errors end in `onUnserved`. So no client gets Express's own error pages, which are HTML and may
- * show a stack trace.
+ * The administrative routes: the state of the cluster, owners of keys, hints, repair, health, metrics and the
+ * description of the API. Each is one declaration (route.ts), and server/admin-app.ts serves them.
  */
-import type { IncomingMessage, ServerResponse } from "node:http";
-import type { Express } from "express";
 import { LOG_LEVELS, type Log, type LogLevel } from "../../ports.js";
-import type { RepairOrder } from "../../repair/repair.js";
-import { parseDurationMs } from "../../util/text.js";
-import { neededFor } from "../access-rules.js";
-import { BUCKET_NAME_EXPECTED, isBucketName, ownersAddress, splitTarget } from "../address.js";
-import type { LogLevelReport, RepairReport } from "../node-api.js";
-import { openApi } from "../openapi/openapi.js";
-import { badRequest, methodNotAllowed, NO_SUCH_PATH, overloaded, Problem } from "../problem.js";
-import { quoted, timeoutBeyond } from "../query.js";
-import type { Edge, ReadableMeter } from "../server/edge.js";
-import { refuse, sendJson, sendText } from "../server/responses.js";
-import type { Events } from "./events.js";
-import { handleTokens } from "./tokens.js";
-
-/** `GET /v1/conflicts?bucket=B&limit=N`: the last lost updates of registers through this node. */
-function answerConflicts(edge: Edge, request: IncomingMessage, response: ServerResponse): void {
-  const query = conflictsQuery(splitTarget(request.url as string).queryText);
-  if (query instanceof Problem) refuse(edge, request, response, query);
-  else sendJson(edge, response, 200, edge.store.conflicts(query.bucket, query.itemsMax));
-}
-
-function conflictsQuery(queryText: string): { bucket: string | undefined; itemsMax: number } | Problem {
-  const parameters = new URLSearchParams(queryText);
-  for (const name of parameters.keys()) {
-    if (name !== "bucket" && name !== "limit") return badRequest("conflicts take no parameter but bucket and limit");
-  }
-  const bucket = parameters.get("bucket") ?? undefined;
-  if (bucket !== undefined && !isBucketName(bucket)) return badRequest(BUCKET_NAME_EXPECTED);
-  const limit = parameters.get("limit") ?? String(CONFLICTS_DEFAULT);
-  if (!/^[1-9]\d{0,5}$/.test(limit)) return badRequest(`limit takes a number from 1 on, not ${quoted(limit)}`);
-  return { bucket, itemsMax: Number(limit) };
-}
-
-/** Conflicts in an answer without `limit`. */
-const CONFLICTS_DEFAULT = 100;
-
-function answerHints(edge: Edge, response: ServerResponse): void {
-  sendJson(edge, response, 200, edge.store.hints());
-}
-
-/**
- * `POST /v1/hints/flush?timeout=30s`: waits until all hints are delivered. If the time is over before that, the answer
- * is 200 too, and `complete` is false.
- */
-function flushHints(edge: Edge, request: IncomingMessage, response: ServerResponse): void {
-  const timeoutMs = timeoutOf(edge, splitTarget(request.url as string).queryText);
-  if (timeoutMs instanceof Problem) return refuse(edge, request, response, timeoutMs);
-  const { store } = edge;
-  const hasBegun = store.flushHints(timeoutMs, ({ hints, left }) =>
-    sendJson(edge, response, 200, { node: store.self, hints, left, complete: left === 0 }),
-  );
-  if (hasBegun) return;
-  refuse(edge, request, response, overloaded("too many requests wait for hints already (hintFlushesPendingMax)"));
-}
-
-function timeoutOf({ limits }: Edge, queryText: string): number | Problem {
-  const { requestDeadlineMsMax } = limits;
-  if (queryText === "") return requestDeadlineMsMax;
-  const [, text] = /^timeout=([^&]*)$/.exec(queryText) ?? [];
-  if (text === undefined) return badRequest("a flush takes no parameter but timeout");
-  const timeoutMs = parseDurationMs(text);
-  if (timeoutMs === undefined || timeoutMs === 0) {
-    return badRequest(`timeout takes a duration such as 500ms or 2s, not ${quoted(text)}`);
-  }
-  return timeoutMs <= requestDeadlineMsMax ? timeoutMs : timeoutBeyond(limits);
-}
-
-function answerRepair(edge: Edge, response: ServerResponse): void {
-  sendJson(edge, response, 200, reportOf(edge));
-}
-
-/**
- * `POST /v1/repair?check=true&bucket=B`: begins a repair. If one is under way, `begun` is false and the answer has the
- * status of that one.
- */
-function beginRepair(edge: Edge, request: IncomingMessage, response: ServerResponse): void {
-  const order = orderOf(splitTarget(request.url as string).queryText);
-  if (order instanceof Problem) return refuse(edge, request, response, order);
-  const begun = edge.store.repair(order);
-  sendJson(edge, response, 200, { ...reportOf(edge), begun });
-}
-
-function reportOf({ store }: Edge): RepairReport {
-  return { node: store.self, ...store.repairStatus() };
-}
-
-function orderOf(queryText: string): RepairOrder | Problem {
-  const parameters = new URLSearchParams(queryText);
-  for (const name of parameters.keys()) {
-    if (name !== "check" && name !== "bucket") return badRequest("a repair takes no parameter but check and bucket");
-  }
-  const check = parameters.get("check") ?? "false";
-  if (check !== "true" && check !== "false") return badRequest(`check takes true or false, not ${quoted(check)}`);
-  const bucket = parameters.get("bucket") ?? undefined;
-  if (bucket !== undefined && !isBucketName(bucket)) return badRequest(BUCKET_NAME_EXPECTED);
-  return { isCheck: check === "true", bucket };
-}
-
-export interface Readiness {
-  readonly ready: boolean;
-  readonly detail: object;
-}
-
-/** `POST /v1/drain`: the node stops in order, after it has answered. */
-function beginDrain(edge: Edge, request: IncomingMessage, response: ServerResponse): void {
-  const stop = edge.store.stopper();
-  if (stop === undefined) return refuse(edge, request, response, NOT_STOPPED_HERE);
-  response.once("close", stop);
-  const { pid } = process;
-  sendJson(edge, response, 200, { node: edge.store.self, draining: true, drainMsMax: edge.limits.drainMsMax, pid });
-}
+import { BUCKET_NAME_EXPECTED, isBucketName, ownersAddress } from "../address.js";
+import { COUNT_SCHEMA, DURATION_SCHEMA, NEVER_SCHEMA } from "../openapi/schemas.js";
+import { badRequest, NO_SUCH_PATH, overloaded, Problem } from "../problem.js";
+import { quoted, timeoutMsOf } from "../query.js";
+import { written } from "../reports/fields.js";
+import * as reports from "../reports/reports.js";
+import { ANSWERED, flagParameter, type Parameter, type Route, route } from "./route.js";
+import { TOKEN_ROUTES } from "./tokens.js";
 
 const NOT_STOPPED_HERE = new Problem(
   "forbidden",
   "this node is still starting, or it runs inside another program, which has to stop it",
 );
+const NOT_LOGGED_HERE = new Problem("forbidden", "this node runs inside another program, which keeps its log");
 
-/** `POST /v1/log-level?level=debug`: sets what this node logs from now on, until it ends. */
-function setLogLevel({ edge, log }: AdminOptions, request: IncomingMessage, response: ServerResponse): void {
-  const level = logLevelOf(splitTarget(request.url as string).queryText);
-  if (level instanceof Problem) return refuse(edge, request, response, level);
-  if (log.level === undefined) return refuse(edge, request, response, NOT_LOGGED_HERE);
+/** In the order of the links on the first page. */
+export const ROUTES: readonly Route[] = [
+  route({
+    method: "GET",
+    path: "/",
+    role: "token",
+    name: "getIndex",
+    summary: "The name of this node and links to the other paths.",
+    answer: { schema: reports.INDEX },
+    handle({ edge }) {
+      const { cluster, version, self } = edge.reports.cluster();
+      return {
+        name: "MurmurDB",
+        version,
+        cluster,
+        node: self,
+        keys: "/v1/buckets/{bucket}/keys/{key}",
+        list: "/v1/buckets/{bucket}/keys",
+        batch: "/v1/batch",
+        owners: "/v1/owners/{bucket}/{key}",
+        links: links(),
+      };
+    },
+  }),
+  // Any token may ask for the next two, because clients learn from them where to send a request.
+  route({
+    method: "GET",
+    path: "/v1/cluster",
+    role: "token",
+    name: "getCluster",
+    summary: "All members as this node sees them.",
+    answer: { schema: reports.CLUSTER },
+    handle: ({ edge }) => edge.reports.cluster(),
+  }),
+  route({
+    method: "GET",
+    path: "/v1/ring",
+    role: "token",
+    name: "getRing",
+    summary: "The owners of every partition.",
+    answer: { schema: reports.RING },
+    handle: ({ edge }) => edge.reports.ring(),
+  }),
+  ...["", "64"].map((form) =>
+    route({
+      method: "GET",
+      path: `/v1/owners${form}/{bucket}/{key}`,
+      role: "read",
+      name: `getOwners${form}`,
+      summary: "The owners of a key in preference order.",
+      answer: { schema: reports.OWNERS, description: "The key's token, its partition, and its owners." },
+      problems: ["bad-request"],
+      handle({ edge, path }) {
+        const address = ownersAddress(path, edge.limits.keyBytesMax) ?? NO_SUCH_PATH;
+        return address instanceof Problem ? address : edge.reports.owners(address.bucket, address.key);
+      },
+    }),
+  ),
+  route({
+    method: "GET",
+    path: "/v1/latency",
+    role: "metrics",
+    name: "getLatency",
+    summary: "How long peers take to answer this node's reads, and after how long a read is hedged.",
+    answer: { schema: reports.LATENCY },
+    handle: ({ edge }) => edge.reports.latency(),
+  }),
+  route({
+    method: "GET",
+    path: "/v1/hints",
+    role: "metrics",
+    name: "getHints",
+    summary: "The hints that this node keeps, by owner: how many, how large, how old, and how their delivery goes.",
+    answer: { schema: reports.HINTS },
+    handle: ({ edge: { store } }) => ({ node: store.self, targets: store.hints() }),
+  }),
+  route({
+    method: "POST",
+    path: "/v1/hints/flush",
+    role: "admin",
+    name: "flushHints",
+    summary: "Waits until all hints that this node keeps now are delivered or dropped.",
+    subject: "a flush",
+    parameters: {
+      timeout: {
+        description: "How long to wait at most.",
+        schema: DURATION_SCHEMA,
+        parse: ([text], limits) => (text === undefined ? limits.requestDeadlineMsMax : timeoutMsOf(text, limits)),
+      },
+    },
+    answer: {
+      schema: reports.FLUSHED,
+      description: "How many hints there were, how many are left, and whether that is none.",
+    },
+    problems: ["bad-request", "forbidden", "overloaded"],
+    handle: ({ edge: { store }, query }) =>
+      new Promise((resolve) => {
+        const hasBegun = store.flushHints(query.timeout, ({ hints, left }) =>
+          resolve({ node: store.self, hints, left, complete: left === 0 }),
+        );
+        if (!hasBegun) resolve(overloaded("too many requests wait for hints already (hintFlushesPendingMax)"));
+      }),
+  }),
+  route({
+    method: "GET",
+    path: "/v1/repair",
+    role: "metrics",
+    name: "getRepair",
+    summary: "The progress of this node's repair, or the result of its last one.",
+    answer: { schema: reports.REPAIR },
+    handle: ({ edge: { store } }) => ({ node: store.self, ...store.repairStatus() }),
+  }),
+  route({
+    method: "POST",
+    path: "/v1/repair",
+    role: "admin",
+    name: "beginRepair",
+    summary: "Begins a repair: checks all data of this node against its checksums, and compares it with every peer.",
+    subject: "a repair",
+    parameters: {
+      check: flagParameter("check", "true: only count differences and damage, and repair nothing."),
+      bucket: bucketParameter("Only the rows of this bucket."),
+    },
+    answer: {
+      schema: reports.REPAIR,
+      description: "The status, as from GET. `begun` is false if another repair is under way.",
+    },
+    problems: ["bad-request", "forbidden"],
+    handle({ edge: { store }, query }) {
+      const begun = store.repair({ isCheck: query.check, bucket: query.bucket });
+      return { node: store.self, ...store.repairStatus(), begun };
+    },
+  }),
+  route({
+    method: "GET",
+    path: "/v1/log-level",
+    role: "metrics",
+    name: "getLogLevel",
+    summary: "What this node logs.",
+    answer: { schema: reports.LOG_LEVEL },
+    handle: ({ edge, log }) => ({ node: edge.store.self, level: log.level ?? null }),
+  }),
+  route({
+    method: "POST",
+    path: "/v1/log-level",
+    role: "admin",
+    name: "setLogLevel",
+    summary: "Sets what this node logs, until it ends.",
+    parameters: {
+      level: {
+        description: "The least level that is logged.",
+        schema: { enum: LOG_LEVELS },
+        required: true,
+        parse: ([text = ""]) =>
+          LOG_LEVELS.find((level) => level === text) ??
+          badRequest(`level takes ${LOG_LEVELS.join(", ")}, not ${quoted(text)}`),
+      },
+    },
+    answer: { schema: reports.LOG_LEVEL, description: "The new level." },
+    problems: ["bad-request", "forbidden"],
+    handle: ({ edge, log, query: { level } }) => setLevel(log, level) ?? { node: edge.store.self, level },
+  }),
+  // The next two need more than the role metrics, because they show names of keys.
+  route({
+    method: "GET",
+    path: "/v1/top",
+    role: "read",
+    name: "getTop",
+    summary: "The hot keys of this node, with their rates and how far those may be off.",
+    answer: { schema: reports.TOP },
+    handle: ({ edge }) => edge.reports.top(),
+  }),
+  route({
+    method: "GET",
+    path: "/v1/conflicts",
+    role: "read",
+    name: "getConflicts",
+    summary: "The last lost updates through this node: writes that replaced a value which their client had not read.",
+    parameters: {
+      bucket: bucketParameter("Only conflicts in this bucket."),
+      limit: {
+        description: "How many at most. Default: 100.",
+        schema: COUNT_SCHEMA,
+        parse: ([text = "100"]) =>
+          /^[1-9]\d{0,5}$/.test(text)
+            ? Number(text)
+            : badRequest(`limit takes a number from 1 on, not ${quoted(text)}`),
+      },
+    },
+    answer: { schema: reports.CONFLICTS },
+    problems: ["bad-request"],
+    handle: ({ edge, query }) => edge.reports.conflicts(query.bucket, query.limit),
+  }),
+  route({
+    method: "GET",
+    path: "/v1/events",
+    role: "metrics",
+    name: "getEvents",
+    summary: "A live stream of what happens at this node, as Server-Sent Events.",
+    description: "The data of each event is JSON: see the schemas HelloEvent, MemberEvent, StatsEvent and ByeEvent.",
+    subject: "the stream of events",
+    parameters: {
+      stats: {
+        description: "never: no stats events.",
+        schema: NEVER_SCHEMA,
+        parse: ([text]) =>
+          text === undefined || text === "never" ? text : badRequest(`stats takes only never, not ${quoted(text)}`),
+      },
+    },
+    answer: {
+      contentType: "text/event-stream",
+      description: "The events hello (first, once), member, stats (each second), bye (last, when the node stops).",
+    },
+    problems: ["bad-request", "overloaded"],
+    handle: ({ events, request, response, query }) =>
+      events.answer(request, response, query.stats !== "never") ?? ANSWERED,
+  }),
+  route({
+    method: "POST",
+    path: "/v1/data-loss/accept",
+    role: "admin",
+    name: "acceptDataLoss",
+    summary:
+      "Accepts that data is lost because too many disks were replaced at once. Reads of lost keys then answer 404.",
+    answer: { schema: reports.ACCEPTED_LOSS, description: "What was accepted." },
+    problems: ["forbidden"],
+    handle: ({ edge: { store } }) => ({ node: store.self, accepted: store.acceptLoss() }),
+  }),
+  route({
+    method: "POST",
+    path: "/v1/drain",
+    role: "admin",
+    name: "drain",
+    summary: "Stops this node in order: it finishes its requests, refuses new ones, and its process ends.",
+    answer: { schema: reports.DRAIN, description: "It stops, after at most `drainMsMax` milliseconds." },
+    problems: ["forbidden"],
+    handle({ edge, response }) {
+      const stop = edge.reports.stopper();
+      if (stop === undefined) return NOT_STOPPED_HERE;
+      response.once("close", stop);
+      return { node: edge.store.self, draining: true, drainMsMax: edge.limits.drainMsMax, pid: process.pid };
+    },
+  }),
+  route({
+    method: "GET",
+    path: "/health/live",
+    role: "anyone",
+    name: "getLiveness",
+    summary: "Whether the process is alive.",
+    answer: { schema: reports.LIVENESS },
+    handle: () => ({ live: true }),
+  }),
+  // For restarts and upgrades. It stays 200 when peers go down: otherwise one outage would restart all nodes.
+  route({
+    method: "GET",
+    path: "/health/ready",
+    role: "anyone",
+    name: "getReadiness",
+    summary: "Whether this node takes requests, and its replica is ready in all partitions that it owns.",
+    answer: {
+      schema: reports.READINESS,
+      description: "It is ready.",
+      failure: { description: "Not yet, or no longer. `waitsFor` says what is missing.", when: ({ ready }) => !ready },
+    },
+    handle: ({ edge }) => edge.readiness(),
+  }),
+  route({
+    method: "GET",
+    path: "/health/serving",
+    role: "anyone",
+    name: "getServing",
+    summary: "For load balancers: whether this node is ready, and reaches a quorum in at least half of the partitions.",
+    answer: {
+      schema: reports.SERVING,
+      description: "It serves.",
+      failure: { description: "Send requests to other nodes. `waitsFor` says why.", when: ({ serving }) => !serving },
+    },
+    handle({ edge }) {
+      const waitsFor = edge.draining ? "it is stopping" : (edge.readiness().waitsFor ?? edge.reports.cutOff());
+      return { serving: waitsFor === undefined, waitsFor };
+    },
+  }),
+  route({
+    method: "GET",
+    path: "/metrics",
+    role: "metrics",
+    name: "getMetrics",
+    summary: "Metrics for Prometheus.",
+    answer: { contentType: "text/plain; version=0.0.4; charset=utf-8", description: "Text format." },
+    handle: ({ metrics }) => metrics(),
+  }),
+  route({
+    method: "GET",
+    path: "/openapi.json",
+    role: "token",
+    name: "getDescription",
+    summary: "This description.",
+    answer: { schema: written<object>({ type: "object" }) },
+    handle: ({ openApi }) => openApi(),
+  }),
+  ...TOKEN_ROUTES,
+];
+
+/** The paths that a browser can open as they are, and that are not for administrators alone. */
+function links(): string[] {
+  const isLink = ({ method, path, role }: Route) => method === "GET" && role !== "admin" && /^\/[^{]+$/.test(path);
+  return ROUTES.filter(isLink).map(({ path }) => path);
+}
+
+function bucketParameter(description: string): Parameter<string | undefined> {
+  return {
+    description,
+    schema: { type: "string" },
+    parse: ([name]) => (name === undefined || isBucketName(name) ? name : badRequest(BUCKET_NAME_EXPECTED)),
+  };
+}
+
+function setLevel(log: Log, level: LogLevel): Problem | undefined {
   const { level: former } = log;
+  if (former === undefined) return NOT_LOGGED_HERE;
   // Logged while the more verbose of both levels is set. So each change is in the log, unless that is silent.
   const sayChange = () => log.info(`the log level is ${level} now, by POST /v1/log-level`, { former });
   if (LOG_LEVELS.indexOf(level) > LOG_LEVELS.indexOf(former)) sayChange();
   log.level = level;
   if (LOG_LEVELS.indexOf(level) < LOG_LEVELS.indexOf(former)) sayChange();
-  sendJson(edge, response, 200, logLevelReport(edge, log));
-}
-
-function logLevelReport({ store }: Edge, { level }: Log): LogLevelReport {
-  return { node: store.self, level: level ?? null };
-}
-
-function logLevelOf(queryText: string): LogLevel | Problem {
-  const [[name, text] = [], ...rest] = new URLSearchParams(queryText);
-  if (name !== "level" || rest.length > 0) return badRequest("the log level takes one parameter, level");
-  const level = LOG_LEVELS.find((each) => each === text);
-  return level ?? badRequest(`level takes ${LOG_LEVELS.join(", ")}, not ${quoted(text as string)}`);
-}
-
-const NOT_LOGGED_HERE = new Problem("forbidden", "this node runs inside another program, which keeps its log");
-
-interface AdminOptions {
-  readonly edge: Edge;
-  readonly events: Events;
-  readonly meter: ReadableMeter;
-  readonly log: Log;
-  ready(): Readiness;
-  /** Sets the gauges that are read at each scrape. */
-  gauge(): void;
-}
-
-/** Logs who changes something of the cluster itself, such as with a drain or a new token. */
-function logAction({ edge, log }: AdminOptions, { method, url = "", headers, socket }: IncomingMessage): void {
-  const isAction = method !== "GET" && method !== "HEAD" && neededFor(method, url)?.role === "admin";
-  if (!isAction) return;
-  const token = edge.access?.tokenOf({ headers })?.id;
-  log.info("administration", { request: `${method} ${url}`, token, address: socket.remoteAddress });
-}
-
-type Answer = (request: IncomingMessage, response: ServerResponse) => void | Promise<void>;
-
-/** The handler of all requests that are not about data. */
-export function createAdmin(options: AdminOptions): (request: IncomingMessage, response: ServerResponse) => void {
-  let application: Promise<Express> | undefined;
-  return (request, response) => {
-    logAction(options, request);
-    application ??= createApplication(options);
-    application.then(
-      // Express calls the third argument for a request that no route has answered. Its types do not know it.
-      (app) => (app as unknown as Serve)(request, response, (error) => onUnserved(options, request, response, error)),
-      (error: unknown) => onUnserved(options, request, response, error),
-    );
-  };
-}
-
-type Serve = (request: IncomingMessage, response: ServerResponse, next: (error?: unknown) => void) => void;
-
-async function createApplication(options: AdminOptions): Promise<Express> {
-  const { edge } = options;
-  const { default: express } = await import("express");
-  const app = express();
-  app.disable("etag").disable("x-powered-by").enable("case sensitive routing").enable("strict routing");
-  app.set("query parser", false);
-  app.use(await hardening());
-  app.post("/v1/repair", (request, response) => beginRepair(edge, request, response));
-  addRoute(app, edge, "/v1/repair", (_request, response) => answerRepair(edge, response), "GET, HEAD, POST");
-  app.post("/v1/log-level", (request, response) => setLogLevel(options, request, response));
-  const { log } = options;
-  addRoute(
-    app,
-    edge,
-    "/v1/log-level",
-    (_request, response) => sendJson(edge, response, 200, logLevelReport(edge, log)),
-    "GET, HEAD, POST",
-  );
-  for (const [path, answer] of routes(options)) addRoute(app, edge, path, answer);
-  app.all(/^\/v1\/tokens(?:\/[^/]*)?$/, (request, response) => handleTokens(edge, request, response));
-  addPost(app, edge, "/v1/hints/flush", (request, response) => flushHints(edge, request, response));
-  addPost(app, edge, "/v1/drain", (request, response) => beginDrain(edge, request, response));
-  addPost(app, edge, "/v1/data-loss/accept", (_request, response) => {
-    sendJson(edge, response, 200, { node: edge.store.self, accepted: edge.store.acceptLoss() });
-  });
-  return app;
-}
-
-function addRoute(app: Express, edge: Edge, path: string | RegExp, answer: Answer, allowed = "GET, HEAD"): void {
-  app.get(path, answer);
-  app.all(path, (request, response) => {
-    refuse(edge, request, response, methodNotAllowed(request.method, allowed));
-  });
-}
-
-function addPost(app: Express, edge: Edge, path: string, answer: Answer): void {
-  app.post(path, answer);
-  app.all(path, (request, response) => {
-    refuse(edge, request, response, methodNotAllowed(request.method, "POST"));
-  });
-}
-
-function routes(options: AdminOptions): readonly (readonly [string | RegExp, Answer])[] {
-  const { edge, events, ready } = options;
-  const { store } = edge;
-  return [
-    ["/", (_request, response) => sendJson(edge, response, 200, index(edge))],
-    ["/v1/cluster", (_request, response) => sendJson(edge, response, 200, store.cluster())],
-    ["/v1/ring", (_request, response) => sendJson(edge, response, 200, store.ring())],
-    [/^\/v1\/owners(?:64)?\//, (request, response) => answerOwners(edge, request, response)],
-    ["/v1/latency", (_request, response) => sendJson(edge, response, 200, store.latency())],
-    ["/v1/top", (_request, response) => sendJson(edge, response, 200, store.top())],
-    ["/v1/hints", (_request, response) => answerHints(edge, response)],
-    ["/v1/conflicts", (request, response) => answerConflicts(edge, request, response)],
-    ["/v1/events", (request, response) => events.answer(request, response)],
-    ["/health/live", (_request, response) => sendJson(edge, response, 200, { live: true })],
-    [
-      "/health/ready",
-      (_request, response) => {
-        const { ready: isReady, detail } = ready();
-        sendJson(edge, response, isReady ? 200 : 503, { ready: isReady, draining: edge.draining, ...detail });
-      },
-    ],
-    ["/metrics", (_request, response) => answerMetrics(options, response)],
-    [
-      "/openapi.json",
-      (_request, response) => sendJson(edge, response, 200, openApi(store.cluster().version, edge.limits)),
-    ],
-  ];
-}
-
-async function answerMetrics({ edge, gauge, meter }: AdminOptions, response: ServerResponse): Promise<void> {
-  gauge();
-  sendText(edge, response, 200, METRICS_TYPE, await meter.text());
-}
-
-function answerOwners(edge: Edge, request: IncomingMessage, response: ServerResponse): void {
-  const { path } = splitTarget(request.url as string);
-  const address = ownersAddress(path, edge.limits.keyBytesMax);
-  if (address === undefined) refuse(edge, request, response, NO_SUCH_PATH);
-  else if (address instanceof Problem) refuse(edge, request, response, address);
-  else sendJson(edge, response, 200, edge.store.owners(address.bucket, address.key));
-}
-
-/** The first page, for people who open the node's address. */
-function index(edge: Edge): object {
-  const { cluster, version } = edge.store.cluster();
-  return {
-    name: "MurmurDB",
-    version,
-    cluster,
-    node: edge.store.self,
-    keys: "/v1/buckets/{bucket}/keys/{key}",
-    list: "/v1/buckets/{bucket}/keys",
-    batch: "/v1/batch",
-    owners: "/v1/owners/{bucket}/{key}",
-    links: [
-      "/v1/cluster",
-      "/v1/ring",
-      "/v1/latency",
-      "/v1/hints",
-      "/v1/repair",
-      "/v1/log-level",
-      "/v1/top",
-      "/v1/conflicts",
-      "/v1/events",
-      "/health/live",
-      "/health/ready",
-      "/metrics",
-      "/openapi.json",
-    ],
-  };
-}
-
-/** The type of the text format of Prometheus. */
-const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8";
-
-function onUnserved(
-  { edge, log }: AdminOptions,
-  request: IncomingMessage,
-  response: ServerResponse,
-  error: unknown,
-): void {
-  if (response.headersSent) response.destroy();
-  else refuse(edge, request, response, problemOfUnserved(request, error, log));
-}
-
-function problemOfUnserved(request: IncomingMessage, error: unknown, log: Log): Problem {
-  if (error === undefined || error === null) return NO_SUCH_PATH;
-  if (error instanceof URIError) return badRequest("the path is not percent-encoded UTF-8");
-  log.warn("internal error in an administrative request", { path: request.url, error: String(error) });
-  return new Problem("internal", "see the log of this node");
-}
-
-/**
- * Security headers: the answers are JSON and text, so a browser has to load and to run nothing. There is no HSTS: a
- * browser would then refuse plain HTTP on all ports of this host name, such as localhost.
- */
-async function hardening(): Promise<ReturnType<typeof import("helmet").default>> {
-  const { default: helmet } = await import("helmet");
-  return helmet({
-    contentSecurityPolicy: { useDefaults: false, directives: { defaultSrc: ["'none'"], frameAncestors: ["'none'"] } },
-    strictTransportSecurity: false,
-  });
+  return undefined;
 }

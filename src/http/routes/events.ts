@@ -13,57 +13,12 @@
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { createHistogram } from "node:perf_hooks";
-import type { MemberChange } from "../../membership/peers.js";
-import type { NodeId } from "../../ports.js";
-import { splitTarget } from "../address.js";
-import type { NodeState } from "../node-api.js";
-import { badRequest, overloaded, type Problem } from "../problem.js";
+import { overloaded, type Problem } from "../problem.js";
+import type { EventData, Rates, StatsEvent } from "../reports/events.js";
 import { DRAINING } from "../server/connections.js";
 import type { Edge, ReadableMeter } from "../server/edge.js";
-import { refuse } from "../server/responses.js";
 
-/** Events per second, by result or outcome. Those that did not happen are left out. */
-export type Rates = Readonly<Record<string, number>>;
-
-/** The figures of one interval. */
-export interface StatsEvent {
-  /** When the interval ended, in milliseconds since 1970, and how long it was. */
-  readonly at: number;
-  readonly intervalMs: number;
-  readonly node: NodeId;
-  readonly perSecond: {
-    /** What this node coordinated, by result: `ok`, `not-found`, or the code of a problem. */
-    readonly reads: Rates;
-    readonly writes: Rates;
-    /** By outcome: sent, won, wasted, cancelled, refused. */
-    readonly hedges: Rates;
-    /** Replicas that were behind and that a read has repaired. */
-    readonly readRepairs: number;
-    /** The same, by its name in release 0.1.0. */
-    readonly mends: number;
-  };
-  readonly requests: {
-    /** Under way now. */
-    readonly pending: number;
-    /** Answered in the interval. If there were any, the times that they took follow. */
-    readonly answered: number;
-    readonly p50Ms?: number;
-    readonly p99Ms?: number;
-    readonly maxMs?: number;
-  };
-  /** Rows of this node's own replica. */
-  readonly rows: number;
-  /** Writes kept for owners that are down. */
-  readonly hintsPending: number;
-  /** Owned partitions in which this node's replica is not ready yet. */
-  readonly rebuilding: number;
-  /** Why this node coordinates no requests; left out when it does. */
-  readonly refusing?: string;
-  /** The longest delay of a timer, because the event loop was busy. */
-  readonly loopLagMs: number;
-  readonly rssBytes: number;
-  readonly heapBytes: number;
-}
+export type { EventData, MemberEvent, Rates, StatsEvent } from "../reports/events.js";
 
 /** The values of counters, by kind and label, such as `reads not-found`. */
 type Counters = ReadonlyMap<string, number>;
@@ -116,7 +71,7 @@ class Stats {
     const { store } = this.edge;
     const intervalMs = Math.max(1, performance.now() - this.sinceMs);
     const counters = this.countAll();
-    const { rows, rebuilding, refusing } = store.condition();
+    const { rows, rebuilding, refusing } = store.describe();
     const { rss, heapUsed } = process.memoryUsage();
     const event = {
       at: this.edge.wallMs(),
@@ -127,7 +82,7 @@ class Stats {
       rows,
       hintsPending: this.sum("murmur_hints_pending"),
       rebuilding,
-      ...(refusing === undefined ? {} : { refusing }),
+      refusing,
       loopLagMs: round(this.loopLagMs),
       rssBytes: rss,
       heapBytes: heapUsed,
@@ -189,40 +144,6 @@ function round(value: number): number {
   return Math.round(value * 1000) / 1000;
 }
 
-/** The first event of each stream. */
-interface HelloEvent {
-  readonly at: number;
-  readonly node: NodeId;
-  readonly cluster: string;
-  readonly version: string;
-  readonly layout: { readonly version: number; readonly digest: string };
-  /** `rebuilding` is how many of its partitions are rebuilding; left out if this node does not know it. */
-  readonly members: readonly { readonly node: NodeId; readonly state: NodeState; readonly rebuilding?: number }[];
-}
-
-export interface MemberEvent {
-  readonly at: number;
-  /** The node whose stream this is. Other nodes may see this member in another state. */
-  readonly by: NodeId;
-  readonly node: NodeId;
-  readonly change: MemberChange;
-}
-
-/** The last event of a stream that the node ends. Without it, the connection broke. */
-interface ByeEvent {
-  readonly at: number;
-  readonly node: NodeId;
-  readonly reason: "stopping";
-}
-
-/** Every event by its name. */
-export interface EventData {
-  readonly hello: HelloEvent;
-  readonly member: MemberEvent;
-  readonly stats: StatsEvent;
-  readonly bye: ByeEvent;
-}
-
 interface Listener {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
@@ -253,23 +174,22 @@ export class Events {
     meter: ReadableMeter,
   ) {
     this.stats = new Stats(edge, meter);
-    edge.store.followMembers((node, change) => {
+    edge.store.onMemberChange = (node, change) => {
       if (this.listeners.size > 0) this.broadcast("member", { at: edge.wallMs(), by: edge.store.self, node, change });
-    });
+    };
   }
 
-  /** Answers a GET with a stream of events, and a HEAD with its headers. */
-  answer(request: IncomingMessage, response: ServerResponse): void {
-    if (response.destroyed) return;
-    const wantsStats = parseStats(request.url as string);
-    if (typeof wantsStats !== "boolean") return refuse(this.edge, request, response, wantsStats);
+  /** Answers a GET with a stream of events, and a HEAD with its headers. Returns why it does not. */
+  answer(request: IncomingMessage, response: ServerResponse, wantsStats: boolean): Problem | undefined {
+    if (response.destroyed) return undefined;
     const refusal = this.refusal();
-    if (refusal !== undefined) return refuse(this.edge, request, response, refusal);
+    if (refusal !== undefined) return refusal;
     // The connection ends with the stream.
     response.shouldKeepAlive = false;
     response.writeHead(200, HEADERS);
     if (request.method === "HEAD") response.end();
     else this.addListener({ request, response, wantsStats });
+    return undefined;
   }
 
   /**
@@ -357,21 +277,9 @@ export class Events {
     } else response.write(text);
   }
 
-  private hello(): HelloEvent {
-    const { store, wallMs } = this.edge;
-    const { cluster, version, layout, nodes } = store.cluster();
-    const members = nodes.map(({ node, state, rebuilding }) => ({
-      node,
-      state,
-      ...(rebuilding === undefined ? {} : { rebuilding }),
-    }));
-    return { at: wallMs(), node: store.self, cluster, version, layout, members };
+  private hello(): EventData["hello"] {
+    const { cluster, version, layout, nodes, self } = this.edge.reports.cluster();
+    const members = nodes.map(({ node, state, rebuilding }) => ({ node, state, rebuilding }));
+    return { at: this.edge.wallMs(), node: self, cluster, version, layout, members };
   }
-}
-
-/** Whether the client wants stats. The only parameter is `stats=never`. */
-function parseStats(target: string): boolean | Problem {
-  const { queryText } = splitTarget(target);
-  if (queryText === "") return true;
-  return queryText === "stats=never" ? false : badRequest("the stream of events takes no parameter but stats=never");
 }

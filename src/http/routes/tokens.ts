@@ -7,105 +7,122 @@
  *
  * A change is sent to all nodes before the answer, which names those that have not stored it.
  */
-import type { IncomingMessage, ServerResponse } from "node:http";
-import { parseDurationMs } from "../../util/text.js";
-import { splitTarget } from "../address.js";
-import type { TokensReport } from "../node-api.js";
-import { badRequest, methodNotAllowed, overloaded, Problem } from "../problem.js";
+import { YEAR_MS } from "../../config/limits.js";
+import { durationText, parseDurationMs } from "../../util/text.js";
+import { DURATION_SCHEMA, NAME_SCHEMA } from "../openapi/schemas.js";
+import { badRequest, overloaded, Problem } from "../problem.js";
 import { quoted } from "../query.js";
-import type { Access } from "../server/access.js";
+import { CREATED_TOKEN, REVOKED_TOKEN, TOKENS } from "../reports/reports.js";
 import type { Edge } from "../server/edge.js";
-import { refuse, sendJson } from "../server/responses.js";
 import { type Grant, grantText, hashOfToken, isTokenId, newToken, parseGrant, ROLES, tokenLine } from "../tokens.js";
+import { type Route, route } from "./route.js";
 
-const PATH = "/v1/tokens";
+/** The end of a token is written as a date of RFC 3339, whose year has four digits. */
+const TTL_MS_MAX = 5000 * YEAR_MS;
+
 const NO_TOKENS = new Problem(
   "forbidden",
   "this node needs no tokens: first set security.tokensFile in the cluster file; `murmur token create --file` makes a first token for it",
 );
 
-/** Answers a request whose path begins with /v1/tokens. */
-export function handleTokens(edge: Edge, request: IncomingMessage, response: ServerResponse): void {
-  const problem = take(edge, request, response);
-  if (problem !== undefined) refuse(edge, request, response, problem);
-}
+const COMMON = {
+  role: "admin",
+  problems: ["bad-request", "forbidden", "not-found", "overloaded"],
+  refusal: ({ access }: Edge) => (access === undefined ? NO_TOKENS : undefined),
+} as const;
 
-function take(edge: Edge, request: IncomingMessage, response: ServerResponse): Problem | undefined {
-  const { access } = edge;
-  const { path, queryText } = splitTarget(request.url as string);
-  const { method } = request;
-  const allowed = path === PATH ? ["GET", "HEAD", "POST"] : ["DELETE"];
-  if (method === undefined || !allowed.includes(method)) return methodNotAllowed(method, allowed.join(", "));
-  if (access === undefined) return NO_TOKENS;
-  if (method === "POST") return create(edge, access, response, queryText);
-  if (method === "DELETE") return revoke(edge, access, response, path.slice(PATH.length + 1));
-  sendJson(edge, response, 200, reportOf(edge, access));
-  return undefined;
-}
+export const TOKEN_ROUTES: readonly Route[] = [
+  route({
+    ...COMMON,
+    method: "GET",
+    path: "/v1/tokens",
+    name: "getTokens",
+    summary: "The access tokens, without the tokens themselves.",
+    answer: { schema: TOKENS, description: "All." },
+    handle({ edge: { store, access } }) {
+      const tokens = (access?.tokens ?? []).map(({ id, grants, expiresAtMs, source }) => {
+        const expiresAt = expiresAtMs === undefined ? undefined : new Date(expiresAtMs).toISOString();
+        return { id, roles: grants.map(grantText), source, expiresAt };
+      });
+      return { node: store.self, tokens, revoked: store.tokens().revokedIds() };
+    },
+  }),
+  route({
+    ...COMMON,
+    method: "POST",
+    path: "/v1/tokens",
+    name: "createToken",
+    summary: "Creates an access token.",
+    subject: "a token",
+    parameters: {
+      id: {
+        description: "Its name.",
+        schema: NAME_SCHEMA,
+        required: true,
+        parse: ([id = ""]) => (isTokenId(id) ? id : badRequest("id takes 1 to 64 of A-Z a-z 0-9 _ . -")),
+      },
+      role: {
+        description: "What it allows. It may be repeated.",
+        schema: { type: "array", items: { type: "string", examples: [...ROLES, "write:carts,sessions"] } },
+        required: true,
+        parse: grantsOf,
+      },
+      ttl: { description: "After how long it expires. Default: never.", schema: DURATION_SCHEMA, parse: ttlMsOf },
+    },
+    answer: { schema: CREATED_TOKEN, description: "The token." },
+    handle({ edge, query: { id, role: grants, ttl: ttlMs } }) {
+      const refusal = takenRefusal(edge, id);
+      if (refusal !== undefined) return refusal;
+      const token = newToken();
+      const expiresAtMs = ttlMs === undefined ? undefined : edge.wallMs() + ttlMs;
+      const line = tokenLine({ id, hash: hashOfToken(token), grants, expiresAtMs });
+      const created = { node: edge.store.self, id, roles: grants.map(grantText), token };
+      return new Promise((resolve) => {
+        const isAdded = edge.store.tokens().add(line, (missing) => resolve({ ...created, missing }));
+        if (!isAdded) resolve(overloaded("the table of tokens is full: revoke those that nobody uses"));
+      });
+    },
+  }),
+  route({
+    ...COMMON,
+    method: "DELETE",
+    path: "/v1/tokens/{id}",
+    name: "revokeToken",
+    summary: "Revokes an access token for ever.",
+    answer: { schema: REVOKED_TOKEN, description: "Revoked." },
+    handle({ edge, path }) {
+      const id = path.slice(path.lastIndexOf("/") + 1);
+      if (takenRefusal(edge, id) === undefined) return new Problem("not-found", `there is no token ${quoted(id)}`);
+      const { store } = edge;
+      return new Promise((resolve) =>
+        store.tokens().revoke(id, (missing) => resolve({ node: store.self, id, missing })),
+      );
+    },
+  }),
+];
 
-function reportOf({ store }: Edge, access: Access): TokensReport {
-  const tokens = access.tokens.map(({ id, grants, expiresAtMs, source }) => {
-    const expiresAt = expiresAtMs === undefined ? {} : { expiresAt: new Date(expiresAtMs).toISOString() };
-    return { id, roles: grants.map(grantText), source, ...expiresAt };
-  });
-  return { node: store.self, tokens, revoked: store.tokens().revokedIds() };
-}
-
-function create(edge: Edge, access: Access, response: ServerResponse, queryText: string): Problem | undefined {
-  const { store } = edge;
-  const order = orderOf(queryText);
-  if (order instanceof Problem) return order;
-  const { id, grants, ttlMs } = order;
+/** Why no new token can have this id; undefined: no token has or had it. */
+function takenRefusal({ store, access }: Edge, id: string): Problem | undefined {
   if (store.tokens().revokedIds().includes(id)) {
-    return new Problem(
-      "forbidden",
-      `the token ${id} was revoked, and its id can never be used again; choose another id`,
-    );
+    const detail = `the token ${id} was revoked, and its id can never be used again; choose another id`;
+    return new Problem("forbidden", detail);
   }
-  if (access.tokens.some((token) => token.id === id)) {
-    return new Problem("forbidden", `there is a token ${id} already; revoke it, or choose another id`);
-  }
-  const token = newToken();
-  const expiresAtMs = ttlMs === undefined ? undefined : edge.wallMs() + ttlMs;
-  const roles = grants.map(grantText);
-  const isAdded = store
-    .tokens()
-    .add(tokenLine({ id, hash: hashOfToken(token), grants, expiresAtMs }), (missing) =>
-      sendJson(edge, response, 200, { node: store.self, id, roles, token, missing }),
-    );
-  return isAdded ? undefined : overloaded("the table of tokens is full: revoke those that nobody uses");
+  if (!access?.tokens.some((token) => token.id === id)) return undefined;
+  return new Problem("forbidden", `there is a token ${id} already; revoke it, or choose another id`);
 }
 
-function revoke(edge: Edge, access: Access, response: ServerResponse, id: string): Problem | undefined {
-  const { store } = edge;
-  const isKnown = access.tokens.some((token) => token.id === id) || store.tokens().revokedIds().includes(id);
-  if (!isKnown) return new Problem("not-found", `there is no token ${quoted(id)}`);
-  store.tokens().revoke(id, (missing) => sendJson(edge, response, 200, { node: store.self, id, missing }));
-  return undefined;
-}
-
-interface Order {
-  readonly id: string;
-  readonly grants: readonly Grant[];
-  readonly ttlMs: number | undefined;
-}
-
-function orderOf(queryText: string): Order | Problem {
-  const parameters = new URLSearchParams(queryText);
-  for (const name of parameters.keys()) {
-    if (name !== "id" && name !== "role" && name !== "ttl") return badRequest("a token takes id, role and ttl");
-  }
-  const id = parameters.get("id") ?? "";
-  if (!isTokenId(id)) return badRequest("id takes 1 to 64 of A-Z a-z 0-9 _ . -");
-  const roles = parameters.getAll("role");
+function grantsOf(roles: readonly string[]): Grant[] | Problem {
   if (roles.length === 0) return badRequest(`role takes ${ROLES.join(", ")}, or a role for some buckets: write:carts`);
   const grants = roles.map((role) => parseGrant(role) ?? role);
   const unknown = grants.find((grant) => typeof grant === "string");
-  if (unknown !== undefined) {
-    return badRequest(`role takes ${ROLES.join(", ")}, such as read or write:carts,sessions, not ${quoted(unknown)}`);
-  }
-  const ttl = parameters.get("ttl") ?? undefined;
-  const ttlMs = ttl === undefined ? undefined : parseDurationMs(ttl);
-  if (ttl !== undefined && !ttlMs) return badRequest(`ttl takes a duration such as 12h or 720h, not ${quoted(ttl)}`);
-  return { id, grants: grants as Grant[], ttlMs };
+  if (unknown === undefined) return grants as Grant[];
+  return badRequest(`role takes ${ROLES.join(", ")}, such as read or write:carts,sessions, not ${quoted(unknown)}`);
+}
+
+function ttlMsOf([text]: readonly string[]): number | undefined | Problem {
+  if (text === undefined) return undefined;
+  const ttlMs = parseDurationMs(text);
+  if (!ttlMs) return badRequest(`ttl takes a duration such as 12h or 720h, not ${quoted(text)}`);
+  if (ttlMs <= TTL_MS_MAX) return ttlMs;
+  return badRequest(`ttl is at most ${durationText(TTL_MS_MAX)}; leave it out for a token that never expires`);
 }

@@ -7,7 +7,7 @@ import type { Level, Limits } from "../../config/limits.js";
 import type { View } from "../../crdt/lattice.js";
 import type { Labels, Log, Meter } from "../../ports.js";
 import { textOf } from "../../util/bytes.js";
-import type { NodeApi } from "../node-api.js";
+import type { NodeApi, ReadinessReport, Reports } from "../node-api.js";
 import { overloaded, Problem } from "../problem.js";
 import { quoted } from "../query.js";
 import type { Mergers } from "../sibling-answers.js";
@@ -91,6 +91,7 @@ export class Edge {
 
   constructor(
     readonly store: NodeApi,
+    readonly reports: Reports,
     readonly config: ClusterConfig,
     readonly limits: Limits,
     readonly meter: Meter,
@@ -143,13 +144,20 @@ export class Edge {
     return this.requestsPending;
   }
 
+  readiness(): ReadinessReport {
+    const { draining } = this;
+    const report = this.reports.readiness();
+    return { ready: report.waitsFor === undefined && !draining, draining, ...report };
+  }
+
   /** Sets the gauges that are read only by scrapes. */
   gauge(): void {
     this.meter.gauge("murmur_requests_pending", this.requestsPending);
     this.meter.gauge("murmur_body_bytes_pending", this.bodyBytesPending);
-    this.meter.gauge("murmur_rows", this.store.condition().rows);
-    this.meter.gauge("murmur_rebuilding_partitions", this.store.condition().rebuilding);
-    this.meter.gauge("murmur_build_info", 1, { version: this.store.cluster().version });
+    this.meter.gauge("murmur_rows", this.store.describe().rows);
+    this.meter.gauge("murmur_rebuilding_partitions", this.store.describe().rebuilding);
+    this.meter.gauge("murmur_build_info", 1, { version: this.reports.cluster().version });
+    this.meter.gauge("murmur_ready", this.readiness().ready ? 1 : 0);
   }
 
   leave(bodyBytes: number, requests = 1): void {

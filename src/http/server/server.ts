@@ -2,7 +2,7 @@
  * The HTTP server of a node.
  *
  * A request passes pipelining (client-connection.ts), access control (access.ts), admission control (admission.ts) and
- * the browser guard (browser-guard.ts). Then one of `HANDLERS` answers it, or Express if it is not about data (routes/admin.ts).
+ * the browser guard (browser-guard.ts). Then one of `HANDLERS` answers it, or Express if it is not about data (admin-app.ts).
  *
  * Every wait and every amount has a limit: connections, header bytes, the time a request may take to arrive, and the
  * time that a stopping node waits.
@@ -15,9 +15,8 @@ import type { Log } from "../../ports.js";
 import type { Certificate } from "../../real/certificate.js";
 import { Listener } from "../../real/listener.js";
 import { listenError } from "../../util/network.js";
-import type { NodeApi } from "../node-api.js";
+import type { NodeApi, Reports } from "../node-api.js";
 import { badRequest, Problem } from "../problem.js";
-import { createAdmin, type Readiness } from "../routes/admin.js";
 import { handleBatch } from "../routes/batch.js";
 import { Events } from "../routes/events.js";
 import { handleKey } from "../routes/keys.js";
@@ -25,6 +24,7 @@ import { handleList } from "../routes/list.js";
 import { handleRange } from "../routes/range.js";
 import type { Mergers } from "../sibling-answers.js";
 import type { Access } from "./access.js";
+import { createAdmin } from "./admin-app.js";
 import { AdminPort } from "./admin-port.js";
 import { AdmissionControl } from "./admission.js";
 import { Guard } from "./browser-guard.js";
@@ -39,12 +39,12 @@ import { useTls } from "./tls-connections.js";
 
 export interface HttpServerOptions {
   readonly store: NodeApi;
+  readonly reports: Reports;
   readonly config: ClusterConfig;
   readonly node: NodeConfig;
   readonly meter: ReadableMeter;
   readonly log: Log;
   readonly limits: Limits;
-  ready(): Readiness;
   /** The wall clock for expiry, in milliseconds since 1970. Default: `Date.now`. */
   readonly wallMs?: () => number;
   /** Undefined: requests need no token. */
@@ -77,14 +77,14 @@ const NOT_IN_FRAMES = new Problem("not-found", "requests in frames are for data 
 const CHECK_INTERVAL_MS = 2_000;
 
 export function createHttpServer(options: HttpServerOptions): HttpServer {
-  const { store, config, limits, meter, log, node } = options;
-  const edge = new Edge(store, config, limits, meter, log, options.wallMs ?? Date.now, options.mergers);
+  const { store, reports, config, limits, meter, log, node } = options;
+  const edge = new Edge(store, reports, config, limits, meter, log, options.wallMs ?? Date.now, options.mergers);
   edge.access = options.access;
   const admissionControl = new AdmissionControl(limits, meter);
   const guard = new Guard(node, config.security, config.cluster);
   const pipelining = new Pipelining(edge);
   const events = new Events(edge, meter);
-  const serveRest = createAdmin({ edge, events, meter, log, ready, gauge });
+  const serveRest = createAdmin({ edge, events, log, metrics });
   const serveFramed = (request: FramedRequest, response: FramedAnswer) => {
     if (log.debug !== undefined) logAnswer(log, request, response);
     admit(request, response);
@@ -101,17 +101,12 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
   const tls = options.certificate && useTls(server, { certificate: options.certificate, edge, log }, add);
   if (tls === undefined) server.on("connection", add);
 
-  function ready(): Readiness {
-    const { ready: isReady, detail } = options.ready();
-    return { ready: isReady && !edge.draining, detail };
-  }
-
   /** Sets the gauges that are read at each scrape. The request that reads the metrics is one of those under way. */
-  function gauge(): void {
+  function metrics(): Promise<string> {
     edge.gauge();
-    meter.gauge("murmur_ready", ready().ready ? 1 : 0);
     meter.gauge("murmur_requests_admitted", admissionControl.pending);
     meter.gauge("murmur_connections", connections.open);
+    return meter.text();
   }
 
   function onRequest(request: IncomingMessage, response: ServerResponse): void {
