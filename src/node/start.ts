@@ -276,6 +276,8 @@ class Starting {
         return { pid: process.pid, data, memoryBytes: process.memoryUsage.rss(), connections: connections() };
       },
       waitsFor: () => this.waitsFor(member),
+      disk: () => this.storage?.disk,
+      certificateEnds: () => this.certificate?.ends,
       stopper: () => this.onStopRequest,
     };
   }

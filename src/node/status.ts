@@ -35,6 +35,8 @@ export interface Host {
   describe(): ProcessStatus;
   /** Why the node is not ready; undefined: it is. */
   waitsFor(): string | undefined;
+  disk(): ClusterStatus["disk"];
+  certificateEnds(): ClusterStatus["certificateEnds"];
   stopper: Reports["stopper"];
 }
 
@@ -51,7 +53,8 @@ export function reportsOf(member: Member, config: ClusterConfig, host: Host): Re
     readiness: () => {
       const { rebuilding, refusing } = member.describe();
       const sees = config.nodes.map(({ id }) => id).filter((id) => member.opinionOf(id).alive);
-      return { sees, rebuilding, refusing, waitsFor: host.waitsFor() };
+      const disk = host.disk();
+      return { sees, rebuilding, refusing, waitsFor: host.waitsFor(), disk: disk === "ok" ? undefined : disk };
     },
     cutOff: () => cutOff(member, config),
     stopper: host.stopper,
@@ -113,6 +116,11 @@ function clusterStatus(
     defaults: bucketStatus(config.defaults),
     process: host.describe(),
     storedBuckets: shortList(member.storedBuckets()),
+    clockSkewMsMax: config.limits.clockSkewMsMax,
+    waitsFor: host.waitsFor(),
+    disk: host.disk(),
+    certificateEnds: host.certificateEnds(),
+    hints: member.hints(),
   };
 }
 
@@ -123,8 +131,16 @@ function shortList(names: readonly string[] | undefined): readonly string[] | un
   return names === undefined || names.length > STORED_BUCKETS_SHOWN ? undefined : [...names].sort();
 }
 
-function bucketStatus({ type, cells, isAgreed, replication }: BucketConfig): ClusterStatus["defaults"] {
-  return { type, cells, writes: isAgreed ? "agreed" : undefined, replication };
+function bucketStatus({
+  type,
+  cells,
+  isAgreed,
+  replication,
+  consistency,
+  hedge,
+}: BucketConfig): ClusterStatus["defaults"] {
+  const writes = isAgreed ? "agreed" : undefined;
+  return { type, cells, writes, replication, consistency, hedge: hedgePolicyText(hedge.after) };
 }
 
 function nodeStatus(member: Member, node: NodeConfig, security: SecurityConfig): NodeStatus {

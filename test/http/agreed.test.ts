@@ -42,6 +42,15 @@ test("the ETag of an answer names its version, and If-Match takes it", async () 
   assert.deepEqual(lastCondition(), { kind: "versions", versions: [] }, "the ETag of another key");
 });
 
+test("a read of a batch has the fencing token of its value, in agreed buckets only", async () => {
+  const contents = [{ contentType: "text/plain", value: Buffer.from("x"), expiresAtMs: undefined }];
+  edge.store.readOutcome = { ok: true, view: { contents, context: contextUpTo(VERSION) }, replicas: [], repaired: [] };
+  const body = JSON.stringify({ reads: ["locks", "users"].map((bucket) => ({ bucket, key: "daily" })) });
+  const { json } = await edge.ask("POST", "/v1/batch", { body, headers: { "content-type": "application/json" } });
+  const fences = (json.results as { fence?: number }[]).map(({ fence }) => fence);
+  assert.deepEqual(fences, [77, undefined]);
+});
+
 test("If-None-Match: * creates, If-Match: * replaces, and both together are refused", async () => {
   await put({ "if-none-match": "*" });
   assert.deepEqual(lastCondition(), { kind: "absent" });

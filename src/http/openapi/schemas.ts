@@ -190,6 +190,11 @@ const BATCH_ITEM = {
     siblings: { type: "array", items: SIBLING_SCHEMA },
     merged: { type: "boolean" },
     context: { type: "string", description: "Of a write with status 412: that of the present version." },
+    fence: {
+      type: "integer",
+      format: "int64",
+      description: "Of a value in an agreed bucket: its fencing token. The context is then its version.",
+    },
     code: {
       type: "string",
       description: "With every status but 200, 204 and 300. The fields below are those of a Problem.",

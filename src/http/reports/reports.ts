@@ -4,11 +4,15 @@
  * A field that a release has offered stays. A new one is optional, because commands ask nodes of earlier releases too.
  */
 import { z } from "zod";
+import type { Level } from "../../config/limits.js";
 import type { LogLevel } from "../../ports.js";
 import { count, flag, number, report, type TypeOf, text, texts, written } from "./fields.js";
 
 const NODE = text("The node that answers.");
 const REPLICATION = z.unknown().describe("How many owners a key has: a number, or a number for each datacenter.");
+const LEVEL = written<Level>({ description: "The default level: a name such as QUORUM, or a number of owners." });
+const DISK = "low: its disk is getting full. full: it accepts only deletes.";
+const SHORT_DISK = z.enum(["low", "full"]).describe(`${DISK} Left out while there is room.`).optional();
 
 export const LAYOUT_FIELDS = {
   version: count("Increases with each change."),
@@ -26,6 +30,8 @@ const BUCKET_FIELDS = {
   cells: text("The type of the cells, in a row bucket.").optional(),
   writes: z.enum(["agreed"]).describe("In buckets on whose writes the owners agree.").optional(),
   replication: REPLICATION,
+  consistency: report("Levels", { read: LEVEL, write: LEVEL }).optional(),
+  hedge: text("The policy of its hedged reads, such as p95.").optional(),
 };
 
 export const INDEX = report("Index", {
@@ -75,6 +81,18 @@ const DIFFERENCE = report("Difference", {
   there: text("The value at the peer."),
 });
 
+const HINTS_OF_OWNER = report("HintsOfOwner", {
+  node: text("The owner that they are for."),
+  hints: count("How many."),
+  bytes: count("How large they are."),
+  oldestAgeMs: number("The age of the oldest, if there is one.").optional(),
+  state: z
+    .enum(["waiting", "delivering", "expired"])
+    .describe(
+      "waiting: the owner is down. delivering: it is up. expired: it is down for so long that no more are kept.",
+    ),
+});
+
 export type ClusterStatus = TypeOf<typeof CLUSTER>;
 export const CLUSTER = report("Cluster", {
   cluster: text("Its name."),
@@ -100,6 +118,16 @@ export const CLUSTER = report("Cluster", {
   process: PROCESS.optional(),
   // Left out if there are more than 1,000.
   storedBuckets: texts("Buckets of which this node stores rows, or did.").optional(),
+  clockSkewMsMax: count(
+    "By how much the clocks of nodes may differ. Clients judge the age of a lock by it.",
+  ).optional(),
+  waitsFor: text("Why this node is not ready, as in /health/ready. Left out when it is.").optional(),
+  disk: z.enum(["ok", "low", "full"]).describe(DISK).optional(),
+  certificateEnds: report("CertificateEnds", {
+    nodeMs: count("When this node's certificate ends, in milliseconds since 1970."),
+    authorityMs: count("The same for the authority that has signed it.").optional(),
+  }).optional(),
+  hints: z.array(HINTS_OF_OWNER).describe("The hints that this node keeps, as in /v1/hints.").optional(),
 });
 
 export type RingStatus = TypeOf<typeof RING>;
@@ -187,18 +215,6 @@ export const CONFLICTS = report("Conflicts", {
   conflicts: z.array(CONFLICT).describe("The newest first."),
 });
 
-const HINTS_OF_OWNER = report("HintsOfOwner", {
-  node: text("The owner that they are for."),
-  hints: count("How many."),
-  bytes: count("How large they are."),
-  oldestAgeMs: number("The age of the oldest, if there is one.").optional(),
-  state: z
-    .enum(["waiting", "delivering", "expired"])
-    .describe(
-      "waiting: the owner is down. delivering: it is up. expired: it is down for so long that no more are kept.",
-    ),
-});
-
 export type HintsReport = TypeOf<typeof HINTS>;
 export const HINTS = report("Hints", { node: NODE, targets: z.array(HINTS_OF_OWNER) });
 
@@ -265,11 +281,13 @@ export const READINESS = report("Readiness", {
   rebuilding: count("Owned partitions in which its replica is not ready yet.").optional(),
   refusing: text("Why it coordinates no requests. Left out when it does.").optional(),
   waitsFor: text("What is missing until it is ready.").optional(),
+  disk: SHORT_DISK,
 });
 
 export const SERVING = report("Serving", {
   serving: flag("Whether it is ready, and reaches quorums."),
   waitsFor: text("What is missing until it serves.").optional(),
+  disk: SHORT_DISK,
 });
 
 const TOKEN_ID = text("Its name.");

@@ -296,8 +296,9 @@ export const ROUTES: readonly Route[] = [
       failure: { description: "Send requests to other nodes. `waitsFor` says why.", when: ({ serving }) => !serving },
     },
     handle({ edge }) {
-      const waitsFor = edge.draining ? "it is stopping" : (edge.readiness().waitsFor ?? edge.reports.cutOff());
-      return { serving: waitsFor === undefined, waitsFor };
+      const { draining, disk, ...readiness } = edge.readiness();
+      const waitsFor = draining ? "it is stopping" : (readiness.waitsFor ?? edge.reports.cutOff());
+      return { serving: waitsFor === undefined, waitsFor, disk };
     },
   }),
   route({

@@ -9,6 +9,7 @@ import type { IncomingHttpHeaders } from "node:http";
 import type { BatchOutcome } from "../../coordinator/batch.js";
 import type { Failure, ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../../coordinator/coordinator.js";
 import type { ContextOwner } from "../../crdt/causal-context.js";
+import { highestTimeUs } from "../../crdt/causal-context.js";
 import type { Content } from "../../crdt/lattice.js";
 import { editJson, type Fields } from "../../crdt/map-fields.js";
 import { BATCH_PATH, isBatch } from "../address.js";
@@ -90,7 +91,7 @@ function run(edge: Edge, response: HttpResponse, batch: ParsedBatch, bodyBytes: 
     if (problem !== undefined) return sendProblem(edge, response, problem);
     const { reads, writes } = batch.request;
     const results = outcome.reads.map((each, index) =>
-      JSON.stringify(readResult(each, reads[index] as ReadRequest, batch.hasDetails)),
+      JSON.stringify(readResult(edge, each, reads[index] as ReadRequest, batch.hasDetails)),
     );
     const written = new WriteResults(batch.isMinimal, edge.limits.batchAnswerBytesMax);
     for (const [index, each] of outcome.writes.entries()) {
@@ -132,7 +133,7 @@ function record(edge: Edge, { request }: ParsedBatch, outcome: BatchOutcome, sta
   edge.timeBatch(buckets, startedMs);
 }
 
-function readResult(outcome: Answered, request: ReadRequest, hasDetails: boolean): object {
+function readResult(edge: Edge, outcome: Answered, request: ReadRequest, hasDetails: boolean): object {
   if (!outcome.ok) return failedResult(outcome.failure);
   const { contents } = outcome.view;
   const [content] = contents;
@@ -140,7 +141,8 @@ function readResult(outcome: Answered, request: ReadRequest, hasDetails: boolean
   if (content === undefined) return { status: 404, code: "not-found", context };
   const jsonOf = hasDetails ? detailed : siblingOf;
   if (contents.length > 1) return { status: 300, siblings: contents.map(jsonOf), context };
-  return { status: 200, ...jsonOf(content), ...(outcome.isMerged ? { merged: true } : {}), context };
+  const fence = edge.bucket(request.bucket).isAgreed ? highestTimeUs(outcome.view.context) : undefined;
+  return { status: 200, ...jsonOf(content), merged: outcome.isMerged || undefined, context, fence };
 }
 
 /** A value with its expiry, and with the operation that makes an equal map. */
