@@ -250,7 +250,7 @@ test("a wrong order for a token says what is expected", async () => {
     ["id=a", /role takes read, write/],
     ["id=a&role=reader", /not "reader"/],
     ["id=a&role=read&ttl=5", /ttl takes/],
-    ["id=a&role=read&rôle=1", /takes id, role and ttl/],
+    ["id=a&role=read&rôle=1", /takes no parameter but id, role and ttl/],
   ] as const) {
     const answer = await ask("admin", "POST", `/v1/tokens?${encodeURI(query)}`);
     assert.equal(answer.status, 400);
