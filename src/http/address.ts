@@ -121,15 +121,10 @@ function addressBelow(folder: "keys" | "partitions", path: string, keyBytesMax: 
   return undefined;
 }
 
-/** The key of `/v1/owners/{bucket}/{key}` or its `owners64` form; undefined when the path has neither form. */
-export function ownersAddress(path: string, keyBytesMax: number): Address | Problem | undefined {
-  for (const [prefix, address] of OWNERS_FORMS) {
-    if (!path.startsWith(prefix)) continue;
-    const bucketEnd = path.indexOf("/", prefix.length);
-    if (bucketEnd < 0) return undefined;
-    return address(path.slice(prefix.length, bucketEnd), path.slice(bucketEnd + 1), keyBytesMax);
-  }
-  return undefined;
+/** The key of a path such as `/v1/owners/{bucket}/{key}`, or of its form `/v1/owners64/{bucket}/{key}`. */
+export function reportAddress(path: string, keyBytesMax: number): Address | Problem {
+  const [, , folder = "", bucket = "", ...names] = path.split("/");
+  return (folder.endsWith("64") ? base64Address : percentAddress)(bucket, names.join("/"), keyBytesMax);
 }
 
 function percentAddress(bucket: string, name: string, keyBytesMax: number): Address | Problem {
@@ -145,11 +140,6 @@ function base64Address(bucket: string, name: string, keyBytesMax: number): Addre
   if (key === undefined) return badRequest("the key is not base64url without padding");
   return addressOf(bucket, key, keyBytesMax);
 }
-
-const OWNERS_FORMS = [
-  ["/v1/owners/", percentAddress],
-  ["/v1/owners64/", base64Address],
-] as const;
 
 /** The address, or the problem with its bucket or key. */
 function addressOf(bucket: string, key: Uint8Array, keyBytesMax: number): Address | Problem {

@@ -75,6 +75,11 @@ export interface Reports {
   cluster(): reports.ClusterStatus;
   ring(): reports.RingStatus;
   owners(bucket: string, key: Uint8Array): reports.OwnersStatus;
+  /** What each owner of a key holds. */
+  replicas(
+    request: Pick<ReadRequest, "bucket" | "key" | "sort" | "deadlineMs">,
+    done: (replicas: reports.ReplicasReport["replicas"]) => void,
+  ): void;
   latency(): reports.LatencyReport;
   /** The last lost updates of registers through this node, of one bucket or of all. */
   conflicts(bucket: string | undefined, itemsMax: number): reports.ConflictsReport;

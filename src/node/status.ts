@@ -19,15 +19,18 @@ import type {
   NodeStatus,
   OwnersStatus,
   ProcessStatus,
+  ReplicasReport,
   Reports,
   RingStatus,
   StampReport,
   TopReport,
 } from "../http/node-api.js";
+import { siblingOf } from "../http/sibling-answers.js";
 import type { NodeId } from "../ports.js";
 import { hasBit } from "../util/bytes.js";
 import { tokenOf } from "../util/hash.js";
 import type { Member } from "./node.js";
+import type { ReplicaCopy } from "./replicas.js";
 
 /** The process in which a node runs. */
 export interface Host {
@@ -47,6 +50,7 @@ export function reportsOf(member: Member, config: ClusterConfig, host: Host): Re
     cluster: () => clusterStatus(member, config, self, host, performance.now() - startedMs),
     ring: () => ringStatus(member),
     owners: (bucket, key) => ownersStatus(member, config, bucket, key),
+    replicas: (request, done) => member.replicas(request, (copies) => done(copies.map(replicaReport))),
     latency: () => latencyReport(member, config, self),
     conflicts: (bucket, itemsMax) => conflictsReport(member, self, bucket, itemsMax),
     top: () => topReport(member, self),
@@ -189,6 +193,14 @@ function conflictsReport(member: Member, self: NodeId, bucket: string | undefine
     kept: stampReport(kept),
   }));
   return { node: self, conflicts };
+}
+
+function replicaReport({ contents, written, ...copy }: ReplicaCopy): ReplicasReport["replicas"][number] {
+  const values = contents.map((content) => ({
+    ...siblingOf(content),
+    expiresAt: content.expiresAtMs === undefined ? undefined : new Date(content.expiresAtMs).toISOString(),
+  }));
+  return { ...copy, values, written: written && stampReport(written) };
 }
 
 function stampReport({ stamp, node }: LostUpdate["lost"]): StampReport {

@@ -67,6 +67,8 @@ const ALLOWED: Readonly<Record<string, readonly (string | undefined)[]>> = {
   "get /v1/buckets/{bucket}/keys": READERS,
   "get /v1/owners/{bucket}/{key}": READERS,
   "get /v1/owners64/{bucket}/{key}": READERS,
+  "get /v1/replicas/{bucket}/{key}": READERS,
+  "get /v1/replicas64/{bucket}/{key}": READERS,
   "post /v1/batch": ALL,
   "get /": ALL,
   "get /openapi.json": ALL,

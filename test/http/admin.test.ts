@@ -79,6 +79,18 @@ test("/health/serving fails while the node is not ready or is cut off, and /heal
   assert.deepEqual(await probes(), [200, 200, { serving: true }]);
 });
 
+test("the replicas of a key are asked for by its address, and by a sort key in a row bucket only", async () => {
+  const values = [{ contentType: "text/plain", value: "YS9i" }];
+  const replicas = [{ node: "n1", state: "same", rebuilding: false, values }];
+  const cell = await edge.ask("GET", "/v1/replicas64/rows-of-counters/YS9i?sort=x+y&timeout=1s");
+  assert.deepEqual(cell.json, { bucket: "rows-of-counters", key: "a/b", sort: "x y", type: "counter", replicas });
+  const statuses = { "users/a%2Fb": 200, "users/a?sort=x": 400, "row/a": 400, "row/a?sort=": 400, "unheard-of/a": 503 };
+  for (const [rest, status] of Object.entries(statuses)) {
+    assert.equal((await edge.ask("GET", `/v1/replicas/${rest}`)).status, status, rest);
+  }
+  edge.warnings.length = 0;
+});
+
 test("only a POST accepts lost data, and its answer says what was lost", async () => {
   const path = "/v1/data-loss/accept";
   const accepted = { nodes: ["n1"], partitions: 3, empty: 1 };

@@ -165,6 +165,11 @@ export class FakeStore implements NodeApi, Reports {
     return { partitions: 8, layout: { version: 1, digest: "00" }, placements: [] };
   }
 
+  replicas(...[{ key }, done]: Parameters<Reports["replicas"]>): void {
+    const values = [{ contentType: "text/plain", value: Buffer.from(key).toString("base64") }];
+    this.later(() => done([{ node: "n1", state: "same", rebuilding: false, values }]));
+  }
+
   latency(): LatencyReport {
     return { node: "n1", hedge: { after: "p95", budgetPercent: 10, tokens: 100 }, peers: [] };
   }

@@ -11,6 +11,7 @@ import { count, flag, number, report, type TypeOf, text, texts, written } from "
 const NODE = text("The node that answers.");
 const REPLICATION = z.unknown().describe("How many owners a key has: a number, or a number for each datacenter.");
 const LEVEL = written<Level>({ description: "The default level: a name such as QUORUM, or a number of owners." });
+const DATE = z.string().meta({ format: "date-time" });
 const DISK = "low: its disk is getting full. full: it accepts only deletes.";
 const SHORT_DISK = z.enum(["low", "full"]).describe(`${DISK} Left out while there is room.`).optional();
 
@@ -198,6 +199,35 @@ const STAMP = report("Stamp", {
   node: text("The node that has this incarnation now, if one has.").optional(),
 });
 
+const REPLICA = report("Replica", {
+  node: text("An owner of the key."),
+  state: z
+    .enum(["same", "behind", "down", "silent", "refused", "damaged"])
+    .describe(
+      "same: it has all that the others have. behind: it lacks a part of that. Otherwise its copy is not known.",
+    ),
+  rebuilding: flag("It is still fetching this partition, so its answers do not count for a level."),
+  values: z
+    .array(
+      report("ReplicaValue", {
+        contentType: z.string(),
+        value: z.string().meta({ contentEncoding: "base64" }),
+        expiresAt: DATE.optional(),
+      }),
+    )
+    .describe("Several: siblings. None, but `written`: deleted or expired."),
+  written: STAMP.optional(),
+});
+
+export type ReplicasReport = TypeOf<typeof REPLICAS>;
+export const REPLICAS = report("Replicas", {
+  bucket: text("Its bucket."),
+  key: text("The key."),
+  sort: text("The sort key, in a row bucket.").optional(),
+  type: text("The type of the bucket, or that of its cells."),
+  replicas: z.array(REPLICA).describe("In preference order."),
+});
+
 /** Names and times, never a value. */
 const CONFLICT = report("Conflict", {
   bucket: text("Its bucket."),
@@ -302,7 +332,7 @@ export const TOKENS = report("Tokens", {
       id: TOKEN_ID,
       roles: ROLES,
       source: z.enum(["file", "cluster"]).describe("The tokens file, or the shared table."),
-      expiresAt: z.string().meta({ format: "date-time" }).optional(),
+      expiresAt: DATE.optional(),
     }),
   ),
   revoked: texts("Ids of revoked tokens. They can never be used again."),

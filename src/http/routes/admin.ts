@@ -3,12 +3,13 @@
  * description of the API. Each is one declaration (route.ts), and server/admin-app.ts serves them.
  */
 import { LOG_LEVELS, type Log, type LogLevel } from "../../ports.js";
-import { BUCKET_NAME_EXPECTED, isBucketName, ownersAddress } from "../address.js";
+import { BUCKET_NAME_EXPECTED, isBucketName } from "../address.js";
 import { COUNT_SCHEMA, DURATION_SCHEMA, NEVER_SCHEMA } from "../openapi/schemas.js";
-import { badRequest, NO_SUCH_PATH, overloaded, Problem } from "../problem.js";
+import { badRequest, overloaded, Problem } from "../problem.js";
 import { quoted, timeoutMsOf } from "../query.js";
 import { written } from "../reports/fields.js";
 import * as reports from "../reports/reports.js";
+import { OWNER_ROUTES } from "./owners.js";
 import { ANSWERED, flagParameter, type Parameter, type Route, route } from "./route.js";
 import { TOKEN_ROUTES } from "./tokens.js";
 
@@ -61,21 +62,7 @@ export const ROUTES: readonly Route[] = [
     answer: { schema: reports.RING },
     handle: ({ edge }) => edge.reports.ring(),
   }),
-  ...["", "64"].map((form) =>
-    route({
-      method: "GET",
-      path: `/v1/owners${form}/{bucket}/{key}`,
-      role: "read",
-      name: `getOwners${form}`,
-      summary: "The owners of a key in preference order.",
-      answer: { schema: reports.OWNERS, description: "The key's token, its partition, and its owners." },
-      problems: ["bad-request"],
-      handle({ edge, path }) {
-        const address = ownersAddress(path, edge.limits.keyBytesMax) ?? NO_SUCH_PATH;
-        return address instanceof Problem ? address : edge.reports.owners(address.bucket, address.key);
-      },
-    }),
-  ),
+  ...OWNER_ROUTES,
   route({
     method: "GET",
     path: "/v1/latency",
