@@ -10,7 +10,7 @@
 
 import type { Limits } from "../config/limits.js";
 import type { Clock, Meter, NodeId } from "../ports.js";
-import { isOverload, type Refused, type Request } from "../rpc/messages.js";
+import { isOverload, type Refused, traitsOf } from "../rpc/messages.js";
 import type { Call } from "../rpc/rpc.js";
 import { jitter, type Random } from "../util/seeded-random.js";
 
@@ -136,7 +136,7 @@ export function guarded(host: GuardedHost, breaker: Breaker, call: Call): Call {
       later(() => onReply(OPEN));
       return NO_RECALL;
     }
-    const work = workOf(request);
+    const work = traitsOf(request).writes ? "write" : "read";
     return call(to, request, timeoutMs, (reply) => {
       if (reply === undefined) {
         // Silence for a short time does not mean that the peer has a problem.
@@ -148,10 +148,4 @@ export function guarded(host: GuardedHost, breaker: Breaker, call: Call): Call {
     });
   };
   return guardedCall;
-}
-
-const WRITES: ReadonlySet<Request["kind"]> = new Set(["merge", "update", "keep-hint", "prepare", "accept", "propose"]);
-
-function workOf({ kind }: Pick<Request, "kind">): Work {
-  return WRITES.has(kind) ? "write" : "read";
 }

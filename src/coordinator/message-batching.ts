@@ -12,88 +12,43 @@
 import type { Limits } from "../config/limits.js";
 import type { Cancel, Clock, NodeId } from "../ports.js";
 import { bytesOfRowChange } from "../rpc/codec-fields.js";
-import type {
-  Entry,
-  KeepHint,
-  Merge,
-  Range,
-  Read,
-  Reply,
-  Request,
-  RowChange,
-  Scan,
-  Span,
-  Update,
+import {
+  type Batchable,
+  type Entry,
+  type Reply,
+  type Request,
+  type RowChange,
+  type Span,
+  traitsOf,
 } from "../rpc/messages.js";
 import type { Call, Recall } from "../rpc/rpc.js";
-import { unreachable } from "../util/assert.js";
 import { bytesToMapKey } from "../util/bytes.js";
 
-/** Requests with a list of items. The reply answers the items in order, and may stop early when it is large enough. */
-type Batchable = Read | Merge | Update | KeepHint | Scan | Range;
 type Item = Uint8Array | Entry | RowChange | Span;
 
-const BATCHABLE: readonly Request["kind"][] = ["read", "merge", "update", "keep-hint", "scan", "range"];
-
 function isBatchable(request: Request): request is Batchable {
-  return BATCHABLE.includes(request.kind);
+  return traitsOf(request).items !== undefined;
 }
 
-function itemsOf(request: Batchable): readonly Item[] {
-  switch (request.kind) {
-    case "read":
-      return request.rows;
-    case "merge":
-    case "keep-hint":
-      return request.entries;
-    case "update":
-      return request.changes;
-    case "scan":
-      return request.positions;
-    case "range":
-      return request.spans;
-    default:
-      return unreachable(request);
-  }
+/** The list of a message; empty if its declaration names none. */
+function itemsOf<Each = Item>(message: Request | Reply): readonly Each[] {
+  const { items } = traitsOf(message);
+  return items === undefined ? [] : message[items as never];
 }
 
-/** The same request for other items. */
-function withItems(request: Batchable, items: readonly Item[]): Batchable {
-  switch (request.kind) {
-    case "read":
-      return { ...request, rows: items as readonly Uint8Array[] };
-    case "merge":
-    case "keep-hint":
-      return { ...request, entries: items as readonly Entry[] };
-    case "update":
-      return { ...request, changes: items as readonly RowChange[] };
-    case "scan":
-      return { ...request, positions: items as readonly Uint8Array[] };
-    case "range":
-      return { ...request, spans: items as readonly Span[] };
-    default:
-      return unreachable(request);
-  }
+/** The same message with other items. */
+function withItems<Same extends Request | Reply>(message: Same, items: readonly unknown[]): Same {
+  const copy = { ...message };
+  copy[traitsOf(message).items as keyof Same] = items as never;
+  return copy;
 }
 
 /** Whether two requests differ only in their items, so that one message may carry both. */
 function mayShare(a: Batchable, b: Batchable): boolean {
-  switch (a.kind) {
-    case "read":
-      return b.kind === "read";
-    case "merge":
-      return b.kind === "merge" && a.cause === b.cause;
-    case "update":
-      return b.kind === "update";
-    case "keep-hint":
-      return b.kind === "keep-hint" && a.target === b.target;
-    case "scan":
-      return b.kind === "scan" && a.bucket === b.bucket && a.keysMax === b.keysMax;
-    case "range":
-      return b.kind === "range" && a.cellsMax === b.cellsMax;
-    default:
-      return unreachable(a);
-  }
+  if (a.kind !== b.kind) return false;
+  const { items } = traitsOf(a);
+  for (const name in a) if (name !== items && a[name as keyof Batchable] !== b[name as keyof Batchable]) return false;
+  return true;
 }
 
 function bytesOfItem(item: Item): number {
@@ -110,22 +65,7 @@ function stateBytesOf(reply: Reply | undefined): number {
 
 /** One reply for each item that was answered, in order. */
 function splitReply(reply: Reply): Reply[] {
-  switch (reply.kind) {
-    case "read-reply":
-      return reply.answers.map((answer) => ({ kind: reply.kind, answers: [answer] }));
-    case "merge-reply":
-      return reply.results.map((result) => ({ kind: reply.kind, results: [result] }));
-    case "update-reply":
-      return reply.results.map((result) => ({ kind: reply.kind, results: [result] }));
-    case "keep-hint-reply":
-      return reply.kept.map((isKept) => ({ kind: reply.kind, kept: [isKept] }));
-    case "scan-reply":
-      return reply.pages.map((page) => ({ kind: reply.kind, pages: [page] }));
-    case "range-reply":
-      return reply.pages.map((page) => ({ kind: reply.kind, pages: [page] }));
-    default:
-      return [];
-  }
+  return itemsOf<unknown>(reply).map((item) => withItems(reply, [item]));
 }
 
 /** A request about one item. */
@@ -189,7 +129,7 @@ export class MessageBatcher {
   /** Takes the place of `host.call`. */
   readonly call: Call = (to, request, timeoutMs, onReply) => {
     const asked: Request = request;
-    const items = isBatchable(asked) ? itemsOf(asked) : NOTHING;
+    const items = itemsOf(asked);
     const [item] = items;
     if (!isBatchable(asked) || item === undefined || items.length > 1) {
       return this.host.call(to, request, timeoutMs, onReply);
@@ -300,8 +240,6 @@ export class MessageBatcher {
     call.isWanted = false;
   }
 }
-
-const NOTHING: readonly Item[] = [];
 
 interface Due {
   readonly steps: Set<{ readonly run: () => void }>;

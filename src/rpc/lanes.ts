@@ -1,78 +1,23 @@
 /**
  * Lanes: the order in which messages leave for a peer.
  *
- * `laneOf` chooses a lane by a message's kind, cause and size. `LaneQueue` holds the frames that wait for one peer.
+ * `laneOf` chooses a lane by a message's declaration and size. `LaneQueue` holds the frames that wait for one peer.
  * `control` leaves first, because failure detection must not wait behind data. Then comes `small`, which clients wait
  * for, and then `bulk`, which repairs in the background.
  */
 
 import type { Limits } from "../config/limits.js";
 import type { Lane } from "../ports.js";
-import { unreachable } from "../util/assert.js";
-import type { Cause, Message } from "./messages.js";
+import { type Message, traitsOf } from "./messages.js";
 
 /** A message larger than this would hold up those behind it, and takes the bulk lane. */
 const SMALL_BYTES_MAX = 64 * 1024;
 
 /** The lane of a message of so many bytes. (A cancellation takes the lane of its request: see `Rpc.call`.) */
 export function laneOf(message: Message, bytes: number): Lane {
-  const lane = laneOfKind(message);
+  const declared = traitsOf(message).lane;
+  const lane = typeof declared === "string" ? declared : declared(message as never, bytes);
   return lane === "small" && bytes > SMALL_BYTES_MAX ? "bulk" : lane;
-}
-
-function laneOfKind(message: Message): Lane {
-  switch (message.kind) {
-    case "ping":
-    case "pong":
-    case "ping-request":
-    case "ping-request-reply":
-    case "refused":
-      return "control";
-    case "read":
-    case "read-reply":
-    case "merge-reply":
-    case "update":
-    case "update-reply":
-    case "once":
-    case "keep-hint":
-    case "keep-hint-reply":
-    case "relay":
-    case "forwarded":
-    case "cancel":
-    case "sync-tokens":
-    case "sync-tokens-reply":
-    case "prepare":
-    case "accept":
-    case "agreement-reply":
-    case "propose":
-    case "propose-reply":
-      return "small";
-    case "merge":
-      return laneOfCause(message.cause);
-    case "push-pull":
-    case "push-pull-reply":
-    case "scan":
-    case "scan-reply":
-    case "range":
-    case "range-reply":
-    case "sync-shared":
-    case "sync-shared-reply":
-    case "sync-blocks":
-    case "sync-blocks-reply":
-    case "tombstone-vote":
-    case "collect-tombstones":
-    case "tombstone-reply":
-    case "agreement-records":
-    case "agreement-records-reply":
-      return "bulk";
-    default:
-      return unreachable(message);
-  }
-}
-
-/** A client waits for its write, and for a read repair. */
-function laneOfCause(cause: Cause): Lane {
-  return cause === "write" || cause === "read-repair" ? "small" : "bulk";
 }
 
 /** The queue of one lane. */

@@ -7,10 +7,8 @@
  */
 import type { Limits } from "../config/limits.js";
 import type { Cancel, Clock, Meter } from "../ports.js";
-import { laneOf } from "./lanes.js";
-import type { Refused, Request } from "./messages.js";
-
-type Work = "control" | "write" | "read" | "repair" | "scan";
+import type { Work } from "./declaration.js";
+import { MESSAGES, type Refused, type Request } from "./messages.js";
 
 /** A node that lags by more than `shedLagMs` times this factor refuses this kind of work. */
 const LAG_FACTOR: Readonly<Record<Work, number>> = {
@@ -42,18 +40,9 @@ export class LoadShedder {
 }
 
 function workOf(request: Request): Work {
-  // A revocation must arrive whatever the load is.
-  if (laneOf(request, 0) === "control" || request.kind === "sync-tokens") return "control";
-  if (request.kind === "read") return "read";
-  if (request.kind === "scan" || request.kind === "range") return "scan";
-  if (WRITES.has(request.kind)) return "write";
-  return request.kind === "merge" && (request.cause === "write" || request.cause === "read-repair")
-    ? "write"
-    : "repair";
+  const { work } = MESSAGES[request.kind];
+  return typeof work === "string" ? work : work(request as never);
 }
-
-/** Half of an agreement is wasted work, so its second message is not refused before the first. */
-const WRITES: ReadonlySet<Request["kind"]> = new Set(["update", "prepare", "accept", "propose"]);
 
 const BEAT_MS = 100;
 const BEATS = 3;

@@ -20,19 +20,19 @@ import { TransientMap } from "../util/transient-map.js";
 import { AtMostOnce } from "./at-most-once.js";
 import { kindByte, readMessage, writeMessage } from "./codec.js";
 import { laneOf } from "./lanes.js";
-import type {
-  Entry,
-  Forwarded,
-  Merge,
-  MergeReply,
-  Message,
-  OnReply,
-  Refused,
-  Relay,
-  Reply,
-  ReplyTo,
-  Request,
-  RequestOf,
+import {
+  type Entry,
+  type Forwarded,
+  type Merge,
+  type MergeReply,
+  type Message,
+  type OnReply,
+  type Refused,
+  type Relay,
+  type Reply,
+  type Request,
+  type RequestOf,
+  traitsOf,
 } from "./messages.js";
 
 /** The node that serves the requests. */
@@ -49,7 +49,8 @@ export interface RpcHost {
 
 interface PendingCall {
   readonly to: NodeId;
-  readonly expects: Reply["kind"];
+  /** The kind of the reply. */
+  readonly expects: string | undefined;
   readonly onReply: (reply: Reply | undefined) => void;
   readonly cancel: Cancel;
   /** Sent through a relay: a missing reply says nothing about the path from here to this node. */
@@ -62,28 +63,6 @@ export interface RelayedRequest {
   readonly timeoutMs: number;
   readonly onReply: (from: NodeId, reply: MergeReply | Refused | undefined) => void;
 }
-
-/** The kind of the reply to each kind of request. */
-const EXPECTED = {
-  ping: "pong",
-  "ping-request": "ping-request-reply",
-  "push-pull": "push-pull-reply",
-  read: "read-reply",
-  merge: "merge-reply",
-  update: "update-reply",
-  "keep-hint": "keep-hint-reply",
-  "sync-shared": "sync-shared-reply",
-  "sync-blocks": "sync-blocks-reply",
-  scan: "scan-reply",
-  range: "range-reply",
-  "tombstone-vote": "tombstone-reply",
-  "collect-tombstones": "tombstone-reply",
-  "sync-tokens": "sync-tokens-reply",
-  prepare: "agreement-reply",
-  accept: "agreement-reply",
-  propose: "propose-reply",
-  "agreement-records": "agreement-records-reply",
-} as const satisfies { [Kind in Request["kind"]]: ReplyTo[Kind]["kind"] };
 
 const ID_LIMIT = 2 ** 32;
 
@@ -130,7 +109,7 @@ export class Rpc {
     onReply: OnReply<Kind>,
   ): Recall {
     assert(timeoutMs > 0, "the timeout of a request must be above 0");
-    const id = this.expect(to, EXPECTED[request.kind], timeoutMs, onReply as PendingCall["onReply"]);
+    const id = this.expect(to, traitsOf(request).reply, timeoutMs, onReply as PendingCall["onReply"]);
     if (to === this.self) {
       this.callSelf(id, request);
       return () => {};
@@ -157,7 +136,7 @@ export class Rpc {
 
   private expect(
     to: NodeId,
-    expects: Reply["kind"],
+    expects: PendingCall["expects"],
     timeoutMs: number,
     onReply: PendingCall["onReply"],
     isForwarded = false,
@@ -229,7 +208,7 @@ export class Rpc {
   private onRequest(from: NodeId, id: number, layoutVersion: number, remainingMs: number, request: Request): boolean {
     const send = (reply: Reply): void => void this.send(from, id, 0, reply);
     // Nodes of different layouts exchange membership, but no data.
-    if (layoutVersion !== this.layoutVersion && !IS_MEMBERSHIP.has(request.kind)) {
+    if (layoutVersion !== this.layoutVersion && !traitsOf(request).isForAnyLayout) {
       send({ kind: "refused", reason: "wrong-layout" });
       return false;
     }
@@ -269,7 +248,6 @@ export class Rpc {
   }
 }
 
-const IS_MEMBERSHIP: ReadonlySet<Request["kind"]> = new Set(["ping", "ping-request", "push-pull", "sync-tokens"]);
 const SMALL_FRAME_BYTES = 512;
 const CANCEL = { kind: "cancel" } as const;
 const RECALLED = { kind: "refused", reason: "recalled" } as const;
@@ -292,5 +270,5 @@ function mergeOf(entries: readonly Entry[]): Merge {
 }
 
 function isRequest(message: Request | Reply): message is Request {
-  return message.kind in EXPECTED;
+  return traitsOf(message).work !== undefined;
 }
