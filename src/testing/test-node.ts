@@ -35,6 +35,8 @@ export class TestNode implements ClusterNode {
   /** Nodes from which this one gets nothing. */
   readonly cutFrom = new Set<NodeId>();
   slowness: Slowness = NO_FAULTS.slowness;
+  /** For tests of upgrades: the next start runs this file of another release, with the config as that one loads it. */
+  release: { readonly processFile: string; readonly config: unknown } | undefined;
   private readonly distance: Faults["distance"];
   private forked: Forked | undefined;
   private isPaused = false;
@@ -90,13 +92,15 @@ export class TestNode implements ClusterNode {
   /** Starts its process, on the same ports and data, and waits until it is ready. */
   async start(onForked: () => void): Promise<void> {
     this.expect("down");
-    const forked = new Forked(join(processFiles.folder, "node-process.js"), [this.id], { onLine: this.onLine });
+    const { processFile = join(processFiles.folder, "node-process.js"), config = this.settings.config } =
+      this.release ?? {};
+    const forked = new Forked(processFile, [this.id], { onLine: this.onLine });
     forked.unref();
     this.forked = forked;
     this.isPaused = false;
     onForked();
     const { id, folder: dataDir, faults } = this;
-    forked.send({ ...this.settings, id, dataDir, faults } satisfies StartMessage);
+    forked.send({ ...this.settings, config, id, dataDir, faults } as StartMessage);
     try {
       const complaint = () => `${this.id} does not get ready`;
       const first = await within(this.deadlineMs, forked.firstMessage<NodeMessage>(), complaint);
