@@ -132,7 +132,7 @@ const ADD_MANY: Names<AddManyOptions> = { ...CALL, idempotencyKey: true };
 const BUCKET: Names<BucketOptions> = { coalesceMs: true };
 const CLIENT: Names<MurmurClientOptions> = {
   ...{ nodes: true, ca: true, datacenter: true, timeoutMs: true, hedge: true, coalesceMs: true, limits: true },
-  ...{ token: true, allowPlainToken: true, onlyGivenNodes: true },
+  ...{ token: true, allowPlainToken: true, onlyGivenNodes: true, headersFor: true },
 };
 const BATCH: Names<BatchOptions> = {
   ...{

@@ -5,8 +5,7 @@
 import { asBuffer } from "../util/bytes.js";
 import type { AnyWrite } from "./arguments.js";
 import { checkBucket, checkedStamp, checkKey, idKeyOf, idOptionOf } from "./arguments.js";
-import { askAny } from "./cluster-call.js";
-import type { Endpoint } from "./connection/endpoint.js";
+import { type Answered, askAny, type JsonCall } from "./cluster-call.js";
 import { type ErrorFacts, errorOf, MurmurError } from "./errors.js";
 import { jsonOf } from "./json.js";
 import type {
@@ -16,28 +15,35 @@ import type {
   BatchReadResult,
   BatchResult,
   BatchWriteResult,
-  Sibling,
 } from "./options.js";
 import { mayHaveBeenApplied } from "./retry.js";
 import type { ClientParts } from "./shared.js";
+import type { Sibling } from "./sibling.js";
 import { decodeValue, encodeValue, innerValue } from "./values.js";
 
-/** Other nodes are preferred to those in `tried`. Each node that gets the batch is added to it. */
-export async function runBatch(
-  shared: ClientParts,
-  options: BatchOptions,
-  tried: Endpoint[] = [],
-): Promise<BatchResult> {
+export async function runBatch(shared: ClientParts, options: BatchOptions): Promise<BatchResult> {
+  const batch = batchOf(shared, options);
+  return batch.resultOf(await askAny(shared, batch.call, options));
+}
+
+/** What to send for a batch, and how to read its answer. */
+export interface Batch {
+  readonly call: JsonCall & Required<Pick<JsonCall, "body">>;
+  resultOf(answered: Answered): BatchResult;
+}
+
+/** Checks and encodes the items. */
+export function batchOf(shared: ClientParts, options: BatchOptions): Batch {
   const { reads = [], consistency, hedge, merge, partial } = options;
   const writes = (options.writes ?? []).map((write) => withId(shared, write));
-  checkItems([...reads, ...writes]);
+  const addresses = [...reads, ...writes];
+  checkItems(addresses);
   const levels = typeof consistency === "object" ? consistency : { read: consistency, write: consistency };
   const takesLatest = !writes.some((write) => isDelete(write) && write.context !== undefined);
-  const items = {
+  const settings = {
     reads: reads.map(({ bucket, key, sort }) => ({ bucket, key, sort })),
-    writes: writes.map((write, index) => writeItem(shared, write, takesLatest, `writes[${index}]`)),
-    ...(levels.read === undefined || reads.length === 0 ? {} : { r: levels.read }),
-    ...(levels.write === undefined || writes.length === 0 ? {} : { w: levels.write }),
+    r: reads.length === 0 ? undefined : levels.read,
+    w: writes.length === 0 ? undefined : levels.write,
     hedge,
     // Nodes of every release know read repair by this name.
     mend: options.mend ?? options.readRepair,
@@ -45,46 +51,63 @@ export async function runBatch(
     partial,
     return: options.return,
   };
-  const [first] = [...reads, ...writes];
+  const items = writes.map((write, index) => writeItem(shared, write, takesLatest, `writes[${index}]`));
+  // The object stays open for the fields of each attempt.
+  const head = `${jsonOf(settings, "").slice(0, -1)},"writes":${writesJson(items)}`;
+  const [first] = addresses;
   const mayBeRepeated = (write: AnyWrite & BatchRead) => countsOnce(write) || isRegister(shared, write);
-  const clock = writes.every(mayBeRepeated) && !writes.every(countsOnce) ? shared.clock : undefined;
-  const { json, node, isUnknown } = await askAny(shared, {
+  const call: Batch["call"] = {
     method: "POST",
     path: () => "/v1/batch",
-    body: (timeoutMs, repeatedMs) => {
-      const repeated = repeatedMs === undefined ? undefined : `${repeatedMs}ms`;
-      return jsonOf({ ...items, timeoutMs, repeated }, "");
-    },
-    ...(takesLatest && writes.some(isDelete) ? { headers: { "Murmur-Delete": "latest" } } : {}),
-    clock,
+    body: (timeoutMs, repeatedMs) =>
+      `${head},"timeoutMs":${timeoutMs}${repeatedMs === undefined ? "" : `,"repeated":"${repeatedMs}ms"`}}`,
+    headers: takesLatest && writes.some(isDelete) ? ["Murmur-Delete", "latest"] : [],
+    clock: writes.every(mayBeRepeated) && !writes.every(countsOnce) ? shared.clock : undefined,
     isWrite: writes.length > 0,
     countsOnce: writes.every(countsOnce),
-    options,
     owners: first === undefined ? [] : shared.fleet.ownersOf(first.bucket, first.key),
-    tried,
-  });
+  };
+  return { call, resultOf: (answered) => resultOf(shared, addresses, reads.length, answered) };
+}
+
+/** An `op` that is JSON already, and is sent as it is. `murmur import` keeps the digits of numbers that way. */
+export class JsonOp {
+  constructor(readonly json: string) {}
+}
+
+function writesJson(items: readonly { readonly op?: unknown }[]): string {
+  if (!items.some(({ op }) => op instanceof JsonOp)) return jsonOf(items, "writes");
+  const texts = items.map(({ op, ...item }) =>
+    op instanceof JsonOp ? `${jsonOf(item).slice(0, -1)},"op":${op.json}}` : jsonOf({ ...item, op }),
+  );
+  return `[${texts.join(",")}]`;
+}
+
+/** `addresses`: those of the reads, then those of the writes. */
+function resultOf(
+  shared: ClientParts,
+  addresses: readonly BatchRead[],
+  reads: number,
+  answered: Answered,
+): BatchResult {
+  const { json, from, isUnknown } = answered;
+  const node = from.url;
   const { results } = json as { results?: readonly Item[] };
-  if (results?.length !== reads.length + writes.length) {
-    const mayHaveApplied = writes.length > 0;
-    throw new MurmurError({
-      code: "bad-answer",
-      detail: "the node did not answer with the results of a batch",
-      mayHaveApplied,
-      node,
-    });
+  if (results?.length !== addresses.length) {
+    const detail = "the node did not answer with the results of a batch";
+    throw new MurmurError({ code: "bad-answer", detail, mayHaveApplied: addresses.length > reads, node });
   }
   // Every item was refused for clock skew: the clock of the node is wrong, not the batch.
   if (results.length > 0 && results.every(({ code }) => code === "clock-skew")) {
-    tried.at(-1)?.rest(shared.world.nowMs(), shared.limits.unavailableRestMs);
+    from.rest(shared.world.nowMs(), shared.limits.unavailableRestMs);
   }
-  const addresses = [...reads, ...writes];
   for (const [index, { context, status }] of results.entries()) {
     // With 412 the caller has not seen the value of this version.
     if (context !== undefined && status !== 412) shared.contexts.onSeen(addresses[index] as BatchRead, context);
   }
   return {
-    reads: results.slice(0, reads.length).map((item) => readResult(item, node)),
-    writes: results.slice(reads.length).map((item) => writeResult(item, node, isUnknown)),
+    reads: results.slice(0, reads).map((item) => readResult(item, node)),
+    writes: results.slice(reads).map((item) => writeResult(item, node, isUnknown)),
   };
 }
 

@@ -2,13 +2,13 @@
  * The class behind `client.bucket(name)`: turns each call into an HTTP request, and the answer into a result.
  */
 import { keyPath } from "../util/network.js";
-import { checkBucket, checkedStamp, checkedTimeout, checkKey, checkOptions, idKeyOf, idOptionOf } from "./arguments.js";
+import { checkBucket, checkedStamp, checkKey, checkOptions, idKeyOf, idOptionOf } from "./arguments.js";
 import { addMany, IncrementCoalescer } from "./coalesced-increments.js";
-import type { HttpAnswer } from "./connection/pool.js";
+import type { HttpAnswer, HttpRequest } from "./connection/messages.js";
 import { badRequest, MurmurError, promised, SiblingsError } from "./errors.js";
 import { deleteCells, eachCell, eachKey, listKeys, rangeOf } from "./listing.js";
 import { type LockKeys, lead, lock, pause, type Written } from "./locks.js";
-import { type KeyRequest, Operation, type Tell } from "./operation.js";
+import { begin, type Call } from "./operation.js";
 import type {
   AddManyOptions,
   AddResult,
@@ -285,7 +285,7 @@ export class ClientBucket implements Bucket {
   }
 
   private start(
-    method: KeyRequest["method"],
+    method: HttpRequest["method"],
     key: string,
     query: string,
     headers: readonly string[],
@@ -293,49 +293,32 @@ export class ClientBucket implements Bucket {
     options: GetOptions & DeleteOptions,
     reject: Reject,
     onAnswer: (answer: HttpAnswer, node: string) => void,
-    clock?: KeyRequest["clock"],
+    clock?: Call["clock"],
   ): void {
     const { shared } = this;
-    const { signal, hedge, sort } = options;
+    const { hedge, sort } = options;
     checkKey(key);
     if (sort !== undefined) checkKey(sort, "sort key");
-    const timeoutMs = checkedTimeout(options.timeoutMs ?? shared.timeoutMs);
-    if (signal?.aborted) return reject(signal.reason);
-    shared.admit();
-    const tell: Tell = {
-      onAnswer: (answer, node) => {
-        shared.underWay.delete(operation);
-        try {
-          onAnswer(answer, node);
-        } catch (error) {
-          reject(error);
-        }
-      },
-      onFailed: (reason) => {
-        shared.underWay.delete(operation);
-        reject(reason);
-      },
-    };
-    const mayHedge = method === "GET" && shared.mayHedge && hedge !== "never";
-    const owners = shared.fleet.ownersOf(this.name, key);
-    const path = keyPath(this.name, key);
-    const countsOnce = options.stamp !== undefined || headers.includes("Idempotency-Key");
-    const request = {
-      method,
-      path,
-      query: query + parameter("sort", sort),
-      headers,
-      body,
-      owners,
-      timeoutMs,
-      mayHedge,
-      countsOnce,
+    const target = keyPath(this.name, key) + query + parameter("sort", sort);
+    const call: Call = {
+      kind: "key",
+      isWrite: method !== "GET",
+      owners: shared.fleet.ownersOf(this.name, key),
+      mayHedge: method === "GET" && shared.mayHedge && hedge !== "never",
+      countsOnce: options.stamp !== undefined || headers.includes("Idempotency-Key"),
       clock,
-      signal,
+      request(timeoutMs, repeatedMs) {
+        const repeated = repeatedMs === undefined ? "" : `repeated=${repeatedMs}ms&`;
+        return { method, path: `${target}${repeated}timeout=${timeoutMs}ms`, headers, body };
+      },
+      take(answer, from) {
+        if (!isResult(answer)) return false;
+        onAnswer(answer, from.url);
+        return true;
+      },
+      onFailed: reject,
     };
-    const operation = new Operation(shared, request, tell);
-    shared.underWay.add(operation);
-    operation.begin();
+    begin(shared, call, options);
   }
 
   private remember(key: string, { sort }: CellOptions, context: string): void {
@@ -380,6 +363,12 @@ function always(): boolean {
 function checkedEdit<Edit extends object>(call: "editSet" | "editMap", edit: Edit, options: object): Edit {
   checkOptions(call, options, () => isRemoving(edit));
   return edit;
+}
+
+/** Whether the answer is a result: a value, several, none, or a successful write. */
+function isResult({ status, headers }: HttpAnswer): boolean {
+  const isKnown = status === 200 || status === 204 || status === 300 || status === 404;
+  return isKnown && headers["murmur-context"] !== undefined;
 }
 
 function contextOf(answer: HttpAnswer): string {

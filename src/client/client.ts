@@ -14,10 +14,9 @@ import { X509Certificate } from "node:crypto";
 import { nearestName } from "../util/text.js";
 import { TokenBucket } from "../util/token-bucket.js";
 import { TransientSet } from "../util/transient-map.js";
-import { authorizeWith, checkBatch, checkedTimeout, checkedTimer, checkOptions } from "./arguments.js";
+import { type Authorize, authorizeWith, checkBatch, checkedTimeout, checkedTimer, checkOptions } from "./arguments.js";
 import { runBatch } from "./batch.js";
 import { ClientBucket } from "./bucket.js";
-import { ClusterApi } from "./cluster-call.js";
 import { ClusterClock } from "./cluster-clock.js";
 import { Contexts } from "./contexts.js";
 import { badRequest, ClosedError, OverloadedError } from "./errors.js";
@@ -25,7 +24,7 @@ import { AT_LEAST_ONE, CLIENT_LIMITS, type ClientLimits } from "./limits.js";
 import { NodeLimits } from "./node-limits.js";
 import { KnownNodes } from "./nodes.js";
 import type { BatchOptions, BatchResult, Bucket, BucketOptions, ClientStats, MurmurClientOptions } from "./options.js";
-import { RingLearner } from "./ring-view.js";
+import { RingLearner } from "./ring-learner.js";
 import type { ClientParts } from "./shared.js";
 import { type ClientWorld, REAL_WORLD } from "./world.js";
 
@@ -84,10 +83,10 @@ export type {
   ReadResult,
   Replica,
   SetEdit,
-  Sibling,
   UpdateOptions,
   WriteResult,
 } from "./options.js";
+export type { Sibling } from "./sibling.js";
 
 /** A call also checks whether to refresh the ring or to probe a node, but at most once in this time. */
 const CHECK_INTERVAL_MS = 20;
@@ -107,24 +106,24 @@ export class MurmurClient {
   /** Throws a BadRequestError for options that are not valid. `world` is for tests: clock and random numbers. */
   constructor(options: MurmurClientOptions, world: ClientWorld = REAL_WORLD) {
     checkOptions("MurmurClient", options);
-    const limits = checkedLimits(options.limits);
+    const { headersFor } = options;
+    // A frame has no room for further headers.
+    const limits = { ...checkedLimits(options.limits), ...(headersFor && { framesAfter: Number.POSITIVE_INFINITY }) };
     const urls = checkedUrls(options.nodes);
     if (options.hedge !== undefined && options.hedge !== "never")
       throw badRequest('hedge: the client takes only "never"');
     this.coalesceMs = checkedWindow(options.coalesceMs);
-    const authorize = authorizeWith(options, urls);
+    const authorize = withHeaders(authorizeWith(options, urls), headersFor);
     const ca = checkedCa(options.ca, urls);
     const fleet = new KnownNodes(urls, world, limits, options.datacenter, authorize, ca, options.onlyGivenNodes);
-    const rest = new ClusterApi(limits.socketsMax, limits.idleSocketMs, world, authorize, urls[0], ca);
     const clock = new ClusterClock(world);
     this.shared = {
       fleet,
       clock,
       limits,
       world,
-      rest,
       nodeLimits: new NodeLimits(limits, world),
-      learner: new RingLearner(fleet, rest, limits, world, clock),
+      learner: new RingLearner(fleet, limits, world, clock),
       retries: new TokenBucket(limits.retryTokensMax),
       hedges: new TokenBucket(limits.hedgeTokensMax),
       stats: { hedgesSent: 0, hedgesWon: 0, retries: 0 },
@@ -175,7 +174,6 @@ export class MurmurClient {
     this.isClosed = true;
     for (const operation of [...this.shared.underWay]) operation.close();
     this.shared.learner.close();
-    this.shared.rest.destroy();
     this.shared.fleet.destroy();
   }
 
@@ -201,6 +199,11 @@ const BUCKETS_CACHED_MAX = 1000;
 
 /** Longer waits would look like a stall to callers. */
 const COALESCE_MS_MAX = 1000;
+
+function withHeaders(authorize: Authorize, headersFor: MurmurClientOptions["headersFor"]): Authorize {
+  if (headersFor === undefined) return authorize;
+  return (url) => () => [...authorize(url)(), ...Object.entries(headersFor(url)).flat()];
+}
 
 function checkedWindow(coalesceMs = 0): number {
   if (coalesceMs >= 0 && coalesceMs <= COALESCE_MS_MAX) return coalesceMs;

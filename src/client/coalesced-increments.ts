@@ -7,8 +7,8 @@
  */
 
 import { checkedTimeout, checkKey, ID_CHARACTERS_MAX, idKeyOf, listenForAbort } from "./arguments.js";
-import { runBatch } from "./batch.js";
-import type { Endpoint } from "./connection/endpoint.js";
+import { batchOf } from "./batch.js";
+import { type Answered, askAny } from "./cluster-call.js";
 import { badRequest, ClosedError, MurmurError, nameCaller, OverloadedError, TimeoutError } from "./errors.js";
 import type {
   Abort,
@@ -21,7 +21,7 @@ import type {
   ChangeResult,
   Consistency,
 } from "./options.js";
-import { backoffMs, retryRuleFor } from "./retry.js";
+import { retryRuleFor, type Told } from "./retry.js";
 import type { ClientParts, Closing } from "./shared.js";
 import { checkedAmount } from "./values.js";
 
@@ -31,8 +31,6 @@ abstract class Sum {
   private readonly op = { add: 0 };
   /** The sum of the amounts without their signs. While this is a safe integer, the sum is exact. */
   private size = 0;
-  /** The error of a node that refused the sum. Callers get it if no other node accepts the sum in time. */
-  refusal: MurmurError | undefined;
 
   constructor(counter: BatchRead, idempotencyKey: string | true | undefined) {
     const named = idempotencyKey === undefined ? {} : { idempotencyKey };
@@ -87,21 +85,16 @@ const LEAST_MS = 1;
  */
 class IncrementBatch implements Closing {
   private readonly cancelLate: () => void;
-  private cancelPause: () => void = nothing;
 
-  /**
-   * `tried`: the nodes that have refused these sums. `onSealed`: no more sums may be added, because some were taken or
-   * all have failed.
-   */
+  /** `onSealed`: no more sums may be added, because some were taken or all have failed. */
   constructor(
     private readonly shared: ClientParts,
     readonly terms: Terms,
     private readonly sums: Sum[],
-    readonly tried: readonly Endpoint[] = [],
     private readonly onSealed: () => void = nothing,
   ) {
     const { underWay, world } = shared;
-    this.cancelLate = world.after(terms.untilMs - world.nowMs(), () => this.onLate());
+    this.cancelLate = world.after(Math.max(0, terms.untilMs - world.nowMs()), () => this.onLate());
     listenForAbort(terms.signal, this.onAbort);
     underWay.add(this);
   }
@@ -124,30 +117,24 @@ class IncrementBatch implements Closing {
     return taken;
   }
 
-  /** Calls `fn` after a wait, unless all sums have failed by then. */
-  pause(delayMs: number, fn: () => void): void {
-    this.cancelPause = this.shared.world.after(delayMs, fn);
-  }
-
   close(): void {
-    this.fail(() => new ClosedError({ code: "closed", detail: CLOSED }));
+    this.fail(new ClosedError({ code: "closed", detail: CLOSED }));
   }
 
   private onLate(): void {
     const { timeoutMs } = this.terms;
-    this.fail(({ refusal }) => refusal ?? new TimeoutError({ code: "timeout", detail: unsentWithin(timeoutMs) }));
+    this.fail(new TimeoutError({ code: "timeout", detail: unsentWithin(timeoutMs) }));
   }
 
-  private readonly onAbort = (): void => this.fail(() => this.terms.signal?.reason);
+  private readonly onAbort = (): void => this.fail(this.terms.signal?.reason);
 
-  private fail(reasonFor: (sum: Sum) => unknown): void {
+  private fail(reason: unknown): void {
     this.end();
-    for (const sum of this.sums.splice(0)) sum.onFailed(reasonFor(sum));
+    for (const sum of this.sums.splice(0)) sum.onFailed(reason);
   }
 
   private end(): void {
     this.cancelLate();
-    this.cancelPause();
     this.terms.signal?.removeEventListener("abort", this.onAbort);
     this.shared.underWay.delete(this);
     this.onSealed();
@@ -165,8 +152,8 @@ const unsentWithin = (timeoutMs: number) =>
  * Sends sums: at most `sumRequestsMax` requests at the same time, each with as many sums as a node accepts.
  *
  * If a node refuses a request because it has too many sums, they are sent again in smaller parts. If only some sums of
- * a request were refused, and certainly not applied, they are retried as a single increment would be: through another
- * node, after a wait, and usually for a token of the retry budget. The other sums have their results at once.
+ * a request were refused, and certainly not applied, they are retried as a single increment would be. The other sums
+ * have their results at once.
  */
 class SumRequests {
   private readonly queue: IncrementBatch[] = [];
@@ -187,86 +174,50 @@ class SumRequests {
       if (batch === undefined) return;
       const sums = batch.take(nodeLimits.batchItems);
       if (batch.isEmpty) this.queue.shift();
-      if (sums.length > 0) this.send(batch, sums);
+      if (sums.length > 0) void this.send(batch.terms, sums);
     }
   }
 
-  private send(batch: IncrementBatch, sums: readonly Sum[]): void {
+  private async send(terms: Terms, sums: readonly Sum[]): Promise<void> {
     const { shared } = this;
-    const { consistency, signal, untilMs } = batch.terms;
-    const options = {
-      ...(consistency === undefined ? {} : { consistency }),
-      ...(signal === undefined ? {} : { signal }),
-    };
-    const timeoutMs = Math.floor(untilMs - shared.world.nowMs());
-    const tried = [...batch.tried];
+    const { consistency, signal, untilMs } = terms;
+    const batchFor = (part: readonly Sum[]) => batchOf(shared, { writes: part.map(({ write }) => write), consistency });
+    let left = sums;
     this.requests++;
-    runBatch(shared, { writes: sums.map(({ write }) => write), ...options, timeoutMs }, tried)
-      .then(
-        ({ writes }) => this.onResults(batch, sums, writes, tried),
-        (reason) => this.onRefused(batch, sums, reason),
-      )
-      .finally(() => {
-        this.requests--;
-        this.sendNext();
-      });
-  }
-
-  private onRefused({ terms, tried }: IncrementBatch, sums: readonly Sum[], reason: unknown): void {
-    if (isTooMany(reason, sums.length, this.shared.nodeLimits.batchItems)) {
-      this.queue.unshift(new IncrementBatch(this.shared, terms, [...sums], tried));
-    } else for (const sum of sums) sum.onFailed(reason);
-  }
-
-  private onResults(
-    { terms }: IncrementBatch,
-    sums: readonly Sum[],
-    results: readonly BatchWriteResult[],
-    tried: readonly Endpoint[],
-  ): void {
-    const refused: Sum[] = [];
-    for (const [index, sum] of sums.entries()) {
-      const result = results[index] as BatchWriteResult;
-      sum.refusal = result.ok || verdictOf(result.error) === "never" ? undefined : result.error;
-      if (sum.refusal === undefined) sum.onResult(result);
-      else refused.push(sum);
+    try {
+      let batch = batchFor(left);
+      const refusalIn = (answered: Answered): Told | undefined => {
+        const refused = settle(left, batch.resultOf(answered).writes);
+        left = [...refused.keys()];
+        if (left.length > 0) batch = batchFor(left);
+        return refused.values().next().value;
+      };
+      const body = (timeoutMs: number, repeatedMs: number | undefined) => batch.call.body(timeoutMs, repeatedMs);
+      const timeoutMs = Math.max(LEAST_MS, Math.floor(untilMs - shared.world.nowMs()));
+      await askAny(shared, { ...batch.call, body, refusalIn }, { timeoutMs, signal });
+    } catch (reason) {
+      const isSplit = isTooMany(reason, left.length, shared.nodeLimits.batchItems);
+      if (isSplit) this.queue.unshift(new IncrementBatch(shared, terms, [...left]));
+      else for (const sum of left) sum.onFailed(reason);
     }
-    const delayMs = refused.length === 0 ? undefined : this.delayMs(refused, terms, tried);
-    if (delayMs === undefined) for (const sum of refused) sum.onFailed(sum.refusal);
-    else {
-      const again = new IncrementBatch(this.shared, terms, refused, tried);
-      again.pause(delayMs, () => this.push(again));
-    }
-  }
-
-  /** The wait before these sums are sent again; undefined if they are not. */
-  private delayMs(refused: readonly Sum[], { signal, untilMs }: Terms, tried: readonly Endpoint[]): number | undefined {
-    const { fleet, learner, limits, retries, world } = this.shared;
-    const [{ write }] = refused as [Sum];
-    const owners = fleet.ownersOf(write.bucket, write.key);
-    learner.hurry();
-    if (tried.length >= limits.attemptsMax) return undefined;
-    const nowMs = world.nowMs();
-    const next = fleet.choose(owners, tried);
-    const restMs = tried.includes(next) ? next.restMs(nowMs) : 0;
-    const waitMs = Math.max(restMs, backoffMs(tried.length - 1, limits, world.random));
-    if (signal?.aborted || nowMs + waitMs >= untilMs) return undefined;
-    // A node that sees too few owners may be on the small side of a partition: another owner costs no token.
-    const isOwnerLeft = fleet.otherOwner(owners, tried) !== undefined;
-    const isFree = refused.every(({ refusal }) => {
-      const verdict = verdictOf(refusal as MurmurError);
-      return verdict === "free" || (verdict === "owners" && isOwnerLeft);
-    });
-    return isFree || retries.spend() ? waitMs : undefined;
+    this.requests--;
+    this.sendNext();
   }
 }
 
 /**
- * A sum that may have been applied is never sent again, not even with `idempotencyKey: true`: each request gets a new
- * random key, so the sum could count twice.
+ * Gives each sum its result. Returns those to send again, with the reason: they were certainly not applied. So no sum is
+ * sent again while another attempt with it is under way.
  */
-function verdictOf({ code, mayHaveApplied }: MurmurError) {
-  return retryRuleFor({ code, mayHaveApplied, retryAfterMs: undefined }, false);
+function settle(sums: readonly Sum[], results: readonly BatchWriteResult[]): Map<Sum, Told> {
+  const refused = new Map<Sum, Told>();
+  for (const [index, sum] of sums.entries()) {
+    const result = results[index] as BatchWriteResult;
+    const failure = result.ok ? undefined : { ...result.error, retryAfterMs: undefined };
+    if (failure === undefined || retryRuleFor(failure, false) === "never") sum.onResult(result);
+    else refused.set(sum, failure);
+  }
+  return refused;
 }
 
 /** Whether a batch was refused only because it had too many items, and no attempt can have applied any of them. */
@@ -351,13 +302,7 @@ export class IncrementCoalescer {
       cancel();
       if (this.open.get(name) === window) this.open.delete(name);
     };
-    const batch = new IncrementBatch(
-      this.shared,
-      { consistency, timeoutMs, untilMs: nowMs + timeoutMs },
-      [],
-      [],
-      onSealed,
-    );
+    const batch = new IncrementBatch(this.shared, { consistency, timeoutMs, untilMs: nowMs + timeoutMs }, [], onSealed);
     const window = { batch, idempotencyKey: idempotencyKey === true ? idempotencyKey : undefined, sums: new Map() };
     this.open.set(name, window);
     return window;

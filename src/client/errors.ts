@@ -1,7 +1,7 @@
 /**
  * The errors of the client. Each says in `mayHaveApplied` whether its write may have been applied.
  */
-import type { Sibling } from "./options.js";
+import type { Sibling } from "./sibling.js";
 
 /** The fields of an error. Most of them come from the problem+json of a node. */
 export interface ErrorFacts {

@@ -21,10 +21,14 @@ export async function listKeys(shared: ClientParts, bucket: string, options: Key
   if (after !== undefined) query.set("after", after);
   if (consistency !== undefined) query.set("r", String(consistency));
   const path = (timeoutMs: number) => `/v1/buckets/${bucket}/keys?${query}&timeout=${timeoutMs}ms`;
-  const { json, node } = await askAny(shared, { method: "GET", path, isWrite: false, options });
+  const { json, from } = await askAny(shared, { method: "GET", path, isWrite: false }, options);
   const { keys, next } = json as { keys?: readonly string[]; next?: string | null };
   if (!Array.isArray(keys))
-    throw new MurmurError({ code: "bad-answer", detail: "the node did not answer with a page of keys", node });
+    throw new MurmurError({
+      code: "bad-answer",
+      detail: "the node did not answer with a page of keys",
+      node: from.url,
+    });
   return { keys, next: next ?? undefined };
 }
 
@@ -66,10 +70,14 @@ export async function rangeOf(
 ): Promise<CellPage> {
   const path = pathFor("r", bucket, key, options);
   const owners = shared.fleet.ownersOf(bucket, key);
-  const { json, node } = await askAny(shared, { method: "GET", path, isWrite: false, options, owners });
+  const { json, from } = await askAny(shared, { method: "GET", path, isWrite: false, owners }, options);
   const { cells, next } = json as { cells?: readonly CellAnswer[]; next?: string | null };
   if (!Array.isArray(cells))
-    throw new MurmurError({ code: "bad-answer", detail: "the node did not answer with a page of cells", node });
+    throw new MurmurError({
+      code: "bad-answer",
+      detail: "the node did not answer with a page of cells",
+      node: from.url,
+    });
   for (const { sort, context } of cells as readonly CellAnswer[])
     shared.contexts.onSeen({ bucket, key, sort }, context);
   return { cells: cells.map(cellOf), next: next ?? undefined };
@@ -90,14 +98,14 @@ export async function deleteCells(
   }
   const path = pathFor("w", bucket, key, options);
   const owners = shared.fleet.ownersOf(bucket, key);
-  const { json, node } = await askAny(shared, { method: "DELETE", path, isWrite: true, options, owners });
+  const { json, from } = await askAny(shared, { method: "DELETE", path, isWrite: true, owners }, options);
   const { deleted, next } = json as { deleted?: number; next?: string | null };
   if (typeof deleted === "number") return { deleted, next: next ?? undefined };
   throw new MurmurError({
     code: "bad-answer",
     detail: "the node did not answer how many cells it deleted",
     mayHaveApplied: true,
-    node,
+    node: from.url,
   });
 }
 

@@ -6,7 +6,6 @@
  */
 
 import type { ClientLimits } from "./limits.js";
-import { nodeTimeoutMs } from "./operation.js";
 import { BATCH_ITEMS_MAX } from "./options.js";
 import type { ServerLimits } from "./retry.js";
 import type { ClientWorld } from "./world.js";
@@ -55,4 +54,15 @@ export class NodeLimits {
     const known = this.known.get(name);
     return known !== undefined && this.world.nowMs() < known.untilMs ? known.most : Number.POSITIVE_INFINITY;
   }
+}
+
+type Bounds = Pick<ClientLimits, "answerMarginMs" | "serverTimeoutMsMax">;
+
+/**
+ * The timeout to send to a node when the call has `leftMs` left, in whole milliseconds, 1 or more. It is a bit shorter,
+ * by a tenth of `leftMs` at most, so that the node's own error arrives in time.
+ */
+function nodeTimeoutMs(leftMs: number, { answerMarginMs, serverTimeoutMsMax }: Bounds): number {
+  const withoutMarginMs = leftMs - Math.min(answerMarginMs, leftMs / 10);
+  return Math.max(1, Math.floor(Math.min(serverTimeoutMsMax, withoutMarginMs)));
 }

@@ -51,7 +51,10 @@ export function choose<Node extends Candidate>(
   return best;
 }
 
-/** A read is hedged at the latest after this many times the median of all nodes' usual latencies. */
+/**
+ * A read is hedged at the latest after this many times the median of all nodes' 90th percentiles. A node's own 99th
+ * percentile is not enough: if it stalls often, that is as long as the stall.
+ */
 const MEDIAN_FACTOR = 3;
 const MEDIAN_LIFE_MS = 50;
 
@@ -84,12 +87,12 @@ export class KnownNodes {
     this.all = this.given;
   }
 
-  /** The addresses to learn the cluster from, the healthiest first. */
-  urlsToAsk(): string[] {
+  /** The nodes to learn the cluster from, the healthiest first. */
+  toAsk(): Endpoint[] {
     const nowMs = this.world.nowMs();
     const start = this.turn++;
     const rotated = this.all.map((_, step) => this.all[(start + step) % this.all.length] as Endpoint);
-    return rotated.sort((a, b) => a.health(nowMs) - b.health(nowMs)).map(({ url }) => url);
+    return rotated.sort((a, b) => a.health(nowMs) - b.health(nowMs));
   }
 
   /** Takes over a new cluster and ring. Throws, and changes nothing, if they do not fit together. */
@@ -153,8 +156,8 @@ export class KnownNodes {
   /** How long a read waits for this node before it is sent to a second one. */
   patienceMs(endpoint: Endpoint, nowMs: number): number {
     if (nowMs >= this.medianUntilMs) {
-      const usual = this.all.flatMap((each) => each.usual(nowMs) ?? []).sort((a, b) => a - b);
-      this.medianMs = usual[(usual.length - 1) >> 1] ?? Number.POSITIVE_INFINITY;
+      const ordinary = this.all.flatMap((each) => each.ordinaryMs ?? []).sort((a, b) => a - b);
+      this.medianMs = ordinary[(ordinary.length - 1) >> 1] ?? Number.POSITIVE_INFINITY;
       this.medianUntilMs = nowMs + MEDIAN_LIFE_MS;
     }
     const elsewhereMs = MEDIAN_FACTOR * this.medianMs;

@@ -1,56 +1,47 @@
 /**
- * A call about one key, from its start to its result: chooses a node, sends the request, hedges it when the node is
- * slow, and retries it when it fails.
+ * A call from its start to its result: chooses a node, sends the request, hedges it when the node is slow, and retries it
+ * when it fails. Every call of the client goes through here. It says what to send, and which answers are final.
  */
-import type { TokenBucket } from "../util/token-bucket.js";
-import { listenForAbort } from "./arguments.js";
+import { checkedTimeout, listenForAbort } from "./arguments.js";
 import { Attempts, type ClusterClock } from "./cluster-clock.js";
 import type { Endpoint, Flight } from "./connection/endpoint.js";
-import type { HttpAnswer, HttpOutcome } from "./connection/pool.js";
+import type { HttpAnswer, HttpOutcome, HttpRequest } from "./connection/messages.js";
 import { ClosedError, errorOf, type MurmurError, TimeoutError } from "./errors.js";
-import type { ClientLimits } from "./limits.js";
-import type { NodeLimits } from "./node-limits.js";
-import type { KnownNodes } from "./nodes.js";
-import type { Abort, ClientStats } from "./options.js";
+import type { Abort, CallOptions } from "./options.js";
 import { backoffMs, failureOf, isTelling, LOST_SHARE, restMsAfter, retryRuleFor, type Told } from "./retry.js";
-import type { RingLearner } from "./ring-view.js";
-import type { ClientWorld } from "./world.js";
+import type { ClientParts } from "./shared.js";
 
-export interface Parts {
-  readonly fleet: KnownNodes;
-  readonly learner: RingLearner;
-  readonly limits: ClientLimits;
-  readonly nodeLimits: NodeLimits;
-  readonly world: ClientWorld;
-  readonly retries: TokenBucket;
-  readonly hedges: TokenBucket;
-  readonly stats: Record<keyof ClientStats, number>;
-}
-
-export interface KeyRequest {
-  readonly method: "GET" | "PUT" | "DELETE" | "POST";
-  readonly path: string;
-  /** Ends in "?" or "&", so that each attempt can add its timeout. */
-  readonly query: string;
-  readonly headers: readonly string[];
-  readonly body: Uint8Array | undefined;
+export interface Call {
+  /** `key`: about a single key, for one of its owners. `bulk`: a batch or a page, which any node can serve. */
+  readonly kind: "key" | "bulk";
+  readonly isWrite: boolean;
+  /** The owners of its key, or of one of its keys; none until the ring is learned. */
   readonly owners: readonly Endpoint[];
-  readonly timeoutMs: number;
-  /** Whether a slow request may be sent to a second node. */
+  /** Whether the request is sent to a second node as soon as the first is slower than usual. */
   readonly mayHedge: boolean;
-  /**
-   * It may be repeated when its outcome is unknown: it has an idempotency key, a stamp, or the time at which it began.
-   */
+  /** It may be repeated when its outcome is unknown: each of its writes has an idempotency key or a stamp. */
   readonly countsOnce: boolean;
-  /** For a put or delete of a register: each attempt then says when the first one was sent, and may be repeated. */
+  /** For puts and deletes of registers: each attempt then says when the first one was sent, and may be repeated. */
   readonly clock: ClusterClock | undefined;
-  readonly signal: Abort | undefined;
+  /** The request of one attempt. `repeatedMs`: how long after an attempt that may have been applied. */
+  request(timeoutMs: number, repeatedMs: number | undefined): HttpRequest;
+  /**
+   * Gets each answer until the call has ended. True: it was the result. False: it is an error. A failure: a part of the
+   * request was refused, and `request` now has only that part. `isUnknown`: another attempt may have been applied.
+   */
+  take(answer: HttpAnswer, from: Endpoint, isUnknown: boolean): boolean | Told;
+  /** Gets the error, unless an answer was the result: a MurmurError, or the reason of the signal. */
+  onFailed(reason: unknown): void;
 }
 
-/** Receives the result: one of the two is called, once. `node` is the address of the node that answered. */
-export interface Tell {
-  onAnswer(answer: HttpAnswer, node: string): void;
-  onFailed(reason: unknown): void;
+export type Patience = Pick<CallOptions, "timeoutMs" | "signal">;
+
+/** Begins a call. Throws if it is aborted already, if its timeout is not valid, or if the client takes no more calls. */
+export function begin(parts: ClientParts, call: Call, { timeoutMs, signal }: Patience): void {
+  const checkedMs = checkedTimeout(timeoutMs ?? parts.timeoutMs);
+  if (signal?.aborted) throw signal.reason;
+  parts.admit();
+  new Operation(parts, call, checkedMs, signal).begin();
 }
 
 /**
@@ -59,9 +50,8 @@ export interface Tell {
  * After it has ended, unanswered requests are followed until the deadline: how long they take is worth knowing for the
  * next choice of a node.
  */
-export class Operation {
+class Operation {
   private readonly deadlineMs: number;
-  private readonly isWrite: boolean;
   private readonly tried: Endpoint[] = [];
   private readonly underWay = new Set<Flight>();
   private retries = 0;
@@ -81,35 +71,41 @@ export class Operation {
   private cancelHedge: (() => void) | undefined;
 
   constructor(
-    private readonly parts: Parts,
-    private readonly request: KeyRequest,
-    private readonly tell: Tell,
+    private readonly parts: ClientParts,
+    private readonly call: Call,
+    private readonly timeoutMs: number,
+    private readonly signal: Abort | undefined,
   ) {
-    this.isWrite = request.method !== "GET";
-    this.deadlineMs = parts.world.nowMs() + request.timeoutMs;
-    this.attempts = new Attempts(request.clock);
+    this.deadlineMs = parts.world.nowMs() + timeoutMs;
+    this.attempts = new Attempts(call.clock);
   }
 
   begin(): void {
-    const { limits, world, retries, hedges } = this.parts;
-    const { timeoutMs, signal, mayHedge } = this.request;
-    this.cancelDeadline = world.after(timeoutMs, () => this.onDeadline());
-    listenForAbort(signal, this.onAbort);
+    const { limits, world, retries, hedges, underWay } = this.parts;
+    listenForAbort(this.signal, this.onAbort);
+    underWay.add(this);
+    this.cancelDeadline = world.after(this.timeoutMs, () => this.onDeadline());
     retries.earn(limits.retryPercent);
-    if (mayHedge) hedges.earn(limits.hedgePercent);
+    if (this.call.mayHedge) hedges.earn(limits.hedgePercent);
     this.attempt();
   }
 
   close(): void {
     const wasSent = this.dropFlights();
-    const mayHaveApplied = this.isUnknown || (this.isWrite && wasSent);
+    const mayHaveApplied = this.isUnknown || (this.call.isWrite && wasSent);
     const facts = { code: "closed", detail: "the client was closed during this call", mayHaveApplied };
-    this.end(() => this.tell.onFailed(new ClosedError(facts)));
+    this.fail(new ClosedError(facts));
+  }
+
+  /** The nodes to prefer when others have failed: after a network partition, the owners on one side may be enough. */
+  private get owners(): readonly Endpoint[] {
+    const { kind, owners } = this.call;
+    return kind === "bulk" && owners.length === 0 ? this.parts.fleet.nodes : owners;
   }
 
   private attempt(): void {
     const { fleet, world } = this.parts;
-    const endpoint = fleet.choose(this.request.owners, this.tried);
+    const endpoint = fleet.choose(this.call.kind === "key" ? this.owners : [], this.tried);
     const restMs = endpoint.restMs(world.nowMs());
     if (restMs > 0 && this.tried.includes(endpoint)) return this.retryAfter(restMs);
     this.ask(endpoint);
@@ -123,24 +119,23 @@ export class Operation {
 
   private send(endpoint: Endpoint, isHedge = false): void {
     const { nodeLimits, stats, world } = this.parts;
-    const { request } = this;
-    const { method, path, query, body } = request;
-    this.sentTimeoutMs = nodeLimits.timeoutMs(this.deadlineMs - world.nowMs());
     const nowMs = world.nowMs();
+    this.sentTimeoutMs = nodeLimits.timeoutMs(this.deadlineMs - nowMs);
     const repeatedMs = this.attempts.next(nowMs, this.isUnknown || this.underWay.size > 0);
     this.wasMarked ||= repeatedMs !== undefined;
-    const repeated = repeatedMs === undefined ? "" : `repeated=${repeatedMs}ms&`;
-    const target = `${path}${query}${repeated}timeout=${this.sentTimeoutMs}ms`;
-    const { beganUs } = this.attempts;
-    const headers = beganUs === undefined ? request.headers : [...request.headers, "Murmur-Began", String(beganUs)];
     if (isHedge) stats.hedgesSent++;
     else if (this.tried.length > 0) stats.retries++;
     this.tried.push(endpoint);
-    const flight = endpoint.send({ method, path: target, headers, body }, (outcome) => {
-      if (isHedge && !this.isOver && isGood(outcome)) stats.hedgesWon++;
-      this.onOutcome(flight, outcome);
-    });
-    this.underWay.add(flight);
+    let flight: Flight;
+    const done = (outcome: HttpOutcome) => this.onOutcome(flight, outcome, isHedge);
+    try {
+      const request = dated(this.call.request(this.sentTimeoutMs, repeatedMs), this.attempts.beganUs);
+      flight = this.call.kind === "key" ? endpoint.send(request, done) : endpoint.sendBulk(request, done);
+      this.underWay.add(flight);
+    } catch (error) {
+      // The caller's function for the token may throw, and a retry has no caller on its stack.
+      this.fail(error);
+    }
   }
 
   /**
@@ -151,6 +146,7 @@ export class Operation {
    * Client and nodes have separate budgets for this.
    */
   private awaitSilence(endpoint: Endpoint): void {
+    if (this.isOver) return;
     const { world } = this.parts;
     const askedMs = world.nowMs();
     const silenceMs = Math.max(1, this.patienceMs(endpoint, askedMs)) * 2 ** this.silences++;
@@ -163,39 +159,51 @@ export class Operation {
   }
 
   private get countsOnce(): boolean {
-    return this.request.countsOnce || this.attempts.beganUs !== undefined;
+    return this.call.countsOnce || this.attempts.beganUs !== undefined;
   }
 
-  /**
-   * How long to wait for this node. A write that counts once waits longer than a read, because a second one costs more.
-   */
+  /** How long to wait for this node. Only hedged reads go by its usual time: a second write or batch costs more. */
   private patienceMs(endpoint: Endpoint, nowMs: number): number {
-    const { mayHedge, timeoutMs } = this.request;
+    const { kind, mayHedge, isWrite } = this.call;
     if (mayHedge) return this.parts.fleet.patienceMs(endpoint, nowMs);
-    if (!this.isWrite || !this.countsOnce) return Number.POSITIVE_INFINITY;
-    return Math.max(timeoutMs * LOST_SHARE, REPEAT_MS_MIN);
+    if (kind === "bulk") return (this.deadlineMs - nowMs) * LOST_SHARE;
+    return isWrite ? Math.max(this.timeoutMs * LOST_SHARE, REPEAT_MS_MIN) : Number.POSITIVE_INFINITY;
   }
 
   private hedge(silent: Endpoint): void {
     if (this.isOver || this.underWay.size === 0) return;
-    for (const flight of this.underWay) flight.callLate();
     const { fleet, hedges, limits, retries } = this.parts;
-    const mayAsk = this.tried.length < limits.attemptsMax;
-    const spare = mayAsk ? fleet.spare(this.request.owners, this.tried) : undefined;
-    const isPaid = spare !== undefined && (this.isWrite ? retries : hedges).spend();
-    if (isPaid) this.send(spare, !this.isWrite);
+    const { mayHedge, isWrite } = this.call;
+    // A write that would count twice goes to another node only while it still waits for its connection, and is taken back.
+    const isOnce = isWrite && !this.countsOnce;
+    if (isOnce && [...this.underWay].some(({ wasSent }) => wasSent)) return;
+    for (const flight of this.underWay) flight.callLate();
+    const spare = this.tried.length < limits.attemptsMax ? fleet.spare(this.owners, this.tried) : undefined;
+    const isPaid = spare !== undefined && (mayHedge ? hedges : retries).spend();
+    if (isPaid && isOnce) this.dropFlights();
+    if (isPaid) this.send(spare, mayHedge);
     this.awaitSilence(isPaid ? spare : silent);
   }
 
-  private onOutcome(flight: Flight, outcome: HttpOutcome): void {
+  private onOutcome(flight: Flight, outcome: HttpOutcome, isHedge: boolean): void {
     this.underWay.delete(flight);
     if (this.isOver) {
       if (this.underWay.size === 0) this.cancelDeadline();
       return;
     }
-    const { url } = flight.endpoint;
-    if (isGood(outcome)) this.end(() => this.tell.onAnswer(outcome, url));
-    else this.onFailure(flight.endpoint, failureOf(outcome, this.isWrite, url), outcome);
+    const { call } = this;
+    const { endpoint } = flight;
+    let taken: boolean | Told;
+    try {
+      const isUnknown = this.isUnknown || (call.isWrite && this.underWay.size > 0);
+      taken = outcome.kind === "answer" && call.take(outcome, endpoint, isUnknown);
+    } catch (error) {
+      return this.fail(error);
+    }
+    if (taken !== true)
+      return this.onFailure(endpoint, taken || failureOf(outcome, call.isWrite, endpoint.url), outcome);
+    if (isHedge) this.parts.stats.hedgesWon++;
+    this.end();
   }
 
   private onFailure(endpoint: Endpoint, failure: Told, outcome: HttpOutcome): void {
@@ -211,25 +219,26 @@ export class Operation {
     if (this.underWay.size > 0) return;
     this.cancelHedge?.();
     const verdict = retryRuleFor(failure, outcome.kind === "broken" && !outcome.wasSent, this.countsOnce);
-    if (this.tried.length >= limits.attemptsMax) return this.fail();
+    if (this.tried.length >= limits.attemptsMax) return this.fail(this.lastError);
     if (failure.limits !== undefined && nodeLimits.isTooLong(this.sentTimeoutMs)) return this.attempt();
-    if (verdict === "never" && !isTooOld) return this.fail();
-    if ((verdict === "free" || isTooOld) && fleet.spare(this.request.owners, this.tried) !== undefined)
-      return this.attempt();
-    const owner = verdict === "owners" ? fleet.otherOwner(this.request.owners, this.tried) : undefined;
+    if (verdict === "never" && !isTooOld) return this.fail(this.lastError);
+    if ((verdict === "free" || isTooOld) && fleet.spare(this.owners, this.tried) !== undefined) return this.attempt();
+    const owner = verdict === "owners" ? fleet.otherOwner(this.owners, this.tried) : undefined;
     if (owner !== undefined) return this.ask(owner);
-    if (verdict !== "free" && !retries.spend()) return this.fail();
+    if (verdict !== "free" && !retries.spend()) return this.fail(this.lastError);
     this.retryAfter(backoffMs(this.retries++, limits, world.random));
   }
 
   private retryAfter(delayMs: number): void {
     const { world } = this.parts;
-    if (world.nowMs() + delayMs >= this.deadlineMs) return this.fail();
+    if (world.nowMs() + delayMs >= this.deadlineMs) return this.fail(this.lastError);
     this.cancelWait = world.after(delayMs, () => this.attempt());
   }
 
-  private fail(): void {
-    this.end(() => this.tell.onFailed(this.lastError));
+  private fail(reason: unknown): void {
+    if (this.isOver) return;
+    this.end();
+    this.call.onFailed(reason);
   }
 
   /** Reads first what has already arrived: if this process was paused, the nodes may have answered in time. */
@@ -237,22 +246,22 @@ export class Operation {
     this.parts.world.soon(() => {
       let wasSent = false;
       for (const flight of this.underWay) {
-        const hadTime = isTelling(this.parts.world.nowMs() - flight.startedMs, this.request.timeoutMs);
+        const hadTime = isTelling(this.parts.world.nowMs() - flight.startedMs, this.timeoutMs);
         wasSent = (hadTime ? flight.expire() : flight.drop()) || wasSent;
       }
       this.underWay.clear();
       if (this.isOver) return;
-      const detail = `no answer within ${this.request.timeoutMs} ms`;
+      const detail = `no answer within ${this.timeoutMs} ms`;
       const [last] = this.tried.slice(-1);
-      const mayHaveApplied = this.isUnknown || (this.isWrite && wasSent);
+      const mayHaveApplied = this.isUnknown || (this.call.isWrite && wasSent);
       const facts = { code: "timeout", detail, mayHaveApplied, node: last?.url, cause: this.lastError };
-      this.end(() => this.tell.onFailed(new TimeoutError(facts)));
+      this.fail(new TimeoutError(facts));
     });
   }
 
   private readonly onAbort = (): void => {
     this.dropFlights();
-    this.end(() => this.tell.onFailed(this.request.signal?.reason));
+    this.fail(this.signal?.reason);
   };
 
   /** Returns whether any of the requests may have reached a node. */
@@ -263,22 +272,21 @@ export class Operation {
     return wasSent;
   }
 
-  private end(tell: () => void): void {
-    if (this.isOver) return;
+  private end(): void {
     this.isOver = true;
+    this.parts.underWay.delete(this);
     this.cancelWait?.();
     this.cancelHedge?.();
-    this.request.signal?.removeEventListener("abort", this.onAbort);
+    this.signal?.removeEventListener("abort", this.onAbort);
     this.cancelDeadline();
     if (this.underWay.size > 0) this.follow();
-    tell();
   }
 
   /** The other requests go on until the deadline, but do not keep the process alive. */
   private follow(): void {
     const { world } = this.parts;
     for (const flight of this.underWay) flight.unref();
-    this.cancelDeadline = world.afterIdle(this.deadlineMs - world.nowMs(), () => this.onDeadline());
+    this.cancelDeadline = world.afterIdle(Math.max(0, this.deadlineMs - world.nowMs()), () => this.onDeadline());
   }
 }
 
@@ -290,22 +298,8 @@ function nothing(): void {}
  */
 const REPEAT_MS_MIN = 250;
 
-/** Whether the answer is a result: a value, several, none, or a successful write. */
-function isGood(outcome: HttpOutcome): outcome is HttpAnswer {
-  if (outcome.kind === "broken") return false;
-  const { status, headers } = outcome;
-  return (
-    (status === 200 || status === 204 || status === 300 || status === 404) && headers["murmur-context"] !== undefined
-  );
-}
-
-type Bounds = Pick<ClientLimits, "answerMarginMs" | "serverTimeoutMsMax">;
-
-/**
- * The timeout to send to a node when the call has `leftMs` left, in whole milliseconds, 1 or more. It is a bit shorter,
- * by a tenth of `leftMs` at most, so that the node's own error arrives in time.
- */
-export function nodeTimeoutMs(leftMs: number, { answerMarginMs, serverTimeoutMsMax }: Bounds): number {
-  const withoutMarginMs = leftMs - Math.min(answerMarginMs, leftMs / 10);
-  return Math.max(1, Math.floor(Math.min(serverTimeoutMsMax, withoutMarginMs)));
+function dated(request: HttpRequest, beganUs: number | undefined): HttpRequest {
+  if (beganUs === undefined) return request;
+  const { method, path, headers, body } = request;
+  return { method, path, headers: [...headers, "Murmur-Began", String(beganUs)], body };
 }

@@ -5,6 +5,7 @@
  */
 import type { MurmurError } from "./errors.js";
 import type { ClientLimits } from "./limits.js";
+import type { Sibling } from "./sibling.js";
 
 /**
  * How many replicas must answer: `ONE`, `TWO`, `THREE`, `QUORUM`, `ALL`, `LOCAL_ONE`, `LOCAL_QUORUM`, `EACH_QUORUM`,
@@ -41,6 +42,8 @@ export interface MurmurClientOptions {
   readonly limits?: { readonly [Name in keyof ClientLimits]?: number | undefined } | undefined;
   /** @internal For the command `murmur`: send requests to `nodes` alone, and to no address that they name. */
   readonly onlyGivenNodes?: boolean | undefined;
+  /** @internal For the command `murmur`: further headers of each request to the node at this address. */
+  readonly headersFor?: ((url: string) => Readonly<Record<string, string>>) | undefined;
 }
 
 /** What a client has sent besides the first request of each call, since it was made. */
@@ -420,12 +423,6 @@ export interface RangeOptions extends CallOptions {
   readonly to?: string | undefined;
   /** The most cells of one page. The node has its own limit, 1000 by default. */
   readonly limit?: number | undefined;
-}
-
-/** One of several values that were written concurrently. */
-export interface Sibling {
-  readonly value: unknown;
-  readonly contentType: string;
 }
 
 /** What one replica did for an answer. */

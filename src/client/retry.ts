@@ -9,7 +9,7 @@
 
 import { asBuffer } from "../util/bytes.js";
 import { fraction, type Random } from "../util/seeded-random.js";
-import type { HttpOutcome } from "./connection/pool.js";
+import type { HttpOutcome } from "./connection/messages.js";
 import type { ErrorFacts } from "./errors.js";
 import type { ClientLimits } from "./limits.js";
 

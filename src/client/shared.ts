@@ -2,21 +2,33 @@
  * The parts of a client that all its calls share.
  */
 
+import type { TokenBucket } from "../util/token-bucket.js";
 import type { TransientSet } from "../util/transient-map.js";
-import type { ClusterApi } from "./cluster-call.js";
 import type { ClusterClock } from "./cluster-clock.js";
 import type { Contexts } from "./contexts.js";
-import type { Parts } from "./operation.js";
+import type { ClientLimits } from "./limits.js";
+import type { NodeLimits } from "./node-limits.js";
+import type { KnownNodes } from "./nodes.js";
+import type { ClientStats } from "./options.js";
+import type { RingLearner } from "./ring-learner.js";
+import type { ClientWorld } from "./world.js";
 
 /** A call under way that ends when the client is closed. */
 export interface Closing {
   close(): void;
 }
 
-export interface ClientParts extends Parts {
+export interface ClientParts {
+  readonly fleet: KnownNodes;
+  readonly learner: RingLearner;
+  readonly limits: ClientLimits;
+  readonly nodeLimits: NodeLimits;
+  readonly world: ClientWorld;
+  readonly retries: TokenBucket;
+  readonly hedges: TokenBucket;
+  readonly stats: Record<keyof ClientStats, number>;
   readonly contexts: Contexts;
   readonly clock: ClusterClock;
-  readonly rest: ClusterApi;
   /** The timeout of calls that have none. */
   readonly timeoutMs: number;
   readonly mayHedge: boolean;

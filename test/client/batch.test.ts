@@ -210,6 +210,8 @@ test("after an error that is not the node's fault, the node still gets requests"
 test("Retry-After is kept, and if the call has no time for it, it fails at once", async () => {
   let nowMs = 0;
   const after = (delayMs: number, fn: () => void) => {
+    // Waits for Retry-After end at once. Other timers are for the deadline, and for a node that seems lost.
+    if (delayMs > 1000 || (delayMs > 100 && delayMs < 600)) return REAL_WORLD.after(delayMs, fn);
     nowMs += delayMs;
     return REAL_WORLD.after(0, fn);
   };

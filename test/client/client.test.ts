@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import type { ServerResponse } from "node:http";
 import { afterEach, beforeEach, test } from "node:test";
+import { JsonOp } from "../../src/client/batch.js";
 import {
   type BatchOptions,
   MurmurClient,
@@ -14,6 +15,7 @@ import { REAL_WORLD } from "../../src/client/world.js";
 import { contextUpTo, encodeContextToken } from "../../src/crdt/causal-context.js";
 import { until } from "../ports/until.js";
 import { type Asked, CONTEXT, FakeCluster, problem, reply } from "./fake-cluster.js";
+import { OVER_HTTP } from "./frame-gateway.js";
 
 let cluster: FakeCluster;
 let db: MurmurClient;
@@ -251,6 +253,7 @@ test("if the second node of a read is silent or refuses as well, a third one get
     cluster.node("n1").instead = () => true;
     cluster.node("n2").instead = second;
     assert.equal((await db.bucket("b").get("k")).found, false);
+    await until(() => whoFor("k").length === 3);
     assert.deepEqual(whoFor("k"), ["n1 GET", "n2 GET", "n3 GET"]);
     for (const node of cluster.nodes) node.instead = () => false;
   }
@@ -531,4 +534,61 @@ test("with onlyGivenNodes the client learns the ring, but sends nothing to other
   cluster.node("n2").instead = (_, response) => problem(response, 503, "unavailable");
   await assert.rejects(db.bucket("b").get("k", { timeoutMs: 150 }), MurmurError);
   assert.deepEqual([cluster.node("n1").sockets.size, cluster.node("n3").sockets.size], [0, 0]);
+});
+
+test("each request has the headers of headersFor, and an op that is JSON already is sent as it is", async () => {
+  await db.close();
+  db = new MurmurClient({ nodes: cluster.urls, token: "secret", headersFor: (url) => ({ "X-For": url }) });
+  await db.bucket("b").put("k", 1);
+  const op = new JsonOp('{"set":{"price":1.10}}') as object;
+  const writes = [
+    { bucket: "b", key: "m", op },
+    { bucket: "b", key: "c", op: { add: 1 } },
+  ];
+  await assert.rejects(db.batch({ writes }), MurmurError);
+  for (const { node, headers } of cluster.asked) {
+    assert.deepEqual([headers["x-for"], headers.authorization], [cluster.node(node).url, "Bearer secret"]);
+  }
+  const body = String(cluster.asked.find(({ method }) => method === "POST")?.body);
+  assert.match(body, /"key":"m","op":\{"set":\{"price":1\.10\}\}/);
+  assert.deepEqual(JSON.parse(body).writes[1], writes[1]);
+});
+
+test(
+  "a write that would count twice goes to another node only while it still waits for a connection",
+  OVER_HTTP,
+  async () => {
+    await learned({ hedge: "never", limits: { socketsMax: 1 } });
+    cluster.node("n1").instead = () => true;
+    const sent = db
+      .bucket("b")
+      .put("sent", 1, { timeoutMs: 60_000 })
+      .catch(() => {});
+    await db.bucket("b").put("waiting", 1, { timeoutMs: 1000 });
+    assert.deepEqual([whoFor("sent"), whoFor("waiting")], [["n1 PUT"], ["n2 PUT"]]);
+    await db.close();
+    await sent;
+  },
+);
+
+test("a connection is not used again after the process has stood still for longer than idleSocketMs", async (context) => {
+  await learned({ hedge: "never" });
+  const { sockets } = cluster.node("n1");
+  const before = new Set(sockets);
+  const laterMs = Date.now() + 31_000;
+  context.mock.method(Date, "now", () => laterMs);
+  await db.bucket("b").put("k", 1);
+  assert.ok([...sockets].some((socket) => !before.has(socket)));
+});
+
+test("if the function for the token throws at a retry, the call rejects with that error", async () => {
+  const failure = new Error("no token now");
+  await learned({
+    token() {
+      if (cluster.asked.some(({ method }) => method === "PUT")) throw failure;
+      return "secret";
+    },
+  });
+  cluster.node("n1").instead = (_asked, response) => problem(response, 503, "overloaded");
+  await assert.rejects(db.bucket("b").put("k", 1), failure);
 });

@@ -2,13 +2,8 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { Endpoint, HEALTH } from "../../src/client/connection/endpoint.js";
-import {
-  type HttpOutcome,
-  type HttpRequest,
-  PendingRequest,
-  Pool,
-  type Sent,
-} from "../../src/client/connection/pool.js";
+import type { HttpOutcome, HttpRequest, Sent } from "../../src/client/connection/messages.js";
+import { PendingRequest, Pool } from "../../src/client/connection/pool.js";
 import { CLIENT_LIMITS, type ClientLimits } from "../../src/client/limits.js";
 import { REAL_WORLD } from "../../src/client/world.js";
 import { startEdge, type TestEdge } from "../http/harness.js";

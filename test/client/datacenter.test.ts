@@ -65,14 +65,31 @@ test("if the answers about cluster and ring do not fit together, the client keep
     return { partitions: 1, layout: { digest: "d" }, placements: [{ replication, owners: [["n1"]] }] };
   };
   fleet.learn(facts("dc1", 2), ring(1));
-  const before = [fleet.misfit, fleet.urlsToAsk().sort(), fleet.ownersOf("b", "k").map(({ url }) => url)];
+  const before = [
+    fleet.misfit,
+    fleet
+      .toAsk()
+      .map(({ url }) => url)
+      .sort(),
+    fleet.ownersOf("b", "k").map(({ url }) => url),
+  ];
   assert.deepEqual(before, [undefined, ["http://h:1", "http://h:2"], ["http://h:2"]]);
   for (const [datacenter, http] of [
     ["dc2", 2],
     ["dc1", 3],
   ] as const) {
     assert.throws(() => fleet.learn(facts(datacenter, http), ring(3)), /a bucket has no placement/);
-    assert.deepEqual([fleet.misfit, fleet.urlsToAsk().sort(), fleet.ownersOf("b", "k").map(({ url }) => url)], before);
+    assert.deepEqual(
+      [
+        fleet.misfit,
+        fleet
+          .toAsk()
+          .map(({ url }) => url)
+          .sort(),
+        fleet.ownersOf("b", "k").map(({ url }) => url),
+      ],
+      before,
+    );
   }
   fleet.destroy();
 });

@@ -2,11 +2,6 @@
 import assert from "node:assert/strict";
 import { afterEach, beforeEach, test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
-import { ClusterApi } from "../../src/client/cluster-call.js";
-import { ClusterClock } from "../../src/client/cluster-clock.js";
-import { CLIENT_LIMITS } from "../../src/client/limits.js";
-import { KnownNodes } from "../../src/client/nodes.js";
-import { RingLearner } from "../../src/client/ring-view.js";
 import { type ClientWorld, REAL_WORLD } from "../../src/client/world.js";
 import { until } from "../ports/until.js";
 import { FakeCluster, problem } from "./fake-cluster.js";
@@ -76,24 +71,7 @@ test("increments that wait to be sent together fail when the client is closed", 
   assert.deepEqual([...waiting], []);
 });
 
-test("a closed client does not ask other nodes for the ring", async () => {
-  const stops: (AbortSignal | undefined)[] = [];
-  class SilentRest extends ClusterApi {
-    override ask(_url: string, _question: object, stop?: AbortSignal): Promise<never> {
-      stops.push(stop);
-      return new Promise((_resolve, reject) => stop?.addEventListener("abort", () => reject(stop.reason)));
-    }
-  }
-  const fleet = new KnownNodes(cluster.urls, world, CLIENT_LIMITS);
-  const learner = new RingLearner(fleet, new SilentRest(1, 1000, world), CLIENT_LIMITS, world, new ClusterClock(world));
-  learner.tick(0);
-  await until(() => stops.length === 1);
-  learner.close();
-  await new Promise((resolve) => setImmediate(resolve));
-  assert.deepEqual([stops.length, stops[0]?.aborted], [1, true]);
-});
-
-test("a client that is closed while it learns the ring leaves no connection open", async () => {
+test("a client that is closed while it learns the ring leaves no connection open, and asks no other node", async () => {
   cluster.answer = () => cluster.lookedAt++;
   const db = new MurmurClient({ nodes: cluster.urls }, world);
   await db.bucket("b").get("k");

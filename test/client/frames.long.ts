@@ -2,18 +2,16 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { readdirSync } from "node:fs";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 
-const FOLDER = fileURLToPath(new URL(".", import.meta.url));
+const RUN = fileURLToPath(new URL("../run.js", import.meta.url));
 
 test("the client's tests pass over frames", async () => {
-  const files = readdirSync(FOLDER).filter((file) => file.endsWith(".test.js"));
   // Without the variable of this test run, node:test starts one of its own.
   const { NODE_TEST_CONTEXT: _, ...env } = process.env;
-  const settings = { cwd: FOLDER, env: { ...env, MURMUR_TEST_FRAMES: "1" } };
-  const tests = spawn(process.execPath, ["--test", ...files], { ...settings, stdio: ["ignore", "pipe", "inherit"] });
+  const settings = { env: { ...env, MURMUR_TEST_FRAMES: "1" } };
+  const tests = spawn(process.execPath, [RUN, "client/"], { ...settings, stdio: ["ignore", "pipe", "inherit"] });
   let output = "";
   tests.stdout.setEncoding("utf8").on("data", (text: string) => {
     output += text;

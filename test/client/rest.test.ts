@@ -67,16 +67,10 @@ test("a node that refuses connections gets no more batches; one that answers wit
   const nodes = cluster.urls.toReversed();
   cluster.isKnown = false;
   await bad.stop();
-  let retries = 0;
   await db.close();
-  const random = { u32: () => 2 ** 31 };
-  const after: ClientWorld["after"] = (delayMs, fn) => {
-    if (delayMs <= limits.backoffMs) retries++;
-    return REAL_WORLD.after(delayMs, fn);
-  };
-  db = new MurmurClient({ nodes, limits }, { ...REAL_WORLD, random, after });
+  db = new MurmurClient({ nodes, limits });
   for (let count = 0; count < 10; count++) await batch();
-  assert.equal(retries, 1);
+  assert.equal(db.stats().retries, 1);
 });
 
 test("a call may wait for busy nodes many times without a warning of a memory leak", async () => {

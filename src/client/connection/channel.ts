@@ -22,7 +22,7 @@ import {
 } from "../../util/request-frames.js";
 import { TransientMap } from "../../util/transient-map.js";
 import { CLIENT_LIMITS, type ClientLimits } from "../limits.js";
-import type { HttpOutcome, HttpRequest, Sent } from "./pool.js";
+import { type HttpOutcome, type HttpRequest, isStale, type Sent, tooLong } from "./messages.js";
 
 /** A node that does not know frames is asked again after this time: it may have been updated. */
 const ASK_AGAIN_MS = 30_000;
@@ -59,6 +59,7 @@ export class Channel {
   /** Sends a request, if it may go in a frame now. Otherwise it is for HTTP. */
   send(question: HttpRequest, done: (outcome: HttpOutcome) => void): Sent | undefined {
     const { connection } = this;
+    connection?.endIfStale();
     if (connection === undefined || connection.isLeaving) {
       if (++this.overHttp > this.parts.limits.framesAfter) this.ask();
       return undefined;
@@ -126,6 +127,8 @@ class Connection {
   private ready: Uint8Array[] = [];
   /** Since when an answer is due, and nothing has come. */
   private silentSinceMs = 0;
+  /** When something came last, by the wall clock, which goes on while the machine sleeps. */
+  private heardAtMs = Date.now();
 
   constructor(
     private readonly socket: Socket,
@@ -195,6 +198,11 @@ class Connection {
     this.endIfLeaving();
   }
 
+  /** After this process has stood still, no timer has run, and the node may have closed the connection long ago. */
+  endIfStale(): void {
+    if (this.pending.size === 0 && isStale(this.heardAtMs, this.limits.idleSocketMs)) this.destroy();
+  }
+
   private onIdle(): void {
     if (this.pending.size > 0) return;
     // The node does not end its side: its machine may be gone.
@@ -210,6 +218,7 @@ class Connection {
 
   onData(chunk: Buffer): void {
     this.silentSinceMs = performance.now();
+    this.heardAtMs = Date.now();
     const { payloads, malformed } = this.parser.push(chunk);
     for (const payload of payloads) this.onPayload(payload);
     if (malformed !== undefined) this.socket.destroy(new Error(`${malformed} came from the node`));
@@ -264,10 +273,6 @@ class Connection {
     writeFrames(socket, ready);
     this.endIfLeaving();
   }
-}
-
-export function tooLong(answerBytesMax: number): string {
-  return `the answer has more than ${answerBytesMax} bytes (answerBytesMax)`;
 }
 
 class PendingFrame implements Sent {

@@ -7,7 +7,8 @@ import { jitter, type Random } from "../../util/seeded-random.js";
 import { TransientSet } from "../../util/transient-map.js";
 import type { ClientLimits } from "../limits.js";
 import type { ClientWorld } from "../world.js";
-import { type Authorities, type HttpOutcome, type HttpRequest, Pool, type Sent } from "./pool.js";
+import type { HttpOutcome, HttpRequest, Sent } from "./messages.js";
+import { type Authorities, Pool } from "./pool.js";
 
 type Timing = Pick<ClientLimits, "failuresMax" | "probeMs" | "probeMsMax">;
 
@@ -82,6 +83,8 @@ export type Health = (typeof HEALTH)[keyof typeof HEALTH];
 export interface Flight {
   readonly endpoint: Endpoint;
   readonly startedMs: number;
+  /** Whether the node may have got any of it. */
+  readonly wasSent: boolean;
   /** Marks it as late. Its node is overdue until it ends. */
   callLate(): void;
   /** Gives it up after its time, which counts against the node. Returns whether the node may have got any of it. */
@@ -94,6 +97,7 @@ export interface Flight {
 
 /** A request that takes longer than this share of the others is late. */
 const LATE_SHARE = 0.99;
+const ORDINARY_SHARE = 0.9;
 /** The estimate is kept for this time, because computing it takes a microsecond: too long for every request. */
 const ESTIMATE_LIFE_MS = 50;
 
@@ -104,7 +108,7 @@ const ESTIMATE_LIFE_MS = 50;
  * the node is overdue and others are preferred. When the answer comes, its latency is recorded.
  */
 export class Endpoint {
-  /** Unanswered calls over the connections of cluster-call.ts. */
+  /** Unanswered requests that are not about a single key. */
   callsPending = 0;
   private readonly breaker: Breaker;
   private readonly pool: Pool;
@@ -113,6 +117,8 @@ export class Endpoint {
   private readonly flights = new TransientSet<Flight>();
   /** Those of `flights` that are marked as late. */
   private readonly late = new Set<Flight>();
+  /** Each ends a request of `fetch`. */
+  private readonly fetching = new Set<() => void>();
   private usualMs: number | undefined;
   private usualUntilMs = 0;
   private restUntilMs = 0;
@@ -146,12 +152,17 @@ export class Endpoint {
   }
 
   /** The 99th percentile of its latencies; undefined while there are too few. */
-  usual(nowMs: number): number | undefined {
+  private usual(nowMs: number): number | undefined {
     if (nowMs >= this.usualUntilMs) {
       this.usualMs = this.latency.quantile(LATE_SHARE);
       this.usualUntilMs = nowMs + ESTIMATE_LIFE_MS;
     }
     return this.usualMs;
+  }
+
+  /** The time within which nine of ten answers come. Unlike `usual`, stalls and pauses of the machine do not move it. */
+  get ordinaryMs(): number | undefined {
+    return this.latency.quantile(ORDINARY_SHARE);
   }
 
   /** A request that is unanswered for longer than this is late. */
@@ -163,15 +174,61 @@ export class Endpoint {
   send(question: HttpRequest, done: (outcome: HttpOutcome) => void): Flight {
     const onLate = () => this.flights.has(flight) && this.late.add(flight);
     const flight = new PendingFlight(this, this.world.nowMs(), onLate, (ending) => this.onEnded(flight, ending));
-    this.flights.add(flight);
     flight.sent = this.pool.send(question, (outcome) => {
       this.onOutcome(flight, outcome);
       done(outcome);
     });
+    this.flights.add(flight);
     return flight;
   }
 
-  /** Updates the circuit breaker after a request. cluster-call.ts, which has its own connections, calls it too. */
+  /** Sends a batch or asks for a page. How long that takes depends on its size, and says nothing of the node. */
+  sendBulk(question: HttpRequest, done: (outcome: HttpOutcome) => void): Flight {
+    let isPending = true;
+    const end = (ending: Ending | undefined) => {
+      if (!isPending) return;
+      isPending = false;
+      this.callsPending--;
+      if (ending === undefined) return;
+      this.judge(ending);
+      if (ending.kind !== "answer") this.rest(this.world.nowMs(), this.limits.unavailableRestMs);
+    };
+    const startedMs = this.world.nowMs();
+    const onEnded = (ending: "expired" | "dropped") =>
+      end(ending === "dropped" ? undefined : { kind: "silent", ageMs: this.world.nowMs() - startedMs });
+    const flight = new PendingFlight(this, startedMs, () => {}, onEnded);
+    flight.sent = this.pool.sendBulk(question, (outcome) => {
+      end(outcome);
+      done(outcome);
+    });
+    this.callsPending++;
+    return flight;
+  }
+
+  /** A GET in the background, which keeps no process alive. The body of the answer; undefined unless a 200 came in time. */
+  fetch(path: string, timeoutMs: number): Promise<Uint8Array | undefined> {
+    return new Promise((resolve) => {
+      const end = (body?: Uint8Array) => {
+        cancel();
+        this.fetching.delete(giveUp);
+        resolve(body);
+      };
+      const sent = this.pool.sendBulk({ method: "GET", path, headers: [], body: undefined }, (outcome) =>
+        end(outcome.kind === "answer" && outcome.status === 200 ? outcome.body : undefined),
+      );
+      sent.unref();
+      const giveUp = () => {
+        if (!this.fetching.has(giveUp)) return;
+        sent.destroy();
+        end();
+      };
+      this.fetching.add(giveUp);
+      // Reads first what has already arrived: if this process was paused, the node may have answered in time.
+      const cancel = this.world.afterIdle(timeoutMs, () => this.world.soon(giveUp));
+    });
+  }
+
+  /** Updates the circuit breaker after a request. */
   judge(ending: Ending): void {
     const nowMs = this.world.nowMs();
     if (ending.kind === "answer") {
@@ -187,16 +244,10 @@ export class Endpoint {
   probe(nowMs: number): void {
     if (!this.breaker.takeProbe(nowMs)) return;
     const onFailed = () => this.breaker.onProbeFailed(this.world.nowMs());
-    const sent = this.pool.sendOverHttp(PROBE, (outcome) => {
-      cancel();
-      if (outcome.kind === "answer" && outcome.status === 200) this.breaker.onAnswered();
-      else onFailed();
-    });
-    sent.unref();
-    const cancel = this.world.afterIdle(this.limits.probeTimeoutMs, () => {
-      sent.destroy();
-      onFailed();
-    });
+    this.fetch("/health/ready", this.limits.probeTimeoutMs).then(
+      (body) => (body === undefined ? onFailed() : this.breaker.onAnswered()),
+      onFailed,
+    );
   }
 
   retire(): void {
@@ -204,6 +255,7 @@ export class Endpoint {
   }
 
   destroy(): void {
+    for (const giveUp of this.fetching) giveUp();
     this.pool.destroy();
   }
 
@@ -252,13 +304,6 @@ function isLeaving({ status, headers }: AnswerHead): boolean {
   return headers.connection === "close" && (status < 400 || status === 404 || status === 503);
 }
 
-const PROBE: HttpRequest = {
-  method: "GET",
-  path: "/health/ready",
-  headers: [],
-  body: undefined,
-};
-
 class PendingFlight implements Flight {
   sent: Sent | undefined;
 
@@ -268,6 +313,10 @@ class PendingFlight implements Flight {
     readonly callLate: () => void,
     private readonly onEnded: (ending: "expired" | "dropped") => void,
   ) {}
+
+  get wasSent(): boolean {
+    return this.sent?.wasSent ?? false;
+  }
 
   expire(): boolean {
     this.onEnded("expired");

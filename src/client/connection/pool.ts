@@ -1,17 +1,10 @@
 /**
- * A pool of connections to one node, for requests about a single key.
+ * The connections to one node.
  *
  * This is the hot path of the client, so it makes no promise and no URL object for a request.
  */
 import { X509Certificate } from "node:crypto";
-import {
-  Agent,
-  type AgentOptions,
-  type ClientRequest,
-  type IncomingHttpHeaders,
-  type IncomingMessage,
-  request,
-} from "node:http";
+import { Agent, type AgentOptions, type ClientRequest, type IncomingMessage, request } from "node:http";
 import { Agent as TlsAgent } from "node:https";
 import { isIP, type Socket } from "node:net";
 import type { Duplex } from "node:stream";
@@ -25,49 +18,20 @@ import tls, {
 import { NO_BYTES } from "../../util/bytes.js";
 import { isConnectError, tlsTrouble } from "../../util/network.js";
 import type { ClientLimits } from "../limits.js";
-import { Channel, tooLong } from "./channel.js";
+import { Channel } from "./channel.js";
+import { type HttpOutcome, type HttpRequest, isStale, type Sent, tooLong } from "./messages.js";
 
 /** The authorities that sign the certificates of nodes, as PEM; undefined: those of the system. */
 export type Authorities = string | Uint8Array | undefined;
 
-export interface HttpRequest {
-  readonly method: "GET" | "PUT" | "DELETE" | "POST";
-  /** With its query. */
-  readonly path: string;
-  /** Names and values in turn. `Host` is added. */
-  readonly headers: readonly string[];
-  readonly body: Uint8Array | undefined;
-}
-
-export interface HttpAnswer {
-  readonly kind: "answer";
-  readonly status: number;
-  readonly headers: IncomingHttpHeaders;
-  readonly body: Uint8Array;
-}
-
-/** No answer came. `wasSent` is false if no byte of the request can have reached the node. */
-export interface Broken {
-  readonly kind: "broken";
-  readonly wasSent: boolean;
-  /** The code of the network error, such as ECONNREFUSED, or a sentence. */
-  readonly reason: string;
-}
-
-export type HttpOutcome = HttpAnswer | Broken;
-
-/** A request under way. */
-export interface Sent {
-  /** Gives it up; no outcome follows. Returns whether any of it may have reached the node. */
-  destroy(): boolean;
-  /** From now on it does not keep the process alive, because no caller waits for it. */
-  unref(): void;
-}
-
 type PoolLimits = Pick<ClientLimits, "socketsMax" | "idleSocketMs" | "answerBytesMax" | "framesAfter">;
+
+const BULK_HEADERS = ["Accept-Encoding", "identity", "User-Agent", "murmur"];
 
 export class Pool {
   private readonly agent: WatchfulAgent;
+  /** Batches and lists have connections of their own, so that a large batch does not delay a small read. */
+  private readonly bulkAgent: WatchfulAgent;
   private readonly channel: Channel;
   private readonly address: { readonly host: string; readonly port: number };
   private readonly hostHeader: readonly string[];
@@ -87,20 +51,28 @@ export class Pool {
     const isSecure = protocol === "https:";
     this.address = { host: hostname.replace(/^\[|\]$/g, ""), port: Number(port || (isSecure ? 443 : 80)) };
     this.hostHeader = ["Host", host];
-    this.agent = new WatchfulAgent(limits, onUnexpectedData, isSecure ? contextFor(ca) : undefined);
+    const secureContext = isSecure ? contextFor(ca) : undefined;
+    this.agent = new WatchfulAgent(limits, onUnexpectedData, secureContext);
+    this.bulkAgent = new WatchfulAgent(limits, onUnexpectedData, secureContext);
     this.channel = new Channel({ agent: this.agent, address: this.address, host, authorization, limits });
   }
 
-  /** Calls `done` exactly once. */
+  /** Sends a request about a single key. Calls `done` exactly once. */
   send(question: HttpRequest, done: (outcome: HttpOutcome) => void): Sent {
-    return this.channel.send(question, done) ?? this.sendOverHttp(question, done);
+    return this.channel.send(question, done) ?? this.sendOverHttp(this.agent, question, done);
   }
 
-  /** For requests that are not about data: nodes take no others in frames. */
-  sendOverHttp({ method, path, headers, body }: HttpRequest, done: (outcome: HttpOutcome) => void): Sent {
+  /** Sends any other request, never in a frame. */
+  sendBulk(question: HttpRequest, done: (outcome: HttpOutcome) => void): Sent {
+    return this.sendOverHttp(this.bulkAgent, { ...question, headers: [...BULK_HEADERS, ...question.headers] }, done);
+  }
+
+  private sendOverHttp(agent: WatchfulAgent, question: HttpRequest, done: (outcome: HttpOutcome) => void): Sent {
+    const { method, path, headers, body } = question;
+    agent.dropStale();
     const { host, port } = this.address;
     const all = [...this.hostHeader, ...this.authorization(), ...headers];
-    const sent = request({ host, port, method, path, headers: all, agent: this.agent });
+    const sent = request({ host, port, method, path, headers: all, agent });
     const pending = new PendingRequest(sent, this.limits.answerBytesMax, done);
     sent.end(body);
     return pending;
@@ -110,11 +82,13 @@ export class Pool {
   retire(): void {
     this.channel.retire();
     this.agent.retire();
+    this.bulkAgent.retire();
   }
 
   destroy(): void {
     this.channel.destroy();
     this.agent.destroy();
+    this.bulkAgent.destroy();
   }
 }
 
@@ -131,8 +105,12 @@ export class PendingRequest implements Sent {
     sent.on("error", (error: NodeJS.ErrnoException) => this.onError(error));
   }
 
+  get wasSent(): boolean {
+    return hasLeft(this.sent);
+  }
+
   destroy(): boolean {
-    const wasSent = hasLeft(this.sent);
+    const { wasSent } = this;
     this.isOver = true;
     this.sent.destroy();
     return wasSent;
@@ -217,8 +195,9 @@ function asCa(ca: Authorities): string | Buffer | undefined {
  * right: the node takes no more requests from this connection.
  */
 class WatchfulAgent extends Agent {
-  /** How many bytes had come on each connection when it became idle. */
-  private readonly bytesRead = new WeakMap<Socket, number>();
+  /** When each connection became idle, by the wall clock, and how many bytes had come on it by then. */
+  private readonly idle = new WeakMap<Socket, { readonly sinceMs: number; readonly bytesRead: number }>();
+  private readonly idleSocketMs: number;
   /** The last TLS session. The next connection resumes it, which saves the node a signature. */
   private session: Buffer | undefined;
 
@@ -229,6 +208,7 @@ class WatchfulAgent extends Agent {
     private readonly secureContext: SecureContext | undefined,
   ) {
     super({ keepAlive: true, maxSockets: socketsMax, maxFreeSockets: socketsMax, timeout: idleSocketMs });
+    this.idleSocketMs = idleSocketMs;
   }
 
   /** One pool for all requests, because they all go to one address. */
@@ -247,9 +227,20 @@ class WatchfulAgent extends Agent {
 
   override keepSocketAlive(socket: Socket): boolean {
     const isKept = super.keepSocketAlive(socket) as unknown as boolean;
-    if (isKept && !this.bytesRead.has(socket)) this.watch(socket);
-    this.bytesRead.set(socket, socket.bytesRead);
+    if (isKept && !this.idle.has(socket)) this.watch(socket);
+    this.idle.set(socket, { sinceMs: Date.now(), bytesRead: socket.bytesRead });
     return isKept;
+  }
+
+  /**
+   * Closes the connections that were idle for too long. Their timers do that too, but not while the process stands still,
+   * as a serverless function does. A write on a connection that the node has closed would end as unknown.
+   */
+  dropStale(): void {
+    for (const socket of this.freeSockets[""] ?? []) {
+      if (!isStale(this.idle.get(socket)?.sinceMs ?? 0, this.idleSocketMs)) return;
+      socket.destroy();
+    }
   }
 
   retire(): void {
@@ -266,7 +257,7 @@ class WatchfulAgent extends Agent {
       if (!hasRequest(socket)) socket.destroy();
     };
     const onClose = () => {
-      if (!hasRequest(socket) && socket.bytesRead > (this.bytesRead.get(socket) ?? 0)) this.onUnexpectedData();
+      if (!hasRequest(socket) && socket.bytesRead > (this.idle.get(socket)?.bytesRead ?? 0)) this.onUnexpectedData();
     };
     socket.on("data", onData).once("close", onClose);
     // An open connection leaves the agent when it changes to frames. From then on it always has data.

@@ -1,0 +1,49 @@
+/**
+ * Requests and their outcomes, the same over HTTP and in frames.
+ */
+import type { IncomingHttpHeaders } from "node:http";
+
+export interface HttpRequest {
+  readonly method: "GET" | "PUT" | "DELETE" | "POST";
+  /** With its query. */
+  readonly path: string;
+  /** Names and values in turn. `Host` is added. */
+  readonly headers: readonly string[];
+  readonly body: Uint8Array | undefined;
+}
+
+export interface HttpAnswer {
+  readonly kind: "answer";
+  readonly status: number;
+  readonly headers: IncomingHttpHeaders;
+  readonly body: Uint8Array;
+}
+
+/** No answer came. `wasSent` is false if no byte of the request can have reached the node. */
+export interface Broken {
+  readonly kind: "broken";
+  readonly wasSent: boolean;
+  /** The code of the network error, such as ECONNREFUSED, or a sentence. */
+  readonly reason: string;
+}
+
+export type HttpOutcome = HttpAnswer | Broken;
+
+/** A request under way. */
+export interface Sent {
+  /** Whether any of it may have reached the node. */
+  readonly wasSent: boolean;
+  /** Gives it up; no outcome follows. Returns whether any of it may have reached the node. */
+  destroy(): boolean;
+  /** From now on it does not keep the process alive, because no caller waits for it. */
+  unref(): void;
+}
+
+export function tooLong(answerBytesMax: number): string {
+  return `the answer has more than ${answerBytesMax} bytes (answerBytesMax)`;
+}
+
+/** Whether a connection that is idle since this time of the wall clock must not be used. `idleSocketMs` 0: no limit. */
+export function isStale(idleSinceMs: number, idleSocketMs: number): boolean {
+  return idleSocketMs > 0 && Date.now() - idleSinceMs > idleSocketMs;
+}

@@ -1,0 +1,122 @@
+/**
+ * Asks a node for the cluster and its ring (`/v1/cluster` and `/v1/ring`), and checks the answers.
+ */
+
+import { asBuffer } from "../util/bytes.js";
+import { authority } from "../util/network.js";
+import { jitter } from "../util/seeded-random.js";
+import type { ClusterClock } from "./cluster-clock.js";
+import type { Endpoint } from "./connection/endpoint.js";
+import { MurmurError } from "./errors.js";
+import type { ClientLimits } from "./limits.js";
+import type { KnownNodes } from "./nodes.js";
+import type { ClusterFacts, RingFacts } from "./ring-view.js";
+import type { ClientWorld } from "./world.js";
+
+/** Refresh times vary by this share, so that clients that started together do not refresh together. */
+const SPREAD = 0.2;
+
+/**
+ * Learns the cluster and its ring in the background: at the first request, then every `refreshMs`, and soon after an
+ * error, because the cluster may have changed. It has no timer of its own, so an unused client sends nothing.
+ */
+export class RingLearner {
+  isLearning = false;
+  private dueMs = 0;
+  private lastMs = Number.NEGATIVE_INFINITY;
+  private isClosed = false;
+  /** The last answer was quick enough to tell the cluster's clock, or an earlier one was. */
+  private isTimed = false;
+  /** The fingerprint of the cluster whose ring is in use. */
+  private known: string | undefined;
+
+  constructor(
+    private readonly fleet: KnownNodes,
+    private readonly limits: ClientLimits,
+    private readonly world: ClientWorld,
+    private readonly clock: ClusterClock,
+  ) {}
+
+  /** Starts to learn if it is time. Called with each request. */
+  tick(nowMs: number): void {
+    if (nowMs < this.dueMs || this.isLearning) return;
+    this.isLearning = true;
+    this.lastMs = nowMs;
+    this.dueMs = nowMs + jitter(this.world.random, this.limits.refreshMs, SPREAD);
+    void this.learnFromAny().then((isLearned) => {
+      this.isLearning = false;
+      if (!isLearned || !this.isTimed) this.hurry();
+    });
+  }
+
+  close(): void {
+    this.isClosed = true;
+  }
+
+  /** Something went wrong: learns again as soon as `refreshMsMin` allows. */
+  hurry(): void {
+    const soonestMs = this.lastMs + jitter(this.world.random, this.limits.refreshMsMin, SPREAD);
+    this.dueMs = Math.min(this.dueMs, Math.max(soonestMs, this.world.nowMs()));
+  }
+
+  /** Learns the cluster, and its ring if that has changed. `get` answers the JSON at a path. */
+  async learn(get: (path: string) => Promise<unknown>): Promise<ClusterFacts> {
+    const asked = this.clock.times();
+    const cluster = checkedCluster(await get("/v1/cluster"));
+    this.isTimed = this.clock.onRead(cluster.clockMs, asked);
+    const known = fingerprint(cluster);
+    if (known === this.known) return cluster;
+    this.fleet.learn(cluster, checkedRing(await get("/v1/ring")));
+    this.known = known;
+    return cluster;
+  }
+
+  private async learnFromAny(): Promise<boolean> {
+    for (const endpoint of this.fleet.toAsk()) {
+      try {
+        await this.learn((path) => this.json(endpoint, path));
+        return true;
+      } catch {
+        // The next node may answer. If none does, the client continues with the nodes that it has.
+      }
+    }
+    return false;
+  }
+
+  private async json(endpoint: Endpoint, path: string): Promise<unknown> {
+    const body = this.isClosed ? undefined : await endpoint.fetch(path, this.limits.refreshTimeoutMs);
+    return body && JSON.parse(asBuffer(body).toString());
+  }
+}
+
+function checkedCluster(found: unknown): ClusterFacts {
+  const cluster = found as ClusterFacts;
+  const isSound =
+    Array.isArray(cluster?.nodes) &&
+    cluster.nodes.length > 0 &&
+    cluster.nodes.every(
+      ({ node, host, http }) => typeof node === "string" && URL.canParse(`http://${authority(String(host), http)}`),
+    ) &&
+    Array.isArray(cluster.buckets) &&
+    typeof cluster.defaults?.type === "string" &&
+    typeof cluster.layout?.digest === "string";
+  if (!isSound) throw new MurmurError({ code: "bad-answer", detail: "/v1/cluster did not answer with a cluster" });
+  return cluster;
+}
+
+/** Equal as long as nothing has changed that the client uses. */
+function fingerprint({ layout, nodes, buckets, defaults }: ClusterFacts): string {
+  return JSON.stringify([layout.digest, nodes.map(({ node, host, http }) => [node, host, http]), buckets, defaults]);
+}
+
+function checkedRing(found: unknown): RingFacts {
+  const ring = found as RingFacts;
+  const isSound =
+    Number.isSafeInteger(ring?.partitions) &&
+    ring.partitions > 0 &&
+    typeof ring.layout?.digest === "string" &&
+    Array.isArray(ring.placements) &&
+    ring.placements.every(({ owners }) => Array.isArray(owners) && owners.every(Array.isArray));
+  if (!isSound) throw new MurmurError({ code: "bad-answer", detail: "/v1/ring did not answer with a ring" });
+  return ring;
+}
