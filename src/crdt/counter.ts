@@ -35,9 +35,9 @@ import {
   renameSeen,
   unseenItems,
 } from "./dot-store.js";
-import type { Renaming } from "./idempotency.js";
 import type { Lattice, View } from "./lattice.js";
 import type { Change, OpRefusal, Wanted } from "./operation.js";
+import type { Renaming } from "./stamp.js";
 import { type Actor, compareStamps, type Stamp } from "./stamp.js";
 import { StampPacker, StampUnpacker } from "./stamp-encoding.js";
 

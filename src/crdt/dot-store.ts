@@ -27,8 +27,8 @@ import {
   isEmptyContext,
   joinContexts,
 } from "./causal-context.js";
-import type { Renaming } from "./idempotency.js";
 import type { Change } from "./operation.js";
+import type { Renaming } from "./stamp.js";
 import { compareStamps, type Stamp } from "./stamp.js";
 import { StampPacker } from "./stamp-encoding.js";
 

@@ -1,17 +1,57 @@
 /**
  * The encoding of dot stores (dot-store.ts): items and named entries.
  *
+ *   state  | tag | table of stamps | context | its store
  *   entry  | 2 * length of the name + 1 if it remembers removals | name | removals, if any | its store
  *   items  | their number | for each: its stamp (stamp-encoding.ts), its data
  *
  * Canonical: names and dots ascend, empty entries are left out, and the context beside a store covers its dots.
  * `PartialReader` skips entries without decoding them.
  */
-import { bytesToMapKey, MalformedBytes, Reader, textOf, utf8, type Writer } from "../util/bytes.js";
+import { bytesToMapKey, MalformedBytes, Reader, textOf, utf8, Writer } from "../util/bytes.js";
 import { type Context, covers, EMPTY_CONTEXT, isEmptyContext, joinContexts } from "./causal-context.js";
-import { beyond, type Entries, type Entry } from "./dot-store.js";
+import { beyond, type Causal, type Entries, type Entry, type Stores } from "./dot-store.js";
+import type { Lattice } from "./lattice.js";
 import { compareStamps, type Stamp } from "./stamp.js";
-import type { StampPacker, StampUnpacker } from "./stamp-encoding.js";
+import { StampPacker, StampUnpacker } from "./stamp-encoding.js";
+
+/** How a type writes and reads its store. */
+interface StoreEncoding<Store> {
+  write(writer: Writer, stamps: StampPacker, store: Store): void;
+  read(reader: Reader, stamps: StampUnpacker, place: Place): Store;
+}
+
+/** `encode` and `decode` of a type whose state is a context and a dot store. `noun` names it in errors. */
+export function causalEncoding<Store>(
+  tag: number,
+  noun: string,
+  stores: Stores<Store>,
+  { write, read }: StoreEncoding<Store>,
+): Pick<Lattice<Causal<Store>>, "encode" | "decode"> {
+  return {
+    encode({ context, store }) {
+      if (isEmptyContext(context)) throw new TypeError("bottom is not encoded");
+      const stamps = new StampPacker();
+      stamps.noteContext(context);
+      stores.note(stamps, store);
+      const writer = new Writer().u8(tag);
+      stamps.writeTable(writer);
+      stamps.writeContext(writer, context);
+      write(writer, stamps, store);
+      return writer.finish();
+    },
+    decode(bytes) {
+      const reader = new Reader(bytes);
+      if (reader.u8() !== tag) throw new MalformedBytes(`not ${noun}`);
+      const stamps = new StampUnpacker(reader);
+      const context = stamps.readContext();
+      if (isEmptyContext(context)) throw new MalformedBytes(`${noun} without a context`);
+      const store = read(reader, stamps, { context, removed: EMPTY_CONTEXT });
+      stamps.end();
+      return { context, store };
+    },
+  };
+}
 
 /**
  * The name of an entry: a text as a string with one character for each byte of its UTF-8.

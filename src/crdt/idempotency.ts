@@ -20,7 +20,7 @@ import { type Context, contextOfDot, covers, joinContexts } from "./causal-conte
 import { hasMet } from "./dot-store.js";
 import type { ChangedBytes, GrowthLimits, Lattice, MergedBytes, PackedLattice } from "./lattice.js";
 import { BODY_BYTES, type Change, type ChangeId, ID_BYTES, type OpRefusal, type Wanted } from "./operation.js";
-import { compareStamps, isAmong, type Stamp } from "./stamp.js";
+import { compareStamps, isAmong, type Renaming, type Stamp } from "./stamp.js";
 import { StampPacker, StampUnpacker } from "./stamp-encoding.js";
 
 /** A change that has an id. */
@@ -41,16 +41,6 @@ type Ids = readonly NamedChange[];
 const NO_IDS: Ids = [];
 
 const NAME_BYTES = ID_BYTES + BODY_BYTES;
-
-/** A change that has more stamps than one side of a merge knew. */
-export interface Renaming {
-  /** The stamp of the change on that side; undefined: the change was not known there. */
-  readonly from: Stamp | undefined;
-  /** The earliest stamp, which counts. */
-  readonly to: Stamp;
-  /** The stamps that were not known on that side. */
-  readonly learnt: readonly Stamp[];
-}
 
 interface JoinedIds {
   /** The first of both ITSELF when the second adds nothing. */

@@ -12,9 +12,8 @@
  */
 import type { Limits } from "../config/limits.js";
 import type { Context } from "./causal-context.js";
-import type { Renaming } from "./idempotency.js";
 import type { Change, Op, OpRefusal, Wanted } from "./operation.js";
-import type { Stamp } from "./stamp.js";
+import type { Renaming, Stamp } from "./stamp.js";
 
 /** One value, as clients receive it. */
 export interface Content {

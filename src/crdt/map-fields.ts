@@ -54,7 +54,6 @@ import {
   writeEachEntry,
   writeKept,
 } from "./encoding.js";
-import type { Renaming } from "./idempotency.js";
 import type { EditMap, Op } from "./operation.js";
 import {
   areNone,
@@ -68,6 +67,7 @@ import {
   skimElement,
   writeElements,
 } from "./set.js";
+import type { Renaming } from "./stamp.js";
 import { compareStamps, type Stamp } from "./stamp.js";
 import type { StampPacker, StampUnpacker } from "./stamp-encoding.js";
 

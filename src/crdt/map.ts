@@ -6,7 +6,7 @@
  * the field survive. A map without fields is absent. Counters in maps are sums,
  * as in counter.ts, so every removal reads a quorum first.
  */
-import { MalformedBytes, NO_BYTES, Reader, utf8, Writer } from "../util/bytes.js";
+import { NO_BYTES, utf8, Writer } from "../util/bytes.js";
 import { type Context, EMPTY_CONTEXT, isEmptyContext, joinContexts, lastStampOf } from "./causal-context.js";
 import {
   addToShards,
@@ -30,7 +30,7 @@ import {
   seenShown,
   seenUnshown,
 } from "./dot-store.js";
-import { nameOf } from "./encoding.js";
+import { causalEncoding, nameOf } from "./encoding.js";
 import type { GrowthLimits, Lattice, View } from "./lattice.js";
 import {
   type Assigned,
@@ -57,7 +57,7 @@ import type { Change, EditMap, OpRefusal, Wanted } from "./operation.js";
 import { type Packing, packedCausal } from "./partial-decoding.js";
 import { type EditingElements, type Elements, editOfElements, refusalOfEdit } from "./set.js";
 import type { Stamp } from "./stamp.js";
-import { StampPacker, StampUnpacker } from "./stamp-encoding.js";
+import { StampPacker } from "./stamp-encoding.js";
 
 /** The data that an edit needs besides the fields. */
 interface Editing extends EditingElements {
@@ -265,29 +265,6 @@ function seenIn({ context, store }: FieldMap): Context {
   return joinContexts(context, removedFromFields(store));
 }
 
-function encode({ context, store }: FieldMap): Uint8Array {
-  if (isEmptyContext(context)) throw new TypeError("bottom is not encoded");
-  const stamps = new StampPacker();
-  stamps.noteContext(context);
-  maps.note(stamps, store);
-  const writer = new Writer().u8(TAG);
-  stamps.writeTable(writer);
-  stamps.writeContext(writer, context);
-  maps.write(writer, stamps, store);
-  return writer.finish();
-}
-
-function decode(bytes: Uint8Array): FieldMap {
-  const reader = new Reader(bytes);
-  if (reader.u8() !== TAG) throw new MalformedBytes("not a map");
-  const stamps = new StampUnpacker(reader);
-  const context = stamps.readContext();
-  if (isEmptyContext(context)) throw new MalformedBytes("a map without a context");
-  const store = maps.read(reader, stamps, { context, removed: EMPTY_CONTEXT }, 1);
-  stamps.end();
-  return { context, store };
-}
-
 export const map: Lattice<FieldMap> = {
   name: "map",
   tag: TAG,
@@ -307,8 +284,10 @@ export const map: Lattice<FieldMap> = {
   view,
   isDead: (state) => state !== BOTTOM && maps.isNone(state.store),
   lastStamp: (state) => lastStampOf(seenIn(state)),
-  encode,
-  decode,
+  ...causalEncoding(TAG, "a map", FIELDS, {
+    write: maps.write,
+    read: (reader, stamps, place) => maps.read(reader, stamps, place, 1),
+  }),
   rename: (state, renaming) => renameCausal(FIELDS, state, renaming),
   seenIn,
   pendingUpTo,

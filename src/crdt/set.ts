@@ -11,7 +11,7 @@
  * the actors that changed it, not with the elements that it once had. A set
  * without elements is absent.
  */
-import { MalformedBytes, Reader, utf8, Writer } from "../util/bytes.js";
+import { type Reader, utf8, type Writer } from "../util/bytes.js";
 import { type Context, EMPTY_CONTEXT, isEmptyContext, joinContexts, lastStampOf } from "./causal-context.js";
 import {
   type Causal,
@@ -34,6 +34,7 @@ import {
   seenUnshown,
 } from "./dot-store.js";
 import {
+  causalEncoding,
   nameOf,
   noteEntries,
   type PartialReader,
@@ -44,12 +45,11 @@ import {
   writeEachEntry,
   writeKept,
 } from "./encoding.js";
-import type { Renaming } from "./idempotency.js";
 import type { GrowthLimits, Lattice, View } from "./lattice.js";
 import type { Change, EditSet, OpRefusal } from "./operation.js";
 import { type Packing, packedCausal } from "./partial-decoding.js";
-import type { Stamp } from "./stamp.js";
-import { StampPacker, StampUnpacker } from "./stamp-encoding.js";
+import type { Renaming, Stamp } from "./stamp.js";
+import type { StampPacker, StampUnpacker } from "./stamp-encoding.js";
 
 /** The dots of one element. */
 type Dots = readonly Stamp[];
@@ -225,29 +225,6 @@ function seenIn({ context, store }: TextSet): Context {
   return joinContexts(context, removedFrom(store));
 }
 
-function encode({ context, store }: TextSet): Uint8Array {
-  if (isEmptyContext(context)) throw new TypeError("bottom is not encoded");
-  const stamps = new StampPacker();
-  stamps.noteContext(context);
-  noteElements(stamps, store);
-  const writer = new Writer().u8(TAG);
-  stamps.writeTable(writer);
-  stamps.writeContext(writer, context);
-  writeElements(writer, stamps, store);
-  return writer.finish();
-}
-
-function decode(bytes: Uint8Array): TextSet {
-  const reader = new Reader(bytes);
-  if (reader.u8() !== TAG) throw new MalformedBytes("not a set");
-  const stamps = new StampUnpacker(reader);
-  const context = stamps.readContext();
-  if (isEmptyContext(context)) throw new MalformedBytes("a set without a context");
-  const store = readElements(reader, stamps, { context, removed: EMPTY_CONTEXT });
-  stamps.end();
-  return { context, store };
-}
-
 export const set: Lattice<TextSet> = {
   name: "set",
   tag: TAG,
@@ -265,8 +242,7 @@ export const set: Lattice<TextSet> = {
   view,
   isDead: (state) => state !== BOTTOM && areNone(state.store),
   lastStamp: (state) => lastStampOf(seenIn(state)),
-  encode,
-  decode,
+  ...causalEncoding(TAG, "a set", ELEMENTS, { write: writeElements, read: readElements }),
   rename: (state, renaming) => renameCausal(ELEMENTS, state, renaming),
   seenIn,
   packed: packedCausal(PACKING, { refusal, mutate }),

@@ -12,7 +12,7 @@
  * Expiry is decided at the time of a read. Expired values are not shown, and any write supersedes them. Otherwise
  * clients that write without reading would fill the key with values that nobody sees.
  */
-import { compareBytes, MalformedBytes, Reader, textOf, utf8, Writer } from "../util/bytes.js";
+import { compareBytes, MalformedBytes, type Reader, textOf, utf8, Writer } from "../util/bytes.js";
 import {
   type Context,
   contextOfDot,
@@ -33,11 +33,10 @@ import {
   seenUnshown,
   unseenItems,
 } from "./dot-store.js";
-import { readKept, writeKept } from "./encoding.js";
+import { causalEncoding, readKept, writeKept } from "./encoding.js";
 import type { GrowthLimits, Lattice, View } from "./lattice.js";
 import type { Change, OpRefusal, Put } from "./operation.js";
 import type { Stamp } from "./stamp.js";
-import { StampPacker, StampUnpacker } from "./stamp-encoding.js";
 
 /** A value under the dot of its write. */
 interface Sibling extends Stamp {
@@ -126,30 +125,6 @@ function contentOf({ contentType, value, expiresAtMs }: Sibling): Uint8Array {
   return writer.short(utf8(contentType)).varint(value.length).raw(value).finish();
 }
 
-function encode(state: Siblings): Uint8Array {
-  const { context, store } = state;
-  if (isEmptyContext(context)) throw new TypeError("bottom is not encoded");
-  const stamps = new StampPacker();
-  stamps.noteContext(context);
-  VALUES.note(stamps, store);
-  const writer = new Writer().u8(TAG);
-  stamps.writeTable(writer);
-  stamps.writeContext(writer, context);
-  writeKept(writer, stamps, store, (sibling) => writer.raw(contentOf(sibling)));
-  return writer.finish();
-}
-
-function decode(bytes: Uint8Array): Siblings {
-  const reader = new Reader(bytes);
-  if (reader.u8() !== TAG) throw new MalformedBytes("not siblings");
-  const stamps = new StampUnpacker(reader);
-  const context = stamps.readContext();
-  const place = { context, removed: EMPTY_CONTEXT };
-  const store = readKept(reader, stamps, place, (dot) => readSibling(reader, dot));
-  stamps.end();
-  return { context, store };
-}
-
 function readSibling(reader: Reader, { timeUs, actor }: Stamp): Sibling {
   const expiry = reader.u8();
   if (expiry !== NEVER_EXPIRES && expiry !== EXPIRES) throw new MalformedBytes("not a sibling");
@@ -174,8 +149,10 @@ export const siblings: Lattice<Siblings> = {
   view,
   isDead: (state, nowMs) => state !== BOTTOM && !state.store.some((sibling) => isAlive(sibling, nowMs)),
   lastStamp: ({ context }) => lastStampOf(context),
-  encode,
-  decode,
+  ...causalEncoding(TAG, "siblings", VALUES, {
+    write: (writer, stamps, store) => writeKept(writer, stamps, store, (sibling) => writer.raw(contentOf(sibling))),
+    read: (reader, stamps, place) => readKept(reader, stamps, place, (dot) => readSibling(reader, dot)),
+  }),
   rename: (state, renaming) => renameCausal(VALUES, state, renaming),
   seenIn: ({ context }) => context,
 };

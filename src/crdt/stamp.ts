@@ -49,3 +49,13 @@ export function writeStamp(writer: Writer, stamp: Stamp): void {
 export function readStamp(reader: Reader): Stamp {
   return { timeUs: reader.u53(), actor: reader.u64() };
 }
+
+/** A change that has more stamps than one side of a merge knew; see idempotency.ts. */
+export interface Renaming {
+  /** The stamp of the change on that side; undefined: the change was not known there. */
+  readonly from: Stamp | undefined;
+  /** The earliest stamp, which counts. */
+  readonly to: Stamp;
+  /** The stamps that were not known on that side. */
+  readonly learnt: readonly Stamp[];
+}
