@@ -10,7 +10,7 @@ import type { NodeId } from "../ports.js";
 import type { Propose, ProposeReply } from "../rpc/agreement-messages.js";
 import { bytesToMapKey } from "../util/bytes.js";
 import type { Waiting } from "./agreed-change.js";
-import { type Promised, type ProposalParts, ProposedStep } from "./proposal.js";
+import { type Promised, type ProposalParts, ProposedStep } from "./proposer.js";
 
 /** Requests that may wait, of all cells together. */
 const OPEN_MAX = 10_000;

@@ -20,6 +20,7 @@ import type {
   ProposeReply,
 } from "../rpc/agreement-messages.js";
 import type { Refused } from "../rpc/messages.js";
+import { RequestTime } from "../util/request-time.js";
 import type { AgreedCells } from "./agreed-cells.js";
 import {
   type CoordinatorParts,
@@ -35,7 +36,7 @@ import {
   type WriteOutcome,
   type WriteRequest,
 } from "./coordinator.js";
-import { latestOf, reasonOf } from "./proposal.js";
+import { latestOf, reasonOf } from "./proposer.js";
 import { type Owner, type Plan, planFor, quorumOf } from "./quorum.js";
 import { QuorumRequest, ReplicaCalls } from "./quorum-request.js";
 
@@ -70,73 +71,58 @@ const READING: AgreedRequest = {
 };
 
 /** A linearizable read. The plan needs at least a majority of all owners. */
-export class AgreedRead {
+export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
   private readonly answers: AgreementAnswer[] = [];
-  /** Why owners could not answer. */
-  private readonly reasons: string[] = [];
-  private readonly quorumRequest: QuorumRequest;
-  private readonly calls: ReplicaCalls;
+  private readonly reasons = new Map<NodeId, string>();
 
   constructor(
-    private readonly parts: CoordinatorParts,
-    private readonly request: Pick<ReadRequest, "bucket" | "level" | "deadlineMs" | "hedge">,
+    parts: CoordinatorParts,
+    request: Pick<ReadRequest, "level" | "deadlineMs" | "hedge">,
     private readonly place: Place,
-    private readonly plan: Plan,
-    private readonly done: (outcome: ReadOutcome) => void,
+    plan: Plan,
+    done: (outcome: ReadOutcome) => void,
   ) {
-    this.quorumRequest = new QuorumRequest(parts, request, plan, {
-      askOwner: (node, role) => this.askOwner(node, role),
-      onDeadline: () => this.fail("timeout"),
-    });
-    this.calls = this.quorumRequest.calls;
+    super(parts, request, plan, { kind: "prepare", rows: [{ row: place.row, ballot: undefined }] }, done);
   }
 
-  begin(): void {
-    this.quorumRequest.askFirst();
-  }
-
-  private askOwner(node: NodeId, role: "first" | "hedge"): void {
-    const rows = [{ row: this.place.row, ballot: undefined }];
-    this.calls.ask(node, role, { kind: "prepare", rows }, (reply) => this.onReply(node, reply));
-  }
-
-  private onReply(node: NodeId, reply: AgreementReply | Refused | undefined): void {
-    // No reply: `onDeadline` reports this replica as late.
-    if (reply === undefined || this.calls.isFinished) return;
+  protected onReply(node: NodeId, reply: AgreementReply | Refused): void {
+    if (this.calls.isFinished) return;
     const answer = reply.kind === "agreement-reply" ? reply.answers[0] : undefined;
     if (answer?.status === "ok") {
       this.answers.push(answer);
-      if (this.answers.length === this.plan.required) this.decide();
       return;
     }
     this.calls.note(node, "failed");
-    this.reasons.push(`${node} ${reasonOf(answer, reply)}`);
-    this.quorumRequest.onUncounted(node, reply);
-    if (!this.quorumRequest.canSucceed) this.fail(this.quorumRequest.failedKind);
+    this.reasons.set(node, reasonOf(answer, reply));
+    this.onUncounted(node, reply);
   }
 
-  private decide(): void {
-    const { remainingMs } = this.calls;
-    this.quorumRequest.finish(true);
+  protected received(): number {
+    return this.answers.length;
+  }
+
+  protected override reasonOf(node: NodeId): string {
+    return this.reasons.get(node) as string;
+  }
+
+  protected answer(): void {
     const { current, isDecided } = latestOf(this.answers, quorumOf(this.place.owners.length));
-    if (isDecided) return this.answer(current);
+    if (isDecided) return this.answerWith(current);
     this.parts.meter.count("murmur_agreement_reads_settled_total");
-    const order = { wanted: READING, version: NO_VERSION, level: this.request.level, deadlineMs: remainingMs };
+    const order = {
+      wanted: READING,
+      version: NO_VERSION,
+      level: this.request.level,
+      deadlineMs: this.calls.remainingMs,
+    };
     new HandedChange(this.parts, this.place, order, (end) => {
       if ("failure" in end) this.done({ ok: false, failure: { ...end.failure, mayHaveApplied: false } });
-      else this.answer(end.state);
+      else this.answerWith(end.state);
     }).begin();
   }
 
-  private answer(state: Agreed | undefined): void {
-    const view = agreed.view(state, 0);
-    this.done({ ok: true, view, replicas: this.calls.report(), repaired: [] });
-  }
-
-  private fail(kind: FailureKind): void {
-    const failure = this.quorumRequest.fail(kind, this.answers.length);
-    const reasons = `too many owners could not answer: ${this.reasons.join(", ")}`;
-    this.done({ ok: false, failure: kind === "timeout" ? failure : { ...failure, detail: reasons } });
+  private answerWith(state: Agreed | undefined): void {
+    this.done({ ok: true, view: agreed.view(state, 0), replicas: this.calls.report(), repaired: [] });
   }
 }
 
@@ -313,7 +299,7 @@ function levelRefusal(parts: CoordinatorParts, { level }: WriteRequest, owners: 
 }
 
 class AgreedWrite {
-  private readonly startedMs: number;
+  private readonly time: RequestTime;
   private tries = 0;
 
   constructor(
@@ -323,7 +309,7 @@ class AgreedWrite {
     private readonly wanted: AgreedRequest,
     private readonly done: (outcome: WriteOutcome) => void,
   ) {
-    this.startedMs = parts.clock.nowMs();
+    this.time = new RequestTime(parts.clock, request.deadlineMs);
   }
 
   /**
@@ -338,7 +324,12 @@ class AgreedWrite {
   }
 
   private readPresent(onState: (state: Agreed | undefined) => void): void {
-    const order = { wanted: READING, version: NO_VERSION, level: this.request.level, deadlineMs: this.remainingMs };
+    const order = {
+      wanted: READING,
+      version: NO_VERSION,
+      level: this.request.level,
+      deadlineMs: this.time.remainingMs,
+    };
     new HandedChange(this.parts, this.place, order, (end) => {
       if ("failure" in end) this.done({ ok: false, failure: end.failure });
       else onState(end.state);
@@ -349,7 +340,7 @@ class AgreedWrite {
     this.tries++;
     this.parts.hybridClock.tick(aboveUs, (version) => {
       if (version === undefined) return this.fail("disk-full", "this node cannot stamp, because its disk is full");
-      const order = { wanted: this.wanted, version, level: this.request.level, deadlineMs: this.remainingMs };
+      const order = { wanted: this.wanted, version, level: this.request.level, deadlineMs: this.time.remainingMs };
       new HandedChange(this.parts, this.place, order, (end, calls) => {
         if ("failure" in end) this.done({ ok: false, failure: end.failure });
         else this.onDecided(end, calls);
@@ -375,10 +366,6 @@ class AgreedWrite {
   private fail(kind: FailureKind, detail: string, mayHaveApplied = false): void {
     const failure = failureBeforeSending(kind, this.request.level, detail);
     this.done({ ok: false, failure: { ...failure, mayHaveApplied } });
-  }
-
-  private get remainingMs(): number {
-    return Math.max(1, this.request.deadlineMs - (this.parts.clock.nowMs() - this.startedMs));
   }
 }
 

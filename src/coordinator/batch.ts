@@ -12,6 +12,8 @@
 import { isEmptyContext } from "../crdt/causal-context.js";
 import { assert } from "../util/assert.js";
 import { bytesToMapKey } from "../util/bytes.js";
+import { ExactSum } from "../util/exact-sum.js";
+import { timeLeftMs } from "../util/request-time.js";
 import {
   type CoordinatorParts,
   failureBeforeSending,
@@ -33,43 +35,38 @@ export interface BatchWrite {
 interface Sum {
   readonly first: WriteRequest;
   readonly items: number[];
-  by: number;
-  /** The sum of the amounts without their signs. While this is a safe integer, every partial sum is exact. */
-  size: number;
+  readonly amount: ExactSum;
 }
 
 /**
- * The writes of a batch, with one write for all increments of a counter, in the order of their first items.
- *
- * As in coalesced-increments.ts, an increment with an id or a context is a write of its own. So are an increment of a row's
- * cell, and one that would take the sum beyond the safe integers.
+ * The writes of a batch, with one write for all increments of a counter, in the order of their first items. An increment
+ * that would take the sum beyond the safe integers begins another one.
  */
 export function batchWrites(writes: readonly WriteRequest[]): BatchWrite[] {
   const all: Sum[] = [];
   const sums = new OpenSums();
   for (const [index, request] of writes.entries()) {
-    const by = mayBeSummed(request) ? request.op.by : undefined;
-    const open = by === undefined ? undefined : sums.of(request);
-    if (by !== undefined && open !== undefined && Number.isSafeInteger(open.size + Math.abs(by))) {
-      open.items.push(index);
-      open.by += by;
-      open.size += Math.abs(by);
-      continue;
+    const by = amountToSum(request);
+    let sum = by === undefined ? undefined : sums.of(request);
+    if (by === undefined || !sum?.amount.fits(by)) {
+      sum = { first: request, items: [], amount: new ExactSum() };
+      all.push(sum);
+      if (by !== undefined) sums.open(sum);
     }
-    const begun: Sum = { first: request, items: [index], by: by ?? 0, size: Math.abs(by ?? 0) };
-    all.push(begun);
-    if (by !== undefined) sums.open(begun);
+    sum.items.push(index);
+    sum.amount.add(by ?? 0);
   }
-  return all.map(({ first, items, by }) => {
-    return { request: items.length === 1 ? first : { ...first, op: { kind: "add", by } }, items };
+  return all.map(({ first, items, amount }) => {
+    return { request: items.length === 1 ? first : { ...first, op: { kind: "add", by: amount.total } }, items };
   });
 }
 
-type Increment = WriteRequest & { readonly op: { readonly kind: "add" } };
-
-function mayBeSummed(request: WriteRequest): request is Increment {
-  const { op, id, sort, context } = request;
-  return op.kind === "add" && id === undefined && sort === undefined && isEmptyContext(context);
+/**
+ * The amount of an increment that may be summed with others; undefined for any other write. An owner keeps the id of an
+ * increment and stamps it above its context, so those are never summed. Nor are those of a row's cells.
+ */
+export function amountToSum({ op, id, sort, context }: WriteRequest): number | undefined {
+  return op.kind === "add" && id === undefined && sort === undefined && isEmptyContext(context) ? op.by : undefined;
 }
 
 /** The sums to which increments can still be added, by counter. */
@@ -239,8 +236,6 @@ class BatchRun {
   }
 
   private remainingMs({ deadlineMs }: { deadlineMs: number }): number {
-    return Math.max(LEAST_DEADLINE_MS, deadlineMs - (this.parts.clock.nowMs() - this.startedMs));
+    return timeLeftMs(deadlineMs, this.parts.clock.nowMs() - this.startedMs);
   }
 }
-
-const LEAST_DEADLINE_MS = 1;

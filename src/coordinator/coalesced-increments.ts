@@ -12,14 +12,15 @@
  * - An increment waits for at most half of its deadline; if needed, the whole window ends sooner.
  * - Each increment gets the outcome of its sum, but within its own deadline. If a sum is refused as too large, every
  *   increment is written by itself, so that none fails because of another.
- * - Increments with an id or a context are never summed: an owner keeps the id, and stamps the write above the context.
+ * - Increments with an id or a context are never summed (`amountToSum`).
  * - The memory for waiting increments is bounded (`incrementBytesMax`). When it is full, increments are refused.
  */
 
-import { isEmptyContext } from "../crdt/causal-context.js";
 import type { Cancel } from "../ports.js";
 import { bytesToMapKey } from "../util/bytes.js";
-import { together } from "./batch.js";
+import { ExactSum } from "../util/exact-sum.js";
+import { timeLeftMs } from "../util/request-time.js";
+import { amountToSum, together } from "./batch.js";
 import type { WriteOutcome, WriteRequest } from "./coordinator.js";
 import { type CoordinatorParts, failureBeforeSending, hereOf, locate } from "./coordinator.js";
 import { planFor } from "./quorum.js";
@@ -28,10 +29,7 @@ import { write } from "./write.js";
 type OnWritten = (outcome: WriteOutcome) => void;
 
 export interface IncrementsHost {
-  /** For sums, which are written together. */
   readonly parts: CoordinatorParts;
-  /** For all other writes. */
-  readonly alone: CoordinatorParts;
   /** How long increments of a bucket wait for others; undefined: they do not wait. */
   windowMsOf(bucket: string): number | undefined;
 }
@@ -46,9 +44,7 @@ interface Increment {
 /** Increments of one key at one level. */
 interface Sum {
   readonly name: string;
-  by: number;
-  /** The sum of the amounts without their signs. While this is a safe integer, every partial sum is exact. */
-  size: number;
+  readonly amount: ExactSum;
   /** When it is written at the latest, even if other sums of the counter are still being written. */
   goesByMs: number;
   readonly increments: Increment[];
@@ -67,7 +63,6 @@ const INCREMENT_BYTES = 256;
 const WAIT_SHARE = 0.5;
 /** The number of windows that an increment may wait, if that is less. */
 const WAIT_WINDOWS_MAX = 20;
-const LEAST_DEADLINE_MS = 1;
 
 export class CoalescedIncrements {
   /** Open windows by their length: a cluster file has only a few different ones. */
@@ -79,18 +74,13 @@ export class CoalescedIncrements {
 
   constructor(private readonly host: IncrementsHost) {}
 
-  /** Writes one key, if possible as part of a sum; `done` is called exactly once. */
-  write(request: WriteRequest, done: OnWritten): void {
-    if (!this.take(request, done)) write(this.host.alone, request, done);
-  }
-
   /** Takes an increment that can be summed, and `done` is called exactly once; false for every other write. */
   take(request: WriteRequest, done: OnWritten): boolean {
-    const { bucket, op, context, id } = request;
-    const windowMs = op.kind === "add" ? this.host.windowMsOf(bucket) : undefined;
-    if (windowMs === undefined || id !== undefined || !isEmptyContext(context)) return false;
+    const by = amountToSum(request);
+    const windowMs = by === undefined ? undefined : this.host.windowMsOf(request.bucket);
+    if (by === undefined || windowMs === undefined) return false;
     const refusal = this.refusal(request);
-    if (refusal === undefined) this.join(windowMs, request, done);
+    if (refusal === undefined) this.join(windowMs, request, by, done);
     else done(refusal);
     return true;
   }
@@ -118,28 +108,27 @@ export class CoalescedIncrements {
     return unsent({ kind: "overloaded", detail })(request);
   }
 
-  private join(windowMs: number, request: WriteRequest, done: OnWritten): void {
+  private join(windowMs: number, request: WriteRequest, by: number, done: OnWritten): void {
     const nowMs = this.host.parts.clock.nowMs();
     const patienceMs = request.deadlineMs * WAIT_SHARE;
     const { sums } = this.windowFor(windowMs, nowMs + Math.min(windowMs, patienceMs), nowMs);
-    const sum = this.sumIn(sums, request);
-    sum.by += amountOf(request);
-    sum.size += Math.abs(amountOf(request));
+    const sum = this.sumIn(sums, request, by);
+    sum.amount.add(by);
     sum.goesByMs = Math.min(sum.goesByMs, nowMs + Math.min(windowMs * WAIT_WINDOWS_MAX, patienceMs));
     sum.increments.push({ request, untilMs: nowMs + request.deadlineMs, done });
     this.usedBytes += bytesOf(request);
   }
 
   /** The sum that this increment joins. If it could not be added exactly, a new one begins. */
-  private sumIn(sums: Window["sums"], request: WriteRequest): Sum {
+  private sumIn(sums: Window["sums"], request: WriteRequest, by: number): Sum {
     const name = nameOfSum(request);
     const known = sums.get(name);
-    if (known !== undefined && Number.isSafeInteger(known.size + Math.abs(amountOf(request)))) {
+    if (known?.amount.fits(by)) {
       this.host.parts.meter.count("murmur_increments_coalesced_total");
       return known;
     }
     if (known !== undefined) this.writeSum(this.host.parts, known);
-    const sum = { name, by: 0, size: 0, goesByMs: Number.POSITIVE_INFINITY, increments: [] };
+    const sum = { name, amount: new ExactSum(), goesByMs: Number.POSITIVE_INFINITY, increments: [] };
     sums.set(name, sum);
     return sum;
   }
@@ -180,14 +169,14 @@ export class CoalescedIncrements {
     if (end < sums.length) parts.clock.after(0, () => this.writeSlice(sums, end));
   }
 
-  private writeSum(parts: CoordinatorParts, { name, by, increments }: Sum): void {
+  private writeSum(parts: CoordinatorParts, { name, amount, increments }: Sum): void {
     const nowMs = parts.clock.nowMs();
     const [first] = increments as [Increment];
     const untilMs = increments.reduce((latestMs, each) => Math.max(latestMs, each.untilMs), 0);
-    const deadlineMs = Math.max(LEAST_DEADLINE_MS, untilMs - nowMs);
+    const deadlineMs = timeLeftMs(untilMs, nowMs);
     const cancel = this.watch(increments, untilMs, nowMs);
     this.underWay.set(name, (this.underWay.get(name) ?? 0) + 1);
-    write(parts, { ...first.request, op: { kind: "add", by }, deadlineMs }, (outcome) => {
+    write(parts, { ...first.request, op: { kind: "add", by: amount.total }, deadlineMs }, (outcome) => {
       cancel();
       this.onWritten(name);
       const isTooLarge = !outcome.ok && outcome.failure.kind === "out-of-range" && increments.length > 1;
@@ -207,7 +196,7 @@ export class CoalescedIncrements {
     const shared = together(parts);
     for (const increment of increments) {
       if (increment.done === undefined) continue;
-      const deadlineMs = Math.max(LEAST_DEADLINE_MS, increment.untilMs - parts.clock.nowMs());
+      const deadlineMs = timeLeftMs(increment.untilMs, parts.clock.nowMs());
       write(shared, { ...increment.request, deadlineMs }, (outcome) => this.finish([increment], () => outcome));
     }
   }
@@ -252,10 +241,6 @@ const STOPPING = {
 
 function unsent({ kind, detail }: { readonly kind: "unavailable" | "overloaded"; readonly detail: string }) {
   return ({ level }: WriteRequest): WriteOutcome => ({ ok: false, failure: failureBeforeSending(kind, level, detail) });
-}
-
-function amountOf({ op }: WriteRequest): number {
-  return op.kind === "add" ? op.by : 0;
 }
 
 function bytesOf({ key }: WriteRequest): number {

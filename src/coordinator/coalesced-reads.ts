@@ -15,6 +15,7 @@ import { hedgePolicyText } from "../config/hedge-policy.js";
 import type { Limits } from "../config/limits.js";
 import type { Clock, Meter } from "../ports.js";
 import { bytesToMapKey } from "../util/bytes.js";
+import { timeLeftMs } from "../util/request-time.js";
 import { TransientMap } from "../util/transient-map.js";
 import type { ReadOutcome, ReadRequest } from "./coordinator.js";
 import { type HotKeys, nameOf } from "./hot-keys.js";
@@ -87,7 +88,7 @@ export class CoalescedReads {
     const { request, waiting, waitingSinceMs } = shared;
     shared.waiting = [];
     const waitedMs = this.host.clock.nowMs() - waitingSinceMs;
-    this.start(name, shared, { ...request, deadlineMs: Math.max(1, request.deadlineMs - waitedMs) }, waiting);
+    this.start(name, shared, { ...request, deadlineMs: timeLeftMs(request.deadlineMs, waitedMs) }, waiting);
   }
 
   private start(name: string, shared: Shared, request: ReadRequest, sharers: readonly OnOutcome[]): void {

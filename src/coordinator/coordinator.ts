@@ -23,7 +23,6 @@ import type { Call } from "../rpc/rpc.js";
 import { NO_BYTES } from "../util/bytes.js";
 import { tokenOf } from "../util/hash.js";
 import type { TokenBucket } from "../util/token-bucket.js";
-import type { PendingHintBytes } from "./hinted-handoff.js";
 import type { LostUpdates } from "./lost-updates.js";
 import type { Here, NoPlan, Owner, Plan } from "./quorum.js";
 import type { Attempt } from "./repeated-write.js";
@@ -48,7 +47,8 @@ export interface CoordinatorParts {
   readonly latencies: Latencies;
   /** Pays for hedged requests: it keeps the extra load to a few percent (Dean and Barroso 2013). */
   readonly budget: TokenBucket;
-  readonly pendingHintBytes: PendingHintBytes;
+  /** See hinted-handoff.ts. */
+  readonly pendingHintBytes: { enter(bytes: number): boolean; leave(bytes: number): void };
   readonly lostUpdates: LostUpdates;
   readonly ring: Ring;
   readonly latticeOf: (bucket: string) => AnyLattice;
@@ -278,6 +278,11 @@ export interface Failure {
   readonly context?: Context | undefined;
 }
 
+export interface Failed {
+  readonly ok: false;
+  readonly failure: Failure;
+}
+
 export type ReadOutcome =
   | {
       readonly ok: true;
@@ -286,7 +291,7 @@ export type ReadOutcome =
       /** Owners that were sent the merged state because they were behind. */
       readonly repaired: readonly NodeId[];
     }
-  | { readonly ok: false; readonly failure: Failure };
+  | Failed;
 
 export type WriteOutcome =
   | {
@@ -296,4 +301,4 @@ export type WriteOutcome =
       readonly view?: View;
       readonly replicas: readonly ReplicaCall[];
     }
-  | { readonly ok: false; readonly failure: Failure };
+  | Failed;

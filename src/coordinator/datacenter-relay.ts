@@ -19,6 +19,7 @@ import type { Cancel, Clock, Meter, NodeId } from "../ports.js";
 import type { Entry, Merge, MergeReply, Refused, Request } from "../rpc/messages.js";
 import type { Call, Rpc } from "../rpc/rpc.js";
 import { Quantiles } from "../util/quantile.js";
+import { RequestTime } from "../util/request-time.js";
 import { below, type Random } from "../util/seeded-random.js";
 import { TokenBucket } from "../util/token-bucket.js";
 
@@ -56,8 +57,6 @@ interface Delivery {
   isForwarded: boolean;
 }
 
-const LEAST_TIMEOUT_MS = 1;
-
 /**
  * One write on its way through a relay, until every owner has answered or its time is over.
  *
@@ -65,7 +64,7 @@ const LEAST_TIMEOUT_MS = 1;
  * It is silent only if neither path brought an answer.
  */
 class RelayedWrite {
-  private readonly startedMs: number;
+  private readonly time: RequestTime;
   private readonly deliveries: readonly Delivery[];
   private unanswered: number;
   private cancelPatience: Cancel = () => {};
@@ -79,7 +78,7 @@ class RelayedWrite {
     /** How long an answer may take before it is late. */
     private readonly patienceMs: number,
   ) {
-    this.startedMs = host.clock.nowMs();
+    this.time = new RequestTime(host.clock, timeoutMs);
     this.deliveries = calls.map((call) => ({ call, openPaths: 1, isAnswered: false, isForwarded: false }));
     this.unanswered = calls.length;
   }
@@ -121,13 +120,13 @@ class RelayedWrite {
    * slow, and a second message makes that worse: then it is paid from the budget.
    */
   private askOthers(reason: "late" | "refused", isFree: boolean): void {
-    const { budget, clock, meter, rpc } = this.host;
+    const { budget, meter, rpc } = this.host;
     this.cancelPatience();
     const missing = this.deliveries.filter(
       ({ call, isAnswered }) => !isAnswered && call.to !== this.relay && (isFree || budget.spend()),
     );
     if (missing.length > 0) meter.count("murmur_relay_fallbacks_total", { reason });
-    const remainingMs = Math.max(LEAST_TIMEOUT_MS, this.timeoutMs - (clock.nowMs() - this.startedMs));
+    const { remainingMs } = this.time;
     for (const delivery of missing) {
       delivery.openPaths++;
       rpc.call(delivery.call.to, delivery.call.merge, remainingMs, (reply) => {
@@ -155,7 +154,7 @@ class RelayedWrite {
 
   private learn(reply: Reply): void {
     const nowMs = this.host.clock.nowMs();
-    const ageMs = nowMs - this.startedMs;
+    const ageMs = this.time.elapsedMs;
     if (reply === undefined) this.host.quantiles.recordCensored(ageMs, nowMs);
     else if (reply.kind === "merge-reply") this.host.quantiles.record(ageMs, nowMs);
   }

@@ -26,19 +26,21 @@ import {
 } from "../replica/rows.js";
 import type { Refused, ScanPage, ScanReply } from "../rpc/messages.js";
 import { bytesToMapKey, compareBytes, equalBytes, NO_BYTES } from "../util/bytes.js";
+import { each } from "../util/each.js";
+import { RequestTime } from "../util/request-time.js";
 import { batch, type TogetherParts, together } from "./batch.js";
 import {
   type CoordinatorParts,
+  type Failed,
   type Failure,
-  type FailureKind,
   failureBeforeSending,
   hereOf,
   ownersAt,
   type ReadOutcome,
   refusalOf,
 } from "./coordinator.js";
-import { countedAnswers, type Group, type Plan, planFor } from "./quorum.js";
-import { QuorumRequest, type ReplicaCalls, RequestTime } from "./quorum-request.js";
+import { countedAnswers, planFor } from "./quorum.js";
+import { QuorumRequest } from "./quorum-request.js";
 
 interface ScanRequest {
   readonly bucket: string;
@@ -65,7 +67,12 @@ interface JoinedPage {
   readonly rowsSeen: number;
 }
 
-type ScanOutcome = { readonly ok: true; readonly page: JoinedPage } | { readonly ok: false; readonly failure: Failure };
+interface Scanned {
+  readonly ok: true;
+  readonly page: JoinedPage;
+}
+
+type ScanOutcome = Scanned | Failed;
 
 /**
  * Scans one page of a bucket's keys in one partition, at a level; `done` is called exactly once.
@@ -74,63 +81,28 @@ type ScanOutcome = { readonly ok: true; readonly page: JoinedPage } | { readonly
  * would find the same.
  */
 function scan(parts: CoordinatorParts, request: ScanRequest, done: (outcome: ScanOutcome) => void): void {
-  const plan = planFor(request.level, ownersAt(parts, request.position), hereOf(parts));
-  if (plan.ok) new ScanPath(parts, request, plan, done).askFirst();
+  const { bucket, keysMax, position } = request;
+  const plan = planFor(request.level, ownersAt(parts, position), hereOf(parts));
+  if (plan.ok)
+    new ScanPath(parts, request, plan, { kind: "scan", bucket, keysMax, positions: [position] }, done).begin();
   else done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
 }
 
-class ScanPath {
-  private readonly quorumRequest: QuorumRequest;
-  private readonly calls: ReplicaCalls;
+class ScanPath extends QuorumRequest<"scan", Scanned> {
   private readonly pages = new Map<NodeId, ScanPage>();
 
-  constructor(
-    parts: CoordinatorParts,
-    private readonly request: ScanRequest,
-    private readonly plan: Plan,
-    private readonly done: (outcome: ScanOutcome) => void,
-  ) {
-    this.quorumRequest = new QuorumRequest(parts, request, plan, {
-      askOwner: (node, role) => this.askOwner(node, role),
-      onDeadline: () => this.fail("timeout"),
-    });
-    this.calls = this.quorumRequest.calls;
-  }
-
-  askFirst(): void {
-    this.quorumRequest.askFirst();
-  }
-
-  private askOwner(node: NodeId, role: "first" | "hedge"): void {
-    const { bucket, keysMax, position } = this.request;
-    this.calls.ask(node, role, { kind: "scan", bucket, keysMax, positions: [position] }, (reply) =>
-      this.onAnswer(node, reply),
-    );
-  }
-
-  private onAnswer(node: NodeId, reply: ScanReply | Refused | undefined): void {
-    if (reply === undefined) return;
+  protected onReply(node: NodeId, reply: ScanReply | Refused): void {
     const page = reply.kind === "scan-reply" ? reply.pages[0] : undefined;
     if (page?.isReady) this.pages.set(node, page);
-    else this.quorumRequest.onUncounted(node, reply);
-    if (this.calls.isFinished) return;
-    const { groups } = this.plan;
-    if (groups.every((group) => this.countPages(group) >= group.needed)) this.answer();
-    else if (!this.quorumRequest.canSucceed) this.fail(this.quorumRequest.failedKind);
+    else this.onUncounted(node, reply);
   }
 
-  private countPages(group: Group): number {
-    return group.owners.filter(({ node }) => this.pages.has(node)).length;
+  protected received(): number {
+    return countedAnswers(this.plan.groups, ({ owners }) => owners.filter(({ node }) => this.pages.has(node)).length);
   }
 
-  private answer(): void {
-    this.quorumRequest.finish(true);
+  protected answer(): void {
     this.done({ ok: true, page: joinPages([...this.pages.values()]) });
-  }
-
-  private fail(kind: FailureKind): void {
-    const received = countedAnswers(this.plan.groups, (group) => this.countPages(group));
-    this.done({ ok: false, failure: this.quorumRequest.fail(kind, received) });
   }
 }
 
@@ -138,10 +110,7 @@ class ScanPath {
 export function joinPages(pages: readonly ScanPage[]): JoinedPage {
   const next = pages
     .map((page) => page.next)
-    .reduce(
-      (least, each) => (least === undefined || (each && compareBytes(each, least) < 0) ? each : least),
-      undefined,
-    );
+    .reduce((least, end) => (least === undefined || (end && compareBytes(end, least) < 0) ? end : least), undefined);
   const answers = new Map<string, { row: Uint8Array; digest: Uint8Array | undefined; count: number }>();
   for (const { row, digest } of pages.flatMap((page) => page.keys)) {
     if (next !== undefined && compareBytes(row, next) >= 0) continue;
@@ -176,8 +145,7 @@ export interface ListRequest {
 
 export type ListOutcome =
   /** A page may have fewer keys than asked for, even none. Only a page without `next` is the last one. */
-  | { readonly ok: true; readonly keys: readonly Uint8Array[]; readonly next: ListPosition | undefined }
-  | { readonly ok: false; readonly failure: Failure };
+  { readonly ok: true; readonly keys: readonly Uint8Array[]; readonly next: ListPosition | undefined } | Failed;
 
 /** Lists one page; `done` is called exactly once. */
 export function list(parts: CoordinatorParts, request: ListRequest, done: (outcome: ListOutcome) => void): void {
@@ -226,16 +194,10 @@ class ListPath {
     const positions = this.positionsFrom(cursor);
     const share = Math.ceil((2 * this.wanted) / positions.length) + SPARE_KEYS;
     const keysMax = Math.min(this.wanted, share);
-    const outcomes: ScanOutcome[] = new Array(positions.length);
-    let left = positions.length;
-    for (const [index, position] of positions.entries()) {
-      const { bucket, level, hedge } = this.request;
-      scan(this.parts, { bucket, level, hedge, position, keysMax, deadlineMs: this.time.remainingMs }, (outcome) => {
-        outcomes[index] = outcome;
-        left--;
-        if (left === 0) this.onWave(positions, outcomes);
-      });
-    }
+    const { bucket, level, hedge } = this.request;
+    const scanFrom = (position: Uint8Array, done: (outcome: ScanOutcome) => void) =>
+      scan(this.parts, { bucket, level, hedge, position, keysMax, deadlineMs: this.time.remainingMs }, done);
+    each(positions, scanFrom, (outcomes) => this.onWave(positions, outcomes));
   }
 
   /** Takes the pages in order, up to the first one that is cut or has failed. */

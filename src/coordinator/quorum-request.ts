@@ -11,24 +11,18 @@ import type { Cancel, Clock, NodeId } from "../ports.js";
 import { isOverload, type KeepHint, type OnReply, type Reply, type Request, type RequestOf } from "../rpc/messages.js";
 import type { Call, Recall } from "../rpc/rpc.js";
 import { assert } from "../util/assert.js";
-import type { CoordinatorParts, Failure, FailureKind, ReadRequest, ReplicaCall } from "./coordinator.js";
+import { RequestTime } from "../util/request-time.js";
+import type { CoordinatorParts, Failed, FailureKind, ReadRequest, ReplicaCall } from "./coordinator.js";
 import type { Group, Owner, Plan } from "./quorum.js";
 
-interface QuorumRequestHost {
-  /** Sends the request to this owner. */
-  askOwner(node: NodeId, role: "first" | "hedge"): void;
-  /** Called once, unless `finish` comes first. */
-  onDeadline(): void;
-}
-
 /**
- * A request to the owners that a plan names.
+ * A question to the owners that a plan names: ask, count, answer or fail.
  *
- * The needed owners of each group are asked at once, and a spare for each one that is late, refuses, or does not count. The
- * host decides what is asked and how the answers are merged.
+ * The needed owners of each group are asked at once, and a spare for each one that is late, refuses, or does not count. A
+ * subclass says what the replies mean.
  */
-export class QuorumRequest {
-  readonly calls: ReplicaCalls;
+export abstract class QuorumRequest<Kind extends Request["kind"], Answer> {
+  protected readonly calls: ReplicaCalls;
   private readonly hedges: Hedges;
   private readonly failed = new Set<NodeId>();
   /** The failed owners that were overloaded. */
@@ -36,29 +30,52 @@ export class QuorumRequest {
   /** Too many owners are busy, and the budget for spares is spent. */
   private isSpent = false;
 
+  /** `done` is called exactly once. */
   constructor(
-    private readonly parts: CoordinatorParts,
-    private readonly request: Pick<ReadRequest, "level" | "deadlineMs" | "hedge">,
-    private readonly plan: Plan,
-    private readonly host: QuorumRequestHost,
+    protected readonly parts: CoordinatorParts,
+    protected readonly request: Pick<ReadRequest, "level" | "deadlineMs" | "hedge">,
+    protected readonly plan: Plan,
+    private readonly question: RequestOf<Kind>,
+    protected readonly done: (outcome: Answer | Failed) => void,
   ) {
-    this.calls = new ReplicaCalls(parts, request.deadlineMs, () => host.onDeadline());
+    this.calls = new ReplicaCalls(parts, request.deadlineMs, () => this.fail("timeout"));
     this.hedges = new Hedges(parts, this.calls, request.hedge, {
       spareFor: (late) => this.spareFor(late),
       askSpare: (spare) => this.askSpare(spare),
     });
   }
 
-  askFirst(): void {
-    this.forFirst((node) => this.host.askOwner(node, "first"));
+  begin(): void {
+    this.forFirst((node) => this.ask(node, "first"));
     this.forFirst((node) => this.hedges.watch(node));
+  }
+
+  /** Counts an owner's reply, or calls `onUncounted`. It may come after the client's answer. */
+  protected abstract onReply(node: NodeId, reply: NonNullable<Parameters<OnReply<Kind>>[0]>): void;
+
+  /** The number of answers that count toward the level. */
+  protected abstract received(): number;
+
+  /** Calls `done`: there are enough answers. */
+  protected abstract answer(): void;
+
+  protected isEnough(): boolean {
+    return this.received() >= this.plan.required;
+  }
+
+  protected decide(): void {
+    if (this.calls.isFinished) return;
+    if (this.isEnough()) {
+      this.finish(true);
+      this.answer();
+    } else if (!this.canSucceed) this.fail(this.busy.size > 0 ? "overloaded" : "failed");
   }
 
   /**
    * An answer does not count, so a spare is asked at once. If the owner was overloaded, the spare is paid from the budget
    * for hedges: more requests would make a general overload worse.
    */
-  onUncounted(node: NodeId, reply: Reply): void {
+  protected onUncounted(node: NodeId, reply: Reply): void {
     this.failed.add(node);
     const isBusy = isOverload(reply);
     if (isBusy) this.busy.add(node);
@@ -71,8 +88,34 @@ export class QuorumRequest {
     if (!this.isSpent) this.askSpare(spare);
   }
 
+  /** An owner of the group that was not asked yet, and seems alive. */
+  protected spareOf(group: Group): NodeId | undefined {
+    return group.owners.find(({ node, alive }) => alive && !this.calls.hasAsked(node))?.node;
+  }
+
+  protected fail(kind: FailureKind): void {
+    this.finish(false);
+    const { required, alive } = this.plan;
+    const { level, deadlineMs } = this.request;
+    const received = this.received();
+    const detail =
+      kind === "timeout"
+        ? `${received} of ${required} owners answered in ${Math.round(deadlineMs)} ms`
+        : `too many owners could not answer: ${[...this.failed].map((node) => `${node} ${this.reasonOf(node)}`).join(", ")}`;
+    const replicas = this.calls.report();
+    this.done({
+      ok: false,
+      failure: { kind, detail, level, required, received, alive, mayHaveApplied: false, replicas },
+    });
+  }
+
+  /** Why an owner's answer did not count, for people. */
+  protected reasonOf(node: NodeId): string {
+    return this.busy.has(node) ? "is too busy" : "gave no valid answer";
+  }
+
   /** Whether every group can still get the answers it needs. */
-  get canSucceed(): boolean {
+  private get canSucceed(): boolean {
     return this.plan.groups.every(({ owners, needed }) => {
       const mayAsk = (alive: boolean) => alive && !this.isSpent;
       const usable = owners.filter(
@@ -82,37 +125,18 @@ export class QuorumRequest {
     });
   }
 
-  /** Why the level cannot be met. After `overloaded` a client may try again later. */
-  get failedKind(): "overloaded" | "failed" {
-    return this.busy.size > 0 ? "overloaded" : "failed";
-  }
-
-  /** An owner of the group that was not asked yet, and seems alive. */
-  spareOf(group: Group): NodeId | undefined {
-    return group.owners.find(({ node, alive }) => alive && !this.calls.hasAsked(node))?.node;
-  }
-
-  /** The client is about to get its answer. */
-  finish(isAnswered: boolean): void {
+  private finish(isAnswered: boolean): void {
     this.hedges.finish(isAnswered);
     this.calls.finish();
   }
 
-  /** Ends the request with a failure. `received`: the number of answers that count toward the level. */
-  fail(kind: FailureKind, received: number): Failure {
-    this.finish(false);
-    const { required, alive } = this.plan;
-    const { level, deadlineMs } = this.request;
-    const timeoutText = `${received} of ${required} owners answered in ${Math.round(deadlineMs)} ms`;
-    const detail = kind === "timeout" ? timeoutText : this.failedText();
-    return { kind, detail, level, required, received, alive, mayHaveApplied: false, replicas: this.calls.report() };
-  }
-
-  private failedText(): string {
-    const reasons = [...this.failed].map(
-      (node) => `${node} ${this.busy.has(node) ? "is too busy" : "gave no valid answer"}`,
-    );
-    return `too many owners could not answer: ${reasons.join(", ")}`;
+  private ask(node: NodeId, role: "first" | "hedge"): void {
+    this.calls.ask<Kind>(node, role, this.question, (reply) => {
+      // No reply: the deadline reports this replica as late.
+      if (reply === undefined) return;
+      this.onReply(node, reply);
+      this.decide();
+    });
   }
 
   private forFirst(visit: (node: NodeId) => void): void {
@@ -122,7 +146,7 @@ export class QuorumRequest {
   }
 
   private askSpare(spare: NodeId): void {
-    this.host.askOwner(spare, "hedge");
+    this.ask(spare, "hedge");
     this.hedges.watch(spare);
   }
 
@@ -386,36 +410,5 @@ class Hedges {
 
   private count(outcome: "sent" | "won" | "wasted" | "cancelled" | "refused"): void {
     this.parts.meter.count("murmur_hedges_total", { outcome });
-  }
-}
-
-/** A call always has some time, even at the deadline. */
-const LEAST_MS = 1;
-/** No step begins after this share of the deadline, so that the last one has time to end. */
-const WORKING_SHARE = 0.5;
-
-/** The time that one request has used, and what is left for its next step. */
-export class RequestTime {
-  private readonly startedMs: number;
-
-  constructor(
-    private readonly clock: Pick<Clock, "nowMs">,
-    private readonly deadlineMs: number,
-  ) {
-    this.startedMs = clock.nowMs();
-  }
-
-  get elapsedMs(): number {
-    return this.clock.nowMs() - this.startedMs;
-  }
-
-  /** Time until the deadline; at least a millisecond. */
-  get remainingMs(): number {
-    return Math.max(LEAST_MS, this.deadlineMs - this.elapsedMs);
-  }
-
-  /** Whether a request of many steps should answer now with what it has. */
-  get isMostlyOver(): boolean {
-    return this.elapsedMs >= this.deadlineMs * WORKING_SHARE;
   }
 }

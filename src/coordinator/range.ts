@@ -14,16 +14,16 @@ import type { Hedge } from "../config/cluster.js";
 import type { Level } from "../config/limits.js";
 import type { View } from "../crdt/lattice.js";
 import type { AnyLattice } from "../crdt/registry.js";
-import { type Row, type RowLattice, rowOf } from "../crdt/row.js";
+import { type Row, rowOf } from "../crdt/row.js";
 import type { NodeId } from "../ports.js";
 import { AnswerAges } from "../replica/entry-age.js";
 import { positionAfter, positionBehindKey, rowWithSort, sortOfRow } from "../replica/rows.js";
 import type { Entry, RangePage, RangeReply, Refused, Span } from "../rpc/messages.js";
-import { bytesToMapKey, compareBytes, equalBytes, NO_BYTES } from "../util/bytes.js";
+import { bytesToMapKey, compareBytes, NO_BYTES } from "../util/bytes.js";
+import { RequestTime } from "../util/request-time.js";
 import {
   type CoordinatorParts,
-  type Failure,
-  type FailureKind,
+  type Failed,
   type Found,
   failureBeforeSending,
   hereOf,
@@ -32,9 +32,8 @@ import {
   type ReplicaCall,
   refusalOf,
 } from "./coordinator.js";
-import { countedAnswers, type Plan, planFor, ReadTally } from "./quorum.js";
-import { QuorumRequest, type ReplicaCalls, RequestTime } from "./quorum-request.js";
-import { ReadRepair } from "./read-repair.js";
+import { countedAnswers, type Plan, planFor } from "./quorum.js";
+import { type Repaired, RepairingRead } from "./read-repair.js";
 
 interface RangePageRequest {
   readonly bucket: string;
@@ -46,19 +45,16 @@ interface RangePageRequest {
   readonly readRepair: boolean;
 }
 
-type RangePageOutcome =
-  | {
-      readonly ok: true;
-      /** Deleted cells are among them. */
-      readonly cells: Row<unknown>;
-      /** See `Entry`. */
-      readonly createdAtUs: number;
-      /** Where the page ends; undefined: at the end of the span. */
-      readonly next: Uint8Array | undefined;
-      readonly replicas: readonly ReplicaCall[];
-      readonly repaired: readonly NodeId[];
-    }
-  | { readonly ok: false; readonly failure: Failure };
+interface MergedPage extends Repaired {
+  /** Deleted cells are among them. */
+  readonly cells: Row<unknown>;
+  /** See `Entry`. */
+  readonly createdAtUs: number;
+  /** Where the page ends; undefined: at the end of the span. */
+  readonly next: Uint8Array | undefined;
+}
+
+type RangePageOutcome = MergedPage | Failed;
 
 /**
  * Reads one page of a key's cells at a level; `done` is called exactly once.
@@ -73,7 +69,7 @@ function rangePage(
   done: (outcome: RangePageOutcome) => void,
 ): void {
   const plan = planFor(request.level, ownersAt(parts, request.span.from), hereOf(parts));
-  if (plan.ok) new RangePagePath(parts, request, plan, done).askFirst();
+  if (plan.ok) new RangePagePath(parts, request, plan, done).begin();
   else done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
 }
 
@@ -84,79 +80,51 @@ interface Answer {
   readonly isReady: boolean;
 }
 
-class RangePagePath {
+class RangePagePath extends RepairingRead<"range", Row<unknown>, MergedPage> {
   private readonly cellLattice: AnyLattice;
-  private readonly lattice: RowLattice<unknown>;
-  private readonly tally: ReadTally<Row<unknown>>;
-  private readonly quorumRequest: QuorumRequest;
-  private readonly calls: ReplicaCalls;
-  private readonly readRepair: ReadRepair;
+  private readonly from: Uint8Array;
   private readonly answerAges: AnswerAges;
   private readonly answers = new Map<NodeId, Answer>();
-  /** Pages by their bytes. Equal answers are decoded once, and are then the same object. */
-  private readonly decodedPages: Array<{ bytes: Uint8Array; cells: Row<unknown> }> = [];
   private isCut = false;
   private cut: Uint8Array | undefined;
 
   constructor(
-    private readonly parts: CoordinatorParts,
-    private readonly request: RangePageRequest,
-    private readonly plan: Plan,
-    private readonly done: (outcome: RangePageOutcome) => void,
+    parts: CoordinatorParts,
+    request: RangePageRequest,
+    plan: Plan,
+    done: (outcome: RangePageOutcome) => void,
   ) {
-    this.cellLattice = parts.latticeOf(request.bucket);
-    this.lattice = rowOf(this.cellLattice);
-    this.answerAges = new AnswerAges(parts.entryAges, this.cellLattice);
-    this.tally = new ReadTally(this.lattice, plan.groups);
-    this.quorumRequest = new QuorumRequest(parts, request, plan, {
-      askOwner: (node, role) => this.askOwner(node, role),
-      onDeadline: () => this.fail("timeout"),
-    });
-    this.calls = this.quorumRequest.calls;
-    this.readRepair = new ReadRepair({
-      parts,
-      plan,
-      quorumRequest: this.quorumRequest,
-      tally: this.tally,
-      entriesFor: (node) => this.entriesFor(node),
-      onHeld: () => this.decide(),
-    });
+    const { bucket, span, cellsMax } = request;
+    const cellLattice = parts.latticeOf(bucket);
+    super(parts, request, plan, { kind: "range", cellsMax, spans: [span] }, rowOf(cellLattice), done);
+    this.cellLattice = cellLattice;
+    this.from = span.from;
+    this.answerAges = new AnswerAges(parts.entryAges, cellLattice);
   }
 
-  askFirst(): void {
-    this.quorumRequest.askFirst();
-  }
-
-  private askOwner(node: NodeId, role: "first" | "hedge"): void {
-    const { span, cellsMax } = this.request;
-    this.calls.ask(node, role, { kind: "range", cellsMax, spans: [span] }, (reply) => this.onAnswer(node, reply));
-  }
-
-  private onAnswer(node: NodeId, reply: RangeReply | Refused | undefined): void {
-    // No reply: `onDeadline` reports this replica as late.
-    if (reply === undefined) return;
+  protected onReply(node: NodeId, reply: RangeReply | Refused): void {
     const page = reply.kind === "range-reply" ? reply.pages[0] : undefined;
     if (page !== undefined) this.take(node, page);
-    if (!page?.isReady) this.onUncounted(node, reply, page);
-    if (this.isCut && this.request.readRepair) this.readRepair.repairBehind();
-    this.decide();
+    if (!page?.isReady) {
+      if (page?.state === undefined) this.calls.note(node, "failed");
+      else this.parts.meter.count("murmur_uncounted_answers_total");
+      this.onUncounted(node, reply);
+    }
+    if (this.isCut) this.repairBehind();
   }
 
   private take(node: NodeId, page: RangePage): void {
     const answer = { cells: this.cellsIn(page), next: page.next, isReady: page.isReady };
     this.answers.set(node, answer);
     if (this.isCut) this.count(node, answer);
-    else if (this.plan.groups.every(({ owners, needed }) => this.countPages(owners) >= needed)) this.makeCut();
+    else if (this.received() === this.plan.required) this.makeCut();
   }
 
-  private onUncounted(node: NodeId, reply: RangeReply | Refused, page: RangePage | undefined): void {
-    if (page?.state === undefined) this.calls.note(node, "failed");
-    else this.parts.meter.count("murmur_uncounted_answers_total");
-    this.quorumRequest.onUncounted(node, reply);
-  }
-
-  private countPages(owners: readonly { readonly node: NodeId }[]): number {
-    return owners.filter(({ node }) => this.answers.get(node)?.isReady).length;
+  protected received(): number {
+    return countedAnswers(
+      this.plan.groups,
+      ({ owners }) => owners.filter(({ node }) => this.answers.get(node)?.isReady).length,
+    );
   }
 
   private makeCut(): void {
@@ -175,29 +143,12 @@ class RangePagePath {
     this.tally.onAnswered(node, before.length === cells.length ? cells : before, isReady);
   }
 
-  private decide(): void {
-    if (this.calls.isFinished) return;
-    const { tally } = this;
-    if (this.isCut && (this.request.readRepair ? tally.isEnough() : tally.isAnswered())) this.answer();
-    else if (!this.quorumRequest.canSucceed) this.fail(this.quorumRequest.failedKind);
-  }
-
-  private answer(): void {
-    this.readRepair.noteBehind();
-    this.quorumRequest.finish(true);
-    const [replicas, repaired] = [this.calls.report(), this.readRepair.nodes];
+  protected answer(): void {
     const { oldestUs: createdAtUs } = this.answerAges;
-    this.done({ ok: true, cells: this.tally.merged, createdAtUs, next: this.cut, replicas, repaired });
+    this.done({ ...this.report(), cells: this.tally.merged, createdAtUs, next: this.cut });
   }
 
-  private fail(kind: FailureKind): void {
-    this.readRepair.noteBehind();
-    const received = countedAnswers(this.plan.groups, ({ owners }) => this.countPages(owners));
-    this.done({ ok: false, failure: this.quorumRequest.fail(kind, received) });
-  }
-
-  /** The merged cells that an owner is not known to have. */
-  private entriesFor(node: NodeId): Entry[] {
+  protected entriesFor(node: NodeId): Entry[] {
     const held = new Map(this.tally.stateAt(node).map(({ sort, state }) => [bytesToMapKey(sort), state]));
     const lacking = this.tally.merged.filter(({ sort, state }) => {
       const theirs = held.get(bytesToMapKey(sort));
@@ -205,7 +156,7 @@ class RangePagePath {
     });
     const createdAtUs = this.answerAges.oldestUs;
     return lacking.map(({ sort, state }) => ({
-      row: rowWithSort(this.request.span.from, sort),
+      row: rowWithSort(this.from, sort),
       createdAtUs,
       state: this.cellLattice.encode(state),
     }));
@@ -216,15 +167,6 @@ class RangePagePath {
     const cells = this.decoded(bytes);
     if (isReady) return cells;
     return cells.filter(({ state }) => this.answerAges.admits(state, isReady));
-  }
-
-  private decoded(bytes: Uint8Array | undefined): Row<unknown> {
-    if (bytes === undefined) return this.lattice.bottom;
-    const same = this.decodedPages.find((each) => equalBytes(each.bytes, bytes));
-    if (same !== undefined) return same.cells;
-    const cells = this.lattice.decode(bytes);
-    this.decodedPages.push({ bytes, cells });
-    return cells;
   }
 }
 
@@ -266,7 +208,7 @@ export type RangeOutcome =
       readonly replicas: readonly ReplicaCall[];
       readonly repaired: readonly NodeId[];
     }
-  | { readonly ok: false; readonly failure: Failure };
+  | Failed;
 
 /** Reads one range; `done` is called exactly once. */
 export function range(parts: CoordinatorParts, request: RangeRequest, done: (outcome: RangeOutcome) => void): void {
@@ -342,7 +284,7 @@ class RangePath {
   }
 
   /** Takes the cells that exist; returns the last sort key if there is no room for more. */
-  private takeUntilFull({ cells, createdAtUs }: Extract<RangePageOutcome, { ok: true }>): Uint8Array | undefined {
+  private takeUntilFull({ cells, createdAtUs }: MergedPage): Uint8Array | undefined {
     const lattice = this.parts.latticeOf(this.request.bucket);
     const nowMs = this.parts.hybridClock.nowMs();
     for (const { sort, state } of cells) {

@@ -8,24 +8,18 @@
  */
 
 import { isEmptyContext } from "../crdt/causal-context.js";
-import type { AnyLattice } from "../crdt/registry.js";
 import type { NodeId } from "../ports.js";
 import { AnswerAges } from "../replica/entry-age.js";
 import type { Entry, ReadReply, Refused, RowAnswer } from "../rpc/messages.js";
 import { assert } from "../util/assert.js";
-import { equalBytes } from "../util/bytes.js";
 import { AgreedRead, isAgreed, placeIn } from "./agreement.js";
-import type { FailureKind, Found, ReadOutcome, ReadRequest } from "./coordinator.js";
+import type { Failed, Found, ReadOutcome, ReadRequest } from "./coordinator.js";
 import { type CoordinatorParts, failureBeforeSending, hereOf, LOST, locate, refusalOf } from "./coordinator.js";
-import { type Plan, planFor, quorumOf, ReadTally } from "./quorum.js";
-import type { ReplicaCalls } from "./quorum-request.js";
-import { QuorumRequest } from "./quorum-request.js";
-import { ReadRepair } from "./read-repair.js";
+import { type Plan, planFor, quorumOf } from "./quorum.js";
+import { type Repaired, RepairingRead } from "./read-repair.js";
 
 /** The merged state of a key, from the owners that answered. */
-export type StateOutcome =
-  | (Omit<Extract<ReadOutcome, { ok: true }>, "view"> & Found)
-  | Extract<ReadOutcome, { ok: false }>;
+export type StateOutcome = (Repaired & Found) | Failed;
 
 /** Reads one key; `done` is called exactly once. */
 export function read(parts: CoordinatorParts, request: ReadRequest, done: (outcome: ReadOutcome) => void): void {
@@ -70,107 +64,55 @@ export function readState(parts: CoordinatorParts, request: ReadRequest, done: (
   if (refusal !== undefined) return done({ ok: false, failure: refusal });
   const { row, owners } = locate(parts, request);
   const plan = planFor(request.level, owners, hereOf(parts));
-  if (plan.ok) new ReadPath(parts, request, row, plan, done).askFirst();
+  if (plan.ok) new ReadPath(parts, request, row, plan, done).begin();
   else done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
 }
 
-class ReadPath {
-  private readonly lattice: AnyLattice;
-  private readonly tally: ReadTally;
-  private readonly quorumRequest: QuorumRequest;
-  private readonly calls: ReplicaCalls;
-  /** States by their bytes. Equal answers are decoded once, and are then the same object. */
-  private readonly decodedStates: Array<{ bytes: Uint8Array; state: unknown }> = [];
-  private readonly readRepair: ReadRepair;
+class ReadPath extends RepairingRead<"read", unknown, Repaired & Found> {
   private readonly answerAges: AnswerAges;
 
   constructor(
-    private readonly parts: CoordinatorParts,
-    private readonly request: ReadRequest,
+    parts: CoordinatorParts,
+    request: ReadRequest,
     private readonly row: Uint8Array,
     plan: Plan,
-    private readonly done: (found: StateOutcome) => void,
+    done: (found: StateOutcome) => void,
   ) {
-    this.lattice = parts.latticeOf(request.bucket);
-    this.answerAges = new AnswerAges(parts.entryAges, this.lattice);
-    this.tally = new ReadTally(this.lattice, plan.groups);
-    this.quorumRequest = new QuorumRequest(parts, request, plan, {
-      askOwner: (node, role) => this.askOwner(node, role),
-      onDeadline: () => this.fail("timeout"),
-    });
-    this.calls = this.quorumRequest.calls;
-    this.readRepair = new ReadRepair({
-      parts,
-      plan,
-      quorumRequest: this.quorumRequest,
-      tally: this.tally,
-      entriesFor: () => [this.entry()],
-      onHeld: () => this.decide(),
-    });
+    const lattice = parts.latticeOf(request.bucket);
+    super(parts, request, plan, { kind: "read", rows: [row] }, lattice, done);
+    this.answerAges = new AnswerAges(parts.entryAges, lattice);
   }
 
-  askFirst(): void {
-    this.quorumRequest.askFirst();
-  }
-
-  private askOwner(node: NodeId, role: "first" | "hedge"): void {
-    this.calls.ask(node, role, { kind: "read", rows: [this.row] }, (reply) => this.onAnswer(node, reply));
-  }
-
-  private onAnswer(node: NodeId, reply: ReadReply | Refused | undefined): void {
-    // No reply: `onDeadline` reports this replica as late.
-    if (reply === undefined) return;
+  protected onReply(node: NodeId, reply: ReadReply | Refused): void {
     const answer = reply.kind === "read-reply" ? reply.answers[0] : undefined;
     const isReadable = answer !== undefined && answer.status !== "damaged";
     if (isReadable) this.tally.onAnswered(node, this.stateIn(answer), answer.isReady);
     else this.calls.note(node, "failed");
     if (isReadable && !answer.isReady) this.parts.meter.count("murmur_uncounted_answers_total");
-    if (!isReadable || !answer.isReady) this.quorumRequest.onUncounted(node, reply);
-    if (this.request.readRepair) this.readRepair.repairBehind();
-    this.decide();
+    if (!isReadable || !answer.isReady) this.onUncounted(node, reply);
+    this.repairBehind();
   }
 
-  private decide(): void {
-    if (this.calls.isFinished) return;
-    if (this.request.readRepair ? this.tally.isEnough() : this.tally.isAnswered()) this.answer();
-    else if (!this.quorumRequest.canSucceed) this.fail(this.quorumRequest.failedKind);
+  protected received(): number {
+    return this.tally.received;
   }
 
-  private answer(): void {
-    this.readRepair.noteBehind();
-    this.quorumRequest.finish(true);
-    const { merged } = this.tally;
-    const found = { state: merged, encoded: () => this.bytesOf(merged), createdAtUs: this.answerAges.oldestUs };
-    this.done({ ok: true, ...found, replicas: this.calls.report(), repaired: this.readRepair.nodes });
+  protected answer(): void {
+    const { merged: state } = this.tally;
+    const { replicas, repaired } = this.report();
+    const { oldestUs: createdAtUs } = this.answerAges;
+    this.done({ ok: true, state, encoded: () => this.encoded(state), createdAtUs, replicas, repaired });
   }
 
-  private entry(): Entry {
+  protected entriesFor(): Entry[] {
     const { merged } = this.tally;
     assert(merged !== this.lattice.bottom, "no owner is behind an empty state");
-    return { row: this.row, state: this.bytesOf(merged), createdAtUs: this.answerAges.oldestUs };
-  }
-
-  private fail(kind: FailureKind): void {
-    this.readRepair.noteBehind();
-    this.done({ ok: false, failure: this.quorumRequest.fail(kind, this.tally.received) });
+    return [{ row: this.row, state: this.encoded(merged), createdAtUs: this.answerAges.oldestUs }];
   }
 
   /** The owner's state. An old one counts as empty if the owner is not ready: all others may have collected its tombstone. */
   private stateIn({ state: bytes, isReady }: RowAnswer): unknown {
-    const state = this.stateOf(bytes);
+    const state = this.decoded(bytes);
     return this.answerAges.admits(state, isReady) ? state : this.lattice.bottom;
-  }
-
-  private stateOf(bytes: Uint8Array | undefined): unknown {
-    if (bytes === undefined) return this.lattice.bottom;
-    const same = this.decodedStates.find((each) => equalBytes(each.bytes, bytes));
-    if (same !== undefined) return same.state;
-    const state = this.lattice.decode(bytes);
-    this.decodedStates.push({ bytes, state });
-    return state;
-  }
-
-  private bytesOf(state: unknown): Uint8Array {
-    return this.decodedStates.find((each) => each.state === state)?.bytes ?? this.lattice.encode(state);
   }
 }

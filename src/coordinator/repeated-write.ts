@@ -15,7 +15,6 @@
  */
 
 import { CLOCKS_DIFFER_MS, type HybridClock } from "../replica/hybrid-clock.js";
-import type { WriteRequest } from "./coordinator.js";
 
 /** One of several attempts to make the same write. */
 export interface Attempt {
@@ -23,6 +22,11 @@ export interface Attempt {
   readonly begunUs: number;
   /** How much later it sent this attempt, because earlier ones were not answered; undefined for the first one. */
   readonly repeatedMs: number | undefined;
+}
+
+interface Write {
+  readonly attempt?: Attempt | undefined;
+  readonly deadlineMs: number;
 }
 
 interface Clocks {
@@ -39,11 +43,11 @@ const LATE_SHARE = 0.2;
 const US_PER_MS = 1000;
 
 /** Whether another attempt at this write may have been made already. */
-export function mayBeSecond(clocks: Clocks, request: WriteRequest): boolean {
+export function mayBeSecond(clocks: Clocks, request: Write): boolean {
   return request.attempt !== undefined && (request.attempt.repeatedMs !== undefined || isLate(clocks, request));
 }
 
-function isLate({ hybridClock }: Clocks, { attempt, deadlineMs }: WriteRequest): boolean {
+function isLate({ hybridClock }: Clocks, { attempt, deadlineMs }: Write): boolean {
   if (attempt === undefined) return false;
   const sentMs = attempt.begunUs / US_PER_MS + (attempt.repeatedMs ?? 0);
   return hybridClock.nowMs() - sentMs > LATE_SHARE * deadlineMs;
@@ -56,7 +60,7 @@ function isLate({ hybridClock }: Clocks, { attempt, deadlineMs }: WriteRequest):
  * two may differ by twice as much. Within that time, or while a clock is wrong, the order is not known. Then the write
  * is made, unless it comes so late that its client may have gone on (`unknown`).
  */
-export function ageOf(clocks: Clocks, request: WriteRequest, timeUs: number): "older" | "newer" | "unknown" {
+export function ageOf(clocks: Clocks, request: Write, timeUs: number): "older" | "newer" | "unknown" {
   const { attempt } = request;
   if (attempt === undefined || timeUs <= attempt.begunUs) return "older";
   const { hybridClock, clockSpreadMs } = clocks;

@@ -14,6 +14,7 @@ import { type ListOutcome, type ListRequest, list } from "../coordinator/list.js
 import type { LostUpdate } from "../coordinator/lost-updates.js";
 import { type RangeOutcome, type RangeRequest, range } from "../coordinator/range.js";
 import type { LatencyStatus } from "../coordinator/replica-latency.js";
+import { write } from "../coordinator/write.js";
 import type { NodeApi, SharedTokens } from "../http/node-api.js";
 import type { MemberStatus } from "../membership/member-table.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
@@ -150,8 +151,9 @@ export class Member implements NodeApi {
 
   /** Writes one key; `done` comes exactly once. */
   write(request: WriteRequest, done: (outcome: WriteOutcome) => void): void {
-    this.parts.coordinators.hotKeys.record(nameOf(request.bucket, request.key), "write");
-    this.serve(request, (begun, answer) => this.parts.coordinators.increments.write(begun, answer), done);
+    const { single, increments, hotKeys } = this.parts.coordinators;
+    hotKeys.record(nameOf(request.bucket, request.key), "write");
+    this.serve(request, (begun, answer) => increments.take(begun, answer) || write(single, begun, answer), done);
   }
 
   /** Reads and writes many keys; `done` comes exactly once. */

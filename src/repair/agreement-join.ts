@@ -1,5 +1,5 @@
 /**
- * How a store that may have forgotten promises takes part in agreements again (replica/agreement.ts).
+ * How a store that may have forgotten promises takes part in agreements again (replica/acceptor.ts).
  *
  * It has lost its disk, or is an old copy of itself. The others still count on what it has promised and accepted. So
  * before it answers again:
@@ -18,7 +18,7 @@
  */
 
 import { type Cancel, type NodeId, StorageDamage } from "../ports.js";
-import { type Acceptor, ALL_AGREEMENTS, rowOfKey } from "../replica/agreement.js";
+import { type Acceptor, ALL_AGREEMENTS, rowOfKey } from "../replica/acceptor.js";
 import type { AgreementMember } from "../replica/agreement-member.js";
 import { skewMsMax } from "../replica/entry-age.js";
 import { ownsAt } from "../replica/readiness.js";

@@ -1,11 +1,11 @@
 /**
- * Upkeep of agreements (replica/agreement.ts): raises the floor of this store behind the clocks, and deletes the records
+ * Upkeep of agreements (replica/acceptor.ts): raises the floor of this store behind the clocks, and deletes the records
  * below it. If an accepted state is still not known to be decided then, its proposer went away half-way: this node settles
  * it.
  */
 
 import { type Cancel, type Storage, StorageDamage } from "../ports.js";
-import { type Acceptor, ALL_AGREEMENTS } from "../replica/agreement.js";
+import { type Acceptor, ALL_AGREEMENTS } from "../replica/acceptor.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import { positionAfter } from "../replica/rows.js";
 import { jitter } from "../util/seeded-random.js";

@@ -1,5 +1,5 @@
 /**
- * Whether this store takes part in agreements (agreement.ts): it remembers every promise that it has made.
+ * Whether this store takes part in agreements (acceptor.ts): it remembers every promise that it has made.
  *
  * That holds for one incarnation of the store. A new one that may have lost something is no member until
  * repair/agreement-join.ts has admitted it.

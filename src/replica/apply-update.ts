@@ -22,6 +22,7 @@ import type { StorageError, World } from "../ports.js";
 import { bytesOfRowChange } from "../rpc/codec-fields.js";
 import { type NotUpdated, type RowChange, TRY_AGAIN_LATER, type UpdateResult } from "../rpc/messages.js";
 import { equalBytes, MalformedBytes } from "../util/bytes.js";
+import { each } from "../util/each.js";
 import type { EntryAges } from "./entry-age.js";
 import type { HybridClock } from "./hybrid-clock.js";
 import type { Replica, StoredRow } from "./replica.js";
@@ -52,18 +53,12 @@ export class UpdateApplier {
    * or has failed.
    */
   apply(changes: readonly RowChange[], onDone: (results: UpdateResult[]) => void): void {
-    const begun = this.fitting(changes);
-    const results: UpdateResult[] = new Array(begun.length);
-    let unfinished = begun.length;
-    if (unfinished === 0) onDone(results);
-    begun.forEach((request, index) => {
-      this.begin(request, (result) => {
+    const applyOne = (change: RowChange, onResult: OnResult) =>
+      this.begin(change, (result) => {
         this.parts.world.meter.count("murmur_updates_total", { status: result.status });
-        results[index] = result;
-        unfinished--;
-        if (unfinished === 0) onDone(results);
+        onResult(result);
       });
-    });
+    each(this.fitting(changes), applyOne, onDone);
   }
 
   /**

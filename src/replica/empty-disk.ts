@@ -14,9 +14,10 @@ import type { Actor } from "../crdt/stamp.js";
 import type { NodeId, Storage, Write } from "../ports.js";
 import { MalformedBytes, Reader, setBit, Writer } from "../util/bytes.js";
 import { type Loss, readBitmaps, writeBitmaps } from "./lost-data.js";
-import { READINESS_KEY } from "./readiness.js";
 import { holdsRows, ownKey, ownRecord, readOwnRecord } from "./rows.js";
 
+/** The record of readiness.ts, under an old name that existing stores have. */
+export const READINESS_KEY = ownKey("votes");
 const RECORD_KEY = ownKey("empty-disk");
 const RECORD_FORMAT = 1;
 const READY_ONCE = 1;

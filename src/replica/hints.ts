@@ -13,6 +13,7 @@ import type { AnyLattice } from "../crdt/registry.js";
 import { type NodeId, StorageDamage } from "../ports.js";
 import type { Entry } from "../rpc/messages.js";
 import { bytesToMapKey, equalBytes, MalformedBytes } from "../util/bytes.js";
+import { each } from "../util/each.js";
 import type { EntryAges } from "./entry-age.js";
 import {
   encodeHint,
@@ -95,19 +96,14 @@ export class HintStore {
 
   /** Keeps each state for an owner. `onDone` says which of them are durable. */
   keep(target: NodeId, entries: readonly Entry[], onDone: (kept: boolean[]) => void): void {
-    const kept: boolean[] = new Array(entries.length);
-    let unfinished = entries.length;
-    if (unfinished === 0) onDone(kept);
-    for (const [index, entry] of entries.entries()) {
+    const { meter } = this.parts.world;
+    const keepOne = (entry: Entry, onKept: (isKept: boolean) => void) =>
       this.keepEntry(target, entry, (refusal) => {
-        const { meter } = this.parts.world;
         if (refusal === undefined) meter.count("murmur_hints_kept_total");
         else meter.count("murmur_hints_refused_total", { reason: refusal });
-        kept[index] = refusal === undefined;
-        unfinished--;
-        if (unfinished === 0) onDone(kept);
+        onKept(refusal === undefined);
       });
-    }
+    each(entries, keepOne, onDone);
   }
 
   /** The oldest durable hints for an owner, as many as fit into one message, without the first `passed`. */

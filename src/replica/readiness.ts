@@ -17,12 +17,10 @@ import type { Limits } from "../config/limits.js";
 import type { Actor } from "../crdt/stamp.js";
 import type { Cancel, NodeId, World, Write } from "../ports.js";
 import { copyOf, hasBit, MalformedBytes, NO_BYTES, Reader, setBit, Writer } from "../util/bytes.js";
-import type { EmptyDisk } from "./empty-disk.js";
+import { type EmptyDisk, READINESS_KEY } from "./empty-disk.js";
 import type { HybridClock } from "./hybrid-clock.js";
-import { holdsRows, ownKey, ownRecord, partitionOfRow, placementOfRow, readOwnRecord } from "./rows.js";
+import { holdsRows, ownRecord, partitionOfRow, placementOfRow, readOwnRecord } from "./rows.js";
 
-/** An old name, which existing stores have. */
-export const READINESS_KEY = ownKey("votes");
 const RECORD_FORMAT = 1;
 const NO_BITMAPS: readonly Uint8Array[] = [];
 

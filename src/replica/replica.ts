@@ -21,6 +21,8 @@ import {
   TRY_AGAIN_LATER,
 } from "../rpc/messages.js";
 import { equalBytes, MalformedBytes } from "../util/bytes.js";
+import { each } from "../util/each.js";
+import type { CollectedRows } from "./collected-rows.js";
 import type { EntryAges } from "./entry-age.js";
 import type { HybridClock } from "./hybrid-clock.js";
 import type { Merkle } from "./merkle/tree.js";
@@ -35,7 +37,6 @@ import {
   stateOfRecord,
 } from "./rows.js";
 import { StoredBuckets } from "./stored-buckets.js";
-import type { CollectedRows } from "./tombstones.js";
 
 export interface ReplicaParts {
   readonly world: World;
@@ -104,16 +105,11 @@ export class Replica {
 
   /** Merges each entry. `onDone` is called when the last one is durable or refused. */
   merge(cause: Cause, entries: readonly Entry[], onDone: (results: MergeResult[]) => void): void {
-    const results: MergeResult[] = new Array(entries.length);
-    let unfinished = entries.length;
-    if (unfinished === 0) onDone(results);
-    entries.forEach((entry, index) => {
-      this.mergeEntry(cause, entry, (status, stamp) => {
-        results[index] = { status, isReady: this.isOwnAndReady(entry.row), stamp };
-        unfinished--;
-        if (unfinished === 0) onDone(results);
-      });
-    });
+    const mergeOne = (entry: Entry, onResult: (result: MergeResult) => void) =>
+      this.mergeEntry(cause, entry, (status, stamp) =>
+        onResult({ status, isReady: this.isOwnAndReady(entry.row), stamp }),
+      );
+    each(entries, mergeOne, onDone);
   }
 
   /** Whether this node is a ready replica of a row, so that its answers count toward a quorum. */

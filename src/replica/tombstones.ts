@@ -24,16 +24,16 @@
  * is off does not vote.
  */
 
-import type { Limits } from "../config/limits.js";
 import { agreed } from "../crdt/agreed.js";
 import { mayHaveIds } from "../crdt/idempotency.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import type { Actor } from "../crdt/stamp.js";
-import { type Clock, StorageDamage } from "../ports.js";
+import { StorageDamage } from "../ports.js";
 import type { Collectable, TombstoneReply } from "../rpc/messages.js";
-import { bytesToMapKey, copyOf, equalBytes, MalformedBytes, Writer } from "../util/bytes.js";
+import { copyOf, equalBytes, MalformedBytes, Writer } from "../util/bytes.js";
+import { each } from "../util/each.js";
 import { DIGEST_BYTES, hash128 } from "../util/hash.js";
-import type { Acceptor } from "./agreement.js";
+import type { Acceptor } from "./acceptor.js";
 import { ownsAt } from "./readiness.js";
 import type { ReplicaParts } from "./replica.js";
 import {
@@ -67,23 +67,15 @@ export class Tombstones {
   collect(votedAs: Actor, rows: readonly Collectable[], onDone: (reply: TombstoneReply) => void): void {
     const { actor } = this.parts.hybridClock;
     this.parts.hybridClock.advance();
-    const agreed = rows.map(() => false);
-    let unfinished = 1;
-    const onOne = () => {
-      unfinished--;
-      if (unfinished === 0) onDone({ kind: "tombstone-reply", actor, agreed });
-    };
-    for (const [index, each] of rows.entries()) {
-      const record = actor === votedAs ? this.matchingRecord(each) : undefined;
-      if (record === undefined) continue;
-      unfinished++;
-      this.delete(each, record, (isDeleted) => {
-        agreed[index] = isDeleted;
-        if (isDeleted && each.upToUs === 0) this.parts.collectedRows.note(each.row, each.digest);
-        onOne();
+    const collectOne = (dead: Collectable, onDeleted: (isDeleted: boolean) => void) => {
+      const record = actor === votedAs ? this.matchingRecord(dead) : undefined;
+      if (record === undefined) return onDeleted(false);
+      this.delete(dead, record, (isDeleted) => {
+        if (isDeleted && dead.upToUs === 0) this.parts.collectedRows.note(dead.row, dead.digest);
+        onDeleted(isDeleted);
       });
-    }
-    onOne();
+    };
+    each(rows, collectOne, (agreed) => onDone({ kind: "tombstone-reply", actor, agreed }));
   }
 
   private delete({ row, upToUs }: RowOrIds, record: Uint8Array, onDeleted: (isDeleted: boolean) => void): void {
@@ -223,50 +215,4 @@ function uncheckedState(lattice: AnyLattice, record: Uint8Array): unknown {
 function digestOfIds(lattice: AnyLattice, row: Uint8Array, state: unknown, upToUs: number): Uint8Array {
   const ids = lattice.forgettable(state, upToUs);
   return hash128(IDS_SEED, new Writer(4 + row.length + ids.length).long(row).raw(ids).finish());
-}
-
-interface CollectedRow {
-  readonly digest: Uint8Array;
-  readonly untilMs: number;
-}
-
-/**
- * Rows that were collected a moment ago, so that a sync does not bring them back.
- *
- * Owners delete a dead row one after the other, some milliseconds apart. A sync in between would restore it, and all
- * would have to vote again; between datacenters that went on for minutes. So exactly the collected state is ignored for
- * a while, and any other state is accepted.
- */
-export class CollectedRows {
-  /** By map key, the oldest first. */
-  private readonly states = new Map<string, CollectedRow>();
-
-  constructor(
-    private readonly clock: Pick<Clock, "nowMs">,
-    private readonly limits: Pick<Limits, "peerSilenceMsMax" | "reapRowsMax">,
-  ) {}
-
-  get count(): number {
-    return this.states.size;
-  }
-
-  /** A row was deleted durably; its state had this digest. */
-  note(row: Uint8Array, digest: Uint8Array): void {
-    const nowMs = this.clock.nowMs();
-    for (const [mapKey, { untilMs }] of this.states) {
-      if (untilMs > nowMs && this.states.size < this.limits.reapRowsMax) break;
-      this.states.delete(mapKey);
-    }
-    const mapKey = bytesToMapKey(row);
-    this.states.delete(mapKey);
-    // An owner that does not answer for longer counts as down, and nothing is collected without it.
-    this.states.set(mapKey, { digest, untilMs: nowMs + this.limits.peerSilenceMsMax });
-  }
-
-  /** Whether exactly this state of a row was collected a moment ago. */
-  has(row: Uint8Array, state: Uint8Array): boolean {
-    const collected = this.states.get(bytesToMapKey(row));
-    if (collected === undefined || collected.untilMs <= this.clock.nowMs()) return false;
-    return equalBytes(digestOfRecord(encodeRecord(row, state)), collected.digest);
-  }
 }

@@ -23,7 +23,7 @@ import { type AnyLattice, latticeNamed } from "../crdt/registry.js";
 import type { Stamp } from "../crdt/stamp.js";
 import type { Cancel, NodeId, Row, Storage, StorageError, World, Write } from "../ports.js";
 import { AgreementJoin } from "../repair/agreement-join.js";
-import { Acceptor, ALL_AGREEMENTS } from "../replica/agreement.js";
+import { Acceptor, ALL_AGREEMENTS } from "../replica/acceptor.js";
 import { AgreementMember } from "../replica/agreement-member.js";
 import { encodeRecord, stateOfRecord } from "../replica/rows.js";
 import type { Merge, Reply, Request } from "../rpc/messages.js";

@@ -8,7 +8,7 @@ import { changeIdOf } from "../../src/coordinator/update.js";
 import { EMPTY_CONTEXT, lastStampOf } from "../../src/crdt/causal-context.js";
 import type { Put } from "../../src/crdt/operation.js";
 import type { Stamp } from "../../src/crdt/stamp.js";
-import { ALL_AGREEMENTS } from "../../src/replica/agreement.js";
+import { ALL_AGREEMENTS } from "../../src/replica/acceptor.js";
 import { ALL_ROWS } from "../../src/replica/rows.js";
 import { SimCluster, type SimClusterOptions } from "../../src/sim/sim-cluster.js";
 import { utf8 } from "../../src/util/bytes.js";

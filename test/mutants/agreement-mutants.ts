@@ -5,9 +5,9 @@
 
 import type { Mutant } from "./mutant.js";
 
-const PROPOSAL = "coordinator/proposal.js";
+const PROPOSAL = "coordinator/proposer.js";
 const JUDGE = "coordinator/agreed-change.js";
-const ACCEPTOR = "replica/agreement.js";
+const ACCEPTOR = "replica/acceptor.js";
 const COORDINATOR = "coordinator/agreement.js";
 const JOIN = "repair/agreement-join.js";
 

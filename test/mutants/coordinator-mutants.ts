@@ -3,7 +3,6 @@ import type { Script } from "../../src/sim/script/script.js";
 import { type Mutant, withFault } from "./mutant.js";
 
 const TALLY = "coordinator/quorum.js";
-const READ = "coordinator/read.js";
 const WRITE = "coordinator/write.js";
 const REPEATED = "coordinator/repeated-write.js";
 const PLAN = "coordinator/quorum.js";
@@ -18,8 +17,8 @@ export const READ_MUTANTS: readonly Mutant[] = [
       "a read is answered before enough owners store its value durably, and the next read may return an older one",
     edits: [
       {
-        file: READ,
-        find: "this.request.readRepair ? this.tally.isEnough() : this.tally.isAnswered()",
+        file: MENDING,
+        find: "this.repairs ? this.tally.isEnough() : this.tally.isAnswered()",
         replace: "this.tally.isAnswered()",
       },
     ],
@@ -30,9 +29,9 @@ export const READ_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: MENDING,
-        find: "quorumRequest.calls.send(node, {",
+        find: "this.calls.send(node, {",
         replace:
-          "tally.onStored(node, merged, true);\n        this.host.onHeld();\n        if (entries.length === 0) quorumRequest.calls.send(node, {",
+          "this.tally.onStored(node, merged, true);\n        this.decide();\n        if (entries.length === 0) this.calls.send(node, {",
       },
     ],
   },

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { CollectedRows } from "../../src/replica/collected-rows.js";
 import { digestOfRecord, encodeRecord } from "../../src/replica/rows.js";
-import { CollectedRows } from "../../src/replica/tombstones.js";
 import { SimClock } from "../../src/sim/clock.js";
 import { utf8 } from "../../src/util/bytes.js";
 

@@ -5,7 +5,7 @@ import { type Agreed, agreed } from "../../src/crdt/agreed.js";
 import { NO_CHANGES } from "../../src/crdt/known-changes.js";
 import { type AnyLattice, latticeNamed } from "../../src/crdt/registry.js";
 import type { Stamp } from "../../src/crdt/stamp.js";
-import { Acceptor, ALL_AGREEMENTS } from "../../src/replica/agreement.js";
+import { Acceptor, ALL_AGREEMENTS } from "../../src/replica/acceptor.js";
 import { encodeRecord, encodeRow } from "../../src/replica/rows.js";
 import type { AgreementAnswer } from "../../src/rpc/agreement-messages.js";
 import { SimDisk } from "../../src/sim/disk.js";

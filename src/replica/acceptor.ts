@@ -1,6 +1,6 @@
 /**
  * Agreement at one replica: the acceptor of Paxos (Lamport 1998), in the form of CASPaxos (Rystsov 2018), which agrees on
- * the state of one register and has no log. coordinator/agreement/ has the other side.
+ * the state of one register and has no log. coordinator/proposer.ts has the other side.
  *
  * Two records belong to a cell:
  *
@@ -15,7 +15,7 @@
  * everything below the floor is worthless, and a deleted record cannot be a forgotten promise. To refuse more is always
  * safe.
  *
- * A store that may have forgotten a promise is no *member*: it takes no part until repair/agreement-membership.ts has
+ * A store that may have forgotten a promise is no *member*: it takes no part until repair/agreement-join.ts has
  * admitted it again.
  */
 
@@ -33,6 +33,7 @@ import type {
   Proposal,
 } from "../rpc/agreement-messages.js";
 import { MalformedBytes, Reader, Writer } from "../util/bytes.js";
+import { each } from "../util/each.js";
 import type { EntryAges } from "./entry-age.js";
 import type { HybridClock } from "./hybrid-clock.js";
 import type { Replica } from "./replica.js";
@@ -348,22 +349,4 @@ function stampOf(state: Agreed | undefined): Stamp {
 
 function later(a: Stamp, b: Stamp): Stamp {
   return compareStamps(a, b) >= 0 ? a : b;
-}
-
-/** Handles each item, and calls `onDone` once all have an answer. */
-function each<Item>(
-  items: readonly Item[],
-  handle: (item: Item, onAnswer: OnAnswer) => void,
-  onDone: (answers: AgreementAnswer[]) => void,
-): void {
-  const answers: AgreementAnswer[] = new Array(items.length);
-  let unfinished = items.length;
-  if (unfinished === 0) return onDone(answers);
-  items.forEach((item, index) => {
-    handle(item, (answer) => {
-      answers[index] = answer;
-      unfinished--;
-      if (unfinished === 0) onDone(answers);
-    });
-  });
 }

@@ -26,6 +26,7 @@ import type { HybridClock } from "../replica/hybrid-clock.js";
 import type { AgreementAnswer, AgreementReply, AgreementStatus, ProposeReply } from "../rpc/agreement-messages.js";
 import type { Refused } from "../rpc/messages.js";
 import type { Call } from "../rpc/rpc.js";
+import { timeLeftMs } from "../util/request-time.js";
 import { fraction } from "../util/seeded-random.js";
 import { type Answer, confirmed, judgeAll, type Step, type Waiting } from "./agreed-change.js";
 import { quorumOf } from "./quorum.js";
@@ -261,7 +262,7 @@ export class ProposedStep {
 
   private get remainingMs(): number {
     const untilMs = this.waiting.reduce((latest, waiting) => Math.max(latest, waiting.untilMs), 0);
-    return Math.max(1, untilMs - this.parts.clock.nowMs());
+    return timeLeftMs(untilMs, this.parts.clock.nowMs());
   }
 
   private after(delayMs: number, fn: () => void): void {
