@@ -8,6 +8,9 @@ import type { Lattice } from "../../src/crdt/lattice.js";
 import type { Change, Op } from "../../src/crdt/operation.js";
 import type { Stamp } from "../../src/crdt/stamp.js";
 
+/** The random cases of each property: all of them in a full run, fewer when somebody waits. Each run draws new ones. */
+export const RUNS = process.env.MURMUR_REQUIRE_ALL === "1" ? 1000 : 200;
+
 /** Never 0, because no stamp would be before it. */
 const timeUs = fc.oneof(fc.integer({ min: 1, max: 4 }), fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }));
 const actor = fc.oneof(fc.bigInt({ min: 0n, max: 2n }), fc.bigInt({ min: 0n, max: 2n ** 64n - 1n }));

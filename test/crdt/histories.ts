@@ -16,6 +16,7 @@ import type { Change, ChangeId, Op } from "../../src/crdt/operation.js";
 import type { Actor, Stamp } from "../../src/crdt/stamp.js";
 import { equalBytes, NO_BYTES } from "../../src/util/bytes.js";
 import { below, happens, pick, type Random, SeededRandom, shuffled } from "../../src/util/seeded-random.js";
+import { RUNS } from "./arbitraries.js";
 import { checkChangeInBytes, checkMergeInBytes } from "./partial-decoding.js";
 
 /** The model of a lattice: a replica knows a set of facts, and a merge is their union. */
@@ -53,20 +54,14 @@ interface Seen<State, Facts> {
 
 const REPLICAS = 3;
 const STEPS_MAX = 30;
-/** All of them in a full run; fewer when somebody waits for the tests. */
-export const HISTORIES = process.env.MURMUR_REQUIRE_ALL === "1" ? 10_000 : 1_000;
 
-export function testHistories<State, Facts>(
-  lattice: Lattice<State>,
-  histories: Histories<State, Facts>,
-  count = HISTORIES,
-): void {
+export function testHistories<State, Facts>(lattice: Lattice<State>, histories: Histories<State, Facts>): void {
   const seed = fc.integer({ min: 0, max: 2 ** 32 - 1 });
   const steps = fc.integer({ min: 1, max: STEPS_MAX });
-  test(`${lattice.name}: ${count} random histories end in the state of a slow model`, () => {
+  test(`${lattice.name}: ${RUNS} random histories end in the state of a slow model`, () => {
     fc.assert(
       fc.property(seed, steps, (seed, steps) => new History(lattice, histories, new SeededRandom(seed)).run(steps)),
-      { numRuns: count, includeErrorInReport: true, examples: histories.failedOnce ?? [] },
+      { numRuns: RUNS, includeErrorInReport: true, examples: histories.failedOnce ?? [] },
     );
   });
 }

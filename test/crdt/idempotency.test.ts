@@ -14,9 +14,9 @@ import { siblings } from "../../src/crdt/siblings.js";
 import type { Stamp } from "../../src/crdt/stamp.js";
 import { compareBytes, MalformedBytes, textOf, utf8 } from "../../src/util/bytes.js";
 import { below, between, happens, type Random, SeededRandom } from "../../src/util/seeded-random.js";
-import { at } from "./arbitraries.js";
+import { at, RUNS } from "./arbitraries.js";
 import { type Oracle, testHistories } from "./histories.js";
-import { changeName, HISTORIES, idOf, joinSets, nameOf, pairsIn, type SetFacts, textOfOp } from "./named-facts.js";
+import { changeName, idOf, joinSets, nameOf, pairsIn, type SetFacts, textOfOp } from "./named-facts.js";
 
 const DELETE: Op = { kind: "delete" };
 const add = (by: number): Op => ({ kind: "add", by });
@@ -99,26 +99,22 @@ const sumOf = (ops: readonly Op[]) =>
 
 const countersOracle = oracle<Counters>((state, left) => assert.equal(shown(state), sumOf(left)));
 
-testHistories(
-  counters,
-  {
-    op: (random) => (happens(random, 0.15) ? DELETE : add(between(random, -3, 5))),
-    id: someId,
-    oracle: {
-      ...countersOracle,
-      change(facts, change, seen) {
-        if (seen === undefined) return countersOracle.change(facts, change, undefined);
-        // The delete of a counter removes what its client has seen and its owner knows.
-        const copies = new Map([...facts.copies].filter(([copy]) => seen.copies.has(copy)));
-        return countersOracle.change(facts, change, { copies, taken: new Set() });
-      },
-      seenBy(after, change, seen) {
-        return change.op.kind === "add" ? after : countersOracle.seenBy(after, change, seen);
-      },
+testHistories(counters, {
+  op: (random) => (happens(random, 0.15) ? DELETE : add(between(random, -3, 5))),
+  id: someId,
+  oracle: {
+    ...countersOracle,
+    change(facts, change, seen) {
+      if (seen === undefined) return countersOracle.change(facts, change, undefined);
+      // The delete of a counter removes what its client has seen and its owner knows.
+      const copies = new Map([...facts.copies].filter(([copy]) => seen.copies.has(copy)));
+      return countersOracle.change(facts, change, { copies, taken: new Set() });
+    },
+    seenBy(after, change, seen) {
+      return change.op.kind === "add" ? after : countersOracle.seenBy(after, change, seen);
     },
   },
-  HISTORIES,
-);
+});
 
 const carts = withIds(siblings);
 const textsOf = (state: typeof carts.bottom) =>
@@ -127,25 +123,21 @@ const textsOf = (state: typeof carts.bottom) =>
     .contents.map(({ value }) => textOf(value))
     .sort();
 
-testHistories(
-  carts,
-  {
-    op: (random) => (happens(random, 0.15) ? DELETE : put(`v${below(random, 4)}`)),
-    id: someId,
-    oracle: oracle<typeof carts.bottom>((state, left) =>
-      assert.deepEqual(textsOf(state), left.map((op) => (op.kind === "put" ? textOf(op.value) : "")).sort()),
-    ),
-    failedOnce: [
-      // Replies to retries did not keep what their clients had read.
-      [329329259, 26],
-      [15282, 12],
-      [102500, 11],
-      // A client learnt that a value that it had seen has an earlier stamp too, but not in the model.
-      [5007423, 39],
-    ],
-  },
-  HISTORIES,
-);
+testHistories(carts, {
+  op: (random) => (happens(random, 0.15) ? DELETE : put(`v${below(random, 4)}`)),
+  id: someId,
+  oracle: oracle<typeof carts.bottom>((state, left) =>
+    assert.deepEqual(textsOf(state), left.map((op) => (op.kind === "put" ? textOf(op.value) : "")).sort()),
+  ),
+  failedOnce: [
+    // Replies to retries did not keep what their clients had read.
+    [329329259, 26],
+    [15282, 12],
+    [102500, 11],
+    // A client learnt that a value that it had seen has an earlier stamp too, but not in the model.
+    [5007423, 39],
+  ],
+});
 
 const sets = withIds(set);
 const ELEMENTS = ["a", "b", "c"];
@@ -154,61 +146,50 @@ const presentIn = (facts: SetFacts) => [...new Set(pairsIn(facts).map((pair) => 
 const seenOf = ({ seen }: SetFacts, elements: readonly string[]) =>
   [...seen].filter((each) => elements.includes(each.split("/")[1] as string));
 
-testHistories<typeof sets.bottom, SetFacts>(
-  sets,
-  {
-    op: someEdit,
-    id: someId,
-    oracle: {
-      nothing: { copies: new Map(), seen: new Set(), taken: new Set() },
-      join: joinSets,
-      change(facts, change, client) {
-        const name = changeName(change);
-        if ([...facts.copies.values()].some((copy) => copy.change === name)) return facts;
-        const { op, stamp } = change;
-        const { add, remove } = op.kind === "edit-set" ? op : { add: [], remove: ELEMENTS };
-        const seenByClient = op.kind === "delete" ? (client?.seen ?? []) : [];
-        // An add with an id may be applied again, late: it replaces nothing that its client has not seen.
-        const isReplaced = (each: string) => change.id === undefined || client?.seen.has(each) === true;
-        return {
-          copies: new Map([...facts.copies, [nameOf(stamp), { change: name, add }]]),
-          seen: new Set([...facts.seen, ...seenByClient, ...add.map((element) => `${nameOf(stamp)}/${element}`)]),
-          taken: new Set([
-            ...facts.taken,
-            ...seenOf(facts, add).filter(isReplaced),
-            ...seenOf(client ?? facts, remove),
-          ]),
-        };
-      },
-      seenBy(after, change, client) {
-        const seenCopies = new Set([...(client?.seen ?? [])].map((each) => each.split("/")[0] as string));
-        const firsts = firstCopiesSeen(after.copies, (copy) => seenCopies.has(copy));
-        const firstsSeen = firsts.flatMap((copy) =>
-          (after.copies.get(copy)?.add ?? []).map((each) => `${copy}/${each}`),
-        );
-        const own: SetFacts = {
-          copies: new Map(client?.copies),
-          seen: new Set([...(client?.seen ?? []), ...firstsSeen]),
-          taken: new Set(client?.taken),
-        };
-        // The reply to an edit has the whole set.
-        if (change.op.kind === "edit-set") return joinSets(after, own);
-        const left = new Set(pairsIn(after));
-        const unseen = [...after.copies].some(([copy, { change, add }]) =>
-          add.some((element) => left.has(`${change}/${element}`) && !own.seen.has(`${copy}/${element}`)),
-        );
-        return unseen ? own : joinSets(after, own);
-      },
-      check(state, facts) {
-        const [content] = sets.view(state, 0).contents;
-        const shown =
-          content === undefined ? [] : (JSON.parse(textOf(content.value) ?? "") as { value: string[] }).value;
-        assert.deepEqual(shown, presentIn(facts));
-      },
+testHistories<typeof sets.bottom, SetFacts>(sets, {
+  op: someEdit,
+  id: someId,
+  oracle: {
+    nothing: { copies: new Map(), seen: new Set(), taken: new Set() },
+    join: joinSets,
+    change(facts, change, client) {
+      const name = changeName(change);
+      if ([...facts.copies.values()].some((copy) => copy.change === name)) return facts;
+      const { op, stamp } = change;
+      const { add, remove } = op.kind === "edit-set" ? op : { add: [], remove: ELEMENTS };
+      const seenByClient = op.kind === "delete" ? (client?.seen ?? []) : [];
+      // An add with an id may be applied again, late: it replaces nothing that its client has not seen.
+      const isReplaced = (each: string) => change.id === undefined || client?.seen.has(each) === true;
+      return {
+        copies: new Map([...facts.copies, [nameOf(stamp), { change: name, add }]]),
+        seen: new Set([...facts.seen, ...seenByClient, ...add.map((element) => `${nameOf(stamp)}/${element}`)]),
+        taken: new Set([...facts.taken, ...seenOf(facts, add).filter(isReplaced), ...seenOf(client ?? facts, remove)]),
+      };
+    },
+    seenBy(after, change, client) {
+      const seenCopies = new Set([...(client?.seen ?? [])].map((each) => each.split("/")[0] as string));
+      const firsts = firstCopiesSeen(after.copies, (copy) => seenCopies.has(copy));
+      const firstsSeen = firsts.flatMap((copy) => (after.copies.get(copy)?.add ?? []).map((each) => `${copy}/${each}`));
+      const own: SetFacts = {
+        copies: new Map(client?.copies),
+        seen: new Set([...(client?.seen ?? []), ...firstsSeen]),
+        taken: new Set(client?.taken),
+      };
+      // The reply to an edit has the whole set.
+      if (change.op.kind === "edit-set") return joinSets(after, own);
+      const left = new Set(pairsIn(after));
+      const unseen = [...after.copies].some(([copy, { change, add }]) =>
+        add.some((element) => left.has(`${change}/${element}`) && !own.seen.has(`${copy}/${element}`)),
+      );
+      return unseen ? own : joinSets(after, own);
+    },
+    check(state, facts) {
+      const [content] = sets.view(state, 0).contents;
+      const shown = content === undefined ? [] : (JSON.parse(textOf(content.value) ?? "") as { value: string[] }).value;
+      assert.deepEqual(shown, presentIn(facts));
     },
   },
-  HISTORIES,
-);
+});
 
 /** Adds or removes some elements. */
 function someEdit(random: Random): Op {
@@ -296,7 +277,7 @@ function lawsHold<State>(lattice: LatticeWithIds<State>, op: (random: Random) =>
         if (same(join, a)) assert.equal(join, a);
         assert.ok(join === bottom || same(decode(encode(join)), join), "canonical");
       }),
-      { numRuns: 1000 },
+      { numRuns: RUNS },
     );
   });
 }
@@ -531,7 +512,7 @@ test("owners that have forgotten ids merge with owners that have not, whatever c
         );
       }
     }),
-    { numRuns: 1000 },
+    { numRuns: RUNS },
   );
 });
 

@@ -16,6 +16,7 @@ import { type Row, rowOf } from "../../src/crdt/row.js";
 import { compareStamps, type Stamp } from "../../src/crdt/stamp.js";
 import { compareBytes, equalBytes, MalformedBytes } from "../../src/util/bytes.js";
 import { hash128 } from "../../src/util/hash.js";
+import { RUNS } from "./arbitraries.js";
 import { checkChangeInBytes, checkMergeInBytes } from "./partial-decoding.js";
 
 export interface LatticeArbitraries<State> {
@@ -33,10 +34,9 @@ export type Join<State> = Pick<Lattice<State>, "name" | "bottom" | "merge" | "en
 
 type Law = (name: string, property: fc.IRawProperty<unknown>) => void;
 
-const RUNS = { numRuns: 1000 };
-
 function lawOf(subject: string): Law {
-  return (name, property) => void test(`${subject}: ${name}`, () => fc.assert(property as fc.IProperty<unknown>, RUNS));
+  return (name, property) =>
+    void test(`${subject}: ${name}`, () => fc.assert(property as fc.IProperty<unknown>, { numRuns: RUNS }));
 }
 
 /** Tests the laws of a join-semilattice with canonical bytes. */

@@ -6,7 +6,7 @@ import type { EditMap } from "../../src/crdt/operation.js";
 import { textOf } from "../../src/util/bytes.js";
 import { below, between, happens, type Random, SeededRandom } from "../../src/util/seeded-random.js";
 import { testHistories } from "./histories.js";
-import { changeName, HISTORIES, idOf, joinSets, nameOf, pairsIn, type SetFacts } from "./named-facts.js";
+import { changeName, idOf, joinSets, nameOf, pairsIn, type SetFacts } from "./named-facts.js";
 
 /** Each edit has one id. They are so few that two replicas often apply the same one. */
 const EDITS = 32;
@@ -89,56 +89,52 @@ function fieldsOf(state: typeof maps.bottom): Record<string, unknown> {
   return { ...fields, ...Object.fromEntries(within) };
 }
 
-testHistories<typeof maps.bottom, SetFacts>(
-  maps,
-  {
-    op: (random) => someEdit(new SeededRandom(below(random, EDITS))),
-    id: (random, op) => (happens(random, 0.5) ? idOf(JSON.stringify(op), op) : undefined),
-    oracle: {
-      nothing: { copies: new Map(), seen: new Set(), taken: new Set() },
-      join: joinSets,
-      change(facts, change, client) {
-        const name = changeName(change);
-        if ([...facts.copies.values()].some((copy) => copy.change === name)) return facts;
-        const { add, replace, remove } = partsOf(change.op as EditMap);
-        const copy = nameOf(change.stamp);
-        // An edit with an id may be applied again, late: it replaces nothing that its client has not seen.
-        const isReplaced = (each: string) => change.id === undefined || client?.seen.has(each) === true;
-        // Of a sum, only the part that its owner knows can be removed. A pending increment can go even if its owner lacks it.
-        const isPending = (each: string) => {
-          const [at] = split(each);
-          return client?.copies.get(at)?.change !== at;
-        };
-        const isTaken = (each: string) => !isCount(each) || isPending(each) || facts.seen.has(each);
-        const removed = [...(client ?? facts).seen].filter(isTaken);
-        return {
-          copies: new Map([...facts.copies, [copy, { change: name, add }]]),
-          seen: new Set([...facts.seen, ...add.map((part) => `${copy}/${part}`)]),
-          taken: new Set([
-            ...facts.taken,
-            ...[...facts.seen].filter(isAmong(replace)).filter(isReplaced),
-            ...removed.filter(isAmong(remove)),
-          ]),
-        };
-      },
-      seenBy(after, _change, client) {
-        if (client === undefined) return after;
-        // A client that has seen one copy of a change has seen its first known copy.
-        const firstOf = new Map(
-          [...after.copies]
-            .sort()
-            .reverse()
-            .map(([copy, { change }]) => [change, copy]),
-        );
-        const firsts = [...client.seen].map((each) => {
-          const slash = each.indexOf("/");
-          const change = after.copies.get(each.slice(0, slash))?.change;
-          return `${(change && firstOf.get(change)) ?? each.slice(0, slash)}${each.slice(slash)}`;
-        });
-        return joinSets(after, { ...client, seen: new Set([...client.seen, ...firsts]) });
-      },
-      check: (state, facts) => assert.deepEqual(fieldsOf(state), fieldsIn(facts)),
+testHistories<typeof maps.bottom, SetFacts>(maps, {
+  op: (random) => someEdit(new SeededRandom(below(random, EDITS))),
+  id: (random, op) => (happens(random, 0.5) ? idOf(JSON.stringify(op), op) : undefined),
+  oracle: {
+    nothing: { copies: new Map(), seen: new Set(), taken: new Set() },
+    join: joinSets,
+    change(facts, change, client) {
+      const name = changeName(change);
+      if ([...facts.copies.values()].some((copy) => copy.change === name)) return facts;
+      const { add, replace, remove } = partsOf(change.op as EditMap);
+      const copy = nameOf(change.stamp);
+      // An edit with an id may be applied again, late: it replaces nothing that its client has not seen.
+      const isReplaced = (each: string) => change.id === undefined || client?.seen.has(each) === true;
+      // Of a sum, only the part that its owner knows can be removed. A pending increment can go even if its owner lacks it.
+      const isPending = (each: string) => {
+        const [at] = split(each);
+        return client?.copies.get(at)?.change !== at;
+      };
+      const isTaken = (each: string) => !isCount(each) || isPending(each) || facts.seen.has(each);
+      const removed = [...(client ?? facts).seen].filter(isTaken);
+      return {
+        copies: new Map([...facts.copies, [copy, { change: name, add }]]),
+        seen: new Set([...facts.seen, ...add.map((part) => `${copy}/${part}`)]),
+        taken: new Set([
+          ...facts.taken,
+          ...[...facts.seen].filter(isAmong(replace)).filter(isReplaced),
+          ...removed.filter(isAmong(remove)),
+        ]),
+      };
     },
+    seenBy(after, _change, client) {
+      if (client === undefined) return after;
+      // A client that has seen one copy of a change has seen its first known copy.
+      const firstOf = new Map(
+        [...after.copies]
+          .sort()
+          .reverse()
+          .map(([copy, { change }]) => [change, copy]),
+      );
+      const firsts = [...client.seen].map((each) => {
+        const slash = each.indexOf("/");
+        const change = after.copies.get(each.slice(0, slash))?.change;
+        return `${(change && firstOf.get(change)) ?? each.slice(0, slash)}${each.slice(slash)}`;
+      });
+      return joinSets(after, { ...client, seen: new Set([...client.seen, ...firsts]) });
+    },
+    check: (state, facts) => assert.deepEqual(fieldsOf(state), fieldsIn(facts)),
   },
-  HISTORIES,
-);
+});

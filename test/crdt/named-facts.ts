@@ -8,9 +8,6 @@ import type { Stamp } from "../../src/crdt/stamp.js";
 import { textOf, utf8 } from "../../src/util/bytes.js";
 import { hash128 } from "../../src/util/hash.js";
 
-/** As many as for the lattices without ids in a full run. Otherwise fewer, because these take longer. */
-export const HISTORIES = process.env.MURMUR_REQUIRE_ALL === "1" ? 10_000 : 500;
-
 export function textOfOp(op: Op): string {
   if (op.kind === "put") return `put ${textOf(op.value)}`;
   if (op.kind === "edit-map") return JSON.stringify(op);

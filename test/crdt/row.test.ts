@@ -5,13 +5,12 @@ import { register } from "../../src/crdt/register.js";
 import { type Row, rowOf } from "../../src/crdt/row.js";
 import { MalformedBytes, utf8 } from "../../src/util/bytes.js";
 import { below, SeededRandom } from "../../src/util/seeded-random.js";
-import { at, changeOf } from "./arbitraries.js";
-import { HISTORIES } from "./histories.js";
+import { at, changeOf, RUNS } from "./arbitraries.js";
 
 const counters = rowOf(counter);
 
 test("rows merge cell by cell, in any order", () => {
-  for (let seed = 0; seed < HISTORIES; seed++) {
+  for (let seed = 0; seed < RUNS; seed++) {
     const random = new SeededRandom(seed);
     const replicas: Row<Counter>[] = [counters.bottom, counters.bottom, counters.bottom];
     const cells = new Map<string, Counter>();

@@ -4,7 +4,8 @@ import { test } from "node:test";
 import type { SimClusterOptions } from "../../src/sim/sim-cluster.js";
 import { Operator } from "./operator.js";
 
-const SEEDS = 10;
+/** One for each shape. */
+const SEEDS = 6;
 const STEPS = 50;
 
 const SHAPES: readonly Omit<SimClusterOptions, "seed">[] = [

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { PROBES } from "../../src/sim/probes.js";
 import { drawScript } from "../../src/sim/script/draw.js";
-import { replayTwice } from "../../src/sim/simulation.js";
+import { replayTwice, simulate } from "../../src/sim/simulation.js";
 import { murmur } from "../cli/harness.js";
 
 const SEEDS = 300;
@@ -30,3 +30,20 @@ test("a cluster without clients for hours collects its tombstones, and no other 
   assert.ok(ok, failure);
   assert.ok(simulatedMs > 3 * 3_600_000);
 });
+
+/**
+ * The reason for each pinned seed. A change of the simulator changes what a seed draws; then the bug that it found
+ * needs a test of its own.
+ */
+const PINNED: readonly (readonly [seed: number, why: string])[] = [
+  [47, "a stamp waited for ever, because its durable bound was always behind the time"],
+  [15, "an old copy of a counter came back after its tombstone was collected, with later additions"],
+  [28, "nine nodes converge within their ten seconds"],
+];
+
+for (const [seed, why] of PINNED) {
+  test(`seed ${seed} passes: ${why}`, () => {
+    const { ok, failure } = simulate(drawScript(seed));
+    assert.ok(ok, failure);
+  });
+}

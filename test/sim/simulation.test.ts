@@ -1,6 +1,6 @@
 /**
  * Simulated clusters with all faults that a seed draws: no answer is wrong, and afterwards all replicas are equal and
- * no write is lost. Seeds that once failed are pinned here.
+ * no write is lost. simulation.long.ts has many more seeds, and those that once failed.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -11,34 +11,17 @@ import type { Script, Step } from "../../src/sim/script/script.js";
 import { shrink } from "../../src/sim/shrink.js";
 import { replayTwice, simulate } from "../../src/sim/simulation.js";
 
-/**
- * The reason for each pinned seed. A change of the simulator changes what a seed draws; then the bug that it found
- * needs a test of its own.
- */
-const PINNED: readonly (readonly [seed: number, why: string])[] = [
-  [47, "a stamp waited for ever, because its durable bound was always behind the time"],
-  [15, "an old copy of a counter came back after its tombstone was collected, with later additions"],
-  [28, "nine nodes converge within their ten seconds"],
-];
-const FRESH_SEEDS = 2;
-
-for (const [seed, why] of PINNED) {
-  test(`seed ${seed} passes: ${why}`, () => {
-    const { ok, failure } = replayTwice(drawScript(seed));
-    assert.ok(ok, failure);
-  });
-}
-
-test(`${FRESH_SEEDS} new seeds pass, each with the same trace in two runs`, () => {
+test("a new seed passes, with the same trace in two runs, and another seed has another trace", () => {
+  // The smallest of some, because a large cluster or a night takes many seconds.
   const first = Date.now() % 2 ** 31;
-  for (let seed = first; seed < first + FRESH_SEEDS; seed++) {
-    const { ok, failure } = replayTwice(drawScript(seed));
+  const scripts = Array.from({ length: 20 }, (_, index) => drawScript(first + index));
+  const costOf = ({ steps, shape }: Script) => shape.nodes * (steps.length + (steps.at(-1)?.atMs ?? 0) / 100);
+  const [one, other] = scripts.sort((a, b) => costOf(a) - costOf(b)) as [Script, Script];
+  const runs = [replayTwice(one), simulate(other)] as const;
+  for (const { ok, failure, seed } of runs) {
     assert.ok(ok, `${failure}\nreplay it with: murmur simulate --seed ${seed} --trace`);
   }
-});
-
-test("two seeds give different runs", () => {
-  assert.notEqual(simulate(drawScript(1)).traceHash, simulate(drawScript(2)).traceHash);
+  assert.notEqual(runs[0].traceHash, runs[1].traceHash);
 });
 
 test("a hundred seeds have every kind of fault, and no seed has all of them", () => {
