@@ -69,6 +69,8 @@ const ID_LIMIT = 2 ** 32;
 /** Before the message in each frame: request id, layout version, remaining milliseconds. */
 const HEADER_BYTES = 12;
 const ID_BYTES = 4;
+/** In the place of the remaining milliseconds: nobody waits, so neither a reply nor a refusal is sent. */
+const NO_DEADLINE_MS = 2 ** 32 - 1;
 
 /** Cancels a request at its receiver. Harmless when the reply has come. */
 export type Recall = () => void;
@@ -114,11 +116,22 @@ export class Rpc {
       this.callSelf(id, request);
       return () => {};
     }
-    const lane = this.send(to, id, timeoutMs, this.atMostOnce.enclose(to, request));
+    const remainingMs = Math.min(timeoutMs, NO_DEADLINE_MS - 1);
+    const lane = this.send(to, id, remainingMs, this.atMostOnce.enclose(to, request));
     // The cancellation takes the lane of its request, so that it does not arrive first.
     return () => {
       if (this.calls.has(id)) this.send(to, id, 0, CANCEL, lane);
     };
+  }
+
+  /**
+   * Sends a request once, and waits for nothing: for kinds without a reply. It may be lost, or dropped by a receiver
+   * that is overloaded.
+   */
+  tell(to: NodeId, request: Request): void {
+    const id = this.newId();
+    if (to === this.self) this.callSelf(id, request);
+    else this.send(to, id, NO_DEADLINE_MS, this.atMostOnce.enclose(to, request));
   }
 
   /**
@@ -141,10 +154,15 @@ export class Rpc {
     onReply: PendingCall["onReply"],
     isForwarded = false,
   ): number {
-    const id = this.nextId;
-    this.nextId = (this.nextId + 1) % ID_LIMIT;
+    const id = this.newId();
     const cancel = this.world.clock.after(timeoutMs, () => this.onOverdue(id));
     this.calls.set(id, { to, expects, onReply, cancel, isForwarded });
+    return id;
+  }
+
+  private newId(): number {
+    const id = this.nextId;
+    this.nextId = (this.nextId + 1) % ID_LIMIT;
     return id;
   }
 
@@ -206,7 +224,9 @@ export class Rpc {
 
   /** False when the request is refused. */
   private onRequest(from: NodeId, id: number, layoutVersion: number, remainingMs: number, request: Request): boolean {
-    const send = (reply: Reply): void => void this.send(from, id, 0, reply);
+    const send = (reply: Reply): void => {
+      if (remainingMs !== NO_DEADLINE_MS) this.send(from, id, 0, reply);
+    };
     // Nodes of different layouts exchange membership, but no data.
     if (layoutVersion !== this.layoutVersion && !traitsOf(request).isForAnyLayout) {
       send({ kind: "refused", reason: "wrong-layout" });
