@@ -58,14 +58,19 @@ export class PeerSecurity {
     if (refusal !== undefined && !isLocal(this.config)) throw new Error(refusal);
     if (refusal !== undefined) log.warn(refusal);
     this.secrets = readSecrets(secretFile);
-    this.cancelFollow = followFiles(clock, [secretFile], () => {
-      try {
-        this.secrets = readSecrets(secretFile);
-        log.info("uses the new secret for connections between nodes");
-      } catch (error) {
-        log.warn(`keeps the former secret: ${(error as Error).message}`);
-      }
-    });
+    this.cancelFollow = followFiles(
+      clock,
+      [secretFile],
+      () => {
+        try {
+          this.secrets = readSecrets(secretFile);
+          log.info("uses the new secret for connections between nodes");
+        } catch (error) {
+          log.warn(`keeps the former secret: ${(error as Error).message}`);
+        }
+      },
+      log,
+    );
   }
 
   close(): void {
@@ -179,7 +184,11 @@ function certificateDifference(socket: TLSSocket, expected: string): Difference 
   if (validTo === undefined) return { field, ours: "required", theirs: "none" };
   if (!socket.authorized) {
     const reason = String(socket.authorizationError);
-    if (reason.includes("EXPIRED")) return { field, ours: "one that is valid now", theirs: `expired on ${validTo}` };
+    if (reason.includes("EXPIRED")) {
+      const hasEnded = Date.parse(validTo) < Date.now();
+      const theirs = hasEnded ? `expired on ${validTo}` : "signed by an authority that has expired";
+      return { field, ours: "one that is valid now", theirs };
+    }
     return { field, ours: "signed by an authority of this cluster", theirs: `another one (${reason})` };
   }
   const names = (subjectaltname ?? "").split(", ").flatMap((name) => /^URI:(murmur:.*)$/.exec(name)?.[1] ?? []);
