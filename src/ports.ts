@@ -58,12 +58,22 @@ export interface Transport {
   onReceive(receiver: (from: NodeId, frames: readonly Uint8Array[]) => void): void;
   /** Allows the queued frames to leave. */
   release(): void;
-  /** Whether a connected peer understands this optional message. Without this method no peer does. */
+  /** Whether a peer is connected and has this ability. Without this method no peer has any. */
   can?(to: NodeId, ability: Ability): boolean;
 }
 
-/** Something optional that older versions do not understand. Nodes declare their abilities when they connect. */
-export type Ability = "agreement" | "disk-news" | "settings" | "tls" | "tokens";
+/**
+ * What this release can do and an earlier one may not: a new message, field or value is sent only to peers that have
+ * its ability. Nodes tell each other these names when they connect, and ignore names that they do not know.
+ */
+export const ABILITIES = [
+  "agreement", // rpc/agreement-messages.ts
+  "disk-news", // the field `disk` of a sync
+  "settings", // all buckets in the handshake, unless they do not fit
+  "tls", // only nodes that have a certificate
+  "tokens", // the message `sync-tokens`
+] as const;
+export type Ability = (typeof ABILITIES)[number];
 
 /** A row to be written, or to be deleted if `value` is undefined. */
 export interface Write {

@@ -13,7 +13,7 @@
  */
 
 import { DEFAULT_LIMITS } from "../config/limits.js";
-import type { Lane, NodeId, Transport } from "../ports.js";
+import type { Ability, Lane, NodeId, Transport } from "../ports.js";
 import { LaneQueue, laneBytes } from "../rpc/lanes.js";
 import { assert } from "../util/assert.js";
 import { copyOf } from "../util/bytes.js";
@@ -58,8 +58,10 @@ export class SimNetwork {
   msPerFrame = 0;
   /** How many bytes a node may send to one peer in one turn, by lane. */
   laneBytes: Readonly<Record<Lane, number>> = laneBytes(DEFAULT_LIMITS);
-  /** Nodes that run an older version: they do not understand newer messages. */
+  /** Nodes that run the first release, which has no abilities. */
   readonly old = new Set<NodeId>();
+  /** The abilities that nodes of later releases lack. */
+  readonly lacking = new Map<NodeId, readonly Ability[]>();
   readonly statistics: NetworkStatistics = { sent: 0, delivered: 0, duplicated: 0, lost: 0 };
   private readonly ports = new Map<NodeId, SimPort>();
   private readonly cuts = new Map<NodeId, Set<NodeId>>();
@@ -110,6 +112,10 @@ export class SimNetwork {
         for (const from of group) for (const to of other) this.cut(from, to);
       }
     }
+  }
+
+  has(node: NodeId, ability: Ability): boolean {
+    return !this.old.has(node) && this.lacking.get(node)?.includes(ability) !== true;
   }
 
   /** Ends all cuts. */
@@ -286,8 +292,8 @@ class SimPort implements Transport {
     this.queued = [];
   }
 
-  can(to: NodeId): boolean {
-    return !this.network.old.has(to) && !this.network.old.has(this.node);
+  can(to: NodeId, ability: Ability): boolean {
+    return this.network.has(to, ability) && this.network.has(this.node, ability);
   }
 
   private open(to: NodeId): LaneQueue {

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import fc from "fast-check";
+import { ABILITIES } from "../../src/ports.js";
 import {
   abridged,
   firstDifference,
@@ -13,6 +14,8 @@ import {
   type Sealed,
   sealMessage,
   unsealMessage,
+  writeAbilities,
+  writeFacts,
 } from "../../src/real/transport/handshake.js";
 import { SimRandom } from "../../src/sim/random.js";
 import { equalBytes, utf8 } from "../../src/util/bytes.js";
@@ -259,6 +262,39 @@ describe("a handshake among strangers", () => {
     assert.deepEqual(end, { kind: "broken", detail: "a message of kind 4 instead of hello" });
     assert.equal(new Handshake(party("n2"), undefined, random).onMessage(new Uint8Array(0)).end?.kind, "broken");
     assert.equal(new Handshake(party("n2"), undefined, random).onMessage(Buffer.from([5])).end?.kind, "broken");
+  });
+});
+
+describe("abilities", () => {
+  const [HELLO, FACTS_MESSAGE, FLAGS_FROM_END, NAMES_ABILITIES] = [1, 3, 9, 128];
+  const abilitiesIn = (end: HandshakeEnd | undefined) => (end?.kind === "accepted" ? [...end.abilities].sort() : end);
+  const usual = ABILITIES.filter((ability) => ability !== "settings" && ability !== "tls").sort();
+
+  test("both nodes learn what the other can do", () => {
+    const { dialler, acceptor } = talk(party("n1", { secret: SECRET, hasTls: true }), party("n2", { secret: SECRET }));
+    assert.deepEqual(abilitiesIn(dialler), usual);
+    assert.deepEqual(abilitiesIn(acceptor), [...usual, "tls"].sort());
+  });
+
+  test("the names count, and those of a later release are ignored", () => {
+    const later = Buffer.concat([
+      Buffer.of(FACTS_MESSAGE),
+      writeFacts(FACTS),
+      writeAbilities(["time-travel", "tokens"]),
+    ]);
+    const { dialler } = talk(party("n1"), party("n2"), "n2", (sent) => (sent[0] === FACTS_MESSAGE ? later : sent));
+    assert.deepEqual(abilitiesIn(dialler), ["tokens"]);
+  });
+
+  test("an earlier release gets no names, and has the abilities of its hello", () => {
+    const { dialler, acceptor, wire } = talk(party("n1"), party("n2"), "n2", (sent) =>
+      sent.map((byte, at) =>
+        sent[0] === HELLO && at === sent.length - FLAGS_FROM_END ? byte & ~NAMES_ABILITIES : byte,
+      ),
+    );
+    for (const end of [dialler, acceptor]) assert.deepEqual(abilitiesIn(end), ["agreement", "disk-news", "tokens"]);
+    const facts = wire.filter(({ message }) => message[0] === FACTS_MESSAGE).map(({ message }) => message.subarray(1));
+    assert.deepEqual(facts, [writeFacts(FACTS), writeFacts(FACTS)]);
   });
 });
 

@@ -13,6 +13,7 @@
  * - Each side compares the facts itself, and names the first one that differs. Beside the facts, nodes tell each other
  *   their settings one by one, with all buckets. An older release does not understand that, and gets one fact that
  *   stands for all buckets.
+ * - The facts end with the names of the sender's abilities, if both hellos say that they understand that.
  * - If the two disagree, one of them is probably misconfigured: the one that no member has accepted yet, otherwise the
  *   one that started later. So a hello says how long its sender runs, and whether a member has accepted it ("settled").
  */
@@ -25,7 +26,7 @@ import {
   type SharedSettings,
   settingsText,
 } from "../../membership/shared-settings.js";
-import type { Ability, NodeId } from "../../ports.js";
+import { ABILITIES, type Ability, type NodeId } from "../../ports.js";
 import { assert, unreachable } from "../../util/assert.js";
 import { MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
 import type { Random } from "../../util/seeded-random.js";
@@ -114,6 +115,20 @@ function readSettings(reader: Reader): SharedSettings {
   }
 }
 
+/** The end of the facts. */
+export function writeAbilities(names: readonly string[] = ABILITIES): Uint8Array {
+  const writer = new Writer().u16(names.length);
+  for (const name of names) writer.text(name);
+  return writer.finish();
+}
+
+/** Leaves out names that only later releases know. */
+function readAbilities(reader: Reader): ReadonlySet<Ability> {
+  const names = new Set<string>();
+  for (let left = reader.u16(); left > 0; left--) names.add(reader.text());
+  return new Set(ABILITIES.filter((ability) => names.has(ability)));
+}
+
 /** The difference that helps an operator most. If the layouts differ, a setting of a bucket may be the reason. */
 function mostHelpful(
   difference: Difference | undefined,
@@ -134,7 +149,8 @@ export function refusalSentence({ peer, field, ours, theirs }: Refusal): string 
 
 /** What to do about a field that is not the same on both sides. Fields without a line here are in the cluster file. */
 const REMEDIES: Readonly<Record<string, string>> = {
-  certificate: "`murmur certs` makes certificates that fit together: copy its folders to all hosts",
+  certificate:
+    "`murmur certs` makes certificates that fit together, with `--new-ca` if the authority has expired: copy its folders to all hosts",
   "node id": "start each node once, at the address that the cluster file has for it",
 };
 
@@ -200,15 +216,16 @@ const INSTANCE_BYTES = 8;
 const NONCE_BYTES = 16;
 const SECURED = 1;
 const SETTLED = 2;
-/** Further bits for optional messages that the sender understands. Older nodes ignore them. */
-const ABILITIES: ReadonlyMap<Ability, number> = new Map([
+/** The abilities that earlier releases look for in the hello. No ability gets a bit any more. */
+const ABILITY_BITS: ReadonlyMap<Ability, number> = new Map([
   ["disk-news", 4],
   ["settings", 8],
   ["tokens", 16],
   ["tls", 32],
   ["agreement", 64],
 ]);
-const ALL_ABILITIES = [...ABILITIES.values()].reduce((bits, bit) => bits | bit, 0);
+/** The sender names its abilities. A bit, because earlier releases ignore that, and refuse a longer hello. */
+const NAMES_ABILITIES = 128;
 
 const KIND = { hello: 1, proof: 2, facts: 3, welcome: 4, refused: 5 } as const;
 type Awaited = "hello" | "proof" | "facts" | "welcome" | "nothing";
@@ -243,7 +260,7 @@ export interface AcceptedEnd {
   readonly kind: "accepted";
   readonly peer: NodeId;
   readonly instance: Uint8Array;
-  /** The optional messages that the peer understands. */
+  /** Those abilities of the peer that this release knows. */
   readonly abilities: ReadonlySet<Ability>;
   /** Undefined: the peer did not tell them. */
   readonly settings: SharedSettings | undefined;
@@ -270,6 +287,8 @@ interface Hello {
   readonly instance: Uint8Array;
   readonly isSecured: boolean;
   readonly isSettled: boolean;
+  readonly namesAbilities: boolean;
+  /** Those that have a bit. */
   readonly abilities: ReadonlySet<Ability>;
   readonly ageMs: number;
 }
@@ -287,6 +306,7 @@ export class Handshake {
   private secret: Uint8Array | undefined;
   private them: Hello | undefined;
   private theirSettings: SharedSettings | undefined;
+  private namedAbilities: ReadonlySet<Ability> | undefined;
   /** Both hellos as they were sent: every seal covers them. */
   private diallerHello = NO_BYTES;
   private acceptorHello = NO_BYTES;
@@ -401,7 +421,13 @@ export class Handshake {
 
   private ownFacts(): Uint8Array {
     const settings = this.sharedSettings();
-    return settings === undefined ? writeFacts(this.party.facts) : writeSettings(this.party.facts, settings);
+    const facts = settings === undefined ? writeFacts(this.party.facts) : writeSettings(this.party.facts, settings);
+    return this.other().namesAbilities ? Buffer.concat([facts, writeAbilities(this.ownAbilities())]) : facts;
+  }
+
+  private ownAbilities(): Ability[] {
+    const { settings, hasTls } = this.party;
+    return ABILITIES.filter((each) => (each !== "settings" || settings !== undefined) && (each !== "tls" || hasTls));
   }
 
   private factsDifference(reader: Reader): Difference | undefined {
@@ -409,6 +435,7 @@ export class Handshake {
     const settings = this.sharedSettings();
     const theirs = readFacts(reader);
     if (settings !== undefined) this.theirSettings = readSettings(reader);
+    if (this.other().namesAbilities) this.namedAbilities = readAbilities(reader);
     reader.end();
     if (settings === undefined || this.theirSettings === undefined) return firstDifference(facts, theirs);
     const others = facts.filter(([field]) => field !== BUCKETS);
@@ -448,7 +475,8 @@ export class Handshake {
   }
 
   private accept(say: readonly Uint8Array[]): Step {
-    const { from, instance, abilities } = this.other();
+    const { from, instance } = this.other();
+    const abilities = this.namedAbilities ?? this.other().abilities;
     return this.end(say, { kind: "accepted", peer: from, instance, abilities, settings: this.theirSettings });
   }
 
@@ -472,9 +500,8 @@ export class Handshake {
   }
 
   private hello(to: NodeId): Uint8Array {
-    const { self, instance, settings, hasTls } = this.party;
-    const without = [...(settings === undefined ? ["settings" as const] : []), ...(hasTls ? [] : ["tls" as const])];
-    const abilities = without.reduce((bits, ability) => bits & ~(ABILITIES.get(ability) as number), ALL_ABILITIES);
+    const { self, instance } = this.party;
+    const abilities = this.ownAbilities().reduce((bits, each) => bits | (ABILITY_BITS.get(each) ?? 0), NAMES_ABILITIES);
     const flags = abilities | (this.secret === undefined ? 0 : SECURED) | (this.party.isSettled() ? SETTLED : 0);
     const writer = new Writer().u8(KIND.hello).u16(PROTOCOL).text(self).text(to);
     return writer.raw(instance).raw(this.nonce).u8(flags).u53(this.ageMs).finish();
@@ -512,7 +539,8 @@ function readHello(message: Uint8Array): Hello {
     instance,
     isSecured: (flags & SECURED) !== 0,
     isSettled: (flags & SETTLED) !== 0,
-    abilities: new Set([...ABILITIES].flatMap(([ability, bit]) => ((flags & bit) !== 0 ? ability : []))),
+    namesAbilities: (flags & NAMES_ABILITIES) !== 0,
+    abilities: new Set([...ABILITY_BITS].flatMap(([ability, bit]) => ((flags & bit) !== 0 ? ability : []))),
     ageMs,
   };
 }

@@ -16,7 +16,15 @@ import type { Ability, Cancel, Clock, Lane, Log, Meter, NodeId, Transport } from
 import { assert } from "../../util/assert.js";
 import type { Random } from "../../util/seeded-random.js";
 import { Acceptor } from "./acceptor.js";
-import { abridged, type Facts, newInstance, type Refusal, writeFacts, writeSettings } from "./handshake.js";
+import {
+  abridged,
+  type Facts,
+  newInstance,
+  type Refusal,
+  writeAbilities,
+  writeFacts,
+  writeSettings,
+} from "./handshake.js";
 import { Link, type LinkContext, type Peer } from "./link.js";
 import { PeerSecurity } from "./peer-security.js";
 import { PeerVerdicts } from "./peer-verdicts.js";
@@ -85,8 +93,8 @@ export class TcpTransport implements Transport {
       "the facts must fit into a message of the handshake",
     );
     const settings = options.peerSettings?.own;
-    const fits =
-      settings !== undefined && writeSettings(facts, settings).length <= limits.handshakeBytesMax - SEAL_ROOM;
+    const roomBytes = limits.handshakeBytesMax - SEAL_ROOM - writeAbilities().length;
+    const fits = settings !== undefined && writeSettings(facts, settings).length <= roomBytes;
     if (settings !== undefined && !fits) log.warn(TOO_LONG);
     const startMs = clock.nowMs();
     const peerVerdicts = new PeerVerdicts(clock, limits, log, options.onVerdict);
