@@ -1,14 +1,19 @@
-/** A cluster of real processes for tests, on free ports of this machine and in a temporary folder. */
+/**
+ * A cluster of `murmurdb/testing` whose nodes run the command `murmur node`: with the limits of production, and with a
+ * cluster file that the test writes and may change.
+ */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { type IncomingHttpHeaders, type IncomingMessage, request } from "node:http";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { inspect } from "node:util";
 import { agentFor } from "../src/client/connection/pool.js";
-import { Forked, freePorts } from "../src/testing/processes.js";
+import { Forked } from "../src/testing/processes.js";
+import type { TestCluster } from "../src/testing/test-cluster.js";
+import type { TestNode } from "../src/testing/test-node.js";
+import { createCluster } from "./unstarted-cluster.js";
 
 export const MAIN_FILE: string = fileURLToPath(new URL("../src/cli/main.js", import.meta.url));
 
@@ -38,27 +43,45 @@ export const TYPED_BUCKETS = [
   "  scores: { type: row, cells: counter }",
 ];
 
+const UNTIL_MS = 120_000;
 const AGENT = { keepAlive: true, maxSockets: 64 };
 
 export class ProcessCluster {
-  readonly folder = mkdtempSync(join(tmpdir(), "murmur-"));
-  readonly file = join(this.folder, "cluster.yaml");
+  readonly folder: string;
+  readonly file: string;
   readonly ids: readonly string[];
-  private readonly running = new Map<string, Forked>();
+  /** Two for each node: for clients and for peers. */
+  readonly ports: readonly number[];
   private agent = agentFor("http:", undefined, AGENT);
   private protocol = "http:";
   private token: string | undefined;
 
   private constructor(
-    private readonly options: ProcessClusterOptions,
-    readonly ports: readonly number[],
+    private readonly cluster: TestCluster,
+    private readonly nodes: readonly TestNode[],
+    options: ProcessClusterOptions,
   ) {
-    this.ids = Array.from({ length: options.nodes }, (_, index) => `n${index + 1}`);
+    this.file = cluster.file;
+    this.folder = dirname(this.file);
+    this.ids = nodes.map(({ id }) => id);
+    this.ports = nodes.flatMap(({ url, peerPort }) => [Number(new URL(url).port), peerPort]);
     this.writeFile(this.file, options);
+    for (const node of nodes) {
+      node.launch = { processFile: MAIN_FILE, argv: ["node", node.id, "--config", this.file], env: options.env ?? {} };
+    }
   }
 
   static async create(options: ProcessClusterOptions): Promise<ProcessCluster> {
-    return new ProcessCluster(options, await freePorts(2 * options.nodes));
+    const { cluster, nodes } = await createCluster({ nodes: options.nodes, deadlineMs: UNTIL_MS });
+    return new ProcessCluster(cluster, nodes, options);
+  }
+
+  node(id: string): TestNode {
+    return this.nodes[this.ids.indexOf(id)] as TestNode;
+  }
+
+  private get running(): string[] {
+    return this.ids.filter((id) => this.node(id).state !== "down");
   }
 
   /** Writes a cluster file with these ports. Tests of nodes that disagree write a second one. */
@@ -77,7 +100,7 @@ export class ProcessCluster {
   }
 
   dataOf(id: string): string {
-    return join(this.folder, "data", id);
+    return this.node(id).folder;
   }
 
   /** From now on, requests and addresses are with https, and requests and commands have this token. */
@@ -88,25 +111,25 @@ export class ProcessCluster {
   }
 
   url(id: string): string {
-    return `${this.protocol}//127.0.0.1:${this.ports[2 * this.ids.indexOf(id)]}`;
+    return this.node(id).url.replace("http:", this.protocol);
   }
 
   peerPortOf(id: string): number {
-    return this.ports[2 * this.ids.indexOf(id) + 1] as number;
+    return this.node(id).peerPort;
   }
 
   async startAll(): Promise<void> {
-    const down = this.ids.filter((id) => !this.running.has(id));
+    const down = this.ids.filter((id) => !this.running.includes(id));
     await Promise.all(down.map((id) => this.start(id)));
     await this.allSeeAll();
   }
 
   async allSeeAll(): Promise<void> {
-    await Promise.all([...this.running.keys()].map((id) => this.seesAll(id)));
+    await Promise.all(this.running.map((id) => this.seesAll(id)));
   }
 
   /** Waits until a node sees that `running` (by default all running nodes) are up and ready. */
-  async seesAll(id: string, running: readonly string[] = [...this.running.keys()]): Promise<void> {
+  async seesAll(id: string, running: readonly string[] = this.running): Promise<void> {
     const nodesSeen = async (): Promise<{ node: string; state: string; rebuilding?: number }[]> =>
       JSON.parse(String((await this.call("GET", id, "/v1/cluster")).body)).nodes;
     const isThere = (node: { state: string; rebuilding?: number }) => node.state === "up" && node.rebuilding === 0;
@@ -115,37 +138,32 @@ export class ProcessCluster {
 
   /** Starts a node and waits until it is ready. Rejects with its last lines if it does not become ready. */
   async start(id: string): Promise<void> {
-    await this.startAs(id, id, this.file);
+    // The last process of a node that was asked to stop may still be ending.
+    await this.node(id).ended();
+    await this.node(id).start();
   }
 
-  /** Starts node `id` with another cluster file or folder. The test calls this process `name`. */
-  async startAs(name: string, id: string, file: string, more: readonly string[] = []): Promise<void> {
-    const argv = ["node", id, "--config", file, ...more];
-    const forked = new Forked(MAIN_FILE, argv, { env: this.options.env ?? {} });
-    this.running.set(name, forked);
+  /** Starts a second process as node `id`, with another cluster file or folder. Returns why it does not start. */
+  async refusalOf(id: string, file: string, more: readonly string[] = []): Promise<string> {
+    const forked = new Forked(MAIN_FILE, ["node", id, "--config", file, ...more]);
     const report = await forked.firstMessage<{ type: string; message?: string }>();
-    if (report?.type === "ready") return;
-    this.running.delete(name);
-    await forked.ended;
-    throw new Error(report?.message ?? forked.lastLines);
+    await forked.kill();
+    if (report?.type === "ready") throw new Error(`${id} has started`);
+    return report?.message ?? forked.lastLines;
   }
 
   /** Sends kill -9 or another signal, and waits until the process has ended. Returns its exit code. */
-  async kill(id: string, signal: NodeJS.Signals = "SIGKILL"): Promise<number | null> {
-    const running = this.running.get(id);
-    if (running === undefined) throw new Error(`${id} does not run`);
-    this.running.delete(id);
-    running.signal(signal);
-    await running.ended;
-    return running.exitCode;
+  kill(id: string, signal: NodeJS.Signals = "SIGKILL"): Promise<number | null> {
+    this.signal(id, signal);
+    return this.node(id).ended();
   }
 
   signal(id: string, signal: NodeJS.Signals): void {
-    this.running.get(id)?.signal(signal);
+    this.node(id).signal(signal);
   }
 
   async killAll(): Promise<void> {
-    await Promise.all([...this.running.keys()].map((id) => this.kill(id)));
+    await Promise.all(this.running.map((id) => this.kill(id)));
   }
 
   call(method: string, id: string, path: string, body?: Uint8Array, headers = {}): Promise<Answer> {
@@ -160,12 +178,10 @@ export class ProcessCluster {
     });
   }
 
-  /** The error of a request; if the node has ended by itself, with its last lines. */
+  /** The error of a request; if the node has ended, with its last lines. */
   private withLastWords(id: string, error: Error): Error {
-    const forked = this.running.get(id);
-    return forked?.hasEnded === true
-      ? new Error(`${id} ended by itself: ${forked.lastLines}`, { cause: error })
-      : error;
+    const { state, lastLines } = this.node(id);
+    return state === "down" ? new Error(`${error.message}; ${id} is down: ${lastLines}`, { cause: error }) : error;
   }
 
   put(id: string, bucket: string, key: string | Buffer, value: string | Buffer, query = ""): Promise<Answer> {
@@ -193,9 +209,8 @@ export class ProcessCluster {
   }
 
   async close(): Promise<void> {
-    await this.killAll();
+    await this.cluster.stop();
     this.agent.destroy();
-    rmSync(this.folder, { recursive: true, force: true });
   }
 }
 
@@ -224,8 +239,6 @@ export async function eachOf<Item>(
   };
   await Promise.all(Array.from({ length: atOnce }, worker));
 }
-
-const UNTIL_MS = 120_000;
 
 /** Repeats a request until its answer is accepted. After two minutes it fails and shows the last answer. */
 export async function until<Result>(ask: () => Promise<Result>, isDone: (result: Result) => boolean): Promise<Result> {

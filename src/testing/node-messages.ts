@@ -14,6 +14,9 @@ export interface StartMessage {
   readonly id: NodeId;
   readonly dataDir: string;
   readonly faults: Faults;
+  /** See `StartOptions` of node/start.ts. */
+  readonly wallOffsetMs?: number;
+  readonly bootId?: string;
 }
 
 /** What a node says of another one, or of itself. */

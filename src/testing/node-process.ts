@@ -13,10 +13,11 @@ function send(message: NodeMessage): void {
   process.send?.(message, undefined, undefined, () => {});
 }
 
-function begin({ config, id, dataDir, faults, token }: StartMessage): void {
+function begin({ faults, token, ...start }: StartMessage): void {
+  const { config, id } = start;
   const log = openLog(id, "line");
   let transport: FaultTransport | undefined;
-  const options = { config, id, dataDir, newCluster: false, log };
+  const options = { ...start, newCluster: false, log };
   startNode(
     {
       ...options,

@@ -74,7 +74,8 @@ export class TestCluster implements AsyncDisposable {
     const { [OWN_TOKEN]: token, ...tokens } = written?.tokens ?? {};
     this.tokens = tokens;
     this.file = file;
-    this.members = config.nodes.map((node) => new TestNode(node, { config, token }, deadlineMs, log, distanceMs));
+    const shared = { config, token, deadlineMs, distanceMs, onLine: log, onPid: () => this.reportPids() };
+    this.members = config.nodes.map((node) => new TestNode(node, shared));
     this.nodes = this.members;
     this.urls = this.nodes.map(({ url }) => url);
     this.cleanupProcess = new CleanupProcess(folder);
@@ -106,20 +107,18 @@ export class TestCluster implements AsyncDisposable {
    *     await cluster.start('n2')
    */
   async start(ids: Ids = this.down()): Promise<void> {
-    await Promise.all(this.listed(ids).map((node) => node.start(() => this.reportPids())));
+    await Promise.all(this.listed(ids).map((node) => node.start()));
     await this.waitUntilStable();
   }
 
   /** Kills a node, as `kill -9` does. */
   async kill(id: string): Promise<void> {
     await this.member(id).kill();
-    this.reportPids();
   }
 
   /** Stops a node in the ordinary way: it finishes its requests first. */
   async drain(id: string): Promise<void> {
     await this.member(id).drain();
-    this.reportPids();
   }
 
   /** Pauses the process of a node (SIGSTOP). It stays connected, but does not answer. */

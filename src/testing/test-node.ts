@@ -24,19 +24,39 @@ export interface ClusterNode {
   readonly pid: number | undefined;
 }
 
+/** How MurmurDB's own tests start a node otherwise: from an earlier release, behind proxies, or as `murmur node`. */
+export interface Launch extends Pick<StartMessage, "wallOffsetMs" | "bootId"> {
+  readonly processFile?: string;
+  readonly argv?: readonly string[];
+  /** In addition to the environment of this process. */
+  readonly env?: Readonly<Record<string, string>>;
+  /** In place of the cluster's, in the form that this process expects. */
+  readonly config?: unknown;
+}
+
+/** What all nodes of a cluster have in common. */
+interface Shared extends Pick<StartMessage, "config" | "token"> {
+  readonly deadlineMs: number;
+  readonly distanceMs: number;
+  readonly onLine: (line: string) => void;
+  /** Called when a process has begun or ended. */
+  readonly onPid: () => void;
+}
+
 export class TestNode implements ClusterNode {
   readonly id: NodeId;
   readonly rack: string;
   readonly datacenter: string;
   readonly url: string;
   readonly folder: string;
+  readonly peerPort: number;
+  /** Applies from its next start on. */
+  launch: Launch | undefined;
   /** Nodes that get nothing from this one. */
   readonly cutTo = new Set<NodeId>();
   /** Nodes from which this one gets nothing. */
   readonly cutFrom = new Set<NodeId>();
   slowness: Slowness = NO_FAULTS.slowness;
-  /** For tests of upgrades: the next start runs this file of another release, with the config as that one loads it. */
-  release: { readonly processFile: string; readonly config: unknown } | undefined;
   private readonly distance: Faults["distance"];
   private forked: Forked | undefined;
   private isPaused = false;
@@ -44,19 +64,17 @@ export class TestNode implements ClusterNode {
   private readonly acknowledged = new Map<number, (views: readonly View[]) => void>();
 
   constructor(
-    { id, host, http, rack, datacenter }: NodeConfig,
-    private readonly settings: Pick<StartMessage, "config" | "token">,
-    private readonly deadlineMs: number,
-    private readonly onLine: (line: string) => void,
-    distanceMs = 0,
+    { id, host, http, peer, rack, datacenter }: NodeConfig,
+    private readonly shared: Shared,
   ) {
-    const { config } = settings;
+    const { config, distanceMs } = shared;
     const far = config.nodes.filter((node) => node.datacenter !== datacenter);
     this.distance = { to: far.map((node) => node.id), delayMs: distanceMs };
     this.id = id;
     this.rack = rack;
     this.datacenter = datacenter;
     this.url = `http://${host}:${http}`;
+    this.peerPort = peer;
     this.folder = join(config.data, id);
   }
 
@@ -90,22 +108,24 @@ export class TestNode implements ClusterNode {
   }
 
   /** Starts its process, on the same ports and data, and waits until it is ready. */
-  async start(onForked: () => void): Promise<void> {
+  async start(): Promise<void> {
     this.expect("down");
-    const { processFile = join(processFiles.folder, "node-process.js"), config = this.settings.config } =
-      this.release ?? {};
-    const forked = new Forked(processFile, [this.id], { onLine: this.onLine });
+    const { id, folder: dataDir, faults } = this;
+    const { config, token, onLine, onPid } = this.shared;
+    const ownFile = join(processFiles.folder, "node-process.js");
+    const { processFile = ownFile, argv = [id], env = {}, ...changes } = this.launch ?? {};
+    const forked = new Forked(processFile, argv, { env, onLine });
     forked.unref();
     this.forked = forked;
     this.isPaused = false;
-    onForked();
-    const { id, folder: dataDir, faults } = this;
-    forked.send({ ...this.settings, config, id, dataDir, faults } as StartMessage);
+    onPid();
+    void forked.ended.then(onPid);
+    forked.send({ ...({ config, token, id, dataDir, faults } satisfies StartMessage), ...changes });
     try {
       const complaint = () => `${this.id} does not get ready`;
-      const first = await within(this.deadlineMs, forked.firstMessage<NodeMessage>(), complaint);
+      const first = await within(this.shared.deadlineMs, forked.firstMessage<NodeMessage>(), complaint);
       if (first === undefined) throw new Error(`${this.id} ended while it started: ${await forked.ended}`);
-      if (first.kind === "failed") throw new Error(`${this.id} cannot start: ${first.message}`);
+      if ("message" in first) throw new Error(`${this.id} cannot start: ${first.message}`);
     } catch (error) {
       await forked.kill();
       throw new Error(`${(error as Error).message}\n${forked.lastLines}`.trimEnd());
@@ -123,13 +143,27 @@ export class TestNode implements ClusterNode {
   async drain(): Promise<void> {
     this.expect("running");
     this.send({ kind: "drain" });
-    const { ended } = this.forked as Forked;
-    await within(
-      this.deadlineMs,
-      ended,
-      () => `${this.id} does not end`,
-      () => this.lastLines,
-    );
+    await this.ended();
+  }
+
+  /** Waits for the end of its process, and returns the exit code; null after a signal. */
+  async ended(): Promise<number | null> {
+    const { forked } = this;
+    if (forked === undefined) return null;
+    const complaint = () => `${this.id} does not end`;
+    await within(this.shared.deadlineMs, forked.ended, complaint, () => forked.lastLines);
+    return forked.exitCode;
+  }
+
+  /** Calls `listener` when the present process has ended, with how it did. */
+  onEnd(listener: (how: string) => void): void {
+    void this.forked?.ended.then(listener);
+  }
+
+  /** Does nothing while the node is down. */
+  signal(signal: NodeJS.Signals): void {
+    this.forked?.signal(signal);
+    if (signal === "SIGSTOP" || signal === "SIGCONT") this.isPaused = signal === "SIGSTOP";
   }
 
   /** Takes effect at once: after the signal, no code of the process runs. */
@@ -138,15 +172,13 @@ export class TestNode implements ClusterNode {
       throw new Error("pause needs the signals SIGSTOP and SIGCONT, which Windows lacks; use partition or slow");
     }
     this.expect("running");
-    this.forked?.signal("SIGSTOP");
-    this.isPaused = true;
+    this.signal("SIGSTOP");
   }
 
   /** Resolves when the process runs again and has its faults. */
   async resume(): Promise<void> {
     this.expect("paused");
-    this.forked?.signal("SIGCONT");
-    this.isPaused = false;
+    this.signal("SIGCONT");
     await this.applyFaults();
   }
 
@@ -179,7 +211,7 @@ export class TestNode implements ClusterNode {
     const ended = (this.forked as Forked).ended.then((): readonly View[] => []);
     const complaint = () => `${this.id} does not confirm a command`;
     try {
-      return await within(this.deadlineMs, Promise.race([answer, ended]), complaint, () => this.lastLines);
+      return await within(this.shared.deadlineMs, Promise.race([answer, ended]), complaint, () => this.lastLines);
     } finally {
       this.acknowledged.delete(number);
     }

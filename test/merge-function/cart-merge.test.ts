@@ -202,5 +202,6 @@ async function refusesToStart(cluster: ProcessCluster): Promise<void> {
   writeFileSync(wrong, "export default () => {\n  const = 3;\n};\n");
   cluster.writeFile(file, { lines: ["buckets:", "  carts: { type: siblings, merge: ./wrong.js }"] });
   const place = `${wrong}:2: SyntaxError: Unexpected token '='`;
-  await assert.rejects(cluster.startAs("wrong", "n1", file), (error: Error) => error.message.includes(place));
+  const refusal = await cluster.refusalOf("n1", file);
+  assert.ok(refusal.includes(place), refusal);
 }

@@ -23,13 +23,8 @@ before(async () => {
 after(() => cluster.close());
 
 /** The error of a second n1 that must not start. */
-async function refusalOf(file: string, data = join(cluster.folder, `newcomer-${Math.random()}`)): Promise<string> {
-  const error = await cluster.startAs("newcomer", "n1", file, ["--data", data]).then(
-    () => undefined,
-    (reason: Error) => reason,
-  );
-  assert.ok(error !== undefined, "it started");
-  return error.message;
+function refusalOf(file: string, data = join(cluster.folder, `newcomer-${Math.random()}`)): Promise<string> {
+  return cluster.refusalOf("n1", file, ["--data", data]);
 }
 
 /** The changed file of the same cluster, in which n1 has other ports. */

@@ -1,19 +1,21 @@
 /**
  * The cluster of a torture run: real processes, SQLite on disk, and a proxy between each pair of nodes. Each node has
- * its own cluster file, in which the addresses of its peers are those of its proxies.
+ * its own configuration, in which the addresses of its peers are those of its proxies.
  */
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { get } from "node:http";
+import { appendFileSync, existsSync, mkdtempSync, renameSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { loadClusterFile } from "../../src/cluster-file/cluster-file.js";
 import type { ClusterConfig, Durability } from "../../src/config/cluster.js";
+import { DEFAULT_LIMITS } from "../../src/config/limits.js";
 import { computeLayout, isRefusal, type Layout, partitionOf } from "../../src/ring/layout.js";
 import { layoutSpecOf } from "../../src/ring/ring.js";
 import { UPDATED_TYPES } from "../../src/sim/script/script.js";
-import { freePorts } from "../../src/testing/processes.js";
+import { lackingViews, type TestCluster } from "../../src/testing/test-cluster.js";
+import type { TestNode } from "../../src/testing/test-node.js";
 import { tokenOf } from "../../src/util/hash.js";
+import { createCluster } from "../unstarted-cluster.js";
 import { Member } from "./member.js";
 import { Network } from "./network.js";
 
@@ -30,9 +32,10 @@ export const AGREED_BUCKET = "agreed";
 /** One bucket for each other type, with the name of the type. */
 const BUCKETS = {
   ...Object.fromEntries(UPDATED_TYPES.map((type) => [type, { type }])),
-  [AGREED_BUCKET]: { type: "register", writes: "agreed" },
+  [AGREED_BUCKET]: { type: "register", writes: "agreed" as const },
 };
 const PARTITIONS = 64;
+const DEADLINE_MS = 120_000;
 const LOOK_AGAIN_MS = 50;
 /** A clock that is further off is wrong. */
 export const CLOCK_SKEW_MS_MAX = 2000;
@@ -46,49 +49,41 @@ export class TorturedCluster {
   readonly ids: readonly string[];
   readonly members: ReadonlyMap<string, Member>;
   readonly violations: string[] = [];
+  readonly layout: Layout;
 
   private constructor(
+    /** For the log and other evidence. */
     readonly folder: string,
     readonly shape: ClusterShape,
-    readonly config: ClusterConfig,
-    readonly layout: Layout,
+    private readonly cluster: TestCluster,
+    private readonly nodes: readonly TestNode[],
     readonly network: Network,
   ) {
-    this.ids = config.nodes.map(({ id }) => id);
+    const config = loadClusterFile(cluster.file) as ClusterConfig;
+    const layout = computeLayout(undefined, layoutSpecOf(config));
+    if (isRefusal(layout)) throw new Error(layout.refusal);
+    this.layout = layout;
+    this.ids = network.ids;
+    const configOf = (self: string): ClusterConfig => ({
+      ...config,
+      nodes: config.nodes.map((node) => (node.id === self ? node : { ...node, peer: network.dialPort(self, node.id) })),
+    });
     const onCrash = (how: string) => this.violations.push(how);
-    this.members = new Map(
-      config.nodes.map(({ id, host, http }) => [id, new Member(id, `http://${host}:${http}`, folder, onCrash)]),
-    );
+    this.members = new Map(nodes.map((node) => [node.id, new Member(node, configOf(node.id), onCrash)]));
   }
 
   static async create(shape: ClusterShape): Promise<TorturedCluster> {
     const folder = mkdtempSync(join(tmpdir(), "murmur-torture-"));
-    const ids = Array.from({ length: shape.nodes }, (_, index) => `n${index + 1}`);
-    const ports = await freePorts(2 * shape.nodes);
-    const peerPorts = new Map(ids.map((id, index) => [id, ports[2 * index + 1] as number]));
-    const network = await Network.create(ids, peerPorts);
-    for (const self of ids) {
-      const nodes = ids.map((id, index) => {
-        const peer = id === self ? peerPorts.get(id) : network.dialPort(self, id);
-        return { id, host: "127.0.0.1", http: ports[2 * index], peer };
-      });
-      const { replication, durability } = shape;
-      const head = {
-        cluster: "torture",
-        replication,
-        partitions: PARTITIONS,
-        durability,
-        limits: LIMITS,
-        buckets: BUCKETS,
-      };
-      // JSON is YAML.
-      writeFileSync(join(folder, `${self}.yaml`), JSON.stringify({ ...head, data: join(folder, "data"), nodes }));
-    }
-    const config = loadClusterFile(join(folder, "n1.yaml"));
-    if (Array.isArray(config)) throw new Error(config.map(({ key, sentence }) => `${key}: ${sentence}`).join("\n"));
-    const layout = computeLayout(undefined, layoutSpecOf(config));
-    if (isRefusal(layout)) throw new Error(layout.refusal);
-    return new TorturedCluster(folder, shape, config, layout, network);
+    const { cluster, nodes } = await createCluster({
+      ...shape,
+      partitions: PARTITIONS,
+      limits: { ...DEFAULT_LIMITS, ...LIMITS },
+      buckets: BUCKETS,
+      deadlineMs: DEADLINE_MS,
+      log: (line) => appendFileSync(join(folder, "nodes.log"), `${line}\n`),
+    });
+    const network = await Network.create(new Map(nodes.map(({ id, peerPort }) => [id, peerPort])));
+    return new TorturedCluster(folder, shape, cluster, nodes, network);
   }
 
   member(id: string): Member {
@@ -110,7 +105,7 @@ export class TorturedCluster {
   /** Starts a node. That it cannot start is a violation. */
   async start(id: string): Promise<void> {
     const reason = await this.member(id).start();
-    if (reason !== undefined) this.violations.push(`${id} cannot start: ${reason}`);
+    if (reason !== undefined) this.violations.push(reason);
   }
 
   /**
@@ -120,42 +115,20 @@ export class TorturedCluster {
   async whole(deadlineMs: number): Promise<string | undefined> {
     const untilMs = performance.now() + deadlineMs;
     for (;;) {
-      const reason = (await Promise.all(this.ids.map((id) => this.whyNotWhole(id)))).find((lack) => lack !== undefined);
+      const views = await Promise.all(this.nodes.map(async (node) => [node.id, await node.look()] as const));
+      const [reason] = lackingViews(new Map(views), () => true, true);
       if (reason === undefined || this.violations.length > 0) return undefined;
       if (performance.now() > untilMs) return `${reason} after ${deadlineMs} ms`;
       await sleep(LOOK_AGAIN_MS);
     }
   }
 
+  /** `keepsFolder`: the log stays, and the data of the nodes are put beside it. */
   async close(keepsFolder: boolean): Promise<void> {
     await Promise.all([...this.members.values()].map((member) => member.kill()));
     await this.network.close();
+    for (const { id, folder } of this.nodes) if (existsSync(folder)) renameSync(folder, join(this.folder, id));
+    await this.cluster.stop();
     if (!keepsFolder) rmSync(this.folder, { recursive: true, force: true });
   }
-
-  private async whyNotWhole(id: string): Promise<string | undefined> {
-    const status = await getJson<{ refusing?: string; nodes: { node: string; state: string; rebuilding?: number }[] }>(
-      `${this.member(id).url}/v1/cluster`,
-    );
-    if (status === undefined) return `${id} does not answer`;
-    const lacking = status.nodes.find(({ state, rebuilding }) => state !== "up" || rebuilding !== 0);
-    return lacking === undefined ? undefined : `${id} says ${JSON.stringify(lacking)}`;
-  }
-}
-
-const STATUS_MS_MAX = 2000;
-
-/** The parsed answer; undefined if there is none. */
-export function getJson<Result>(url: string): Promise<Result | undefined> {
-  return new Promise((resolve) => {
-    const request = get(url, { timeout: STATUS_MS_MAX }, (response) => {
-      let text = "";
-      response.setEncoding("utf8").on("data", (chunk: string) => {
-        text += chunk;
-      });
-      response.on("close", () => resolve(response.complete ? JSON.parse(text) : undefined));
-    });
-    request.on("timeout", () => request.destroy());
-    request.on("error", () => resolve(undefined));
-  });
 }

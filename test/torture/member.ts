@@ -1,111 +1,80 @@
-/** A node of a torture run: its process, its folder, and the clock error and boot id that it starts with. */
-import { cpSync, createWriteStream, renameSync, rmSync, type WriteStream } from "node:fs";
-import { join } from "node:path";
+/**
+ * A node of a torture run, with the clock error and the boot id that it starts with. Faults overlap in a storm, so each
+ * can be applied in any state.
+ */
+import { cpSync, renameSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { Forked, within } from "../../src/testing/processes.js";
-import type { NodeTask, NodeWord } from "./node-process.js";
+import type { ClusterConfig } from "../../src/config/cluster.js";
+import type { TestNode } from "../../src/testing/test-node.js";
 
 const PROCESS_FILE = fileURLToPath(new URL("./node-process.js", import.meta.url));
-const DEADLINE_MS = 60_000;
 
 export class Member {
+  readonly id: string;
+  readonly url: string;
+  readonly dataDir: string;
+  /** See synced.ts. */
+  readonly noteFile: string;
   /** Used from the next start on. */
   wallOffsetMs = 0;
-  bootId = "boot 1";
-  private isPaused = false;
-  private isReady = false;
-  private forked: Forked | undefined;
-  private isEndExpected = false;
+  private readonly copyDir: string;
   private boots = 1;
-  private readonly log: WriteStream;
+  /** Of the present process; "ending" from the moment at which its end is expected. */
+  private run: { phase: "starting" | "ready" | "ending" } = { phase: "ending" };
+  private started: Promise<string | undefined> | undefined;
 
   constructor(
-    readonly id: string,
-    readonly url: string,
-    private readonly folder: string,
+    private readonly node: TestNode,
+    private readonly config: ClusterConfig,
     /** Called when the process ended by itself. */
     private readonly onCrash: (how: string) => void,
   ) {
-    this.log = createWriteStream(join(folder, `${id}.log`));
+    this.id = node.id;
+    this.url = node.url;
+    this.dataDir = node.folder;
+    this.noteFile = join(dirname(config.data), `${node.id}.synced`);
+    this.copyDir = join(dirname(config.data), `${node.id}.copy`);
   }
 
   get isUp(): boolean {
-    return this.forked !== undefined;
+    return this.run.phase !== "ending";
   }
 
   /** Whether the node can answer. */
   get isRunning(): boolean {
-    return this.isUp && this.isReady && !this.isPaused;
+    return this.run.phase === "ready" && this.node.state === "running";
   }
 
-  get pid(): number | undefined {
-    return this.forked?.pid;
-  }
-
-  /** The folder of its data. */
-  get dataDir(): string {
-    return join(this.folder, "data", this.id);
-  }
-
-  private get copyDir(): string {
-    return join(this.folder, `${this.id}.copy`);
-  }
-
-  /** See synced.ts. */
-  get noteFile(): string {
-    return join(this.folder, `${this.id}.synced`);
-  }
-
-  /** Starts the node. Returns why it could not start; undefined when it is ready. */
+  /** Starts the node, unless it is up. Returns why it could not start; undefined when it is ready. */
   async start(): Promise<string | undefined> {
-    const { id, noteFile, wallOffsetMs, bootId } = this;
-    const task: NodeTask = { id, file: join(this.folder, `${id}.yaml`), noteFile, wallOffsetMs, bootId };
-    const forked = new Forked(PROCESS_FILE, [JSON.stringify(task)], { onLine: (line) => this.log.write(`${line}\n`) });
-    this.forked = forked;
-    this.isEndExpected = false;
-    this.isPaused = false;
-    this.isReady = false;
-    void forked.ended.then((how) => {
-      if (this.forked !== forked) return;
-      this.forked = undefined;
-      if (!this.isEndExpected) this.onCrash(`${id} ended by itself: ${how}\n${forked.lastLines}`);
-    });
-    const first = forked.firstMessage<NodeWord>();
-    const word = await within(
-      DEADLINE_MS,
-      first,
-      () => `${id} did not become ready`,
-      () => forked.lastLines,
-    );
-    this.isReady = word?.ok === true && this.forked === forked;
-    if (this.isReady || this.isEndExpected) return undefined;
-    this.isEndExpected = true;
-    await forked.ended;
-    return word?.ok === false ? word.message : forked.lastLines;
+    while (!this.isUp && this.node.state !== "down") await this.node.ended();
+    if (!this.isUp) this.started = this.launch();
+    return this.started;
   }
 
   /** kill -9. Works for paused processes too. */
   async kill(): Promise<void> {
-    await this.end("SIGKILL");
+    this.run.phase = "ending";
+    if (this.node.state !== "down") await this.node.kill();
   }
 
   /** Stops the node as an operator does. */
   async stop(): Promise<void> {
-    await this.end("SIGTERM");
+    this.run.phase = "ending";
+    if (this.node.state !== "down") await this.node.drain();
   }
 
   pause(): void {
-    this.forked?.signal("SIGSTOP");
-    this.isPaused = this.isUp;
+    this.node.signal("SIGSTOP");
   }
 
   resume(): void {
-    this.isPaused = false;
-    this.forked?.signal("SIGCONT");
+    this.node.signal("SIGCONT");
   }
 
   wipe(): void {
-    rmSync(this.dataDir, { recursive: true, force: true });
+    this.node.wipe();
   }
 
   /** Keeps a copy of the data of a stopped node. */
@@ -121,21 +90,35 @@ export class Member {
 
   /** The next start sees another boot id, as after a reboot. */
   reboot(): void {
-    this.bootId = `boot ${++this.boots}`;
+    this.boots++;
   }
 
-  private async end(signal: NodeJS.Signals): Promise<void> {
-    const { forked } = this;
-    if (forked === undefined) return;
-    this.isEndExpected = true;
-    this.forked = undefined;
-    this.isPaused = false;
-    forked.signal(signal);
-    await within(
-      DEADLINE_MS,
-      forked.ended,
-      () => `${this.id} did not end after ${signal}`,
-      () => forked.lastLines,
-    );
+  private async launch(): Promise<string | undefined> {
+    const { node, config, wallOffsetMs } = this;
+    const run: Member["run"] = { phase: "starting" };
+    this.run = run;
+    node.launch = {
+      processFile: PROCESS_FILE,
+      argv: [this.noteFile],
+      config,
+      wallOffsetMs,
+      bootId: `boot ${this.boots}`,
+    };
+    const starting = node.start();
+    node.onEnd((how) => {
+      // A node that refuses to start is killed by `start`. Any other end that nobody asked for is a crash.
+      const isCrash = run.phase === "ready" || (run.phase === "starting" && how !== "SIGKILL");
+      if (isCrash) this.onCrash(`${this.id} ended by itself: ${how}\n${node.lastLines}`);
+      if (run.phase === "ready") run.phase = "ending";
+    });
+    try {
+      await starting;
+      if (run.phase === "starting") run.phase = "ready";
+      return undefined;
+    } catch (error) {
+      const wasKilled = run.phase === "ending";
+      run.phase = "ending";
+      return wasKilled ? undefined : (error as Error).message;
+    }
   }
 }

@@ -12,8 +12,8 @@ export class Network {
   private constructor(readonly ids: readonly string[]) {}
 
   /** `peerPorts`: the ports on which the nodes listen. */
-  static async create(ids: readonly string[], peerPorts: ReadonlyMap<string, number>): Promise<Network> {
-    const network = new Network(ids);
+  static async create(peerPorts: ReadonlyMap<string, number>): Promise<Network> {
+    const network = new Network([...peerPorts.keys()]);
     for (const [from, to] of network.pairs()) network.weathers.set(nameOf(from, to), { ...FAIR });
     for (const [from, to] of network.pairs()) {
       const wire = new Wire(peerPorts.get(to) as number, network.weather(from, to), network.weather(to, from));

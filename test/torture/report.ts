@@ -62,7 +62,7 @@ export function textOf(report: TortureReport): string {
   ];
   if (report.folder !== undefined) {
     lines.push(
-      `the data and logs of all nodes: ${report.folder} (nX.log has the log lines of nX, data/nX/store.db its rows)`,
+      `the data and logs of all nodes: ${report.folder} (nodes.log has their log lines, nX/store.db the rows of nX)`,
       `the same faults again: npm run torture -- --seed ${seed} --minutes ${minutes}`,
     );
   }
