@@ -2,9 +2,9 @@
  * The process of one node of a test cluster. It runs a node as in production, with a transport that can fail on
  * command. It ends together with the process of the test.
  */
+import "../real/v8-flags.js";
 import { get } from "node:http";
-import { type RunningNode, startNode } from "../node/start.js";
-import { openLog } from "../real/log.js";
+import type { RunningNode } from "../node/start.js";
 import { FaultTransport } from "./fault-transport.js";
 import type { NodeMessage, Numbered, StartMessage, View } from "./node-messages.js";
 
@@ -13,7 +13,10 @@ function send(message: NodeMessage): void {
   process.send?.(message, undefined, undefined, () => {});
 }
 
-function begin({ faults, token, ...start }: StartMessage): void {
+async function begin({ faults, token, ...start }: StartMessage): Promise<void> {
+  // Imported only now, because static imports are all loaded before V8 has its flags.
+  const { startNode } = await import("../node/start.js");
+  const { openLog } = await import("../real/log.js");
   const { config, id } = start;
   const log = openLog(id, "line");
   let transport: FaultTransport | undefined;
@@ -68,5 +71,5 @@ function look(httpUrl: string, token: string | undefined, onViews: (views: reado
 process.once("disconnect", () => process.exit(0));
 // Ctrl-C sends a signal to all processes of the group, but the test decides when its nodes end.
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.on(signal, () => {});
-if (process.connected) process.once("message", (message) => begin(message as StartMessage));
+if (process.connected) process.once("message", (message) => void begin(message as StartMessage));
 else process.exit(0);
