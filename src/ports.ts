@@ -68,6 +68,7 @@ export interface Transport {
  */
 export const ABILITIES = [
   "agreement", // rpc/agreement-messages.ts
+  "clock-check", // the message of that name
   "disk-news", // the field `disk` of a sync
   "settings", // all buckets in the handshake, unless they do not fit
   "tls", // only nodes that have a certificate

@@ -61,6 +61,8 @@ export interface CoordinatorParts {
   readonly stampRefusal: () => string | undefined;
   /** By how much the clocks of this node and its peers differ at most. */
   readonly clockSpreadMs: () => number;
+  /** Whether a node is a connected peer that understands `clock-check`. */
+  readonly canCheckClock: (node: NodeId) => boolean;
   /** Why a bucket cannot be used now: a node that is up does not know it yet. Undefined when all nodes know it. */
   readonly bucketRefusal: (bucket: string) => string | undefined;
   /** Whether a node is connected and understands the messages of rpc/agreement-messages.ts. */

@@ -12,6 +12,10 @@
  * An attempt may also come late: a node that was paused reads it after the client has repeated it and gone on. So a
  * late one is handled as a repeated one. Its stamp is that of the call's beginning, so that it loses to what the client
  * has written next.
+ *
+ * A stamp may be ahead of the time, by seconds after its node was killed. Then an earlier write looks like a later one.
+ * Only nodes that got the stamp in time can tell, and those are the owners. So they are asked (`clock-check`) before a
+ * write is left out.
  */
 
 import { CLOCKS_DIFFER_MS, type HybridClock } from "../replica/hybrid-clock.js";
@@ -23,6 +27,8 @@ export interface Attempt {
   /** How much later it sent this attempt, because earlier ones were not answered; undefined for the first one. */
   readonly repeatedMs: number | undefined;
 }
+
+export type Age = "older" | "newer" | "unknown";
 
 interface Write {
   readonly attempt?: Attempt | undefined;
@@ -53,6 +59,11 @@ function isLate({ hybridClock }: Clocks, { attempt, deadlineMs }: Write): boolea
   return hybridClock.nowMs() - sentMs > LATE_SHARE * deadlineMs;
 }
 
+/** Whether, as far as this node knows, every stamp above `timeUs` was made after that time. */
+export function wereClocksRight({ hybridClock, clockSpreadMs }: Clocks, timeUs: number): boolean {
+  return clockSpreadMs() <= CLOCKS_DIFFER_MS && !hybridClock.wasAheadSince(timeUs);
+}
+
 /**
  * Compares the time of a value with that of this write. `older`: the write must be made. `newer`: it must not.
  *
@@ -60,13 +71,11 @@ function isLate({ hybridClock }: Clocks, { attempt, deadlineMs }: Write): boolea
  * two may differ by twice as much. Within that time, or while a clock is wrong, the order is not known. Then the write
  * is made, unless it comes so late that its client may have gone on (`unknown`).
  */
-export function ageOf(clocks: Clocks, request: Write, timeUs: number): "older" | "newer" | "unknown" {
+export function ageOf(clocks: Clocks, request: Write, timeUs: number, doOwnersDoubt = false): Age {
   const { attempt } = request;
   if (attempt === undefined || timeUs <= attempt.begunUs) return "older";
-  const { hybridClock, clockSpreadMs } = clocks;
-  // A node that was killed goes on above all stamps that it may have used: its stamps are ahead for a moment.
-  const areRight = clockSpreadMs() <= CLOCKS_DIFFER_MS && !hybridClock.wasAheadSince(attempt.begunUs);
-  const isPast = timeUs <= hybridClock.nowMs() * US_PER_MS;
+  const areRight = !doOwnersDoubt && wereClocksRight(clocks, attempt.begunUs);
+  const isPast = timeUs <= clocks.hybridClock.nowMs() * US_PER_MS;
   if (areRight && isPast && timeUs > attempt.begunUs + 2 * CLOCKS_DIFFER_MS * US_PER_MS) return "newer";
   return isLate(clocks, request) ? "unknown" : "older";
 }

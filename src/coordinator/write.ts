@@ -19,9 +19,10 @@ import { type Context, contextUpTo, EMPTY_CONTEXT, highestTimeUs, lastStampOf } 
 import type { View } from "../crdt/lattice.js";
 import { CLIENT, type Stamp } from "../crdt/stamp.js";
 import type { NodeId } from "../ports.js";
-import type { Entry, MergeReply, MergeResult, Refused, Updated } from "../rpc/messages.js";
+import type { Entry, MergeReply, MergeResult, OnReply, Refused, Updated } from "../rpc/messages.js";
 import { assert } from "../util/assert.js";
 import { equalBytes } from "../util/bytes.js";
+import { each } from "../util/each.js";
 import { isAgreed, writeAgreed } from "./agreement.js";
 import {
   type CoordinatorParts,
@@ -32,6 +33,7 @@ import {
   hereOf,
   locate,
   ownStampOf,
+  type ReplicaCall,
   refusalOf,
   remainingOp,
   type WriteOutcome,
@@ -42,7 +44,7 @@ import { WriteLosses } from "./lost-updates.js";
 import { type Owner, type Plan, planFor, quorumOf, readLevelBefore, WriteTally } from "./quorum.js";
 import { ReplicaCalls } from "./quorum-request.js";
 import { readState } from "./read.js";
-import { type Attempt, ageOf, mayBeSecond } from "./repeated-write.js";
+import { type Age, type Attempt, ageOf, mayBeSecond } from "./repeated-write.js";
 import { UpdatePath } from "./update.js";
 
 /** Writes one key; `done` is called exactly once. */
@@ -85,6 +87,8 @@ class WritePath {
   /** 2 after the write was superseded: answers to the first stamp no longer count then. */
   private round = 1;
   private wasSent = false;
+  /** A repeated write has read the owners, so its stamp is above all that was acknowledged before its call. */
+  private hasRead = false;
   /** The time of the highest stamp that superseded this write; 0 if there is none. */
   private supersededByUs = 0;
   /** The client's causal context after this write. */
@@ -142,18 +146,39 @@ class WritePath {
       if (!found.ok && this.plan.required >= quorumOf(owners.length)) {
         return this.fail(found.failure.kind, `this write was repeated, and must read first: ${found.failure.detail}`);
       }
+      this.hasRead = found.ok;
       const last = found.ok ? parts.latticeOf(bucket).lastStamp(found.state) : undefined;
-      const age = last === undefined || last.timeUs <= seenUs ? "older" : ageOf(parts, request, last.timeUs);
-      if (age === "unknown") return this.fail("timeout", TOO_LATE);
-      if (!found.ok || last === undefined || age === "older") {
-        const begunUs = Math.floor(Math.min(attempt.begunUs, parts.hybridClock.nowMs() * 1000));
-        // Without a value, there may have been a later delete whose tombstone is collected: the entry counts as old.
-        const createdAtUs = last === undefined ? begunUs : parts.entryAges.nowUs();
-        return this.sendAbove(Math.max(begunUs, seenUs, last?.timeUs ?? 0), createdAtUs);
-      }
-      const below = { timeUs: Math.max(seenUs, last.timeUs - 1), actor: CLIENT };
-      this.newContext = contextUpTo(this.isSame(found.state) ? last : below);
-      this.answer();
+      const onAge = (age: Age) => {
+        if (age === "unknown") return this.fail("timeout", TOO_LATE);
+        if (!found.ok || last === undefined || age === "older") {
+          const begunUs = Math.floor(Math.min(attempt.begunUs, parts.hybridClock.nowMs() * 1000));
+          // Without a value, there may have been a later delete whose tombstone is collected: the entry counts as old.
+          const createdAtUs = last === undefined ? begunUs : parts.entryAges.nowUs();
+          return this.sendAbove(Math.max(begunUs, seenUs, last?.timeUs ?? 0), createdAtUs);
+        }
+        const below = { timeUs: Math.max(seenUs, last.timeUs - 1), actor: CLIENT };
+        this.newContext = contextUpTo(this.isSame(found.state) ? last : below);
+        this.answer();
+      };
+      if (!found.ok || last === undefined || last.timeUs <= seenUs) onAge("older");
+      else this.findAge(attempt, last.timeUs, found.replicas, onAge);
+    });
+  }
+
+  /** A value counts as newer only if the owners that were read agree that clocks were right; see repeated-write.ts. */
+  private findAge(attempt: Attempt, timeUs: number, read: readonly ReplicaCall[], onAge: (age: Age) => void): void {
+    const { parts, request, calls } = this;
+    const age = ageOf(parts, request, timeUs);
+    if (age !== "newer") return onAge(age);
+    const asked = read.filter(
+      ({ node, role, state }) => state !== "failed" && role !== "late" && parts.canCheckClock(node),
+    );
+    const ask = ({ node }: ReplicaCall, onReply: OnReply<"clock-check">) =>
+      calls.send(node, { kind: "clock-check", sinceUs: attempt.begunUs }, onReply);
+    each(asked, ask, (replies) => {
+      if (calls.isFinished) return;
+      const verdicts = replies.map((reply) => (reply?.kind === "clock-check-reply" ? reply.wereRight : undefined));
+      onAge(verdicts.includes(undefined) ? "unknown" : ageOf(parts, request, timeUs, verdicts.includes(false)));
     });
   }
 
@@ -298,8 +323,9 @@ class WritePath {
     if (supersededByUs === 0 || isFinal) return this.answer();
     const isSecond = mayBeSecond(parts, request);
     const age = isSecond ? ageOf(parts, request, supersededByUs) : "older";
-    if (age === "newer") return this.answer();
-    if (age === "unknown") return this.fail("timeout", TOO_LATE);
+    if (age === "newer" && this.hasRead) return this.answer();
+    // The newer value may be at one owner alone, and hide an earlier write that is above this one at the others.
+    if (age !== "older") return this.fail("timeout", TOO_LATE);
     this.round = 2;
     this.tally = new WriteTally(this.plan.groups, this.plan.takesHints);
     this.reasons.clear();

@@ -13,6 +13,7 @@ import { type HotKey, nameOf } from "../coordinator/hot-keys.js";
 import { type ListOutcome, type ListRequest, list } from "../coordinator/list.js";
 import type { LostUpdate } from "../coordinator/lost-updates.js";
 import { type RangeOutcome, type RangeRequest, range } from "../coordinator/range.js";
+import { wereClocksRight } from "../coordinator/repeated-write.js";
 import type { LatencyStatus } from "../coordinator/replica-latency.js";
 import { write } from "../coordinator/write.js";
 import type { NodeApi, SharedTokens } from "../http/node-api.js";
@@ -393,6 +394,9 @@ export class Member implements NodeApi {
         return;
       case "read":
         reply({ kind: "read-reply", answers: store.replica.read(request.rows) });
+        return;
+      case "clock-check":
+        reply({ kind: "clock-check-reply", wereRight: wereClocksRight(coordinators.single, request.sinceUs) });
         return;
       case "merge":
         store.replica.merge(request.cause, request.entries, (results) => reply({ kind: "merge-reply", results }));

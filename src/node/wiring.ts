@@ -417,6 +417,7 @@ function openCoordinators({ node, incarnation, store, network }: Opened) {
     refusal: () => peers.skew.refusal,
     stampRefusal: () => peers.skew.stampRefusal,
     clockSpreadMs: () => peers.skew.spreadMs,
+    canCheckClock: (peer) => peer !== self && world.transport.can?.(peer, "clock-check") === true,
     bucketRefusal,
     canAgree,
     isBeforeAgreement,

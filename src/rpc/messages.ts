@@ -106,6 +106,10 @@ const READ_MESSAGES = {
     spans: list(span),
   }),
   "range-reply": message({ code: 29, lane: "bulk", items: "pages" }).of({ pages: list(rangePage) }),
+
+  /** Asks an owner whether all stamps above this time were made after it; see coordinator/repeated-write.ts. */
+  "clock-check": message({ code: 39, lane: "small", work: "read", reply: "clock-check-reply" }).of({ sinceUs: u53 }),
+  "clock-check-reply": message({ code: 40, lane: "small" }).of({ wereRight: bool }),
 };
 
 const datedState = {

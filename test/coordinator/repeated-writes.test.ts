@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_HEDGE } from "../../src/config/cluster.js";
 import type { WriteRequest } from "../../src/coordinator/coordinator.js";
-import { EMPTY_CONTEXT } from "../../src/crdt/causal-context.js";
+import { EMPTY_CONTEXT, highestTimeUs } from "../../src/crdt/causal-context.js";
 import type { Op } from "../../src/crdt/operation.js";
 import { SimCluster } from "../../src/sim/sim-cluster.js";
 import { utf8 } from "../../src/util/bytes.js";
@@ -12,8 +12,8 @@ const TIMED = { bucket: "b", key: utf8("ada"), deadlineMs: 2000, level: "QUORUM"
 const DELETE: Op = { kind: "delete" };
 const put = (value: string): Op => ({ kind: "put", contentType: "", value: utf8(value), expiresAtMs: undefined });
 
-function clusterOf(seed: string, limits = {}) {
-  const cluster = new SimCluster({ seed, bucket: { type: "register" }, limits });
+function clusterOf(seed: string, limits = {}, shape = {}) {
+  const cluster = new SimCluster({ seed, bucket: { type: "register" }, limits, ...shape });
   cluster.startAll();
   // What the store's own start has stamped lies behind.
   cluster.run(5000);
@@ -81,4 +81,65 @@ test("a write that is repeated so late that a later delete may be forgotten does
   const outcome = write("n3", put("old"), { begunUs, repeatedMs: 6000 });
   assert.ok(!outcome.ok);
   assert.equal(read(), "");
+});
+
+/** More than two clocks differ. */
+const AHEAD_MS = 220;
+
+/**
+ * A killed owner goes on with stamps that are ahead of the time, and writes "old". `stranger` owns no replica of the key,
+ * so it sees that stamp only when the time has passed it. Then "old" looks like a value from after the next call began.
+ */
+function clusterWithStampAhead(seed: string) {
+  const { cluster, write, read, nowUs } = clusterOf(seed, {}, { nodes: 5, replication: 3 });
+  const first = write("n1", put("first"));
+  assert.ok(first.ok);
+  const owners = first.replicas.map(({ node }) => node);
+  const stranger = cluster.ids.find((id) => !owners.includes(id)) as string;
+  const killed = owners[0] as string;
+  assert.ok(write(killed, put("second")).ok);
+  cluster.crash(killed);
+  cluster.start(killed);
+  cluster.run(300);
+  const old = write(killed, put("old"));
+  assert.ok(old.ok);
+  const aheadMs = (highestTimeUs(old.context) - nowUs()) / 1000;
+  assert.ok(aheadMs > AHEAD_MS, `${aheadMs} ms ahead`);
+  cluster.run(aheadMs - AHEAD_MS);
+  return { cluster, write, read, owners, stranger, begunUs: nowUs() };
+}
+
+test("a write whose owners answer late is not acknowledged below an earlier one with a stamp that was ahead", () => {
+  const { cluster, write, read, owners, stranger, begunUs } = clusterWithStampAhead("slow owners");
+  for (const owner of owners) cluster.network.pause(owner);
+  cluster.clock.after(AHEAD_MS + 10, () => {
+    for (const owner of owners) cluster.network.resume(owner);
+  });
+  const attempt = { begunUs, repeatedMs: undefined };
+  const outcome = cluster.write(stranger, {
+    ...TIMED,
+    deadlineMs: 1000,
+    op: put("new"),
+    context: EMPTY_CONTEXT,
+    attempt,
+  });
+  assert.ok(!outcome.ok && outcome.failure.mayHaveApplied);
+  assert.match(outcome.failure.detail, /send it again/);
+  assert.ok(write(stranger, put("new"), { begunUs, repeatedMs: AHEAD_MS + 10 }).ok);
+  assert.equal(read(), "new");
+});
+
+test("a repeated write replaces an earlier one whose stamp was ahead, which only the owners have noticed", () => {
+  const { cluster, write, read, stranger, begunUs } = clusterWithStampAhead("stranger");
+  cluster.run(AHEAD_MS + 10);
+  assert.ok(write(stranger, put("new"), { begunUs, repeatedMs: AHEAD_MS + 10 }).ok);
+  assert.equal(read(), "new");
+});
+
+test("owners of an earlier release are not asked about their clocks: the stamp alone decides", () => {
+  const { cluster, write, read, owners, stranger, begunUs } = clusterWithStampAhead("stranger");
+  for (const owner of owners) cluster.network.lacking.set(owner, ["clock-check"]);
+  cluster.run(AHEAD_MS + 10);
+  assert.ok(write(stranger, put("new"), { begunUs, repeatedMs: AHEAD_MS + 10 }).ok);
+  assert.equal(read(), "old");
 });
