@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { buildProgram } from "../../src/cli/program.js";
 import { ProcessCluster } from "../process-cluster.js";
+import { murmur as run } from "./harness.js";
 
 const TYPES = {
   users: "register",
@@ -79,11 +79,9 @@ test("the copy of a bucket is equal to it", async () => {
   }
 });
 
-/** Runs the command in this process: starting dozens of them takes longer than all else. */
 async function murmur(...words: string[]): Promise<void> {
-  const outcome = { exitCode: 0, json: false } as const;
-  await buildProgram(outcome).parseAsync([...words, "--config", cluster.file], { from: "user" });
-  assert.equal(outcome.exitCode, 0, words.join(" "));
+  const { code, stderr } = await run([...words, "--config", cluster.file]);
+  assert.equal(code, 0, `${words.join(" ")}: ${stderr}`);
 }
 
 /** The lines of an export without the name of the bucket; of expiry times only the hour. */

@@ -1,4 +1,5 @@
 /** The lines of an export, and its file, which is there as a whole or not at all. */
+
 import assert from "node:assert/strict";
 import { appendFileSync, existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -8,6 +9,7 @@ import { parse } from "csv-parse/sync";
 import fc from "fast-check";
 import { csvLine, jsonLine, type Write, writeOfRow, writesOfLine } from "../../src/cli/export/exported.js";
 import { OutputFile } from "../../src/cli/export/output.js";
+import { compact, membersOf } from "../../src/cli/shared/exact-json.js";
 import { temporaryFolder } from "./harness.js";
 
 const TYPES = ["application/json", "text/plain", "image/png", "application/json; charset=utf-8"];
@@ -60,4 +62,43 @@ test("a file appears when it is complete, and goes on where its last page ended"
   second.finish();
   assert.equal(String(gunzipSync(readFileSync(path))), "1\n2\n");
   assert.deepEqual([existsSync(`${path}.unfinished`), existsSync(`${path}.murmur-export`)], [false, false]);
+});
+
+test("JSON of several lines can be read in an export, and comes back byte for byte unless it is edited", () => {
+  const content = {
+    value: Buffer.from('{\n  "price": 1.10\n}\n'),
+    contentType: "application/json",
+    expiresAt: undefined,
+  };
+  const line = jsonLine("b", { key: "a", content });
+  assert.ok(line.endsWith(',"value":{"price":1.10}}'), line);
+  const valueIn = (text: string) => writesOfLine(JSON.parse(text), text)?.[0]?.content;
+  assert.deepEqual(valueIn(line), content);
+  assert.deepEqual(valueIn(line.replace("1.10", "2")), { ...content, value: Buffer.from('{"price":2}') });
+});
+
+test("an export that has failed before its first page begins its file again", async () => {
+  const path = join(temporaryFolder(), "users.csv");
+  const identity = { cluster: "demo", bucket: "users", format: "csv" };
+  const start = { after: undefined, records: 0 };
+  await new OutputFile(path, identity, false).write("head\n", start);
+  const second = new OutputFile(path, identity, true);
+  await second.write("head\n", start);
+  second.finish();
+  assert.equal(readFileSync(path, "utf8"), "head\n");
+});
+
+test("the members of a JSON text are those that JSON.parse finds", () => {
+  const containers = fc.oneof(fc.array(fc.jsonValue()), fc.dictionary(fc.string(), fc.jsonValue()));
+  fc.assert(
+    fc.property(containers, (value) => {
+      const indented = JSON.stringify(value, undefined, 2);
+      assert.equal(compact(indented), JSON.stringify(value));
+      const members = [...membersOf(indented)].map(([name, json]) => [name, compact(json)]);
+      assert.deepEqual(
+        members,
+        Object.entries(value).map(([name, member]) => [name, JSON.stringify(member)]),
+      );
+    }),
+  );
 });

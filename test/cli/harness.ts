@@ -195,6 +195,8 @@ export class FakeNode {
       if (path === "/v1/cluster" && this.buckets !== undefined) {
         return reply(response, 200, { buckets: this.buckets, defaults: { type: "register" } });
       }
+      // The client library asks for the ring in the background, and does without it.
+      if (path === "/v1/ring" && request.headers.accept === undefined) return reply(response, 404, {});
       if (path === "/" && this.cluster !== undefined) return reply(response, 200, { cluster: this.cluster });
       this.asked.push(asked);
       return this.instead(asked, response) || this.answer(asked, response);

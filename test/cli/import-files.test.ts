@@ -17,6 +17,18 @@ interface Read {
   readonly troubles: readonly string[];
 }
 
+/** What each record of a file becomes, as text: its value or change, or why it is refused. */
+async function texts(text: string, options: Partial<RecordOptions> = {}, name = "records"): Promise<string[]> {
+  const file = join(folder, name);
+  writeFileSync(file, text);
+  const found: string[] = [];
+  for await (const record of recordsOf(await openSource(file, undefined), { ...OPTIONS, ...options }).records) {
+    if ("trouble" in record) found.push(`refused: ${record.trouble}`);
+    else found.push("op" in record.write.content ? record.write.content.op : String(record.write.content.value));
+  }
+  return found;
+}
+
 async function read(
   name: string,
   text: string | Buffer,
@@ -151,4 +163,51 @@ test("what is stored depends on the type of the bucket", async () => {
   assert.deepEqual((await read("cells.csv", "country,code,day,text\nFR,01,2026-12-20,hello\n", cells)).stored, {
     "FR:01 2026-12-20": "hello",
   });
+});
+
+const ID = "1726275868403174266";
+
+test("numbers keep their digits in every form of a record", async () => {
+  const exported = '{"bucket": "b", "key": "a", "contentType": "application/json"';
+  const cases: [text: string, options: Partial<RecordOptions>, stored: string][] = [
+    [`{"id":"a","n":${ID}}`, { value: "n" }, ID],
+    [`{"id":"a","x":{"n":[1.10, 1e400, -0]},"n":1}`, { value: "x.n" }, "[1.10,1e400,-0]"],
+    [`["id","n"]\n["a", ${ID}]\n`, {}, `{"id":"a","n":${ID}}`],
+    [`[["id","n"],\n["a", {"b": 1.10}]]`, { value: "n", type: "map" }, '{"set":{"b":1.10}}'],
+    [`[{\n  "id": "a  b",\r\n  "n": ${ID}\n}]`, {}, `{"id":"a  b","n":${ID}}`],
+    [`${exported}, "value": ${ID}, "more": {"a":1,"value":2}}`, { key: [] }, ID],
+    ['{"op": {"set":{"n":1.10}}, "bucket": "b", "key": "a"}', { key: [], type: "map" }, '{"set":{"n":1.10}}'],
+    ['{"id":"a","n":50e-1}', { type: "counter" }, '{"add":5}'],
+  ];
+  for (const [text, options, stored] of cases) assert.deepEqual(await texts(text, options), [stored], text);
+});
+
+test("what cannot be stored as it is in the file is refused", async () => {
+  const line = '{"bucket":"b","key":"a",';
+  const head = "bucket,key,sort,contentType,expiresAt,value,value64,op\n";
+  const cases: [text: string, options: Partial<RecordOptions>, reason: RegExp][] = [
+    ['{"id":1.10,"other":1.1}', {}, /would become 1\.1/],
+    ['{"id":"a","n":1.00000000000000000001}', { type: "counter" }, /found 1\.00000000000000000001/],
+    ['{"id":"a","n":"\\ud800"}', { value: "n" }, /half a character/],
+    ['{"id":"a","n":[]}', { value: "n.length" }, /there is no n\.length/],
+    ['[{"id":"a"},', {}, /the file is cut off/],
+    ['{"count":1,"items":[{"id":"a"}]}', {}, /in the list items, import that list: jq -c '\.items\[\]' FILE/],
+    [`${line}"status":503,"found":false,"code":"unavailable"}`, { key: [] }, /could not read this key \(unavailable\)/],
+    [`${line}"contentType":"a/b","value64":"not base64!"}`, { key: [] }, /not base64/],
+    [`${line}"contentType":"text/plain","expiresAt":5,"value":"x"}`, { key: [] }, /expiresAt: expected a time/],
+    [`${head}b,a,,,,,,"{""add"":1}},{"`, { key: [], type: "counter" }, /op: expected a JSON object/],
+  ];
+  for (const [text, options, reason] of cases) assert.match((await texts(text, options)).at(-1) ?? "", reason, text);
+  await assert.rejects(texts('{"items":[{"id":"a"}]}', { key: [] }), /--key: .* in the list items/);
+  await assert.rejects(texts('["id","id"]\n["a","b"]\n'), /names a column twice/);
+  await assert.rejects(texts('{"id":"a"}', { columns: ["x"] }), /--columns and --header-line are for CSV/);
+  const japanese = await read("bad.csv", Buffer.from("id,name\n1,\x81\n", "latin1"), {}, "shift_jis");
+  assert.match(japanese.troubles.join(), /not valid in shift_jis/);
+});
+
+test("a record that only looks like a line of an export is stored whole, or as --value says", async () => {
+  const record = '{"bucket":"b","key":"a","found":false}';
+  assert.deepEqual(await texts(record, { key: ["key"] }), [record]);
+  const line = '{"bucket":"b","key":"a","contentType":"text/plain","value":"x"}';
+  assert.deepEqual(await texts(line, { key: ["key"], value: "contentType" }), ["text/plain"]);
 });

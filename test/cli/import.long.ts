@@ -5,7 +5,6 @@
 import assert from "node:assert/strict";
 import { existsSync, readFileSync, statSync, utimesSync, writeFileSync } from "node:fs";
 import type { ServerResponse } from "node:http";
-import { type AddressInfo, createServer } from "node:net";
 import { join } from "node:path";
 import { afterEach, beforeEach, test } from "node:test";
 import { Sender } from "../../src/cli/import/sender.js";
@@ -104,20 +103,19 @@ test("a batch that is refused as a whole is taken apart, until the record that i
 });
 
 test("a record is sent again when its answer is incomplete", async () => {
-  let connections = 0;
-  const body = '{"results":[{"status":204}]}';
-  const torn = createServer((socket) => {
-    connections++;
-    const answer = `Content-Length: ${body.length}\r\n\r\n${connections === 1 ? "abc" : body}`;
-    socket.once("data", () => socket.end(`HTTP/1.1 200 OK\r\n${answer}`));
-  });
-  await new Promise<void>((resolve) => torn.listen(0, "127.0.0.1", resolve));
-  const { port } = torn.address() as AddressInfo;
-  const sender = new Sender([`http://127.0.0.1:${port}`], 1, new AbortController().signal, "ONE");
-  assert.deepEqual(await sender.store(["{}"]), [undefined]);
-  assert.equal(connections, 2);
-  sender.close();
-  torn.close();
+  node.instead = (_asked, response) => {
+    if (node.asked.length > 1) return false;
+    response.writeHead(200, { "Content-Length": 100 }).write("abc", () => response.destroy());
+    return true;
+  };
+  assert.equal((await run(written("torn.ndjson", lines(1)), "id")).code, 0);
+  assert.deepEqual([node.asked.length, node.keys.size], [2, 1]);
+});
+
+test("an import that the token does not allow ends at once", async () => {
+  node.onBatchItem = () => ({ status: 403, code: "forbidden" });
+  const { code, stderr } = await run(written("forbidden.ndjson", lines(3)), "id");
+  assert.deepEqual([code, node.asked.length, stderr.includes("murmur: forbidden")], [1, 1, true]);
 });
 
 test("when a node dies during the import, the other nodes get its records", async () => {
@@ -147,23 +145,25 @@ test("when a node dies during the import, the other nodes get its records", asyn
   assert.equal(other.keys.size, 128);
 });
 
-test("a silent node blocks only its share of the requests", async () => {
+test("a silent node does not hold up the records that the others get", async (context) => {
   const unanswered: ServerResponse[] = [];
   const silent = await FakeNode.start();
+  silent.buckets = [];
   silent.instead = (_asked, response) => unanswered.push(response) > 0;
-  const sender = new Sender([node.url, silent.url], 4, new AbortController().signal, "ONE");
-  const item = '{"bucket":"users","key":"ada"}';
+  const sender = new Sender({ urls: [node.url, silent.url], expected: undefined }, "ONE", new AbortController().signal);
+  context.after(() => {
+    sender.close();
+    return silent.stop();
+  });
   let stored = 0;
   const work = async () => {
     while (stored < 40) {
-      assert.deepEqual(await sender.store([item]), [undefined]);
+      assert.deepEqual(await sender.store([{ bucket: "users", key: "ada", value: "x" }]), [undefined]);
       if (++stored === 40) for (const response of unanswered) response.end('{"results":[{"status":204}]}');
     }
   };
   await Promise.all([work(), work(), work(), work()]);
-  assert.equal(unanswered.length, 2);
-  sender.close();
-  await silent.stop();
+  assert.ok(unanswered.length < 4, `${unanswered.length}`);
 });
 
 test("of two records with the same key the later one wins, even if the first is slow, and the command says so", async () => {
@@ -205,6 +205,8 @@ test("Ctrl-C leaves a checkpoint, and --resume continues after the records that 
   node.onBatchItem = () => undefined;
   const other = await murmur(["import", file, "--bucket", "other", "--key", "id", "--resume", "--node", node.url]);
   assert.deepEqual([other.code, other.stderr.includes("it is for another bucket")], [2, true]);
+  const reshaped = await murmur([...words, "--resume", "--value", "id"]);
+  assert.deepEqual([reshaped.code, reshaped.stderr.includes("--sort, --value")], [2, true]);
   const keys: string[] = [];
   node.onBatchItem = ({ key }) => {
     keys.push(key);

@@ -10,7 +10,7 @@ import { utf8 } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
 import { partitionPath } from "../../util/network.js";
 import { checkBucket } from "../shared/arguments.js";
-import { sayIfUnknown } from "../shared/bucket-names.js";
+import { sayIfUnknown, settingsIn } from "../shared/bucket-names.js";
 import {
   askJson,
   type Cluster,
@@ -22,7 +22,7 @@ import {
   problemFailure,
 } from "../shared/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, onStopSignals, usage } from "../shared/exit.js";
-import { counted, grouped, ProgressLine, say, span } from "../shared/terminal.js";
+import { counted, grouped, ProgressLine, say, shown, span } from "../shared/terminal.js";
 import { COLUMNS, csvLine, jsonLine, type Write } from "./exported.js";
 import { type ExportProgress, type Output, OutputFile, Stdout } from "./output.js";
 
@@ -49,7 +49,7 @@ export async function exportBucket(bucket: string, options: ExportOptions): Prom
   const format = options.format ?? (/\.csv(\.gz)?$/i.test(path ?? "") ? "csv" : "ndjson");
   const cluster = await openCluster(options);
   const status = await askJson<ClusterStatus>(cluster, "/v1/cluster");
-  const settings = status.buckets.find((each) => each.bucket === bucket) ?? status.defaults;
+  const settings = settingsIn(status, bucket);
   const output =
     path === undefined
       ? new Stdout({ after, records: 0 })
@@ -252,6 +252,7 @@ class Reader {
 
 function* writesOf({ key, sort }: Address, result: Result, isAdded: boolean): Generator<Write> {
   if (result.status === 404) return;
+  if (result.status >= 400) throw new CommandFailure(EXIT.failure, `${shown(key)}: ${result.code}: ${result.detail}`);
   const values = result.status === 300 ? (result.siblings ?? []) : [result as Value];
   for (const { value, contentType, expiresAt, op } of values) {
     const bytes = Buffer.from(value, "base64");

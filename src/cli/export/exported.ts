@@ -5,11 +5,14 @@
  *     {"bucket":"logos","key":"a","contentType":"image/png","expiresAt":"2027-01-01T00:00:00.000Z","value64":"iVBO"}
  *     {"bucket":"visits","key":"home","op":{"add":5}}
  *
- * `value` is a text, or JSON that fits in one line. Any other value is in `value64`, as base64. In CSV, these fields
- * are columns. An import also reads the lines of `murmur get --json`, which have all values in base64.
+ * `value` is a text or JSON. Any other value is in `value64`, as base64. JSON of several lines is in both: in `value`
+ * without its white space, for programs such as jq, and in `value64` byte for byte. In CSV, these fields are columns.
+ * An import also reads the lines of `murmur get --json`, which have all values in base64.
  */
+
 import { isUtf8 } from "node:buffer";
 import { essenceOf, JSON_TYPE } from "../../util/json-value.js";
+import { compact, jsonAt } from "../shared/exact-json.js";
 
 /** One write of a key, or of a cell of it. */
 export interface Write {
@@ -29,6 +32,9 @@ export interface Change {
   readonly op: string;
 }
 
+/** Why a record cannot be stored. */
+export class Invalid extends Error {}
+
 export const COLUMNS = ["bucket", "key", "sort", "contentType", "expiresAt", "value", "value64", "op"] as const;
 type Fields = { readonly [Name in (typeof COLUMNS)[number]]?: string };
 
@@ -38,25 +44,27 @@ function fieldsOf(bucket: string, { key, sort, content }: Write): Fields {
   if ("op" in content) return { ...owner, op: content.op };
   const { value, contentType, expiresAt } = content;
   const head = { ...owner, contentType, ...(expiresAt === undefined ? {} : { expiresAt }) };
-  const isPlain =
-    isUtf8(value) && (isJson(contentType) ? isJsonLine(value) : essenceOf(contentType).startsWith("text/"));
-  return isPlain ? { ...head, value: value.toString() } : { ...head, value64: value.toString("base64") };
+  const text = isUtf8(value) ? value.toString() : undefined;
+  if (text !== undefined && essenceOf(contentType).startsWith("text/")) return { ...head, value: text };
+  const json = text !== undefined && isJson(contentType) && parsed(text) !== undefined ? text : undefined;
+  if (json !== undefined && !/[\r\n]/.test(json) && json.trim() === json) return { ...head, value: json };
+  return { ...head, value64: value.toString("base64"), ...(json === undefined ? {} : { value: compact(json) }) };
 }
 
 function isJson(contentType: string): boolean {
   return essenceOf(contentType) === JSON_TYPE;
 }
 
-function isJsonLine(bytes: Buffer): boolean {
+/** Undefined: the text is no JSON. */
+function parsed(text: string): unknown {
   try {
-    const text = bytes.toString();
-    return !/[\r\n]/.test(text) && text.trim() === text && JSON.parse(text) !== undefined;
+    return JSON.parse(text);
   } catch {
-    return false;
+    return undefined;
   }
 }
 
-/** The line without its line break. `value` or `op` comes last, so that an import can cut out its JSON unchanged. */
+/** The line without its line break. `value` and `op` are written as they are stored, so that numbers keep their digits. */
 export function jsonLine(bucket: string, write: Write): string {
   const { value, op, ...head } = fieldsOf(bucket, write);
   const isText = "contentType" in write.content && !isJson(write.content.contentType);
@@ -74,35 +82,56 @@ function csvField(text: string): string {
   return /[",\r\n]|^\s|\s$/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
 }
 
-/** The writes of a line of an export, or of `murmur get --json`. Undefined for any other object. */
+/** The writes of a line of an export, or of `murmur get --json`. Undefined for any other object. Throws Invalid. */
 export function writesOfLine(object: Record<string, unknown>, line: string): readonly Write[] | undefined {
-  const { bucket, key, sort, contentType, value, value64, op, expiresAt, found, siblings } = object;
+  const { bucket, key, sort, contentType, value, value64, op, expiresAt, found, context, status } = object;
   if (typeof bucket !== "string" || typeof key !== "string") return undefined;
   const owner = { key, sort: typeof sort === "string" ? sort : undefined };
-  if (typeof found === "boolean") {
-    const several = Array.isArray(siblings) && siblings.length > 0 ? siblings : found ? [object] : [];
-    return several.map((each: { value: string; contentType: string }) => ({
-      ...owner,
-      content: { value: Buffer.from(each.value ?? "", "base64"), contentType: each.contentType },
-    }));
+  if (typeof found === "boolean" && (typeof context === "string" || typeof status === "number")) {
+    return valuesOfRead(object).map((content) => ({ ...owner, content }));
   }
-  if (typeof op === "object" && op !== null) return [{ ...owner, content: { op: lastField(object, "op", line) } }];
-  if (typeof contentType !== "string") return undefined;
-  const type = { contentType, expiresAt: typeof expiresAt === "string" ? expiresAt : undefined };
-  if (typeof value64 === "string") {
-    return [{ ...owner, content: { ...type, value: Buffer.from(value64, "base64") } }];
-  }
-  if (value === undefined) return undefined;
-  const text = isJson(contentType) || typeof value !== "string" ? lastField(object, "value", line) : value;
-  return [{ ...owner, content: { ...type, value: Buffer.from(text) } }];
+  if (typeof op === "object" && op !== null) return [{ ...owner, content: { op: jsonAt(line, ["op"]) } }];
+  if (typeof contentType !== "string" || (value === undefined && typeof value64 !== "string")) return undefined;
+  const isText = typeof value === "string" && !isJson(contentType);
+  const text = isText || value === undefined ? (value as string | undefined) : jsonAt(line, ["value"]);
+  const inOneLine = isText || !/[\r\n]/.test(text ?? "") ? text : compact(text as string);
+  return [{ ...owner, content: putOf(contentType, expiresAt ?? undefined, inOneLine, value64) }];
 }
 
-/** The JSON of a field. If it is the last one, it is cut out of the line, so that its numbers keep their digits. */
-function lastField(object: Record<string, unknown>, name: string, line: string): string {
-  const start = line.indexOf(`,"${name}":`);
-  const isLast = Object.keys(object).at(-1) === name;
-  if (start < 0 || !isLast) return JSON.stringify(object[name]);
-  return line.slice(start + name.length + 4, line.lastIndexOf("}"));
+/** The values in a line of `murmur get --json`. */
+function valuesOfRead(read: Record<string, unknown>): readonly Put[] {
+  const { found, siblings, status = 404, code } = read;
+  if (!found && status !== 404)
+    throw new Invalid(`murmur get could not read this key (${code ?? status}); read it again`);
+  const values = Array.isArray(siblings) && siblings.length > 0 ? siblings : found ? [read] : [];
+  return values.map((each) => {
+    if (typeof each?.contentType !== "string") throw new Invalid("a value of murmur get has no contentType");
+    return { value: bytesOfBase64(each.value ?? ""), contentType: each.contentType };
+  });
+}
+
+/** Where a line has the value twice, the exact bytes count, unless somebody has edited `value`. */
+function putOf(contentType: string, expiresAt: unknown, text: string | undefined, value64: unknown): Put {
+  if (expiresAt !== undefined && (typeof expiresAt !== "string" || Number.isNaN(Date.parse(expiresAt)))) {
+    throw new Invalid(`expiresAt: expected a time such as 2027-01-01T00:00:00Z, found ${JSON.stringify(expiresAt)}`);
+  }
+  const exact = typeof value64 === "string" ? bytesOfBase64(value64) : undefined;
+  const isSame = (a: string, b: string) =>
+    parsed(a) !== undefined && parsed(b) !== undefined && compact(a) === compact(b);
+  const isExact = exact !== undefined && (text === undefined || isSame(exact.toString(), text));
+  return { contentType, expiresAt, value: isExact ? exact : bytesOfText(text ?? "") };
+}
+
+/** `Buffer.from` alone skips all characters that are not base64. */
+function bytesOfBase64(text: unknown): Buffer {
+  if (typeof text === "string" && /^[\w\s+/-]*={0,2}$/.test(text)) return Buffer.from(text, "base64");
+  throw new Invalid("the value is not base64");
+}
+
+/** `Buffer.from` alone replaces half a character, such as the JSON `"\ud800"`, by another one. */
+export function bytesOfText(text: string): Buffer {
+  if (/\p{Surrogate}/u.test(text)) throw new Invalid("the value has half a character, which UTF-8 cannot keep");
+  return Buffer.from(text);
 }
 
 /** Whether these are the columns of an export. */
@@ -113,7 +142,9 @@ export function isExportHeader(columns: readonly string[]): boolean {
 export function writeOfRow(fields: readonly string[]): Write {
   const [, key = "", sort = "", contentType = "", expiresAt = "", value = "", value64 = "", op = ""] = fields;
   const owner = { key, sort: sort === "" ? undefined : sort };
-  if (op !== "") return { ...owner, content: { op } };
-  const bytes = value64 === "" ? Buffer.from(value) : Buffer.from(value64, "base64");
-  return { ...owner, content: { contentType, expiresAt: expiresAt === "" ? undefined : expiresAt, value: bytes } };
+  if (op !== "") {
+    if (!op.trimStart().startsWith("{") || parsed(op) === undefined) throw new Invalid("op: expected a JSON object");
+    return { ...owner, content: { op } };
+  }
+  return { ...owner, content: putOf(contentType, expiresAt || undefined, value || undefined, value64 || undefined) };
 }

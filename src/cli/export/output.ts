@@ -18,7 +18,7 @@ import {
 import { gzipSync } from "node:zlib";
 import { usage } from "../shared/exit.js";
 import { invocation } from "../shared/invocation.js";
-import { shellWord } from "../shared/terminal.js";
+import { say, shellWord } from "../shared/terminal.js";
 
 /** What must be the same when an export is resumed. */
 export interface ExportIdentity {
@@ -75,6 +75,7 @@ export class OutputFile implements Output {
     this.unfinished = `${path}.unfinished`;
     this.state = `${path}.murmur-export`;
     const found = isResumed ? this.load() : undefined;
+    if (isResumed && found === undefined) say(`no earlier run to resume (${this.state}): starting from the first key`);
     try {
       this.file = openSync(this.unfinished, found === undefined ? "w" : "r+");
     } catch (error) {
@@ -117,7 +118,8 @@ export class OutputFile implements Output {
     }
     const found = JSON.parse(text) as ExportIdentity & ExportProgress & { readonly bytes: number };
     const other = Object.entries(this.identity).find(([name, value]) => found[name as keyof ExportIdentity] !== value);
-    if (other === undefined) return found;
+    // Before the first page there is no place to continue from: the export begins again, and so does its file.
+    if (other === undefined) return found.after === undefined ? undefined : found;
     throw usage(`${this.state} is of an export with another ${other[0]}; start again without --resume`);
   }
 }

@@ -102,8 +102,18 @@ function needsName(type: string, { content }: Write): boolean {
 function together(type: string, first: Put | Change, second: Put | Change): Put | Change | undefined {
   if (type === "register") return second;
   if ((type !== "counter" && type !== "set") || !("op" in first) || !("op" in second)) return undefined;
+  if (type === "counter") {
+    const sum = amountIn(first) + amountIn(second);
+    return Number.isSafeInteger(sum) ? { op: JSON.stringify({ add: sum }) } : undefined;
+  }
   const [{ add: a, ...rest }, { add: b, ...others }] = [JSON.parse(first.op), JSON.parse(second.op)];
-  if (Object.keys(rest).length + Object.keys(others).length > 0) return undefined;
-  if (type === "set") return { op: JSON.stringify({ add: [...new Set([...a, ...b])] }) };
-  return Number.isSafeInteger(a + b) ? { op: JSON.stringify({ add: a + b }) } : undefined;
+  if (Object.keys(rest).length + Object.keys(others).length > 0 || !Array.isArray(a) || !Array.isArray(b))
+    return undefined;
+  return { op: JSON.stringify({ add: [...new Set([...a, ...b])] }) };
+}
+
+/** NaN for all but a plain increment: the node then judges the change as it is in the file. */
+function amountIn({ op }: Change): number {
+  const amount = Number(/^\{"add":(-?\d+)\}$/.exec(op)?.[1]);
+  return Number.isSafeInteger(amount) ? amount : Number.NaN;
 }

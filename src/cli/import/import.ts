@@ -11,10 +11,12 @@
 import { randomBytes } from "node:crypto";
 import { setMaxListeners } from "node:events";
 import { existsSync } from "node:fs";
+import { JsonOp } from "../../client/batch.js";
 import { LEVEL_NAMES } from "../../config/limits.js";
 import type { ClusterStatus } from "../../http/node-api.js";
 import type { Write } from "../export/exported.js";
 import { checkBucket, countOf } from "../shared/arguments.js";
+import { settingsIn } from "../shared/bucket-names.js";
 import { askJson, type Cluster, type ClusterOptions, openCluster } from "../shared/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, onStopSignals, usage } from "../shared/exit.js";
 import { inOneLine } from "../shared/one-line.js";
@@ -33,7 +35,7 @@ import {
 import { type ImportRecord, type RecordOptions, recordsOf } from "./records.js";
 import { RejectedFile } from "./rejected-file.js";
 import { SeenKeys } from "./replaced.js";
-import { Sender } from "./sender.js";
+import { type Item, Sender } from "./sender.js";
 import { checkFile, openSource, type Source, STDIN } from "./source.js";
 
 interface ImportPlan {
@@ -172,14 +174,14 @@ class ImportRun {
   }
 }
 
-/** A write of `POST /v1/batch`. JSON stays as it is in the file, so that its numbers keep their digits. */
-function itemOf(bucket: string, { key, sort, content }: Write, idempotencyKey: string | undefined): string {
+/** A write of a batch. Values are bytes and changes are JSON text, so that their numbers keep their digits. */
+function itemOf(bucket: string, { key, sort, content }: Write, idempotencyKey: string | undefined): Item {
   const owner = { bucket, key, sort, idempotencyKey };
-  if ("op" in content) return `${JSON.stringify(owner).slice(0, -1)},"op":${content.op}}`;
+  if ("op" in content) return { ...owner, op: new JsonOp(content.op) as object };
   const { value, contentType, expiresAt } = content;
   // A value that has expired since the export expires at once.
-  const ttl = expiresAt === undefined ? undefined : `${Math.max(1, Date.parse(expiresAt) - Date.now())}ms`;
-  return JSON.stringify({ ...owner, value: value.toString("base64"), contentType, ttl });
+  const ttl = expiresAt === undefined ? undefined : Math.max(1, Date.parse(expiresAt) - Date.now());
+  return { ...owner, value, contentType, ttl };
 }
 
 function asFailure(error: unknown): CommandFailure {
@@ -255,7 +257,7 @@ async function runImport(preparation: Preparation): Promise<ExitCode> {
   const stopping = new AbortController();
   // Each batch that waits has a listener on the signal.
   setMaxListeners(0, stopping.signal);
-  const sender = new Sender(cluster.urls, plan.concurrency, stopping.signal, options.consistency, cluster.expected);
+  const sender = new Sender(cluster, options.consistency, stopping.signal);
   const rejectedFile =
     options.rejected === undefined ? undefined : new RejectedFile(options.rejected, found?.rejectedBytes);
   const save = () => {
@@ -308,9 +310,9 @@ function progressOf({ settled: { place, records, failed } }: ImportRun): Progres
   return records === 0 ? START : { place, records, failed };
 }
 
-/** The type of a bucket, and whether it has rows of cells; one that is not in the cluster file has the default type. */
-function typeOf({ buckets, defaults }: ClusterStatus, bucket: string): Pick<RecordOptions, "type" | "hasCells"> {
-  const { type, cells } = buckets.find((each) => each.bucket === bucket) ?? defaults;
+/** The type of a bucket, and whether it has rows of cells. */
+function typeOf(status: ClusterStatus, bucket: string): Pick<RecordOptions, "type" | "hasCells"> {
+  const { type, cells } = settingsIn(status, bucket);
   return type === "row" ? { type: cells ?? "register", hasCells: true } : { type, hasCells: false };
 }
 
@@ -373,9 +375,11 @@ function recordOptions(options: ImportOptions, status: ClusterStatus): RecordOpt
 
 function identityOf(file: string, options: ImportOptions): Omit<ImportIdentity, "cluster"> {
   const { size, mtimeMs } = checkFile(file);
+  const { keySeparator, sort, value, columns, headerLine, encoding } = options;
   return {
     bucket: options.bucket,
     keyField: (options.key ?? []).join(" "),
+    shape: JSON.stringify([keySeparator, sort, value, columns, headerLine, encoding]),
     fileBytes: size,
     fileChangedMs: Math.floor(mtimeMs),
   };

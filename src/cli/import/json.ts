@@ -132,7 +132,9 @@ class JsonSplitter {
   }
 
   *end(): Generator<JsonText> {
-    yield* this.record(this.rest);
+    const isCut = this.depth === 1 && this.base === 1;
+    if (isCut) yield { place: ++this.number, raw: this.rest, trouble: "the array has no end: the file is cut off" };
+    else yield* this.record(this.rest);
   }
 
   private *record(bytes: Buffer): Generator<JsonText> {

@@ -11,6 +11,8 @@ export interface ImportIdentity {
   readonly cluster: string;
   readonly bucket: string;
   readonly keyField: string;
+  /** The other options that say what a record becomes. Checkpoints of earlier releases do not have them. */
+  readonly shape: string;
   readonly fileBytes: number;
   readonly fileChangedMs: number;
 }
@@ -111,7 +113,7 @@ export function loadCheckpoint(path: string, identity: ImportIdentity): Checkpoi
   }
   const saved = parsed(text);
   for (const [name, value] of Object.entries(identity)) {
-    if (saved?.[name as keyof ImportIdentity] === value) continue;
+    if (saved?.[name as keyof ImportIdentity] === value || (name === "shape" && saved?.shape === undefined)) continue;
     throw usage(
       `${path} is not a checkpoint of this import (${MISMATCHES[name as keyof ImportIdentity]}); start again without --resume`,
     );
@@ -123,6 +125,7 @@ const MISMATCHES: Readonly<Record<keyof ImportIdentity, string>> = {
   cluster: "it belongs to another cluster",
   bucket: "it is for another bucket",
   keyField: "it has another --key",
+  shape: "it has another --key-separator, --sort, --value, --columns, --header-line or --encoding",
   fileBytes: "the file has changed since then",
   fileChangedMs: "the file has changed since then",
 };

@@ -3,12 +3,23 @@
  * store, which depends on the type of the bucket. A record that is not valid is returned with the reason, so that one
  * bad line does not end an import.
  */
+
 import { JSON_TYPE, TEXT_TYPE } from "../../util/json-value.js";
+import { parseSentJson, sentInteger } from "../../util/sent-json.js";
 import { nearestName } from "../../util/text.js";
-import { type Change, type Put, type Write, writeOfRow, writesOfLine } from "../export/exported.js";
+import {
+  bytesOfText,
+  type Change,
+  Invalid,
+  type Put,
+  type Write,
+  writeOfRow,
+  writesOfLine,
+} from "../export/exported.js";
 import { keyTrouble } from "../shared/arguments.js";
+import { compact, jsonAt, membersOf } from "../shared/exact-json.js";
 import { usage } from "../shared/exit.js";
-import { shown } from "../shared/terminal.js";
+import { shellWord, shown } from "../shared/terminal.js";
 import { csvRows, type Row } from "./csv.js";
 import { jsonFormOf, jsonTexts } from "./json.js";
 import type { Source } from "./source.js";
@@ -42,7 +53,16 @@ export interface Records {
 }
 
 export function recordsOf(source: Source, options: RecordOptions): Records {
-  return isJson(source) ? jsonRecords(source, options) : csvRecords(source, options);
+  const found = isJson(source) ? jsonRecords(source, options) : csvRecords(source, options);
+  return /^utf/i.test(source.encoding) ? found : { ...found, records: fullyDecoded(found.records, source) };
+}
+
+/** The decoder writes U+FFFD for bytes that mean nothing in its encoding. */
+async function* fullyDecoded(records: Records["records"], { encoding }: Source): AsyncGenerator<ImportRecord> {
+  const trouble = `has a character that is not valid in ${encoding}; --encoding names the encoding of the file`;
+  for await (const record of records) {
+    yield record.raw.includes("\ufffd") ? { place: record.place, raw: record.raw, trouble } : record;
+  }
 }
 
 function isJson({ name, head }: Source): boolean {
@@ -55,10 +75,13 @@ function csvRecords(source: Source, options: RecordOptions): Records {
   const { key, sort, value, columns, headerLine } = options;
   const needed = [...key, ...[sort, value].filter((name) => name !== undefined)];
   const table = tableOf(source, { needed, columns, headerLine });
+  if (table.isExport && (sort ?? value) !== undefined) throw usage(NOT_FOR_EXPORTS);
   const header = table.headerLine === 0 ? "no header row" : `header in line ${table.headerLine}`;
   const form = table.isExport ? "an export of murmur" : `CSV with ${delimiterName(table.delimiter)}, ${header}`;
   return { form: `${form}, ${source.encoding}`, unit: "line", records: csvWrites(source, table, options) };
 }
+
+const NOT_FOR_EXPORTS = "--sort and --value go with --key; an export needs none of them";
 
 async function* csvWrites(source: Source, table: Table, options: RecordOptions): AsyncGenerator<ImportRecord> {
   const { columns, headerLine } = table;
@@ -68,12 +91,12 @@ async function* csvWrites(source: Source, table: Table, options: RecordOptions):
     if (place <= headerLine || isNoRow(raw.toString("latin1", 0, 8))) continue;
     const trouble = row.trouble ?? widthTrouble(row, columns.length);
     if (trouble !== undefined) yield { place, raw, trouble };
-    else if (table.isExport) yield checked(place, raw, writeOfRow(fields), options);
+    else if (table.isExport) yield* recordsFrom(place, raw, options, () => [writeOfRow(fields)]);
     else {
       const isThere = (index: number) => columns[index] !== undefined || (fields[index] ?? "") !== "";
       const entries = namesOf.map((name, index) => [name, fields[index] ?? ""] as const);
       const record = Object.fromEntries(entries.filter((_, index) => isThere(index)));
-      yield recordOf(place, raw, record, undefined, options);
+      yield* recordsFrom(place, raw, options, () => [writeOf({ record, text: JSON.stringify(record) }, options)]);
     }
   }
 }
@@ -90,6 +113,9 @@ function widthTrouble({ fields }: Row, width: number): string | undefined {
 }
 
 function jsonRecords(source: Source, options: RecordOptions): Records {
+  if (options.columns !== undefined || options.headerLine !== undefined) {
+    throw usage(`--columns and --header-line are for CSV, and ${source.name} is JSON`);
+  }
   const form = jsonFormOf(source.head);
   const name = { lines: "NDJSON", array: "a JSON array", objects: "JSON objects" }[form];
   const texts = jsonTexts(source.chunks, form);
@@ -99,16 +125,29 @@ function jsonRecords(source: Source, options: RecordOptions): Records {
       const text = raw.toString();
       const value = trouble ?? (raw.equals(Buffer.from(text)) ? parsed(text) : NOT_UTF8);
       if (typeof value === "string") yield { place, raw, trouble: value };
-      else if (!Array.isArray(value)) yield* objectRecords(place, raw, text, value, options);
-      else if (columns === undefined && place === 1 && value.every((item) => typeof item === "string")) columns = value;
+      else if (!Array.isArray(value))
+        yield* recordsFrom(place, raw, options, () => writesOf({ record: value, text }, options));
+      else if (columns === undefined && place === 1 && value.every((item) => typeof item === "string"))
+        columns = namesIn(source, value);
       else if (columns?.length !== value.length) yield { place, raw, trouble: "expected a JSON object" };
       else {
-        const record = Object.fromEntries(columns.map((column, index) => [column, value[index]]));
-        yield recordOf(place, raw, record, undefined, options);
+        const row = rowAsObject(columns, text);
+        yield* recordsFrom(place, raw, options, () => [writeOf({ record: JSON.parse(row), text: row }, options)]);
       }
     }
   }
   return { form: `${name}, ${source.encoding}`, unit: form === "lines" ? "line" : "item", records: records() };
+}
+
+/** The header of a table whose rows are JSON arrays. */
+function namesIn({ name }: Source, names: readonly string[]): readonly string[] {
+  if (new Set(names).size === names.length) return names;
+  throw usage(`${name}: its first row names a column twice; give each column a name of its own`);
+}
+
+function rowAsObject(columns: readonly string[], row: string): string {
+  const cells = [...membersOf(compact(row)).values()];
+  return `{${columns.map((column, index) => `${JSON.stringify(column)}:${cells[index]}`).join(",")}}`;
 }
 
 const NOT_UTF8 = "not UTF-8; --encoding names the encoding of the file";
@@ -123,42 +162,43 @@ function parsed(text: string): Record<string, unknown> | unknown[] | string {
   }
 }
 
-function* objectRecords(
-  place: number,
-  raw: Buffer,
-  text: string,
-  object: Record<string, unknown>,
-  options: RecordOptions,
-): Generator<ImportRecord> {
-  const isOwnKey = options.key.length === 0 || (options.key.length === 1 && options.key[0] === "key");
-  const writes = isOwnKey ? writesOfLine(object, text) : undefined;
-  if (writes === undefined && options.key.length === 0) {
-    throw usage(`--key: name the field that is the key; this record has ${Object.keys(object).map(shown).join(", ")}`);
-  }
-  if (writes === undefined) yield recordOf(place, raw, object, text, options);
-  else for (const write of writes) yield checked(place, raw, write, options);
+/** A record, and its JSON. Whatever is stored comes from `text`, where numbers have all their digits. */
+interface Parsed {
+  readonly record: Record<string, unknown>;
+  readonly text: string;
 }
 
-/** `text`: the JSON of the record in the file; undefined if the record comes from a row of a table. */
-function recordOf(
+/** The writes of one place in the file, or why it has none. */
+function recordsFrom(
   place: number,
   raw: Buffer,
-  record: Record<string, unknown>,
-  text: string | undefined,
   options: RecordOptions,
-): ImportRecord {
+  writes: () => readonly Write[],
+): ImportRecord[] {
   try {
-    const key = options.key.map((name) => keyPart(record, name, text)).join(options.separator);
-    const sort = options.sort === undefined ? undefined : keyPart(record, options.sort, text);
-    return checked(place, raw, { key, sort, content: contentOf(record, text, options) }, options);
+    return writes().map((write) => checked(place, raw, write, options));
   } catch (error) {
-    if (error instanceof Invalid) return { place, raw, trouble: error.message };
+    if (error instanceof Invalid) return [{ place, raw, trouble: error.message }];
     throw error;
   }
 }
 
-/** Why a record cannot be stored. */
-class Invalid extends Error {}
+/** A JSON object is a line of an export, unless the options name other fields than those of an export. */
+function writesOf({ record, text }: Parsed, options: RecordOptions): readonly Write[] {
+  const { key, sort, value } = options;
+  const namesFields = key.join() !== "key" && key.length > 0;
+  const exported = namesFields || (sort ?? value) !== undefined ? undefined : writesOfLine(record, text);
+  if (exported !== undefined) return exported;
+  if (key.length > 0) return [writeOf({ record, text: /[\r\n]/.test(text) ? compact(text) : text }, options)];
+  const fields = Object.keys(record).map(shown).join(", ");
+  throw usage(`--key: name the field that is the key; this record has ${fields}${listHint(record)}`);
+}
+
+function writeOf(parsed: Parsed, options: RecordOptions): Write {
+  const key = options.key.map((name) => keyPart(parsed, name)).join(options.separator);
+  const sort = options.sort === undefined ? undefined : keyPart(parsed, options.sort);
+  return { key, sort, content: contentOf(parsed, options) };
+}
 
 function checked(place: number, raw: Buffer, write: Write, { hasCells, type }: RecordOptions): ImportRecord {
   const trouble = keyTrouble(write.key) ?? (write.sort === undefined ? undefined : keyTrouble(write.sort));
@@ -177,80 +217,101 @@ function checked(place: number, raw: Buffer, write: Write, { hasCells, type }: R
 /** The types that take changes, not values. */
 const CHANGED = new Set(["counter", "set", "map"]);
 
-/** One part of a key, which is a text or a number. `name`: the name of a field, else a path such as `a.b`. */
-function keyPart(record: Record<string, unknown>, name: string, text: string | undefined): string {
-  const found = fieldOf(record, name);
-  if (typeof found === "string") return found;
-  if (typeof found !== "number") {
-    const nearest = found === undefined ? nearestName(name, Object.keys(record)) : undefined;
-    throw new Invalid(
-      `no text or number at ${name}${nearest === undefined ? "" : `; did you mean ${shown(nearest)}?`}`,
-    );
+/** One part of a key, which is a text or a number. */
+function keyPart(parsed: Parsed, name: string): string {
+  const { value, json } = fieldOf(parsed, name);
+  if (typeof value === "string") return value;
+  if (typeof value !== "number") {
+    const nearest = value === undefined ? nearestName(name, Object.keys(parsed.record)) : undefined;
+    const inside = value === undefined ? listHint(parsed.record, name) : "";
+    const hint = inside === "" && nearest !== undefined ? `; did you mean ${shown(nearest)}?` : inside;
+    throw new Invalid(`no text or number at ${name}${hint}`);
   }
-  if (Number.isInteger(found) && !Number.isSafeInteger(found)) {
+  if (Number.isInteger(value) && !Number.isSafeInteger(value)) {
     throw new Invalid(`${name} is a number too large to be exact; write it as text in quotes`);
   }
-  const digits = String(found);
-  if (text === undefined || hasNumber(text, digits)) return digits;
+  const digits = String(value);
+  if (json() === digits) return digits;
   throw new Invalid(`${name} is a number that would become ${digits}; write it as text in quotes to keep its digits`);
 }
 
-/** Whether the text has the number with exactly these digits. It has not for `1.10`, which becomes 1.1. */
-function hasNumber(text: string, digits: string): boolean {
-  for (let at = text.indexOf(digits); at >= 0; at = text.indexOf(digits, at + 1)) {
-    if (!/[\w.+-]/.test(`${text[at - 1] ?? ""}${text[at + digits.length] ?? ""}`)) return true;
-  }
-  return false;
+/** Many APIs answer `{"items":[…]}`: the records are in a list inside. `field`: one that they have. */
+function listHint(record: Record<string, unknown>, field?: string): string {
+  const isRecord = (first: unknown) =>
+    typeof first === "object" &&
+    first !== null &&
+    (field === undefined || valueAt(first, pathIn(first, field)) !== undefined);
+  const name = Object.keys(record).find((each) => Array.isArray(record[each]) && isRecord(record[each][0]));
+  if (name === undefined) return "";
+  const filter = /^[a-z_]\w*$/i.test(name) ? `.${name}[]` : `.[${JSON.stringify(name)}][]`;
+  return `; if the records are in the list ${shown(name)}, import that list: jq -c ${shellWord(filter)} FILE | murmur import - …`;
 }
 
-function fieldOf(record: Record<string, unknown>, name: string): unknown {
-  return Object.hasOwn(record, name) ? record[name] : name.split(".").reduce<unknown>(childOf, record);
+interface Field {
+  /** Undefined: there is no such field. */
+  readonly value: unknown;
+  /** Its JSON as it is in the file. */
+  json(): string;
 }
 
+function fieldOf({ record, text }: Parsed, name: string): Field {
+  const path = pathIn(record, name);
+  return { value: valueAt(record, path), json: () => compact(jsonAt(text, path)) };
+}
+
+/** `name` is the name of a field, or else a path such as `a.b`. */
+function pathIn(record: object, name: string): readonly string[] {
+  return Object.hasOwn(record, name) ? [name] : name.split(".");
+}
+
+function valueAt(record: object, path: readonly string[]): unknown {
+  return path.reduce<unknown>(childOf, record);
+}
+
+/** The length of a list is no field of its JSON. */
 function childOf(value: unknown, name: string): unknown {
-  if (typeof value !== "object" || value === null || !Object.hasOwn(value, name)) return undefined;
-  return (value as Record<string, unknown>)[name];
+  if (typeof value !== "object" || value === null) return undefined;
+  return Object.prototype.propertyIsEnumerable.call(value, name) ? (value as Record<string, unknown>)[name] : undefined;
 }
 
-function contentOf(record: Record<string, unknown>, text: string | undefined, options: RecordOptions): Put | Change {
+function contentOf(parsed: Parsed, options: RecordOptions): Put | Change {
   const { type } = options;
-  if (type === "map") return { op: mapEdit(record, text, options) };
-  if (type === "counter") return { op: JSON.stringify({ add: amountOf(valueFieldOf(record, options)) }) };
-  if (type === "set") return { op: JSON.stringify({ add: elementsOf(valueFieldOf(record, options)) }) };
-  if (options.value === undefined)
-    return { value: Buffer.from(text ?? JSON.stringify(record)), contentType: JSON_TYPE };
-  const value = valueFieldOf(record, options);
-  if (typeof value === "string") return { value: Buffer.from(value), contentType: TEXT_TYPE };
-  return { value: Buffer.from(JSON.stringify(value)), contentType: JSON_TYPE };
+  if (type === "map") return { op: mapEdit(parsed, options) };
+  if (type === "counter") return { op: JSON.stringify({ add: amountOf(valueFieldOf(parsed, options)) }) };
+  if (type === "set") return { op: JSON.stringify({ add: elementsOf(valueFieldOf(parsed, options)) }) };
+  if (options.value === undefined) return { value: Buffer.from(parsed.text), contentType: JSON_TYPE };
+  const { value, json } = valueFieldOf(parsed, options);
+  if (typeof value === "string") return { value: bytesOfText(value), contentType: TEXT_TYPE };
+  return { value: Buffer.from(json()), contentType: JSON_TYPE };
 }
 
 /** The field of `--value`; without it, the only field beside those of the key. */
-function valueFieldOf(record: Record<string, unknown>, { value, key, sort, type }: RecordOptions): unknown {
-  const others = Object.keys(record).filter((name) => !key.includes(name) && name !== sort);
+function valueFieldOf(parsed: Parsed, { value, key, sort, type }: RecordOptions): Field {
+  const others = Object.keys(parsed.record).filter((name) => !key.includes(name) && name !== sort);
   const name = value ?? (others.length === 1 ? others[0] : undefined);
   if (name === undefined)
     throw new Invalid(`the bucket is of type ${type}: name the field with its value with --value`);
-  const found = fieldOf(record, name);
-  if (found === undefined) throw new Invalid(`there is no ${name}`);
+  const found = fieldOf(parsed, name);
+  if (found.value === undefined) throw new Invalid(`there is no ${name}`);
   return found;
 }
 
-function amountOf(value: unknown): number {
-  const amount = typeof value === "string" && /^[+-]?\d+$/.test(value.trim()) ? Number(value) : value;
+function amountOf({ value, json }: Field): number {
+  const isDigits = typeof value === "string" && /^[+-]?\d+$/.test(value.trim());
+  const amount = isDigits ? Number(value) : sentInteger(parseSentJson(`[${json()}]`) as object, "0");
   if (Number.isSafeInteger(amount)) return amount as number;
-  throw new Invalid(`expected a whole number such as 1234, found ${JSON.stringify(value)}`);
+  throw new Invalid(`expected a whole number such as 1234, found ${json()}`);
 }
 
-function elementsOf(value: unknown): readonly string[] {
+function elementsOf({ value, json }: Field): readonly string[] {
   const elements = Array.isArray(value) ? value : [value];
   if (elements.every((element) => typeof element === "string")) return elements;
-  throw new Invalid(`expected a text or a list of texts, found ${JSON.stringify(value)}`);
+  throw new Invalid(`expected a text or a list of texts, found ${json()}`);
 }
 
 /** Each field becomes a register of the map. */
-function mapEdit(record: Record<string, unknown>, text: string | undefined, options: RecordOptions): string {
-  if (options.value === undefined) return `{"set":${text ?? JSON.stringify(record)}}`;
-  const value = valueFieldOf(record, options);
-  if (typeof value === "object" && value !== null && !Array.isArray(value)) return JSON.stringify({ set: value });
-  throw new Invalid(`expected an object, found ${JSON.stringify(value)}`);
+function mapEdit(parsed: Parsed, options: RecordOptions): string {
+  const json = options.value === undefined ? parsed.text : valueFieldOf(parsed, options).json();
+  if (json.trimStart().startsWith("{")) return `{"set":${json}}`;
+  throw new Invalid(`expected an object, found ${json}`);
 }

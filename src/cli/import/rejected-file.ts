@@ -4,7 +4,7 @@
  *     {"place":7,"reason":"expected 3 fields, found 4","text":"4,Eve,x,y"}
  */
 import { isUtf8 } from "node:buffer";
-import { closeSync, fstatSync, ftruncateSync, openSync, readSync, writeSync } from "node:fs";
+import { closeSync, fstatSync, openSync, readSync, truncateSync, writeSync } from "node:fs";
 import { usage } from "../shared/exit.js";
 import type { Rejected } from "./batches.js";
 
@@ -32,7 +32,8 @@ export class RejectedFile {
       throw usage(`--rejected: ${path} exists and has other data; choose another file`);
     }
     this.bytes = Math.min(size, keptBytes);
-    ftruncateSync(this.file, this.bytes);
+    // By its path, because Windows does not truncate through a descriptor that appends.
+    if (size > this.bytes) truncateSync(path, this.bytes);
   }
 
   add({ place, reason, raw }: Rejected): void {

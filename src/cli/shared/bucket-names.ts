@@ -1,12 +1,21 @@
 /**
- * Help with misspelt bucket names. Any name is a bucket, so a misspelt one is no error: the bucket is empty. A command
- * that finds nothing names the nearest bucket that the cluster knows.
+ * What the cluster knows of a bucket. Any name is a bucket, so a misspelt one is no error: the bucket is empty. A
+ * command that finds nothing names the nearest bucket that the cluster knows.
  */
 import type { ClusterStatus } from "../../http/node-api.js";
 import { nearestName } from "../../util/text.js";
 import { askJson, Cluster, type ClusterOptions, openCluster, PATIENCE_MS, urlOf } from "./cluster.js";
 import { CommandFailure } from "./exit.js";
 import { say } from "./terminal.js";
+
+/** The settings of a bucket; one that the cluster file does not name has the default ones. */
+export function settingsIn({ buckets, defaults }: ClusterStatus, bucket: string): ClusterStatus["defaults"] {
+  return buckets.find((each) => each.bucket === bucket) ?? defaults;
+}
+
+export async function settingsOf(cluster: Cluster, bucket: string): Promise<ClusterStatus["defaults"]> {
+  return settingsIn(await askJson<ClusterStatus>(cluster, "/v1/cluster"), bucket);
+}
 
 /** Says that a bucket holds nothing, unless a node stores rows of it, the cluster file names it, or that is unknown. */
 export async function sayIfUnknown(bucket: string, options: ClusterOptions): Promise<void> {

@@ -16,7 +16,7 @@ import { CommandFailure, EXIT, type ExitCode, usage } from "./exit.js";
 import { ExpectedCluster, OtherCluster, UNMET } from "./expected-cluster.js";
 import { invocation, perInvocation } from "./invocation.js";
 import { defaultFile, projectAt } from "./project.js";
-import { commandLine, shown } from "./terminal.js";
+import { commandLine, say, shown } from "./terminal.js";
 import {
   hasCaFile,
   hasTlsTrouble,
@@ -206,6 +206,8 @@ function nodeUrl(option: string, file: string | undefined): string {
   const url = URL.canParse(text) ? new URL(text) : undefined;
   if ((url?.protocol === "http:" || url?.protocol === "https:") && url.hostname !== "") {
     if (url.protocol === "https:" && !hasCaFile()) trustAsListed(url, configPath(file));
+    if (url.protocol === "http:" && hasCaFile())
+      say(`--ca does nothing for ${url.origin}: TLS needs an https:// address`);
     useAddress(url);
     return url.origin;
   }
@@ -285,8 +287,11 @@ const REFUSES_ALL = new Set(["draining", "clock-skew"]);
 
 /** The failure that ends the command, from an answer that reports a problem. */
 export function problemFailure(answer: ClusterResponse): CommandFailure {
-  const problem = jsonOf(answer) as Problem;
-  const { code = `status ${answer.status}`, detail = "", mayHaveApplied } = problem;
+  return failureOf(jsonOf(answer) as Problem, answer.status);
+}
+
+export function failureOf(problem: Problem, status?: number): CommandFailure {
+  const { code = `status ${status}`, detail = "", mayHaveApplied } = problem;
   const outcome = mayHaveApplied ? "; it may have been applied" : "";
   const isOfCommand = code === "bad-request" || code === "type-mismatch";
   const sentence = isOfCommand ? detail.replace(PARAMETER, optionOf) : withTokenRemedy(code, detail);
@@ -373,7 +378,14 @@ function defaultConfig(): ClusterConfig | ConfigMistake[] {
 
 /** The cluster that nodes must belong to. */
 export function expectedOf({ cluster }: ClusterConfig, path: string | undefined): ExpectedCluster {
-  return new ExpectedCluster(cluster, path ?? `the cluster.yaml that ${commandLine("init", [], {})} writes`);
+  return new ExpectedCluster(cluster, path ?? `the cluster.yaml that ${commandLine("init", [], {})} writes`, clusterAt);
+}
+
+/** The name of the node's cluster, which nodes of every release tell at `/`. */
+async function clusterAt(url: string): Promise<string> {
+  const index = await askJson<{ cluster?: unknown } | null>(new Cluster([url], PATIENCE_MS), "/");
+  if (typeof index?.cluster === "string") return index.cluster;
+  throw new CommandFailure(EXIT.failure, `${url} does not say which cluster it belongs to`);
 }
 
 /** Where a cluster is described, for messages: its file, or the project whose default cluster it is. */

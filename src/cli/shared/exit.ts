@@ -13,6 +13,9 @@ export const EXIT = {
   unreachable: 5,
   siblings: 6,
   unmet: 7,
+  /** Of `murmur lock`, whose other codes are those of its command: far from the ones that commands usually have. */
+  lockHeld: 75,
+  lockLost: 76,
 } as const;
 
 export type ExitCode = (typeof EXIT)[keyof typeof EXIT];

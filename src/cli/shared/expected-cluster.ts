@@ -6,15 +6,11 @@
  * A node of release 0.1.0 refuses each such header, because it does not know it. It is
  * asked for the name of its cluster once, and then gets requests without the header.
  */
-import { get } from "node:http";
 import { CommandFailure, EXIT } from "./exit.js";
 import { shown } from "./terminal.js";
-import { nodeAgent } from "./tls.js";
-import { tokenHeaders } from "./token.js";
 
 /** 417 Expectation Failed: the node belongs to another cluster, or does not know the header. */
 export const UNMET = 417;
-const TIMEOUT_MS = 5000;
 
 /** A node of another cluster answers at this URL; nothing was changed there. */
 export class OtherCluster extends CommandFailure {
@@ -38,6 +34,8 @@ export class ExpectedCluster {
     readonly name: string,
     /** Its cluster file, for messages. */
     readonly file: string,
+    /** Asks a node for the name of its cluster. */
+    private readonly clusterAt: (url: string) => Promise<string>,
   ) {}
 
   headersFor(url: string): Readonly<Record<string, string>> {
@@ -46,39 +44,8 @@ export class ExpectedCluster {
 
   /** After a 417: resolves when the request may be sent again, and fails when the node belongs to another cluster. */
   async confirm(url: string): Promise<void> {
-    const found = await clusterAt(url);
+    const found = await this.clusterAt(url);
     if (found !== this.name) throw new OtherCluster(url, found, this);
     this.confirmed.add(url);
-  }
-}
-
-/** The name of the node's cluster, which nodes of every release tell at `/`. */
-function clusterAt(url: string): Promise<string> {
-  return new Promise((resolve, reject) => {
-    const fail = (reason: string) =>
-      reject(new CommandFailure(EXIT.failure, `${url} does not say which cluster it belongs to (${reason})`));
-    const options = { agent: nodeAgent(url), timeout: TIMEOUT_MS, headers: { ...tokenHeaders(url) } };
-    const sent = get(url, options, (response) => {
-      let body = "";
-      response.setEncoding("utf8").on("data", (text: string) => {
-        body += text;
-      });
-      response.on("close", () => {
-        const name = nameIn(body);
-        if (name === undefined) fail(`status ${response.statusCode}`);
-        else resolve(name);
-      });
-    });
-    sent.on("timeout", () => sent.destroy(new Error("silent")));
-    sent.on("error", (error) => fail(error.message));
-  });
-}
-
-function nameIn(body: string): string | undefined {
-  try {
-    const { cluster } = JSON.parse(body) as { cluster?: unknown };
-    return typeof cluster === "string" ? cluster : undefined;
-  } catch {
-    return undefined;
   }
 }

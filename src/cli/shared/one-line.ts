@@ -32,7 +32,12 @@ export function bytesLine(value: Buffer): string {
 
 /** JSON in one line. JSON.stringify leaves some control characters as they are, which terminals obey. */
 export function jsonLine(value: unknown): string {
-  return JSON.stringify(value).replace(new RegExp(LINE_BREAKING, "gu"), byNumber);
+  return inJsonLine(JSON.stringify(value));
+}
+
+/** The same for JSON that is a text already, and has no white space between its tokens. */
+export function inJsonLine(json: string): string {
+  return json.replace(new RegExp(LINE_BREAKING, "gu"), byNumber);
 }
 
 /** Text of several lines for a terminal, which would obey its control characters. */
