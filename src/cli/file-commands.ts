@@ -2,8 +2,7 @@
  * The commands for files of records: `murmur import` and `murmur export`.
  */
 import { type Command, Option } from "commander";
-import { CONFIG, declare, JSON_OUT, NODE, READ_LEVEL, WRITE_LEVEL } from "./options.js";
-import type { ExitCode } from "./shared/exit.js";
+import { CONFIG, declare, NODE, type OnExit, READ_LEVEL, WRITE_LEVEL, withClusterOptions } from "./options.js";
 
 const KEY_FIELDS = () =>
   new Option(
@@ -11,7 +10,7 @@ const KEY_FIELDS = () =>
     "the field that is the key; a.b is the field b of the object a; several --key make one key (needed unless the file is an export)",
   ).argParser((field: string, before: readonly string[] | undefined) => [...(before ?? []), field]);
 
-export function addFileCommands(program: Command, onExit: (exitCode: ExitCode) => void): void {
+export function addFileCommands(program: Command, onExit: OnExit): void {
   declare(program, "export", "write all that a bucket has, in lines that import takes back", [
     "murmur export users > users.ndjson",
     "murmur export users --output users.csv.gz --resume",
@@ -32,12 +31,17 @@ export function addFileCommands(program: Command, onExit: (exitCode: ExitCode) =
     .action(async (bucket, options) =>
       onExit(await (await import("./export/export.js")).exportBucket(bucket, options)),
     );
-  declare(program, "import", "store each record of a CSV or JSON file, with one of its fields as the key", [
-    "murmur import cities.ndjson --bucket cities --key cityId",
-    "murmur import towns.csv --bucket towns --key country --key code --rejected bad.ndjson",
-    "murmur import visits.csv --bucket visits --key page --value count --resume",
-    "murmur export users | murmur import - --bucket users --config other.yaml",
-  ])
+  const command = declare(
+    program,
+    "import",
+    "store each record of a CSV or JSON file, with one of its fields as the key",
+    [
+      "murmur import cities.ndjson --bucket cities --key cityId",
+      "murmur import towns.csv --bucket towns --key country --key code --rejected bad.ndjson",
+      "murmur import visits.csv --bucket visits --key page --value count --resume",
+      "murmur export users | murmur import - --bucket users --config other.yaml",
+    ],
+  )
     .argument("<file>", "CSV with a header row, NDJSON, a JSON array, or an export; .gz too; -: stdin")
     .requiredOption("--bucket <bucket>", "the bucket to store the records in")
     .addOption(KEY_FIELDS())
@@ -51,9 +55,8 @@ export function addFileCommands(program: Command, onExit: (exitCode: ExitCode) =
     .addOption(WRITE_LEVEL().default("QUORUM"))
     .option("--concurrency <count>", "how many records to send at the same time", "1024")
     .option("--resume", "continue where an earlier run of the same import ended")
-    .option("--state <file>", "where to keep the checkpoint (default: FILE.murmur-import)")
-    .addOption(CONFIG())
-    .addOption(NODE())
-    .addOption(JSON_OUT())
-    .action(async (file, options) => onExit(await (await import("./import/import.js")).importFile(file, options)));
+    .option("--state <file>", "where to keep the checkpoint (default: FILE.murmur-import)");
+  withClusterOptions(command).action(async (file, options) =>
+    onExit(await (await import("./import/import.js")).importFile(file, options)),
+  );
 }

@@ -9,7 +9,6 @@ import {
   declare,
   FENCE,
   IF_VERSION,
-  JSON_OUT,
   JSON_VALUES,
   KEY,
   KEYS_FORMAT,
@@ -19,14 +18,18 @@ import {
   SORT,
   TIMEOUT,
   TRACE,
+  withClusterOptions,
+  withListOptions,
   withWriteOptions,
 } from "./options.js";
+import { usage } from "./shared/exit.js";
 import { textOfWord } from "./shared/one-line.js";
 
 export function addKeyCommands(program: Command, onExit: OnExit): void {
-  declare(program, "get", "print the value of a key, or of several keys", [
+  const get = declare(program, "get", "print the value of a key, or of several keys", [
     "murmur get users ada",
     "murmur get users ada --consistency ONE --hedge p95 --trace",
+    "murmur get users ada --replicas",
     "murmur get users ada grace alan",
     "cut -f1 names.tsv | murmur get users - --json",
   ])
@@ -44,21 +47,25 @@ export function addKeyCommands(program: Command, onExit: OnExit): void {
     .addOption(SORT())
     .option("--merge <when>", "never: print siblings as they are, even if the bucket has a merge function")
     .addOption(TRACE())
-    .addOption(CONFIG())
-    .addOption(NODE())
-    .addOption(JSON_VALUES())
-    .action(async (bucket, keys, options) => {
-      const [key] = keys;
-      if (keys.length === 1 && key !== "-")
-        onExit(await (await import("./keys/get-put.js")).get(bucket, textOfWord(key), options));
-      else onExit(await (await import("./keys/get-many.js")).getMany(bucket, keys, options));
-    });
+    .addOption(
+      new Option("--replicas", "show what each owner holds, with stamp and writer, and repair nothing").conflicts([
+        ...["consistency", "hedge", "merge", "trace"],
+      ]),
+    );
+  withClusterOptions(get, JSON_VALUES()).action(async (bucket, keys, options) => {
+    const key = textOfWord(keys[0]);
+    if (keys.length > 1 || keys[0] === "-")
+      onExit(await (await import("./keys/get-many.js")).getMany(bucket, keys, options));
+    else if (options.replicas) onExit(await (await import("./keys/replicas.js")).getReplicas(bucket, key, options));
+    else onExit(await (await import("./keys/get-put.js")).get(bucket, key, options));
+  });
   addListCommands(program, onExit);
   addWriteCommands(program, onExit);
+  addLockCommand(program, onExit);
 }
 
 function addListCommands(program: Command, onExit: OnExit): void {
-  declare(program, "keys", "list the keys of a bucket, one a line", [
+  const keys = declare(program, "keys", "list the keys of a bucket, one a line", [
     "murmur keys users",
     "murmur keys users --limit 10 --json",
     "murmur keys users | murmur get users -",
@@ -70,14 +77,11 @@ function addListCommands(program: Command, onExit: OnExit): void {
     .option("--after <token>", "continue a listing that ended with this token")
     .addOption(
       new Option("-0, --null", "end each key with a zero byte instead of a line break, for xargs -0").conflicts("json"),
-    )
-    .addOption(READ_LEVEL())
-    .addOption(TIMEOUT())
-    .addOption(CONFIG())
-    .addOption(NODE())
-    .addOption(JSON_OUT())
-    .action(async (bucket, options) => onExit(await (await import("./keys/keys-range.js")).list(bucket, options)));
-  declare(program, "range", "list the cells of a key in a row bucket, ordered by sort key", [
+    );
+  withListOptions(keys).action(async (bucket, options) =>
+    onExit(await (await import("./keys/keys-range.js")).list(bucket, options)),
+  );
+  const range = declare(program, "range", "list the cells of a key in a row bucket, ordered by sort key", [
     "murmur range timelines ada",
     "murmur range timelines ada --from 2026-11 --to 2026-12",
     "murmur range timelines ada --limit 10 --json",
@@ -91,15 +95,10 @@ function addListCommands(program: Command, onExit: OnExit): void {
         .conflicts("from"),
     )
     .option("--to <sort>", "stop before this sort key (default: at the end)", textOfWord)
-    .option("--limit <count>", "print at most this many cells (default: all)")
-    .addOption(READ_LEVEL())
-    .addOption(TIMEOUT())
-    .addOption(CONFIG())
-    .addOption(NODE())
-    .addOption(JSON_VALUES())
-    .action(async (bucket, key, options) =>
-      onExit(await (await import("./keys/keys-range.js")).range(bucket, key, options)),
-    );
+    .option("--limit <count>", "print at most this many cells (default: all)");
+  withListOptions(range, JSON_VALUES()).action(async (bucket, key, options) =>
+    onExit(await (await import("./keys/keys-range.js")).range(bucket, key, options)),
+  );
 }
 
 function addWriteCommands(program: Command, onExit: OnExit): void {
@@ -230,4 +229,38 @@ function addMapCommands(program: Command, onExit: OnExit): void {
   withWriteOptions(edit).action(async (bucket, key, json, options) =>
     onExit(await (await import("./keys/add-set-map.js")).editFields(bucket, key, json, options)),
   );
+}
+
+const LOCK_HELP = `
+The lock is renewed while the command runs, and given back when it ends. The command finds the fencing token in
+MURMUR_FENCE, and gets the signals that murmur lock gets. If the lock is lost, the command gets SIGTERM, and SIGKILL a
+tenth of --ttl later.
+
+Exit codes: that of the command; 75 another process holds the lock; 76 the lock was lost; 126 or 127 the command cannot
+run. Before the command has started, also those of murmur, such as 5 for a cluster that does not answer.`;
+
+function addLockCommand(program: Command, onExit: OnExit): void {
+  declare(program, "lock", "run a command while holding a lock, so that it runs on one machine at a time", [
+    "murmur lock locks nightly -- ./backup.sh",
+    "murmur lock locks migrate --wait 10m -- npm run migrate",
+    "murmur lock locks report --held-exit-code 0 -- sh -c 'murmur put locks last done --fence $MURMUR_FENCE'",
+  ])
+    .usage("[options] <bucket> <name> -- <command...>")
+    .addHelpText("after", LOCK_HELP)
+    .argument("<bucket>", "a bucket with writes: agreed")
+    .argument("<name>", "the name of the lock, which is a key", textOfWord)
+    .argument("<command...>", "a program and its arguments; no shell reads them")
+    .option("--ttl <duration>", "how long the lock stays after its holder has died", "30s")
+    .option("--wait <duration>", "how long to wait for the lock, such as 5m or forever (default: not at all)")
+    .option("--held-exit-code <code>", "the exit code if another process holds the lock; with 0 nothing is printed")
+    .addOption(CONFIG())
+    .addOption(NODE())
+    .action(async (bucket, name, words, options) => {
+      // Without the dashes, options of the command would be taken for those of murmur.
+      const { rawArgs } = program as Command & { rawArgs: readonly string[] };
+      if (!rawArgs.slice(0, -words.length).includes("--") || words[0] === "") {
+        throw usage("the command goes behind --, such as: murmur lock locks nightly -- ./backup.sh");
+      }
+      onExit(await (await import("./keys/lock.js")).lock(bucket, name, words, options));
+    });
 }

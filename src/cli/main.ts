@@ -5,9 +5,14 @@
  */
 import { isUtf8 } from "node:buffer";
 import { existsSync, readFileSync } from "node:fs";
-import { run } from "./program.js";
-import { EXIT } from "./shared/exit.js";
-import { sayFailure } from "./shared/terminal.js";
+
+// These settings must be made before other modules are loaded, so all of them are imported by a call.
+if (process.argv[2] === "node") await import("../real/v8-flags.js");
+const [{ run }, { EXIT }, { sayFailure }] = await Promise.all([
+  import("./program.js"),
+  import("./shared/exit.js"),
+  import("./shared/terminal.js"),
+]);
 
 /** In `murmur ring | head`, `head` closes the pipe early. This is no error, but an earlier failure keeps its code. */
 process.stdout.on("error", (error: NodeJS.ErrnoException) => {

@@ -2,11 +2,10 @@
  * How commands are declared, and the options that several of them have.
  */
 import { Argument, type Command, Option } from "commander";
-import type { ExitCode } from "./shared/exit.js";
 import { dashedKey, textOfWord } from "./shared/one-line.js";
 
 /** A command tells its exit code with this. */
-export type OnExit = (exitCode: ExitCode) => void;
+export type OnExit = (exitCode: number) => void;
 
 export const CONFIG = () =>
   new Option("--config <file>", "the cluster file (default: MURMUR_CONFIG, then the project's cluster.yaml)");
@@ -52,17 +51,18 @@ export function withCaOption(command: Command): void {
   for (const each of command.commands) withCaOption(each);
 }
 
+/** The options of a command that asks the cluster, and reports to people or programs. */
+export function withClusterOptions(command: Command, json: Option = JSON_OUT()): Command {
+  return command.addOption(CONFIG()).addOption(NODE()).addOption(json);
+}
+
+export function withListOptions(command: Command, json?: Option): Command {
+  return withClusterOptions(command.addOption(READ_LEVEL()).addOption(TIMEOUT()), json);
+}
+
 export function withWriteOptions(command: Command): Command {
-  return command
-    .addOption(WRITE_LEVEL())
-    .addOption(TIMEOUT())
-    .addOption(SORT())
-    .addOption(CONTEXT())
-    .addOption(ID_KEY())
-    .addOption(TRACE())
-    .addOption(CONFIG())
-    .addOption(NODE())
-    .addOption(JSON_OUT());
+  for (const option of [WRITE_LEVEL, TIMEOUT, SORT, CONTEXT, ID_KEY, TRACE]) command.addOption(option());
+  return withClusterOptions(command);
 }
 
 export function declare(parent: Command, name: string, description: string, lines: readonly string[]): Command {

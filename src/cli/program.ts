@@ -30,7 +30,7 @@ import { addTokenCommands, withTokenOption } from "./token-commands.js";
 
 /** How the command went. */
 interface Outcome {
-  exitCode: ExitCode;
+  exitCode: number;
   /** `--json` was given: a failure is printed as JSON too. */
   json: boolean;
 }
@@ -40,7 +40,7 @@ Exit codes: 0 ok, 1 failure, 2 usage, 3 not found, 4 consistency level not met, 
 6 siblings need a decision, 7 a condition does not hold. Data goes to stdout, everything else to stderr.`;
 
 /** Runs the command with these arguments. An error becomes a message and an exit code. */
-export async function run(words: readonly string[]): Promise<ExitCode> {
+export async function run(words: readonly string[]): Promise<number> {
   const outcome: Outcome = { exitCode: EXIT.ok, json: false };
   try {
     const program = buildProgram(outcome);
@@ -156,6 +156,14 @@ function addConfigCommands(program: Command, onExit: OnExit): void {
     .action(async (file, options) =>
       onExit(await (await import("./commands/cluster-file.js")).configCheck(file, options)),
     );
+  declare(config, "limits", "list the limits: the value of each in the cluster file, its default, range and reason", [
+    "murmur config limits",
+    "murmur config limits hint",
+  ])
+    .argument("[word]", "only the limits with this word in their name or their reason")
+    .addOption(CONFIG())
+    .addOption(JSON_OUT())
+    .action(async (word, options) => onExit((await import("./commands/config-limits.js")).configLimits(word, options)));
 }
 
 function ownVersion(): string {

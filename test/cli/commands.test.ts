@@ -2,15 +2,17 @@
  * The command `murmur` as users and scripts see it: exit codes, stdout and stderr, and
  * the requests that it sends.
  */
+
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { closeSync, existsSync, openSync, writeFileSync } from "node:fs";
+import { appendFileSync, closeSync, existsSync, openSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, test } from "node:test";
 import { configCheck } from "../../src/cli/commands/cluster-file.js";
 import { buildProgram } from "../../src/cli/program.js";
 import { openCluster } from "../../src/cli/shared/cluster.js";
+import { LIMITS } from "../../src/config/limits.js";
 import { clusterFile, FakeNode, MAIN, murmur, problem, reply, temporaryFolder } from "./harness.js";
 
 const folder = temporaryFolder();
@@ -20,6 +22,7 @@ let node: FakeNode;
 function withNode(): void {
   beforeEach(async () => {
     node = await FakeNode.start();
+    node.buckets = [];
   });
   afterEach(() => node.stop());
 }
@@ -41,7 +44,7 @@ describe("keys", () => {
       node.url,
     ]);
     assert.deepEqual([put.code, put.stdout], [0, ""]);
-    assert.match(put.stderr, /users\/ada: stored 14 bytes of application\/json\ncontext: Y29udGV4dA\n/);
+    assert.match(put.stderr, /users\/ada: stored 14 bytes of application\/json\n$/);
     const { method, path, query, headers, body } = node.last;
     assert.deepEqual([method, path, String(query)], ["PUT", "/v1/buckets/users/keys/ada", "w=all&ttl=60s"]);
     assert.deepEqual([headers["content-type"], String(body)], ["application/json", '{"name":"Ada"}']);
@@ -243,7 +246,7 @@ describe("help and config", () => {
     const { code, stdout, stderr } = await murmur(["--help"]);
     assert.deepEqual([code, stderr], [0, ""]);
     assert.match(stdout, /^Examples:\n {2}murmur up\n/);
-    const commands = [...stdout.matchAll(/^ {2}([a-z-]+) /gm)].map(([, name]) => name);
+    const commands = [...stdout.matchAll(/^ {2}([a-z][a-z-]*) /gm)].map(([, name]) => name);
     assert.deepEqual(commands.slice(3, 9), ["up", "node", "init", "certs", "get", "keys"]);
     const declared = buildProgram({ exitCode: 0, json: false }).commands.map((command) => command.name());
     assert.deepEqual(
@@ -269,6 +272,19 @@ describe("help and config", () => {
     const { status, stdout } = spawnSync(process.execPath, words, { stdio: ["ignore", "pipe", full] });
     closeSync(full);
     assert.deepEqual([status, JSON.parse(String(stdout))], [5, { code: "unreachable", mayHaveApplied: false }]);
+  });
+
+  test("config limits lists the limits with a word, with the value of the file and the rules between them", async () => {
+    const file = clusterFile(temporaryFolder(), [8101]);
+    appendFileSync(file, "limits: { requestDeadlineMs: 3000 }\n");
+    const { stdout } = await murmur(["config", "limits", "requestdeadline", "--config", file]);
+    assert.match(
+      stdout,
+      /^requestDeadlineMs: 3000 \(default 2000; from \d+ to \d+\)\n.+\nrequestDeadlineMsMax is at least requestDeadlineMs: /m,
+    );
+    const all = JSON.parse((await murmur(["config", "limits", "--json", "--config", file])).stdout);
+    assert.equal(all.length, Object.keys(LIMITS).length);
+    assert.equal((await murmur(["config", "limits", "xyzzy", "--config", file])).code, 3);
   });
 
   test("config check prints a summary of the file, or every mistake", async () => {

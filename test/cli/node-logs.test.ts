@@ -28,3 +28,21 @@ test("a slow start shows the warnings of the nodes, and holds back the other lin
     write.mock.restore();
   }
 });
+
+test("a node that goes down is one line, whatever the others log, and so is its return", (context) => {
+  const shown: string[] = [];
+  context.mock.method(process.stderr, "write", (text: string) => shown.push(text.trim()) > 0);
+  const logs = new NodeLogs();
+  logs.showAll();
+  for (const news of [
+    "n2 is up",
+    'lost the connection to a peer  peer="n2"',
+    "n2 is suspected to be down: it answers neither this node nor its helpers",
+    "warning: n2 does not answer and counts as down",
+    'warning: n2 counts as dead: it has not answered any node since it was suspected  peer="n2"',
+    "n2 is up",
+  ]) {
+    for (const node of ["n1", "n3"]) logs.take(`12:00:00 ${node}: ${news}`);
+  }
+  assert.deepEqual(shown, ["12:00:00 n2 is down", "12:00:00 n2 is up again"]);
+});

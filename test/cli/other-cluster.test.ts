@@ -40,6 +40,7 @@ describe("a command and another cluster", () => {
     ["bench", "--seconds", "1"],
     ["import", records, "--bucket", "users", "--key", "id"],
     ["export", "users"],
+    ["get", "users", "ada", "--replicas"],
   ];
 
   for (const isOld of [false, true]) {
@@ -58,7 +59,7 @@ describe("a command and another cluster", () => {
   }
 
   test("--node works with a node of any cluster", async () => {
-    node.cluster = "shop";
+    Object.assign(node, { cluster: "shop", buckets: [] });
     assert.equal((await murmur(["put", "users", "ada", "x", "--node", node.url])).code, 0);
     assert.equal(node.asked.length, 1);
   });

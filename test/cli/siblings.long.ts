@@ -101,7 +101,19 @@ test("resolve --pick replaces all siblings with one of them, with its type and t
   const [read, write] = node.asked;
   assert.deepEqual([String(read?.query), String(write?.query)], ["merge=never", "w=ALL"]);
   const again = await carts(["resolve", "carts", "ada", "--pick", "1"]);
-  assert.deepEqual([again.code, again.stderr], [0, "carts/ada: has only one value, there is nothing to resolve\n"]);
+  assert.deepEqual([again.code, node.last.method], [7, "GET"]);
+});
+
+test("resolve --value of a key with one value stores nothing, and that is no success", async () => {
+  siblings.length = 1;
+  const nothing = "carts/ada: has only one value, there is nothing to resolve\n";
+  assert.deepEqual(await carts(["resolve", "carts", "ada"]), { code: 0, stdout: "", stderr: nothing });
+  const remedy = `nothing was written; to replace that value: murmur put carts ada VALUE --context Y29u --node ${node.url}\n`;
+  assert.deepEqual(await carts(["resolve", "carts", "ada", "--value", "x"]), {
+    code: 7,
+    stdout: "",
+    stderr: nothing + remedy,
+  });
   assert.equal(node.last.method, "GET");
 });
 
@@ -122,7 +134,7 @@ test("with an old --context, --pick is refused, and --value replaces only what t
   assert.match(refused.stderr, /^carts\/ada: the siblings have changed since that context; nothing was written\n/);
   assert.equal(node.last.method, "GET");
   const put = await carts(["resolve", "carts", "ada", "--value", "x", "--context", "b2xk"]);
-  assert.equal(put.code, 0, put.stderr);
+  assert.deepEqual([put.code, /replaces only what that context covers/.test(put.stderr)], [0, true]);
   assert.deepEqual([node.last.headers["murmur-context"], siblings.length], ["b2xk", 4]);
   assert.equal((await carts(["resolve", "carts", "ada", "--pick", "3", "--context", "Y29u"])).code, 0);
 });
@@ -130,7 +142,7 @@ test("with an old --context, --pick is refused, and --value replaces only what t
 test("a --pick that is not the number of a sibling is a usage error", async () => {
   const none = await carts(["resolve", "carts", "ada", "--pick", "4"]);
   assert.deepEqual([none.code, none.stderr], [2, "murmur: --pick: expected 1 to 3, found 4\n"]);
-  for (const options of [{ pick: "0" }, { pick: "x" }, { pick: "1", value: "x" }, { pick: "1", contentType: "a/b" }]) {
+  for (const options of [{ pick: "0" }, { pick: "x" }, { pick: "1", value: "x" }, { contentType: "a/b" }]) {
     await assert.rejects(resolve("carts", "ada", { ...options, node: node.url }), { exitCode: 2 });
   }
   assert.deepEqual(

@@ -10,15 +10,16 @@ import { fileMistakes, fileWarnings } from "../setup/check.js";
 import { configPath, loadConfig, sourceOf } from "../shared/cluster.js";
 import { warningsOf } from "../shared/config-warnings.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../shared/exit.js";
-import { defaultFile, expectNoneLeft, projectAt } from "../shared/project.js";
+import { expectNoneLeft } from "../shared/project.js";
 import { grouped, print, printJson, say, shown } from "../shared/terminal.js";
+import { fittingFile } from "./default-cluster.js";
 
 /** The data stay where they are. */
 export async function init(options: { readonly json?: boolean }): Promise<ExitCode> {
   const existing = configPath(undefined);
   if (existing !== undefined) throw usage(`there is a cluster file already: ${existing}; murmur config check reads it`);
   expectNoneLeft(undefined, loadConfig(undefined).data);
-  const { path, text } = defaultFile(projectAt(process.cwd()));
+  const { path, text } = fittingFile();
   try {
     writeFileSync(path, text, { flag: "wx" });
   } catch (error) {

@@ -2,10 +2,12 @@
  * `murmur node`: runs one node in the foreground, until a signal, a fatal error, or the
  * end of the `murmur up` that started it.
  */
+
 import { createRequire } from "node:module";
 import { join, resolve } from "node:path";
 import type { ClusterConfig } from "../../config/cluster.js";
 import { type RunningNode, type StartOutcome, startNode } from "../../node/start.js";
+import type { Log } from "../../ports.js";
 import { type LogFormat, openLog } from "../../real/log.js";
 import { nearestName } from "../../util/text.js";
 import { startTrouble } from "../setup/check.js";
@@ -14,6 +16,7 @@ import { CommandFailure, EXIT, type ExitCode, onStopSignals, usage } from "../sh
 import { type NodeReport, STARTED_BY_UP } from "../shared/node-report.js";
 import { expectNoneLeft, keepPrivate } from "../shared/project.js";
 import { printJson, sayFailure } from "../shared/terminal.js";
+import { keepDataReadable } from "./default-cluster.js";
 
 interface NodeOptions {
   readonly config?: string;
@@ -24,6 +27,8 @@ interface NodeOptions {
 
 /** A node that needs this much longer than `drainMsMax` to stop is hanging. */
 const STOP_GRACE_MS = 2000;
+/** The nodes of a new cluster wait for each other at first. Only a longer wait is worth a warning. */
+const READY_EXPECTED_MS = 10_000;
 
 /** Never returns: the process ends with its node, even if something still keeps the event loop busy. */
 export async function node(id: string, options: NodeOptions): Promise<never> {
@@ -79,7 +84,8 @@ async function runNode(id: string, options: NodeOptions): Promise<ExitCode> {
   if (waitsFor === undefined) {
     await sayReady();
   } else {
-    log.warn(`started at ${http}, but not ready yet: ${waitsFor}`);
+    log.info(`started at ${http}, and not ready yet: ${waitsFor}`);
+    setTimeout(() => warnIfWaiting(running, log), READY_EXPECTED_MS).unref();
     if (isStartedByUp) await report({ type: "started", ...facts, waitsFor }, options);
     running.onReady(() => void sayReady());
   }
@@ -91,6 +97,11 @@ async function runNode(id: string, options: NodeOptions): Promise<ExitCode> {
   return isDrained ? EXIT.ok : EXIT.failure;
 }
 
+function warnIfWaiting(running: RunningNode, log: Log): void {
+  const waitsFor = running.waitsFor();
+  if (waitsFor !== undefined) log.warn(`started at ${running.httpUrl}, but not ready yet: ${waitsFor}`);
+}
+
 /** The log is JSON with `--json`, and also when it goes into a file or a pipe, because a program reads it there. */
 function formatOf({ json }: NodeOptions): LogFormat {
   const isRead = process.env[STARTED_BY_UP] !== undefined || process.stderr.isTTY;
@@ -98,6 +109,7 @@ function formatOf({ json }: NodeOptions): LogFormat {
 }
 
 async function checkedConfig(id: string, options: NodeOptions): Promise<ClusterConfig> {
+  if (process.env[STARTED_BY_UP] === undefined) keepDataReadable(options);
   const path = configPath(options.config);
   const config = loadConfig(path);
   const ids = config.nodes.map((candidate) => candidate.id);
@@ -143,9 +155,6 @@ export async function runtimeTrouble(nodeVersion = process.versions.node): Promi
     return `Node.js ${nodeVersion} is not supported; install 20.19 or later, 22.14 or later, 23.6 or later, or 24`;
   }
   const { version } = createRequire(import.meta.url)("better-sqlite3/package.json") as { version: string };
-  if (major === 20 && Number.parseInt(version, 10) >= 13) {
-    return `better-sqlite3 ${version} crashes on Node.js 20; install the packages again with this Node.js, which selects version 12`;
-  }
   try {
     const { default: Database } = await import("better-sqlite3");
     new Database(":memory:").close();

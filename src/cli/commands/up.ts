@@ -2,6 +2,7 @@
  * `murmur up`: starts all nodes of a cluster on this machine, one process each. It is the
  * quickest way to try a cluster, and to see what happens when one of its nodes is killed.
  */
+
 import { type ChildProcess, fork } from "node:child_process";
 import { resolve } from "node:path";
 import { createInterface } from "node:readline";
@@ -12,6 +13,7 @@ import { CommandFailure, EXIT, type ExitCode, onStopSignals } from "../shared/ex
 import { OtherCluster } from "../shared/expected-cluster.js";
 import { type NodeReport, type ReadyReport, STARTED_BY_UP } from "../shared/node-report.js";
 import { commandLine, paint, print, printJson, say, shown, table, type WordedOptions } from "../shared/terminal.js";
+import { keepDataReadable } from "./default-cluster.js";
 
 interface UpOptions {
   readonly config?: string;
@@ -26,6 +28,7 @@ const STOP_GRACE_MS = 3000;
 const START_EXPECTED_MS = 5000;
 
 export async function up(options: UpOptions): Promise<ExitCode> {
+  keepDataReadable(options);
   const path = configPath(options.config);
   const config = loadConfig(path);
   const { data, json } = options;
@@ -183,11 +186,17 @@ class NodeProcess {
   }
 
   stop(signal: "SIGTERM" | "SIGKILL"): void {
-    if (!this.hasEnded) this.process.kill(signal);
+    if (this.hasEnded) return;
+    // On Windows every signal kills at once. A node stops in order when its channel closes, too.
+    if (signal === "SIGTERM" && process.platform === "win32" && this.process.connected) this.process.disconnect();
+    else this.process.kill(signal);
   }
 }
 
 const HELD_BACK_MAX = 1000;
+/** A line in which a node says that another one is down or up, such as `12:03:09 n1: n2 is up`. */
+const PEER_NEWS =
+  /^(\S+) \S+: (?:warning: )?(\S+) (is up$|is suspected to be down|counts as dead|is stopping|.* and counts as down$)/;
 
 /**
  * The logs of all nodes in one terminal. While the nodes start they log much about each
@@ -197,10 +206,25 @@ const HELD_BACK_MAX = 1000;
 export class NodeLogs {
   /** Undefined after the start: each line is shown at once. */
   private heldBack: string[] | undefined = [];
+  /** The nodes that were reported as down, and have not come back. */
+  private readonly down = new Set<string>();
 
-  take(line: string): void {
+  take(logged: string): void {
+    const line = this.once(logged);
+    if (line === undefined) return;
     if (this.heldBack === undefined) say(line);
     else if (this.heldBack.length < HELD_BACK_MAX) this.heldBack.push(line);
+  }
+
+  /** Each node logs several lines when another one goes down, and one when it is back. One line says as much. */
+  private once(line: string): string | undefined {
+    const [, time, node = "", news] = PEER_NEWS.exec(line) ?? [];
+    // A lost connection is made again at once, or else its node is reported as down.
+    if (news === undefined) return line.includes(": lost the connection to a peer") ? undefined : line;
+    if (news === "is up") return this.down.delete(node) ? `${time} ${node} is up again` : undefined;
+    if (this.down.has(node) || news === "is suspected to be down") return undefined;
+    this.down.add(node);
+    return `${time} ${node} ${news === "is stopping" ? news : "is down"}`;
   }
 
   /** For a start that takes long: warnings may say why. The other lines stay held back. */
@@ -225,8 +249,9 @@ export class NodeLogs {
   }
 }
 
+/** Nodes that start together may keep each other from the processor for a moment. That is no trouble. */
 function isWarning(line: string): boolean {
-  return / (warning|error): /.test(line);
+  return / (warning|error): (?!this process stood still)/.test(line);
 }
 
 /**

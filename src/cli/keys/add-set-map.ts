@@ -5,11 +5,14 @@
  * `add` prints the new value. Sets and maps may be large: only their size is printed, and
  * `--json` prints all of them.
  */
-import type { ClusterStatus } from "../../http/node-api.js";
+
 import { keyPath } from "../../util/network.js";
-import { askJson, type Cluster, jsonOf, problemFailure } from "../shared/cluster.js";
+import { settingsOf } from "../shared/bucket-names.js";
+import { type Cluster, jsonOf, problemFailure } from "../shared/cluster.js";
+import { jsonAt } from "../shared/exact-json.js";
 import { EXIT, type ExitCode, usage } from "../shared/exit.js";
-import { counted, print, printJson, say, shellWord } from "../shared/terminal.js";
+import { inJsonLine, jsonLine } from "../shared/one-line.js";
+import { counted, print, say, shellWord } from "../shared/terminal.js";
 import { changeHeaders, target, traceHeader, type WriteOptions } from "./get-put.js";
 
 /** The answer to an update. */
@@ -99,8 +102,10 @@ async function update(
   if (answer.status === 400) await expectType(type, cluster, bucket);
   if (answer.status !== 200) throw problemFailure(answer);
   const { value, context } = jsonOf(answer) as Updated;
-  if (options.json) printJson({ ok: true, value, context, node: answer.url });
-  else say(`context: ${context}`);
+  // The value is taken from the text of the answer, where the numbers of a map have all their digits.
+  const exact = () => inJsonLine(jsonAt(answer.body.toString(), ["value"]));
+  if (options.json) print(`{"ok":true,"value":${exact()},${jsonLine({ context, node: answer.url }).slice(1)}`);
+  else if (options.context !== undefined) say(`context: ${context}`);
   return { value, context, name };
 }
 
@@ -108,8 +113,7 @@ const COMMANDS = { counter: "murmur add", set: "murmur set", map: "murmur map" }
 
 /** The refusal of a change for another type of bucket names JSON fields, which the user has not typed. */
 async function expectType(type: keyof typeof COMMANDS, cluster: Cluster, bucket: string): Promise<void> {
-  const { buckets, defaults } = await askJson<ClusterStatus>(cluster, "/v1/cluster");
-  const found = (buckets.find((each) => each.bucket === bucket) ?? defaults).type;
+  const { type: found } = await settingsOf(cluster, bucket);
   if (found !== type && found in COMMANDS)
     throw usage(`${bucket} is a ${found} bucket: ${COMMANDS[found as keyof typeof COMMANDS]} changes it`);
 }

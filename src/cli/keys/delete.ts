@@ -12,6 +12,7 @@ import {
   changeHeaders,
   conditionHeaders,
   type KeyOptions,
+  needsContext,
   openForKeys,
   target,
   type WriteOptions,
@@ -44,6 +45,7 @@ async function removeOne(bucket: string, key: string, options: WriteOptions): Pr
     `delete ${name}`,
     `${name}: deleted${options.context === undefined ? "" : " what the context covers"}`,
     options,
+    () => needsContext(cluster, bucket, options),
   );
 }
 

@@ -3,6 +3,7 @@
  * that is found, in the order given. Keys that are missing or failed are reported on
  * stderr, and the exit code is that of the worst result.
  */
+
 import { isUtf8 } from "node:buffer";
 import { keyPath } from "../../util/network.js";
 import { parseDurationMs } from "../../util/text.js";
@@ -17,6 +18,7 @@ import {
 } from "../shared/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../shared/exit.js";
 import { type BatchLimits, batchesOf, keysOf } from "../shared/given-keys.js";
+import { invocation } from "../shared/invocation.js";
 import { bytesLine, inOneLine, keyLine, valueLine, visible } from "../shared/one-line.js";
 import { print, printJson, say, shown } from "../shared/terminal.js";
 import { ENVELOPE_TYPE, isTextType, openForKeys, type ReadOptions } from "./get-put.js";
@@ -47,10 +49,12 @@ const WORST_FIRST: readonly ExitCode[] = [EXIT.failure, EXIT.usage, EXIT.levelNo
 /** `words` are keys. A `-` stands for keys on stdin, one a line, as `murmur keys` prints them. */
 export async function getMany(bucket: string, words: readonly string[], options: ReadOptions): Promise<ExitCode> {
   checkBucket(bucket);
+  if (options.replicas) throw usage("--replicas shows the copies of one key: give only one");
   if (options.trace) throw usage("--trace shows the read of one key: give only one");
   if (options.sort !== undefined) throw usage("--sort selects a cell of one key: give only one");
   const cluster = await openForKeys(options);
   const exitCodes = new Set<ExitCode>();
+  const worst = () => WORST_FIRST.find((exitCode) => exitCodes.has(exitCode)) ?? EXIT.ok;
   const limits = { keysMax: KEYS_MAX };
   for await (const keys of batchesOf(keysOf(words), limits)) {
     const results = await readBatch(cluster, bucket, keys, limits, options);
@@ -61,8 +65,10 @@ export async function getMany(bucket: string, words: readonly string[], options:
       printResult(bucket, key, result, options.json === true);
       exitCodes.add(exitOf(result));
     }
+    // A reader such as `head` may end the command before the last key.
+    invocation().exitCode = worst();
   }
-  return WORST_FIRST.find((exitCode) => exitCodes.has(exitCode)) ?? EXIT.ok;
+  return worst();
 }
 
 /** Reads the keys in one request, or in several if the node's limit is lower. */

@@ -9,6 +9,7 @@ import { fstatSync, readFileSync } from "node:fs";
 import { keyPath } from "../../util/network.js";
 import { parseDurationMs } from "../../util/text.js";
 import { checkBucket, checkKey } from "../shared/arguments.js";
+import { settingsOf } from "../shared/bucket-names.js";
 import {
   type Cluster,
   type ClusterOptions,
@@ -37,6 +38,7 @@ interface CellOptions extends KeyOptions {
 export interface ReadOptions extends CellOptions {
   readonly hedge?: string;
   readonly merge?: string;
+  readonly replicas?: boolean;
 }
 
 interface ChangeHeaders {
@@ -177,7 +179,8 @@ export async function put(
     },
     body,
   });
-  return written(answer, `put ${name}`, `${name}: stored ${counted(body.length, "byte")} of ${contentType}`, options);
+  const sentence = `${name}: stored ${counted(body.length, "byte")} of ${contentType}`;
+  return written(answer, `put ${name}`, sentence, options, () => needsContext(cluster, bucket, options));
 }
 
 export async function target(bucket: string, key: string, options: CellOptions) {
@@ -200,14 +203,28 @@ export async function openForKeys(options: KeyOptions): Promise<Cluster> {
   return openCluster(options, timeoutMs);
 }
 
-export function written(answer: ClusterResponse, title: string, sentence: string, options: WriteOptions): ExitCode {
+/** Reports a write. `showsContext` is asked only if the write is done, and the report is for people. */
+export async function written(
+  answer: ClusterResponse,
+  title: string,
+  sentence: string,
+  options: WriteOptions,
+  showsContext: () => boolean | Promise<boolean>,
+): Promise<ExitCode> {
   if (options.trace) traceHeader(title, answer);
   const context = answer.header("murmur-context");
   if (answer.status === 412) throw unmet(answer, title, context);
   if (answer.status >= 300) throw problemFailure(answer);
   if (options.json) printJson({ ok: true, context, node: answer.url });
-  else say(`${sentence}\ncontext: ${context}`);
+  else say((await showsContext()) ? `${sentence}\ncontext: ${context}` : sentence);
   return EXIT.ok;
+}
+
+/** Who works with contexts needs the next one. So does each writer of siblings: without it, a write adds one more. */
+export async function needsContext(cluster: Cluster, bucket: string, options: PutOptions): Promise<boolean> {
+  if ((options.context ?? options.ifVersion ?? options.ifAbsent) !== undefined) return true;
+  const { type, cells } = (await settingsOf(cluster, bucket).catch(() => undefined)) ?? {};
+  return (cells ?? type) === "siblings";
 }
 
 /** Nothing was written. The context of the present version is there for the next try. */

@@ -10,8 +10,9 @@
 import { keyPath } from "../../util/network.js";
 import { EXIT, type ExitCode, usage } from "../shared/exit.js";
 import { invocation } from "../shared/invocation.js";
+import { wordFor } from "../shared/one-line.js";
 import { printSiblings, type Sibling } from "../shared/siblings.js";
-import { printJson, say } from "../shared/terminal.js";
+import { commandLine, printJson, say } from "../shared/terminal.js";
 import {
   changeHeaders,
   contentTypeOf,
@@ -37,7 +38,7 @@ export async function resolve(bucket: string, key: string, options: ResolveOptio
   const { consistency: _level, ...readOptions } = options;
   const envelope = await readEnvelope(cluster, bucket, key, { ...readOptions, merge: "never" });
   const { siblings } = envelope;
-  if (siblings.length === 0) return nothingToResolve(name, envelope, options);
+  if (siblings.length === 0) return nothingToResolve(bucket, key, name, envelope, options);
   // If a reader such as `head` closes stdout after the table, the command ends before the write.
   invocation().exitCode = EXIT.failure;
   if (!options.json) printSiblings(siblings);
@@ -57,13 +58,15 @@ export async function resolve(bucket: string, key: string, options: ResolveOptio
     },
     body: chosen.value,
   });
-  const sentence = `${name}: ${chosen.what} replaces ${siblings.length} siblings; values written in the meantime are kept`;
-  return written(answer, `resolve ${name}`, sentence, options);
+  const isOlder = (options.context ?? envelope.context) !== envelope.context;
+  const replaced = isOlder ? "only what that context covers" : `${siblings.length} siblings`;
+  const sentence = `${name}: ${chosen.what} replaces ${replaced}; values written in the meantime are kept`;
+  return written(answer, `resolve ${name}`, sentence, options, () => true);
 }
 
 function checkOptions({ pick, value, contentType }: ResolveOptions): void {
   if (pick !== undefined && value !== undefined) throw usage("give --pick or --value, not both");
-  if (pick !== undefined && contentType !== undefined)
+  if (value === undefined && contentType !== undefined)
     throw usage("--content-type goes with --value; a sibling keeps its own type");
   if (pick === undefined || /^[1-9]\d{0,5}$/.test(pick)) return;
   throw usage(`--pick: expected the number of a sibling, found ${JSON.stringify(pick)}`);
@@ -76,11 +79,22 @@ function undecided(bucket: string, key: string, envelope: Envelope, options: Res
   return EXIT.siblings;
 }
 
-function nothingToResolve(name: string, envelope: Envelope, { json }: ResolveOptions): ExitCode {
-  const { found } = envelope;
-  if (json) printJson(envelope);
-  say(found ? `${name}: has only one value, there is nothing to resolve` : `${name}: not found`);
-  return found ? EXIT.ok : EXIT.notFound;
+/** One value may be the decision of somebody else, so it is not replaced without a word. */
+function nothingToResolve(
+  bucket: string,
+  key: string,
+  name: string,
+  read: Envelope,
+  options: ResolveOptions,
+): ExitCode {
+  const { json, pick, value, sort, node, config, contentType } = options;
+  if (json) printJson(read);
+  say(read.found ? `${name}: has only one value, there is nothing to resolve` : `${name}: not found`);
+  if (!read.found) return EXIT.notFound;
+  if (pick === undefined && value === undefined) return EXIT.ok;
+  const rest = { "content-type": contentType, context: read.context, sort: sort && wordFor(sort), node, config };
+  say(`nothing was written; to replace that value: ${commandLine("put", [bucket, wordFor(key), "VALUE"], rest)}`);
+  return EXIT.unmet;
 }
 
 interface ChosenValue {

@@ -1,0 +1,84 @@
+/**
+ * `murmur get --replicas`: what each owner of a key holds, with the stamp and the writer of its last write. It repairs
+ * nothing, so it shows replicas that differ for as long as they do.
+ */
+import type { ReplicasReport, StampReport } from "../../http/node-api.js";
+import { jsonOf, problemFailure } from "../shared/cluster.js";
+import { CommandFailure, EXIT, type ExitCode } from "../shared/exit.js";
+import { contentLine } from "../shared/siblings.js";
+import { paint, print, printJson, say, shown, table } from "../shared/terminal.js";
+import { withLastCut } from "../shared/width.js";
+import { type ReadOptions, target } from "./get-put.js";
+
+type Copy = ReplicasReport["replicas"][number];
+
+const HEAD = ["owner", "state", "stamp", "writer", "value"];
+
+/** Why the copy of an owner is not known, by its state. */
+const UNKNOWN: Readonly<Record<string, string>> = {
+  down: "is down",
+  silent: "did not answer in time",
+  refused: "refused the request",
+  damaged: "cannot read its copy",
+};
+
+/** The exit code says whether the picture is complete, and whether there is a value. Copies that differ are no failure. */
+export async function getReplicas(bucket: string, key: string, options: ReadOptions): Promise<ExitCode> {
+  const { cluster, name } = await target(bucket, key, options);
+  const path = `/v1/replicas64/${bucket}/${Buffer.from(key).toString("base64url")}`;
+  const answer = await cluster.ask({ method: "GET", path, query: { sort: options.sort, timeout: options.timeout } });
+  if (answer.status === 404) {
+    throw new CommandFailure(
+      EXIT.failure,
+      `${answer.url} cannot show replicas: name a node of release 0.2.0 or later with --node`,
+    );
+  }
+  if (answer.status !== 200) throw problemFailure(answer);
+  const report = jsonOf(answer) as ReplicasReport;
+  const { replicas } = report;
+  if (options.json) printJson(report);
+  else {
+    const [, ...rows] = withLastCut([HEAD, ...replicas.flatMap(rowsOf)]);
+    print(table([HEAD.map((word) => paint("dim", word)), ...rows]));
+    say(`${name}: ${verdictOf(replicas)}`);
+  }
+  if (!replicas.every(isKnown)) return EXIT.levelNotMet;
+  return replicas.some(({ values }) => values.length > 0) ? EXIT.ok : EXIT.notFound;
+}
+
+function isKnown({ state }: Copy): boolean {
+  return state === "same" || state === "behind";
+}
+
+/** One row, and one more for each further sibling. */
+function rowsOf(copy: Copy): string[][] {
+  const { node, state, rebuilding, values, written } = copy;
+  if (!isKnown(copy)) return [[shown(node), shown(state), "?", "?", "?"]];
+  const lines = values.map(({ value, expiresAt }) => {
+    const line = contentLine(Buffer.from(value, "base64"));
+    return expiresAt === undefined ? line : `(until ${expiresAt}) ${line}`;
+  });
+  const [first = written === undefined ? "(nothing)" : "(deleted or expired)", ...others] = lines;
+  return [
+    [shown(node), rebuilding ? `${state}, rebuilding` : state, written?.time ?? "-", writerOf(written), first],
+    ...others.map((line) => ["", "", "", "", line]),
+  ];
+}
+
+/** A stamp names a store. Its node is not known if that has a new store since, or has not been seen by the node asked. */
+function writerOf(written: StampReport | undefined): string {
+  if (written === undefined) return "-";
+  return /^0+$/.test(written.actor) ? "a client" : shown(written.node ?? written.actor);
+}
+
+function verdictOf(replicas: readonly Copy[]): string {
+  const unknown = replicas.filter((copy) => !isKnown(copy));
+  const behind = replicas.filter(({ state }) => state === "behind").map(({ node }) => shown(node));
+  const reasons = unknown.map(({ node, state }) => `${shown(node)} ${UNKNOWN[state] ?? shown(state)}`);
+  if (behind.length > 0) {
+    const who = `${behind.join(", ")} ${behind.length === 1 ? "is" : "are"} behind`;
+    return [who, ...reasons, "nothing was repaired; a get with --consistency ALL would do that"].join("; ");
+  }
+  if (unknown.length === 0) return "all owners hold the same";
+  return [...reasons, ...(replicas.length - unknown.length > 1 ? ["the others hold the same"] : [])].join("; ");
+}
