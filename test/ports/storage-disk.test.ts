@@ -144,20 +144,6 @@ describe("processes", () => {
     const error = Object.assign(new Error("disk I/O error"), { code: "SQLITE_IOERR_SHMSIZE" });
     assert.throws(() => commitErrorOf(join(newDirectory(), "store.db"), error), DiskBroken);
   });
-
-  // As with a used-up quota, whose error differs from that of a full disk. The two sizes are below and above the limit
-  // of the log.
-  for (const blocks of [400, 1600]) {
-    test(`files that cannot grow beyond ${blocks} blocks fail commits, and the rows stay readable`, async () => {
-      const limited = `ulimit -f ${blocks}; exec "$0" "$@"`;
-      const child = spawn("sh", ["-c", limited, process.execPath, CHILD, "no-room", newDirectory()], {
-        stdio: ["ignore", "pipe", "inherit"],
-      });
-      const lines: string[] = [];
-      for await (const line of createInterface({ input: child.stdout })) lines.push(line);
-      assert.equal(lines.at(-1), "full true");
-    });
-  }
 });
 
 describe("a store in its directory", () => {

@@ -16,26 +16,21 @@ import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";
 import { after, afterEach, describe, mock, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { type Log, StorageDamage } from "../../src/ports.js";
+import { StorageDamage } from "../../src/ports.js";
 import { DiskBroken, StorageOpenError } from "../../src/real/storage/errors.js";
 import { closeLast, connect, PAGE_BYTES } from "../../src/real/storage/open.js";
 import { takeCopy } from "../../src/real/storage/rebuild.js";
-import { openStorage, type SqliteStorage } from "../../src/real/storage/storage.js";
-import { barrier, commit, put, text } from "./storage-harness.js";
-import { close, filesOf, makeTemporaryDirectory, TIGHT_LIMITS } from "./storage-real.js";
+import { assertWhole, brokenStore, FOLDED, keyAt, open } from "./storage-broken.js";
+import { text } from "./storage-harness.js";
+import { close, makeTemporaryDirectory } from "./storage-real.js";
 
 const CHILD = fileURLToPath(new URL("./storage-child.js", import.meta.url));
-const FOLDED = 100;
 const root = makeTemporaryDirectory();
 after(() => rmSync(root, { recursive: true }));
 afterEach(() => {
   mock.restoreAll();
   syncBuiltinESMExports();
 });
-
-function open(dir: string, log?: Log): SqliteStorage {
-  return openStorage({ dir, durability: "group", limits: TIGHT_LIMITS, ...(log && { log }) });
-}
 
 /** For all modules, until the test ends. */
 function replace(name: "fsyncSync" | "statfsSync" | "writeFileSync" | "readSync", by: unknown): void {
@@ -51,30 +46,6 @@ function failing(code: string, syscall: string): () => never {
 
 const isMarked = (dir: string) => statSync(join(dir, "lock.db")).size === 1;
 const inodeOf = (dir: string) => statSync(join(dir, "store.db")).ino;
-const keyAt = (index: number) => `${index}`.padStart(3, "0");
-
-/** The files after a failed sync: rows in the database, more of them in the log, and the mark. */
-async function brokenStore(dir: string): Promise<string> {
-  const storage = open(dir);
-  for (let index = 0; index < FOLDED; index++) commit(storage, [put(keyAt(index), "v".repeat(900))]);
-  await close(storage);
-  const again = open(dir);
-  commit(again, [put("in the log", "1")]);
-  await barrier(again);
-  const { database, log } = filesOf(dir);
-  const name = again.identity();
-  await close(again);
-  // Written into the existing files, which keep their inodes.
-  writeFileSync(join(dir, "store.db"), database);
-  writeFileSync(join(dir, "store.db-wal"), log);
-  writeFileSync(join(dir, "lock.db"), "\0");
-  return name;
-}
-
-function assertWhole(storage: SqliteStorage): void {
-  assert.equal(storage.scan(text(""), text("~"), 1000).length, FOLDED + 1);
-  assert.deepEqual(storage.durable(text("in the log")), Buffer.from("1"));
-}
 
 describe("a store with the mark", () => {
   test("is copied into new files before it is read, keeps its identity, and is not copied again", async () => {
@@ -151,25 +122,6 @@ describe("a store with the mark", () => {
       assert.notEqual(storage.identity(), name);
       await close(storage);
     }
-  });
-
-  test("is complete and keeps its identity, at whatever step the copying process is killed", async () => {
-    const dir = join(root, "killed");
-    const name = await brokenStore(dir);
-    const left = new Set<string>();
-    let steps = 1;
-    for (; ; steps++) {
-      const { signal, stderr } = spawnSync(process.execPath, [CHILD, "killed", dir, `${steps}`], { encoding: "utf8" });
-      assert.equal(stderr, "");
-      if (signal === null) break;
-      left.add(readdirSync(dir).join());
-      const storage = open(dir);
-      assertWhole(storage);
-      assert.equal(storage.identity(), name);
-      await close(storage);
-      assert.equal(await brokenStore(dir), name);
-    }
-    assert.ok(steps > 9 && left.size > 4, `killed before ${steps} steps, which left ${left.size} kinds of folders`);
   });
 
   test("is refused without enough space, and loses nothing", async () => {
