@@ -5,13 +5,13 @@
 import { DEFAULT_LIMITS } from "../config/limits.js";
 import type { ClusterStatus, RingStatus } from "./node-api.js";
 
-/** What the verdict reads of a node's `/v1/cluster`. Nodes of earlier releases lack the optional fields. */
-export interface NodeReport extends Pick<ClusterStatus, "self" | "version" | "clockMs" | "dataLoss" | "differences"> {
+type Troubles = "refusing" | "waitsFor" | "disk" | "certificateEnds" | "dataLoss" | "differences" | "clockSkewMsMax";
+
+/** What the verdict reads of a node's `/v1/cluster`. Nodes of earlier releases lack some of the optional fields. */
+export interface NodeReport
+  extends Pick<ClusterStatus, "self" | "version" | "clockMs">,
+    Partial<Pick<ClusterStatus, Troubles>> {
   readonly nodes: readonly Pick<ClusterStatus["nodes"][number], "node" | "state" | "rebuilding" | "clockOffsetMs">[];
-  readonly refusing?: string | undefined;
-  readonly waitsFor?: string | undefined;
-  readonly disk?: "ok" | "low" | "full" | undefined;
-  readonly certificateEnds?: { readonly nodeMs: number; readonly authorityMs?: number | undefined } | undefined;
   readonly hints?: readonly { readonly node: string; readonly hints: number }[] | undefined;
 }
 
@@ -140,8 +140,9 @@ function cutOf(reports: Reports, down: readonly string[]): Finding[] {
 /** A node finds out by itself that its clock is off. Of one that was not asked, only the offset is known. */
 function clocksOf(reports: Reports, unasked: readonly string[]): Finding[] {
   const [view] = reports;
+  const { clockSkewMsMax = DEFAULT_LIMITS.clockSkewMsMax } = view;
   const offsetOf = (id: string) => view.nodes.find(({ node }) => node === id)?.clockOffsetMs ?? 0;
-  const isFar = (id: string) => view.refusing === undefined && Math.abs(offsetOf(id)) > DEFAULT_LIMITS.clockSkewMsMax;
+  const isFar = (id: string) => view.refusing === undefined && Math.abs(offsetOf(id)) > clockSkewMsMax;
   const refusing = idsOf(reports, (report) => report.refusing !== undefined);
   const off = [...refusing, ...unasked.filter(isFar)];
   if (off.length === 0) return [];

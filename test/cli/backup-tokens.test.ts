@@ -79,7 +79,7 @@ test("without the old disk, a restore takes revocations from later backups, also
   const { stdout, stderr } = await machine.run("restore", "n1");
   assert.deepEqual(machine.tokensOf("n1"), [[], ["admin", "left"]]);
   assert.match(stdout, /valid tokens: none/);
-  assert.match(stderr, /no token of an administrator is left; `murmur token create NAME --role admin --file/);
+  assert.match(stderr, /no token of an administrator is left; `murmur token create NEW-NAME --role admin --file/);
 });
 
 test("a store that cannot be read does not stop its restore, and is named", async () => {

@@ -56,6 +56,8 @@ test("the log level is set while the node runs: requests are logged as long as i
     await cluster.put("n1", "users", "during", "kept");
     const logged = await next(({ method }) => method === "PUT");
     assert.deepEqual([logged.msg, logged.path, logged.status], ["request", KEY_DURING, 204]);
+    assert.deepEqual([logged.level, logged.severity], [20, "debug"]);
+    assert.equal(logged.timestamp, new Date(logged.time).toISOString());
     assert.equal(await set("info"), "n1  info\n");
     await cluster.put("n1", "users", "after", "kept");
     node.kill();

@@ -14,7 +14,7 @@ import { hashOfToken, parseTokens } from "../../src/http/tokens.js";
 import type { Clock } from "../../src/ports.js";
 import { Certificate } from "../../src/real/certificate.js";
 import { isIssuer, readTlsFiles } from "../../src/real/tls.js";
-import { start, temporaryFolder } from "./harness.js";
+import { murmurIn, temporaryFolder } from "./harness.js";
 
 const NODES =
   "nodes:\n  - { id: n1, host: db1, http: 8101, peer: 9101 }\n  - { id: n2, host: db2, http: 8101, peer: 9101 }";
@@ -43,7 +43,7 @@ const changesOf = ({ nodes }: IssuedFiles) => nodes.map(({ change }) => change);
 test("init --hosts makes a folder for each host with which its node can start, and shows the token once", async () => {
   const folder = temporaryFolder();
   const words = ["init", "--hosts", "db1,10.0.0.2,fd00::3", "--cluster", "shop"];
-  const { code, stdout, stderr } = await start(words, {}, folder).ended;
+  const { code, stdout, stderr } = await murmurIn(folder, words);
   assert.equal(code, 0, stderr);
   assert.match(stderr, /scp -rp hosts\/fd00--3 '\[fd00::3\]:murmur'/);
   assert.match(stderr, /murmur node n3 +# on fd00::3/);
@@ -63,7 +63,7 @@ test("init --hosts makes a folder for each host with which its node can start, a
   );
   assert.deepEqual(exposed, []);
   assert.ok(!readdirSync(join(folder, "hosts", "db1", "tls")).includes("ca.key"), "the key of the authority stays");
-  const again = await start(words, {}, folder).ended;
+  const again = await murmurIn(folder, words);
   assert.deepEqual([again.code, /nothing was written/.test(again.stderr)], [2, true]);
 });
 
@@ -267,4 +267,12 @@ test("a company's authority signs, whatever its key, name and key identifier are
   await issue(path);
   await issue(path, "remove-old");
   assert.equal(openssl(folder, "verify -CAfile ca.crt n1.crt").stdout, "n1.crt: OK\n");
+});
+
+test("a host that takes the place of a dead one gets its whole folder", async () => {
+  const path = written();
+  await issue(path);
+  writeFileSync(path, readFileSync(path, "utf8").replace("db2", "db9"));
+  const { stderr } = await murmurIn(dirname(path), ["certs"]);
+  assert.match(stderr, /scp -rp hosts\/db1\/\* db1:murmur\/\n {2}scp -rp hosts\/db9 db9:murmur\n/);
 });

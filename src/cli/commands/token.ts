@@ -63,7 +63,7 @@ export async function createToken(id: string, options: CreateOptions): Promise<E
 
 /** The way back in for whoever can write the tokens file. It needs no restart. */
 export const LOCKED_OUT =
-  "`murmur token create NAME --role admin --file FILE` adds one to the nodes' security.tokensFile, which they read again by themselves";
+  "`murmur token create NEW-NAME --role admin --file FILE` adds one to the nodes' security.tokensFile, which they read again by themselves";
 
 export async function revokeToken(
   id: string,
@@ -125,7 +125,7 @@ function grantOf(role: string): Grant {
 function addTo(file: string, id: string, grants: readonly Grant[], ttlMs: number | undefined): string {
   const text = readTokensFile(file);
   if (parseTokens(text, file).some((token) => token.id === id)) {
-    throw usage(`${file} has a token ${id} already; delete its line, or choose another name`);
+    throw usage(`${file} has a token ${id} already; choose another name, or delete its line unless it was revoked`);
   }
   const token = newToken();
   const expiresAtMs = ttlMs === undefined ? undefined : Date.now() + ttlMs;

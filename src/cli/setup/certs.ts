@@ -100,10 +100,12 @@ function sayNext({ nodes, written }: IssuedFiles, change: AuthorityChange): void
   });
   if (changed.length > 0) {
     const settings = written.some(({ file }) => basename(file) === "cluster.yaml")
-      ? "; a new cluster.yaml needs one"
+      ? "; new settings in cluster.yaml need one, a new host does not"
       : "";
     say(`\nCopy the files to their hosts. Running nodes read certificates again, without a restart${settings}:\n`);
-    for (const { files } of changed) say(`  ${copyCommand(files.folder as string, files.node.host, "renewed")}`);
+    for (const { files, change: done } of changed) {
+      say(`  ${copyCommand(files.folder as string, files.node.host, done === "made" ? "first" : "renewed")}`);
+    }
     say("\nWith the systemd unit, copy them into /etc/murmur instead: docs/deployment.md");
   }
   if (change !== "new") return;

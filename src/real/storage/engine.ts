@@ -11,7 +11,7 @@
  * goes to the thread and back, and all reads use a connection whose cache is emptied by every group. Thread compared
  * with this engine (rows of 100 B, 2 cores, Node 20): rows per second 0.71 (0.66 - 0.78) for one writer, 0.84 for 16,
  * 0.82 (0.72 - 0.85) for 64, 0.85 for 256; CPU per row 1.48, 1.25, 1.27, 1.16. Its event loop lags less with 256
- * writers: p99 5.1 ms instead of 7.5 ms. To measure again: `npm run bench -- storage`.
+ * writers: p99 5.1 ms instead of 7.5 ms.
  */
 
 import { closeSync, fdatasync, fstatSync } from "node:fs";
