@@ -5,6 +5,7 @@
 
 import { type ChildProcess, fork } from "node:child_process";
 import { randomInt } from "node:crypto";
+import { createSocket, type Socket } from "node:dgram";
 import { once } from "node:events";
 import { createServer, type Server } from "node:net";
 import { createInterface } from "node:readline";
@@ -170,17 +171,18 @@ const PORT_MAX = 32_767;
 /** The search ends after so many ports that are taken. */
 const MISSES_MAX = 1000;
 
-/** Ports that this process has given to a cluster, which may not listen on them yet, or has found to be taken. */
-const given = new Set<number>();
+/**
+ * Ports that this process has given to a cluster, which may not listen on them at present. Each is reserved by a UDP
+ * socket with the same number: nodes use TCP alone, tests in other processes see it, and it ends with this process.
+ */
+const given = new Map<number, Socket>();
 
 /** Finds different free ports of the loopback address. All nodes need their ports before the first of them starts. */
 export async function freePorts(count: number): Promise<number[]> {
   const ports: number[] = [];
   for (let misses = 0; ports.length < count; ) {
     const port = randomInt(PORT_MIN, PORT_MAX + 1);
-    const isNew = !given.has(port);
-    given.add(port);
-    if (isNew && (await isFree(port))) ports.push(port);
+    if (await reserve(port)) ports.push(port);
     else if (++misses > MISSES_MAX) throw new Error(`found no free port between ${PORT_MIN} and ${PORT_MAX}`);
   }
   return ports;
@@ -188,7 +190,25 @@ export async function freePorts(count: number): Promise<number[]> {
 
 /** Allows other clusters to use these ports again. */
 export function giveBack(ports: readonly number[]): void {
-  for (const port of ports) given.delete(port);
+  for (const port of ports) {
+    given.get(port)?.close();
+    given.delete(port);
+  }
+}
+
+/** False if the port is in use, or reserved by any process. */
+export async function reserve(port: number): Promise<boolean> {
+  if (given.has(port)) return false;
+  const socket = createSocket("udp4").unref();
+  given.set(port, socket);
+  // A sandbox may forbid UDP. Then only this process knows of the reservation.
+  const isOurs = await once(socket.bind({ port, address: "127.0.0.1", exclusive: true }), "listening").then(
+    () => true,
+    (error: NodeJS.ErrnoException) => error.code !== "EADDRINUSE",
+  );
+  if (isOurs && (await isFree(port))) return true;
+  giveBack([port]);
+  return false;
 }
 
 async function isFree(port: number): Promise<boolean> {
