@@ -6,7 +6,16 @@
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  closeSync,
+  existsSync,
+  mkdtempSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { availableParallelism, tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -20,7 +29,28 @@ const LONG_FILE_MINUTES_MAX = 8;
 const LONG_MINUTES_MAX = 40;
 const MS_PER_MINUTE = 60_000;
 /** The folders that take longest start first, so that no core is idle at the end. */
-const SLOW_FOLDERS = ["cli", "sim", "mutants", "ports", "replica", "crdt"];
+const SLOW_FOLDERS = ["coordinator", "cli", "crdt", "http", "repair", "replica", "ports"];
+/**
+ * Long tests whose names begin so mostly wait, and pass on a busy machine, so two run at a time. All others run alone:
+ * they use all cores, or count the requests that fail under load.
+ */
+const PATIENT = [
+  "agreed-data",
+  "backup",
+  "cli/",
+  "client/ends",
+  "disk",
+  "failed-sync",
+  "node/",
+  "ports/",
+  "rolling-settings",
+  "samples",
+  "store-rebuild",
+  "testing/lifecycle",
+  "testing/tokens",
+  "tombstone-collection",
+  "types",
+];
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
 const isLong = process.argv.includes("--long");
@@ -30,19 +60,24 @@ const suffix = isLong ? ".long.ts" : ".test.ts";
 const sources = readdirSync(join(root, "test"), { recursive: true, encoding: "utf8" })
   .filter((name) => name.endsWith(suffix) && (only.length === 0 || only.some((word) => name.includes(word))))
   .sort();
-const files = sources.map((name) => join(root, "dist", "test", name.replace(/\.ts$/, ".js")));
-const missing = files.find((file) => !existsSync(file));
-if (files.length === 0 || missing !== undefined) {
+const missing = sources.map(compiled).find((file) => !existsSync(file));
+if (sources.length === 0 || missing !== undefined) {
   process.stderr.write(`no compiled test ${missing ?? `for ${only.join(" ")}`}: run npm run build\n`);
   process.exit(1);
 }
-process.exitCode = isLong ? await runInTurn() : await runByFolder();
+const scratch = mkdtempSync(join(tmpdir(), "murmur-tests-"));
+process.once("exit", () => rmSync(scratch, { recursive: true, force: true }));
+let isInterrupted = false;
+process.exitCode = isLong ? await runLong() : await runShort();
 
-/** Short tests run in one process for each folder: see run-files.ts. */
-async function runByFolder(): Promise<number> {
-  const rank = (folder: string) => (SLOW_FOLDERS.includes(folder) ? SLOW_FOLDERS.indexOf(folder) : SLOW_FOLDERS.length);
+function compiled(source: string): string {
+  return join(root, "dist", "test", source.replace(/\.ts$/, ".js"));
+}
+
+/** One process runs a whole folder: see run-files.ts. */
+function runShort(): Promise<number> {
+  const rank = (folder: string) => [...SLOW_FOLDERS, folder].indexOf(folder);
   const folders = [...new Set(sources.map((name) => dirname(name)))].sort((one, other) => rank(one) - rank(other));
-  const scratch = mkdtempSync(join(tmpdir(), "murmur-tests-"));
   const library = JSON.stringify(new URL("run-files.js", import.meta.url));
   const entries = folders.map((folder, index) => {
     // Node's test runner starts files in the order of their names.
@@ -52,38 +87,60 @@ async function runByFolder(): Promise<number> {
     return entry;
   });
   const notes = () => entries.map((entry) => `${entry}.note`).filter((note) => existsSync(note));
-  try {
-    return await run(entries, SHORT_MINUTES_MAX, () => notes().map((note) => readFileSync(note, "utf8")));
-  } finally {
-    rmSync(scratch, { recursive: true, force: true });
-  }
+  return run(entries, SHORT_MINUTES_MAX, () => notes().map((note) => readFileSync(note, "utf8")));
 }
 
-/** Long tests run one after the other, because they load the machine and measure what fails. */
-async function runInTurn(): Promise<number> {
+async function runLong(): Promise<number> {
   const failed: string[] = [];
   const endMs = performance.now() + LONG_MINUTES_MAX * MS_PER_MINUTE;
-  for (const [index, file] of files.entries()) {
-    const startedMs = performance.now();
-    const minutesLeft = (endMs - startedMs) / MS_PER_MINUTE;
-    const code = minutesLeft > 0 ? await run([file], Math.min(LONG_FILE_MINUTES_MAX, minutesLeft), () => [file]) : 1;
-    const seconds = Math.round((performance.now() - startedMs) / 1000);
-    if (code !== 0) failed.push(sources[index] as string);
-    process.stderr.write(`${code === 0 ? "ok" : "FAILED"} ${sources[index]} (${seconds} s)\n`);
-  }
+  const runInTurn = async (queue: string[], runner: typeof run) => {
+    while (queue.length > 0 && !isInterrupted) {
+      const name = queue.shift() as string;
+      const startedMs = performance.now();
+      const minutesMax = Math.min(LONG_FILE_MINUTES_MAX, (endMs - startedMs) / MS_PER_MINUTE);
+      const code = minutesMax > 0 ? await runner([compiled(name)], minutesMax, () => [name]) : 1;
+      const seconds = Math.round((performance.now() - startedMs) / 1000);
+      if (code !== 0) failed.push(name);
+      process.stderr.write(`${code === 0 ? "ok" : "FAILED"} ${name} (${seconds} s)\n`);
+    }
+  };
+  const patient = sources.filter((name) => PATIENT.some((start) => name.startsWith(start)));
+  const alone = sources.filter((name) => !patient.includes(name));
+  if (patient.length === 1) await runInTurn(patient, run);
+  else await Promise.all([runInTurn(patient, runAndShow), runInTurn(patient, runAndShow)]);
+  await runInTurn(alone, run);
   if (failed.length > 0) process.stderr.write(`failed: ${failed.join(", ")}\n`);
-  return failed.length === 0 ? 0 : 1;
+  return failed.length === 0 && !isInterrupted ? 0 : 1;
 }
 
-async function run(files: readonly string[], minutesMax: number, running: () => string[]): Promise<number> {
+/** Shows the output only at the end, so that it is not mixed with that of another run. */
+async function runAndShow(files: readonly string[], minutesMax: number, running: () => string[]): Promise<number> {
+  const file = join(mkdtempSync(join(scratch, "run-")), "output");
+  const output = openSync(file, "w");
+  const code = await run(files, minutesMax, running, output);
+  closeSync(output);
+  process.stdout.write(readFileSync(file));
+  return code;
+}
+
+/** `running` names the tests that are not over. */
+async function run(
+  files: readonly string[],
+  minutesMax: number,
+  running: () => string[],
+  output: number | "inherit" = "inherit",
+): Promise<number> {
   // By default Node leaves one core free, which is half of two.
   const concurrency = `--test-concurrency=${availableParallelism()}`;
   const runner = spawn(process.execPath, ["--test", concurrency, ...files], {
     cwd: root,
-    stdio: "inherit",
+    stdio: ["inherit", output, output],
     detached: true,
   });
-  const forward = (signal: NodeJS.Signals) => kill(runner, signal);
+  const forward = (signal: NodeJS.Signals) => {
+    isInterrupted = true;
+    kill(runner, signal);
+  };
   process.on("SIGINT", forward).on("SIGTERM", forward);
   const timer = setTimeout(() => {
     process.stderr.write(`not over after ${Math.round(minutesMax)} minutes, and ended: ${running().join("; ")}\n`);
