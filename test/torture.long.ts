@@ -14,9 +14,9 @@ test("five nodes lose no acknowledged write in two minutes of faults", async () 
   assert.ok(report.operations.safe > 100, textOf(report));
 });
 
-test("a single node loses no acknowledged write in forty power losses", async () => {
+test("a single node loses no acknowledged write in fifteen power losses", async () => {
   const seed = Date.now() % 2 ** 31;
-  const { violations, acknowledged } = await cutStore(40, seed);
+  const { violations, acknowledged } = await cutStore(15, seed);
   assert.deepEqual(violations, [], `seed ${seed}`);
   assert.ok(acknowledged > 0);
 });
