@@ -4,7 +4,7 @@ import { setTimeout as wait } from "node:timers/promises";
 import { MurmurClient } from "../../src/client/client.js";
 import type { MurmurError } from "../../src/client/errors.js";
 
-export type TownQuestion =
+export type ClientQuestion =
   | {
       readonly kind: "measure";
       readonly levels: readonly string[];
@@ -40,7 +40,7 @@ const KEYS = 200;
 /** Each worker begins a request in each of these intervals, so that the load does not depend on the answers. */
 const PACE_MS = 150;
 
-async function measure({ levels, lastingMs, valueBytes }: TownQuestion & { kind: "measure" }): Promise<Measured[]> {
+async function measure({ levels, lastingMs, valueBytes }: ClientQuestion & { kind: "measure" }): Promise<Measured[]> {
   const arms = levels.flatMap((level) =>
     (["get", "put"] as const).map((request): Measured => ({ request, level, ms: [], failures: {} })),
   );
@@ -115,7 +115,7 @@ async function read(keys: readonly string[], level: string): Promise<string[]> {
   return missing;
 }
 
-async function answer(question: TownQuestion): Promise<unknown> {
+async function answer(question: ClientQuestion): Promise<unknown> {
   if (question.kind === "measure") return measure(question);
   if (question.kind === "read") return read(question.keys, question.level);
   if (question.kind === "begin") {
@@ -127,5 +127,5 @@ async function answer(question: TownQuestion): Promise<unknown> {
   return writing;
 }
 
-process.on("message", async (question: TownQuestion) => process.send?.(await answer(question)));
+process.on("message", async (question: ClientQuestion) => process.send?.(await answer(question)));
 process.on("disconnect", () => process.exit());

@@ -8,14 +8,14 @@ import { fileURLToPath } from "node:url";
 import type { LineQuality, LongLine } from "../../test/hosts/long-line.js";
 import { HostNetwork } from "../../test/hosts/network.js";
 import { MAIN_FILE } from "../../test/process-cluster.js";
-import type { TownQuestion } from "./client-child.js";
+import type { ClientQuestion } from "./client-child.js";
 
 const CLIENT_FILE = fileURLToPath(new URL("./client-child.js", import.meta.url));
-export const TOWNS = { dc1: ["a1", "a2", "a3"], dc2: ["b1", "b2", "b3"] } as const;
-export type Town = keyof typeof TOWNS;
-/** The host of each town's client. */
+export const NODES_OF = { dc1: ["a1", "a2", "a3"], dc2: ["b1", "b2", "b3"] } as const;
+export type Datacenter = keyof typeof NODES_OF;
+/** The host of each datacenter's client. */
 const CLIENTS = { dc1: "ac", dc2: "bc" } as const;
-const HOSTS = [...TOWNS.dc1, ...TOWNS.dc2];
+const HOSTS = [...NODES_OF.dc1, ...NODES_OF.dc2];
 
 interface Client {
   readonly child: ChildProcess;
@@ -27,7 +27,7 @@ export class TwoDatacenters {
   private readonly folder = mkdtempSync(join(tmpdir(), "murmur-hosts-"));
   private readonly network = HostNetwork.open([...HOSTS, ...Object.values(CLIENTS)]);
   private readonly children: ChildProcess[] = [];
-  private readonly clients = new Map<Town, Client>();
+  private readonly clients = new Map<Datacenter, Client>();
   /** What all nodes have logged. */
   private readonly log: string[] = [];
   private line: LongLine | undefined;
@@ -35,7 +35,7 @@ export class TwoDatacenters {
   static async open(quality: LineQuality, lines: readonly string[] = []): Promise<TwoDatacenters> {
     const hosts = new TwoDatacenters();
     try {
-      hosts.line = await hosts.network.moveAway([...TOWNS.dc2, CLIENTS.dc2], quality);
+      hosts.line = await hosts.network.moveAway([...NODES_OF.dc2, CLIENTS.dc2], quality);
       hosts.writeFiles(lines);
       await Promise.all(HOSTS.map((host, index) => hosts.startNode(host, `n${index + 1}`)));
       hosts.startClient("dc1");
@@ -47,9 +47,9 @@ export class TwoDatacenters {
     }
   }
 
-  /** Asks the client in a town. */
-  async ask<Answer>(town: Town, question: TownQuestion): Promise<Answer> {
-    const { child, ended } = this.clients.get(town) as Client;
+  /** Asks the client in a datacenter. */
+  async ask<Answer>(datacenter: Datacenter, question: ClientQuestion): Promise<Answer> {
+    const { child, ended } = this.clients.get(datacenter) as Client;
     child.send(question);
     const [answer] = await Promise.race([once(child, "message"), ended]);
     return answer;
@@ -111,14 +111,14 @@ export class TwoDatacenters {
       throw new Error(`${id} is not ready: ${message?.message ?? this.log.slice(from).join("")}`);
   }
 
-  private startClient(town: Town): void {
+  private startClient(datacenter: Datacenter): void {
     const files = [join(this.folder, "tls/ca.crt"), join(this.folder, "admin.token")];
-    const urls = TOWNS[town].map((host) => `https://${host}:8101`);
-    const argv = [process.execPath, CLIENT_FILE, town, ...files, ...urls];
-    const child = this.network.spawn(CLIENTS[town], argv, { stdio: ["ignore", "inherit", "inherit", "ipc"] });
+    const urls = NODES_OF[datacenter].map((host) => `https://${host}:8101`);
+    const argv = [process.execPath, CLIENT_FILE, datacenter, ...files, ...urls];
+    const child = this.network.spawn(CLIENTS[datacenter], argv, { stdio: ["ignore", "inherit", "inherit", "ipc"] });
     this.children.push(child);
-    const ended = once(child, "exit").then(() => Promise.reject(new Error(`the client in ${town} has ended`)));
+    const ended = once(child, "exit").then(() => Promise.reject(new Error(`the client in ${datacenter} has ended`)));
     ended.catch(() => {});
-    this.clients.set(town, { child, ended });
+    this.clients.set(datacenter, { child, ended });
   }
 }

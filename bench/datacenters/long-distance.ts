@@ -8,7 +8,7 @@ import { setTimeout as wait } from "node:timers/promises";
 import { closingAfter } from "../shared/closing.js";
 import type { BenchOptions, Result, Row, Table } from "../shared/report.js";
 import type { Measured, Written } from "./client-child.js";
-import { type Town, TwoDatacenters } from "./hosts.js";
+import { type Datacenter, TwoDatacenters } from "./hosts.js";
 import { virtualLevels } from "./simulated-line.js";
 
 interface Plan {
@@ -133,7 +133,7 @@ function crossingTable(relayed: Crossing, direct: Crossing): Table {
 
 /** Both datacenters write before, during and after a cut. Then each must have what the other one has acknowledged. */
 async function cutTable(hosts: TwoDatacenters, { cutMs }: Plan): Promise<Table> {
-  for (const town of [HERE, THERE]) await hosts.ask(town, { kind: "begin", level: "LOCAL_QUORUM" });
+  for (const datacenter of [HERE, THERE]) await hosts.ask(datacenter, { kind: "begin", level: "LOCAL_QUORUM" });
   await wait(cutMs / 4);
   hosts.cut();
   await wait(cutMs);
@@ -141,18 +141,20 @@ async function cutTable(hosts: TwoDatacenters, { cutMs }: Plan): Promise<Table> 
   const mendedMs = performance.now();
   await wait(cutMs / 5);
   const rows: Row[] = [];
-  const written = await Promise.all([HERE, THERE].map((town) => hosts.ask<Written>(town, { kind: "end" })));
+  const written = await Promise.all([HERE, THERE].map((datacenter) => hosts.ask<Written>(datacenter, { kind: "end" })));
   for (const [index, { keys, failures, gapMs }] of written.entries()) {
-    const [town, other] = (index === 0 ? [HERE, THERE] : [THERE, HERE]) as [Town, Town];
+    const [datacenter, other] = (index === 0 ? [HERE, THERE] : [THERE, HERE]) as [Datacenter, Datacenter];
     let missing = keys;
     while (missing.length > 0) {
       missing = await hosts.ask<string[]>(other, { kind: "read", keys: missing, level: "LOCAL_ONE" });
       if (missing.length > 0 && performance.now() - mendedMs > ARRIVAL_MS_MAX)
-        throw new Error(`${missing.length} acknowledged writes of ${town} are missing in ${other}: ${missing[0]}`);
+        throw new Error(
+          `${missing.length} acknowledged writes of ${datacenter} are missing in ${other}: ${missing[0]}`,
+        );
     }
     const arrivedMs = performance.now() - mendedMs;
     rows.push({
-      writer: town,
+      writer: datacenter,
       acknowledged: keys.length,
       failures: sumOf(failures),
       "longest gap ms": gapMs,

@@ -56,8 +56,8 @@ export async function run({ quick, tiny, onProgress }: BenchOptions): Promise<Re
   const servers = tiny ? 5 : 100;
   const fanOutRows = ["never", "10ms", "tied"].map((hedge) => {
     onProgress?.(`reads from ${servers} servers, hedge ${hedge}`);
-    const town = new Servers(servers, STRAGGLERS);
-    return { hedge, ...town.measure(town.keys, fanOuts, hedge) };
+    const cluster = new Servers(servers, STRAGGLERS);
+    return { hedge, ...cluster.measure(cluster.keys, fanOuts, hedge) };
   });
   return {
     name: "fan-out",

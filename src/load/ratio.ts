@@ -11,8 +11,11 @@ import { BUCKETS, type Counts, merged, middleMs } from "./report.js";
 /** With fewer rounds, chance alone makes one side the faster in all of them too often. */
 export const ROUNDS_MIN = 8;
 const DRAWS = 2000;
-/** The spread has 99 % of the draws. With so few rounds the usual 95 % would be too narrow. */
-const OUTSIDE = 0.005;
+/**
+ * The share of the draws on each side of the spread. With few rounds, draws vary less than runs do: at 0.5 %, equal sides
+ * showed a gain in three of a hundred runs.
+ */
+const OUTSIDE = 0.001;
 
 export interface Ratio {
   /** How many times longer the first side took. */

@@ -1,6 +1,7 @@
 /** The benches that start no processes, each run tiny, and what all are made of: tables, pictures, closing. */
 import assert from "node:assert/strict";
-import { spawnSync } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
@@ -126,9 +127,18 @@ test("whoever closes all waits for what is being closed, and nothing is closed t
   assert.deepEqual(closed, ["slow", "all"]);
 });
 
-test("an unknown bench is answered with those that there are", () => {
-  const file = fileURLToPath(new URL("../../bench/run.js", import.meta.url));
-  const { status, stderr } = spawnSync(process.execPath, [file, "levls", "--quick"], { encoding: "utf8" });
-  assert.equal(status, 2);
-  for (const name of BENCHES.keys()) assert.match(stderr, new RegExp(`\\b${name}\\b`));
+const RUN = fileURLToPath(new URL("../../bench/run.js", import.meta.url));
+
+test("without a name, and for an unknown one, the benches are listed with what they measure", () => {
+  const run = (...words: string[]) => spawnSync(process.execPath, [RUN, ...words], { encoding: "utf8" });
+  const [listed, unknown] = [run(), run("levls", "--quick")];
+  assert.deepEqual([listed.status, unknown.status, unknown.stderr.endsWith(listed.stdout)], [0, 2, true]);
+  for (const [name, { purpose }] of BENCHES) assert.ok(listed.stdout.includes(`${name.padEnd(14)}${purpose}`), name);
+});
+
+test("Ctrl-C ends a bench that only computes", async () => {
+  const child = spawn(process.execPath, [RUN, "detection"]);
+  await once(child.stderr, "data");
+  child.kill("SIGINT");
+  assert.deepEqual(await once(child, "exit"), [null, "SIGINT"]);
 });

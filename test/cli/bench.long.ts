@@ -1,142 +1,229 @@
 /**
- * `murmur bench` with a cluster of real processes, and with a fake node: its requests, its
- * output and its exit codes. No test depends on the measured times.
+ * `murmur bench` with clusters of real processes, and with a fake node: its requests, its output and its exit codes. No
+ * test depends on the measured times.
  */
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
-import { after, afterEach, before, beforeEach, test } from "node:test";
-import { ProcessCluster } from "../process-cluster.js";
-import { FakeNode, murmur, problem, reply, start } from "./harness.js";
+import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import type { ServerResponse } from "node:http";
+import { join } from "node:path";
+import { after, before, type TestContext, test } from "node:test";
+import { disturb } from "../../src/cli/bench/own-cluster.js";
+import { startCluster, type TestCluster } from "../../src/testing/start-cluster.js";
+import { until } from "../process-cluster.js";
+import { type Asked, FakeNode, murmur, problem, reply, start, temporaryFolder } from "./harness.js";
 
-let cluster: ProcessCluster;
+const SHORT = ["--seconds", "1", "--rate", "100", "--keys", "20"];
+const COLD = [...SHORT, "--warm-up", "0"];
+
+let cluster: TestCluster;
 before(async () => {
-  cluster = await ProcessCluster.create({ nodes: 3, lines: ["durability: os"] });
-  await cluster.startAll();
+  cluster = await startCluster({
+    buckets: {
+      fast: { type: "register", consistency: { read: "ONE", write: "ALL" } },
+      plain: { type: "register", hedge: { after: "never" } },
+      carts: { type: "siblings" },
+    },
+  });
 });
-after(() => cluster.close());
+after(() => cluster.stop());
 
-let node: FakeNode;
-beforeEach(async () => {
-  node = await FakeNode.start();
-  node.instead = (asked, response) => {
-    const status = { node: "n1", state: "up", host: "127.0.0.1", http: node.port };
-    return asked.path === "/v1/cluster" && reply(response, 200, { nodes: [status] });
+const bench = (...words: string[]) => murmur(["bench", ...words, "--config", cluster.file]);
+const keyUrl = (bucket: string, key: string) => `${cluster.urls[0]}/v1/buckets/${bucket}/keys/${key}?r=ALL`;
+
+/** The sum of the samples that begin like this, over all nodes. */
+async function metric(beginning: string): Promise<number> {
+  const texts = await Promise.all(cluster.urls.map(async (url) => (await fetch(`${url}/metrics`)).text()));
+  const lines = texts.flatMap((text) => text.split("\n")).filter((line) => line.startsWith(beginning));
+  return lines.reduce((sum, line) => sum + Number(line.split(" ").at(-1)), 0);
+}
+
+/** A fake node. `onRead` may answer the reads of keys in its place; the first one is the command's trial. */
+async function fakeNode(context: TestContext, onRead = (_count: number, _response: ServerResponse) => false) {
+  const node = await FakeNode.start();
+  context.after(() => node.stop());
+  let reads = 0;
+  node.instead = ({ path, method }: Asked, response) => {
+    if (path === "/v1/cluster") return reply(response, 200, { nodes: [] });
+    return method === "GET" && path.includes("/keys/") && onRead(++reads, response);
   };
-});
-afterEach(() => node.stop());
+  return node;
+}
 
-test("--compare measures both policies, and --json prints them with the hedges that the nodes counted", async () => {
-  const words = ["bench", "--compare", "--json", "--seconds", "1", "--rate", "200", "--keys", "50"];
-  const { code, out, err } = await cluster.command(words);
-  assert.equal(code, 0, err);
-  assert.match(err, /writing 50 keys of 100 bytes into the bucket murmur-bench; they stay there/);
-  const { nodes, bucket, sides } = JSON.parse(out);
-  assert.deepEqual([nodes.length, bucket], [3, "murmur-bench"]);
-  assert.deepEqual(
-    sides.map((side: { hedge: string }) => side.hedge),
-    ["never", "default"],
-  );
+test("--compare --json has both policies, the run's own hedges, and the floor; the warm-up does not count", async () => {
+  const readsBefore = await metric("murmur_reads_total");
+  const { code, stdout, stderr } = await bench("--compare", "--hedge", "always", "--json", ...SHORT);
+  assert.equal(code, 0, stderr);
+  assert.match(stderr, /writing 20 keys of 100 bytes into the bucket murmur-bench; they stay there/);
+  const { nodes, bucket, consistency, rate, sides, floorMs, whole, verdict } = JSON.parse(stdout);
+  assert.deepEqual([nodes.length, bucket, consistency, rate, whole], [3, "murmur-bench", "QUORUM", 100, true]);
+  assert.deepEqual([verdict, floorMs.count > 0], ["unknown", true]);
   for (const { readsMs, writesMs, answered, errors, hedges, generator } of sides) {
     assert.deepEqual([errors, writesMs.count, readsMs.count], [{}, 0, answered]);
-    assert.ok(readsMs.p50 > 0 && readsMs.p50 <= readsMs.p90 && readsMs.p90 <= readsMs.longest);
+    assert.ok(readsMs.p50 > 0 && readsMs.p50 <= readsMs.longest);
     assert.equal(readsMs["p99.9"], undefined, "fewer than ten samples above");
-    assert.ok(hedges.sent >= 0 && hedges.extraReadsPercent >= 0 && generator.cores > 0);
+    assert.ok(hedges.extraReadsPercent >= 0 && generator.cores > 0);
   }
-  assert.equal(sides[0].hedges.sent, 0, "never is never");
-  const stored = await cluster.get("n1", "murmur-bench", "key-49");
-  assert.equal(stored.body.length, 100);
+  const [never, always] = sides;
+  assert.deepEqual([never.hedge, never.hedges.sent, never.ownHedges.extraReadsPercent], ["never", 0, 0]);
+  assert.deepEqual([always.hedge, always.ownHedges.nodes, always.hedges.sent > 0], ["always", always.answered, true]);
+  assert.ok((await metric("murmur_reads_total")) - readsBefore > never.requests + always.requests + 20);
+  assert.equal((await (await fetch(keyUrl("murmur-bench", "murmur-bench-19"))).text()).length, 100);
 });
 
-test("without --json it prints a table of reads and writes, the errors, and the load of the generator itself", async () => {
-  const words = ["bench", "--mix", "A", "--bucket", "mine", "--seconds", "1", "--rate", "200", "--keys", "20"];
-  const { code, out, err } = await cluster.command([...words, "--consistency", "ONE", "--value-bytes", "10"]);
-  assert.equal(code, 0, err);
-  const lines = out.split("\n");
-  assert.match(lines[0] as string, /^ms +p50 +p90 +p95 +p99 +p99\.9 +p99\.99 +longest +requests$/);
-  assert.match(lines[1] as string, /^reads +[\d.]+ .*- +- +- +[\d.]+ +\d+$/);
-  assert.match(lines[2] as string, /^writes +[\d.]+ /);
-  assert.match(out, /^\d+ requests, [\d,]+\/s; errors: none$/m);
-  assert.match(out, /^generator: [\d.]+ of a core, loop lag [\d.]+ ms at p99/m);
+test("the levels are the bucket's, and the text names them, the rate, and what p99.9 needs", async () => {
+  const { code, stdout, stderr } = await bench("--bucket", "fast", "--mix", "A", ...COLD);
+  assert.equal(code, 0, stderr);
+  assert.match(stdout, /^load: +50 % reads at ONE, writes at ALL, 100 a second, through MurmurClient$/m);
+  assert.match(
+    stdout,
+    /^ms +p50 +p90 +p95 +p99 +p99\.9 +p99\.99 +longest +requests\nreads +[\d.]+ .*\nwrites .*\nfloor /m,
+  );
+  assert.match(stdout, /^\d+ requests, reached \d+\/s, asked 100\/s; errors: none$/m);
+  assert.match(stdout, /^warning: p99\.9 needs 10,000 reads: --seconds 208$/m);
+  assert.ok(
+    (await metric('murmur_reads_total{level="ONE"')) > 10 && (await metric('murmur_writes_total{level="ALL"')) > 20,
+  );
 });
 
-test("the options go into the requests; errors are counted by their code", async () => {
-  const inner = node.instead;
-  let reads = 0;
-  node.instead = (asked, response) =>
-    inner(asked, response) ||
-    (asked.path.includes("/keys/") && asked.method === "GET" && ++reads > 5 && problem(response, 503, "unavailable"));
-  const words = ["bench", "--node", node.url, "--rate", "100", "--seconds", "1", "--keys", "3"];
-  const { code, stdout } = await murmur([...words, "--hedge", "max(p95,2ms)", "--consistency", "TWO"]);
-  assert.equal(code, 0);
+test("a comparison with a bucket that never hedges says so", async () => {
+  const { stdout } = await bench("--compare", "--bucket", "plain", ...COLD);
+  assert.match(stdout, /^hedging: never and default \(never\)/m);
+  assert.match(stdout, /^Nothing can be told/m);
+  assert.match(stdout, /^warning: the bucket's policy is never/m);
+});
+
+test("keys of the user stay, and a run that is refused writes nothing", async () => {
+  await fetch(keyUrl("users", "key-0").replace("?r", "?w"), { method: "PUT", body: "mine" });
+  assert.equal((await bench("--bucket", "users", "--hedge", "p101", ...COLD)).code, 2);
+  const typed = await bench("--bucket", "carts", ...COLD);
+  assert.deepEqual([typed.code, /carts has the type siblings/.test(typed.stderr)], [2, true]);
+  for (const bucket of ["users", "carts"]) assert.equal((await fetch(keyUrl(bucket, "murmur-bench-0"))).status, 404);
+  assert.equal((await bench("--bucket", "users", ...COLD)).code, 0);
+  assert.equal(await (await fetch(keyUrl("users", "key-0"))).text(), "mine");
+});
+
+test("a stall pauses one node again and again, and leaves it running", async () => {
+  const ending = new AbortController();
+  const disturbing = disturb(cluster, "stall", ending.signal);
+  const states = async () => cluster.nodes.map(({ state }) => state).join();
+  for (const last of ["paused", "running", "paused"]) await until(states, (all) => all === `running,running,${last}`);
+  ending.abort();
+  await disturbing;
+  assert.equal(await states(), "running,running,running");
+});
+
+test("the options go into the requests; errors are counted by their code, and many fail the run", async (context) => {
+  const node = await fakeNode(context, (count, response) => count > 5 && problem(response, 503, "unavailable"));
+  const levels = ["--consistency", "TWO", "--write-consistency", "ANY"];
+  const { code, stdout } = await murmur(["bench", "--node", node.url, ...COLD, "--hedge", "max(p95,2ms)", ...levels]);
+  assert.equal(code, 1);
   assert.match(stdout, /errors: \d+ unavailable$/m);
-  assert.doesNotMatch(stdout, /^hedges: /m, "this node has no counters");
+  assert.match(stdout, /^warning: \d+ of \d+ requests failed, more than 1 %$/m);
+  assert.match(stdout, /^warning: the rate was not reached: asked 100\/s, reached \d+\/s$/m);
   const [read, write] = ["GET", "PUT"].map((method) =>
     node.asked.findLast((asked) => asked.method === method && asked.path.includes("/keys/")),
   );
-  assert.equal(String(write?.query), "w=TWO");
+  assert.equal(String(write?.query), "w=ANY");
   assert.deepEqual([read?.query.get("r"), read?.query.get("hedge")], ["TWO", "max(p95,2ms)"]);
 });
 
-test("Ctrl-C ends the measurement and prints the results so far", async () => {
-  const inner = node.instead;
-  const running = start(["bench", "--node", node.url, "--keys", "3", "--seconds", "600"]);
-  let reads = 0;
-  node.instead = (asked, response) => {
-    if (asked.method === "GET" && asked.path.includes("/keys/") && ++reads === 60) running.process.kill("SIGINT");
-    return inner(asked, response);
-  };
+test("requests go on while no answer comes, from the warm-up into both policies", async (context) => {
+  const held: ServerResponse[] = [];
+  // Two seconds of warm-up have about 200 reads, and so have the two that count.
+  const node = await fakeNode(context, (count, response) => {
+    if (count === 1 || count > 330) return false;
+    held.push(response);
+    if (count === 330) for (const each of held) each.end();
+    return true;
+  });
+  const { code, stdout } = await murmur(["bench", "--node", node.url, "--compare", "--json", ...SHORT]);
+  assert.equal(code, 0, stdout);
+  for (const { errors } of JSON.parse(stdout).sides) assert.deepEqual(errors, {});
+});
+
+test("Ctrl-C ends the measurement, and prints the results so far", async (context) => {
+  const node = await fakeNode(context, (count) => count === 60 && !running.process.kill("SIGINT"));
+  const running = start([
+    "bench",
+    "--node",
+    node.url,
+    "--keys",
+    "3",
+    "--seconds",
+    "2",
+    "--rate",
+    "200",
+    "--warm-up",
+    "0",
+  ]);
   const { code, stdout } = await running.ended;
   assert.equal(code, 1);
+  assert.match(stdout, /^Nothing can be told: the run was stopped before its end\.$/m);
   assert.match(stdout, /^reads +[\d.]+ /m);
 });
 
-test("after Ctrl-C while the counters of the nodes are read, no further round begins", async () => {
-  const inner = node.instead;
-  const running = start(["bench", "--node", node.url, "--keys", "3", "--seconds", "50", "--rate", "20"]);
-  let isStopped = false;
-  let readsAfter = 0;
-  node.instead = (asked, response) => {
-    if (asked.path === "/metrics" && !isStopped) {
-      isStopped = true;
-      running.process.kill("SIGINT");
-      // The answer waits until another process has started and ended, so the signal arrives before it.
-      spawn(process.execPath, ["-e", ""]).once("close", () => problem(response, 503, "unavailable"));
-      return true;
-    }
-    if (asked.method === "GET" && asked.path.includes("/keys/") && isStopped) readsAfter++;
-    return inner(asked, response);
-  };
-  assert.equal((await running.ended).code, 1);
-  assert.ok(readsAfter < 20, `${readsAfter} reads of the 200 of a round`);
-});
-
-test("wrong options are refused before the bucket is filled", async () => {
+test("wrong options are refused before anything is sent", async (context) => {
+  const node = await fakeNode(context);
   const refused = async (...words: string[]) => {
     const { code, stderr } = await murmur(["bench", "--node", node.url, ...words]);
     assert.equal(code, 2, stderr);
     return stderr;
   };
-  assert.match(await refused("--mix", "Z"), /--mix: expected one of A, B, C, reads, found Z/);
+  assert.match(await refused("--mix", "constructor"), /--mix: expected one of A, B, C, reads, found constructor/);
   assert.match(await refused("--rate", "0"), /--rate: expected a number from 1 to 100000, found "0"/);
   assert.match(await refused("--keys", "1e9"), /--keys: expected a number from 1 to 1000000/);
-  assert.match(await refused("--compare", "--hedge", "p95"), /leave out --hedge/);
+  assert.match(await refused("--compare", "--hedge", "never"), /both sides would be the same/);
   assert.match(await refused("--bucket", "a/b"), /a bucket's name is/);
+  assert.match(await refused("--fault", "stall"), /cannot be used with option '--node/);
+  assert.match(await refused("--html", join(temporaryFolder(), "no", "a.html")), /--html: cannot write/);
   assert.equal(node.asked.length, 0);
-  const inner = node.instead;
-  node.instead = (asked, response) =>
-    inner(asked, response) || (asked.method === "GET" && problem(response, 400, "bad-request"));
-  assert.match(await refused("--hedge", "p200"), /bad-request: 2 of 3 needed/);
-  assert.deepEqual([...node.keys.keys()], ["murmur-bench/key-0"]);
 });
 
-test("a consistency level that is not met, and a cluster that is down, end it with a clear message", async () => {
-  const inner = node.instead;
-  node.instead = (asked, response) => inner(asked, response) || problem(response, 503, "unavailable");
-  const unmet = await murmur(["bench", "--node", node.url]);
-  assert.deepEqual([unmet.code, unmet.stderr], [4, "murmur: unavailable: 2 of 3 needed\n"]);
+test("a consistency level that is not met, and a cluster that is down, end it with a clear message", async (context) => {
+  const node = await fakeNode(context, (_count, response) => problem(response, 503, "unavailable"));
   const { url } = node;
+  const unmet = await murmur(["bench", "--node", url]);
+  assert.deepEqual([unmet.code, unmet.stderr], [4, "murmur: unavailable: 2 of 3 needed\n"]);
   await node.stop();
   const gone = await murmur(["bench", "--node", url]);
   assert.deepEqual([gone.code, gone.stderr.includes("no node answers")], [5, true]);
-  node = await FakeNode.start();
+});
+
+/** A cluster file whose node is the fake one, and an empty folder for all that the command makes. */
+function projectOf(node: FakeNode): { folder: string; file: string; env: { TMPDIR: string } } {
+  const folder = temporaryFolder();
+  const file = join(folder, "<b>&.yaml");
+  const nodes = [{ id: "a", host: "127.0.0.1", http: node.port, peer: 9 }];
+  const settings = { consistency: { read: "ONE" }, data: "./data", security: { secretFile: "elsewhere" } };
+  writeFileSync(file, JSON.stringify({ cluster: "shop", partitions: 64, ...settings, nodes }, undefined, 2));
+  return { folder, file, env: { TMPDIR: temporaryFolder() } };
+}
+
+test("--fault has a cluster of its own, with the file's settings only, and writes page and picture", async (context) => {
+  const node = await fakeNode(context);
+  const { folder, file, env } = projectOf(node);
+  const [html, svg] = [join(folder, "a.html"), join(folder, "a.svg")];
+  const words = ["bench", "--fault", "stall", ...COLD, "--config", file, "--html", html, "--svg", svg];
+  const { code, stdout, stderr } = await start(words, env).ended;
+  assert.equal(code, 0, stderr);
+  assert.match(stdout, /^load: +reads at ONE/m);
+  assert.match(stdout, /^cluster: its own, 1 node on this machine/m);
+  assert.deepEqual([node.asked, existsSync(join(folder, "data")), readdirSync(env.TMPDIR)], [[], false, []]);
+  const page = readFileSync(html, "utf8");
+  assert.match(page, /<pre>murmur bench --fault stall .*&lt;b&gt;&amp;\.yaml/);
+  assert.ok(!page.includes("<b>") && page.includes(readFileSync(svg, "utf8")));
+});
+
+test("Ctrl-C leaves nothing of its own cluster behind", async (context) => {
+  const { file, env } = projectOf(await fakeNode(context));
+  const running = start(["bench", "--fault", "stall", "--keys", "3", "--config", file], env);
+  const writing = new Promise((resolve) => {
+    running.process.stderr?.on("data", (text: string) => text.includes("writing") && resolve(text));
+  });
+  await Promise.race([writing, running.ended]);
+  assert.equal(readdirSync(env.TMPDIR).length, 1);
+  running.process.kill("SIGINT");
+  const { code, stderr } = await running.ended;
+  assert.deepEqual([code, readdirSync(env.TMPDIR)], [1, []]);
+  assert.match(stderr, /stopped before anything was measured/);
 });

@@ -8,6 +8,8 @@ import { FAULT_TEXTS } from "./own-cluster.js";
 import type { Curve, CurvePanel } from "./svg.js";
 import type { Figures, Judged } from "./verdict.js";
 
+/** A curve ends at so many reads: the very slowest would add a power of ten to its axis, and tell nothing. */
+const CURVE_END_READS = 3;
 const FLOOR = "floor";
 export const FLOOR_TEXT = "a byte through two bare Node.js processes on this machine, on the same schedule";
 
@@ -118,7 +120,8 @@ export function distributions(result: Judged): Array<Omit<Curve, "points"> & { r
 export function panelOf(result: Judged): CurvePanel {
   const { fault, rate } = result.settings;
   const curves = distributions(result).map(({ name, kind, reads }) => {
-    return { name, kind, points: reads.steps().map(({ ms, shareAbove }) => [ms, shareAbove] as const) };
+    const steps = reads.steps().filter(({ shareAbove }) => shareAbove * reads.count >= CURVE_END_READS);
+    return { name, kind, points: steps.map(({ ms, shareAbove }) => [ms, shareAbove] as const) };
   });
   const load = `${grouped(rate)} requests a second`;
   return { title: fault === undefined ? load : `${load}, ${FAULT_TEXTS[fault]}`, curves };

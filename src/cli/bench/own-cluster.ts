@@ -6,7 +6,7 @@
  */
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { parse } from "yaml";
+import { parse, stringify } from "yaml";
 import { loadClusterFile, parseClusterFile } from "../../cluster-file/cluster-file.js";
 import type { ClusterConfig, NodeConfig, Replication } from "../../config/cluster.js";
 import { hedgePolicyText } from "../../config/hedge-policy.js";
@@ -39,7 +39,7 @@ export function settingsIn(path: string | undefined): ClusterConfig {
   const nodes = (file.nodes as NodeConfig[]).map(({ id, rack, datacenter }, index) => {
     return { id, rack, datacenter, host: "127.0.0.1", http: 10_000 + 2 * index, peer: 10_001 + 2 * index };
   });
-  const local = parseClusterFile(JSON.stringify({ ...file, nodes }), path);
+  const local = parseClusterFile(stringify({ ...file, nodes }), path);
   return Array.isArray(local) ? loadConfig(path) : local;
 }
 

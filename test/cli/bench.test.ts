@@ -1,0 +1,162 @@
+/**
+ * What `murmur bench` decides without a cluster: its turns, the settings of its own cluster, its verdict, and its page.
+ *
+ * bench-rounds.json has 40 seconds of real reads with one policy, on a busy machine: for each second the buckets of its
+ * histogram with their counts. The quicker four fifths of all reads are in one bucket.
+ */
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import type { Measurement } from "../../src/cli/bench/measure.js";
+import { optionsLike } from "../../src/cli/bench/own-cluster.js";
+import { resultHtml } from "../../src/cli/bench/page.js";
+import { type BenchOptions, settingsOf, turnsOf } from "../../src/cli/bench/settings.js";
+import { resultText } from "../../src/cli/bench/text.js";
+import { judged } from "../../src/cli/bench/verdict.js";
+import { buildProgram } from "../../src/cli/program.js";
+import { parseClusterFile } from "../../src/cluster-file/cluster-file.js";
+import { DEFAULT_LIMITS } from "../../src/config/limits.js";
+import { type Counts, Histogram, type LoadReport, merged, samplesFor } from "../../src/load/report.js";
+import { SeededRandom, shuffled } from "../../src/util/seeded-random.js";
+
+const RECORDED: Counts[] = JSON.parse(
+  readFileSync(new URL("../../../test/cli/bench-rounds.json", import.meta.url), "utf8"),
+);
+
+function defaults(): BenchOptions {
+  const { commands } = buildProgram({ exitCode: 0, json: false });
+  return commands.find((command) => command.name() === "bench")?.opts() as BenchOptions;
+}
+
+const COMPARING = settingsOf({ ...defaults(), compare: true, fault: "stall" });
+
+/** So many rounds of a thousand reads, of which 50 take `slowMs`, and the others 1 ms. */
+function rounds(count: number, slowMs: number): Counts[] {
+  const histogram = new Histogram();
+  for (let read = 0; read < 1000; read++) histogram.record(read < 50 ? slowMs : 1);
+  return Array.from({ length: count }, () => histogram.toCounts());
+}
+
+function side(readRounds: readonly Counts[], changed: Partial<LoadReport> = {}): LoadReport {
+  return {
+    ...{ readRounds, writes: [], waits: [], errors: [], answered: merged(readRounds).count, missing: 0 },
+    ...{
+      nodeHedges: 500,
+      clientHedges: 100,
+      seconds: readRounds.length,
+      overrunSeconds: 0,
+      cpuMicros: 1,
+      loopLagMs: 0,
+    },
+    ...changed,
+  };
+}
+
+function judge(sides: readonly LoadReport[], changed: Partial<Measurement> = {}) {
+  return judged({
+    settings: COMPARING,
+    setup: { urls: ["http://127.0.0.1:1"], via: "client", replication: 3, consistency: undefined, hedge: "p95" },
+    ...{ sides, floor: side(rounds(20, 2)), isWhole: true, clusterCounts: undefined, mostPerSecond: undefined },
+    ...changed,
+  });
+}
+
+const [STALLED, HEDGED] = [side(rounds(20, 150)), side(rounds(20, 9))];
+
+test("on real reads of one policy, split in two, a gain is claimed in at most one of twenty", () => {
+  const random = new SeededRandom("split");
+  const kinds = Array.from({ length: 40 }, () => {
+    // As in a run: two seconds are a round, and chance decides which side gets the first.
+    const pairs = Array.from({ length: 20 }, (_, round) => shuffled(random, RECORDED.slice(2 * round, 2 * round + 2)));
+    const { kind, sentence } = judge([0, 1].map((index) => side(pairs.map((pair) => pair[index] as Counts)))).verdict;
+    if (kind === "unknown") assert.match(sentence, /the spread of their ratio .* includes 1/);
+    return kind;
+  });
+  assert.ok(kinds.filter((kind) => kind === "gain").length <= 2, kinds.join());
+});
+
+test("one burst is no gain, however many reads it has; a difference in every round is", () => {
+  const burst = side([...rounds(19, 9), ...rounds(1, 150)]);
+  assert.equal(judge([burst, HEDGED]).verdict.kind, "unknown");
+  const { sentence } = judge([STALLED, HEDGED]).verdict;
+  assert.match(
+    sentence,
+    /^With hedging the slowest read in a thousand took 9\.0 ms in place of 1[45]\d, for 3\.0 % more reads\.$/,
+  );
+  assert.match(judge([HEDGED, STALLED]).verdict.sentence, /^Hedging did harm/);
+  assert.match(judge([STALLED, burst]).verdict.sentence, /^With hedging the slowest read in a hundred took 9\.0 ms/);
+});
+
+test("nothing is told of a run that was not sound, and only errors and a stop fail it", () => {
+  const cases = [
+    [judge([STALLED, { ...HEDGED, nodeHedges: 0, clientHedges: 0 }]), /no hedge was sent/, false],
+    [judge([STALLED, HEDGED], { floor: side(rounds(20, 60)) }), /too busy: p99 of its floor/, false],
+    [judge([STALLED, { ...HEDGED, waits: rounds(1, 60)[0] as Counts }]), /too busy: requests left/, false],
+    [judge([STALLED, { ...HEDGED, seconds: 30, overrunSeconds: 10 }]), /asked 1,000\/s, reached 800\/s/, false],
+    [judge([side(rounds(7, 150)), side(rounds(7, 9))]), /--seconds 8/, false],
+    [judge([STALLED, { ...HEDGED, errors: [["unavailable", 500]] }]), /500 of 40,500 requests failed/, true],
+    [judge([STALLED, HEDGED], { isWhole: false }), /stopped before its end/, true],
+  ] as const;
+  for (const [{ verdict, hasFailed }, reason, fails] of cases) {
+    assert.match(verdict.sentence, reason);
+    assert.deepEqual([verdict.kind, hasFailed], ["unknown", fails]);
+  }
+});
+
+test("the defaults give p99.9 enough reads, and a comparison with a fault takes under 90 seconds of turns", () => {
+  assert.ok(COMPARING.rate * COMPARING.seconds > 1.5 * samplesFor(0.999));
+  assert.ok(turnsOf(COMPARING, new SeededRandom(1)).length + COMPARING.warmUpSeconds < 90);
+});
+
+test("each policy warms up and gets its seconds, none is always first, and a running cluster gets no gap", () => {
+  for (const fault of ["stall", undefined] as const) {
+    const turns = turnsOf({ ...COMPARING, fault, seconds: 100 }, new SeededRandom(1));
+    for (const policy of [0, 1]) {
+      const own = turns.filter(({ side }) => side === policy);
+      assert.deepEqual([own[0]?.round, own.filter(({ round }) => round !== undefined).length], [undefined, 100]);
+    }
+    const counted = turns.filter(({ side, round }) => side < 2 && round !== undefined);
+    assert.equal(new Set(counted.filter((_, index) => index % 2 === 0).map(({ side }) => side)).size, 2);
+    if (fault === undefined) assert.match(turns.map(({ side }) => side).join(""), /^2+[01]+2+$/);
+  }
+});
+
+test("where processes cannot be paused, stall is refused and late is named", () => {
+  assert.throws(() => settingsOf({ ...defaults(), fault: "stall" }, "win32"), { exitCode: 2, message: /--fault late/ });
+  assert.equal(settingsOf({ ...defaults(), fault: "late" }, "win32").fault, "late");
+});
+
+test("its own cluster has five nodes at most, from all datacenters, and the defaults of production", () => {
+  const nodes = Array.from({ length: 8 }, (_, index) => {
+    return {
+      id: `n${index}`,
+      host: "127.0.0.1",
+      http: 1000 + index,
+      peer: 2000 + index,
+      datacenter: index < 4 ? "a" : "b",
+    };
+  });
+  const buckets = { mine: { type: "register", hedge: { after: "7ms" }, consistency: { read: "LOCAL_QUORUM" } } };
+  const file = { cluster: "shop", replication: { a: 3, b: 3 }, limits: { valueBytesMax: 5000 }, buckets, nodes };
+  const config = parseClusterFile(JSON.stringify(file), "cluster.yaml");
+  assert.ok(!Array.isArray(config), JSON.stringify(config));
+  const own = optionsLike(config, "mine");
+  assert.deepEqual([own.replication, own.hedge?.after, own.consistency?.read], [{ a: 3, b: 2 }, "7ms", "LOCAL_QUORUM"]);
+  assert.deepEqual(
+    [own.durability, own.partitions, own.limits],
+    ["group", 1024, { ...DEFAULT_LIMITS, valueBytesMax: 5000 }],
+  );
+  assert.doesNotMatch(JSON.stringify(own.nodes), /host|http|peer/);
+});
+
+test("the page has sentence, curves, table, settings and command, fetches nothing, and keeps text as text", () => {
+  const odd = '</text><script src="x">\u001b';
+  const result = judge([STALLED, HEDGED], { settings: { ...COMPARING, bucket: odd, policies: ["never", odd] } });
+  const page = resultHtml(result, `murmur bench ${odd}`);
+  for (const part of [result.verdict.sentence, "<td>20,000</td>", "stands still", "<pre>murmur bench &lt;/text&gt;"]) {
+    assert.ok(page.includes(part), part);
+  }
+  assert.equal(page.match(/<path class="curve/g)?.length, 3);
+  assert.doesNotMatch(page, /<script|<link|<img|url\(|NaN|undefined/);
+  assert.ok(!`${page}${resultText(result)}`.includes("\u001b"));
+});
