@@ -25,41 +25,64 @@ export class Outbox {
 
   /**
    * Changes an order. `decide` gets its state, undefined for a new order, and returns the next `state` and the `event`
-   * that tells of it. It may be called several times.
+   * that tells of it. It may be called several times. Without an `event` nothing is published, and if it returns
+   * undefined, the order stays as it is. Returns the state of the order.
    */
   async change(key, decide) {
     let context;
+    let latest;
     const order = await this.orders.update(key, async ({ state, events } = { events: [] }) => {
+      const next = await decide(state);
+      latest = next === undefined ? state : next.state;
+      context = undefined;
+      if (next === undefined) return undefined;
+      if (!next.event) return { state: next.state, events };
       // After the order was read, and before it is written.
       ({ context } = await this.pending.addTo(PENDING, key));
-      const next = decide(state);
       return { state: next.state, events: [...events, { id: randomUUID(), order: key, ...next.event }] };
     });
-    // The order has changed. If its event cannot be published now, a sweep does it later.
-    await this.deliver(key, order, context).catch(() => {});
-    return order.state;
+    // If the event cannot be published now, a sweep does it later.
+    if (context !== undefined) await this.deliver(key, order, context).catch(() => {});
+    return latest;
   }
 
-  /** Publishes the events of an order, and removes them. `context`: what was in the set before the order was written. */
+  /**
+   * Publishes the events of an order in their order, and removes them. One that the queue refuses stays, with those behind
+   * it. `context`: what was in the set before the order was written.
+   */
   async deliver(key, { events }, context) {
-    for (const event of events) await this.publish(event);
-    const published = new Set(events.map(({ id }) => id));
-    // Other processes may have added events meanwhile. Their keys are in the set again, and stay there.
-    const isLeft = ({ id }) => !published.has(id);
-    if (events.length > 0) {
-      await this.orders.update(key, (now) => ({ ...now, events: now.events.filter(isLeft) }));
+    const published = new Set();
+    try {
+      for (const event of events) {
+        await this.publish(event);
+        published.add(event.id);
+      }
+    } finally {
+      // Other processes may have added events meanwhile. Their keys are in the set again, and stay there.
+      const isLeft = ({ id }) => !published.has(id);
+      if (published.size > 0) await this.orders.update(key, (now) => ({ ...now, events: now.events.filter(isLeft) }));
     }
     await this.pending.removeFrom(PENDING, key, { context });
   }
 
-  /** Publishes what was left behind. Call it every few seconds, in any process. */
+  /**
+   * Publishes what was left behind. Call it every few seconds, in any process. An order that fails holds up no other: at
+   * the end the sweep rejects with an AggregateError, which has an error with the `order` for each.
+   */
   async sweep() {
     const { value: keys, context } = await this.pending.elements(PENDING);
+    const errors = [];
     for (const key of keys) {
-      // It is written as it is: a change that has read the order before must begin again, and add its key again.
-      const order = await this.orders.update(key, (now = { events: [] }) => now);
-      await this.deliver(key, order, context);
+      try {
+        // It is written as it is: a change that has read the order before must begin again, and add its key again.
+        const order = await this.orders.update(key, (now = { events: [] }) => now);
+        await this.deliver(key, order, context);
+      } catch (cause) {
+        errors.push(Object.assign(new Error(`order ${key}: ${cause?.message ?? cause}`, { cause }), { order: key }));
+      }
     }
+    if (errors.length === 0) return;
+    throw new AggregateError(errors, `${errors.length} of ${keys.length} orders still wait, such as ${errors[0].message}`);
   }
 }
 

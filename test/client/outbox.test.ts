@@ -120,3 +120,62 @@ test("whatever process is killed at whatever step, each event is published, and 
   }
   assert.ok(repeats > 30, "events were repeated");
 });
+
+/** Runs a call of the outbox to its end. */
+async function ran<Result>(buckets: Buckets, call: Promise<Result>): Promise<Result> {
+  call.catch(() => {});
+  await buckets.run();
+  return call;
+}
+
+test("an event that the queue refuses holds up only the later events of its order, and the sweep says so", async () => {
+  const buckets = new Buckets(new SimRandom("refused"));
+  const published: string[] = [];
+  let isDown = true;
+  const outbox = new Outbox(buckets.process(0).db, async ({ order, quantity }: Told) => {
+    if (isDown || quantity === 2) throw new Error("too large");
+    published.push(order + quantity);
+  });
+  for (const [key, quantity] of [
+    ["a", 1],
+    ["a", 2],
+    ["a", 3],
+    ["b", 1],
+  ]) {
+    await ran(
+      buckets,
+      outbox.change(key, () => ({ state: 1, event: { quantity } })),
+    );
+  }
+  isDown = false;
+  const says = { name: "AggregateError", message: /^1 of \d orders still wait, such as order a: too large$/ };
+  for (let sweep = 0; sweep < 2; sweep++) await assert.rejects(ran(buckets, outbox.sweep()), says);
+  assert.deepEqual([published, buckets.read("a").events?.length], [["a1", "b1"], 2]);
+});
+
+test("a decision without an event publishes nothing, and undefined changes nothing", async () => {
+  const buckets = new Buckets(new SimRandom("quiet"));
+  const outbox = new Outbox(buckets.process(0).db, () => assert.fail("published"));
+  assert.equal(
+    await ran(
+      buckets,
+      outbox.change("a", () => undefined),
+    ),
+    undefined,
+  );
+  assert.equal(
+    await ran(
+      buckets,
+      outbox.change("a", () => ({ state: 7 })),
+    ),
+    7,
+  );
+  assert.equal(
+    await ran(
+      buckets,
+      outbox.change("a", () => undefined),
+    ),
+    7,
+  );
+  assert.deepEqual([buckets.read("a"), buckets.pending], [{ state: 7, events: [] }, 0]);
+});
