@@ -6,13 +6,14 @@ import { setMaxListeners } from "node:events";
 import { utf8 } from "../util/bytes.js";
 import { isLoopback } from "../util/network.js";
 import type { Random } from "../util/seeded-random.js";
-import { nearestName, TIMER_MS_MAX } from "../util/text.js";
+import { nearestName, parseDurationMs, TIMER_MS_MAX } from "../util/text.js";
 import { badRequest } from "./errors.js";
 import type {
   Abort,
   AddManyOptions,
   BatchChange,
   BatchDelete,
+  BatchLevels,
   BatchOptions,
   BatchPut,
   BatchRead,
@@ -73,6 +74,23 @@ export function checkedTimer(name: string, delayMs: number): number {
   throw badRequest(`${name} is at most ${TIMER_MS_MAX}, the longest that a timer can wait, not ${delayMs}`);
 }
 
+/** No request lasts as long. */
+const HEDGE_MS_MAX = 24 * 3_600_000;
+
+/**
+ * The option `hedge` for a node, without delays that no timer can wait. Nodes before release 0.2.0 end at such a delay,
+ * and the retries would end one after the other.
+ */
+export function hedgeOf(hedge: string | undefined): string | undefined {
+  if (typeof hedge !== "string") return hedge;
+  return hedge.replace(/\b\d+(ms|s|m|h)\b/g, (term) => ((parseDurationMs(term) ?? 0) > HEDGE_MS_MAX ? "24h" : term));
+}
+
+/** Whether a write has the version of a key without a value. Only agreed buckets have versions, and take it for a condition. */
+export function hasNoVersion(options: { readonly version?: unknown }): boolean {
+  return options.version === undefined && "version" in options;
+}
+
 export const ID_CHARACTERS_MAX = 255;
 const RANDOM_ID_WORDS = 4;
 
@@ -125,7 +143,7 @@ const UPDATE: Names<UpdateOptions> = { ...CELL, contentType: true, fence: true }
 const CREATE: Names<CreateOptions> = { ...UPDATE, idempotencyKey: true };
 const COMPARE: Names<CompareOptions> = { ...CREATE, version: true };
 const LOCK: Names<LockOptions> = { ttl: true, waitMs: true, signal: true };
-const PUT: Names<PutOptions> = { ...DELETE, contentType: true, ttl: true };
+const PUT: Names<PutOptions> = { ...DELETE, contentType: true, ttl: true, ifAbsent: true };
 const RANGE: Names<RangeOptions> = { from: true, to: true, limit: true, ...CALL };
 const KEYS: Names<KeysOptions> = { ...CALL, limit: true, after: true };
 const ADD_MANY: Names<AddManyOptions> = { ...CALL, idempotencyKey: true };
@@ -214,8 +232,15 @@ function never(): boolean {
   return false;
 }
 
+/** What HTTP and other stores call the level. */
+const LEVEL_WORDS = new Set(["r", "w", "read", "write", "level", "quorum", "consistency", "consistencyLevel"]);
+
 function remedyOf(call: Call, name: string): string {
   const names = [...KNOWN[call]];
+  if (LEVEL_WORDS.has(name)) {
+    if (KNOWN[call].has("consistency")) return "did you mean consistency?";
+    if (call.endsWith("of a batch")) return "the whole batch has one consistency";
+  }
   const nearest = nearestName(name, names);
   return nearest === undefined ? `it takes ${names.join(", ")}` : `did you mean ${nearest}?`;
 }
@@ -242,6 +267,31 @@ export type AnyWrite = Partial<Omit<BatchPut, "value"> & Omit<BatchDelete, "dele
   readonly op?: BatchChange["op"] | null;
   readonly delete?: unknown;
 };
+
+/** The two arguments of a batch as one. Neither may overrule the other, because a level could get weaker that way. */
+export function joinedBatch(items: BatchOptions, more: BatchOptions | undefined): BatchOptions {
+  if (more === undefined || more === null) return items;
+  if (typeof more !== "object") throw badRequest("batch takes options such as { consistency: 'ALL' } after its items");
+  checkOptions("batch", more, () => items.writes?.some(removesSomething) === true);
+  checkOptions("batch", items, () => items.writes?.some(removesSomething) === true);
+  const joined = (Object.keys(BATCH) as (keyof BatchOptions)[]).map((name) => {
+    if (items[name] === undefined || more[name] === undefined || items[name] === more[name]) {
+      return [name, items[name] ?? more[name]];
+    }
+    throw badRequest(`batch: ${name} is in both arguments; give it once`);
+  });
+  return Object.fromEntries(joined);
+}
+
+/** The levels of a batch. A level under another name is refused: the batch would be weaker than it was meant. */
+export function levelsOf(consistency: BatchOptions["consistency"]): BatchLevels {
+  if (typeof consistency !== "object" || consistency === null) return { read: consistency, write: consistency };
+  const other = Object.keys(consistency).find((name) => name !== "read" && name !== "write");
+  if (other === undefined) return consistency;
+  throw badRequest(
+    `consistency: there is no ${JSON.stringify(other)}; it takes a level, or { read: 'ONE', write: 'ALL' }`,
+  );
+}
 
 /** Checks the options of a batch, and that each write does exactly one thing. */
 export function checkBatch(options: BatchOptions): void {

@@ -4,10 +4,20 @@
 
 import { asBuffer } from "../util/bytes.js";
 import type { AnyWrite } from "./arguments.js";
-import { checkBucket, checkedStamp, checkKey, idKeyOf, idOptionOf } from "./arguments.js";
-import { type Answered, askAny, type JsonCall } from "./cluster-call.js";
+import {
+  checkBucket,
+  checkedStamp,
+  checkKey,
+  hasNoVersion,
+  hedgeOf,
+  idKeyOf,
+  idOptionOf,
+  levelsOf,
+} from "./arguments.js";
+import { type Answered, askAny, countdown, type JsonCall, learnBuckets, learnNow } from "./cluster-call.js";
 import { type ErrorFacts, errorOf, MurmurError } from "./errors.js";
 import { jsonOf } from "./json.js";
+import type { Patience } from "./operation.js";
 import type {
   BatchFailed,
   BatchOptions,
@@ -18,12 +28,46 @@ import type {
 } from "./options.js";
 import { mayHaveBeenApplied } from "./retry.js";
 import type { ClientParts } from "./shared.js";
-import type { Sibling } from "./sibling.js";
-import { decodeValue, encodeValue, innerValue } from "./values.js";
+import { type Base64Value, encodeValue, innerValue, severalOf, siblingOf, singleOf } from "./values.js";
+
+type Write = AnyWrite & BatchRead;
 
 export async function runBatch(shared: ClientParts, options: BatchOptions): Promise<BatchResult> {
-  const batch = batchOf(shared, options);
-  return batch.resultOf(await askAny(shared, batch.call, options));
+  const { fleet, learner } = shared;
+  const { signal, writes = [] } = options;
+  const leftMs = countdown(shared, options.timeoutMs);
+  let batch = batchOf(shared, options);
+  let patience: Patience = options;
+  if (!fleet.isLearned && writes.some(needsNoValue)) {
+    const kept = writes.map(snapshotOf);
+    await learnBuckets(shared, options);
+    batch = batchOf(shared, options, kept);
+    patience = { timeoutMs: leftMs(), signal };
+  }
+  const answered = await askAny(shared, batch.call, patience);
+  // Nodes before release 0.2.0 do not say which reads have versions. The first batch may be faster than the learner.
+  if (!fleet.isLearned && learner.isLearning && mayLackVersions(answered, options)) {
+    await learnNow(shared, { timeoutMs: leftMs(), signal }).catch(() => {});
+  }
+  return batch.resultOf(answered);
+}
+
+function needsNoValue(write: AnyWrite): boolean {
+  return hasNoVersion(write) && isNothing(write.op);
+}
+
+/** The write as it is now. Its caller may change the value while the batch waits. */
+function snapshotOf(write: Write): Write {
+  const { op, value, contentType } = write;
+  if (!isNothing(op)) return op instanceof JsonOp ? write : { ...write, op: new JsonOp(jsonOf(op)) as object };
+  if (isDelete(write)) return { ...write };
+  const encoded = encodeValue(value, contentType);
+  return { ...write, value: encoded.bytes, contentType: encoded.contentType };
+}
+
+function mayLackVersions({ json }: Answered, { reads = [] }: BatchOptions): boolean {
+  const { results } = json as { results?: readonly Item[] };
+  return reads.some((_, index) => results?.[index]?.status === 200 && results[index].fence === undefined);
 }
 
 /** What to send for a batch, and how to read its answer. */
@@ -33,18 +77,22 @@ export interface Batch {
 }
 
 /** Checks and encodes the items. */
-export function batchOf(shared: ClientParts, options: BatchOptions): Batch {
+export function batchOf(
+  shared: ClientParts,
+  options: BatchOptions,
+  given: readonly Write[] = options.writes ?? [],
+): Batch {
   const { reads = [], consistency, hedge, merge, partial } = options;
-  const writes = (options.writes ?? []).map((write) => withId(shared, write));
+  const writes = given.map((write) => withId(shared, write));
   const addresses = [...reads, ...writes];
   checkItems(addresses);
-  const levels = typeof consistency === "object" ? consistency : { read: consistency, write: consistency };
+  const levels = levelsOf(consistency);
   const takesLatest = !writes.some((write) => isDelete(write) && write.context !== undefined);
   const settings = {
     reads: reads.map(({ bucket, key, sort }) => ({ bucket, key, sort })),
     r: reads.length === 0 ? undefined : levels.read,
     w: writes.length === 0 ? undefined : levels.write,
-    hedge,
+    hedge: hedgeOf(hedge),
     // Nodes of every release know read repair by this name.
     mend: options.mend ?? options.readRepair,
     merge,
@@ -55,7 +103,7 @@ export function batchOf(shared: ClientParts, options: BatchOptions): Batch {
   // The object stays open for the fields of each attempt.
   const head = `${jsonOf(settings, "").slice(0, -1)},"writes":${writesJson(items)}`;
   const [first] = addresses;
-  const mayBeRepeated = (write: AnyWrite & BatchRead) => countsOnce(write) || isRegister(shared, write);
+  const mayBeRepeated = (write: Write) => countsOnce(write) || isRegister(shared, write);
   const call: Batch["call"] = {
     method: "POST",
     path: () => "/v1/batch",
@@ -105,8 +153,9 @@ function resultOf(
     // With 412 the caller has not seen the value of this version.
     if (context !== undefined && status !== 412) shared.contexts.onSeen(addresses[index] as BatchRead, context);
   }
+  const isAgreed = (index: number) => shared.fleet.typeOf((addresses[index] as BatchRead).bucket) === "agreed";
   return {
-    reads: results.slice(0, reads).map((item) => readResult(item, node)),
+    reads: results.slice(0, reads).map((item, index) => readResult(item, node, isAgreed(index))),
     writes: results.slice(reads).map((item) => writeResult(item, node, isUnknown)),
   };
 }
@@ -121,7 +170,7 @@ function checkItems(items: readonly BatchRead[]): void {
   }
 }
 
-function withId<Write extends AnyWrite & BatchRead>({ fleet }: ClientParts, write: Write): Write {
+function withId({ fleet }: ClientParts, write: Write): Write {
   const idempotencyKey = idOptionOf(fleet.typeOf(write.bucket), write);
   return idempotencyKey === undefined ? write : { ...write, idempotencyKey };
 }
@@ -132,7 +181,7 @@ function countsOnce({ idempotencyKey, op, stamp }: AnyWrite): boolean {
 }
 
 /** A put or delete of a register counts once if the batch says when it began. */
-function isRegister({ fleet }: ClientParts, { bucket, op }: AnyWrite & BatchRead): boolean {
+function isRegister({ fleet }: ClientParts, { bucket, op }: Write): boolean {
   return isNothing(op) && fleet.typeOf(bucket) === "register";
 }
 
@@ -148,14 +197,15 @@ function isDelete(write: AnyWrite): boolean {
  * `takesLatest`: no delete of the batch has a context of its caller. Then each is sent with the remembered context of
  * its key, so that its stamp is higher, as for a single delete.
  */
-function writeItem(shared: ClientParts, write: AnyWrite & BatchRead, takesLatest: boolean, place: string): object {
+function writeItem(shared: ClientParts, write: Write, takesLatest: boolean, place: string): object {
   const { bucket, key, sort, op } = write;
   const address = { bucket, key, sort };
   const stamp = !isNothing(op) || write.stamp === undefined ? undefined : checkedStamp(write.stamp);
   const idempotencyKey = idKeyOf(write.idempotencyKey, shared.world.random);
   const isAlone = stamp !== undefined || (isDelete(write) && !takesLatest);
   const context = shared.contexts.forWrite(write, write.context, isAlone);
-  const condition = { ifAbsent: write.ifAbsent, ifVersion: write.version, fence: write.fence };
+  const ifAbsent = (needsNoValue(write) && shared.fleet.mayBeAgreed(bucket)) || write.ifAbsent;
+  const condition = { ifAbsent, ifVersion: write.version, fence: write.fence };
   if (isDelete(write)) return { ...address, delete: true, context, stamp, idempotencyKey, ...condition };
   if (!isNothing(op)) return { ...address, op, context, idempotencyKey, ...condition };
   const { bytes, contentType } = encodeValue(write.value, write.contentType, `${place}.value`);
@@ -170,20 +220,19 @@ interface Item extends Partial<Omit<ErrorFacts, "status">> {
   readonly value?: string;
   readonly contentType?: string;
   readonly context?: string;
-  readonly siblings?: readonly { readonly value: string; readonly contentType: string }[];
+  readonly siblings?: readonly Base64Value[];
+  /** Of a value in an agreed bucket. */
+  readonly fence?: number;
 }
 
-function readResult(item: Item, node: string): BatchReadResult {
-  const { status, value, contentType, context = "" } = item;
-  const nothing = { value: undefined, siblings: [], contentType: undefined, context };
-  if (status === 404) return { ok: true, found: false, ...nothing };
-  if (status === 300) return { ok: true, found: true, ...nothing, siblings: (item.siblings ?? []).map(siblingOf) };
+function readResult(item: Item, node: string, isAgreed: boolean): BatchReadResult {
+  const { status, value, contentType, context = "", siblings = [] } = item;
+  if (status === 404 || status === 300) {
+    return { ok: true, found: status === 300, ...severalOf(siblings.map(siblingOf)), context };
+  }
   if (status !== 200 || value === undefined || contentType === undefined) return failed(item, node);
-  return { ok: true, found: true, ...nothing, ...siblingOf({ value, contentType }) };
-}
-
-function siblingOf({ value, contentType }: { value: string; contentType: string }): Sibling {
-  return { value: decodeValue(Buffer.from(value, "base64"), contentType), contentType };
+  const versioned = isAgreed || item.fence !== undefined ? { version: context } : {};
+  return { ok: true, found: true, ...singleOf({ value, contentType }), context, ...versioned };
 }
 
 /** `isUnknown`: an earlier attempt may have applied this write, even if the last one was refused. */
@@ -194,7 +243,7 @@ function writeResult(item: Item, node: string, isUnknown: boolean): BatchWriteRe
     const mayHaveApplied = isUnknown || mayHaveBeenApplied(status, item.code, item.mayHaveApplied);
     return failed({ ...item, mayHaveApplied }, node);
   }
-  return { ok: true, context, value: innerValue(decodeValue(Buffer.from(value, "base64"), contentType)) };
+  return { ok: true, context, value: innerValue(siblingOf({ value, contentType }).value) };
 }
 
 function failed(

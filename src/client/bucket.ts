@@ -2,14 +2,26 @@
  * The class behind `client.bucket(name)`: turns each call into an HTTP request, and the answer into a result.
  */
 import { keyPath } from "../util/network.js";
-import { checkBucket, checkedStamp, checkKey, checkOptions, idKeyOf, idOptionOf } from "./arguments.js";
+import {
+  checkBucket,
+  checkedStamp,
+  checkKey,
+  checkOptions,
+  hasNoVersion,
+  hedgeOf,
+  idKeyOf,
+  idOptionOf,
+} from "./arguments.js";
+import { countdown, learnBuckets, learnNow } from "./cluster-call.js";
 import { addMany, IncrementCoalescer } from "./coalesced-increments.js";
 import type { HttpAnswer, HttpRequest } from "./connection/messages.js";
+import { timeUsOf } from "./contexts.js";
 import { badRequest, MurmurError, promised, SiblingsError } from "./errors.js";
 import { deleteCells, eachCell, eachKey, listKeys, rangeOf } from "./listing.js";
-import { type LockKeys, lead, lock, pause, type Written } from "./locks.js";
-import { begin, type Call } from "./operation.js";
+import type { LockKeys, Written } from "./locks.js";
+import { begin, type Call, type Patience } from "./operation.js";
 import type {
+  Abort,
   AddManyOptions,
   AddResult,
   Bucket,
@@ -42,7 +54,18 @@ import type {
 } from "./options.js";
 import { backoffMs } from "./retry.js";
 import type { ClientParts } from "./shared.js";
-import { changeOf, checkedAmount, encodeOp, encodeValue, isRemoving, listOf, readOf, resultOf } from "./values.js";
+import {
+  changeOf,
+  checkedAmount,
+  encodeOp,
+  encodeSuccessor,
+  encodeValue,
+  isRemoving,
+  listOf,
+  readOf,
+  resultOf,
+} from "./values.js";
+import { patiently, pause } from "./waiting.js";
 
 type Reject = (reason: unknown) => void;
 
@@ -81,7 +104,7 @@ export class ClientBucket implements Bucket {
 
   put(key: string, value: unknown, options: PutOptions = NO_OPTIONS): Promise<WriteResult> {
     checkOptions("put", options);
-    return this.putIf(key, value, options, []);
+    return this.putValue(key, value, options);
   }
 
   async create(key: string, value: unknown, options: CreateOptions = NO_OPTIONS): Promise<boolean> {
@@ -108,18 +131,25 @@ export class ClientBucket implements Bucket {
   ): Promise<Value | undefined> {
     checkOptions("update", options);
     const { limits, world } = this.shared;
+    const { signal } = options;
     for (let tries = 1; ; tries++) {
-      const { value, version } = await this.get<Value>(key, readingOf(options));
-      const next = await change(value);
+      const read = await patiently(world, signal, () => this.get<Value>(key, readingOf(options)));
+      const next = await change(read.value);
       if (next === undefined) return undefined;
-      if ((await this.swap(key, next, { ...named(options), version })) !== undefined) return next;
+      const { bytes, contentType } =
+        options.contentType === undefined ? encodeSuccessor(next, read) : encodeValue(next, options.contentType);
+      // All tries of this write have the same idempotency key.
+      const idempotencyKey = idKeyOf(named<CreateOptions>(options).idempotencyKey, world.random);
+      const writing = { ...options, contentType, idempotencyKey, ...conditionOf(read.version) };
+      const written = patiently(world, signal, () => this.putValue(key, bytes, writing));
+      if ((await ifMet(written, read.version !== undefined)) !== undefined) return next;
       // Others are changing the key too: a random wait lets one after the other do it.
-      await pause(world, backoffMs(tries, limits, world.random), options.signal);
+      await pause(world, backoffMs(tries, limits, world.random), signal);
     }
   }
 
   lock(key: string, options: LockOptions): Promise<Lock> {
-    return lock(this.lockKeys, this.shared.world, key, options);
+    return this.shared.locks.lock(this.lockKeys, key, options);
   }
 
   lead<Result>(
@@ -127,30 +157,31 @@ export class ClientBucket implements Bucket {
     options: LockOptions,
     task: (leader: Leader) => Result | Promise<Result>,
   ): Promise<Result> {
-    return lead(this.lockKeys, this.shared.world, name, options, task);
+    return this.shared.locks.lead(this.lockKeys, name, options, task);
   }
 
   /** The bucket as locks use it. Reads are at QUORUM, because an old value may name a former holder. */
   private get lockKeys(): LockKeys {
+    const shared = { ...this.shared, ...this.shared.ofLocks };
+    const bucket = new ClientBucket(shared, this.name, 0);
     return {
-      read: (key, signal) => this.get(key, signal === undefined ? QUORUM : { ...QUORUM, signal }),
-      write: (key, holding, version) => this.swap(key, holding, { version }),
-      remove: (key, version) => ifMet(this.delete(key, { version }), true),
+      read: (key, signal) => bucket.get(key, { consistency: "QUORUM", signal }),
+      write: (key, holding, version) => bucket.swap(key, holding, { version }),
+      remove: (key, version) => ifMet(bucket.delete(key, { version }), true),
+      ageMs: (version, signal) => ageMsOf(shared, version, signal),
     };
   }
 
   /** Writes a key only if it has this version, or none. Otherwise the result is undefined. */
-  private swap(key: string, value: unknown, { version, ...options }: CompareOptions): Promise<Written | undefined> {
-    return version === undefined
-      ? ifMet(this.putIf(key, value, options, CREATE), false)
-      : ifMet(this.putIf(key, value, { ...options, version }, []), true);
+  private swap(key: string, value: unknown, options: CompareOptions): Promise<Written | undefined> {
+    const { version } = options;
+    return ifMet(this.putValue(key, value, { ...options, ...conditionOf(version) }), version !== undefined);
   }
 
-  /** `condition`: headers of the request. */
-  private putIf(key: string, value: unknown, options: PutOptions, condition: readonly string[]): Promise<Written> {
+  private putValue(key: string, value: unknown, options: PutOptions): Promise<Written> {
     return promised((resolve, reject) => {
       const { bytes, contentType } = encodeValue(value, options.contentType);
-      const headers = ["Content-Type", contentType, "Content-Length", String(bytes.length), ...condition];
+      const headers = ["Content-Type", contentType, "Content-Length", String(bytes.length)];
       const query = queryOf("w", options) + ttlOf(options.ttl);
       const onAnswer = (answer: HttpAnswer) => {
         const fence = answer.headers["murmur-fence"];
@@ -225,12 +256,15 @@ export class ClientBucket implements Bucket {
     return eachKey(this.shared, this.name, options);
   }
 
-  range(key: string, options: RangeOptions = NO_OPTIONS): Promise<CellPage> {
+  range<Value = unknown>(key: string, options: RangeOptions = NO_OPTIONS): Promise<CellPage<Value>> {
     checkOptions("range", options);
     return rangeOf(this.shared, this.name, key, options);
   }
 
-  eachCell(key: string, options: RangeOptions = NO_OPTIONS): AsyncGenerator<Cell, void, undefined> {
+  eachCell<Value = unknown>(
+    key: string,
+    options: RangeOptions = NO_OPTIONS,
+  ): AsyncGenerator<Cell<Value>, void, undefined> {
     checkOptions("range", options);
     return eachCell(this.shared, this.name, key, options);
   }
@@ -254,11 +288,24 @@ export class ClientBucket implements Bucket {
     query: string,
     headers: string[],
     body: Uint8Array | undefined,
-    options: DeleteOptions,
+    options: PutOptions,
     reject: Reject,
     onWritten: (answer: HttpAnswer, node: string) => void,
+    afterLearning?: Patience,
   ): void {
-    const { version, fence } = options;
+    const { version, fence, signal } = options;
+    const { fleet } = this.shared;
+    if (method === "PUT" && options.ifAbsent === true) headers.push(...IF_ABSENT);
+    else if (method !== "POST" && hasNoVersion(options)) {
+      // What an undefined version means depends on the bucket, so a client's first call waits until that is known.
+      if (!fleet.isLearned && afterLearning === undefined) {
+        const leftMs = countdown(this.shared, options.timeoutMs);
+        const goOn = () =>
+          this.write(method, key, query, headers, body, options, reject, onWritten, { timeoutMs: leftMs(), signal });
+        return void learnBuckets(this.shared, options).then(goOn).catch(reject);
+      }
+      if (fleet.mayBeAgreed(this.name)) headers.push(...IF_ABSENT);
+    }
     if (version !== undefined && !/^[A-Za-z0-9_-]*$/.test(version))
       throw badRequest("version is not valid: pass it on exactly as an earlier answer gave it");
     if (version !== undefined) headers.push("If-Match", `"${version}"`);
@@ -270,7 +317,7 @@ export class ClientBucket implements Bucket {
     if (context !== undefined) headers.push("Murmur-Context", context);
     // A remembered context only raises the stamp of the delete. One from the caller limits what is deleted.
     if (isDelete && !isAlone && context !== undefined) headers.push("Murmur-Delete", "latest");
-    const type = this.shared.fleet.typeOf(this.name);
+    const type = fleet.typeOf(this.name);
     const idKey = idKeyOf(idOptionOf(type, options), this.shared.world.random);
     if (idKey !== undefined) headers.push("Idempotency-Key", idKey);
     const stamp = options.stamp === undefined ? "" : parameter("stamp", String(checkedStamp(options.stamp)));
@@ -281,7 +328,7 @@ export class ClientBucket implements Bucket {
       onWritten(answer, node);
     };
     const fenced = fence === undefined ? "" : parameter("fence", String(fence));
-    this.start(method, key, query + stamp + fenced, headers, body, options, reject, onAnswer, clock);
+    this.start(method, key, query + stamp + fenced, headers, body, options, reject, onAnswer, clock, afterLearning);
   }
 
   private start(
@@ -294,6 +341,7 @@ export class ClientBucket implements Bucket {
     reject: Reject,
     onAnswer: (answer: HttpAnswer, node: string) => void,
     clock?: Call["clock"],
+    patience: Patience = options,
   ): void {
     const { shared } = this;
     const { hedge, sort } = options;
@@ -318,7 +366,7 @@ export class ClientBucket implements Bucket {
       },
       onFailed: reject,
     };
-    begin(shared, call, options);
+    begin(shared, call, patience);
   }
 
   private remember(key: string, { sort }: CellOptions, context: string): void {
@@ -326,8 +374,23 @@ export class ClientBucket implements Bucket {
   }
 }
 
-const CREATE = ["If-None-Match", "*"];
-const QUORUM = { consistency: "QUORUM" };
+const IF_ABSENT = ["If-None-Match", "*"];
+
+/** The options of a write that needs this version, in whatever bucket. */
+function conditionOf(version: string | undefined): PutOptions {
+  return { version, ifAbsent: version === undefined };
+}
+
+/** The default of the nodes. Those before release 0.2.0 do not say what theirs is. */
+const CLOCK_SKEW_MS_MAX = 10_000;
+
+/** For how long a version has certainly been there. The clock is asked anew: one that was read earlier may have been set. */
+async function ageMsOf(shared: ClientParts, version: string, signal: Abort): Promise<number> {
+  const cluster = await learnNow(shared, { signal }).catch(() => undefined);
+  const writtenUs = timeUsOf(version);
+  if (!writtenUs || typeof cluster?.clockMs !== "number" || cluster.refusing) return 0;
+  return Math.max(0, cluster.clockMs - (cluster.clockSkewMsMax ?? CLOCK_SKEW_MS_MAX) - writtenUs / 1000);
+}
 
 /** The options of a conditional write, with an idempotency key: so it can be repeated. */
 function named<Options extends CreateOptions>(options: Options): Options {
@@ -386,7 +449,7 @@ function ttlOf(ttl: string | number | undefined): string {
 
 /** Nodes of every release know read repair as `mend`. */
 function readOptions({ readRepair, mend = readRepair, merge, hedge }: GetOptions): string {
-  return parameter("mend", mend) + parameter("merge", merge) + parameter("hedge", hedge);
+  return parameter("mend", mend) + parameter("merge", merge) + parameter("hedge", hedgeOf(hedge));
 }
 
 function parameter(name: string, value: string | undefined): string {

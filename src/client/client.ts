@@ -14,18 +14,27 @@ import { X509Certificate } from "node:crypto";
 import { nearestName } from "../util/text.js";
 import { TokenBucket } from "../util/token-bucket.js";
 import { TransientSet } from "../util/transient-map.js";
-import { type Authorize, authorizeWith, checkBatch, checkedTimeout, checkedTimer, checkOptions } from "./arguments.js";
+import {
+  type Authorize,
+  authorizeWith,
+  checkBatch,
+  checkedTimeout,
+  checkedTimer,
+  checkOptions,
+  joinedBatch,
+} from "./arguments.js";
 import { runBatch } from "./batch.js";
 import { ClientBucket } from "./bucket.js";
 import { ClusterClock } from "./cluster-clock.js";
 import { Contexts } from "./contexts.js";
-import { badRequest, ClosedError, OverloadedError } from "./errors.js";
+import { badRequest, closedError, OverloadedError } from "./errors.js";
 import { AT_LEAST_ONE, CLIENT_LIMITS, type ClientLimits } from "./limits.js";
+import { Locks } from "./locks.js";
 import { NodeLimits } from "./node-limits.js";
 import { KnownNodes } from "./nodes.js";
 import type { BatchOptions, BatchResult, Bucket, BucketOptions, ClientStats, MurmurClientOptions } from "./options.js";
 import { RingLearner } from "./ring-learner.js";
-import type { ClientParts } from "./shared.js";
+import type { Admission, ClientParts, Closing } from "./shared.js";
 import { type ClientWorld, REAL_WORLD } from "./world.js";
 
 export {
@@ -101,6 +110,7 @@ export class MurmurClient {
   private readonly coalesceMs: number;
   private readonly buckets = new Map<string, ClientBucket>();
   private isClosed = false;
+  private isDisconnected = false;
   private nextCheckMs = 0;
 
   /** Throws a BadRequestError for options that are not valid. `world` is for tests: clock and random numbers. */
@@ -130,8 +140,9 @@ export class MurmurClient {
       contexts: new Contexts(limits.contextsMax, (bucket) => fleet.typeOf(bucket)),
       timeoutMs: checkedTimeout(options.timeoutMs ?? limits.timeoutMs),
       mayHedge: options.hedge !== "never",
-      admit: () => this.admit(),
-      underWay: new TransientSet(),
+      ...this.admission(() => this.isClosed),
+      locks: new Locks(world),
+      ofLocks: this.admission(() => this.isDisconnected),
     };
   }
 
@@ -159,9 +170,13 @@ export class MurmurClient {
    *       writes: [{ bucket: 'users', key: 'eve', value: { name: 'Eve' } }],
    *     })
    */
-  async batch(options: BatchOptions): Promise<BatchResult> {
-    checkBatch(options);
-    return runBatch(this.shared, options);
+  async batch<Value = unknown>(
+    items: BatchOptions,
+    options?: Omit<BatchOptions, "reads" | "writes">,
+  ): Promise<BatchResult<Value>> {
+    const all = joinedBatch(items, options);
+    checkBatch(all);
+    return runBatch(this.shared, all) as Promise<BatchResult<Value>>;
   }
 
   /** How many hedges and retries this client has sent so far. */
@@ -169,17 +184,35 @@ export class MurmurClient {
     return { ...this.shared.stats };
   }
 
-  /** Closes all connections. Calls under way, and all later ones, reject with a ClosedError. */
+  /**
+   * Closes all connections. Calls under way, and all later ones, reject with a ClosedError.
+   *
+   * The signals of this client's locks fire at once. Each lock is given back when the task of `lead` has ended, or at its
+   * `release`. This call waits for that for a second at most; a lock whose task goes on ends by its ttl.
+   */
   async close(): Promise<void> {
     this.isClosed = true;
     for (const operation of [...this.shared.underWay]) operation.close();
+    const givenBack = this.isDisconnected ? undefined : this.shared.locks.close();
+    if (givenBack !== undefined) await givenBack;
+    this.disconnect();
+  }
+
+  private disconnect(): void {
+    this.isDisconnected = true;
+    for (const operation of [...this.shared.ofLocks.underWay]) operation.close();
     this.shared.learner.close();
     this.shared.fleet.destroy();
   }
 
-  private admit(): void {
-    if (this.isClosed) throw new ClosedError({ code: "closed", detail: "this client is closed; make a new one" });
-    const { underWay, limits, world, learner, fleet } = this.shared;
+  private admission(isClosed: () => boolean): Admission {
+    const underWay = new TransientSet<Closing>();
+    return { underWay, admit: () => this.admit(isClosed(), underWay) };
+  }
+
+  private admit(isClosed: boolean, underWay: Admission["underWay"]): void {
+    if (isClosed) throw closedError();
+    const { limits, world, learner, fleet } = this.shared;
     if (underWay.size >= limits.requestsPendingMax) {
       const detail = `${underWay.size} calls of this client are under way, which is its limit (requestsPendingMax)`;
       throw new OverloadedError({ code: "overloaded", detail });

@@ -5,9 +5,9 @@ import { asBuffer, utf8 } from "../util/bytes.js";
 import { checkedTimeout } from "./arguments.js";
 import type { Endpoint } from "./connection/endpoint.js";
 import type { HttpRequest } from "./connection/messages.js";
-import { promised } from "./errors.js";
+import { MurmurError, promised } from "./errors.js";
 import { begin, type Call, type Patience } from "./operation.js";
-import type { Told } from "./retry.js";
+import { isPassing, type Told } from "./retry.js";
 import type { ClusterFacts } from "./ring-view.js";
 import type { ClientParts } from "./shared.js";
 
@@ -59,6 +59,18 @@ export function learnNow(shared: ClientParts, { timeoutMs, signal }: Patience): 
     const call = { method: "GET", path: () => path, isWrite: false } as const;
     return (await askAny(shared, call, { timeoutMs: leftMs(), signal })).json;
   });
+}
+
+/**
+ * Learns which buckets are agreed, for a write that cannot be sent without knowing it. Where the cluster does not say it,
+ * as through a proxy that passes keys alone, they stay unknown.
+ */
+export async function learnBuckets(shared: ClientParts, patience: Patience): Promise<void> {
+  try {
+    await learnNow(shared, patience);
+  } catch (error) {
+    if (!(error instanceof MurmurError) || error.code === "closed" || isPassing(error)) throw error;
+  }
 }
 
 /** Returns what is left of the time of a call with several requests: enough for the next one to time out. */

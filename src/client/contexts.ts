@@ -78,6 +78,11 @@ function higher(known: Seen, context: string): Seen {
 }
 
 function seenOf(context: string): Seen {
+  return { context, timeUs: timeUsOf(context) ?? 0 };
+}
+
+/** The time of the latest write that a context has seen, by the cluster's clock; undefined if it cannot be read. */
+export function timeUsOf(context: string): number | undefined {
   const decoded = decodeContextToken(Buffer.from(context, "base64url"));
-  return { context, timeUs: decoded === undefined ? 0 : highestTimeUs(decoded) };
+  return decoded && highestTimeUs(decoded);
 }

@@ -92,6 +92,8 @@ export class ClosedError extends MurmurError {
 /** `get` with `single: true` found several values. Choose or merge them, and `put` the result with this `context`. */
 export class SiblingsError extends MurmurError {
   override name = "SiblingsError";
+  /** The values of the siblings. */
+  readonly values: readonly unknown[];
 
   constructor(
     readonly siblings: readonly Sibling[],
@@ -104,6 +106,7 @@ export class SiblingsError extends MurmurError {
       status: 300,
       node,
     });
+    this.values = siblings.map(({ value }) => value);
   }
 }
 
@@ -116,6 +119,7 @@ const CLASS_OF: Readonly<Record<string, new (facts: ErrorFacts) => MurmurError>>
   overloaded: OverloadedError,
   failed: FailedError,
   "disk-full": FailedError,
+  closed: ClosedError,
 };
 
 /** The error of the class that belongs to the code. */
@@ -124,6 +128,10 @@ export function errorOf(facts: ErrorFacts): MurmurError {
   if (known !== undefined) return new known(facts);
   const { status = 0 } = facts;
   return status >= 400 && status < 500 ? new BadRequestError(facts) : new MurmurError(facts);
+}
+
+export function closedError(): ClosedError {
+  return new ClosedError({ code: "closed", detail: "this client is closed; make a new one" });
 }
 
 export function badRequest(detail: string): BadRequestError {

@@ -8,7 +8,7 @@ import { askAny } from "./cluster-call.js";
 import { badRequest, MurmurError } from "./errors.js";
 import type { Abort, Cell, CellPage, DeletedCells, KeyPage, KeysOptions, RangeOptions } from "./options.js";
 import type { ClientParts } from "./shared.js";
-import { decodeValue } from "./values.js";
+import { type Base64Value, severalOf, siblingOf, singleOf } from "./values.js";
 
 export async function listKeys(shared: ClientParts, bucket: string, options: KeysOptions): Promise<KeyPage> {
   const { limit, after, consistency } = options;
@@ -54,20 +54,19 @@ function* untilAborted<Item>(items: readonly Item[], signal: Abort | undefined):
   }
 }
 
-interface Value {
-  readonly value: string;
-  readonly contentType: string;
-}
-
 /** A cell in the answer of a node. With several values, `siblings` has them all. */
-type CellAnswer = Value & { readonly sort: string; readonly context: string; readonly siblings?: readonly Value[] };
+type CellAnswer = Base64Value & {
+  readonly sort: string;
+  readonly context: string;
+  readonly siblings?: readonly Base64Value[];
+};
 
-export async function rangeOf(
+export async function rangeOf<Value>(
   shared: ClientParts,
   bucket: string,
   key: string,
   options: RangeOptions,
-): Promise<CellPage> {
+): Promise<CellPage<Value>> {
   const path = pathFor("r", bucket, key, options);
   const owners = shared.fleet.ownersOf(bucket, key);
   const { json, from } = await askAny(shared, { method: "GET", path, isWrite: false, owners }, options);
@@ -80,7 +79,7 @@ export async function rangeOf(
     });
   for (const { sort, context } of cells as readonly CellAnswer[])
     shared.contexts.onSeen({ bucket, key, sort }, context);
-  return { cells: cells.map(cellOf), next: next ?? undefined };
+  return { cells: cells.map(cellOf<Value>), next: next ?? undefined };
 }
 
 export async function deleteCells(
@@ -128,25 +127,20 @@ function pathFor(levelName: "r" | "w", bucket: string, key: string, options: Ran
 }
 
 /** Requests the next page when the caller has read the last one to its end. */
-export async function* eachCell(
+export async function* eachCell<Value>(
   shared: ClientParts,
   bucket: string,
   key: string,
   options: RangeOptions,
-): AsyncGenerator<Cell, void, undefined> {
+): AsyncGenerator<Cell<Value>, void, undefined> {
   let from = options.from;
   do {
-    const page = await rangeOf(shared, bucket, key, from === undefined ? options : { ...options, from });
+    const page = await rangeOf<Value>(shared, bucket, key, from === undefined ? options : { ...options, from });
     yield* untilAborted(page.cells, options.signal);
     from = page.next;
   } while (from !== undefined);
 }
 
-function cellOf({ sort, context, siblings, ...value }: CellAnswer): Cell {
-  if (siblings === undefined) return { sort, ...decoded(value), siblings: [], context };
-  return { sort, value: undefined, contentType: undefined, siblings: siblings.map(decoded), context };
-}
-
-function decoded({ value, contentType }: Value): { readonly value: unknown; readonly contentType: string } {
-  return { value: decodeValue(Buffer.from(value, "base64"), contentType), contentType };
+function cellOf<Value>({ sort, context, siblings, ...value }: CellAnswer): Cell<Value> {
+  return { sort, ...(siblings ? severalOf(siblings.map(siblingOf<Value>)) : singleOf<Value>(value)), context };
 }

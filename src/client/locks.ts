@@ -1,19 +1,23 @@
 /**
  * Locks and leader election, made of compare-and-set alone: a lock is a key with `{ holder, ttlMs }`.
  *
- * No two clocks are compared. A client that waits for a lock watches its version, and takes it when that version has stayed
- * for `ttlMs` by its own clock. The holder counts from before it asked, so its signal fires earlier.
+ * A client that waits for a lock watches its version, and takes it when that version has stayed for `ttlMs` by its own
+ * clock. The holder counts from before it asked, so its signal fires earlier. A client that has just come does not know how
+ * long the version has stayed. It asks the cluster's clock, and trusts that only up to `clockSkewMsMax`.
  *
  * Each holder has a name of its own, and nobody else writes it. So when an answer is lost, the key tells who has the lock.
  *
  * A holder may still be stopped for longer than the `ttl`, and go on without knowing. So only a resource that refuses lower
  * fencing tokens than it has seen is safe.
  */
+import { once } from "node:events";
 import { hostname } from "node:os";
 import { parseDurationMs, TIMER_MS_MAX } from "../util/text.js";
 import { checkOptions, listenForAbort } from "./arguments.js";
-import { badRequest, MurmurError } from "./errors.js";
+import { badRequest, ClosedError, closedError, MurmurError } from "./errors.js";
 import type { Abort, GetResult, Leader, Lock, LockOptions } from "./options.js";
+import { isPassing } from "./retry.js";
+import { atMost, outageMs, pause } from "./waiting.js";
 import type { ClientWorld } from "./world.js";
 
 /** What is stored under the key of a lock. */
@@ -35,6 +39,8 @@ export interface LockKeys {
   /** `version` undefined: writes only if the key has no value. */
   write(key: string, holding: Holding, version: string | undefined): Promise<Written | undefined>;
   remove(key: string, version: string): Promise<object | undefined>;
+  /** For how long this version has certainly been there, by the cluster's clock; 0 if that cannot be told. */
+  ageMs(version: string, signal: Abort): Promise<number>;
 }
 
 /** The share of the ttl after which the signal fires. The rest is for the last steps of the holder. */
@@ -45,63 +51,89 @@ const LOOK_MS_MAX = 250;
 const TTL_MS_MIN = 100;
 /** How often a change without an answer is tried. Each try has the whole time of a call. */
 const TRIES_MAX = 3;
+/** How long a caller who is leaving waits until locks are given back. Otherwise they end by their ttl. */
+const GIVE_BACK_MS = 1000;
 
-/** Waits for the lock, and takes it. */
-export async function lock(keys: LockKeys, world: ClientWorld, key: string, options: LockOptions): Promise<Lock> {
-  checkOptions("lock", options);
-  const holding = { holder: newHolder(world), ttlMs: ttlOf(options) };
-  const { signal, waitMs = Number.POSITIVE_INFINITY } = options;
-  if (!(waitMs >= 0)) throw badRequest(`waitMs is a number of milliseconds, not ${JSON.stringify(waitMs)}`);
-  const giveUpMs = world.nowMs() + waitMs;
-  let watched: { version: string | undefined; sinceMs: number } = { version: undefined, sinceMs: 0 };
-  for (;;) {
-    if (signal?.aborted) throw signal.reason;
-    const present = await keys.read(key, signal);
-    const other = holdingIn(key, present);
-    const nowMs = world.nowMs();
-    if (present.version !== watched.version) watched = { version: present.version, sinceMs: nowMs };
-    const leftMs = other === undefined ? 0 : watched.sinceMs + other.ttlMs - nowMs;
-    if (leftMs <= 0) {
-      const held = new HeldLock(keys, world, key, holding);
-      if (await held.take(present.version)) return await unlessAborted(held, signal);
+/** The locks that one client has, or waits for. */
+export class Locks {
+  private readonly open = new Set<HeldLock>();
+  private isClosed = false;
+
+  constructor(private readonly world: ClientWorld) {}
+
+  /** Waits for the lock, and takes it. */
+  async lock(keys: LockKeys, key: string, options: LockOptions): Promise<Lock> {
+    checkOptions("lock", options);
+    const { world } = this;
+    const holding = { holder: newHolder(world), ttlMs: ttlOf(options) };
+    const { signal, waitMs = Number.POSITIVE_INFINITY } = options;
+    if (typeof waitMs !== "number" || !(waitMs >= 0)) {
+      throw badRequest(`waitMs is a number of milliseconds, not ${JSON.stringify(waitMs)}`);
     }
-    if (nowMs >= giveUpMs) throw lockedError(key, waitMs, other);
-    const lookMs = Math.min(holding.ttlMs / LOOKS, LOOK_MS_MAX, giveUpMs - nowMs);
-    await pause(world, leftMs > 0 ? Math.min(leftMs, lookMs) : 0, signal);
+    if (signal?.aborted) throw signal.reason;
+    if (this.isClosed) throw closedError();
+    const held = new HeldLock(keys, world, key, holding);
+    const { waiting } = held;
+    const onAbort = () => waiting.abort(signal?.reason);
+    listenForAbort(signal, onAbort);
+    this.open.add(held);
+    void held.ended.then(() => this.open.delete(held));
+    const taking = held.waitAndTake(waitMs);
+    try {
+      await Promise.race([taking, once(waiting.signal, "abort")]);
+      waiting.signal.throwIfAborted();
+      return held;
+    } catch (error) {
+      // A write may have been on its way when the caller gave up.
+      await atMost(
+        world,
+        GIVE_BACK_MS,
+        taking.catch(ignore).then(() => held.release()),
+      );
+      throw error;
+    } finally {
+      signal?.removeEventListener("abort", onAbort);
+    }
   }
-}
 
-/** The caller may have given up while the lock was being taken. */
-async function unlessAborted(held: HeldLock, signal: Abort | undefined): Promise<Lock> {
-  if (!signal?.aborted) return held;
-  await held.release().catch(ignore);
-  throw signal.reason;
-}
+  /** Runs `task` while this client has the lock, and renews it meanwhile. Returns what `task` returns. */
+  async lead<Result>(
+    keys: LockKeys,
+    name: string,
+    options: LockOptions,
+    task: (leader: Leader) => Result | Promise<Result>,
+  ): Promise<Result> {
+    if (typeof task !== "function") throw badRequest("lead takes a name, options and a function");
+    const held = await this.lock(keys, name, options);
+    const stop = renewAlways(held, this.world, ttlOf(options));
+    try {
+      return await task({ token: held.token, signal: held.signal });
+    } finally {
+      stop();
+      // If nobody is told, others can still take the lock after its ttl. The result of the task matters more.
+      const released = held.release().catch(ignore);
+      await (held.signal.aborted ? atMost(this.world, GIVE_BACK_MS, released) : released);
+    }
+  }
 
-/** Runs `task` while this client has the lock, and renews it meanwhile. Returns what `task` returns. */
-export async function lead<Result>(
-  keys: LockKeys,
-  world: ClientWorld,
-  name: string,
-  options: LockOptions,
-  task: (leader: Leader) => Result | Promise<Result>,
-): Promise<Result> {
-  if (typeof task !== "function") throw badRequest("lead takes a name, options and a function");
-  const held = await lock(keys, world, name, options);
-  const stop = renewAlways(held, world, ttlOf(options));
-  try {
-    return await task({ token: held.token, signal: held.signal });
-  } finally {
-    stop();
-    // If nobody is told, others can still take the lock after its ttl. The result of the task matters more.
-    await held.release().catch(ignore);
+  /**
+   * Ends all waiting, and fires the signals. Resolves when each holder has given its lock back, or after a second; undefined
+   * if there is nothing to wait for. No lock is taken from a holder that may still be at work.
+   */
+  close(): Promise<void> | undefined {
+    this.isClosed = true;
+    const open = [...this.open];
+    for (const held of open) held.close();
+    return open.length === 0
+      ? undefined
+      : atMost(this.world, GIVE_BACK_MS, Promise.all(open.map(({ ended }) => ended)));
   }
 }
 
 /** Renews the lock until it is lost, or until the returned function is called. */
 function renewAlways(held: Lock, world: ClientWorld, ttlMs: number): () => void {
   let isOver = false;
-  let cancel: () => void;
+  let cancel = ignore;
   const renewAfter = (delayMs: number) => {
     if (isOver || held.signal.aborted) return;
     cancel = world.after(delayMs, () => {
@@ -111,16 +143,38 @@ function renewAlways(held: Lock, world: ClientWorld, ttlMs: number): () => void 
       );
     });
   };
-  renewAfter(ttlMs / 3);
-  return () => {
+  const stop = () => {
     isOver = true;
     cancel();
   };
+  renewAfter(ttlMs / 3);
+  held.signal.addEventListener("abort", stop);
+  return stop;
+}
+
+interface Watched {
+  readonly version: string | undefined;
+  readonly freeMs: number;
+}
+
+/** After a write whose outcome is unknown, the next look tells who has the lock. */
+function isWorthWaiting(error: unknown): error is MurmurError {
+  if (!(error instanceof MurmurError)) return false;
+  return isPassing(error) || (error.mayHaveApplied && error.code === "precondition-failed");
 }
 
 class HeldLock implements Lock {
   token = 0;
+  /** Ends the waiting for the lock. */
+  readonly waiting = new AbortController();
   private readonly lost = new AbortController();
+  private onEnded: () => void = ignore;
+  /** Resolves when there is nothing to give back any more: the lock was released, or is lost. */
+  readonly ended = new Promise<void>((resolve) => {
+    this.onEnded = resolve;
+  });
+  /** A write with the name of this holder may have been made. */
+  private mayHold = false;
   /** The last version that this client knows. An answer that was lost may have left a later one. */
   private version: string | undefined;
   private isReleased = false;
@@ -138,12 +192,61 @@ class HeldLock implements Lock {
     return this.lost.signal;
   }
 
+  /** Looks at the lock until it is free, and takes it. An outage is waited out like a holder. */
+  async waitAndTake(waitMs: number): Promise<void> {
+    const { keys, world, key, holding } = this;
+    const { signal } = this.waiting;
+    const giveUpMs = world.nowMs() + waitMs;
+    let watched: Watched | undefined;
+    for (let failures = 0; ; ) {
+      let obstacle: MurmurError | Holding | undefined;
+      let pauseMs: number;
+      try {
+        const present = await keys.read(key, signal);
+        obstacle = holdingIn(key, present);
+        watched = await this.watch(watched, present.version, obstacle);
+        const leftMs = Math.max(0, watched.freeMs - world.nowMs());
+        signal.throwIfAborted();
+        if (leftMs === 0 && (await this.take(present.version))) return;
+        [failures, pauseMs] = [0, Math.min(leftMs, holding.ttlMs / LOOKS, LOOK_MS_MAX)];
+      } catch (error) {
+        if (signal.aborted || !isWorthWaiting(error)) throw error;
+        // The holder could not renew either: the watch begins anew after the outage.
+        [watched, obstacle, pauseMs] = [undefined, error, outageMs(failures++, world)];
+      }
+      const patienceMs = giveUpMs - world.nowMs();
+      if (patienceMs <= 0) throw obstacle instanceof MurmurError ? obstacle : lockedError(key, waitMs, obstacle);
+      await pause(world, Math.min(pauseMs, patienceMs), signal);
+    }
+  }
+
+  /** When the lock is free if it keeps this version. Only the first version that is seen can be old already. */
+  private async watch(
+    last: Watched | undefined,
+    version: string | undefined,
+    other: Holding | undefined,
+  ): Promise<Watched> {
+    // The name of this holder is there if the answer to an earlier try was lost.
+    const isFree = other === undefined || other.holder === this.holding.holder;
+    if (isFree) return { version, freeMs: Number.NEGATIVE_INFINITY };
+    if (last !== undefined && last.version === version) return last;
+    const seenMs = this.world.nowMs();
+    const ageMs = last === undefined && version !== undefined ? await this.keys.ageMs(version, this.waiting.signal) : 0;
+    return { version, freeMs: Math.min(seenMs, this.world.nowMs() - ageMs) + other.ttlMs };
+  }
+
   /** Takes the lock if it still has this version. */
-  async take(version: string | undefined): Promise<boolean> {
-    this.version = version;
+  private async take(version: string | undefined): Promise<boolean> {
+    [this.version, this.mayHold] = [version, true];
     const fence = await this.hold();
-    this.token = fence ?? 0;
-    return fence !== undefined;
+    [this.token, this.mayHold] = [fence ?? 0, fence !== undefined];
+    return this.mayHold;
+  }
+
+  close(): void {
+    this.waiting.abort(closedError());
+    this.cancel();
+    if (!this.isReleased) this.lost.abort(this.lostError("ends, because its client is closed"));
   }
 
   renew(): Promise<void> {
@@ -156,8 +259,16 @@ class HeldLock implements Lock {
   async release(): Promise<void> {
     this.isReleased = true;
     this.cancel();
-    await this.renewing?.catch(ignore);
-    await this.untilSure((version) => (version === undefined ? undefined : this.keys.remove(this.key, version)));
+    try {
+      await this.renewing?.catch(ignore);
+      if (!this.mayHold) return;
+      await this.untilSure((version) => (version === undefined ? undefined : this.keys.remove(this.key, version)));
+    } catch (error) {
+      // The signal has said that the lock ends with its client.
+      if (!(error instanceof ClosedError && this.signal.aborted)) throw error;
+    } finally {
+      this.onEnded();
+    }
   }
 
   private async renewOnce(): Promise<void> {
@@ -206,6 +317,7 @@ class HeldLock implements Lock {
   private lose(why: string): void {
     this.cancel();
     this.lost.abort(this.lostError(why));
+    this.onEnded();
   }
 
   private lostError(why: string): MurmurError {
@@ -237,22 +349,6 @@ function ttlOf({ ttl }: Partial<LockOptions> = {}): number {
   const ttlMs = typeof ttl === "string" ? parseDurationMs(ttl) : ttl;
   if (ttlMs !== undefined && ttlMs >= TTL_MS_MIN && ttlMs <= TIMER_MS_MAX) return ttlMs;
   throw badRequest(`ttl is a duration from 100ms to 596h, such as 10s, not ${JSON.stringify(ttl)}`);
-}
-
-/** Rejects with the reason of the signal when that aborts. */
-export function pause(world: ClientWorld, delayMs: number, signal?: Abort): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const onAbort = () => {
-      cancel();
-      signal?.removeEventListener("abort", onAbort);
-      reject(signal?.reason);
-    };
-    const cancel = world.after(delayMs, () => {
-      signal?.removeEventListener("abort", onAbort);
-      resolve();
-    });
-    listenForAbort(signal, onAbort);
-  });
 }
 
 function ignore(): void {}

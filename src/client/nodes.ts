@@ -131,6 +131,15 @@ export class KnownNodes {
     return this.ring?.typeOf(bucket);
   }
 
+  get isLearned(): boolean {
+    return this.ring !== undefined;
+  }
+
+  /** False only if the bucket is known not to be agreed: a condition is never dropped on a guess. */
+  mayBeAgreed(bucket: string): boolean {
+    return (this.typeOf(bucket) ?? "agreed") === "agreed";
+  }
+
   /** The node for the next request. When all were tried, they are tried again, the best first. */
   choose(owners: readonly Endpoint[], tried: readonly Endpoint[]): Endpoint {
     const nowMs = this.world.nowMs();

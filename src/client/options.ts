@@ -188,9 +188,9 @@ export interface Bucket {
    *
    *     const { cells, next } = await timelines.range('ada', { from: '2026', limit: 10 })
    */
-  range(key: string, options?: RangeOptions): Promise<CellPage>;
+  range<Value = unknown>(key: string, options?: RangeOptions): Promise<CellPage<Value>>;
   /** Reads all cells from `from` up to `to`, page after page. A cell that exists during the whole loop comes once. */
-  eachCell(key: string, options?: RangeOptions): AsyncGenerator<Cell, void, undefined>;
+  eachCell<Value = unknown>(key: string, options?: RangeOptions): AsyncGenerator<Cell<Value>, void, undefined>;
   /**
    * Deletes cells of a key from `from` up to `to`: all cells without these two, but at most `limit` (100) in one call.
    * Call it again with the answered `next` as `from`, until `next` is undefined.
@@ -254,6 +254,9 @@ export interface DeleteOptions extends CellOptions {
   /**
    * Write only if the key still has this version: the `version` of a `get`, or the `context` of a write. Otherwise the call
    * rejects with the code `precondition-failed`. Needs a bucket with `writes: agreed`.
+   *
+   * There `version: undefined` is the version of a key without a value: the write is made only if it still has none. To
+   * write without a condition, leave `version` out.
    */
   readonly version?: string | undefined;
   /**
@@ -263,9 +266,9 @@ export interface DeleteOptions extends CellOptions {
   readonly fence?: number | undefined;
 }
 
-/** Options of `update`. `timeoutMs` is for each of its requests. */
+/** Options of `update`. `timeoutMs` is for each of its requests; one that fails for a passing reason gets three tries. */
 export interface UpdateOptions extends CellOptions {
-  /** As for `put`. */
+  /** As for `put`. Without it, `update` keeps the content type that it has read. */
   readonly contentType?: string | undefined;
   /** The `token` of a lock. The call rejects with the code `fenced` if the key has seen a higher one. */
   readonly fence?: number | undefined;
@@ -306,7 +309,7 @@ export interface LockOptions {
   readonly ttl: string | number;
   /**
    * How many milliseconds to wait while another client has it; then the call rejects with the code `locked`. 0: try once.
-   * Default: wait for ever.
+   * Default: wait for ever. While the cluster is away, the call waits too; if the time ends then, it has that error.
    */
   readonly waitMs?: number | undefined;
   /** An AbortSignal that ends the waiting. */
@@ -317,7 +320,7 @@ export interface LockOptions {
 export interface Lock {
   /** The fencing token. Each later holder has a higher one. */
   readonly token: number;
-  /** Aborts before another client can take the lock. `release` does not abort it. */
+  /** Aborts before another client can take the lock, and when the client is closed. `release` does not abort it. */
   readonly signal: FullSignal;
   /** Keeps the lock for its whole `ttl` from now on. Rejects with the code `lock-lost` if it is lost. */
   renew(): Promise<void>;
@@ -336,6 +339,8 @@ export interface PutOptions extends DeleteOptions {
   readonly contentType?: string | undefined;
   /** The value expires after this time: `60s`, `12h`, or a number of milliseconds. */
   readonly ttl?: string | number | undefined;
+  /** Write only if the key has no value, or reject with `precondition-failed`. Needs a bucket with `writes: agreed`. */
+  readonly ifAbsent?: boolean | undefined;
 }
 
 export interface WriteResult {
@@ -443,8 +448,10 @@ export interface GetResult<Value = unknown> {
   readonly found: boolean;
   /** Parsed JSON, a string for `text/*`, else a Uint8Array. Undefined when the key does not exist or has siblings. */
   readonly value: Value | undefined;
-  /** All values when there are several, otherwise empty. */
-  readonly siblings: readonly Sibling[];
+  /** All values of the key: none, one, or several that were written concurrently. Merge these. */
+  readonly values: readonly Value[];
+  /** The values with their content types when there are several. Empty when there is one: see `values`. */
+  readonly siblings: readonly Sibling<Value>[];
   readonly contentType: string | undefined;
   /** Opaque text. Give it to a later write that should replace what was read here. */
   readonly context: string;
@@ -460,18 +467,13 @@ export interface KeyPage {
 }
 
 /** One cell of a key in a bucket of type `row`. */
-export interface Cell {
+export interface Cell<Value = unknown> extends Omit<GetResult<Value>, "found" | "version" | "replicas"> {
   readonly sort: string;
-  /** Undefined when there are several values: see `siblings`. */
-  readonly value: unknown;
-  readonly contentType: string | undefined;
-  readonly siblings: readonly Sibling[];
-  readonly context: string;
 }
 
-export interface CellPage {
+export interface CellPage<Value = unknown> {
   /** In the order of the UTF-8 bytes of their sort keys. There may be fewer than `limit` before the last page. */
-  readonly cells: readonly Cell[];
+  readonly cells: readonly Cell<Value>[];
   /** Give it as `from` to read the next page. Undefined after the last page. */
   readonly next: string | undefined;
 }
@@ -500,6 +502,7 @@ export interface BatchPut extends BatchRead {
   readonly stamp?: number | undefined;
   /** Only if the key has no value, as `create`. Otherwise its result has the error `precondition-failed`. */
   readonly ifAbsent?: boolean | undefined;
+  /** As for `put`: in an agreed bucket, undefined means that the key has no value. */
   readonly version?: string | undefined;
   readonly fence?: number | undefined;
 }
@@ -528,6 +531,7 @@ export interface BatchLevels {
   readonly write?: Consistency | undefined;
 }
 
+/** The items of a batch. The other options may stand beside them, or in a second argument. */
 export interface BatchOptions {
   readonly reads?: readonly BatchRead[] | undefined;
   /** A key or cell may come only once, because writes of a batch have no order. Increments may come more often. */
@@ -555,7 +559,9 @@ export interface BatchOptions {
 /** The most items that a node takes in one batch, by default. */
 export const BATCH_ITEMS_MAX = 1000;
 
-export type BatchReadResult = ({ readonly ok: true } & Omit<GetResult, "replicas" | "version">) | BatchFailed;
+export type BatchReadResult<Value = unknown> =
+  | ({ readonly ok: true } & Omit<GetResult<Value>, "replicas">)
+  | BatchFailed;
 /**
  * `value` is what an `op` has left: undefined for puts and deletes, with `return: "minimal"`, and when the answer had
  * no more room. `context` is empty with `return: "minimal"`.
@@ -563,7 +569,7 @@ export type BatchReadResult = ({ readonly ok: true } & Omit<GetResult, "replicas
 export type BatchWriteResult = ({ readonly ok: true; readonly value?: unknown } & WriteResult) | BatchFailed;
 
 /** The results of a batch, in the order of its items. */
-export interface BatchResult {
-  readonly reads: readonly BatchReadResult[];
+export interface BatchResult<Value = unknown> {
+  readonly reads: readonly BatchReadResult<Value>[];
   readonly writes: readonly BatchWriteResult[];
 }

@@ -47,6 +47,12 @@ export function retryRuleFor(failure: Failure, wasUnsent: boolean, countsOnce = 
   return REFUSED_HERE.has(failure.code) || REPEATABLE.has(failure.code) ? "budget" : "never";
 }
 
+/** Whether the same call may succeed later: the error comes from an outage or an overload, also behind a proxy. */
+export function isPassing({ code }: ErrorFacts): boolean {
+  const failure = { code, mayHaveApplied: false, retryAfterMs: undefined };
+  return retryRuleFor(failure, false) !== "never" || /^status-(429|50[234])$/.test(code);
+}
+
 /** How long other nodes are preferred to the one that answered so. 0 if the request or the owners were the cause. */
 export function restMsAfter(failure: Failure, limits: Pick<ClientLimits, "unavailableRestMs">): number {
   const { code, retryAfterMs, required } = failure;
@@ -66,13 +72,16 @@ export function isTelling(silenceMs: number, timeoutMs: number): boolean {
   return silenceMs >= TELLING_SHARE * timeoutMs;
 }
 
+/** After so many doublings a millisecond is longer than any timer. */
+const DOUBLINGS_MAX = 32;
+
 /** The wait before a retry: random, from 0 to a bound that doubles with each retry (full jitter, Brooker 2015). */
 export function backoffMs(
   retries: number,
   limits: Pick<ClientLimits, "backoffMs" | "backoffMsMax">,
   random: Random,
 ): number {
-  return fraction(random) * Math.min(limits.backoffMsMax, limits.backoffMs * 2 ** retries);
+  return fraction(random) * Math.min(limits.backoffMsMax, limits.backoffMs * 2 ** Math.min(retries, DOUBLINGS_MAX));
 }
 
 /** With these codes, `mayHaveApplied` in the node's answer is reliable. */

@@ -7,6 +7,7 @@ import type { TransientSet } from "../util/transient-map.js";
 import type { ClusterClock } from "./cluster-clock.js";
 import type { Contexts } from "./contexts.js";
 import type { ClientLimits } from "./limits.js";
+import type { Locks } from "./locks.js";
 import type { NodeLimits } from "./node-limits.js";
 import type { KnownNodes } from "./nodes.js";
 import type { ClientStats } from "./options.js";
@@ -18,7 +19,14 @@ export interface Closing {
   close(): void;
 }
 
-export interface ClientParts {
+/** Counts the calls under way, and lets new ones in. */
+export interface Admission {
+  /** Throws when the client is closed or has too many calls under way. */
+  admit(): void;
+  readonly underWay: TransientSet<Closing>;
+}
+
+export interface ClientParts extends Admission {
   readonly fleet: KnownNodes;
   readonly learner: RingLearner;
   readonly limits: ClientLimits;
@@ -32,7 +40,7 @@ export interface ClientParts {
   /** The timeout of calls that have none. */
   readonly timeoutMs: number;
   readonly mayHedge: boolean;
-  /** Throws when the client is closed or has too many calls under way. */
-  admit(): void;
-  readonly underWay: TransientSet<Closing>;
+  readonly locks: Locks;
+  /** For the requests of locks: other calls do not crowd out a renewal, and a client that closes can give locks back. */
+  readonly ofLocks: Admission;
 }

@@ -35,6 +35,20 @@ export function encodeValue(value: unknown, contentType?: string, place = "value
   return { bytes: utf8(jsonOf(value, place)), contentType: contentType ?? JSON_TYPE };
 }
 
+/** Encodes the value that replaces a value that was read. It keeps the content type as long as it is of the same kind. */
+export function encodeSuccessor(value: unknown, { value: former, contentType }: GetResult): Encoded {
+  if (contentType === undefined || isBytes(value) !== isBytes(former)) return encodeValue(value);
+  if (isBytes(value)) return encodeValue(value, contentType);
+  // A string is written as JSON too, or the next read would not parse it.
+  if (essenceOf(contentType) === JSON_TYPE) return encodeValue(jsonOf(value), inUtf8(contentType));
+  return encodeValue(value, typeof value === "string" ? inUtf8(contentType) : undefined);
+}
+
+/** The client writes all text as UTF-8. */
+function inUtf8(contentType: string): string {
+  return charsetOf(contentType) === UTF_8 ? contentType : contentType.replace(CHARSET, "; charset=utf-8");
+}
+
 /** Whether this is a Uint8Array or a Buffer, also one of another realm, such as that of a test runner. */
 function isBytes(value: unknown): value is Uint8Array {
   return value instanceof Uint8Array || (ArrayBuffer.isView(value) && kindOf(value) === "Uint8Array");
@@ -160,38 +174,46 @@ function replicaOf(entry: string): Replica {
 export function resultOf<Value>({ status, headers, body }: HttpAnswer, node: string): GetResult<Value> {
   const context = headers["murmur-context"] as string;
   const replicas = parseServerTiming(headers["server-timing"] as string | undefined);
-  if (status === 404) {
-    return { found: false, value: undefined, siblings: [], contentType: undefined, context, replicas };
+  if (status !== 200 && status !== 204) {
+    const several = status === 404 ? [] : siblingsIn<Value>(body, node);
+    return { found: status !== 404, ...severalOf(several), context, replicas };
   }
-  if (status === 300) {
-    const siblings = siblingsOf(body, node);
-    return { found: true, value: undefined, siblings, contentType: undefined, context, replicas };
-  }
-  const contentType = headers["content-type"] ?? "application/octet-stream";
+  const contentType = headers["content-type"] ?? BYTES_TYPE;
   const value = decodeValue(body, contentType) as Value;
   // Only the answers of agreed buckets have a fencing token. Their context names one version.
   const versioned = headers["murmur-fence"] === undefined ? {} : { version: context };
-  return { found: true, value, siblings: [], contentType, context, ...versioned, replicas };
+  return { found: true, value, values: [value], siblings: [], contentType, context, ...versioned, replicas };
 }
 
-interface SiblingsBody {
-  readonly siblings: readonly { readonly contentType: string; readonly value: string }[];
+/** A value in the JSON of an answer. */
+export interface Base64Value {
+  readonly value: string;
+  readonly contentType: string;
 }
 
-function siblingsOf(body: Uint8Array, node: string): Sibling[] {
+type Contents<Value> = Pick<GetResult<Value>, "value" | "values" | "siblings" | "contentType">;
+
+/** The fields of a result for a key with one value. */
+export function singleOf<Value>(one: Base64Value): Contents<Value> {
+  const { value, contentType } = siblingOf<Value>(one);
+  return { value, values: [value], siblings: [], contentType };
+}
+
+/** The fields of a result for a key with several values, or with none. */
+export function severalOf<Value>(siblings: readonly Sibling<Value>[]): Contents<Value> {
+  return { value: undefined, values: siblings.map(({ value }) => value), siblings, contentType: undefined };
+}
+
+export function siblingOf<Value>({ value, contentType }: Base64Value): Sibling<Value> {
+  return { value: decodeValue(Buffer.from(value, "base64"), contentType) as Value, contentType };
+}
+
+function siblingsIn<Value>(body: Uint8Array, node: string): Sibling<Value>[] {
   try {
-    const { siblings } = JSON.parse(new TextDecoder().decode(body)) as SiblingsBody;
-    return siblings.map(({ contentType, value }) => {
-      return { value: decodeValue(Buffer.from(value, "base64"), contentType), contentType };
-    });
+    return (parsed(body) as { siblings: readonly Base64Value[] }).siblings.map(siblingOf<Value>);
   } catch (cause) {
-    throw new MurmurError({
-      code: "bad-answer",
-      detail: "the siblings in the answer cannot be read",
-      status: 300,
-      node,
-      cause,
-    });
+    const detail = "the siblings in the answer cannot be read";
+    throw new MurmurError({ code: "bad-answer", detail, status: 300, node, cause });
   }
 }
 
@@ -223,9 +245,10 @@ function bytesOf(text: string, contentType: string, place: string): Uint8Array {
 }
 
 const UTF_8 = "utf-8";
+const CHARSET = /;\s*charset\s*=\s*"?([^\s;"]+)"?/i;
 
 function charsetOf(contentType: string): string {
-  const charset = /;\s*charset\s*=\s*"?([^\s;"]+)/i.exec(contentType)?.[1]?.toLowerCase() ?? UTF_8;
+  const charset = CHARSET.exec(contentType)?.[1]?.toLowerCase() ?? UTF_8;
   return charset === "utf8" ? UTF_8 : charset;
 }
 

@@ -37,6 +37,8 @@ const NODE: Rule = ["a node such as { id: 'a', rack: 'r1' }", isObject];
 /** For options that are checked as part of the cluster file. */
 const ANYTHING: Rule = ["anything", () => true];
 
+const NODES_MAX = 256;
+
 const OPTIONS: Readonly<Record<keyof ClusterOptions, Rule>> = {
   nodes: [
     "1 or more, or a list such as [{ id: 'a' }, { id: 'b' }]",
@@ -67,6 +69,8 @@ export function checkOptions(options: ClusterOptions): void {
     if (rule === undefined) throw new TypeError(unknown(name));
     if (value !== undefined) expect(name, value, rule);
   }
+  const count = typeof options.nodes === "object" ? options.nodes.length : (options.nodes ?? 0);
+  expect("nodes", count, [`at most ${NODES_MAX}, because each is a process`, () => count <= NODES_MAX]);
   if (typeof options.nodes !== "object") return;
   for (const [index, node] of options.nodes.entries()) expect(`nodes[${index}]`, node, NODE);
 }

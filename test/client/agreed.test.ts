@@ -1,8 +1,11 @@
 /** create, compareAndSet and update in the client: their conditions, their retries, and what they answer. */
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { afterEach, beforeEach, test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
-import { type Asked, FakeCluster, problem } from "./fake-cluster.js";
+import { REAL_WORLD } from "../../src/client/world.js";
+import { contextUpTo, encodeContextToken } from "../../src/crdt/causal-context.js";
+import { type Asked, FakeCluster, type FakeNode, problem, reply } from "./fake-cluster.js";
 
 let cluster: FakeCluster;
 let db: MurmurClient;
@@ -161,4 +164,155 @@ test("a fencing token that is too low is an error of its own, not a lost race", 
   const refused = { code: "fenced", name: "BadRequestError", mayHaveApplied: false };
   await assert.rejects(jobs.create("daily", 1, { fence: 1 }), refused);
   await assert.rejects(jobs.compareAndSet("daily", 1, { fence: 1, version: "v1" }), refused);
+});
+
+const AGREED = [{ bucket: "jobs", type: "register", writes: "agreed", replication: 3 }];
+
+/** Replaces `db` by a client whose next call is its first. */
+async function fresh(): Promise<void> {
+  await db.close();
+  db = new MurmurClient({ nodes: cluster.urls });
+}
+
+test("in an agreed bucket an undefined version means no value, also in a client's first call", async () => {
+  cluster.buckets = AGREED;
+  await db.bucket("jobs").put("plan", 1, { version: undefined });
+  const unmet = { code: "precondition-failed", mayHaveApplied: false };
+  for (const call of [
+    () => db.bucket("jobs").put("plan", 2, { version: undefined }),
+    () => db.bucket("jobs").delete("plan", { version: undefined }),
+    () => db.bucket("jobs").put("plan", 2, { ifAbsent: true }),
+  ]) {
+    await fresh();
+    await assert.rejects(call, unmet);
+    await assert.rejects(call, unmet);
+  }
+  await fresh();
+  await db.bucket("users").put("plan", 3, { version: undefined });
+  await db.bucket("jobs").put("plan", 4);
+  assert.deepEqual([version, value], [3, "4"]);
+  cluster.isKnown = false;
+  await fresh();
+  await assert.rejects(db.bucket("jobs").put("plan", 5, { version: undefined }), unmet, "no condition is dropped");
+});
+
+test("a first batch has versions in its reads, and conditions for undefined ones, in agreed buckets alone", async () => {
+  cluster.buckets = AGREED;
+  const found = { status: 200, value: "MQ==", contentType: "application/json", context: "v1" };
+  // As nodes before release 0.2.0, which name no fence. The cluster is known only after the answer.
+  cluster.node("n1").instead = (_asked, response) => reply(response, 200, { results: [found, found, found] });
+  const { answer } = cluster;
+  cluster.answer = () => {
+    cluster.answer = answer;
+  };
+  const [plan, user, other] = [
+    { bucket: "jobs", key: "plan" },
+    { bucket: "users", key: "ada" },
+    { bucket: "jobs", key: "b" },
+  ];
+  const { reads } = await db.batch({ reads: [plan, user, other] });
+  assert.deepEqual(
+    reads.map((read) => read.ok && read.version),
+    ["v1", undefined, "v1"],
+  );
+  await fresh();
+  const changing = { step: 1 };
+  const written = db.batch({
+    writes: [
+      { ...plan, value: changing, version: undefined },
+      { ...user, value: 1, version: undefined },
+      { ...other, delete: true, version: undefined },
+    ],
+  });
+  changing.step = 2;
+  await written;
+  const { writes } = JSON.parse(String(cluster.asked.at(-1)?.body));
+  assert.deepEqual(
+    writes.map(({ ifAbsent }: { ifAbsent?: true }) => ifAbsent),
+    [true, undefined, true],
+  );
+  assert.deepEqual([atob(writes[0].value), writes[0].contentType], ['{"step":1}', "application/json"]);
+});
+
+test("update outlasts a read and a write that fail, writes once, and says at last whether it may have", async () => {
+  await db.close();
+  const world = { ...REAL_WORLD, random: { u32: () => 0 } };
+  db = new MurmurClient({ nodes: cluster.urls, limits: { attemptsMax: 1 } }, world);
+  const node = cluster.node("n1");
+  const { instead } = node;
+  const refuses: FakeNode["instead"] = (_asked, response) => problem(response, 504, "timeout");
+  let deeds = [refuses];
+  node.instead = (asked, response) => (deeds.shift() ?? instead)(asked, response);
+  let answers = 0;
+  onWrite = () => answers++ > 0;
+  const count = (n = 0) => n + 1;
+  assert.deepEqual([await db.bucket("jobs").update("runs", count), version, value], [1, 1, "1"]);
+  [answers, deeds] = [0, [instead, instead, refuses, refuses]];
+  await assert.rejects(db.bucket("jobs").update("runs", count), { name: "TimeoutError", mayHaveApplied: true });
+  deeds = [refuses, refuses, refuses];
+  await assert.rejects(db.bucket("jobs").update("runs", count), { name: "TimeoutError", mayHaveApplied: false });
+});
+
+test("update keeps the content type while the value stays of its kind", async () => {
+  cluster.node("n1").instead = () => false;
+  const pages = db.bucket("pages");
+  const bytes = new Uint8Array([0xe4]);
+  for (const [first, type, next, kept] of [
+    ["<p>", "text/html", "<h1>", "text/html"],
+    [bytes, "text/csv; charset=iso-8859-1", "ö", "text/csv; charset=utf-8"],
+    [bytes, "image/png", new Uint8Array(2), "image/png"],
+    ['"text"', "application/json", "12", "application/json"],
+    ["<p>", "text/html", { p: 1 }, "application/json"],
+    [bytes, "image/png", "text", "text/plain; charset=utf-8"],
+  ] as const) {
+    await pages.put("k", first, { contentType: type });
+    await pages.update("k", () => next);
+    const { value: read, contentType } = await pages.get("k");
+    assert.deepEqual([read, contentType], [next, kept]);
+  }
+});
+
+test("close ends the calls at once, and gives a leader's lock back when its task has ended", async () => {
+  const jobs = db.bucket("jobs");
+  let onLeading = () => {};
+  const isLeading = new Promise<void>((resolve) => {
+    onLeading = resolve;
+  });
+  const leading = jobs.lead("leader", { ttl: "1h" }, async ({ signal }) => {
+    onLeading();
+    await once(signal, "abort");
+    await assert.rejects(jobs.get("leader"), { name: "ClosedError" });
+    return signal.reason.code;
+  });
+  await isLeading;
+  const waiting = assert.rejects(jobs.lock("leader", { ttl: "1h" }), { name: "ClosedError" });
+  await db.close();
+  assert.equal(cluster.asked.findLast(({ method }) => method !== "GET")?.method, "DELETE");
+  assert.equal(await leading, "lock-lost");
+  await waiting;
+  await assert.rejects(jobs.lock("leader", { ttl: "1h" }), { name: "ClosedError" });
+});
+
+test("a new client takes a lock at its first try if the cluster's clock says that its holder is dead", async () => {
+  const writtenMs = 1_700_000_000_000;
+  const context = Buffer.from(
+    encodeContextToken(
+      { bucket: "jobs", key: Buffer.from("nightly") },
+      contextUpTo({ timeUs: writtenMs * 1000, actor: 1n }),
+    ),
+  ).toString("base64url");
+  const headers = { "Murmur-Context": context, "Murmur-Fence": writtenMs * 1000 };
+  cluster.node("n1").instead = (_asked, response) => reply(response, 200, { holder: "dead", ttlMs: 60_000 }, headers);
+  for (const [ageMs, facts, outcome] of [
+    [69_000, {}, "locked"],
+    [70_001, {}, "taken"],
+    [61_001, { clockSkewMsMax: 1000 }, "taken"],
+    [90_000, { clockSkewMsMax: 60_000 }, "locked"],
+    [900_000, { refusing: "its clock is off" }, "locked"],
+  ] as const) {
+    await fresh();
+    [cluster.clockMs, cluster.facts] = [writtenMs + ageMs, facts];
+    const tried = db.bucket("jobs").lead("nightly", { ttl: "1s", waitMs: 0 }, () => "taken");
+    assert.equal(await tried.catch(({ code }) => code), outcome, `${ageMs}`);
+  }
 });

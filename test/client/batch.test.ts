@@ -47,10 +47,10 @@ test("each item of a batch has its own result: a value, siblings, not found or a
   });
   const [found, absent, several, late] = reads;
   const whole = { contentType: undefined, siblings: [], context: CONTEXT, ok: true };
-  assert.deepEqual(found, { ...whole, found: true, value: [1], contentType: "application/json" });
-  assert.deepEqual(absent, { ...whole, found: false, value: undefined });
+  assert.deepEqual(found, { ...whole, found: true, value: [1], values: [[1]], contentType: "application/json" });
+  assert.deepEqual(absent, { ...whole, found: false, value: undefined, values: [] });
   const siblings = [{ value: "a", contentType: "text/plain" }];
-  assert.deepEqual(several, { ...whole, found: true, value: undefined, siblings });
+  assert.deepEqual(several, { ...whole, found: true, value: undefined, values: ["a"], siblings });
   const errorOf = (item: { ok: boolean; error?: MurmurError } | undefined) => {
     const { name, code, received, mayHaveApplied } = (item as { error: MurmurError }).error;
     return [name, code, received, mayHaveApplied];
@@ -310,4 +310,51 @@ test("requests that are not valid are refused before they are sent, and answers 
   await assert.rejects(db.bucket("b").keys(), { code: "bad-answer" });
   answerAll((_asked, response) => problem(response, 400, "bad-request"));
   await assert.rejects(db.bucket("b").keys({ after: "x" }), { name: "BadRequestError", message: /as told/ });
+});
+
+test("the options of a batch may be a second argument, and a level under another name is refused", async () => {
+  answerAll((_asked, response) => reply(response, 200, { results: [{ status: 204, context: CONTEXT }] }));
+  const writes = [{ bucket: "b", key: "k", value: 1 }];
+  await db.batch({ writes, consistency: undefined }, { consistency: "ALL", timeoutMs: 9000 });
+  const { w, timeoutMs } = JSON.parse(String(cluster.asked[0]?.body));
+  assert.deepEqual([w, timeoutMs > 2000], ["ALL", true]);
+  const reason = new Error("no longer wanted");
+  await assert.rejects(db.batch({ writes }, { signal: AbortSignal.abort(reason) }), reason);
+  for (const [call, message] of [
+    [() => db.batch({ writes, consistency: { w: "ALL" } as object }), /there is no "w"; .* write: 'ALL'/],
+    [() => db.batch({ writes }, { consistency: { writes: "ALL" } as object }), /there is no "writes"/],
+    [() => db.batch({ writes, consistency: "ALL" }, { consistency: "ONE" }), /consistency is in both arguments/],
+    [() => db.batch({ writes }, "ALL" as never), /options such as/],
+  ] as const) {
+    await assert.rejects(call, { name: "BadRequestError", message });
+  }
+  assert.equal(cluster.asked.length, 1);
+});
+
+test("values has all values of a key or a cell: none, one or several", async () => {
+  const [pen, ink] = ["pen", "ink"].map((text) => ({ value: base64(text), contentType: "text/plain" }));
+  const cells = [
+    { sort: "a", context: CONTEXT, ...pen },
+    { sort: "b", context: CONTEXT, siblings: [pen, ink] },
+  ];
+  const carts = db.bucket("carts");
+  assert.deepEqual((await carts.get("ada")).values, []);
+  await carts.put("ada", "pen");
+  assert.deepEqual((await carts.get<string>("ada")).values satisfies readonly string[], ["pen"]);
+  answerAll((_asked, response) => reply(response, 300, { siblings: [pen, ink] }, { "Murmur-Context": CONTEXT }));
+  const { values, siblings } = await carts.get<string>("ada");
+  assert.deepEqual(
+    [values, siblings.map(({ value }) => value.length)],
+    [
+      ["pen", "ink"],
+      [3, 3],
+    ],
+  );
+  await assert.rejects(carts.get("ada", { single: true }), { values });
+  answerAll((_asked, response) => reply(response, 200, { cells }));
+  const page = await carts.range<string>("ada");
+  assert.deepEqual(
+    page.cells.map((cell) => cell.values),
+    [["pen"], ["pen", "ink"]],
+  );
 });

@@ -59,6 +59,7 @@ test("put, get and delete send and return values, content types, contexts and re
   assert.deepEqual(await users.get("ada"), {
     found: true,
     value: { name: "Ada" },
+    values: [{ name: "Ada" }],
     siblings: [],
     contentType: "application/json",
     context: CONTEXT,

@@ -110,6 +110,8 @@ export class FakeCluster {
   lookedAt = 0;
   /** What the nodes say of their clock. Nodes of release 0.1.0 say nothing. */
   clockMs: number | undefined;
+  /** Further fields of `/v1/cluster`. */
+  facts: object = {};
 
   private constructor(count: number, tls?: FakeTls) {
     this.nodes = Array.from({ length: count }, (_, index) => new FakeNode(`n${index + 1}`, this, tls));
@@ -149,7 +151,7 @@ export class FakeCluster {
       const nodes = this.nodes.map(({ id, port }) => ({
         ...{ node: id, host: "127.0.0.1", http: port, datacenter: this.datacenterOf(id) },
       }));
-      reply(response, 200, { layout, nodes, buckets: this.buckets, defaults, clockMs: this.clockMs });
+      reply(response, 200, { layout, nodes, buckets: this.buckets, defaults, clockMs: this.clockMs, ...this.facts });
     } else {
       const owners = Array.from({ length: 4 }, () => this.preference);
       reply(response, 200, { partitions: 4, layout, placements: [{ replication: 3, owners }] });

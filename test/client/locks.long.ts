@@ -6,6 +6,8 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { type Bucket, MurmurClient } from "../../src/client/client.js";
 import { Forked } from "../../src/testing/processes.js";
+import { startCluster } from "../../src/testing/start-cluster.js";
+import { TIMER_MS_MAX } from "../../src/util/text.js";
 import { ProcessCluster } from "../process-cluster.js";
 import type { HolderReport } from "./lock-holder.js";
 
@@ -118,4 +120,46 @@ test("an outbox loses no event, and an inbox applies each once, at whatever step
   assert.deepEqual([stock.value?.state, value?.events], [value?.state, []]);
   assert.ok(published.length > (value?.state ?? 0), "events were repeated");
   assert.deepEqual((await db.bucket("pending").elements("orders")).value, []);
+});
+
+test("a first batch reads versions, and writes on them or on none", async (context) => {
+  const [plan, missing] = [
+    { bucket: "jobs", key: "plan" },
+    { bucket: "jobs", key: "missing" },
+  ];
+  await db.bucket("jobs").put("plan", 1);
+  const first = () => {
+    const client = new MurmurClient({ nodes: [cluster.url("n2")], timeoutMs: 10_000 });
+    context.after(() => client.close());
+    return client;
+  };
+  const { reads } = await first().batch({ reads: [plan, missing] });
+  const writes = [plan, missing].map((key, index) => {
+    const read = reads[index];
+    return { ...key, value: 2, version: read?.ok ? read.version : "unread" };
+  });
+  for (const outcome of ["written", "precondition-failed"]) {
+    const results = await first().batch({ writes });
+    assert.deepEqual(
+      results.writes.map((each) => (each.ok ? "written" : each.error.code)),
+      [outcome, outcome],
+    );
+  }
+  await assert.rejects(first().bucket("jobs").delete("plan", { version: undefined }), { code: "precondition-failed" });
+  await first().bucket("users").put("ada", 1, { version: undefined });
+});
+
+test("a test cluster takes the longest times of its options", async (context) => {
+  const nodes = [{ id: "a", datacenter: "near" }];
+  const longest = await startCluster({
+    nodes,
+    deadlineMs: TIMER_MS_MAX,
+    distanceMs: TIMER_MS_MAX,
+    partitions: undefined,
+  });
+  const client = new MurmurClient({ nodes: longest.urls, timeoutMs: TIMER_MS_MAX });
+  context.after(() => Promise.all([client.close(), longest.stop()]));
+  await longest.slow("a", { percent: 100, delayMs: TIMER_MS_MAX });
+  await client.bucket("b").put("k", 1);
+  assert.equal((await client.bucket("b").get("k", { hedge: "600h" })).value, 1);
 });

@@ -1,5 +1,6 @@
 /** Locks and leaders on virtual time, in simulated clusters of agreed buckets. */
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { test } from "node:test";
 import type { Lock } from "../../src/client/options.js";
 import { type SimClient, SimLocks } from "./simulated-keys.js";
@@ -193,4 +194,44 @@ test("a key with another value is never taken for a lock, and wrong options are 
   for (const ttl of ["10", 10, "30d", 2 ** 31, undefined])
     await assert.rejects(client.lock("other", { ttl: ttl as string }), /ttl is a duration from 100ms/);
   await assert.rejects(client.lock("other", { ...OPTIONS, waitMs: Number.NaN }), /waitMs/);
+});
+
+test("who only tries takes a dead holder's lock after its ttl and the skew of clocks, and never a living one's", async () => {
+  const deadMs = TTL_MS + locks.cluster.config.limits.clockSkewMsMax;
+  const tryOnce = (key: string) => locks.until(locks.client().lock(key, { ...OPTIONS, waitMs: 0 }));
+  const dead = await locks.until(locks.client().lock("dead", OPTIONS));
+  const living = locks.client();
+  const leading = living.lead("living", OPTIONS, ({ signal }) => once(signal, "abort"));
+  await locks.run(deadMs - 500);
+  await assert.rejects(tryOnce("dead"), { code: "locked" });
+  await locks.run(1000);
+  assert.ok((await tryOnce("dead")).token > dead.token);
+  await assert.rejects(tryOnce("living"), { code: "locked" });
+  await locks.until(Promise.all([living.locks.close(), leading]));
+});
+
+test("a candidate sits out an outage, and has its error if its time ends before", async () => {
+  const held = await locks.until(locks.client().lock("outage", { ttl: "1h" }));
+  const client = locks.client();
+  const candidate = client.lock("outage", OPTIONS);
+  await locks.run(TTL_MS);
+  client.isCutOff = true;
+  await assert.rejects(locks.until(client.lock("outage", { ...OPTIONS, waitMs: 5000 })), { code: "connection" });
+  await locks.until(held.release());
+  [client.isCutOff, client.lostAnswers] = [false, 3];
+  assert.ok((await locks.until(candidate)).token > held.token);
+});
+
+test("closing fires the signals, waits a second at most, and takes no lock from a holder at work", async () => {
+  const [ada, bob] = [locks.client(), locks.client()];
+  const options = { ttl: "1h", waitMs: 0 };
+  const [busy, quick] = await locks.until(Promise.all([ada.lock("busy", options), ada.lock("quick", options)]));
+  quick.signal.addEventListener("abort", () => quick.release());
+  const closedMs = locks.cluster.clock.nowMs();
+  const closing = ada.locks.close() as Promise<void>;
+  assert.ok(busy.signal.aborted && quick.signal.aborted);
+  await locks.until(closing);
+  assert.equal(Math.round(locks.cluster.clock.nowMs() - closedMs), 1000);
+  await locks.until(bob.lock("quick", options));
+  await assert.rejects(locks.until(bob.lock("busy", options)), { code: "locked" });
 });

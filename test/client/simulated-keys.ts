@@ -4,7 +4,7 @@
  */
 import { setImmediate } from "node:timers/promises";
 import { MurmurError, TimeoutError } from "../../src/client/errors.js";
-import { type Holding, type LockKeys, lead, lock, type Written } from "../../src/client/locks.js";
+import { type Holding, type LockKeys, Locks, type Written } from "../../src/client/locks.js";
 import type { Abort, GetResult, Leader, Lock, LockOptions } from "../../src/client/options.js";
 import type { ClientWorld } from "../../src/client/world.js";
 import { DEFAULT_HEDGE } from "../../src/config/cluster.js";
@@ -59,6 +59,9 @@ export class SimLocks {
 
 export class SimClient implements LockKeys {
   readonly world: ClientWorld;
+  readonly locks: Locks;
+  /** The cluster cannot be reached. */
+  isCutOff = false;
   /** So many answers to the next writes are lost. */
   lostAnswers = 0;
   /** Called before each write is sent. */
@@ -77,18 +80,20 @@ export class SimClient implements LockKeys {
       });
     const random = new SimRandom(`client ${id}`);
     this.world = { random, nowMs: () => clock.nowMs(), wallMs: () => clock.wallMs(), after, afterIdle: after, soon };
+    this.locks = new Locks(this.world);
   }
 
   lock(key: string, options: LockOptions): Promise<Lock> {
-    return lock(this, this.world, key, options);
+    return this.locks.lock(this, key, options);
   }
 
   lead<Result>(name: string, options: LockOptions, task: (leader: Leader) => Promise<Result>): Promise<Result> {
-    return lead(this, this.world, name, options, task);
+    return this.locks.lead(this, name, options, task);
   }
 
   read(key: string, _signal?: Abort): Promise<GetResult<Holding>> {
     return new Promise((resolve, reject) => {
+      if (this.isCutOff) return reject(new MurmurError({ code: "connection", detail: "cut off" }));
       const request = { ...PLACE, key: utf8(key), hedge: DEFAULT_HEDGE, readRepair: true };
       this.node.read(request, (outcome) => {
         this.onNews();
@@ -98,7 +103,13 @@ export class SimClient implements LockKeys {
         const value = content && JSON.parse(Buffer.from(content.value).toString());
         const version = textOf(context);
         const rest = { siblings: [], contentType: undefined, context: version, replicas: [] };
-        resolve({ found: content !== undefined, value, ...rest, ...(content && { version }) });
+        resolve({
+          found: content !== undefined,
+          value,
+          values: content ? [value] : [],
+          ...rest,
+          ...(content && { version }),
+        });
       });
     });
   }
@@ -110,6 +121,11 @@ export class SimClient implements LockKeys {
 
   remove(key: string, version: string): Promise<object | undefined> {
     return this.change(key, { kind: "delete" }, version);
+  }
+
+  async ageMs(version: string): Promise<number> {
+    const skewMs = this.cluster.config.limits.clockSkewMsMax;
+    return Math.max(0, this.node.describe().clockMs - skewMs - stampOf(version).timeUs / 1000);
   }
 
   private change(key: string, op: WriteRequest["op"], version: string | undefined): Promise<Written | undefined> {

@@ -134,7 +134,10 @@ export class PendingRequest implements Sent {
     response.on("data", (chunk: Uint8Array) => {
       chunks.push(chunk);
       length += chunk.length;
-      if (length > this.bytesMax) this.sent.destroy(new Error(tooLong(this.bytesMax)));
+      if (length <= this.bytesMax) return;
+      // Not `destroy(error)`: if the whole answer has come, nobody listens to the errors of its connection any more.
+      this.sent.destroy();
+      this.end({ kind: "broken", wasSent: true, reason: tooLong(this.bytesMax) });
     });
     response.on("end", () => {
       const body = chunks.length === 1 ? (chunks[0] as Uint8Array) : Buffer.concat(chunks, length);
