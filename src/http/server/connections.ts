@@ -5,6 +5,7 @@ import type { IncomingMessage, Server } from "node:http";
 import type { Socket } from "node:net";
 import type { Log } from "../../ports.js";
 import type { Listener } from "../../real/listener.js";
+import { OnceAMinute } from "../../util/once-a-minute.js";
 import { overloaded, Problem } from "../problem.js";
 import { dueAnswer, endRaw } from "./client-connection.js";
 import type { Edge } from "./edge.js";
@@ -14,7 +15,6 @@ import type { FrameConnections } from "./frame-connection.js";
 const SPARE_CONNECTIONS = 32;
 /** A spare connection without a request is closed after this. */
 const SPARE_IDLE_MS = 1_000;
-const LOG_INTERVAL_MS = 60_000;
 /** The paths that monitors request. They are answered even when all connections are in use. */
 const MONITORED = /^\/(health\/|metrics(\?|$))/;
 
@@ -37,8 +37,7 @@ export class Connections {
   private readonly sockets = new Set<Socket>();
   private readonly spare = new WeakSet<Socket>();
   private isClosing = false;
-  private refused = 0;
-  private loggedMs = Number.NEGATIVE_INFINITY;
+  private readonly refusals = new OnceAMinute();
 
   constructor(
     private readonly server: Server,
@@ -112,14 +111,12 @@ export class Connections {
   }
 
   private onRefused(): void {
-    this.refused++;
     this.edge.meter.count("murmur_connections_refused_total");
-    const nowMs = performance.now();
-    if (nowMs < this.loggedMs + LOG_INTERVAL_MS) return;
+    const refused = this.refusals.count(performance.now());
+    if (refused === 0) return;
     const { connectionsMax } = this.edge.limits;
     const detail = "clients should keep and share connections, or raise connectionsMax";
-    this.log.warn(`connections are refused: ${connectionsMax} are open; ${detail}`, { refused: this.refused });
-    [this.loggedMs, this.refused] = [nowMs, 0];
+    this.log.warn(`connections are refused: ${connectionsMax} are open; ${detail}`, { refused });
   }
 
   private refuseIdle(): void {

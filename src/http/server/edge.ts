@@ -7,6 +7,7 @@ import type { Level, Limits } from "../../config/limits.js";
 import type { View } from "../../crdt/lattice.js";
 import type { Labels, Log, Meter } from "../../ports.js";
 import { textOf } from "../../util/bytes.js";
+import { OnceAMinute } from "../../util/once-a-minute.js";
 import type { NodeApi, ReadinessReport, Reports } from "../node-api.js";
 import { overloaded, Problem } from "../problem.js";
 import { quoted } from "../query.js";
@@ -19,7 +20,6 @@ import { AnswerBatch, BackPressure } from "./responses.js";
 
 /** The label of all buckets that the cluster's file does not name. Clients may make any number of them. */
 const UNNAMED = "*";
-const LOG_INTERVAL_MS = 60_000;
 
 /**
  * Warns the operator of keys with many siblings, before their writes are refused.
@@ -29,8 +29,8 @@ const LOG_INTERVAL_MS = 60_000;
  * minute is logged, with what to do.
  */
 export class SiblingWarnings {
-  /** When each bucket was last logged, with one entry for all unnamed buckets. */
-  private readonly loggedMs = new Map<string, number>();
+  /** By bucket, with one entry for all unnamed buckets. */
+  private readonly warnings = new Map<string, OnceAMinute>();
 
   constructor(
     private readonly buckets: ClusterConfig["buckets"],
@@ -46,9 +46,9 @@ export class SiblingWarnings {
     if (siblings < this.limits.siblingsWarn) return;
     const label = this.buckets.has(bucket) ? bucket : UNNAMED;
     this.meter.count("murmur_siblings_warned_total", { bucket: label });
-    const nowMs = this.nowMs();
-    if (nowMs < (this.loggedMs.get(label) ?? Number.NEGATIVE_INFINITY) + LOG_INTERVAL_MS) return;
-    this.loggedMs.set(label, nowMs);
+    const warnings = this.warnings.get(label) ?? new OnceAMinute();
+    this.warnings.set(label, warnings);
+    if (warnings.count(this.nowMs()) === 0) return;
     const { siblingsMax } = this.limits;
     const sentence = `a key of bucket ${bucket} has ${siblings} siblings; more are refused at ${siblingsMax} (siblingsMax)`;
     this.log.warn(`${sentence}: ${REMEDY}`, { bucket, key: quoted(textOf(key) ?? ""), siblings });

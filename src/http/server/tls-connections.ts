@@ -9,6 +9,7 @@ import type { Socket } from "node:net";
 import type { Log } from "../../ports.js";
 import type { Certificate } from "../../real/certificate.js";
 import { handshakeReason, TlsPort } from "../../real/tls.js";
+import { OnceAMinute } from "../../util/once-a-minute.js";
 import { badRequest } from "../problem.js";
 import { endRaw } from "./client-connection.js";
 import type { Edge } from "./edge.js";
@@ -20,7 +21,6 @@ interface TlsConnectionsOptions {
 }
 
 const PLAIN_REFUSED = badRequest("this node speaks https: use an address that begins with https://");
-const LOG_INTERVAL_MS = 60_000;
 
 /** Lets the connections of `server` through TLS. `onOpen` gets each one before its first request. */
 export function useTls(
@@ -33,7 +33,7 @@ export function useTls(
     onOpen(socket);
     for (const listener of serve) listener.call(server, socket);
   };
-  let loggedMs = Number.NEGATIVE_INFINITY;
+  const failures = new OnceAMinute();
   const port = new TlsPort({
     tls: {
       ...certificate.material,
@@ -53,10 +53,8 @@ export function useTls(
       socket.resume();
     },
     onFailed: (error: NodeJS.ErrnoException, { remoteAddress: address }) => {
-      const nowMs = performance.now();
       // Clients may leave at any time.
-      if (error.code === "ECONNRESET" || nowMs < loggedMs + LOG_INTERVAL_MS) return;
-      loggedMs = nowMs;
+      if (error.code === "ECONNRESET" || failures.count(performance.now()) === 0) return;
       log.warn("a client's TLS handshake failed", { address, reason: handshakeReason(error) });
     },
   });
