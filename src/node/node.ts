@@ -105,6 +105,7 @@ export class Member implements NodeApi {
   private readonly early: EarlyRequests;
   /** The number of clients' requests that are running. */
   private serving = 0;
+  private isStopped = false;
 
   /** Opens the node's state. Nothing is sent before `start`. */
   constructor(
@@ -135,6 +136,8 @@ export class Member implements NodeApi {
       store.hints.load();
       tokens.exchange.tick();
       store.merkle.build(() => {
+        // A build may end while the node stops. Its background work would then go on for ever.
+        if (this.isStopped) return;
         background.sync.tick();
         background.scrub.start();
         background.tombstoneCollection.tick();
@@ -226,6 +229,7 @@ export class Member implements NodeApi {
   /** Stops all work, and records on disk that the node stopped cleanly. The ports may be closed after it. */
   stop(onStopped: () => void): void {
     const { incarnation, store, network, background, coordinators, tokens } = this.parts;
+    this.isStopped = true;
     this.turn.run(() => {
       network.lag.stop();
       network.peers.stop();
