@@ -1,6 +1,6 @@
 /** A node in this process, started as a program does that embeds it. */
 import assert from "node:assert/strict";
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
@@ -100,11 +100,49 @@ test("a node that the others refuse stops completely", async () => {
     };
   };
   const first = await started(configWith("buckets: { users: { type: map } }\nlimits: { startSettleMs: 1 }\n"));
-  const second = await start(configWith("buckets: { users: { type: siblings } }\n"), "n2");
+  const second = await start(
+    configWith("buckets: { users: { type: siblings } }\nlimits: { handshakeVerdictMs: 10 }\n"),
+    "n2",
+  );
   await stopped(first);
   assert.ok(!second.ok);
   assert.match(second.message, /refuses this node: buckets\.users\.type is siblings here and map there;/);
   await assert.rejects(fetch(`http://127.0.0.1:${ports[2]}/health/live`));
+});
+
+test("a node that the others refuse is never ready", async () => {
+  const ports = await freePorts(4);
+  const nodes = ["n1", "n2"].map(
+    (id, index) => `{ id: ${id}, host: 127.0.0.1, http: ${ports[2 * index]}, peer: ${ports[2 * index + 1]} }`,
+  );
+  // With one replica a node has all its data at once. It stops to wait for its peer before the verdict.
+  const limits = "{ startSettleMs: 200, pingIntervalMs: 50, peerSilenceMsMax: 200, handshakeVerdictMs: 1000 }";
+  const configWith = (secret: string) => {
+    writeFileSync(join(folder, secret), secret.repeat(64), { mode: 0o600 });
+    const text = `cluster: test\npartitions: 2\nreplication: 1\nnodes: [${nodes}]\nlimits: ${limits}\n`;
+    const config = parseClusterFile(`${text}security: { secretFile: ${secret} }`, join(folder, "cluster.yaml"));
+    return { ...(config as ClusterConfig), data: join(folder, "unready") };
+  };
+  const first = await started(configWith("a"));
+  let outcome: StartOutcome | undefined;
+  void start(configWith("b"), "n2").then((each) => {
+    outcome = each;
+  });
+  const reasons = new Set<string>();
+  while (outcome === undefined) {
+    const answer = await fetch(`http://127.0.0.1:${ports[2]}/health/ready`).catch(() => undefined);
+    const body = (await answer?.json().catch(() => undefined)) as { waitsFor?: string } | undefined;
+    if (answer !== undefined) reasons.add(`${answer.status} ${body?.waitsFor}`);
+  }
+  await stopped(first);
+  assert.ok(
+    reasons.has("503 the other nodes refuse n2, and none has accepted it: its log says why"),
+    [...reasons].join(),
+  );
+  assert.deepEqual(
+    [...reasons].filter((reason) => !reason.startsWith("503")),
+    [],
+  );
 });
 
 test("a cluster file with another cluster's name cannot open this data directory", async () => {
