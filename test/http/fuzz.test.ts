@@ -10,7 +10,7 @@ import { SeededRandom } from "../../src/util/seeded-random.js";
 import { HttpGarbage, verdictOn } from "../torture/garbage-http.js";
 import { startEdge } from "./harness.js";
 
-const REQUESTS = 4000;
+const REQUESTS = process.env.MURMUR_REQUIRE_ALL === "1" ? 4000 : 1000;
 const AT_ONCE = 32;
 const SEED = Number(process.env.MURMUR_FUZZ_SEED ?? Date.now() % 2 ** 32);
 

@@ -355,7 +355,8 @@ export function configOf(changes: Changes): ClusterConfig {
       ...[...TYPES].map(([name, type]) => [name, { ...defaults, type }] as const),
     ]),
     defaults,
-    limits: { ...DEFAULT_LIMITS, ...changes.limits },
+    // A stop would wait for the notice in most tests.
+    limits: { ...DEFAULT_LIMITS, drainNoticeMs: 1, ...changes.limits },
     security: { secret: undefined, allowedHosts: [], allowedOrigins: [], ...changes.security },
   };
 }

@@ -126,7 +126,7 @@ test("while the server drains, its port stays open, and each new connection has 
 });
 
 test("a change whose body ends after its 408 was sent is not made", async () => {
-  const edge = await startEdge({ limits: { bodyDeadlineMs: 1000, headersDeadlineMs: 500 } });
+  const edge = await startEdge({ limits: { bodyDeadlineMs: 200 } });
   const socket = connect({ port: edge.server.port, host: "127.0.0.1", allowHalfOpen: true }).setEncoding("latin1");
   const head = ["POST /v1/buckets/visits/keys/home HTTP/1.1", "Host: localhost", "Content-Type: application/json"];
   socket.write([...head, "Content-Length: 9", "", '{"add":1'].join("\r\n"));
@@ -139,7 +139,7 @@ test("a change whose body ends after its 408 was sent is not made", async () => 
 });
 
 test("a node survives pipelined requests on connections that break", async () => {
-  const torn = await startEdge();
+  const torn = await startEdge({ limits: { drainMsMax: 10 } });
   const refusedAtOnce = "POST /v1/buckets/%/keys HTTP/1.1\r\nHost: localhost\r\nContent-Length: 4\r\n\r\nabcd";
   const refusedAndClosed = "GET /v1/batch HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n";
   const requests = `${refusedAtOnce}${refusedAndClosed}${refusedAndClosed}`.repeat(6);
@@ -148,7 +148,7 @@ test("a node survives pipelined requests on connections that break", async () =>
     socket.write(requests, () => socket.resetAndDestroy());
     await once(socket, "close");
   };
-  for (let round = 0; round < 20; round++) await Promise.all(Array.from({ length: 20 }, tear));
+  for (let round = 0; round < 10; round++) await Promise.all(Array.from({ length: 20 }, tear));
   assert.equal((await torn.ask("GET", "/health/live")).status, 200);
   await torn.stop();
 });

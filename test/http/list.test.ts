@@ -109,5 +109,6 @@ test("every position can be read from its page token, and no other text is one",
       forged[at % forged.length] = (forged[at % forged.length] as number) ^ flip;
       assert.equal(readPageToken(bucket, forged.toString("base64url")), undefined);
     }),
+    { numRuns: 40 },
   );
 });

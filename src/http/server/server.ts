@@ -73,7 +73,7 @@ const HANDLERS = [handleKey, handleBatch, handleRange, handleList];
 
 const NOT_IN_FRAMES = new Problem("not-found", "requests in frames are for data only: send this one over HTTP");
 
-/** How often node:http looks for requests that take too long to arrive. */
+/** How often node:http looks for requests that take too long to arrive, unless their time is shorter. */
 const CHECK_INTERVAL_MS = 2_000;
 
 export function createHttpServer(options: HttpServerOptions): HttpServer {
@@ -231,7 +231,7 @@ function serverOptions(limits: Limits): Parameters<typeof createServer>[0] {
     headersTimeout: Math.min(limits.headersDeadlineMs, limits.bodyDeadlineMs),
     requestTimeout: limits.bodyDeadlineMs,
     keepAliveTimeout: limits.keepAliveMs,
-    connectionsCheckingInterval: CHECK_INTERVAL_MS,
+    connectionsCheckingInterval: Math.min(CHECK_INTERVAL_MS, limits.headersDeadlineMs, limits.bodyDeadlineMs),
     // The guard answers a missing Host itself, with a problem.
     requireHostHeader: false,
   };
