@@ -13,14 +13,16 @@ export const HEDGE_EXPECTED =
 const QUICK_SHARE = 0.01;
 /** A replica has a queue if it takes this many times as long as for a quick answer. */
 const QUEUED_FACTOR = 2;
+/** Terms of a `min` or `max`. Each read computes all of them, and a batch has room for a million. */
+const TERMS_MAX = 64;
 
 /** Undefined: `text` is not a policy. */
 export function parseHedgePolicy(text: string): HedgePolicy | undefined {
   if (text === "tied" || text === "always" || text === "never") return { kind: text };
   const [, kind, list] = /^(min|max)\(([^()]*)\)$/.exec(text) ?? [];
   if (list === undefined) return parseTerm(text);
-  const of = list.split(",").map((term) => parseTerm(term.trim()));
-  if (of.length < 2 || of.includes(undefined)) return undefined;
+  const of = list.split(",", TERMS_MAX + 1).map((term) => parseTerm(term.trim()));
+  if (of.length < 2 || of.length > TERMS_MAX || of.includes(undefined)) return undefined;
   return { kind: kind as "min" | "max", of: of as HedgePolicy[] };
 }
 

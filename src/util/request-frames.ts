@@ -37,7 +37,7 @@ export const CANCEL = METHODS[0] as string;
  * The headers with a number, which is part of the protocol. Others are sent by name: a node of an earlier release would not
  * know a new number, and could not serve the request as it is meant.
  */
-const HEADERS = [
+export const HEADERS = [
   "",
   "content-type",
   "accept",

@@ -32,6 +32,8 @@ export function nearestName(name: string, candidates: readonly string[]): string
   let nearest: string | undefined;
   let nearestEdits = Math.max(1, Math.floor(name.length / 3)) + 1;
   for (const candidate of candidates) {
+    // The difference of the lengths is the least number of edits. So a very long name costs nothing.
+    if (Math.abs(name.length - candidate.length) >= nearestEdits) continue;
     const edits = editsBetween(wanted, candidate.toLowerCase());
     if (edits < nearestEdits) [nearest, nearestEdits] = [candidate, edits];
   }

@@ -28,6 +28,17 @@ test("real: the wall clock has the given offset", () => {
   assert.ok(Math.abs(aheadMs - 3_600_000) < 1000);
 });
 
+test("real: a delay that has passed is due at once, and one beyond the timers of Node.js is not", async () => {
+  const clock = new RealClock();
+  const events: string[] = [];
+  const cancels = [2 ** 31, Number.MAX_SAFE_INTEGER].map((delayMs) => clock.after(delayMs, () => events.push("far")));
+  clock.after(-1, () => events.push("passed"));
+  clock.after(5, () => events.push("near"));
+  await until(() => events.includes("near"));
+  for (const cancel of cancels) cancel();
+  assert.deepEqual(events, ["passed", "near"]);
+});
+
 test("real: after a pause of the process, waiting input comes before overdue timers", async () => {
   const clock = new RealClock();
   const events: string[] = [];

@@ -1,0 +1,99 @@
+/** Sends the extremes of all parameters, headers and fields to three nodes, none of which may fail. */
+import assert from "node:assert/strict";
+import type { TestContext } from "node:test";
+import { freePorts } from "../../src/testing/processes.js";
+import { happens, pick, SeededRandom, shuffled } from "../../src/util/seeded-random.js";
+import { clusterFile, Nodes } from "./cluster.js";
+import { bucketsOf, type Input, inputsOf, isHuge, type Operation, operations, requestOf } from "./requests.js";
+import { NO_ANSWER, Sender } from "./sender.js";
+import { SEED } from "./values.js";
+
+/** Frames are cheaper. The rest goes over HTTP. */
+const FRAMES_SHARE = 0.95;
+/** How often a request has a second extreme, one that was accepted before. */
+const PAIRS_SHARE = 0.3;
+/** How often a value goes to a bucket that has accepted its parameter before. Many are for one kind of bucket only. */
+const FITTING_SHARE = 0.7;
+const AT_ONCE = 16;
+
+export async function withNodes(context: TestContext, use: (sender: Sender) => Promise<void>): Promise<void> {
+  const ports = await freePorts(6);
+  const nodes = new Nodes(clusterFile(ports));
+  await nodes.start();
+  await Promise.all([...nodes.running.values()].map((node) => new Promise<void>((resolve) => node.onReady(resolve))));
+  const sender = new Sender(ports[0] as number);
+  context.after(() => {
+    sender.close();
+    return nodes.close();
+  });
+  await sender.openFrames();
+  await use(sender);
+  for (const { httpUrl } of nodes.running.values()) {
+    const answer = await fetch(`${httpUrl}/v1/buckets/b/keys/after?w=ALL&timeout=30s`, { method: "PUT", body: "all" });
+    assert.equal(answer.status, 204, await answer.text());
+  }
+}
+
+/** `times`: how often each extreme is sent. Below 1 it is a chance, and the huge values are left out. */
+export async function sweep(context: TestContext, sender: Sender, times: number): Promise<void> {
+  const random = new SeededRandom(SEED);
+  const underWay = new Set<string>();
+  const faults: string[] = [];
+  let [sent, accepted] = [0, 0];
+  // An assertion of a node is an uncaught exception here. This names the requests that may have caused it.
+  const tell = () => context.diagnostic(`seed ${SEED}; under way:\n${[...underWay].join("\n")}`);
+  process.on("uncaughtExceptionMonitor", tell);
+  context.after(() => process.off("uncaughtExceptionMonitor", tell));
+
+  /** Whether the request got past the checks. */
+  const isTaken = async (operation: Operation, bucket: string, inputs: readonly Input[]) => {
+    const values = inputs.map(({ name, text }) => `${JSON.stringify(name)}=${JSON.stringify(text.slice(0, 60))}`);
+    const label = `${operation.method} ${operation.path} in ${bucket}: ${values.join(" ")}`;
+    underWay.add(label);
+    const status = await sender.send(requestOf(operation, bucket, inputs), happens(random, FRAMES_SHARE));
+    underWay.delete(label);
+    if (status === 500 || status === NO_ANSWER) faults.push(`${label}: ${status}`);
+    const isPast = status !== undefined && (status < 400 || status === 404);
+    [sent, accepted] = [sent + 1, accepted + Number(isPast)];
+    return isPast;
+  };
+
+  for (const operation of operations()) await sweepOne(operation, times, random, isTaken);
+  assert.deepEqual(faults, [], `seed ${SEED}`);
+  assert.ok(accepted > sent / 5, `only ${accepted} of ${sent} requests got past the checks`);
+  context.diagnostic(`${sent} requests, ${accepted} got past the checks`);
+}
+
+type IsTaken = (operation: Operation, bucket: string, inputs: readonly Input[]) => Promise<boolean>;
+
+async function sweepOne(operation: Operation, times: number, random: SeededRandom, isTaken: IsTaken): Promise<void> {
+  const all = bucketsOf(operation);
+  const usual = await Promise.all(all.map((bucket) => isTaken(operation, bucket, [])));
+  const buckets = all.filter((_, index) => usual[index] || all.length === 1);
+  assert.ok(buckets.length > 0, `${operation.method} ${operation.path} took no ordinary request`);
+  const inputs = new Map(buckets.map((bucket) => [bucket, inputsOf(operation, bucket, times >= 1)]));
+  const [first = []] = inputs.values();
+  // These differ from their twins only in the path or in the answer.
+  const isTwin = operation.method === "HEAD" || operation.path.includes("64/");
+  const cases = first.flatMap((input, index) => {
+    if ((isTwin && input.in !== "path") || !happens(random, times)) return [];
+    return Array<number>(isHuge(input) ? 1 : Math.ceil(times)).fill(index);
+  });
+  const left = shuffled(random, cases);
+  const taken: { readonly bucket: string; readonly input: Input }[] = [];
+  const fitting = new Map<string, string[]>();
+  const work = async () => {
+    for (let index = left.pop(); index !== undefined; index = left.pop()) {
+      const { name } = first[index] as Input;
+      const known = fitting.get(name) ?? [];
+      const bucket = pick(random, known.length > 0 && happens(random, FITTING_SHARE) ? known : buckets);
+      const input = inputs.get(bucket)?.[index] as Input;
+      if (!(await isTaken(operation, bucket, [input])) || isHuge(input)) continue;
+      fitting.set(name, [...new Set(fitting.get(name)).add(bucket)]);
+      const other = happens(random, PAIRS_SHARE) && taken.findLast((each) => each.bucket === bucket);
+      if (other) await isTaken(operation, bucket, [other.input, input]);
+      taken.push({ bucket, input });
+    }
+  };
+  await Promise.all(Array.from({ length: AT_ONCE }, work));
+}
