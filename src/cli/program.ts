@@ -4,7 +4,7 @@
  */
 
 import { readFileSync } from "node:fs";
-import { Command, CommanderError } from "commander";
+import { Command, CommanderError, Help } from "commander";
 import { addBenchCommand } from "./bench-command.js";
 import { addBackupCommands, addClusterCommands, addHealthCommands } from "./cluster-commands.js";
 import { addFileCommands } from "./file-commands.js";
@@ -69,6 +69,7 @@ export function buildProgram(outcome: Outcome): Command {
     .description("A leaderless, always-writable, replicated datastore.")
     .option("--version", "print the version")
     .exitOverride()
+    .configureHelp({ subcommandTerm: termOf })
     .configureOutput({
       writeOut: (text) => invocation().stdout.write(text),
       writeErr: (text) => invocation().stderr.write(text),
@@ -105,6 +106,11 @@ export function buildProgram(outcome: Outcome): Command {
   withTokenOption(program);
   withCaOption(program);
   return program;
+}
+
+/** With its options, the line of `lock` would be so long that no description in the list is wrapped any more. */
+function termOf(command: Command): string {
+  return command.name() === "lock" ? "lock <bucket> <name> -- <command...>" : new Help().subcommandTerm(command);
 }
 
 function addProcessCommands(program: Command, onExit: OnExit): void {

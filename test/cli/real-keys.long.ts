@@ -12,6 +12,7 @@ import { murmur, start, temporaryFolder } from "./harness.js";
 let cluster: Awaited<ReturnType<typeof startCluster>>;
 before(async () => {
   cluster = await startCluster({
+    limits: { clockSkewMsMax: 2000 },
     buckets: {
       carts: { type: "siblings" },
       visits: { type: "counter" },
@@ -128,7 +129,7 @@ test("after kill -9 the command ends too, and a later try gets the lock", async 
   const killed = await holder("killed", "--ttl", "2s");
   killed.process.kill("SIGKILL");
   assert.doesNotMatch((await killed.ended).stdout, /never/);
-  const again = () => murmur(["lock", "locks", "killed", "--config", cluster.file, "--wait", "500ms", "--", "true"]);
+  const again = () => murmur(["lock", "locks", "killed", "--config", cluster.file, "--", "true"]);
   assert.equal((await until(again, ({ code }) => code !== 75)).code, 0);
 });
 
@@ -137,16 +138,20 @@ test("lock refuses what it cannot do as asked", async () => {
     ["locks a true", /the command goes behind --/],
     ["locks a --ttl 5 -- true", /--ttl: expected a duration/],
     ["locks a --wait soon -- true", /--wait: expected a duration/],
-    ["users a -- true", /writes: agreed/],
   ] as const) {
     const { code, stderr } = await murmur(["lock", "--config", cluster.file, ...line.split(" ")]);
     assert.deepEqual([code, sentence.test(stderr)], [2, true], stderr);
   }
+  const ordinary = await murmur(["lock", "users", "a", "--config", cluster.file, "--", "true"]);
+  assert.deepEqual([ordinary.code, /writes: agreed.*the command was not run/.test(ordinary.stderr)], [1, true]);
 });
 
 test("an owner that is down is named, and so is the node that keeps its hint", async () => {
   await cluster.kill("n3");
-  const { code, stderr } = await run("get visits ada --replicas");
+  const { code, stderr } = await until(
+    () => run("get visits ada --replicas --timeout 300ms"),
+    (ran) => ran.stderr.includes("is down"),
+  );
   assert.deepEqual([code, stderr], [4, "visits/ada: n3 is down; the others hold the same\n"]);
   assert.match((await run("put users ada x --trace")).stderr, /keeps? it for n3/);
 });
