@@ -16,3 +16,5 @@ const server = createServer({ noDelay: true }, (socket) => {
 });
 server.listen(0, host, () => process.send?.((server.address() as AddressInfo).port, undefined, undefined, () => {}));
 process.once("disconnect", end);
+// Ctrl-C sends a signal to all processes of the group, but the generator decides when its floor ends.
+for (const signal of ["SIGINT", "SIGHUP"] as const) process.on(signal, () => {});

@@ -44,9 +44,9 @@ export class FloorSender implements Sender {
     for (const ended of this.waiting.splice(0, count)) ended(trouble);
   }
 
-  /** Resolves with its port. It gets a process group of its own, because the generator decides when Ctrl-C ends it. */
+  /** Resolves with its port. It is not detached: Linux schedules each session apart, and it must wait as nodes do. */
   private async startRelay(nextPort: number): Promise<number> {
-    const relay = fork(RELAY, [String(nextPort)], { execArgv: [], detached: process.platform !== "win32" });
+    const relay = fork(RELAY, [String(nextPort)], { execArgv: [] });
     this.relays.push(relay);
     return new Promise((resolve, reject) => {
       relay.once("message", (port) => resolve(port as number));

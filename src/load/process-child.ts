@@ -29,7 +29,7 @@ function send(news: LoadNews): void {
 
 process.on("message", (order: LoadOrder) => {
   if (order.kind === "stop") running?.stop();
-  else void measure(order.plan);
+  else measure(order.plan).catch((error: Error) => send({ kind: "failed", message: error.message }));
 });
 process.once("disconnect", () => process.exit());
 // Ctrl-C sends a signal to all processes of the group, but the parent decides when to stop, so that the report still

@@ -14,6 +14,7 @@ export type LoadOrder = { readonly kind: "run"; readonly plan: LoadPlan } | { re
 
 export type LoadNews =
   | { readonly kind: "progress"; readonly progress: LoadProgress }
+  | { readonly kind: "failed"; readonly message: string }
   | { readonly kind: "reports"; readonly reports: readonly LoadReport[] };
 
 /**
@@ -49,6 +50,7 @@ export class LoadProcess {
       void this.exited.then(() => reject(new Error("the load generator ended without a report")));
       this.onNews = (news) => {
         if (news.kind === "progress") onProgress(news.progress);
+        else if (news.kind === "failed") reject(new Error(`the load generator has failed: ${news.message}`));
         else resolve(news.reports);
       };
       this.order({ kind: "run", plan });
