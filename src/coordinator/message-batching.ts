@@ -15,6 +15,7 @@ import { bytesOfRowChange } from "../rpc/codec-fields.js";
 import {
   type Batchable,
   type Entry,
+  itemsOf,
   type Reply,
   type Request,
   type RowChange,
@@ -28,12 +29,6 @@ type Item = Uint8Array | Entry | RowChange | Span;
 
 function isBatchable(request: Request): request is Batchable {
   return traitsOf(request).items !== undefined;
-}
-
-/** The list of a message; empty if its declaration names none. */
-function itemsOf<Each = Item>(message: Request | Reply): readonly Each[] {
-  const { items } = traitsOf(message);
-  return items === undefined ? [] : message[items as never];
 }
 
 /** The same message with other items. */
@@ -65,7 +60,7 @@ function stateBytesOf(reply: Reply | undefined): number {
 
 /** One reply for each item that was answered, in order. */
 function splitReply(reply: Reply): Reply[] {
-  return itemsOf<unknown>(reply).map((item) => withItems(reply, [item]));
+  return itemsOf(reply).map((item) => withItems(reply, [item]));
 }
 
 /** A request about one item. */
@@ -129,7 +124,7 @@ export class MessageBatcher {
   /** Takes the place of `host.call`. */
   readonly call: Call = (to, request, timeoutMs, onReply) => {
     const asked: Request = request;
-    const items = itemsOf(asked);
+    const items = itemsOf<Item>(asked);
     const [item] = items;
     if (!isBatchable(asked) || item === undefined || items.length > 1) {
       return this.host.call(to, request, timeoutMs, onReply);

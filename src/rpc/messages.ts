@@ -447,6 +447,12 @@ export function traitsOf({ kind }: Pick<Message, "kind">): Traits {
   return MESSAGES[kind];
 }
 
+/** The list of a message; empty if its declaration names none. */
+export function itemsOf<Item>(message: Message): readonly Item[] {
+  const { items } = traitsOf(message);
+  return items === undefined ? [] : message[items as never];
+}
+
 /** Whether the node refused because of overload: it may have time later, and another replica may have time now. */
 export function isOverload(reply: Reply): boolean {
   if (reply.kind === "refused") return reply.reason === "overloaded" || reply.reason === "expired";

@@ -23,6 +23,7 @@ import { laneOf } from "./lanes.js";
 import {
   type Entry,
   type Forwarded,
+  itemsOf,
   type Merge,
   type MergeReply,
   type Message,
@@ -51,6 +52,8 @@ interface PendingCall {
   readonly to: NodeId;
   /** The kind of the reply. */
   readonly expects: string | undefined;
+  /** How many items the request has. Callers look up the item of each answer, so a reply must not have more. */
+  readonly items: number;
   readonly onReply: (reply: Reply | undefined) => void;
   readonly cancel: Cancel;
   /** Sent through a relay: a missing reply says nothing about the path from here to this node. */
@@ -111,7 +114,7 @@ export class Rpc {
     onReply: OnReply<Kind>,
   ): Recall {
     assert(timeoutMs > 0, "the timeout of a request must be above 0");
-    const id = this.expect(to, traitsOf(request).reply, timeoutMs, onReply as PendingCall["onReply"]);
+    const id = this.expect(to, request, timeoutMs, onReply as PendingCall["onReply"]);
     if (to === this.self) {
       this.callSelf(id, request);
       return () => {};
@@ -141,7 +144,7 @@ export class Rpc {
   callThrough(relay: NodeId, further: readonly NodeId[], request: RelayedRequest): void {
     const { entries, timeoutMs, onReply } = request;
     const expect = (node: NodeId, isForwarded: boolean) =>
-      this.expect(node, "merge-reply", timeoutMs, (reply) => onReply(node, reply as MergeReply), isForwarded);
+      this.expect(node, mergeOf(entries), timeoutMs, (reply) => onReply(node, reply as MergeReply), isForwarded);
     const id = expect(relay, false);
     const others = further.map((node) => ({ node, id: expect(node, true) }));
     this.send(relay, id, timeoutMs, { kind: "relay", entries, targets: others });
@@ -149,14 +152,21 @@ export class Rpc {
 
   private expect(
     to: NodeId,
-    expects: PendingCall["expects"],
+    request: Request,
     timeoutMs: number,
     onReply: PendingCall["onReply"],
     isForwarded = false,
   ): number {
     const id = this.newId();
     const cancel = this.world.clock.after(timeoutMs, () => this.onOverdue(id));
-    this.calls.set(id, { to, expects, onReply, cancel, isForwarded });
+    this.calls.set(id, {
+      to,
+      expects: traitsOf(request).reply,
+      items: itemsOf(request).length,
+      onReply,
+      cancel,
+      isForwarded,
+    });
     return id;
   }
 
@@ -249,6 +259,7 @@ export class Rpc {
     const call = this.calls.get(id);
     if (call === undefined || call.to !== from) return;
     if (reply.kind !== call.expects && reply.kind !== "refused") return;
+    if (itemsOf(reply).length > call.items) throw new MalformedBytes("more answers than questions");
     if (!call.isForwarded) this.host.onAnswered(from);
     this.complete(id, reply);
   }
