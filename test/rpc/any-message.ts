@@ -50,7 +50,8 @@ export const randomValues: SimpleValues = (simple, name) => {
   return values;
 };
 
-export function messagesOf(kind: Message["kind"], simpleValues: SimpleValues): fc.Arbitrary<Message> {
+/** The values of a field, which has the name `outerName` in its struct. */
+export function anyValueOf(outer: field.AnyField, outerName: string, simpleValues: SimpleValues): Any {
   const structOf = (fields: field.Fields, depth: number, tag = {}): Any => {
     const members = Object.entries(fields).map(([name, each]) => [name, valuesOf(each, name, depth)]);
     return fc.record(Object.fromEntries(members)).map((values) => {
@@ -84,9 +85,13 @@ export function messagesOf(kind: Message["kind"], simpleValues: SimpleValues): f
         return valuesOf(shape.of, name, depth).filter((value) => shape.isValid(value as never));
     }
   };
-  return valuesOf(MESSAGES[kind].fields, kind, 0).map((values) => ({ kind, ...(values as object) }) as Message);
+  return valuesOf(outer, outerName, 0);
 }
 
 export const KINDS = Object.keys(MESSAGES) as readonly Message["kind"][];
 
-export const anyMessage: fc.Arbitrary<Message> = fc.oneof(...KINDS.map((kind) => messagesOf(kind, randomValues)));
+export const anyMessage: fc.Arbitrary<Message> = fc.oneof(
+  ...KINDS.map((kind) =>
+    anyValueOf(MESSAGES[kind].fields, kind, randomValues).map((values) => ({ kind, ...(values as object) }) as Message),
+  ),
+);
