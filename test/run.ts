@@ -39,6 +39,7 @@ const PATIENT = [
   "backup",
   "cli/",
   "client/ends",
+  "crdt/",
   "disk",
   "failed-sync",
   "node/",
