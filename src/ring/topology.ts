@@ -1,0 +1,53 @@
+/**
+ * The topology: who owns what, and how far a change of that has come. The cluster's log decides it (cluster-log/), so
+ * all nodes go through the same steps, sooner or later.
+ */
+import type { NodeId } from "../ports.js";
+import type { Layout } from "./layout.js";
+
+/**
+ * The phases of a change, in their order. `asked`: whose answers a read or a prepare needs. `held`: who must hold what
+ * is written, accepted or answered; the level is met in each of these sets.
+ */
+export const PHASES = {
+  stable: { asked: "old", held: ["old"] },
+  "write-both": { asked: "old", held: ["old", "new"] },
+  copy: { asked: "old", held: ["old", "new"] },
+  "read-new": { asked: "new", held: ["old", "new"] },
+  pause: { asked: "new", held: ["old", "new"] },
+  "write-new": { asked: "new", held: ["new"] },
+} as const;
+
+export type Phase = keyof typeof PHASES;
+
+/** What requests and replicas need to know of a change. */
+export interface Topology {
+  /** It rises with every phase, from 1. A frame carries the step in which its operation began. */
+  readonly step: number;
+  readonly phase: Phase;
+  /** The present owners. A layout's `version` is the step at which it was planned, so no version comes twice. */
+  readonly old: Layout;
+  /** The coming owners, with the same placements. Undefined while the phase is `stable`. */
+  readonly new: Layout | undefined;
+  /** New ballots are above this, so that none which only former owners know can win. It never falls. */
+  readonly aboveUs: number;
+  /** The store of each member, as far as the log has entered it. In a change only that store's votes count. */
+  readonly stores: Readonly<Record<NodeId, string>>;
+  /** Nodes that may still have rows of partitions which they no longer own. No tombstone is forgotten meanwhile. */
+  readonly leaving: readonly NodeId[];
+}
+
+/** What a node tells the leader, which proposes the next phase from it. */
+export interface Progress {
+  /** The step that this node's replica obeys. */
+  readonly step: number;
+  /** How many of its partitions in each layout lack their vote. */
+  readonly unreadyOld: number;
+  readonly unreadyNew: number;
+  /** How many partitions it still has to hand over and drop. */
+  readonly undropped: number;
+  /** The highest ballot that it has promised, or its floor, as of `step`. */
+  readonly highestBallotUs: number;
+  /** The bytes that it has fetched in this change. */
+  readonly copiedBytes: number;
+}
