@@ -7,6 +7,7 @@
  */
 import type { BatchRequest } from "../coordinator/batch.js";
 import type { Clock } from "../ports.js";
+import { timeLeftMs } from "../util/request-time.js";
 
 /** A request with a deadline, or a batch of them. */
 export type Timed = { readonly deadlineMs: number } | BatchRequest;
@@ -41,9 +42,8 @@ function deadlineOf(request: Timed): number {
   return Math.min(...[...request.reads, ...request.writes].map(deadlineOf));
 }
 
-/** At least one millisecond is left: after a pause of the process, a request may start later than its deadline. */
 function shortened<Request extends Timed>(request: Request, byMs: number): Request {
-  if ("deadlineMs" in request) return { ...request, deadlineMs: Math.max(1, request.deadlineMs - byMs) };
+  if ("deadlineMs" in request) return { ...request, deadlineMs: timeLeftMs(request.deadlineMs, byMs) };
   const each = <Item extends Timed>(items: readonly Item[]) => items.map((item) => shortened(item, byMs));
   return { ...request, reads: each(request.reads), writes: each(request.writes) };
 }

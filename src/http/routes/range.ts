@@ -7,6 +7,7 @@ import type { WriteOutcome, WriteRequest } from "../../coordinator/coordinator.j
 import { readLevelBefore } from "../../coordinator/quorum.js";
 import type { LivingCell, RangeOutcome } from "../../coordinator/range.js";
 import { asBuffer } from "../../util/bytes.js";
+import { timeLeftMs } from "../../util/request-time.js";
 import { type Address, partitionAddress, splitTarget } from "../address.js";
 import { addTiming, contextText } from "../headers.js";
 import { JSON_TYPE } from "../operations.js";
@@ -22,7 +23,6 @@ import { sendFailure } from "./read-key.js";
 
 /** The share of the deadline for reading the cells. */
 const READING_SHARE = 0.5;
-const LEAST_DEADLINE_MS = 1;
 
 /**
  * Deletes a page of cells. Begins the request, or returns why it is refused.
@@ -57,7 +57,7 @@ function deleteRange({ edge, response, address, queryText }: HttpCall): Problem 
     const others = Math.max(0, outcome.cells.length - 1);
     const overload = edge.enter(0, others);
     if (overload !== undefined) return finish(overload);
-    const deadlineMs = Math.max(LEAST_DEADLINE_MS, query.deadlineMs - (performance.now() - startedMs));
+    const deadlineMs = timeLeftMs(query.deadlineMs, performance.now() - startedMs);
     const writes = outcome.cells.map((cell) => deleteOf(address, cell, { ...query, deadlineMs }));
     edge.store.batch({ reads: [], writes }, ({ writes: outcomes }) => {
       edge.leave(0, others);
