@@ -42,7 +42,7 @@ export const HOUR_MS = 60 * MINUTE_MS;
 export const YEAR_MS = 366 * 24 * HOUR_MS;
 
 /** Limits between nodes, and between a node and its disk. */
-export const CORE_LIMITS = {
+const CORE_LIMITS = {
   // Between nodes.
   frameBytesMax: limit(
     32 * MIB,
@@ -294,7 +294,7 @@ export const CORE_LIMITS = {
 } as const satisfies Record<string, Limit>;
 
 /** Limits of clients' requests, and of the HTTP server. */
-export const EDGE_LIMITS = {
+const EDGE_LIMITS = {
   // Requests.
   keyBytesMax: limit(KIB, 1, KIB, "the length of one key in bytes"),
   valueBytesMax: limit(MIB, 1, 16 * MIB, "while a value is written, it is in the memory of each owner as a whole"),
@@ -468,7 +468,7 @@ export const EDGE_LIMITS = {
 } as const satisfies Record<string, Limit>;
 
 /** Limits of users' merge functions; see merge-function/runner.ts. */
-export const MERGE_LIMITS = {
+const MERGE_LIMITS = {
   mergeMsMax: limit(
     100,
     1,
@@ -480,7 +480,7 @@ export const MERGE_LIMITS = {
 } as const;
 
 /** Limits of writes to other datacenters; see coordinator/datacenter-relay.ts. */
-export const RELAY_LIMITS = {
+const RELAY_LIMITS = {
   relayPeersMin: limit(
     2,
     2,
