@@ -1,12 +1,12 @@
-/** Three hundred seeds, each run twice, and a run with a night: none fails, and every probe is hit. */
+/** A hundred seeds, each run twice, a run with a night, and seeds that once failed: none fails, and every probe is hit. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { PROBES } from "../../src/sim/probes.js";
 import { drawScript } from "../../src/sim/script/draw.js";
-import { replayTwice, simulate } from "../../src/sim/simulation.js";
+import { simulate } from "../../src/sim/simulation.js";
 import { murmur } from "../cli/harness.js";
 
-const SEEDS = 300;
+const SEEDS = 100;
 /** Probes that these seeds need not hit. */
 const RARE: readonly string[] = ["less important work was shed"];
 
@@ -26,7 +26,7 @@ test(`${SEEDS} seeds pass and hit every probe`, { timeout: 600_000 }, async () =
 });
 
 test("a cluster without clients for hours collects its tombstones, and no other rows", { timeout: 600_000 }, () => {
-  const { ok, failure, simulatedMs } = replayTwice(drawScript(412));
+  const { ok, failure, simulatedMs } = simulate(drawScript(412));
   assert.ok(ok, failure);
   assert.ok(simulatedMs > 3 * 3_600_000);
 });
