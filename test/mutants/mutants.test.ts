@@ -39,10 +39,15 @@ test("a mutant whose text is not found exactly once is an error", () => {
 });
 
 /**
- * No seed up to `SEEDS_MAX` kills them: the simulation seldom draws their faults. coordinator/range.test.ts,
- * repair/hints.test.ts and replica/old-copies.test.ts fail with them.
+ * No seed is known that kills them: the simulation seldom draws their faults. coordinator/range.test.ts,
+ * coordinator/repeated-writes.test.ts, repair/hints.test.ts and replica/old-copies.test.ts fail with them.
  */
-const UNKILLED = new Set(["page-goes-on-past-the-shortest", "hint-given-up-at-once", "old-copy-lives-on"]);
+const UNKILLED = new Set([
+  "page-goes-on-past-the-shortest",
+  "late-write-is-new",
+  "hint-given-up-at-once",
+  "old-copy-lives-on",
+]);
 
 test("the record has a seed that kills each mutant, and the docs have the same table", () => {
   const kills = readKills();
