@@ -15,6 +15,8 @@ import type { Level } from "../config/limits.js";
 import type { NodeId } from "../ports.js";
 import {
   encodeRow,
+  isPosition,
+  isRow,
   keyOfRow,
   partitionOfRow,
   partitionTokens,
@@ -93,7 +95,7 @@ class ScanPath extends QuorumRequest<"scan", Scanned> {
 
   protected onReply(node: NodeId, reply: ScanReply | Refused): void {
     const page = reply.kind === "scan-reply" ? reply.pages[0] : undefined;
-    if (page?.isReady) this.pages.set(node, page);
+    if (page?.isReady && isWellFormed(page)) this.pages.set(node, page);
     else this.onUncounted(node, reply);
   }
 
@@ -104,6 +106,10 @@ class ScanPath extends QuorumRequest<"scan", Scanned> {
   protected answer(): void {
     this.done({ ok: true, page: joinPages([...this.pages.values()]) });
   }
+}
+
+function isWellFormed({ keys, next }: ScanPage): boolean {
+  return keys.every(({ row }) => isRow(row)) && (next === undefined || isPosition(next));
 }
 
 /** Joins the pages of several owners. The result ends where the shortest page ends: behind it one owner has not looked. */

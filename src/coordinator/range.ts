@@ -17,7 +17,7 @@ import type { AnyLattice } from "../crdt/registry.js";
 import { type Row, rowOf } from "../crdt/row.js";
 import type { NodeId } from "../ports.js";
 import { AnswerAges } from "../replica/entry-age.js";
-import { positionAfter, positionBehindKey, rowWithSort, sortOfRow } from "../replica/rows.js";
+import { isSpan, positionAfter, positionBehindKey, rowWithSort, sortOfRow } from "../replica/rows.js";
 import type { Entry, RangePage, RangeReply, Refused, Span } from "../rpc/messages.js";
 import { bytesToMapKey, compareBytes, NO_BYTES } from "../util/bytes.js";
 import { RequestTime } from "../util/request-time.js";
@@ -103,7 +103,9 @@ class RangePagePath extends RepairingRead<"range", Row<unknown>, MergedPage> {
   }
 
   protected onReply(node: NodeId, reply: RangeReply | Refused): void {
-    const page = reply.kind === "range-reply" ? reply.pages[0] : undefined;
+    const sent = reply.kind === "range-reply" ? reply.pages[0] : undefined;
+    // A page that ends outside its key is no answer.
+    const page = sent?.next === undefined || isSpan(this.from, sent.next) ? sent : undefined;
     if (page !== undefined) this.take(node, page);
     if (!page?.isReady) {
       if (page?.state === undefined) this.calls.note(node, "failed");
