@@ -65,12 +65,17 @@ export class Flock {
     const world = { clock, random, transport: port, storage: NO_STORAGE, meter, log: SILENT, bootId: "" };
     const turn = new Turn(world);
     const peers = turn.run(() => {
-      const rpc: Rpc = new Rpc(id, turn, 1, {
-        refusal: () => undefined,
-        onRequest: (from, request, reply) => answer(made, from, request, reply),
-        onAnswered: (from) => made.reach.onAnswered(from),
-        onUnanswered: (to) => made.reach.onUnanswered(to),
-      });
+      const rpc: Rpc = new Rpc(
+        id,
+        turn,
+        { step: 1 },
+        {
+          refusal: () => undefined,
+          onRequest: (from, request, reply) => answer(made, from, request, reply),
+          onAnswered: (from) => made.reach.onAnswered(from),
+          onUnanswered: (to) => made.reach.onUnanswered(to),
+        },
+      );
       const others = this.ids.filter((other) => other !== id);
       const made: Peers = new Peers(turn.world, this.limits, id, others, {
         rpc,

@@ -28,6 +28,7 @@ import type { LossSummary } from "../replica/lost-data.js";
 import { treeFault } from "../replica/merkle/check.js";
 import { rebuildingText } from "../replica/readiness.js";
 import { Ring } from "../ring/ring.js";
+import type { Topology } from "../ring/topology.js";
 import type { Reply, Request } from "../rpc/messages.js";
 import { Turn } from "../turn.js";
 import { unreachable } from "../util/assert.js";
@@ -113,7 +114,7 @@ export class Member implements NodeApi {
     private readonly options: MemberOptions,
   ) {
     this.self = options.self;
-    this.ring = new Ring(options.layout, options.self, options.config);
+    this.ring = new Ring(options.layout, options.self, options.config, options.topology);
     this.turn = new Turn(world);
     this.world = this.turn.world;
     this.early = new EarlyRequests(this.world.clock);
@@ -146,6 +147,11 @@ export class Member implements NodeApi {
         this.turn.answer(onBuilt);
       });
     });
+  }
+
+  /** Obeys a later topology from now on. */
+  follow(topology: Topology): void {
+    this.turn.run(() => this.ring.follow(topology));
   }
 
   /** Reads one key; `done` comes exactly once. */

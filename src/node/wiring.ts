@@ -57,6 +57,7 @@ import { TokenTable } from "../replica/token-table.js";
 import { Tombstones } from "../replica/tombstones.js";
 import type { Layout } from "../ring/layout.js";
 import type { Ring } from "../ring/ring.js";
+import type { Topology } from "../ring/topology.js";
 import { Lag, LoadShedder } from "../rpc/load-shedding.js";
 import { Rpc, type RpcHost } from "../rpc/rpc.js";
 import type { Turn } from "../turn.js";
@@ -67,7 +68,10 @@ const INCARNATIONS_KEY = ownKey("lives");
 
 export interface MemberOptions {
   readonly config: ClusterConfig;
+  /** The layout with which the cluster was created. */
   readonly layout: Layout;
+  /** The latest that this node has stored; undefined: the layout has never changed. */
+  readonly topology?: Topology | undefined;
   readonly self: NodeId;
   /** `--new-cluster`: the cluster has never stored data, so its nodes need not sync before they are ready. */
   readonly newCluster: boolean;
@@ -121,7 +125,7 @@ export function openParts(turn: Turn, ring: Ring, options: MemberOptions, host: 
     limits: config.limits,
     ring,
     self,
-    others: ring.layout.members.map((member) => member.id).filter((id) => id !== self),
+    others: [...new Set([...ring.members, ...config.nodes].map(({ id }) => id))].filter((id) => id !== self),
     host,
     peers: () => network.peers,
     isAlive,
@@ -253,7 +257,7 @@ function openNetwork({ node, incarnation, onUp }: Pick<Opened, "node" | "incarna
   const { hybridClock, readiness, bootstrap, emptyDisk, lostData } = incarnation;
   const lag = new Lag(world.clock);
   const shedder = new LoadShedder(lag, limits, world.meter);
-  const rpc = new Rpc(self, turn, ring.layout.version, {
+  const rpc = new Rpc(self, turn, ring, {
     refusal: (request, remainingMs) => shedder.refusal(request, remainingMs),
     onRequest: (from, request, reply) => host.onRequest(from, request, reply),
     onAnswered: (from) => peers.reach.onAnswered(from),

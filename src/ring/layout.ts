@@ -49,7 +49,7 @@ export interface Layout {
   readonly partitions: number;
   /** In order of ids. */
   readonly members: readonly LayoutMember[];
-  /** All different. A placement keeps its number for ever, since the addresses of rows begin with it. */
+  /** A placement keeps its number for ever, since the addresses of rows begin with it. */
   readonly placements: readonly Placement[];
   /** Per placement and partition, in preference order. */
   readonly owners: readonly (readonly (readonly NodeId[])[])[];
@@ -71,9 +71,17 @@ const RECORD_FORMAT = 1;
 
 /** The layout after `previous`; `previous` itself when nothing changes. */
 export function computeLayout(previous: Layout | undefined, spec: LayoutSpec): Layout | LayoutRefusal {
+  return changeLayout(previous, { ...spec, placements: withPlacements(previous?.placements ?? [], spec.placements) });
+}
+
+/**
+ * The same for placements that are given by their numbers. So one can get another replication and keep its rows, and
+ * two can have the same.
+ */
+export function changeLayout(previous: Layout | undefined, spec: LayoutSpec): Layout | LayoutRefusal {
   const members = spec.members.map(({ id, rack, datacenter, capacity }) => ({ id, rack, datacenter, capacity }));
   members.sort((a, b) => compareText(a.id, b.id));
-  const placements = withPlacements(previous?.placements ?? [], spec.placements);
+  const { placements } = spec;
   const refusal = refusalOf(previous, { partitions: spec.partitions, members, placements });
   if (refusal !== undefined) return { refusal };
   const random = new ChanceOfSeed(previous?.version ?? 0);
@@ -90,6 +98,10 @@ export function computeLayout(previous: Layout | undefined, spec: LayoutSpec): L
 
 export function isRefusal(result: Layout | LayoutRefusal): result is LayoutRefusal {
   return "refusal" in result;
+}
+
+export function ownersIn(layout: Layout, placement: number, partition: number): readonly NodeId[] {
+  return layout.owners[placement]?.[partition] ?? [];
 }
 
 /** The partition in which a token lies: its top bits, counted from the lowest token. */
@@ -190,7 +202,9 @@ function numbersOf(members: readonly LayoutMember[]): ReadonlyMap<NodeId, number
  */
 function withPlacements(previous: readonly Placement[], wanted: readonly Placement[]): Placement[] {
   const added = [...wanted].sort((a, b) => compareText(replicationText(a), replicationText(b)));
-  return [...new Map([...previous, ...added].map((placement) => [replicationText(placement), placement])).values()];
+  const byText = new Map(added.map((placement) => [replicationText(placement), placement]));
+  for (const placement of previous) byText.delete(replicationText(placement));
+  return [...previous, ...byText.values()];
 }
 
 function refusalOf(previous: Layout | undefined, { partitions, members, placements }: LayoutSpec): string | undefined {

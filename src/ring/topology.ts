@@ -35,6 +35,13 @@ export interface Topology {
   readonly stores: Readonly<Record<NodeId, string>>;
   /** Nodes that may still have rows of partitions which they no longer own. No tombstone is forgotten meanwhile. */
   readonly leaving: readonly NodeId[];
+  /** The placement of each bucket, and under "" that of all unnamed buckets. Without it the replication decides. */
+  readonly bucketPlacements?: ReadonlyMap<string, number>;
+}
+
+/** The topology of a cluster whose layout has never changed. */
+export function firstTopology(layout: Layout): Topology {
+  return { step: layout.version, phase: "stable", old: layout, new: undefined, aboveUs: 0, stores: {}, leaving: [] };
 }
 
 /** What a node tells the leader, which proposes the next phase from it. */

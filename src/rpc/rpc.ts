@@ -69,7 +69,7 @@ export interface RelayedRequest {
 
 const ID_LIMIT = 2 ** 32;
 
-/** Before the message in each frame: request id, layout version, remaining milliseconds. */
+/** Before the message in each frame: request id, step of the topology, remaining milliseconds. */
 const HEADER_BYTES = 12;
 const ID_BYTES = 4;
 /** In the place of the remaining milliseconds: nobody waits, so neither a reply nor a refusal is sent. */
@@ -89,11 +89,11 @@ export class Rpc {
   private readonly world: World;
   private readonly atMostOnce: AtMostOnce;
 
-  /** `layoutVersion` is sent with every message; requests for data from another layout are refused. */
+  /** A step of the topology is sent with every message. Requests for data are taken from the own step and those beside it. */
   constructor(
     private readonly self: NodeId,
     private readonly turn: Turn,
-    private readonly layoutVersion: number,
+    private readonly topology: { readonly step: number },
     private readonly host: RpcHost,
   ) {
     this.world = turn.world;
@@ -190,7 +190,7 @@ export class Rpc {
 
   private send(to: NodeId, id: number, remainingMs: number, message: Message, requestedLane?: Lane): Lane {
     const { writer } = this;
-    writer.u32(id).u32(this.layoutVersion).u32(Math.ceil(remainingMs));
+    writer.u32(id).u32(this.topology.step).u32(Math.ceil(remainingMs));
     writeMessage(writer, message);
     const bytes = writer.take();
     const lane = requestedLane ?? laneOf(message, bytes.length);
@@ -202,16 +202,16 @@ export class Rpc {
     try {
       const reader = new Reader(frame);
       const id = reader.u32();
-      const layoutVersion = reader.u32();
+      const step = reader.u32();
       const remainingMs = reader.u32();
       const message = this.atMostOnce.open(from, readMessage(reader));
       reader.end();
       if (message === undefined || message.kind === "cancel") return;
-      if (message.kind === "forwarded") this.onForwarded(id, layoutVersion, remainingMs, message);
-      else if (message.kind === "relay") this.onRelay(from, id, layoutVersion, remainingMs, message);
+      if (message.kind === "forwarded") this.onForwarded(id, step, remainingMs, message);
+      else if (message.kind === "relay") this.onRelay(from, id, step, remainingMs, message);
       else if (!isRequest(message)) this.onReply(from, id, message);
       else if (recalled.has(id)) this.send(from, id, 0, RECALLED);
-      else this.onRequest(from, id, layoutVersion, remainingMs, message);
+      else this.onRequest(from, id, step, remainingMs, message);
     } catch (error) {
       if (!(error instanceof MalformedBytes)) throw error;
       this.world.meter.count("murmur_malformed_frames_total");
@@ -219,26 +219,26 @@ export class Rpc {
   }
 
   /** A write that is refused here is not forwarded: its caller then calls the other owners itself. */
-  private onRelay(from: NodeId, id: number, layoutVersion: number, remainingMs: number, relay: Relay): void {
+  private onRelay(from: NodeId, id: number, step: number, remainingMs: number, relay: Relay): void {
     const { entries, targets: further } = relay;
     if (further.some(({ node }) => node === this.self))
       throw new MalformedBytes("a relay must not forward a write to itself");
-    if (!this.onRequest(from, id, layoutVersion, remainingMs, mergeOf(entries))) return;
+    if (!this.onRequest(from, id, step, remainingMs, mergeOf(entries))) return;
     for (const { node, id } of further) this.send(node, id, remainingMs, { kind: "forwarded", caller: from, entries });
   }
 
-  private onForwarded(id: number, layoutVersion: number, remainingMs: number, { caller, entries }: Forwarded): void {
+  private onForwarded(id: number, step: number, remainingMs: number, { caller, entries }: Forwarded): void {
     if (caller === this.self) throw new MalformedBytes("a forwarded write must not come back to its caller");
-    this.onRequest(caller, id, layoutVersion, remainingMs, mergeOf(entries));
+    this.onRequest(caller, id, step, remainingMs, mergeOf(entries));
   }
 
   /** False when the request is refused. */
-  private onRequest(from: NodeId, id: number, layoutVersion: number, remainingMs: number, request: Request): boolean {
+  private onRequest(from: NodeId, id: number, step: number, remainingMs: number, request: Request): boolean {
     const send = (reply: Reply): void => {
       if (remainingMs !== NO_DEADLINE_MS) this.send(from, id, 0, reply);
     };
-    // Nodes of different layouts exchange membership, but no data.
-    if (layoutVersion !== this.layoutVersion && !traitsOf(request).isForAnyLayout) {
+    // Nodes whose steps are far apart exchange membership, but no data.
+    if (Math.abs(step - this.topology.step) > 1 && !traitsOf(request).isForAnyLayout) {
       send({ kind: "refused", reason: "wrong-layout" });
       return false;
     }

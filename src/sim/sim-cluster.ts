@@ -21,6 +21,7 @@ import { Member } from "../node/node.js";
 import type { Log, NodeId } from "../ports.js";
 import { computeLayout, isRefusal, type Layout, partitionOf } from "../ring/layout.js";
 import { layoutSpecOf } from "../ring/ring.js";
+import type { Topology } from "../ring/topology.js";
 import { assert } from "../util/assert.js";
 import { tokenOf } from "../util/hash.js";
 import { keyOf } from "./cells.js";
@@ -34,6 +35,8 @@ import { SimNetwork } from "./transport.js";
 export interface SimClusterOptions {
   readonly seed: number | string;
   readonly nodes?: number;
+  /** How many of the nodes, the last ones, are not in the first layout: they run, and own nothing. */
+  readonly spares?: number;
   readonly partitions?: number;
   readonly replication?: Replication;
   /** Datacenter and rack of the nodes by index; all in dc1, each in its own rack, by default. */
@@ -70,6 +73,8 @@ interface SimNode {
   readonly meter: SimMeter;
   bootId: number;
   starts: number;
+  /** What `follow` has handed to it. */
+  topology?: Topology;
   running: Running | undefined;
 }
 
@@ -90,7 +95,8 @@ export class SimCluster {
     this.random = new SimRandom(options.seed);
     this.network = new SimNetwork(this.clock, this.random.fork("network"));
     this.config = configOf(options);
-    const layout = computeLayout(undefined, layoutSpecOf(this.config));
+    const founders = this.config.nodes.slice(0, this.config.nodes.length - (options.spares ?? 0));
+    const layout = computeLayout(undefined, layoutSpecOf({ ...this.config, nodes: founders }));
     assert(!isRefusal(layout), "a simulated cluster has a possible layout");
     this.layout = layout;
     this.ids = this.config.nodes.map(({ id }) => id);
@@ -127,9 +133,19 @@ export class SimCluster {
     };
     const { newCluster = false } = this.options;
     const peerSettings = this.options.peerSettings?.(id);
-    const member = new Member(world, { config: this.config, layout: this.layout, self: id, newCluster, peerSettings });
+    const { config, layout } = this;
+    const member = new Member(world, { config, layout, topology: node.topology, self: id, newCluster, peerSettings });
     node.running = { member, clock, storage };
     member.start(() => {});
+  }
+
+  /** Hands a topology to nodes in place of the cluster's log. They keep it over a restart. */
+  follow(topology: Topology, ids = this.ids): void {
+    for (const id of ids) {
+      const node = this.nodeOf(id);
+      node.topology = topology;
+      node.running?.member.follow(topology);
+    }
   }
 
   /** kill -9: writes that were not durable are lost. The group that is being written is lost, kept, or torn. */
@@ -276,7 +292,7 @@ function configOf(options: SimClusterOptions): ClusterConfig {
   }));
   const defaults: BucketConfig = {
     type: "register",
-    replication: options.replication ?? Math.min(3, count),
+    replication: options.replication ?? Math.min(3, count - (options.spares ?? 0)),
     consistency: { read: "QUORUM", write: "QUORUM" },
     hedge: DEFAULT_HEDGE,
     ttlMs: undefined,

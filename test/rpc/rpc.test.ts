@@ -23,15 +23,20 @@ function nodesOf(refusal?: Refused["reason"]) {
       ...{ storage: new SimStorage({ clock, disk: new SimDisk(false), commitMs: 1 }), log: { info() {}, warn() {} } },
     };
     const turn = new Turn(world);
-    const rpc = new Rpc(self, turn, 1, {
-      refusal: () => refusal,
-      onRequest(from, { kind }, reply) {
-        served.push(`${from} to ${self}: ${kind}`);
-        reply({ kind: "read-reply", answers: [] });
+    const rpc = new Rpc(
+      self,
+      turn,
+      { step: 1 },
+      {
+        refusal: () => refusal,
+        onRequest(from, { kind }, reply) {
+          served.push(`${from} to ${self}: ${kind}`);
+          reply({ kind: "read-reply", answers: [] });
+        },
+        onAnswered() {},
+        onUnanswered: (to) => assert.fail(`${self} has waited for ${to}`),
       },
-      onAnswered() {},
-      onUnanswered: (to) => assert.fail(`${self} has waited for ${to}`),
-    });
+    );
     return { turn, rpc };
   };
   const { turn, rpc } = open("n1");
