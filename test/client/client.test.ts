@@ -14,7 +14,7 @@ import {
 import { REAL_WORLD } from "../../src/client/world.js";
 import { contextUpTo, encodeContextToken } from "../../src/crdt/causal-context.js";
 import { until } from "../ports/until.js";
-import { type Asked, CONTEXT, FakeCluster, problem, reply } from "./fake-cluster.js";
+import { type Asked, CONTEXT, FakeCluster, IMPATIENT, LONG_MS, problem, reply } from "./fake-cluster.js";
 import { OVER_HTTP } from "./frame-gateway.js";
 
 let cluster: FakeCluster;
@@ -559,13 +559,14 @@ test(
   "a write that would count twice goes to another node only while it still waits for a connection",
   OVER_HTTP,
   async () => {
-    await learned({ hedge: "never", limits: { socketsMax: 1 } });
+    await learned({ hedge: "never", limits: { socketsMax: 1 } }, cluster.urls, IMPATIENT);
     cluster.node("n1").instead = () => true;
     const sent = db
       .bucket("b")
-      .put("sent", 1, { timeoutMs: 60_000 })
+      .put("sent", 1, { timeoutMs: LONG_MS })
       .catch(() => {});
-    await db.bucket("b").put("waiting", 1, { timeoutMs: 1000 });
+    await until(() => whoFor("sent").length === 1);
+    await db.bucket("b").put("waiting", 1, { timeoutMs: LONG_MS });
     assert.deepEqual([whoFor("sent"), whoFor("waiting")], [["n1 PUT"], ["n2 PUT"]]);
     await db.close();
     await sent;

@@ -6,6 +6,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { createServer as createTlsServer } from "node:https";
 import type { AddressInfo, Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
+import { type ClientWorld, REAL_WORLD } from "../../src/client/world.js";
 import { takeFrames } from "./frame-gateway.js";
 
 export const CONTEXT = "AQ";
@@ -182,3 +183,11 @@ export function reply(response: ServerResponse, status: number, json: object, he
 export function problem(response: ServerResponse, status: number, code: string, more: object = {}, headers = {}): true {
   return reply(response, status, { status, code, detail: "as told", mayHaveApplied: false, ...more }, headers);
 }
+
+/** With this timeout and `IMPATIENT`, a silent node seems lost at once, and a busy machine still meets no deadline. */
+export const LONG_MS = 60_000;
+
+export const IMPATIENT: ClientWorld = {
+  ...REAL_WORLD,
+  after: (delayMs, fn) => REAL_WORLD.after(delayMs > LONG_MS / 8 && delayMs < LONG_MS / 3 ? 10 : delayMs, fn),
+};

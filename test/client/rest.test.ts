@@ -6,7 +6,7 @@ import { afterEach, beforeEach, test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
 import { type ClientWorld, REAL_WORLD } from "../../src/client/world.js";
 import { until } from "../ports/until.js";
-import { CONTEXT, FakeCluster, type FakeNode, problem, reply } from "./fake-cluster.js";
+import { CONTEXT, FakeCluster, type FakeNode, IMPATIENT, LONG_MS, problem, reply } from "./fake-cluster.js";
 
 let cluster: FakeCluster;
 let db: MurmurClient;
@@ -37,9 +37,9 @@ const leaves: Deed = (_asked, response) => problem(response, 503, "draining", {}
 const batch = (timeoutMs = 2000) => db.batch({ reads: [{ bucket: "b", key: "k" }], timeoutMs });
 
 /** Replaces `db` by a new client, which knows nothing about the nodes. */
-async function fresh(): Promise<void> {
+async function fresh(world = REAL_WORLD): Promise<void> {
   await db.close();
-  db = new MurmurClient({ nodes: cluster.urls, limits });
+  db = new MurmurClient({ nodes: cluster.urls, limits }, world);
   bad.asked.length = 0;
 }
 
@@ -98,12 +98,12 @@ test("when a node seems lost, its request is sent to another node during the cal
   bad.instead = silent;
   const named = { bucket: "b", key: "k", value: 1, idempotencyKey: "once" };
   for (const call of [
-    () => db.batch({ reads: [{ bucket: "b", key: "k" }], timeoutMs: 400 }),
-    () => db.batch({ writes: [named], timeoutMs: 400 }),
-    () => db.bucket("b").keys({ timeoutMs: 400 }),
-    () => db.bucket("b").range("k", { timeoutMs: 400 }),
+    () => db.batch({ reads: [{ bucket: "b", key: "k" }], timeoutMs: LONG_MS }),
+    () => db.batch({ writes: [named], timeoutMs: LONG_MS }),
+    () => db.bucket("b").keys({ timeoutMs: LONG_MS }),
+    () => db.bucket("b").range("k", { timeoutMs: LONG_MS }),
   ]) {
-    await fresh();
+    await fresh(IMPATIENT);
     while (bad.asked.length === 0) await call();
   }
   await fresh();
@@ -117,7 +117,7 @@ test("when a node seems lost, its request is sent to another node during the cal
 
 test("if a node that seemed lost still answers, its answer counts, even after other nodes have refused", async () => {
   const refuses: Deed = (_asked, response) => problem(response, 504, "timeout");
-  await fresh();
+  await fresh(IMPATIENT);
   for (const node of cluster.nodes) {
     node.instead = (asked, response) => {
       if (cluster.asked.length > 1) return refuses(asked, response);
@@ -129,7 +129,7 @@ test("if a node that seemed lost still answers, its answer counts, even after ot
       return true;
     };
   }
-  const { reads } = await batch(1000);
+  const { reads } = await batch(LONG_MS);
   assert.equal(reads.length, 1);
 });
 
@@ -149,8 +149,8 @@ test("after the first answer, no more nodes get the request", async () => {
 
 test("if two nodes are silent, a third one gets the request during the same call", async () => {
   for (const id of ["n1", "n2"]) cluster.node(id).instead = silent;
-  for (const { asked } of cluster.nodes) asked.length = 0;
-  const { reads } = await batch(400);
+  await fresh(IMPATIENT);
+  const { reads } = await batch(LONG_MS);
   assert.equal(reads.length, 1);
 });
 

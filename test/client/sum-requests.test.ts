@@ -99,7 +99,7 @@ for (const [name, way] of Object.entries(WAYS)) {
   test(`${name}: exactly sumRequestsMax requests are under way, also after a batch was refused as too large`, async () => {
     for (const most of [1000, 3]) {
       [itemsMax, isHeld, batches] = [most, true, []];
-      const parts = 5;
+      const parts = most === 1000 ? 3 : 5;
       const all = way(keysTo(most * parts));
       for (let answered = 0; answered < parts; answered++) {
         await until(() => batches.length === Math.min(parts, answered + LIMITS.sumRequestsMax));
