@@ -44,6 +44,7 @@ export {
   FailedError,
   MurmurError,
   OverloadedError,
+  type Sibling,
   SiblingsError,
   TimeoutError,
   UnavailableError,
@@ -95,7 +96,6 @@ export type {
   UpdateOptions,
   WriteResult,
 } from "./options.js";
-export type { Sibling } from "./sibling.js";
 
 /** A call also checks whether to refresh the ring or to probe a node, but at most once in this time. */
 const CHECK_INTERVAL_MS = 20;

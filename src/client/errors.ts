@@ -1,7 +1,6 @@
 /**
  * The errors of the client. Each says in `mayHaveApplied` whether its write may have been applied.
  */
-import type { Sibling } from "./sibling.js";
 
 /** The fields of an error. Most of them come from the problem+json of a node. */
 export interface ErrorFacts {
@@ -87,6 +86,12 @@ export class ConnectionError extends MurmurError {
 /** The client was closed. */
 export class ClosedError extends MurmurError {
   override name = "ClosedError";
+}
+
+/** One of several values that were written concurrently. */
+export interface Sibling<Value = unknown> {
+  readonly value: Value;
+  readonly contentType: string;
 }
 
 /** `get` with `single: true` found several values. Choose or merge them, and `put` the result with this `context`. */

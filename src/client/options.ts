@@ -3,9 +3,8 @@
  *
  * They use no types of any library, so that the package type-checks wherever it is installed.
  */
-import type { MurmurError } from "./errors.js";
+import type { MurmurError, Sibling } from "./errors.js";
 import type { ClientLimits } from "./limits.js";
-import type { Sibling } from "./sibling.js";
 
 /**
  * How many replicas must answer: `ONE`, `TWO`, `THREE`, `QUORUM`, `ALL`, `LOCAL_ONE`, `LOCAL_QUORUM`, `EACH_QUORUM`,

@@ -6,10 +6,9 @@ import { isUtf8 } from "node:buffer";
 import { asBuffer, utf8 } from "../util/bytes.js";
 import { BYTES_TYPE, essenceOf, JSON_TYPE, TEXT_TYPE } from "../util/json-value.js";
 import type { HttpAnswer } from "./connection/messages.js";
-import { badRequest, MurmurError } from "./errors.js";
+import { badRequest, MurmurError, type Sibling } from "./errors.js";
 import { jsonOf, kindOf } from "./json.js";
 import type { ChangeResult, GetResult, MapEdit, ReadResult, Replica } from "./options.js";
-import type { Sibling } from "./sibling.js";
 
 interface Encoded {
   readonly bytes: Uint8Array;

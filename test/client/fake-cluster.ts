@@ -189,5 +189,5 @@ export const LONG_MS = 60_000;
 
 export const IMPATIENT: ClientWorld = {
   ...REAL_WORLD,
-  after: (delayMs, fn) => REAL_WORLD.after(delayMs > LONG_MS / 8 && delayMs < LONG_MS / 3 ? 10 : delayMs, fn),
+  after: (delayMs, fn) => REAL_WORLD.after(delayMs > LONG_MS / 8 && delayMs <= LONG_MS / 2 ? 10 : delayMs, fn),
 };

@@ -12,6 +12,7 @@ import { decodeValue, encodeValue, parseServerTiming } from "../../src/client/va
 import { contextUpTo, encodeContextToken } from "../../src/crdt/causal-context.js";
 import { partitionOf } from "../../src/ring/layout.js";
 import { tokenOf } from "../../src/util/hash.js";
+import { OVER_HTTP } from "./frame-gateway.js";
 
 test("values are the same after encoding and decoding", () => {
   const decoded = (value: unknown) => {
@@ -160,7 +161,7 @@ test("the ring finds the owners of a key by the replication of its bucket", () =
   assert.throws(() => new RingView(cluster, few, String), /no placement/);
 });
 
-test("docs/client.md has every limit with its default", () => {
+test("docs/client.md has every limit with its default", OVER_HTTP, () => {
   const text = readFileSync(new URL("../../../docs/client.md", import.meta.url), "utf8");
   const [, table = ""] = text.split("\n## Limits\n");
   const told = [...table.matchAll(/^\| (`[^|]*`) \| ([^|]*) \|/gm)].flatMap(([, names = "", values = ""]) => {
