@@ -1,0 +1,93 @@
+/** What the leader does next, decided from the state and from what the nodes report. */
+import type { Replication } from "../config/cluster.js";
+import type { NodeId } from "../ports.js";
+import type { Layout } from "../ring/layout.js";
+import type { Progress, Topology } from "../ring/topology.js";
+import type { StoreId } from "./raft-types.js";
+import type { ClusterState, Command } from "./state.js";
+
+export interface Report extends Progress {
+  readonly store: StoreId;
+}
+
+/** The latest report of each node that answers. */
+export type Reports = ReadonlyMap<NodeId, Report>;
+
+export interface Awaited {
+  readonly node: NodeId;
+  /** What follows the node's name in a sentence, such as "does not answer". */
+  readonly why: string;
+}
+
+/** The nodes whose stores the log keeps track of: the members of both layouts, and those who still hand rows over. */
+export function nodesOf(topology: Topology): NodeId[] {
+  const members = [...topology.old.members, ...(topology.new?.members ?? [])];
+  return [...new Set([...members.map(({ id }) => id), ...topology.leaving])].sort();
+}
+
+/** The command that the leader proposes; undefined: it waits. */
+export function nextCommand(state: ClusterState, reports: Reports): Command | undefined {
+  const { topology } = state;
+  // A new disk counts from its entry on. Otherwise the votes that were lost with the former one would be counted.
+  for (const node of nodesOf(topology)) {
+    const store = reports.get(node)?.store;
+    const isNew = store !== undefined && store !== topology.stores[node] && !state.barred.includes(store);
+    if (isNew) return { kind: "disk", store };
+  }
+  if (topology.phase === "stable") {
+    const node = topology.leaving.find((each) => presentReport(topology, reports, each)?.undropped === 0);
+    return node === undefined ? undefined : { kind: "left", node };
+  }
+  if (awaited(state, reports).length > 0) return undefined;
+  // Ballots that only old owners know must never win later. So the new ones begin above all of them.
+  const ballots = nodesOf(topology).map((node) => presentReport(topology, reports, node)?.highestBallotUs ?? 0);
+  return { kind: "next", aboveUs: topology.phase === "pause" ? Math.max(...ballots) : 0 };
+}
+
+/** The nodes that keep the change from going on. After a change: those that have not handed over all rows. */
+export function awaited({ topology }: ClusterState, reports: Reports): Awaited[] {
+  const { phase, old, new: next, leaving } = topology;
+  const reportOf = (node: NodeId) => presentReport(topology, reports, node);
+  const explained = (nodes: readonly NodeId[], why: (report: Report) => string) =>
+    nodes.map((node) => {
+      const report = reportOf(node);
+      if (report !== undefined) return { node, why: why(report) };
+      return { node, why: reports.has(node) ? "has not learnt of this phase yet" : "does not answer" };
+    });
+  if (next === undefined) return explained(leaving, ({ undropped }) => `has ${undropped} partitions to hand over`);
+  const isHere = (node: NodeId) => reportOf(node) !== undefined;
+  const nodes = new Set([...lacking(old, isHere), ...lacking(next, isHere)]);
+  if (phase === "copy") for (const { id } of next.members) if (reportOf(id)?.unreadyNew !== 0) nodes.add(id);
+  if (phase === "pause") for (const node of lacking(old, (each) => reportOf(each)?.unreadyOld === 0)) nodes.add(node);
+  const unready = (report: Report) => (phase === "copy" ? report.unreadyNew : report.unreadyOld);
+  return explained([...nodes].sort(), (report) => `has ${unready(report)} partitions to copy`);
+}
+
+/** A node's report, if it is of this step, and of the store that the log knows. */
+function presentReport({ step, stores }: Topology, reports: Reports, node: NodeId): Report | undefined {
+  const report = reports.get(node);
+  return report !== undefined && report.step >= step && report.store === stores[node] ? report : undefined;
+}
+
+/** The owners that do not count, of the partitions in which so few count that a majority could do without them. */
+function lacking({ members, placements, owners }: Layout, counts: (node: NodeId) => boolean): Set<NodeId> {
+  const absent = new Set(members.map(({ id }) => id).filter((node) => !counts(node)));
+  const found = new Set<NodeId>();
+  if (absent.size === 0) return found;
+  const datacenters = new Map(members.map(({ id, datacenter }) => [id, datacenter]));
+  for (const [placement, { replication }] of placements.entries()) {
+    for (const all of owners[placement] ?? []) {
+      for (const set of setsOf(all, replication, datacenters)) {
+        const missing = set.filter((node) => absent.has(node));
+        if (missing.length * 2 > set.length) for (const node of missing) found.add(node);
+      }
+    }
+  }
+  return found;
+}
+
+/** The sets of owners in which levels are counted: all, and those of each datacenter. */
+function setsOf(all: readonly NodeId[], replication: Replication, datacenters: ReadonlyMap<NodeId, string>) {
+  if (typeof replication === "number") return [all];
+  return [all, ...Object.keys(replication).map((name) => all.filter((node) => datacenters.get(node) === name))];
+}
