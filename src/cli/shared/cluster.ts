@@ -9,7 +9,6 @@ import { relative } from "node:path";
 import type { AxiosResponse, AxiosStatic } from "axios";
 import { type ConfigMistake, loadClusterFile, mistakeLine, parseClusterFile } from "../../cluster-file/cluster-file.js";
 import type { ClusterConfig, NodeConfig } from "../../config/cluster.js";
-import { neededFor } from "../../http/access-rules.js";
 import { authority, isLocalUrl } from "../../util/network.js";
 import { TIMER_MS_MAX } from "../../util/text.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "./exit.js";
@@ -117,9 +116,12 @@ export class Cluster {
     return this.sendOnce(axios, url, question);
   }
 
-  private sendOnce(axios: AxiosStatic, url: string, question: ClusterRequest): Promise<AxiosResponse<Buffer>> {
+  private async sendOnce(axios: AxiosStatic, url: string, question: ClusterRequest): Promise<AxiosResponse<Buffer>> {
+    const adminUrl = adminUrls().get(url);
+    // The routes take time to load, and most nodes have no port of their own for administration.
+    const rules = adminUrl === undefined ? undefined : await import("../../http/access-rules.js");
     return axios.request<Buffer>({
-      baseURL: neededFor(question.method, question.path)?.role === "admin" ? (adminUrls().get(url) ?? url) : url,
+      baseURL: rules?.neededFor(question.method, question.path)?.role === "admin" ? (adminUrl as string) : url,
       url: question.path,
       method: question.method,
       params: question.query,
