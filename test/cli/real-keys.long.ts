@@ -91,7 +91,7 @@ function locked(name: string, script: string, ...options: string[]) {
 
 /** A holder whose script has started another program, which stands for its work. */
 async function holder(name: string, ...options: string[]) {
-  const running = locked(name, "sh -c 'echo $MURMUR_FENCE; exec sleep 600'; echo never", ...options);
+  const running = locked(name, "sh -c 'echo $MURMUR_FENCE; exec sleep 100'; echo never", ...options);
   const [fence] = await once(running.process.stdout as Readable, "data");
   // `ended` waits for the end of stdout, so for every process that the script has started.
   return { ...running, fence: Number(fence) };
@@ -126,7 +126,11 @@ test("a lost lock stops the command", async () => {
 });
 
 test("after kill -9 the command ends too, and a later try gets the lock", async () => {
-  const killed = await holder("killed", "--ttl", "2s");
+  const killed = await holder("killed", "--ttl", "3s");
+  // After a renewal the holder has certainly finished starting its command.
+  const version = async () => JSON.parse((await run("get locks killed --json")).stdout).context;
+  const first = await version();
+  await until(version, (present) => present !== first);
   killed.process.kill("SIGKILL");
   assert.doesNotMatch((await killed.ended).stdout, /never/);
   const again = () => murmur(["lock", "locks", "killed", "--config", cluster.file, "--", "true"]);

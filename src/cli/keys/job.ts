@@ -3,6 +3,7 @@
  * started: a shell script that is stopped alone leaves its present step running. Windows has no such groups.
  */
 import { type ChildProcess, spawn } from "node:child_process";
+import type { Writable } from "node:stream";
 import { invocation } from "../shared/invocation.js";
 import { sayFailure, shown } from "../shared/terminal.js";
 
@@ -11,10 +12,11 @@ const HAS_GROUPS = process.platform !== "win32";
 const [NOT_FOUND, CANNOT_RUN] = [127, 126];
 
 /**
- * After `kill -9` of `murmur lock`, nobody renews the lock, and the command must not go on. So a shell waits for a line
- * from this process. If its input ends without one, it stops the group `$1`, and kills it after `$2` seconds.
+ * After `kill -9` of `murmur lock`, nobody renews the lock, and the command must not go on. So a shell reads the group from
+ * this process, and waits for a second line. If its input ends without one, it stops the group, and kills it after `$1`
+ * seconds.
  */
-const WATCHDOG = 'read -r line || { kill -s TERM -- "-$1" && sleep "$2" && kill -s KILL -- "-$1"; }';
+const WATCHDOG = 'read -r id && ! read -r _ && kill -s TERM -- "-$id" && sleep "$1" && kill -s KILL -- "-$id"';
 
 export class Job {
   /** Its exit code, or the signal that has ended it. */
@@ -29,8 +31,12 @@ export class Job {
     more: Readonly<Record<string, string>>,
     private readonly graceMs: number,
   ) {
+    // The watchdog comes first, because starting a process takes long enough for a kill in between.
+    const watchdog = HAS_GROUPS ? startWatchdog(graceMs) : undefined;
     this.child = spawn(file, words, { stdio: "inherit", detached: HAS_GROUPS, env: { ...invocation().env, ...more } });
-    const dismiss = this.watch();
+    if (this.child.pid !== undefined) watchdog?.write(`${this.child.pid}\n`);
+    // Ctrl-Z would pause the renewals, but not the command.
+    process.on("SIGTSTP", ignore);
     this.ended = new Promise<number | NodeJS.Signals>((resolve) => {
       this.child.once("exit", (code, signal) => resolve(signal ?? (code as number)));
       this.child.once("error", ({ code }: NodeJS.ErrnoException) => {
@@ -41,7 +47,8 @@ export class Job {
       if (this.killing !== undefined) this.send("SIGKILL");
       clearTimeout(this.killing);
       this.hasEnded = true;
-      dismiss();
+      process.off("SIGTSTP", ignore);
+      watchdog?.end(this.child.pid === undefined ? "" : "\n");
     });
   }
 
@@ -61,23 +68,13 @@ export class Job {
     this.send("SIGTERM");
     this.killing ??= setTimeout(() => this.send("SIGKILL"), this.graceMs);
   }
-
-  /** Guards against the command going on without this process. Returns a function that ends the guard. */
-  private watch(): () => void {
-    const { pid } = this.child;
-    if (!HAS_GROUPS || pid === undefined) return () => {};
-    const seconds = String(Math.floor(this.graceMs / 1000));
-    const words = ["-c", WATCHDOG, "murmur-lock", String(pid), seconds];
-    const watchdog = spawn("/bin/sh", words, { stdio: ["pipe", "ignore", "ignore"], detached: true });
-    // Some containers have no shell. The command runs all the same.
-    watchdog.on("error", () => {});
-    watchdog.stdin?.on("error", () => {});
-    // Ctrl-Z would pause the renewals, but not the command.
-    const ignore = () => {};
-    process.on("SIGTSTP", ignore);
-    return () => {
-      process.off("SIGTSTP", ignore);
-      watchdog.stdin?.end("\n");
-    };
-  }
 }
+
+/** Returns its input. Some containers have no shell: the command runs there all the same. */
+function startWatchdog(graceMs: number): Writable {
+  const words = ["-c", WATCHDOG, "murmur-lock", String(Math.floor(graceMs / 1000))];
+  const watchdog = spawn("/bin/sh", words, { stdio: ["pipe", "ignore", "ignore"], detached: true });
+  return watchdog.on("error", ignore).stdin.on("error", ignore);
+}
+
+function ignore(): void {}
