@@ -6,7 +6,6 @@
  * decided together. That is no leader: when the owner is down, another one does the same.
  */
 
-import type { NodeId } from "../ports.js";
 import type { Propose, ProposeReply } from "../rpc/agreement-messages.js";
 import { bytesToMapKey } from "../util/bytes.js";
 import type { Waiting } from "./agreed-change.js";
@@ -23,7 +22,6 @@ const PROMISED_BYTES_MAX = 16 * 1024 * 1024;
 const PROMISED_MS_MAX = 30_000;
 
 export interface AgreedCellsParts extends ProposalParts {
-  readonly ownersOf: (row: Uint8Array) => readonly NodeId[];
   /** Runs a step later in this turn; see turn.ts. */
   readonly later: (step: () => void) => void;
 }
@@ -88,7 +86,7 @@ export class AgreedCells {
       if (untilMs <= nowMs) reply(notMade("timeout", "earlier changes of this key took too long"));
     }
     if (together.length === 0) return;
-    const step: ProposedStep = new ProposedStep(this.parts, row, together, this.parts.ownersOf(row), (promised) => {
+    const step: ProposedStep = new ProposedStep(this.parts, row, together, (promised) => {
       this.running.delete(step);
       if (promised !== undefined) this.keep(name, promised);
       // Later, so that many steps do not become a deep stack.

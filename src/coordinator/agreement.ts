@@ -23,6 +23,7 @@ import type { Refused } from "../rpc/messages.js";
 import { RequestTime } from "../util/request-time.js";
 import type { AgreedCells } from "./agreed-cells.js";
 import {
+  type Again,
   type CoordinatorParts,
   type Failure,
   type FailureKind,
@@ -30,25 +31,20 @@ import {
   hereOf,
   LOST,
   locate,
+  type Place,
   type ReadOutcome,
   type ReadRequest,
   refusalOf,
   type WriteOutcome,
   type WriteRequest,
 } from "./coordinator.js";
-import { latestOf, reasonOf } from "./proposer.js";
-import { type Owner, type Plan, planFor, quorumOf } from "./quorum.js";
+import { acceptorsOf, latestOf, reasonOf } from "./proposer.js";
+import { type NoPlan, type Owner, type Plan, planFor, quorumOf } from "./quorum.js";
 import { QuorumRequest, ReplicaCalls } from "./quorum-request.js";
 
 /** Whether the changes of a bucket are agreed on. */
 export function isAgreed(parts: Pick<CoordinatorParts, "latticeOf">, bucket: string): boolean {
   return parts.latticeOf(bucket).tag === agreed.tag;
-}
-
-/** The row of a cell, and its owners in preference order. */
-interface Place {
-  readonly row: Uint8Array;
-  readonly owners: readonly Owner[];
 }
 
 /** Brings a cell to a decided state, if it has one that is only accepted. */
@@ -58,8 +54,9 @@ export function settle(cells: AgreedCells, row: Uint8Array, timeoutMs: number): 
 
 /** Where a cell lies. Owners that are not connected, or run an earlier release, count as down. */
 export function placeIn(parts: CoordinatorParts, address: Parameters<typeof locate>[1]): Place {
-  const { row, owners } = locate(parts, address);
-  return { row, owners: owners.map((owner) => ({ ...owner, alive: owner.alive && parts.canAgree(owner.node) })) };
+  const { row, owners, alsoHeldBy } = locate(parts, address);
+  const ifAble = (owner: Owner) => ({ ...owner, alive: owner.alive && parts.canAgree(owner.node) });
+  return { row, owners: owners.map(ifAble), alsoHeldBy: alsoHeldBy?.map(ifAble) };
 }
 
 const READING: AgreedRequest = {
@@ -70,14 +67,27 @@ const READING: AgreedRequest = {
   id: undefined,
 };
 
+type AgreedReadRequest = Omit<ReadRequest, "readRepair">;
+
 /** A linearizable read. The plan needs at least a majority of all owners. */
+export function readAgreed(
+  parts: CoordinatorParts,
+  request: AgreedReadRequest,
+  place: Place,
+  plan: Plan | NoPlan,
+  done: (outcome: ReadOutcome) => void,
+): void {
+  if (plan.ok) new AgreedRead(parts, request, place, plan, done).begin();
+  else done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
+}
+
 export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
   private readonly answers: AgreementAnswer[] = [];
   private readonly reasons = new Map<NodeId, string>();
 
   constructor(
     parts: CoordinatorParts,
-    request: Pick<ReadRequest, "level" | "deadlineMs" | "hedge">,
+    protected override readonly request: AgreedReadRequest,
     private readonly place: Place,
     plan: Plan,
     done: (outcome: ReadOutcome) => void,
@@ -101,12 +111,22 @@ export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
     return this.answers.length;
   }
 
+  /** With more owners than before, a level such as TWO may be no majority any more. */
+  protected beginAgain(again: Again): void {
+    const { parts, request } = this;
+    const place = placeIn(parts, request);
+    const asked = planFor(request.level, place.owners, hereOf(parts));
+    const plan =
+      asked.required < quorumOf(place.owners.length) ? planFor("QUORUM", place.owners, hereOf(parts)) : asked;
+    readAgreed(parts, { ...request, ...again }, place, plan, this.done);
+  }
+
   protected override reasonOf(node: NodeId): string {
     return this.reasons.get(node) as string;
   }
 
   protected answer(): void {
-    const { current, isDecided } = latestOf(this.answers, quorumOf(this.place.owners.length));
+    const { current, isDecided } = latestOf(this.answers, acceptorsOf(this.parts.ring, this.place.row));
     if (isDecided) return this.answerWith(current);
     this.parts.meter.count("murmur_agreement_reads_settled_total");
     const order = {
@@ -264,7 +284,7 @@ export function writeAgreed(
   const place = placeIn(parts, request);
   const old = locate(parts, request).owners.filter(({ node, alive }) => alive && parts.isBeforeAgreement(node));
   if (old.length > 0) return refuse(failureBeforeSending("unavailable", level, textOfOld(old)));
-  const plan = planFor("QUORUM", place.owners, hereOf(parts));
+  const plan = planFor("QUORUM", place.owners, hereOf(parts), place.alsoHeldBy);
   const badLevel = levelRefusal(parts, request, place.owners);
   if (badLevel !== undefined) return refuse(failureBeforeSending("bad-level", level, badLevel));
   if (!plan.ok) return refuse(failureBeforeSending(plan.kind, level, plan.detail, plan));

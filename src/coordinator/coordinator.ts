@@ -18,6 +18,7 @@ import type { HybridClock } from "../replica/hybrid-clock.js";
 import type { LostData } from "../replica/lost-data.js";
 import type { Owners } from "../replica/readiness.js";
 import { encodeRow, orderedToken, partitionOfRow, placementOfRow } from "../replica/rows.js";
+import type { Topology } from "../ring/topology.js";
 import type { Condition } from "../rpc/agreement-messages.js";
 import type { Call } from "../rpc/rpc.js";
 import { NO_BYTES } from "../util/bytes.js";
@@ -30,6 +31,10 @@ import type { Latencies } from "./replica-latency.js";
 
 /** The owners of each partition, and the placement of each bucket; see ring/ring.ts. */
 interface Ring extends Owners {
+  readonly step: number;
+  readonly topology: Pick<Topology, "aboveUs">;
+  /** The sets of owners that must hold a write; the first is the one that reads ask. */
+  heldOf(placement: number, partition: number): readonly (readonly NodeId[])[];
   placementOf(bucket: string): number;
   /** Nodes that can keep hints for an owner that is down, the next on the ring first. */
   hintCandidates(placement: number, partition: number): Iterable<NodeId>;
@@ -40,6 +45,8 @@ export interface CoordinatorParts {
   readonly clock: Clock;
   /** Sends a request to a replica. */
   readonly call: Call;
+  /** The step of the topology at which a node has last replied. */
+  readonly stepOf: (node: NodeId) => number;
   readonly meter: Meter;
   readonly limits: Limits;
   readonly hybridClock: HybridClock;
@@ -73,28 +80,39 @@ export interface CoordinatorParts {
   readonly later: (step: () => void) => void;
 }
 
+/** A row or a position, and its owners in preference order. */
+export interface Place {
+  readonly row: Uint8Array;
+  /** Those whom reads ask. */
+  readonly owners: readonly Owner[];
+  /** While the row moves: its owners in the other layout, where a write must meet its level too. */
+  readonly alsoHeldBy: readonly Owner[] | undefined;
+}
+
 /** The row of a key or cell, and its owners in preference order. The key is hashed here, once for each request. */
 export function locate(
   parts: CoordinatorParts,
   { bucket, key, sort = NO_BYTES }: Pick<ReadRequest, "bucket" | "key" | "sort">,
-): { row: Uint8Array; owners: Owner[] } {
+): Place {
   const { ring } = parts;
   const placement = ring.placementOf(bucket);
   const row = encodeRow({ placement, token: orderedToken(tokenOf(key)), bucket, key, sort });
-  return { row, owners: ownersAt(parts, row) };
+  return placeOf(parts, row);
 }
 
-/** The owners of a row, or of a position, in preference order. */
-export function ownersAt(parts: CoordinatorParts, row: Uint8Array): Owner[] {
+/** The owners of a row, or of a position. */
+export function placeOf(parts: CoordinatorParts, row: Uint8Array): Place {
   const { ring } = parts;
   const nowMs = parts.clock.nowMs();
   const canHedge = parts.budget.canSpend;
-  return ring.ownersOf(placementOfRow(row), partitionOfRow(row, ring.partitions)).map((node) => ({
+  const ownerOf = (node: NodeId) => ({
     node,
     datacenter: ring.datacenterOf(node),
     alive: parts.isAlive(node),
     avoided: node !== parts.self && parts.latencies.isAvoided(node, nowMs, canHedge),
-  }));
+  });
+  const [asked = [], other] = ring.heldOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
+  return { row, owners: asked.map(ownerOf), alsoHeldBy: other?.map(ownerOf) };
 }
 
 /** This node and its datacenter, for `planFor`. */
@@ -142,7 +160,12 @@ export interface ReadRequest {
   readonly hedge: Hedge;
   /** False: take the first answers that the level needs, and repair nothing. */
   readonly readRepair: boolean;
+  /** How often it has waited to begin again; see restarts.ts. */
+  readonly restarts?: number;
 }
+
+/** What differs when a read begins again. */
+export type Again = Pick<ReadRequest, "deadlineMs" | "restarts">;
 
 /** The merged state that a read has found. */
 export interface Found {

@@ -32,12 +32,13 @@ import { each } from "../util/each.js";
 import { RequestTime } from "../util/request-time.js";
 import { batch, type TogetherParts, together } from "./batch.js";
 import {
+  type Again,
   type CoordinatorParts,
   type Failed,
   type Failure,
   failureBeforeSending,
   hereOf,
-  ownersAt,
+  placeOf,
   type ReadOutcome,
   refusalOf,
 } from "./coordinator.js";
@@ -84,14 +85,19 @@ type ScanOutcome = Scanned | Failed;
  */
 function scan(parts: CoordinatorParts, request: ScanRequest, done: (outcome: ScanOutcome) => void): void {
   const { bucket, keysMax, position } = request;
-  const plan = planFor(request.level, ownersAt(parts, position), hereOf(parts));
+  const plan = planFor(request.level, placeOf(parts, position).owners, hereOf(parts));
   if (plan.ok)
     new ScanPath(parts, request, plan, { kind: "scan", bucket, keysMax, positions: [position] }, done).begin();
   else done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
 }
 
 class ScanPath extends QuorumRequest<"scan", Scanned> {
+  declare protected readonly request: ScanRequest;
   private readonly pages = new Map<NodeId, ScanPage>();
+
+  protected beginAgain(again: Again): void {
+    scan(this.parts, { ...this.request, ...again }, this.done);
+  }
 
   protected onReply(node: NodeId, reply: ScanReply | Refused): void {
     const page = reply.kind === "scan-reply" ? reply.pages[0] : undefined;

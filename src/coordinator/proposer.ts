@@ -10,6 +10,9 @@
  * With each state, the owners promise the ballot of the proposer's next change too. So that change begins with `accept`,
  * and takes one round trip.
  *
+ * While the cell moves, the owners of one layout promise, and a majority in each of the two must accept. A ballot belongs
+ * to one step of the topology: in the next one the proposer begins again.
+ *
  * Two rules are easily broken:
  * - "Nothing changes" is answered only if the current state is decided, and no state of these requests is on its way.
  *   Otherwise a later reader could find another answer, with no write in between. So the current state is confirmed first.
@@ -23,15 +26,36 @@ import { compareStamps, type Stamp } from "../crdt/stamp.js";
 import type { Cancel, Clock, Meter, NodeId, Random } from "../ports.js";
 import type { EntryAges } from "../replica/entry-age.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
+import { partitionOfRow, placementOfRow } from "../replica/rows.js";
 import type { AgreementAnswer, AgreementReply, AgreementStatus, ProposeReply } from "../rpc/agreement-messages.js";
 import type { Refused } from "../rpc/messages.js";
 import type { Call } from "../rpc/rpc.js";
 import { timeLeftMs } from "../util/request-time.js";
 import { fraction } from "../util/seeded-random.js";
 import { type Answer, confirmed, judgeAll, type Step, type Waiting } from "./agreed-change.js";
+import type { CoordinatorParts } from "./coordinator.js";
 import { quorumOf } from "./quorum.js";
 
-export interface ProposalParts {
+type Ring = Pick<CoordinatorParts["ring"], "step" | "topology" | "partitions" | "heldOf">;
+
+/** Who decides the changes of a cell in one step of the topology. */
+export interface Acceptors {
+  readonly step: number;
+  /** A majority of these promises. */
+  readonly asked: readonly NodeId[];
+  /** A majority of each of these sets accepts. */
+  readonly held: readonly (readonly NodeId[])[];
+  /** New ballots are above this. */
+  readonly aboveUs: number;
+}
+
+export function acceptorsOf(ring: Ring, row: Uint8Array): Acceptors {
+  const held = ring.heldOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
+  return { step: ring.step, asked: held[0] ?? [], held, aboveUs: ring.topology.aboveUs };
+}
+
+export interface ProposalParts extends Pick<CoordinatorParts, "stepOf"> {
+  readonly ring: Ring;
   readonly call: Call;
   readonly clock: Clock;
   readonly random: Random;
@@ -46,6 +70,8 @@ export interface ProposalParts {
 /** What a proposer knows after a change, for its next one: the owners have promised this ballot. */
 export interface Promised {
   readonly ballot: Stamp;
+  /** The step of the topology in which they promised it. */
+  readonly step: number;
   /**
    * The decided state, encoded. It is only a base for a change: whether it is still current shows when the next one is
    * accepted.
@@ -58,7 +84,7 @@ const NO_STAMP: Stamp = { timeUs: 0, actor: 0n };
 const PAUSE_MS = 4;
 
 export class ProposedStep {
-  private readonly majority: number;
+  private acceptors: Acceptors;
   private readonly timers = new Set<Cancel>();
   /** Those without an answer, the lowest version first. */
   private waiting: readonly Waiting[];
@@ -76,18 +102,17 @@ export class ProposedStep {
     private readonly parts: ProposalParts,
     private readonly row: Uint8Array,
     together: readonly Waiting[],
-    private readonly owners: readonly NodeId[],
     /** All have their answers. */
     private readonly onEnd: (promised: Promised | undefined) => void,
   ) {
     this.waiting = [...together].sort((a, b) => compareStamps(a.request.version, b.request.version));
-    this.majority = quorumOf(owners.length);
+    this.acceptors = acceptorsOf(parts.ring, row);
     this.watchDeadlines();
   }
 
   /** `promised`: from the last step of this cell. */
   begin(promised: Promised | undefined): void {
-    if (promised === undefined || this.isSent) return this.tryAgain();
+    if (promised?.step !== this.acceptors.step || this.isSent) return this.tryAgain();
     const { ballot } = promised;
     const known = agreed.decode(promised.state);
     const { state, answers } = judgeAll(known, this.waiting, this.momentOf(ballot));
@@ -100,10 +125,7 @@ export class ProposedStep {
    * promise is kept for the next change.
    */
   private look(promised: Promised): void {
-    const found: AgreementAnswer[] = [];
-    this.askToPrepare(undefined, (answer) => {
-      found.push(answer);
-      if (found.length !== this.majority) return;
+    this.askToPrepare(undefined, (found) => {
       const { current, isDecided } = this.latestIn(found);
       const { state, answers } = judgeAll(current, this.waiting, this.momentOf(promised.ballot));
       if (state !== current || !isDecided) this.tryAgain();
@@ -119,29 +141,31 @@ export class ProposedStep {
 
   private tryAgain(): void {
     const { hybridClock } = this.parts;
-    const aboveUs = Math.max(this.above.timeUs, this.waiting.at(-1)?.request.version.timeUs ?? 0);
+    this.acceptors = acceptorsOf(this.parts.ring, this.row);
+    const aboveUs = Math.max(
+      this.acceptors.aboveUs,
+      this.above.timeUs,
+      this.waiting.at(-1)?.request.version.timeUs ?? 0,
+    );
     this.round++;
     this.tries++;
+    const { step } = this.acceptors;
     hybridClock.tick(aboveUs, (ballot) => {
-      if (this.isOver) return;
+      if (this.isOver || step !== this.acceptors.step) return;
       if (ballot === undefined) this.fail("this node cannot stamp, because its disk is full or has failed");
       else this.prepare(ballot);
     });
   }
 
   private prepare(ballot: Stamp): void {
-    const answers: AgreementAnswer[] = [];
-    this.askToPrepare(ballot, (answer) => {
-      answers.push(answer);
-      if (answers.length === this.majority) this.decide(ballot, answers);
-    });
+    this.askToPrepare(ballot, (found) => this.decide(ballot, found));
   }
 
-  private askToPrepare(ballot: Stamp | undefined, onOk: (answer: AgreementAnswer) => void): void {
+  private askToPrepare(ballot: Stamp | undefined, onAgreed: OnAgreed): void {
     const { row } = this;
     const ask = (node: NodeId, onReply: OnReply) =>
       this.parts.call(node, { kind: "prepare", rows: [{ row, ballot }] }, this.remainingMs, onReply);
-    this.askAll(ask, onOk);
+    this.askAll([this.acceptors.asked], ask, onAgreed);
   }
 
   /** A majority has promised the ballot, and told what it has. */
@@ -157,7 +181,7 @@ export class ProposedStep {
 
   /** If no owner knows yet that the state is decided, its proposer may be gone, and the owners hear it from this one. */
   private latestIn(found: readonly AgreementAnswer[]): Latest {
-    const latest = latestOf(found, this.majority);
+    const latest = latestOf(found, this.acceptors);
     const { current, isDecided, isKnown } = latest;
     if (current !== undefined && isDecided && !isKnown) this.spread(agreed.encode(current));
     return latest;
@@ -172,14 +196,12 @@ export class ProposedStep {
       const ask = (node: NodeId, onReply: OnReply) =>
         this.parts.call(node, { kind: "accept", proposals: [{ row, state, next: ballot }] }, this.remainingMs, onReply);
       const onOutbidByAll = this.noteSent(next, answers);
-      let accepted = 0;
-      const onOk = () => {
-        accepted++;
-        if (accepted !== this.majority) return;
+      const { held, step } = this.acceptors;
+      const onAccepted = () => {
         this.spread(state);
-        this.finish(answers, ballot === undefined ? undefined : { ballot, state });
+        this.finish(answers, ballot === undefined ? undefined : { ballot, step, state });
       };
-      this.askAll(ask, onOk, onOutbidByAll);
+      this.askAll(held, ask, onAccepted, onOutbidByAll);
     });
   }
 
@@ -201,41 +223,56 @@ export class ProposedStep {
   private spread(state: Uint8Array): void {
     const { call, entryAges, limits } = this.parts;
     const entries = [{ row: this.row, state, createdAtUs: entryAges.nowUs() }];
-    for (const node of this.owners) {
+    for (const node of allOf(this.acceptors.held)) {
       call(node, { kind: "merge", cause: "read-repair", entries }, limits.requestDeadlineMs, () => {});
     }
   }
 
   /**
-   * Asks all owners, and begins again under a higher ballot when no majority can be reached any more, or is late.
+   * Asks all owners, and begins again under a higher ballot when a set can have no majority any more, or is late.
    * `onOutbidByAll`: none of them has done anything, nor will.
    */
   private askAll(
+    sets: Acceptors["held"],
     ask: (node: NodeId, onReply: OnReply) => void,
-    onOk: (answer: AgreementAnswer) => void,
+    onAgreed: OnAgreed,
     onOutbidByAll: () => void = () => {},
   ): void {
+    const { ring, stepOf, canAgree } = this.parts;
+    const { step } = this.acceptors;
+    if (ring.step !== step) {
+      onOutbidByAll();
+      return this.tryAgain();
+    }
     this.round++;
     const { round } = this;
-    const asked = this.owners.filter((node) => this.parts.canAgree(node));
-    let [refused, outbid] = [this.owners.length - asked.length, 0];
-    if (asked.length < this.majority) {
-      for (const node of this.owners) if (!asked.includes(node)) this.reasons.set(node, "is not connected");
+    const owners = allOf(sets);
+    const asked = owners.filter((node) => canAgree(node));
+    const possible = new Set(asked);
+    const agreeing = new Map<NodeId, AgreementAnswer>();
+    let [outbid, isOutOfStep] = [0, false];
+    if (!areMajorities(sets, possible)) {
+      for (const node of owners) if (!possible.has(node)) this.reasons.set(node, "is not connected");
       return this.isSent ? this.pause() : this.fail();
     }
     for (const node of asked) {
       ask(node, (reply) => {
         if (round !== this.round || this.isOver) return;
         const answer = reply?.kind === "agreement-reply" ? reply.answers[0] : undefined;
-        if (answer?.status === "ok") return onOk(answer);
-        refused++;
+        if (answer?.status === "ok") {
+          if (areMajorities(sets, agreeing)) return;
+          agreeing.set(node, answer);
+          return areMajorities(sets, agreeing) ? onAgreed([...agreeing.values()]) : undefined;
+        }
+        possible.delete(node);
+        isOutOfStep ||= reply !== undefined && stepOf(node) !== step;
         if (answer?.status === "behind") {
           outbid++;
           this.learn(answer.above);
         } else this.reasons.set(node, reasonOf(answer, reply));
-        if (outbid === this.owners.length) onOutbidByAll();
-        if (refused <= this.owners.length - this.majority) return;
-        if (outbid === 0 && !this.isSent) this.fail();
+        if (outbid === owners.length) onOutbidByAll();
+        if (areMajorities(sets, possible)) return;
+        if (outbid === 0 && !this.isSent && !isOutOfStep) this.fail();
         else this.pause();
       });
     }
@@ -327,6 +364,17 @@ function isMade({ request }: Waiting, answer: Answer | undefined): boolean {
   return request.op !== undefined && answer?.status === "done" && compareStamps(answer.version, request.version) === 0;
 }
 
+function allOf(sets: Acceptors["held"]): readonly NodeId[] {
+  return sets.length === 1 ? (sets[0] as readonly NodeId[]) : [...new Set(sets.flat())];
+}
+
+function areMajorities(sets: Acceptors["held"], nodes: { has(node: NodeId): boolean }): boolean {
+  return sets.every((set) => set.filter((node) => nodes.has(node)).length >= quorumOf(set.length));
+}
+
+/** A majority of each set has given these answers. */
+type OnAgreed = (answers: readonly AgreementAnswer[]) => void;
+
 type OnReply = (reply: AgreementReply | Refused | undefined) => void;
 
 /** Why an owner has not taken part, for people. */
@@ -356,7 +404,7 @@ export interface Latest {
   readonly isKnown: boolean;
 }
 
-export function latestOf(answers: readonly AgreementAnswer[], majority: number): Latest {
+export function latestOf(answers: readonly AgreementAnswer[], { asked, held, aboveUs }: Acceptors): Latest {
   let current: Agreed | undefined;
   let [isKnown, owners] = [true, 0];
   for (const answer of answers) {
@@ -366,5 +414,8 @@ export function latestOf(answers: readonly AgreementAnswer[], majority: number):
     if (order > 0) [current, isKnown, owners] = [state, answer.isDecided, 1];
     else if (order === 0) [isKnown, owners] = [isKnown || answer.isDecided, owners + 1];
   }
-  return { current, isDecided: isKnown || owners >= majority, isKnown };
+  // A state from before the last move may have been copied to these owners, and not accepted by them.
+  const isTheirs = held.length === 1 && (current?.stamp.timeUs ?? 0) > aboveUs;
+  const majority = quorumOf(asked.length);
+  return { current, isDecided: isKnown || (isTheirs && owners >= majority), isKnown };
 }

@@ -12,8 +12,9 @@ import { isOverload, type KeepHint, type OnReply, type Reply, type Request, type
 import type { Call, Recall } from "../rpc/rpc.js";
 import { assert } from "../util/assert.js";
 import { RequestTime } from "../util/request-time.js";
-import type { CoordinatorParts, Failed, FailureKind, ReadRequest, ReplicaCall } from "./coordinator.js";
+import type { Again, CoordinatorParts, Failed, FailureKind, ReadRequest, ReplicaCall } from "./coordinator.js";
 import type { Group, Owner, Plan } from "./quorum.js";
+import { Restarts } from "./restarts.js";
 
 /**
  * A question to the owners that a plan names: ask, count, answer or fail.
@@ -23,6 +24,7 @@ import type { Group, Owner, Plan } from "./quorum.js";
  */
 export abstract class QuorumRequest<Kind extends Request["kind"], Answer> {
   protected readonly calls: ReplicaCalls;
+  protected readonly restarts: Restarts;
   private readonly hedges: Hedges;
   private readonly failed = new Set<NodeId>();
   /** The failed owners that were overloaded. */
@@ -33,12 +35,13 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Answer> {
   /** `done` is called exactly once. */
   constructor(
     protected readonly parts: CoordinatorParts,
-    protected readonly request: Pick<ReadRequest, "level" | "deadlineMs" | "hedge">,
+    protected readonly request: Pick<ReadRequest, "level" | "deadlineMs" | "hedge" | "restarts">,
     protected readonly plan: Plan,
     private readonly question: RequestOf<Kind>,
     protected readonly done: (outcome: Answer | Failed) => void,
   ) {
     this.calls = new ReplicaCalls(parts, request.deadlineMs, () => this.fail("timeout"));
+    this.restarts = new Restarts(parts, this.calls, (count) => this.onRestart(count), request.restarts);
     this.hedges = new Hedges(parts, this.calls, request.hedge, {
       spareFor: (late) => this.spareFor(late),
       askSpare: (spare) => this.askSpare(spare),
@@ -59,16 +62,20 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Answer> {
   /** Calls `done`: there are enough answers. */
   protected abstract answer(): void;
 
+  /** Plans the same request anew, which then calls `done` in place of this one. */
+  protected abstract beginAgain(again: Again): void;
+
   protected isEnough(): boolean {
     return this.received() >= this.plan.required;
   }
 
   protected decide(): void {
     if (this.calls.isFinished) return;
-    if (this.isEnough()) {
+    if (this.restarts.isOutdated) this.restarts.now();
+    else if (this.isEnough()) {
       this.finish(true);
       this.answer();
-    } else if (!this.canSucceed) this.fail(this.busy.size > 0 ? "overloaded" : "failed");
+    } else if (!this.canSucceed && !this.restarts.isPending) this.fail(this.busy.size > 0 ? "overloaded" : "failed");
   }
 
   /**
@@ -81,6 +88,7 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Answer> {
     if (isBusy) this.busy.add(node);
     if (reply.kind === "refused" && reply.reason === "recalled") this.hedges.onCancelled();
     if (this.calls.isFinished) return;
+    this.restarts.onUncounted(node);
     const spare = this.spareFor(node);
     if (spare === undefined) return;
     this.isSpent ||= isBusy && !this.parts.budget.spend();
@@ -123,6 +131,11 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Answer> {
       );
       return usable.length >= needed;
     });
+  }
+
+  private onRestart(restarts: number): void {
+    this.finish(false);
+    this.beginAgain({ deadlineMs: this.calls.remainingMs, restarts });
   }
 
   private finish(isAnswered: boolean): void {

@@ -9,6 +9,9 @@
  *
  * Reads and writes meet (R+W>N) because both count owners of the same groups, and only owners (Gifford 1979; Dynamo 4.5).
  * `ReadTally` and `WriteTally` then count the answers.
+ *
+ * While a partition moves, it has owners in two layouts. One of them is asked, and what is written or answered must meet
+ * the level in both. So a later read meets it, whichever layout it asks.
  */
 
 import type { Level } from "../config/limits.js";
@@ -34,7 +37,9 @@ export interface Group {
 export interface Plan {
   readonly ok: true;
   readonly groups: readonly Group[];
-  /** Answers needed, in all groups together. */
+  /** More groups that must hold what is written or answered: those of the other layout, while the partition moves. */
+  readonly alsoHeld: readonly Group[];
+  /** Answers needed, in all of `groups` together. */
   readonly required: number;
   /** Owners in these groups that seem alive. */
   readonly alive: number;
@@ -74,14 +79,40 @@ export function readLevelBefore(level: Level, ownersCount: number): Level {
 }
 
 /** The owners that this level needs; `unavailable` if too few of them seem alive. */
-export function planFor(level: Level, owners: readonly Owner[], here: Here): Plan | NoPlan {
+export function planFor(
+  level: Level,
+  owners: readonly Owner[],
+  here: Here,
+  alsoHeldBy?: readonly Owner[],
+): Plan | NoPlan {
   const groups = groupsFor(level, owners, here);
   if (typeof groups === "string") return { ok: false, kind: "bad-level", detail: groups, required: 0, alive: 0 };
+  const plan = planOf(level, groups);
+  if (alsoHeldBy === undefined || !plan.ok) return plan;
+  const other = planOf(level, nearestGroups(level, alsoHeldBy, here));
+  if (other.ok) return { ...plan, alsoHeld: other.groups };
+  return { ...other, detail: `this key moves, and needs its old and its new owners: ${other.detail}` };
+}
+
+/**
+ * The groups of a level in the layout that is not asked. That one may have fewer owners than the level names, or none in
+ * this datacenter: then all of them hold the state, or any one.
+ */
+function nearestGroups(level: Level, owners: readonly Owner[], here: Here): Group[] {
+  const groups = groupsFor(level, owners, here);
+  if (typeof groups !== "string") return groups;
+  const isLocal = level === "LOCAL_ONE" || level === "LOCAL_QUORUM";
+  return [{ owners: ranked(owners, here), needed: isLocal ? 1 : owners.length }];
+}
+
+const NO_GROUPS: readonly Group[] = [];
+
+function planOf(level: Level, groups: readonly Group[]): Plan | NoPlan {
   const required = groups.reduce((sum, group) => sum + group.needed, 0);
   const alive = groups.reduce((sum, group) => sum + countAlive(group.owners), 0);
   const takesHints = level === "ANY";
   const short = groups.find((group) => countAlive(group.owners) < group.needed);
-  if (short === undefined || takesHints) return { ok: true, groups, required, alive, takesHints };
+  if (short === undefined || takesHints) return { ok: true, groups, alsoHeld: NO_GROUPS, required, alive, takesHints };
   const down = short.owners.filter((owner) => !owner.alive).map((owner) => owner.node);
   const where = groups.length > 1 ? ` in ${short.owners[0]?.datacenter}` : "";
   const detail = `${level} needs ${short.needed} of ${short.owners.length} owners${where}, ${countAlive(short.owners)} alive; down: ${down.join(", ")}`;
@@ -183,6 +214,7 @@ export class ReadTally<State = unknown> {
   constructor(
     private readonly lattice: Pick<Lattice<State>, "bottom" | "merge">,
     private readonly groups: readonly Group[],
+    private readonly alsoHeld = NO_GROUPS,
   ) {
     this.join = lattice.bottom;
   }
@@ -224,7 +256,17 @@ export class ReadTally<State = unknown> {
 
   /** Whether every group has the answers it needs, and as many ready owners that hold the merged state. */
   isEnough(): boolean {
-    return this.isAnswered() && this.groups.every((group) => this.countHolders(group) >= group.needed);
+    const isHeld = (group: Group) => this.countHolders(group) >= group.needed;
+    const isEmpty = this.join === this.lattice.bottom;
+    return this.isAnswered() && this.groups.every(isHeld) && (isEmpty || this.alsoHeld.every(isHeld));
+  }
+
+  /** The owners of the other layout that seem alive and lack the merged state, where too few are known to hold it. */
+  lacking(): NodeId[] {
+    if (this.join === this.lattice.bottom || !this.isAnswered()) return [];
+    return this.alsoHeld
+      .flatMap((group) => (this.countHolders(group) < group.needed ? group.owners : []))
+      .flatMap(({ node, alive }) => (alive && !this.holds(node) ? [node] : []));
   }
 
   /** Whether every group has the answers of ready owners it needs, equal or not. */
@@ -261,6 +303,7 @@ export class WriteTally {
   constructor(
     private readonly groups: readonly Group[],
     private readonly takesHints: boolean,
+    private readonly alsoHeld = NO_GROUPS,
   ) {}
 
   onAcknowledged(node: NodeId): void {
@@ -294,17 +337,21 @@ export class WriteTally {
 
   isEnough(): boolean {
     if (this.takesHints && this.isHinted) return true;
-    return this.groups.every((group) => this.count(group, this.acknowledged) >= group.needed);
+    return this.isInEach((group) => this.count(group, this.acknowledged) >= group.needed);
   }
 
   /** False once so many owners refused that the level cannot be met any more. */
   canBeEnough(): boolean {
     if (this.takesHints && this.hintsAwaited > 0) return true;
-    return this.groups.every((group) => group.owners.length - this.count(group, this.refused) >= group.needed);
+    return this.isInEach((group) => group.owners.length - this.count(group, this.refused) >= group.needed);
   }
 
   get received(): number {
     return countedAnswers(this.groups, (group) => this.count(group, this.acknowledged));
+  }
+
+  private isInEach(isMet: (group: Group) => boolean): boolean {
+    return this.groups.every(isMet) && this.alsoHeld.every(isMet);
   }
 
   private count(group: Group, nodes: ReadonlySet<NodeId>): number {

@@ -22,13 +22,14 @@ import type { Entry, RangePage, RangeReply, Refused, Span } from "../rpc/message
 import { bytesToMapKey, compareBytes, NO_BYTES } from "../util/bytes.js";
 import { RequestTime } from "../util/request-time.js";
 import {
+  type Again,
   type CoordinatorParts,
   type Failed,
   type Found,
   failureBeforeSending,
   hereOf,
   locate,
-  ownersAt,
+  placeOf,
   type ReplicaCall,
   refusalOf,
 } from "./coordinator.js";
@@ -68,7 +69,8 @@ function rangePage(
   request: RangePageRequest,
   done: (outcome: RangePageOutcome) => void,
 ): void {
-  const plan = planFor(request.level, ownersAt(parts, request.span.from), hereOf(parts));
+  const { owners, alsoHeldBy } = placeOf(parts, request.span.from);
+  const plan = planFor(request.level, owners, hereOf(parts), request.readRepair ? alsoHeldBy : undefined);
   if (plan.ok) new RangePagePath(parts, request, plan, done).begin();
   else done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
 }
@@ -90,7 +92,7 @@ class RangePagePath extends RepairingRead<"range", Row<unknown>, MergedPage> {
 
   constructor(
     parts: CoordinatorParts,
-    request: RangePageRequest,
+    protected override readonly request: RangePageRequest,
     plan: Plan,
     done: (outcome: RangePageOutcome) => void,
   ) {
@@ -148,6 +150,10 @@ class RangePagePath extends RepairingRead<"range", Row<unknown>, MergedPage> {
   protected answer(): void {
     const { oldestUs: createdAtUs } = this.answerAges;
     this.done({ ...this.report(), cells: this.tally.merged, createdAtUs, next: this.cut });
+  }
+
+  protected beginAgain(again: Again): void {
+    rangePage(this.parts, { ...this.request, ...again }, this.done);
   }
 
   protected entriesFor(node: NodeId): Entry[] {

@@ -38,7 +38,7 @@ export abstract class RepairingRead<Kind extends "read" | "range", State, Answer
     done: (outcome: Answer | Failed) => void,
   ) {
     super(parts, request, plan, question, done);
-    this.tally = new ReadTally(lattice, plan.groups);
+    this.tally = new ReadTally(lattice, plan.groups, plan.alsoHeld);
     this.repairs = request.readRepair;
   }
 
@@ -76,6 +76,9 @@ export abstract class RepairingRead<Kind extends "read" | "range", State, Answer
   protected repairBehind(): void {
     if (!this.repairs) return;
     for (const node of this.tally.behind()) this.repairOne(node);
+    if (this.plan.alsoHeld.length > 0 && !this.calls.isFinished) {
+      for (const node of this.tally.lacking()) this.repairOne(node);
+    }
     if (!this.timerRuns) this.scheduleAgain();
   }
 
@@ -90,7 +93,7 @@ export abstract class RepairingRead<Kind extends "read" | "range", State, Answer
     this.timerRuns = true;
     calls.after(this.parts.limits.mendSpareAfterMs, () => {
       this.timerRuns = false;
-      for (const node of tally.behind()) this.sent.delete(node);
+      for (const node of [...tally.behind(), ...tally.lacking()]) this.sent.delete(node);
       for (const group of this.plan.groups) {
         const spare = tally.countHolders(group) < group.needed ? this.spareOf(group) : undefined;
         if (spare !== undefined) this.repairOne(spare);
@@ -108,8 +111,10 @@ export abstract class RepairingRead<Kind extends "read" | "range", State, Answer
     this.parts.meter.count("murmur_read_repairs_total", undefined, entries.length);
     this.calls.send(node, { kind: "merge", cause: "read-repair", entries }, (reply) => {
       const results = reply?.kind === "merge-reply" ? reply.results : [];
-      if (results.length < entries.length || results.some(({ status }) => status !== "ok")) return;
-      const isReady = results.every((result) => result.isReady);
+      const isStored = results.length >= entries.length && results.every(({ status }) => status === "ok");
+      const isReady = isStored && results.every((result) => result.isReady);
+      if (!isReady && reply !== undefined && !this.calls.isFinished) this.restarts.onUncounted(node);
+      if (!isStored) return;
       this.tally.onStored(node, merged, isReady);
       this.decide();
     });

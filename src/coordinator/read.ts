@@ -12,8 +12,8 @@ import type { NodeId } from "../ports.js";
 import { AnswerAges } from "../replica/entry-age.js";
 import type { Entry, ReadReply, Refused, RowAnswer } from "../rpc/messages.js";
 import { assert } from "../util/assert.js";
-import { AgreedRead, isAgreed, placeIn } from "./agreement.js";
-import type { Failed, Found, ReadOutcome, ReadRequest } from "./coordinator.js";
+import { isAgreed, placeIn, readAgreed } from "./agreement.js";
+import type { Again, Failed, Found, ReadOutcome, ReadRequest } from "./coordinator.js";
 import { type CoordinatorParts, failureBeforeSending, hereOf, LOST, locate, refusalOf } from "./coordinator.js";
 import { type Plan, planFor, quorumOf } from "./quorum.js";
 import { type Repaired, RepairingRead } from "./read-repair.js";
@@ -53,8 +53,7 @@ function beginsAgreedRead(
     const { replicas } = outcome;
     done({ ok: false, failure: { ...failureBeforeSending("data-lost", request.level, LOST), replicas } });
   };
-  if (plan.ok) new AgreedRead(parts, request, place, plan, onRead).begin();
-  else done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
+  readAgreed(parts, request, place, plan, onRead);
   return true;
 }
 
@@ -62,8 +61,8 @@ function beginsAgreedRead(
 export function readState(parts: CoordinatorParts, request: ReadRequest, done: (found: StateOutcome) => void): void {
   const refusal = refusalOf(parts, request, parts.refusal());
   if (refusal !== undefined) return done({ ok: false, failure: refusal });
-  const { row, owners } = locate(parts, request);
-  const plan = planFor(request.level, owners, hereOf(parts));
+  const { row, owners, alsoHeldBy } = locate(parts, request);
+  const plan = planFor(request.level, owners, hereOf(parts), request.readRepair ? alsoHeldBy : undefined);
   if (plan.ok) new ReadPath(parts, request, row, plan, done).begin();
   else done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
 }
@@ -73,7 +72,7 @@ class ReadPath extends RepairingRead<"read", unknown, Repaired & Found> {
 
   constructor(
     parts: CoordinatorParts,
-    request: ReadRequest,
+    protected override readonly request: ReadRequest,
     private readonly row: Uint8Array,
     plan: Plan,
     done: (found: StateOutcome) => void,
@@ -102,6 +101,10 @@ class ReadPath extends RepairingRead<"read", unknown, Repaired & Found> {
     const { replicas, repaired } = this.report();
     const { oldestUs: createdAtUs } = this.answerAges;
     this.done({ ok: true, state, encoded: () => this.encoded(state), createdAtUs, replicas, repaired });
+  }
+
+  protected beginAgain(again: Again): void {
+    readState(this.parts, { ...this.request, ...again }, this.done);
   }
 
   protected entriesFor(): Entry[] {

@@ -41,6 +41,8 @@ interface UpdateHost {
   onUpdated(owner: NodeId, updated: Updated): void;
   /** The change has its own stamp, so the coordinator can make it on the state that a quorum has. */
   onRead(found: Found): void;
+  /** This owner has just answered, and was of no help. */
+  onUncounted(owner: NodeId): void;
   /** No owner made the change. */
   onNotUpdated(kind: FailureKind, detail: string): void;
 }
@@ -141,6 +143,7 @@ export class UpdatePath {
     const read = { lattice: parts.latticeOf(request.bucket), row, others, needed };
     new OtherReplicas(parts, read, calls, {
       onRead: (known) => this.askOne(owner, { ...change, known, hasRead: true }),
+      onUncounted: (other) => this.host.onUncounted(other),
       onUnread: (kind, detail) => this.host.onNotUpdated(kind, `${owner} ${detail}`),
     }).begin();
   }
@@ -185,6 +188,7 @@ export class UpdatePath {
     if (result?.status === "refused") return this.host.onNotUpdated(result.kind, result.detail);
     const reason = result?.status ?? (reply.kind === "refused" ? reply.reason : "malformed");
     this.reasons.set(owner, reason);
+    this.host.onUncounted(owner);
     // After an overload the next try is paid from the budget for hedges: more requests would make it worse.
     const isBusy = reason === "overloaded" || isOverload(reply);
     if (isBusy && !this.parts.budget.spend()) this.giveUp();
@@ -224,7 +228,7 @@ interface OtherReplicasRequest {
   readonly needed: number;
 }
 
-interface OtherReplicasHost {
+interface OtherReplicasHost extends Pick<UpdateHost, "onUncounted"> {
   /** `known`: the merged state of the others; undefined if none of them has the row. */
   onRead(known: RowChange["known"]): void;
   onUnread(kind: FailureKind, detail: string): void;
@@ -281,6 +285,7 @@ class OtherReplicas {
     this.awaited.delete(node);
     const answer = reply.kind === "read-reply" ? reply.answers[0] : undefined;
     this.isBusy ||= isOverload(reply);
+    if (answer?.isReady !== true) this.host.onUncounted(node);
     if (answer !== undefined && answer.status !== "damaged") {
       if (answer.isReady) this.answered++;
       this.merge(answer.state, answer.isReady);

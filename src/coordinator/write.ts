@@ -33,6 +33,8 @@ import {
   hereOf,
   locate,
   ownStampOf,
+  type Place,
+  placeOf,
   type ReplicaCall,
   refusalOf,
   remainingOp,
@@ -45,6 +47,7 @@ import { type Owner, type Plan, planFor, quorumOf, readLevelBefore, WriteTally }
 import { ReplicaCalls } from "./quorum-request.js";
 import { readState } from "./read.js";
 import { type Age, type Attempt, ageOf, mayBeSecond } from "./repeated-write.js";
+import { Restarts } from "./restarts.js";
 import { UpdatePath } from "./update.js";
 
 /** Writes one key; `done` is called exactly once. */
@@ -61,13 +64,13 @@ export function write(parts: CoordinatorParts, request: WriteRequest, done: (out
   }
   const op = remainingOp(request);
   if (op === undefined) return done({ ok: true, context: EMPTY_CONTEXT, replicas: [] });
-  const { row, owners } = locate(parts, request);
-  const plan = planFor(level, owners, hereOf(parts));
+  const place = locate(parts, request);
+  const plan = planFor(level, place.owners, hereOf(parts), place.alsoHeldBy);
   if (!plan.ok) return refuse(failureBeforeSending(plan.kind, level, plan.detail, plan));
   // A delete of the latest value uses its context for its stamp alone, and only registers are stamped here.
   const context = request.takesLatest === true && !lattice.blind ? EMPTY_CONTEXT : request.context;
   const isSame = op === request.op && context === request.context;
-  const path = new WritePath(parts, isSame ? request : { ...request, op, context }, row, owners, plan, done);
+  const path = new WritePath(parts, isSame ? request : { ...request, op, context }, place, plan, done);
   // A change with an id needs the state that a quorum has: it contains the ids of all earlier changes.
   const { attempt } = request;
   if (!lattice.blind || request.id !== undefined) path.updateAtOwner();
@@ -84,8 +87,12 @@ class WritePath {
   private awaited = 0;
   private stateBytes = 0;
   private pendingBytes = 0;
-  /** 2 after the write was superseded: answers to the first stamp no longer count then. */
+  /** It rises when the write is sent again, with a new stamp or by a new plan: earlier answers no longer count then. */
   private round = 1;
+  private isStampedAgain = false;
+  /** What was last sent to the owners. */
+  private entry: Entry | undefined;
+  private readonly restarts: Restarts;
   private wasSent = false;
   /** A repeated write has read the owners, so its stamp is above all that was acknowledged before its call. */
   private hasRead = false;
@@ -102,14 +109,42 @@ class WritePath {
   constructor(
     private readonly parts: CoordinatorParts,
     private readonly request: WriteRequest,
-    private readonly row: Uint8Array,
-    private readonly owners: readonly Owner[],
-    private readonly plan: Plan,
+    private place: Place,
+    private plan: Plan,
     private readonly done: (outcome: WriteOutcome) => void,
   ) {
-    this.tally = new WriteTally(plan.groups, plan.takesHints);
-    this.losses = new WriteLosses(parts, row, request.context, request.op.kind === "put");
+    this.tally = new WriteTally(plan.groups, plan.takesHints, plan.alsoHeld);
+    this.losses = new WriteLosses(parts, place.row, request.context, request.op.kind === "put");
     this.calls = new ReplicaCalls(parts, request.deadlineMs, () => this.fail("timeout"));
+    this.restarts = new Restarts(parts, this.calls, () => this.planAgain());
+  }
+
+  /** All who get the write. */
+  private get holders(): readonly Owner[] {
+    const { owners, alsoHeldBy } = this.place;
+    if (alsoHeldBy === undefined) return owners;
+    return [...owners, ...alsoHeldBy.filter((other) => !owners.some(({ node }) => node === other.node))];
+  }
+
+  /** The same state goes to the present owners: to merge it twice does no harm. An update that nobody made is asked for anew. */
+  private planAgain(): void {
+    const { parts, entry } = this;
+    this.place = placeOf(parts, this.place.row);
+    const plan = planFor(this.request.level, this.place.owners, hereOf(parts), this.place.alsoHeldBy);
+    if (!plan.ok) return this.fail(entry === undefined ? plan.kind : "failed", plan.detail);
+    this.plan = plan;
+    this.nextRound();
+    if (entry === undefined) this.updateAtOwner();
+    else this.askAll(entry, this.holders);
+  }
+
+  private nextRound(): void {
+    const { groups, takesHints, alsoHeld } = this.plan;
+    this.round++;
+    this.tally = new WriteTally(groups, takesHints, alsoHeld);
+    this.reasons.clear();
+    this.restarts.cancel();
+    [this.awaited, this.hintedHandoff] = [0, undefined];
   }
 
   /** Writes a new value that does not depend on the present one. */
@@ -133,7 +168,8 @@ class WritePath {
    * from after the beginning of the client's call.
    */
   readAndWrite(attempt: Attempt): void {
-    const { parts, request, calls, owners } = this;
+    const { parts, request, calls } = this;
+    const { owners } = this.place;
     const { bucket, key, sort, context } = request;
     const level = readLevelBefore(request.level, owners.length);
     const deadlineMs = calls.remainingMs * READ_SHARE;
@@ -213,15 +249,24 @@ class WritePath {
     this.newContext = contextUpTo(stamp);
     this.losses.begin(stamp);
     const encoded = this.parts.latticeOf(this.request.bucket).encode(state);
-    this.askAll({ row: this.row, state: encoded, createdAtUs, ...this.seenByClient() }, this.owners);
+    this.askAll({ row: this.place.row, state: encoded, createdAtUs, ...this.seenByClient() }, this.holders);
   }
 
   /** Writes a change that depends on the present state: one owner makes it. */
   updateAtOwner(): void {
-    this.update = new UpdatePath(this.parts, this.request, this.row, this.owners, this.calls, {
+    const { restarts, place } = this;
+    let isOutOfStep = false;
+    this.update = new UpdatePath(this.parts, this.request, place.row, place.owners, this.calls, {
+      onUncounted: (node) => {
+        isOutOfStep ||= restarts.isOutOfStep(node);
+      },
       onUpdated: (owner, updated) => this.onUpdated(owner, updated),
       onRead: (found) => this.changeHere(found),
-      onNotUpdated: (kind, detail) => this.fail(kind, detail),
+      onNotUpdated: (kind, detail) => {
+        const mayPass = (kind === "unavailable" || kind === "failed") && (isOutOfStep || restarts.isOutdated);
+        if (mayPass && this.update?.mayHaveUpdated === false) restarts.soon();
+        else this.fail(kind, detail);
+      },
     });
     this.update.begin();
   }
@@ -231,10 +276,10 @@ class WritePath {
     this.view = this.viewOf(state);
     if (isReady) this.tally.onAcknowledged(owner);
     else this.onUncounted(owner, NOT_READY, true);
-    const others = this.owners.filter(({ node }) => node !== owner);
+    const others = this.holders.filter(({ node }) => node !== owner);
     const stamp = lastStampOf(seen);
     if (stamp !== undefined) this.losses.begin(stamp);
-    this.askAll({ row: this.row, state, createdAtUs, ...this.seenByClient() }, others);
+    this.askAll({ row: this.place.row, state, createdAtUs, ...this.seenByClient() }, others);
     this.decide();
   }
 
@@ -255,6 +300,7 @@ class WritePath {
   private askAll(entry: Entry, owners: readonly Owner[]): void {
     const { round, parts } = this;
     this.wasSent = true;
+    this.entry = entry;
     this.stateBytes = entry.state.length;
     this.awaited = owners.length;
     for (const { node } of owners) {
@@ -302,8 +348,10 @@ class WritePath {
 
   private decide(): void {
     if (this.calls.isFinished) return;
-    if (this.tally.isEnough()) this.onEnough();
-    else if (!this.tally.canBeEnough()) this.fail(this.hasFullDisk() ? "disk-full" : "failed");
+    if (this.restarts.isOutdated) this.restarts.now();
+    else if (this.tally.isEnough()) this.onEnough();
+    else if (!this.tally.canBeEnough() && !this.restarts.isPending)
+      this.fail(this.hasFullDisk() ? "disk-full" : "failed");
   }
 
   private onSuperseded(by: Stamp | undefined): void {
@@ -319,17 +367,15 @@ class WritePath {
   private onEnough(): void {
     // A write with its own stamp is meant to lose to later ones. An update has a stamp above all that a quorum had.
     const { parts, request, supersededByUs } = this;
-    const isFinal = this.round === 2 || ownStampOf(request) !== undefined || this.update !== undefined;
+    const isFinal = this.isStampedAgain || ownStampOf(request) !== undefined || this.update !== undefined;
     if (supersededByUs === 0 || isFinal) return this.answer();
     const isSecond = mayBeSecond(parts, request);
     const age = isSecond ? ageOf(parts, request, supersededByUs) : "older";
     if (age === "newer" && this.hasRead) return this.answer();
     // The newer value may be at one owner alone, and hide an earlier write that is above this one at the others.
     if (age !== "older") return this.fail("timeout", TOO_LATE);
-    this.round = 2;
-    this.tally = new WriteTally(this.plan.groups, this.plan.takesHints);
-    this.reasons.clear();
-    [this.awaited, this.hintedHandoff] = [0, undefined];
+    this.isStampedAgain = true;
+    this.nextRound();
     if (isSecond) this.sendAbove(supersededByUs, this.parts.entryAges.nowUs());
     else this.stampAndSend(supersededByUs);
   }
@@ -342,11 +388,12 @@ class WritePath {
       this.tally.onStoredNotReady();
     }
     this.tally.onRefused(node);
+    this.restarts.onUncounted(node);
   }
 
   /** At ANY, if no answer comes soon, this node keeps hints for all silent owners. */
   private keepForSilent(): void {
-    for (const { node } of this.owners) if (!this.calls.hasAnswered(node)) this.hintedHandoff?.keepHere(node);
+    for (const { node } of this.holders) if (!this.calls.hasAnswered(node)) this.hintedHandoff?.keepHere(node);
   }
 
   /** The client gets its answer. The state is kept in memory for owners that are still silent, if there is room. */
@@ -380,7 +427,8 @@ class WritePath {
     const reasons = [...this.reasons].map(([node, reason]) => `${node} ${reason}`).join(", ");
     const hintText = this.plan.takesHints ? ", and no hint was kept," : "";
     const timeoutText = `${hintText} in ${Math.round(this.request.deadlineMs)} ms`;
-    const countText = `${received} of ${required} owners acknowledged${kind === "timeout" ? timeoutText : ""}`;
+    const moveText = this.plan.alsoHeld.length > 0 ? "; this key moves, and needs its old and its new owners" : "";
+    const countText = `${received} of ${required} owners acknowledged${kind === "timeout" ? timeoutText : ""}${moveText}`;
     this.done({
       ok: false,
       failure: {

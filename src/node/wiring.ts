@@ -51,7 +51,7 @@ import { LostData } from "../replica/lost-data.js";
 import { Merkle } from "../replica/merkle/tree.js";
 import { Bootstrap, Readiness } from "../replica/readiness.js";
 import { Replica } from "../replica/replica.js";
-import { ownKey, ownRecord, partitionOfRow, placementOfRow, readOwnRecord } from "../replica/rows.js";
+import { ownKey, ownRecord, readOwnRecord } from "../replica/rows.js";
 import { KeyScanner, RangeReader } from "../replica/scan.js";
 import { TokenTable } from "../replica/token-table.js";
 import { Tombstones } from "../replica/tombstones.js";
@@ -408,6 +408,7 @@ function openCoordinators({ node, incarnation, store, network }: Opened) {
     limits,
     ring,
     call: measured(around, latencies, guarded(around, breaker, relayed(around, rpc))),
+    stepOf: (peer) => rpc.stepOf(peer),
     later,
     hybridClock,
     entryAges,
@@ -437,8 +438,7 @@ function openCoordinators({ node, incarnation, store, network }: Opened) {
   const coalescedReads = new CoalescedReads({ clock, meter, limits, hotKeys, read: readOwners });
   const windowMsOf = (bucket: string) => (config.buckets.get(bucket) ?? config.defaults).coalesceMs;
   const increments = new CoalescedIncrements({ parts: many, windowMsOf });
-  const ownersOf = (row: Uint8Array) => ring.ownersOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
-  const agreedCells = new AgreedCells({ ...single, call: withLateMerges(single), random, ownersOf });
+  const agreedCells = new AgreedCells({ ...single, call: withLateMerges(single), random });
   return { single, many, lists, breaker, hotKeys, coalescedReads, increments, lostUpdates, agreedCells, nodeOf };
 }
 

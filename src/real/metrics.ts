@@ -150,6 +150,9 @@ const READS_AND_WRITES: Metrics = {
   murmur_writes_repeated_total: counter(
     "Writes of registers that came late, or that their client had repeated because no answer came: these read before they write.",
   ),
+  murmur_requests_restarted_total: counter(
+    "Reads and writes that began again within their deadline, because the layout changed while they ran.",
+  ),
   murmur_increments_coalesced_total: counter(
     "Increments that were added to an earlier one and written together with it.",
   ),

@@ -10,7 +10,7 @@ import type { ClusterConfig, Replication } from "../config/cluster.js";
 import type { NodeId } from "../ports.js";
 import { assert } from "../util/assert.js";
 import { type Layout, type LayoutMember, type LayoutSpec, ownersIn, partitionOf } from "./layout.js";
-import { firstTopology, PHASES, type Topology } from "./topology.js";
+import { firstTopology, PHASES, type Phase, type Topology } from "./topology.js";
 
 /** The input of the layout, all of which is in cluster.yaml. */
 export function layoutSpecOf(config: ClusterConfig): LayoutSpec {
@@ -63,6 +63,10 @@ export class Ring {
 
   get step(): number {
     return this.present.step;
+  }
+
+  get phase(): Phase {
+    return this.present.phase;
   }
 
   /** The layout whose owners are asked by reads. */

@@ -93,8 +93,8 @@ export const AGREEMENT_MESSAGES = {
   accept: message({ code: 33, ...AGREES, reply: "agreement-reply" }).of({ proposals: list(proposal) }),
   "agreement-reply": message({ code: 34, lane: "small" }).of({ answers: list(agreementAnswer) }),
 
-  /** Asks an owner to bring a change to agreement. */
-  propose: message({ code: 35, ...AGREES, reply: "propose-reply" }).of({
+  /** Asks an owner to bring a change to agreement. It chooses the acceptors by its own topology. */
+  propose: message({ code: 35, ...AGREES, isForAnyLayout: true, reply: "propose-reply" }).of({
     /** The frame must not be handled twice; rpc.ts sets it. */
     serial: omissible(serial),
     row: bytes,

@@ -13,6 +13,7 @@
  */
 
 import type { Cancel, Lane, NodeId, World } from "../ports.js";
+import type { Phase } from "../ring/topology.js";
 import type { Turn } from "../turn.js";
 import { assert } from "../util/assert.js";
 import { MalformedBytes, Reader, Writer } from "../util/bytes.js";
@@ -46,6 +47,8 @@ export interface RpcHost {
   onAnswered(from: NodeId): void;
   /** A peer has not replied before the deadline. */
   onUnanswered(to: NodeId): void;
+  /** A frame has shown that the topology is further than this node knows. Requests wait until it has learnt that. */
+  onLaterStep?(from: NodeId, step: number): void;
 }
 
 interface PendingCall {
@@ -88,12 +91,14 @@ export class Rpc {
   private readonly writer = new Writer(SMALL_FRAME_BYTES);
   private readonly world: World;
   private readonly atMostOnce: AtMostOnce;
+  /** The step in each peer's last reply. */
+  private readonly steps = new Map<NodeId, number>();
 
   /** A step of the topology is sent with every message. Requests for data are taken from the own step and those beside it. */
   constructor(
     private readonly self: NodeId,
     private readonly turn: Turn,
-    private readonly topology: { readonly step: number },
+    private readonly topology: { readonly step: number; readonly phase?: Phase },
     private readonly host: RpcHost,
   ) {
     this.world = turn.world;
@@ -150,6 +155,11 @@ export class Rpc {
     this.send(relay, id, timeoutMs, { kind: "relay", entries, targets: others });
   }
 
+  /** The step of the topology at which a node has last replied. */
+  stepOf(node: NodeId): number {
+    return this.steps.get(node) ?? this.topology.step;
+  }
+
   private expect(
     to: NodeId,
     request: Request,
@@ -189,13 +199,17 @@ export class Rpc {
   }
 
   private send(to: NodeId, id: number, remainingMs: number, message: Message, requestedLane?: Lane): Lane {
-    const { writer } = this;
-    writer.u32(id).u32(this.topology.step).u32(Math.ceil(remainingMs));
-    writeMessage(writer, message);
-    const bytes = writer.take();
+    const bytes = this.frameOf(id, this.topology.step, remainingMs, message);
     const lane = requestedLane ?? laneOf(message, bytes.length);
     this.world.transport.send(to, bytes, lane);
     return lane;
+  }
+
+  private frameOf(id: number, step: number, remainingMs: number, message: Message): Uint8Array {
+    const { writer } = this;
+    writer.u32(id).u32(step).u32(Math.ceil(remainingMs));
+    writeMessage(writer, message);
+    return writer.take();
   }
 
   private onFrame(from: NodeId, frame: Uint8Array, recalled: ReadonlySet<number>): void {
@@ -206,10 +220,11 @@ export class Rpc {
       const remainingMs = reader.u32();
       const message = this.atMostOnce.open(from, readMessage(reader));
       reader.end();
+      if (step > this.topology.step) this.host.onLaterStep?.(from, step);
       if (message === undefined || message.kind === "cancel") return;
       if (message.kind === "forwarded") this.onForwarded(id, step, remainingMs, message);
       else if (message.kind === "relay") this.onRelay(from, id, step, remainingMs, message);
-      else if (!isRequest(message)) this.onReply(from, id, message);
+      else if (!isRequest(message)) this.onReply(from, id, step, message);
       else if (recalled.has(id)) this.send(from, id, 0, RECALLED);
       else this.onRequest(from, id, step, remainingMs, message);
     } catch (error) {
@@ -224,7 +239,12 @@ export class Rpc {
     if (further.some(({ node }) => node === this.self))
       throw new MalformedBytes("a relay must not forward a write to itself");
     if (!this.onRequest(from, id, step, remainingMs, mergeOf(entries))) return;
-    for (const { node, id } of further) this.send(node, id, remainingMs, { kind: "forwarded", caller: from, entries });
+    const forwarded = { kind: "forwarded", caller: from, entries } as const;
+    for (const { node, id } of further) {
+      // The frame keeps its caller's step, by which the owners were chosen.
+      const bytes = this.frameOf(id, step, remainingMs, forwarded);
+      this.world.transport.send(node, bytes, laneOf(forwarded, bytes.length));
+    }
   }
 
   private onForwarded(id: number, step: number, remainingMs: number, { caller, entries }: Forwarded): void {
@@ -238,7 +258,7 @@ export class Rpc {
       if (remainingMs !== NO_DEADLINE_MS) this.send(from, id, 0, reply);
     };
     // Nodes whose steps are far apart exchange membership, but no data.
-    if (Math.abs(step - this.topology.step) > 1 && !traitsOf(request).isForAnyLayout) {
+    if (step !== this.topology.step && !this.isNear(step, request) && !traitsOf(request).isForAnyLayout) {
       send({ kind: "refused", reason: "wrong-layout" });
       return false;
     }
@@ -255,12 +275,23 @@ export class Rpc {
     return true;
   }
 
-  private onReply(from: NodeId, id: number, reply: Reply): void {
+  /**
+   * Whether a request of another step can be served. A replica tells by its own step whether it may be asked. So where
+   * reads go over from the old owners to the new, both nodes must be on the same side.
+   */
+  private isNear(step: number, { kind }: Request): boolean {
+    const ahead = step - this.topology.step;
+    const isAcross = this.topology.phase === (ahead > 0 ? "copy" : "read-new");
+    return Math.abs(ahead) <= 1 && !(isAcross && ASKING.has(kind));
+  }
+
+  private onReply(from: NodeId, id: number, step: number, reply: Reply): void {
     const call = this.calls.get(id);
     if (call === undefined || call.to !== from) return;
     if (reply.kind !== call.expects && reply.kind !== "refused") return;
     if (itemsOf(reply).length > call.items) throw new MalformedBytes("more answers than questions");
     if (!call.isForwarded) this.host.onAnswered(from);
+    this.steps.set(from, step);
     this.complete(id, reply);
   }
 
@@ -280,6 +311,8 @@ export class Rpc {
 }
 
 const SMALL_FRAME_BYTES = 512;
+/** The requests that go to the asked owners only (ring/topology.ts). */
+const ASKING: ReadonlySet<Request["kind"]> = new Set(["read", "scan", "range", "update", "prepare"]);
 const CANCEL = { kind: "cancel" } as const;
 const RECALLED = { kind: "refused", reason: "recalled" } as const;
 const CANCEL_BYTE = kindByte("cancel");

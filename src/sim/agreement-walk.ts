@@ -184,14 +184,13 @@ class WalkNode {
       latencies: { onChosen: () => {}, usualMs: () => 10, isAvoided: () => happens(walk.random, 0.5) },
       budget: { earn: () => {}, spend: () => true, canSpend: true },
       ...{
-        refusal: () => undefined,
-        stampRefusal: () => undefined,
+        ...{ refusal: () => undefined, stampRefusal: () => undefined, stepOf: () => walk.ring.step },
         lostData: { covers: () => false },
         bucketRefusal: () => undefined,
         clockSpreadMs: () => 0,
       },
     } as unknown as CoordinatorParts;
-    this.cells = new AgreedCells({ ...this.parts, random: walk.random, ownersOf: () => walk.ids });
+    this.cells = new AgreedCells({ ...this.parts, random: walk.random });
     const joinParts = {
       ...{
         clock: { ...clock, after: () => () => {} },
@@ -315,6 +314,7 @@ class Walk {
     this.ids = Array.from({ length: options.nodes }, (_, index) => `n${index + 1}`);
     this.ring = {
       ...{ partitions: 1, placements: 1, placementOf: () => 0, datacenterOf: () => "dc1" },
+      ...{ step: 1, topology: { aboveUs: 0 }, heldOf: () => [this.ids] },
       ...{ ownersOf: () => this.ids, ownedBy: () => [0], hintCandidates: () => [] },
     };
     this.history = new AgreementHistory(options.trace ?? (() => {}));

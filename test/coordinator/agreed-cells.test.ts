@@ -14,7 +14,7 @@ import { utf8 } from "../../src/util/bytes.js";
 import { SeededRandom } from "../../src/util/seeded-random.js";
 
 const OWNERS = ["n1", "n2", "n3"];
-const ROW = utf8("row");
+const ROW = utf8("a row of one cell");
 const at = (timeUs: number, actor = 1n): Stamp => ({ timeUs, actor });
 const timeOf = (state: Uint8Array) => (agreed.decode(state) as Agreed).version.timeUs;
 const OK: AgreementAnswer = { status: "ok", above: undefined, state: undefined, isDecided: false };
@@ -59,7 +59,8 @@ beforeEach(() => {
     hybridClock: { tick, observe: () => {}, nowMs: () => nowMs },
     entryAges: { nowUs: () => 0 },
     canAgree: () => true,
-    ownersOf: () => OWNERS,
+    ring: { step: 1, topology: { aboveUs: 0 }, partitions: 1, heldOf: () => [OWNERS] },
+    stepOf: () => 1,
     later,
   });
 });
@@ -224,7 +225,7 @@ test("each request is answered at its own deadline, and the others go on", () =>
 test("the promises for large cells are not kept in memory", () => {
   const value = "x".repeat(2 ** 20);
   for (let cell = 0; cell < 17; cell++) {
-    put(value, 10, { row: utf8(`row ${cell}`) });
+    put(value, 10, { row: utf8(`the row of cell ${cell}`) });
     answer({});
     answer({});
   }
@@ -232,7 +233,7 @@ test("the promises for large cells are not kept in memory", () => {
     [16, "accept"],
     [0, "prepare"],
   ] as const) {
-    put("a", 1000, { row: utf8(`row ${cell}`) });
+    put("a", 1000, { row: utf8(`the row of cell ${cell}`) });
     assert.equal(answer({}).kind, first);
     if (first === "prepare") answer({});
   }
