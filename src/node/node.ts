@@ -26,9 +26,10 @@ import type { FlushOutcome, HintStatus } from "../repair/hint-delivery.js";
 import type { RepairOrder, RepairStatus } from "../repair/repair.js";
 import type { LossSummary } from "../replica/lost-data.js";
 import { treeFault } from "../replica/merkle/check.js";
+import { partitionBytes } from "../replica/partition-bytes.js";
 import { rebuildingText } from "../replica/readiness.js";
 import { Ring } from "../ring/ring.js";
-import type { Topology } from "../ring/topology.js";
+import type { Progress, Topology } from "../ring/topology.js";
 import type { Reply, Request } from "../rpc/messages.js";
 import { Turn } from "../turn.js";
 import { unreachable } from "../util/assert.js";
@@ -144,6 +145,7 @@ export class Member implements NodeApi {
         background.tombstoneCollection.tick();
         background.agreementJoin.tick();
         background.agreementUpkeep.start();
+        background.moves.start();
         this.turn.answer(onBuilt);
       });
     });
@@ -152,6 +154,16 @@ export class Member implements NodeApi {
   /** Obeys a later topology from now on. */
   follow(topology: Topology): void {
     this.turn.run(() => this.ring.follow(topology));
+  }
+
+  /** How far this replica has come in the present topology. */
+  progress(): Progress {
+    return this.parts.background.moves.progress();
+  }
+
+  /** The estimated bytes that this node stores, by placement and partition. */
+  partitionBytes(): number[][] {
+    return partitionBytes(this.world.storage, this.ring, this.parts.store.merkle);
   }
 
   /** Reads one key; `done` comes exactly once. */
@@ -247,6 +259,7 @@ export class Member implements NodeApi {
       background.tombstoneCollection.stop();
       background.agreementJoin.stop();
       background.agreementUpkeep.stop();
+      background.moves.stop();
       tokens.exchange.stop();
       background.hintDelivery.stop();
       background.flushes.stop();

@@ -31,6 +31,7 @@ import { AgreementUpkeep } from "../repair/agreement-upkeep.js";
 import { Sync } from "../repair/anti-entropy.js";
 import { DiskNewsExchange } from "../repair/disk-news.js";
 import { Flushes, HintDelivery } from "../repair/hint-delivery.js";
+import { Moves } from "../repair/moves.js";
 import { Repair } from "../repair/repair.js";
 import { RestoredRows } from "../repair/restored-rows.js";
 import { RowRepair } from "../repair/row-repair.js";
@@ -133,7 +134,11 @@ export function openParts(turn: Turn, ring: Ring, options: MemberOptions, host: 
     bucketRefusal: (bucket) => peerSettings?.refusalOf(bucket, isAlive),
     settle: (row) => settle(coordinators.agreedCells, row, config.limits.requestDeadlineMs),
   };
-  const incarnation = openIncarnation({ node, storedRows: () => store.merkle.rows });
+  const incarnation = openIncarnation({
+    node,
+    storedRows: () => store.merkle.rows,
+    onRenewed: () => background.moves.wake(),
+  });
   const store = openStore({ node, incarnation });
   const onUp = (peer: NodeId) => {
     background.sync.wake(peer);
@@ -145,6 +150,15 @@ export function openParts(turn: Turn, ring: Ring, options: MemberOptions, host: 
   const background = openRepair({ node, incarnation, store, network });
   const coordinators = openCoordinators({ node, incarnation, store, network });
   const tokens = openTokens({ node, network });
+  ring.onTopology((previous) => {
+    store.merkle.addPlacements();
+    incarnation.readiness.follow(previous);
+    background.sync.onTopology();
+    if (previous.step === ring.step) return;
+    background.tombstoneCollection.startOver();
+    background.agreementJoin.startOver();
+    background.moves.wake();
+  });
   if (newCluster) incarnation.bootstrap.begin();
   return { incarnation, store, network, background, coordinators, tokens };
 }
@@ -155,7 +169,15 @@ interface Opened extends Omit<MemberParts, "background" | "coordinators" | "toke
 }
 
 /** The present incarnation of the store, and the partitions in which it is ready. */
-function openIncarnation({ node, storedRows }: { node: NodeBase; storedRows: () => number }) {
+function openIncarnation({
+  node,
+  storedRows,
+  onRenewed,
+}: {
+  node: NodeBase;
+  storedRows: () => number;
+  onRenewed: () => void;
+}) {
   const { world, limits, ring, config, self, host, peers } = node;
   const hybridClock = new HybridClock(world, limits, config.durability);
   const { placements, partitions } = ring;
@@ -174,7 +196,7 @@ function openIncarnation({ node, storedRows }: { node: NodeBase; storedRows: () 
     else world.log.info("all partitions of this node are complete", { rows: storedRows() });
     host.onChanged(self, isRebuilding ? "rebuilding" : "rebuilt");
   };
-  const member = new AgreementMember(world, () => hybridClock.actor, readiness.rebuilding === 0);
+  const member = new AgreementMember(world, () => hybridClock.actor, readiness.rebuilding === 0 && !emptyDisk.isEmpty);
   let isFirstStore = emptyDisk.isEmpty && !emptyDisk.isReplaced;
   hybridClock.recordsOfIncarnation = () => [readiness.record(), ...emptyDisk.record(), ...member.record()];
   hybridClock.onRenewed = (keepsReadiness) => {
@@ -186,6 +208,7 @@ function openIncarnation({ node, storedRows }: { node: NodeBase; storedRows: () 
     else readiness.reset();
     member.onRenewed(hasAll);
     isFirstStore &&= hasAll;
+    onRenewed();
   };
   const lostData = new LostData(world, partitions);
   const bootstrap = new Bootstrap({ world, limits, hybridClock, readiness, emptyDisk });
@@ -344,7 +367,7 @@ function openRepair({ node, incarnation, store, network }: Opened) {
   const canAgree = canAgreeIn(node);
   const isFirstStore = () =>
     incarnation.isFirstStore() && others.every((peer) => !isAlive(peer) || diskNews.hasHeard(peer));
-  const isNeeded = [node.config.defaults, ...node.config.buckets.values()].some(({ isAgreed }) => isAgreed);
+  const isNeeded = () => [node.config.defaults, ...node.config.buckets.values()].some(({ isAgreed }) => isAgreed);
   const agreementJoin = new AgreementJoin(
     { ...shared, acceptor: store.acceptor, member: incarnation.member, sync, canAgree, isFirstStore },
     others,
@@ -353,13 +376,18 @@ function openRepair({ node, incarnation, store, network }: Opened) {
   );
   const agreementUpkeep = new AgreementUpkeep({ ...shared, acceptor: store.acceptor, settle: node.settle }, isNeeded);
   const agreements = { agreementJoin, agreementUpkeep };
+  const moves = new Moves({
+    ...{ ...shared, sync, acceptor: store.acceptor, hasAgreements: isNeeded },
+    missesPromises: () => agreementJoin.isPending,
+    isConfirmed: () => peers.isConfirmed,
+  });
   const hintDelivery = new HintDelivery(shared);
   const flushes = new Flushes(shared);
   replica.onDamaged = shared.onDamaged;
   replica.onSound = (row) => rowRepair.onSound(row);
   hints.onKept = (target) => hintDelivery.onKept(target);
   const checks = { storeRebuild, rowRepair, scrub, repair };
-  return { throttle, sync, tombstoneCollection, hintDelivery, flushes, ...checks, ...agreements };
+  return { throttle, sync, tombstoneCollection, hintDelivery, flushes, moves, ...checks, ...agreements };
 }
 
 function canAgreeIn({ self, world }: Pick<NodeBase, "self" | "world">): (peer: NodeId) => boolean {

@@ -21,6 +21,7 @@ import { type Cancel, type NodeId, StorageDamage } from "../ports.js";
 import { type Acceptor, ALL_AGREEMENTS, rowOfKey } from "../replica/acceptor.js";
 import type { AgreementMember } from "../replica/agreement-member.js";
 import { skewMsMax } from "../replica/entry-age.js";
+import { placementsOf } from "../replica/merkle/leaves.js";
 import { ownsAt } from "../replica/readiness.js";
 import { isRow, partitionOfRow, placementOfRow, positionAfter } from "../replica/rows.js";
 import type { AgreementRecord, AskRecords, RecordsReply } from "../rpc/agreement-messages.js";
@@ -49,8 +50,8 @@ const FIRST_MS = 50;
 const NOBODY = new Set<NodeId>();
 
 export class AgreementJoin {
-  /** Those that were asked last are at the end. */
-  private readonly others: NodeId[];
+  /** The peers that were asked, the last one at the end. */
+  private readonly asked = new Set<NodeId>();
   /** The incarnation for which the other fields hold. */
   private incarnation: bigint | undefined;
   /** Above every ballot that the former store may have promised. */
@@ -65,12 +66,16 @@ export class AgreementJoin {
 
   constructor(
     private readonly parts: JoinParts,
-    others: readonly NodeId[],
+    private readonly others: readonly NodeId[],
     private readonly actor: () => bigint,
     /** Whether any bucket is agreed. If not, a store without all of its promises may stay so. */
-    private readonly isNeeded: boolean,
-  ) {
-    this.others = [...others];
+    private readonly isNeeded: () => boolean,
+  ) {}
+
+  /** What peers have told counts only for the step of the topology in which they did. */
+  startOver(): void {
+    this.synced.clear();
+    this.ready.clear();
   }
 
   tick(): void {
@@ -85,7 +90,12 @@ export class AgreementJoin {
    * copy of a state that this store had accepted.
    */
   get isPending(): boolean {
-    return this.isNeeded && !this.parts.member.isMember;
+    return this.isNeeded() && !this.parts.member.isMember && this.ownsAny;
+  }
+
+  private get ownsAny(): boolean {
+    const { ring } = this.parts;
+    return placementsOf(ring).some((placement) => ring.ownedBy(ring.self, placement).length > 0);
   }
 
   /** Why this store takes no part yet, for its operator. */
@@ -168,10 +178,12 @@ export class AgreementJoin {
     // Chosen by a wrong clock: anew when that is right.
     if (entryAges.isClockOff) this.incarnation = undefined;
     if (readiness.rebuilding > 0 || this.isAsking) return;
+    // A node that owns nothing may have lost its disk, and not know yet what it owns.
+    if (!this.ownsAny) return;
     // A single node has promised nothing to anybody else.
     if (this.others.length === 0) return member.admit();
     if (isFirstStore()) return member.admit();
-    if (!this.isNeeded || entryAges.isClockOff || entryAges.passedMs * 1000 < this.floorUs) return;
+    if (!this.isNeeded() || entryAges.isClockOff || entryAges.passedMs * 1000 < this.floorUs) return;
     if (!this.isCovered()) this.askNext();
     else if (this.hasOldRecords) this.deleteOldRecords(ALL_AGREEMENTS.from);
     else this.finish();
@@ -202,7 +214,7 @@ export class AgreementJoin {
     const { ring, readiness } = this.parts;
     if (!isRow(row) || !ownsAt(ring, row)) return true;
     const [placement, partition] = [placementOfRow(row), partitionOfRow(row, ring.partitions)];
-    const isSole = ring.ownersOf(placement, partition).length === 1;
+    const isSole = ring.askedOf(placement, partition).every((owner) => owner === ring.self);
     return !isSole && readiness.isCovered(placement, partition, { synced: NOBODY, ready: this.ready });
   }
 
@@ -226,9 +238,12 @@ export class AgreementJoin {
 
   private askNext(): void {
     const { isAlive, canAgree } = this.parts;
-    const node = this.others.find((other) => !this.synced.has(other) && isAlive(other) && canAgree(other));
+    const inTurn = [...this.others.filter((other) => !this.asked.has(other)), ...this.asked];
+    const node = inTurn.find((other) => !this.synced.has(other) && isAlive(other) && canAgree(other));
     if (node === undefined) return;
-    this.others.push(...this.others.splice(this.others.indexOf(node), 1));
+    this.asked.delete(node);
+    this.asked.add(node);
+    const { step } = this.parts.ring;
     const incarnations = this.parts.incarnationsWith(node);
     const { floorUs } = this;
     this.isAsking = true;
@@ -236,7 +251,7 @@ export class AgreementJoin {
       if (isMember === undefined) return this.onAsked();
       this.parts.sync.run({ peer: node, isCheck: false, bucket: undefined, isWhole: true }, (end) => {
         const isSame = incarnations === this.parts.incarnationsWith(node) && floorUs === this.floorUs;
-        if (end === "complete" && isSame) {
+        if (end === "complete" && isSame && step === this.parts.ring.step) {
           this.synced.add(node);
           if (isMember) this.ready.add(node);
         }

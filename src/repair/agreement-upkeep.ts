@@ -32,7 +32,7 @@ export class AgreementUpkeep {
 
   constructor(
     private readonly parts: UpkeepParts,
-    private readonly isNeeded: boolean,
+    private readonly isNeeded: () => boolean,
   ) {}
 
   /** Begins later: until this node has compared its clock with others, it may be wrong, and the floor never falls. */
@@ -47,7 +47,7 @@ export class AgreementUpkeep {
   private tickAfter(delayMs: number): void {
     const { clock, random } = this.parts;
     this.cancelTick = clock.after(jitter(random, delayMs, SPREAD), () => {
-      this.tickAfter(this.isNeeded && this.handleSlice() ? PAUSE_MS : INTERVAL_MS);
+      this.tickAfter(this.isNeeded() && this.handleSlice() ? PAUSE_MS : INTERVAL_MS);
     });
   }
 

@@ -17,6 +17,7 @@ import { jitter, shuffled } from "../util/seeded-random.js";
 import type { SyncParts } from "./blocks.js";
 import { Session, type SessionEnd, type SessionOrder, type SessionReport } from "./exchange.js";
 import { BlockAnswers } from "./exchange-answers.js";
+import { digestOfPartitions, isAtSameStep, partitionsIn } from "./sync-scope.js";
 
 const INTERVAL_SPREAD = 0.2;
 const RETRY_SPREAD = 0.8;
@@ -69,6 +70,14 @@ export class Sync {
     this.cancelTick = this.parts.clock.after(jitter(this.parts.random, intervalMs, INTERVAL_SPREAD), () => this.tick());
   }
 
+  /** The topology has changed. A node that lacks partitions in the new one syncs at once. */
+  onTopology(): void {
+    if (this.cancelTick === undefined || this.isStopped || this.parts.readiness.rebuilding === 0) return;
+    this.cancelTick();
+    this.rebuilding = 0;
+    this.tick();
+  }
+
   wakeAll(): void {
     for (const node of shuffled(this.parts.random, this.others)) this.wake(node);
   }
@@ -98,18 +107,19 @@ export class Sync {
   }
 
   onShared(from: NodeId, request: SyncShared): SyncSharedReply | Refused {
-    const { diskNews, merkle, readiness } = this.parts;
+    const { diskNews, merkle, readiness, ring } = this.parts;
     diskNews.hear(from, request.disk);
     if (!merkle.isBuilt) return NOT_READY;
-    const same = equalBytes(merkle.digestWith(from), request.digest);
+    const same = equalBytes(digestOfPartitions(merkle, partitionsIn(ring, from, request.scope)), request.digest);
     // A peer that begins a new comparison has ended the exchange that it led.
     if (this.exchange?.peer === from && !this.exchange.isOurs) this.exchange = undefined;
+    if (!isAtSameStep(ring, request.scope)) return BUSY;
     return { kind: "sync-shared-reply", same, readyPartitions: readiness.bitmaps(), disk: diskNews.newsFor(from) };
   }
 
   onBlocks(from: NodeId, request: SyncBlocks, reply: (reply: SyncBlocksReply | Refused) => void): void {
     if (!this.parts.merkle.isBuilt) return reply(NOT_READY);
-    if (!this.serve(from)) return reply(BUSY);
+    if (!isAtSameStep(this.parts.ring, request.scope) || !this.serve(from)) return reply(BUSY);
     new BlockAnswers(this.parts, from, request, reply).start();
   }
 

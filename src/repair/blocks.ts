@@ -12,11 +12,12 @@ import type { Clock, Log, Meter, NodeId, Row, Storage } from "../ports.js";
 import type { EntryAges } from "../replica/entry-age.js";
 import { addRecord, countOf, digestOfSum, newSum, type Sum } from "../replica/merkle/leaves.js";
 import type { Merkle } from "../replica/merkle/tree.js";
-import type { Owners, Readiness } from "../replica/readiness.js";
+import type { Readiness } from "../replica/readiness.js";
 import type { Replica } from "../replica/replica.js";
 import { bucketOfRow, digestOfRecord, partitionOfRow, rowBounds, TOKEN_BITS, tokenOfRow } from "../replica/rows.js";
 import { readSlice, SCAN_COST_ROWS, type Slice } from "../replica/slice.js";
 import type { Tombstones } from "../replica/tombstones.js";
+import type { Ring, Shared } from "../ring/ring.js";
 import type { BlockSum, ListedRow, SummedBlock, TokenBlock } from "../rpc/messages.js";
 import type { Rpc } from "../rpc/rpc.js";
 import { bytesToMapKey, compareBytes, copyOf, equalBytes, MalformedBytes } from "../util/bytes.js";
@@ -25,13 +26,6 @@ import type { Random } from "../util/seeded-random.js";
 import type { DiskNewsExchange } from "./disk-news.js";
 import type { RestoredRows } from "./restored-rows.js";
 import type { Throttle } from "./throttle.js";
-
-/** The partitions that both nodes of a sync own; see ring/ring.ts. */
-interface SharedPartitions {
-  readonly byPlacement: readonly ReadonlySet<number>[];
-  /** In ascending order. */
-  readonly all: readonly (readonly [placement: number, partition: number])[];
-}
 
 /** The parts of a node that a sync uses. */
 export interface SyncParts {
@@ -42,7 +36,7 @@ export interface SyncParts {
   readonly storage: Storage;
   readonly limits: Limits;
   readonly rpc: Rpc;
-  readonly ring: Owners & { sharedWith(peer: NodeId): SharedPartitions };
+  readonly ring: Ring;
   readonly replica: Replica;
   readonly merkle: Merkle;
   readonly readiness: Readiness;
@@ -128,7 +122,7 @@ interface RunningRead {
   rows: ListedRow[] | undefined;
 }
 
-/** This node's rows in the partitions that it shares with one peer. */
+/** This node's rows in the partitions that it compares with one peer. */
 export class Blocks {
   private readonly shared: readonly ReadonlySet<number>[];
   /** How much may still be read in this turn. */
@@ -136,9 +130,9 @@ export class Blocks {
 
   constructor(
     private readonly parts: SyncParts,
-    peer: NodeId,
+    compared: Shared,
   ) {
-    this.shared = parts.ring.sharedWith(peer).byPlacement;
+    this.shared = compared.byPlacement;
   }
 
   /** The sum of a block, from memory; undefined: the block is smaller than a leaf. */

@@ -11,6 +11,7 @@ import type { BlockAnswer, BlockSum, Refused, SummedBlock, SyncBlocks, SyncBlock
 import { equalBytes } from "../util/bytes.js";
 import type { SyncParts } from "./blocks.js";
 import { type BlockRead, Blocks, blockSum, bytesOfListed, isBlock, partsOf } from "./blocks.js";
+import { partitionsIn } from "./sync-scope.js";
 
 const MALFORMED: Refused = { kind: "refused", reason: "malformed" };
 /** The share of the deadline for reading. The rest is for the network, and for a block that was begun just before. */
@@ -33,7 +34,7 @@ export class BlockAnswers {
     private readonly request: SyncBlocks,
     private readonly reply: (reply: SyncBlocksReply | Refused) => void,
   ) {
-    this.blocks = new Blocks(parts, from);
+    this.blocks = new Blocks(parts, partitionsIn(parts.ring, from, request.scope));
     this.untilMs = parts.clock.nowMs() + parts.limits.syncDeadlineMs * SHARE_OF_DEADLINE;
   }
 

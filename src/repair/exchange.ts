@@ -16,15 +16,26 @@
 import type { NodeId } from "../ports.js";
 import { isReadyIn } from "../replica/readiness.js";
 import { bucketOfRow, partitionOfRow, placementOfRow, TOKEN_BITS } from "../replica/rows.js";
-import type { BlockAnswer, BlockSum, ReplyTo, Request, RequestOf, SummedBlock, TokenBlock } from "../rpc/messages.js";
+import type { Shared } from "../ring/ring.js";
+import type {
+  BlockAnswer,
+  BlockSum,
+  ReplyTo,
+  Request,
+  RequestOf,
+  SummedBlock,
+  SyncScope,
+  TokenBlock,
+} from "../rpc/messages.js";
 import { equalBytes } from "../util/bytes.js";
 import type { SyncParts } from "./blocks.js";
 import { type BlockListing, Blocks, blockSum, differenceOf, type Listing, partsOf, WHOLE_RING } from "./blocks.js";
+import { digestOfPartitions, scopeOf, usualPartitions } from "./sync-scope.js";
 import { Transfer } from "./transfer.js";
 
 /**
  * `complete`: all shared partitions were compared. `broken`: the peer went away or refused. `busy`: the peer, or this
- * node, exchanges rows with another node.
+ * node, exchanges rows with another node, or the two are at different steps of the topology.
  */
 export type SessionEnd = "complete" | "broken" | "busy";
 
@@ -36,6 +47,19 @@ export interface SessionOrder {
   readonly bucket: string | undefined;
   /** It is complete only if this node has all rows of the peer then, also those that are probably on their way. */
   readonly isWhole?: boolean;
+  readonly move?: Move;
+}
+
+/** A session for a change of the layout. */
+export interface Move {
+  /** `copy`: this node is a new owner. `hand-over`: it is a former one, which only sends what the peer lacks. */
+  readonly kind: "copy" | "hand-over";
+  /** The step of the topology for which the partitions were chosen. */
+  readonly step: number;
+  readonly partitions: Shared;
+  /** Called for each partition that is in sync. */
+  onSynced(placement: number, partition: number, isPeerReady: boolean): void;
+  onPulled?(bytes: number): void;
 }
 
 /** The progress of a session. */
@@ -64,7 +88,11 @@ export class Session {
   private readonly transfer: Transfer;
   /** Blocks to compare, the lowest on top. */
   private readonly stack: PendingBlock[] = [];
-  private readonly shared: readonly (readonly [placement: number, partition: number])[];
+  private readonly partitions: Shared;
+  private readonly shared: Shared["all"];
+  /** The session ends when this node goes on to another step. */
+  private readonly step: number;
+  private readonly scope: SyncScope | undefined;
   /** How many of the shared partitions have been compared. */
   private compared = 0;
   /** Partitions with a row that still differs or could not be read. */
@@ -81,10 +109,14 @@ export class Session {
     private readonly host: SessionHost,
   ) {
     this.incarnations = parts.incarnationsWith(order.peer);
-    this.blocks = new Blocks(parts, order.peer);
-    this.shared = parts.ring.sharedWith(order.peer).all;
+    this.step = order.move?.step ?? parts.ring.step;
+    this.partitions = order.move?.partitions ?? usualPartitions(parts.ring, order.peer);
+    this.scope = scopeOf(parts.ring, order.peer, this.partitions);
+    this.blocks = new Blocks(parts, this.partitions);
+    this.shared = this.partitions.all;
     this.transfer = new Transfer(parts, {
       peer: order.peer,
+      move: order.move,
       call: (request, onReply) => this.call(request, onReply),
       onNotSynced: (row) => this.notSynced.add(nameOf(placementOfRow(row), this.partitionOf(row))),
     });
@@ -95,26 +127,25 @@ export class Session {
   }
 
   start(): void {
-    const { diskNews, limits, merkle, ring } = this.parts;
-    const digest = merkle.digestWith(this.order.peer);
+    const { diskNews, limits, merkle } = this.parts;
+    const digest = digestOfPartitions(merkle, this.partitions);
+    const disk = diskNews.newsFor(this.order.peer);
+    // A scope follows the news in its message. Without news the peer is not connected.
+    if (disk === undefined && this.scope !== undefined) return this.end("broken");
     const onCompared = (reply: ReplyTo["sync-shared"]) => {
       this.peerReadyPartitions = reply.readyPartitions;
       this.isPeerEmpty = reply.disk?.isEmpty === true;
       diskNews.hear(this.order.peer, reply.disk);
       if (reply.same) return this.complete();
       if (!this.host.mayExchange(this.order.peer)) return this.end("busy");
-      for (let placement = ring.placements - 1; placement >= 0; placement--) {
+      for (let placement = this.partitions.byPlacement.length - 1; placement >= 0; placement--) {
         const sum = this.blocks.sumOf(placement, WHOLE_RING) as BlockSum;
         this.stack.push({ placement, block: { ...WHOLE_RING, ...sum } });
       }
       this.next();
     };
     // The timeout is short, because the reply takes no time: a peer that is down must not delay the syncs with others.
-    this.call(
-      { kind: "sync-shared", digest, disk: diskNews.newsFor(this.order.peer) },
-      onCompared,
-      limits.peerSilenceMsMax,
-    );
+    this.call({ kind: "sync-shared", digest, disk, scope: this.scope }, onCompared, limits.peerSilenceMsMax);
   }
 
   report(): SessionReport {
@@ -141,7 +172,7 @@ export class Session {
       sent.push(this.stack.pop() as PendingBlock);
     }
     const blocks = sent.map(({ block }) => block);
-    this.call({ kind: "sync-blocks", placement: top.placement, blocks }, ({ answers }) => {
+    this.call({ kind: "sync-blocks", placement: top.placement, blocks, scope: this.scope }, ({ answers }) => {
       if (answers.length === 0 || answers.length > sent.length) return this.end("broken");
       // Blocks without an answer are sent again.
       this.stack.push(...sent.splice(answers.length).reverse());
@@ -206,7 +237,7 @@ export class Session {
     if (known.length === parts.length) return differing(known);
     this.blocks.read(placement, block, 0, (ours) => {
       // The sums lack the rows that could not be read, so they may be equal by mistake.
-      if (ours.isDamaged) this.markNotSynced(placement, block);
+      if (ours.isDamaged && !this.isHandOver) this.markNotSynced(placement, block);
       differing(ours.parts.map(blockSum));
     });
   }
@@ -217,6 +248,7 @@ export class Session {
     ours: BlockListing,
     theirs: Listing,
   ): readonly PendingBlock[] {
+    if (this.isHandOver) return this.handOverRows({ placement, block }, ours, theirs);
     if (ours.isDamaged) this.markNotSynced(placement, block);
     const difference = differenceOf(ours, theirs);
     for (const { row, young } of difference.theirs) {
@@ -227,6 +259,17 @@ export class Session {
     for (const { row, young } of difference.ours) if (!young) this.onDiffering(row, "push");
     const { next } = difference;
     return next === undefined ? [] : [{ placement, block: { ...block, rest: next } }];
+  }
+
+  /** Sends every row that the peer lacks or has in another state. What cannot be read is given up. */
+  private handOverRows({ placement, block }: PendingBlock, ours: Listing, theirs: Listing): readonly PendingBlock[] {
+    const { theirs: differing, next } = differenceOf(theirs, ours);
+    for (const { row } of differing) this.onDiffering(row, "push");
+    return next === undefined ? [] : [{ placement, block: { ...block, rest: next } }];
+  }
+
+  private get isHandOver(): boolean {
+    return this.order.move?.kind === "hand-over";
   }
 
   private onDiffering(row: Uint8Array, direction: "pull" | "push"): void {
@@ -251,7 +294,7 @@ export class Session {
   /** Marks the partitions before the top block of the stack as compared. */
   private markCompared(): void {
     const top = this.stack.at(-1);
-    if (top === undefined && this.parts.readiness.rebuilding === 0) {
+    if (top === undefined && this.parts.readiness.rebuilding === 0 && this.order.move === undefined) {
       // The usual case: a node that is ready everywhere does not have to record its syncs.
       this.compared = this.shared.length;
       return;
@@ -277,7 +320,9 @@ export class Session {
 
   private markSynced(placement: number, partition: number): void {
     if (this.parts.incarnationsWith(this.order.peer) !== this.incarnations) return;
+    if (this.parts.ring.step !== this.step) return;
     const isReady = isReadyIn(this.peerReadyPartitions, placement, partition);
+    if (this.order.move !== undefined) return this.order.move.onSynced(placement, partition, isReady);
     this.parts.readiness.markSynced(placement, partition, this.order.peer, isReady, this.isPeerEmpty);
   }
 
@@ -296,6 +341,7 @@ export class Session {
   ): void {
     this.parts.rpc.call<Kind>(this.order.peer, request, timeoutMs, (reply) => {
       if (reply === undefined) this.end("broken");
+      else if (this.parts.ring.step !== this.step) this.end("busy");
       else if (reply.kind === "refused") this.end(reply.reason === "busy" ? "busy" : "broken");
       else onReply(reply as ReplyTo[Kind]);
     });

@@ -7,6 +7,8 @@ import type { Cancel, Clock, Meter, NodeId } from "../ports.js";
 import type { EntryAges } from "../replica/entry-age.js";
 import type { HintCounts, SentHint } from "../replica/hint-index.js";
 import type { HintStore } from "../replica/hints.js";
+import type { Ring } from "../ring/ring.js";
+import { FIRST_STEP } from "../ring/topology.js";
 import type { MergeResult } from "../rpc/messages.js";
 import type { Rpc } from "../rpc/rpc.js";
 import { jitter, type Random } from "../util/seeded-random.js";
@@ -22,6 +24,7 @@ interface HintDeliveryParts {
   readonly entryAges: Pick<EntryAges, "isClockOff" | "isAcceptable">;
   readonly isAlive: (node: NodeId) => boolean;
   readonly throttle: Throttle;
+  readonly ring: Pick<Ring, "step">;
 }
 
 /** The hints kept for one owner. */
@@ -139,6 +142,8 @@ export class HintDelivery {
       const hint = sent[index] as SentHint;
       // Refused for good: the node does not own the row, or the hint is too old (or in the future) by both nodes'
       // clocks.
+      // Once layouts change, the hint may be for an owner that comes or goes (hint-rerouting.ts).
+      if (status === "refused" && this.parts.ring.step > FIRST_STEP) continue;
       const isRefused = status === "refused" || (status === "stale" && this.isStale(hint));
       if (!isRefused && status !== "ok" && status !== "superseded") continue;
       done++;

@@ -21,7 +21,7 @@ import type { StateInBytes } from "../crdt/partial-decoding.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import type { NodeId } from "../ports.js";
 import { type EntryAges, skewMsMax, writtenAtUs } from "../replica/entry-age.js";
-import { isReadyIn, type Owners, type Readiness } from "../replica/readiness.js";
+import { type ChangingOwners, isReadyIn, type Readiness } from "../replica/readiness.js";
 import { bucketOfRow, partitionOfRow, placementOfRow } from "../replica/rows.js";
 import type { Entry } from "../rpc/messages.js";
 import type { SyncParts } from "./blocks.js";
@@ -29,7 +29,7 @@ import { readOthers } from "./row-repair.js";
 
 interface RestoredRowsParts {
   readonly limits: Limits;
-  readonly owners: Owners;
+  readonly owners: ChangingOwners;
   readonly readiness: Readiness;
   readonly entryAges: EntryAges;
   readonly latticeOf: (bucket: string) => AnyLattice;
@@ -93,7 +93,7 @@ export class RestoredRows {
   private doOthersDecide(row: Uint8Array): boolean | undefined {
     const { owners, reportOf } = this.parts;
     const [placement, partition] = this.placeOf(row);
-    const others = owners.ownersOf(placement, partition).filter((owner) => owner !== owners.self);
+    const others = owners.askedOf(placement, partition).filter((owner) => owner !== owners.self);
     const ready = others.filter((owner) => isReadyIn(reportOf(owner), placement, partition));
     if (this.doCover(row, new Set(ready))) return true;
     return others.some((owner) => reportOf(owner) === undefined) ? undefined : false;

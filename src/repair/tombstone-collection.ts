@@ -10,7 +10,7 @@ import { type Cancel, type NodeId, type Row, StorageDamage } from "../ports.js";
 import { entriesGoneAfterMs } from "../replica/entry-age.js";
 import { ALL_ROWS, partitionOfRow, partitionTokens, placementOfRow, rowBounds } from "../replica/rows.js";
 import { readSlice } from "../replica/slice.js";
-import type { Tombstones } from "../replica/tombstones.js";
+import { isAtRest, type Tombstones } from "../replica/tombstones.js";
 import type { Collectable, CollectTombstones, TombstoneVote } from "../rpc/messages.js";
 import { asBuffer, compareBytes, Writer, wordAt } from "../util/bytes.js";
 import { hash128 } from "../util/hash.js";
@@ -149,7 +149,7 @@ const LEAST_REST = 1 / 8;
  * rows faster than they are collected, and the store would grow without end.
  */
 export class TombstoneCollection {
-  private readonly firstRound: FirstRound;
+  private firstRound: FirstRound;
   private cursor: Uint8Array = ALL_ROWS.from;
   private passStartedMs: number;
   /** Dead rows found in this walk. */
@@ -165,6 +165,12 @@ export class TombstoneCollection {
     this.passStartedMs = clock.nowMs();
   }
 
+  /** Forgets all first votes: since then other nodes may have had the rows, and sent older states on their way. */
+  startOver(): void {
+    const { limits } = this.parts;
+    this.firstRound = new FirstRound(entriesGoneAfterMs(limits), limits.reapRowsMax);
+  }
+
   /** Rows that wait for their second vote. */
   get waiting(): number {
     return this.firstRound.size;
@@ -173,7 +179,7 @@ export class TombstoneCollection {
   /** Handles one slice, and schedules the next. */
   tick(): void {
     this.firstRound.sweep();
-    const candidates = this.slice();
+    const candidates = isAtRest(this.parts.ring.topology) ? this.slice() : [];
     if (candidates.length === 0) return this.scheduleNext();
     const nowMs = this.parts.clock.nowMs();
     const stageOf = (candidate: Candidate) => this.firstRound.stageOf(candidate, nowMs);

@@ -7,6 +7,8 @@
  */
 
 import type { NodeId } from "../ports.js";
+import { writtenAtUs } from "../replica/entry-age.js";
+import { bucketOfRow } from "../replica/rows.js";
 import {
   type Entry,
   type MergeResult,
@@ -19,10 +21,12 @@ import {
 import { assert } from "../util/assert.js";
 import { equalBytes } from "../util/bytes.js";
 import type { SyncParts } from "./blocks.js";
+import type { Move } from "./exchange.js";
 
 /** What a transfer needs from its `Session` (exchange.ts). */
 export interface TransferHost {
   readonly peer: NodeId;
+  readonly move: Move | undefined;
   /** Sends a request to the peer. If the peer does not reply, the session ends, and `onReply` is not called. */
   call<Kind extends Request["kind"]>(request: RequestOf<Kind>, onReply: (reply: ReplyTo[Kind]) => void): void;
   /** A row did not arrive, so its partition is not in sync yet. */
@@ -56,8 +60,9 @@ export class Transfer {
   /** Moves all waiting rows, then calls `onMoved`. */
   run(onMoved: () => void): void {
     if (this.toPull.length > 0) this.pullSome(onMoved);
-    else if (this.toPush.length > 0) this.pushSome(onMoved);
-    else onMoved();
+    else if (this.toPush.length === 0) onMoved();
+    else if (this.host.move?.kind === "hand-over") this.handOverSome(onMoved);
+    else this.pushSome(onMoved);
   }
 
   private pullSome(onMoved: () => void): void {
@@ -72,6 +77,7 @@ export class Transfer {
       }
       const entries = this.entriesOf(rows, answers, requestedUs);
       this.count("pulled", entries.length);
+      this.host.move?.onPulled?.(entries.reduce((sum, { row, state }) => sum + row.length + state.length, 0));
       this.parts.replica.merge("sync", entries, (results) => {
         this.onMerged(entries, results);
         this.parts.throttle.soon(() => this.run(onMoved));
@@ -106,6 +112,34 @@ export class Transfer {
         entries.filter((_, index) => results[index]?.status === "stale"),
         onPushed,
       );
+    });
+  }
+
+  /**
+   * Sends rows that this node no longer owns. They are current if it was ready when it left, and no tombstone was
+   * forgotten since. Otherwise they carry their own age, and the peer refuses those that may have been deleted.
+   */
+  private handOverSome(onMoved: () => void): void {
+    const { replica, entryAges, latticeOf, ring, limits, throttle } = this.parts;
+    const nowUs = entryAges.nowUs();
+    const answers = replica.read(this.toPush.slice(0, limits.syncBatchRowsMax), true);
+    const rows = this.toPush.splice(0, answers.length);
+    const isAwaited = ring.topology.leaving.includes(ring.self);
+    const entries = answers.flatMap(({ state, isReady }, index): Entry[] => {
+      const row = rows[index] as Uint8Array;
+      if (!state) return [];
+      const lattice = latticeOf(bucketOfRow(row));
+      return [
+        { row, state, createdAtUs: isReady && isAwaited ? nowUs : writtenAtUs(lattice, lattice.decode(state), nowUs) },
+      ];
+    });
+    this.count("pushed", entries.length);
+    this.host.call({ kind: "merge", cause: "sync", entries }, ({ results }) => {
+      for (const [index, { row, createdAtUs }] of entries.entries()) {
+        const status = results[index]?.status;
+        if (status !== "ok" && !(status === "stale" && createdAtUs < nowUs)) this.host.onNotSynced(row);
+      }
+      throttle.soon(() => this.run(onMoved));
     });
   }
 

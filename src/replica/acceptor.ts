@@ -40,6 +40,8 @@ import type { Replica } from "./replica.js";
 import { bucketOfRow, encodeRecord, ownKey, ownRecord, readOwnRecord, SPACE, stateOfRecord } from "./rows.js";
 
 const RECORD_FORMAT = 1;
+/** The same bytes, of a record whose state is a copy. Only a change of the layout makes these. */
+const COPY_FORMAT = 2;
 const LAST_ACTOR = 2n ** 64n - 1n;
 
 /** The storage keys of all agreements; `to` is the first key behind them. */
@@ -51,6 +53,8 @@ interface Agreement {
   /** The bytes of `accepted`. */
   readonly state: Uint8Array | undefined;
   readonly accepted: Agreed | undefined;
+  /** Another owner has accepted the state, and this one has only copied it. So it is no vote for that ballot. */
+  readonly isCopy?: boolean | undefined;
 }
 
 const NO_STAMP: Stamp = { timeUs: 0, actor: 0n };
@@ -59,7 +63,7 @@ const NO_AGREEMENT: Agreement = { promised: NO_STAMP, state: undefined, accepted
 export interface AcceptorParts {
   readonly world: Pick<World, "storage" | "meter">;
   readonly latticeOf: (bucket: string) => AnyLattice;
-  readonly replica: Pick<Replica, "isOwnAndReady" | "hasRoomFor" | "onDamaged">;
+  readonly replica: Pick<Replica, "isOwnAndReady" | "holds" | "hasRoomFor" | "onDamaged">;
   readonly hybridClock: Pick<HybridClock, "observe" | "latestSaneUs">;
   readonly entryAges: Pick<EntryAges, "isClockOff" | "passedMs">;
   /** Whether a peer has said since the start what it remembers of this store, so that it is no old copy. */
@@ -70,10 +74,15 @@ export interface AcceptorParts {
   readonly isMember: () => boolean;
 }
 
+/** What a replica must be for a row. A new owner accepts before it has copied, but promises only afterwards. */
+type Role = "isOwnAndReady" | "holds";
+
 type OnAnswer = (answer: AgreementAnswer) => void;
 
 export class Acceptor {
   private readonly floor: Floor;
+  /** The highest ballot in the records that this process has written or surveyed. */
+  private promisedUs = 0;
 
   constructor(private readonly parts: AcceptorParts) {
     this.floor = new Floor(parts.world);
@@ -84,6 +93,16 @@ export class Acceptor {
     return this.floor.timeUs;
   }
 
+  /** The highest ballot that this store has promised, or its floor. It is true once `survey` has seen all records. */
+  get highestUs(): number {
+    return Math.max(this.floorUs, this.promisedUs);
+  }
+
+  /** Notes the promises that earlier processes have stored under these keys. */
+  survey(keys: readonly Uint8Array[]): void {
+    for (const key of keys) this.notePromise(this.readOrNothing(rowOfKey(key)).promised);
+  }
+
   prepare({ rows }: Prepare, onDone: (answers: AgreementAnswer[]) => void): void {
     each(rows, (asked, onAnswer) => this.answer(asked.row, onAnswer, () => this.prepareRow(asked, onAnswer)), onDone);
   }
@@ -91,7 +110,7 @@ export class Acceptor {
   accept({ proposals }: Accept, onDone: (answers: AgreementAnswer[]) => void): void {
     each(
       proposals,
-      (proposal, onAnswer) => this.answer(proposal.row, onAnswer, () => this.acceptState(proposal, onAnswer)),
+      (proposal, onAnswer) => this.answer(proposal.row, onAnswer, () => this.acceptState(proposal, onAnswer), "holds"),
       onDone,
     );
   }
@@ -114,7 +133,24 @@ export class Acceptor {
       const theirs = { promised, state, accepted: state === undefined ? undefined : decoded(state) };
       const isLater = compareStamps(stampOf(theirs.accepted), stampOf(ours.accepted)) > 0;
       const { state: kept, accepted } = isLater ? theirs : ours;
-      return write(row, { promised: later(ours.promised, promised), state: kept, accepted });
+      const isCopy = !isLater && ours.isCopy;
+      return this.write(row, { promised: later(ours.promised, promised), state: kept, accepted, isCopy });
+    });
+    this.parts.world.storage.commit(writes, onDone);
+  }
+
+  /** Copies what an old owner has accepted, so that the new owners find every state that may be decided. */
+  copy(records: readonly AgreementRecord[], onDone: (error?: StorageError) => void): void {
+    const writes = records.flatMap(({ row, accepted: state }) => {
+      try {
+        const [ours, accepted] = [this.read(row, "latest"), state === undefined ? undefined : decoded(state)];
+        if (compareStamps(stampOf(accepted), stampOf(ours.accepted)) <= 0) return [];
+        return this.write(row, { promised: later(ours.promised, stampOf(accepted)), state, accepted, isCopy: true });
+      } catch (error) {
+        // A damaged record stays, and keeps this owner silent about the cell.
+        if (error instanceof StorageDamage) return [];
+        throw error;
+      }
     });
     this.parts.world.storage.commit(writes, onDone);
   }
@@ -161,7 +197,7 @@ export class Acceptor {
     const limit = later(later(before.promised, stampIn(present)), this.floor.stamp);
     if (compareStamps(ballot, limit) <= 0) return onAnswer(behind(limit));
     if (this.isTooFarAhead(ballot, limit)) return onAnswer(failed("clock-skew"));
-    this.commit([write(row, { ...before, promised: ballot })], () => present, onAnswer);
+    this.commit([this.write(row, { ...before, promised: ballot })], () => present, onAnswer);
   }
 
   private acceptState({ row, state, next }: Proposal, onAnswer: OnAnswer): void {
@@ -169,7 +205,8 @@ export class Acceptor {
     const ballot = accepted.stamp;
     const before = this.read(row, "latest");
     const decided = stampOf(this.rowState(row, "latest").accepted);
-    const isRepeated = compareStamps(stampOf(before.accepted), ballot) === 0 || compareStamps(decided, ballot) === 0;
+    const voted = before.isCopy ? NO_STAMP : stampOf(before.accepted);
+    const isRepeated = compareStamps(voted, ballot) === 0 || compareStamps(decided, ballot) === 0;
     // Nothing is new, but the first copy may not be durable yet.
     if (isRepeated) return this.commit([], () => OK, onAnswer);
     const limit = later(later(before.promised, stampOf(before.accepted)), decided);
@@ -181,7 +218,7 @@ export class Acceptor {
     if (!accepted.tombstone && !world.storage.claimRoom(state.length)) return onAnswer(failed("disk-full"));
     const promised = later(later(before.promised, ballot), next ?? NO_STAMP);
     this.parts.hybridClock.observe(ballot);
-    this.commit([write(row, { promised, state, accepted })], () => OK, onAnswer);
+    this.commit([this.write(row, { promised, state, accepted })], () => OK, onAnswer);
   }
 
   /**
@@ -197,8 +234,8 @@ export class Acceptor {
   }
 
   /** Checks whether this store may take part, and turns damage into an answer. */
-  private answer(row: Uint8Array, onAnswer: OnAnswer, take: () => void): void {
-    const refusal = this.refusalFor(row);
+  private answer(row: Uint8Array, onAnswer: OnAnswer, take: () => void, role: Role = "isOwnAndReady"): void {
+    const refusal = this.refusalFor(row, role);
     if (refusal !== undefined) return onAnswer(failed(refusal));
     try {
       take();
@@ -211,9 +248,9 @@ export class Acceptor {
     }
   }
 
-  private refusalFor(row: Uint8Array): AgreementStatus | undefined {
+  private refusalFor(row: Uint8Array, role: Role): AgreementStatus | undefined {
     const { replica, isMember, isConfirmed, entryAges, latticeOf, bucketRefusal } = this.parts;
-    if (!replica.isOwnAndReady(row) || !isMember()) return "not-member";
+    if (!replica[role](row) || !isMember()) return "not-member";
     if (!isConfirmed()) return "unconfirmed";
     if (entryAges.isClockOff) return "clock-skew";
     const bucket = bucketOfRow(row);
@@ -258,6 +295,15 @@ export class Acceptor {
       if (error instanceof StorageDamage) replica.onDamaged(row);
       throw error;
     }
+  }
+
+  private write(row: Uint8Array, agreement: Agreement): Write {
+    this.notePromise(agreement.promised);
+    return writeOf(row, agreement);
+  }
+
+  private notePromise({ timeUs }: Stamp): void {
+    this.promisedUs = Math.max(this.promisedUs, timeUs);
   }
 
   private commit(writes: readonly Write[], answer: () => AgreementAnswer, onAnswer: OnAnswer): void {
@@ -306,7 +352,7 @@ function behind(above: Stamp): AgreementAnswer {
   return { ...OK, status: "behind", above };
 }
 
-function keyOf(row: Uint8Array): Uint8Array {
+export function keyOf(row: Uint8Array): Uint8Array {
   const key = Uint8Array.from(row);
   key[0] = SPACE.agreements;
   return key;
@@ -318,9 +364,9 @@ export function rowOfKey(key: Uint8Array): Uint8Array {
   return row;
 }
 
-function write(row: Uint8Array, { promised, state }: Agreement): Write {
+function writeOf(row: Uint8Array, { promised, state, isCopy }: Agreement): Write {
   const key = keyOf(row);
-  const writer = new Writer(32 + (state?.length ?? 0)).u8(RECORD_FORMAT);
+  const writer = new Writer(32 + (state?.length ?? 0)).u8(isCopy ? COPY_FORMAT : RECORD_FORMAT);
   writeStamp(writer, promised);
   if (state !== undefined) writer.raw(state);
   return { key, value: encodeRecord(key, writer.finish()) };
@@ -328,11 +374,13 @@ function write(row: Uint8Array, { promised, state }: Agreement): Write {
 
 function agreementIn(bytes: Uint8Array): Agreement {
   const reader = new Reader(bytes);
-  if (reader.u8() !== RECORD_FORMAT) throw new StorageDamage("an agreement is stored in an unknown format");
+  const format = reader.u8();
+  if (format !== RECORD_FORMAT && format !== COPY_FORMAT)
+    throw new StorageDamage("an agreement is stored in an unknown format");
   const promised = readStamp(reader);
   if (reader.remaining === 0) return { ...NO_AGREEMENT, promised };
   const state = reader.rest();
-  return { promised, state, accepted: decoded(state) };
+  return { promised, state, accepted: decoded(state), isCopy: format === COPY_FORMAT };
 }
 
 function decoded(state: Uint8Array): Agreed {

@@ -94,6 +94,10 @@ export class EmptyDisk {
   onReady(placement: number, partition: number, owners: number, empty: number): void {
     const { note } = this;
     if (note === undefined || empty <= owners / 2) return;
+    // The cluster may have got more placements since this store began.
+    for (const bitmaps of [note.majority, note.all]) {
+      while (bitmaps.length <= placement) bitmaps.push(new Uint8Array(Math.ceil(this.options.partitions / 8)));
+    }
     setBit(note.majority[placement] as Uint8Array, partition);
     if (empty === owners) setBit(note.all[placement] as Uint8Array, partition);
     this.hasUnreported = true;

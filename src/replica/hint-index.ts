@@ -7,8 +7,8 @@ import type { Limits } from "../config/limits.js";
 import { type NodeId, type Row, StorageDamage, type World } from "../ports.js";
 import type { Entry } from "../rpc/messages.js";
 import { bytesToMapKey, Reader, utf8, Writer } from "../util/bytes.js";
-import { type Owners, ownsAt } from "./readiness.js";
-import { encodeRecord, isRow, positionAfter, SPACE, stateOfRecord } from "./rows.js";
+import type { Owners } from "./readiness.js";
+import { encodeRecord, isRow, placementOfRow, positionAfter, SPACE, stateOfRecord } from "./rows.js";
 
 export interface Hint {
   /** The row, as a map key. */
@@ -205,12 +205,12 @@ function searchFrom(parts: SearchParts, from: Uint8Array, found: Map<NodeId, Hin
   }
 }
 
-/** Adds a stored hint to `found`. False if it is damaged, or for a node that is no owner of the row. */
+/** Adds a stored hint to `found`. False if it is damaged. */
 function isAdded({ owners }: SearchParts, { key, value }: Row, found: Map<NodeId, Hint[]>): boolean {
   try {
     const { createdAtUs } = hintOfRecord(key, value);
     const { target, row } = partsOfHintKey(key);
-    if (!isRow(row) || !ownsAt(owners, row, target)) return false;
+    if (!isRow(row) || placementOfRow(row) >= owners.placements) return false;
     const hints = found.get(target) ?? [];
     hints.push({ mapKey: bytesToMapKey(row), createdAtUs, bytes: value.length, first: 0, last: 0 });
     found.set(target, hints);

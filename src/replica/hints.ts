@@ -121,6 +121,20 @@ export class HintStore {
     return sent;
   }
 
+  /** Whether the hints of earlier processes were found. */
+  get isLoaded(): boolean {
+    return this.removedWhileLoading === undefined;
+  }
+
+  /** Walks over all hints, which may change meanwhile. A hint is read from disk only when `read` is called. */
+  *walk(): Generator<{ target: NodeId; row: Uint8Array; read: () => SentHint | undefined }> {
+    for (const [target, index] of this.indexes) {
+      for (const hint of index.first(Number.POSITIVE_INFINITY, 0)) {
+        yield { target, row: rowOfHint(hint), read: () => this.read(target, hint) };
+      }
+    }
+  }
+
   /**
    * The owner has stored a hint, or will never accept it. The hint is removed, unless another write was added since.
    */

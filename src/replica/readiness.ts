@@ -10,15 +10,24 @@
  * Readiness is stored together with the incarnation's actor before it counts, and ends with that incarnation, unless
  * nothing acknowledged can be missing.
  *
+ * In a change of the layout the count applies to the owners that reads ask. Each new owner of a moving partition must
+ * also have *copied* it (repair/copying.ts) before it is asked. So must one that stays: the majorities of the old and
+ * the new owners need not meet. An owner that has left stays ready until it has handed its rows over
+ * (repair/hand-over.ts), which tells that they are not those of an old disk.
+ *
  * `Bootstrap` makes a node ready at once when its operator says that the cluster is new.
  */
 
 import type { Limits } from "../config/limits.js";
 import type { Actor } from "../crdt/stamp.js";
 import type { Cancel, NodeId, World, Write } from "../ports.js";
-import { copyOf, hasBit, MalformedBytes, NO_BYTES, Reader, setBit, Writer } from "../util/bytes.js";
+import { ownersIn } from "../ring/layout.js";
+import type { Ring } from "../ring/ring.js";
+import { askedLayout, PHASES, type Topology } from "../ring/topology.js";
+import { clearBit, copyOf, hasBit, MalformedBytes, NO_BYTES, Reader, setBit, Writer } from "../util/bytes.js";
 import { type EmptyDisk, READINESS_KEY } from "./empty-disk.js";
 import type { HybridClock } from "./hybrid-clock.js";
+import { readBitmaps, writeBitmaps } from "./lost-data.js";
 import { holdsRows, ownRecord, partitionOfRow, placementOfRow, readOwnRecord } from "./rows.js";
 
 const RECORD_FORMAT = 1;
@@ -36,6 +45,9 @@ export interface Owners {
   datacenterOf(node: NodeId): string;
 }
 
+/** The same, with the change of the layout that may be under way. */
+export type ChangingOwners = Owners & Pick<Ring, "topology" | "askedOf" | "isMoving">;
+
 /** Whether the layout makes a node an owner of a row or position. False for a placement that does not exist. */
 export function ownsAt(owners: Owners, row: Uint8Array, node = owners.self): boolean {
   const placement = placementOfRow(row);
@@ -44,14 +56,25 @@ export function ownsAt(owners: Owners, row: Uint8Array, node = owners.self): boo
 }
 
 /** The nodes with which a partition was synced in this incarnation, and which of them were ready then. */
-interface Progress {
+export interface Met {
   readonly synced: Set<NodeId>;
   readonly ready: Set<NodeId>;
 }
 
-interface OwnProgress extends Progress {
+interface OwnProgress extends Met {
   /** Those that had started on an empty disk and were not ready. */
   readonly empty: Set<NodeId>;
+}
+
+/** How far this store has come in one change of the layout. */
+interface Change {
+  /** The version of the new layout; 0: there is no change. */
+  readonly version: number;
+  /** Nothing from an earlier time is left in the partitions that this node gains. */
+  isEmptied: boolean;
+  /** Per placement, one bit per partition: copied, and stored as copied. */
+  readonly copied: Uint8Array[];
+  durable: Uint8Array[];
 }
 
 type Disk = Pick<EmptyDisk, "isEmpty" | "onReady" | "onConfirmedNew" | "onReadyDurably" | "record">;
@@ -63,6 +86,7 @@ export class Readiness {
   private readonly granted: Uint8Array[];
   private durable: Uint8Array[];
   private readonly progress: Map<number, OwnProgress>[];
+  private change: Change;
   /** While true no partition becomes ready, because the store may still lose rows. */
   isBlocked = false;
   private cancelPersist: Cancel | undefined;
@@ -74,15 +98,17 @@ export class Readiness {
   constructor(
     private readonly world: World,
     private readonly limits: Limits,
-    private readonly owners: Owners,
+    private readonly owners: ChangingOwners,
     private readonly actor: () => Actor,
     private readonly disk: Disk,
   ) {
     this.notReadySinceMs = world.clock.nowMs();
-    const blank = Array.from({ length: owners.placements }, () => new Uint8Array(Math.ceil(owners.partitions / 8)));
-    this.progress = blank.map(() => new Map());
-    this.granted = readRecord(readOwnRecord(world.storage, READINESS_KEY), actor(), blank) ?? blank;
-    this.durable = this.granted.map((bits) => bits.slice());
+    const stored = readRecord(readOwnRecord(world.storage, READINESS_KEY), actor());
+    this.progress = [];
+    this.granted = stored?.granted ?? [];
+    this.durable = copyOfAll(this.granted);
+    this.change = stored?.change ?? changeTo(0);
+    this.adapt(owners.topology);
     this.missing = this.countMissing();
     this.grantLoneOwners();
   }
@@ -90,6 +116,59 @@ export class Readiness {
   /** Whether this node is ready in a partition. */
   has(placement: number, partition: number): boolean {
     return hasBit(this.durable[placement] ?? NO_BYTES, partition);
+  }
+
+  /** Whether what this node stores in a partition counts for a write. A new owner holds before it is ready. */
+  holds(placement: number, partition: number): boolean {
+    if (this.has(placement, partition)) return true;
+    return this.change.isEmptied && !this.isBlocked && this.isNewcomer(placement, partition);
+  }
+
+  /** Whether this node gains a partition in the present change, and reads do not ask it yet. */
+  isNewcomer(placement: number, partition: number): boolean {
+    const { self, topology } = this.owners;
+    if (topology.new === undefined || this.areNewAsked) return false;
+    const isIn = (owners: readonly NodeId[]) => owners.includes(self);
+    return isIn(ownersIn(topology.new, placement, partition)) && !isIn(this.owners.askedOf(placement, partition));
+  }
+
+  /** Whether the partitions that this node gains have no rows from an earlier time. */
+  get isEmptied(): boolean {
+    return this.change.isEmptied;
+  }
+
+  markEmptied(): void {
+    this.change.isEmptied = true;
+    this.schedulePersist(0);
+  }
+
+  /** Whether this node may be asked as a new owner of a moving partition. */
+  hasCopied(placement: number, partition: number): boolean {
+    return hasBit(this.change.durable[placement] ?? NO_BYTES, partition) && this.has(placement, partition);
+  }
+
+  /** The partition contains everything that enough of its old owners had. */
+  markCopied(placement: number, partition: number): void {
+    if (this.isBlocked) return;
+    setBit(this.change.copied[placement] as Uint8Array, partition);
+    if (this.isNewcomer(placement, partition)) setBit(this.granted[placement] as Uint8Array, partition);
+    this.schedulePersist(0);
+  }
+
+  /** This node has handed a partition over, and deletes it now. */
+  release(placement: number, partition: number): void {
+    this.revoke(placement, partition);
+    this.schedulePersist(0);
+  }
+
+  /** The ring has gone on from `previous` to another topology. */
+  follow(previous: Topology): void {
+    this.adapt(previous);
+    // Syncs count only for the step in which they were made.
+    if (previous.step !== this.owners.topology.step) for (const progress of this.progress) progress.clear();
+    this.recount();
+    this.grantLoneOwners();
+    this.schedulePersist(0);
   }
 
   /** Whether this node is ready in a partition, or has at least synced it with a ready replica in this incarnation. */
@@ -102,7 +181,7 @@ export class Readiness {
     return this.world.clock.nowMs() - this.notReadySinceMs;
   }
 
-  /** How many owned partitions are not ready yet. */
+  /** How many owned partitions are not ready yet, without those that it still copies as a newcomer. */
   get rebuilding(): number {
     return this.missing;
   }
@@ -152,6 +231,8 @@ export class Readiness {
   record(): Write {
     const writer = new Writer().u8(RECORD_FORMAT).u64(this.actor()).u8(this.granted.length);
     for (const bits of this.granted) writer.long(bits);
+    const { version, isEmptied, copied } = this.change;
+    if (version > 0) writeBitmaps(writer.u32(version).u8(isEmptied ? 1 : 0), copied);
     return ownRecord(READINESS_KEY, writer.finish());
   }
 
@@ -160,6 +241,8 @@ export class Readiness {
     this.notReadySinceMs = this.world.clock.nowMs();
     for (const bits of [...this.granted, ...this.durable]) bits.fill(0);
     for (const progress of this.progress) progress.clear();
+    this.change = changeTo(0);
+    this.adapt(this.owners.topology);
     this.recount();
     this.grantLoneOwners();
   }
@@ -171,42 +254,85 @@ export class Readiness {
   }
 
   /** Whether these other replicas together have everything that this one ever acknowledged. */
-  isCovered(placement: number, partition: number, progress: Progress): boolean {
+  isCovered(placement: number, partition: number, progress: Met): boolean {
     const { self } = this.owners;
-    const owners = this.owners.ownersOf(placement, partition);
+    const owners = this.owners.askedOf(placement, partition);
     if (owners.every((owner) => owner === self || progress.synced.has(owner))) return true;
     return this.doReadyCover(placement, partition, progress);
   }
 
   /** The same, counting only the ready ones. */
-  private doReadyCover(placement: number, partition: number, progress: Progress): boolean {
+  private doReadyCover(placement: number, partition: number, progress: Met): boolean {
     const { self } = this.owners;
-    const owners = this.owners.ownersOf(placement, partition);
+    const owners = this.owners.askedOf(placement, partition);
     const home = this.owners.datacenterOf(self);
     const homeOwners = owners.filter((owner) => this.owners.datacenterOf(owner) === home);
     return [owners, homeOwners].every((group) => {
       const quorum = Math.floor(group.length / 2) + 1;
       const ready = group.filter((owner) => progress.ready.has(owner)).length;
-      return ready >= Math.min(group.length - quorum + 1, group.length - 1);
+      const unable = group.includes(self) && !progress.ready.has(self) ? 1 : 0;
+      return ready >= Math.min(group.length - quorum + 1, group.length - unable);
     });
+  }
+
+  private get areNewAsked(): boolean {
+    return PHASES[this.owners.topology.phase].asked === "new";
+  }
+
+  /** Ends readiness where it does not hold in the present topology. This node may have skipped the steps between. */
+  private adapt(previous: Topology): void {
+    const { self, topology, placements, partitions } = this.owners;
+    const before = this.change;
+    const version = topology.new?.version ?? 0;
+    if (version !== before.version) this.change = changeTo(version);
+    for (const bitmaps of [this.granted, this.durable, this.change.copied, this.change.durable]) {
+      while (bitmaps.length < placements) bitmaps.push(new Uint8Array(Math.ceil(partitions / 8)));
+    }
+    while (this.progress.length < placements) this.progress.push(new Map());
+    for (let placement = 0; placement < placements; placement++) {
+      for (const partition of this.owners.ownedBy(self, placement)) {
+        if (!this.staysReady(placement, partition, previous, before)) this.revoke(placement, partition);
+      }
+    }
+  }
+
+  private staysReady(placement: number, partition: number, previous: Topology, before: Change): boolean {
+    const isCopiedIn = ({ copied }: Change) => hasBit(copied[placement] ?? NO_BYTES, partition);
+    const asked = this.owners.askedOf(placement, partition);
+    if (!asked.includes(this.owners.self)) return !this.isNewcomer(placement, partition) || isCopiedIn(this.change);
+    if (this.areNewAsked && this.owners.isMoving(placement, partition)) return isCopiedIn(this.change);
+    const hasAsked = (layout: Topology["new"]) => {
+      const owners = layout === undefined ? [] : ownersIn(layout, placement, partition);
+      return owners.length === asked.length && owners.every((owner) => asked.includes(owner));
+    };
+    return hasAsked(askedLayout(previous)) || (hasAsked(previous.new) && isCopiedIn(before));
+  }
+
+  private revoke(placement: number, partition: number): void {
+    for (const bitmaps of [this.granted, this.durable]) clearBit(bitmaps[placement] as Uint8Array, partition);
   }
 
   private grantLoneOwners(): void {
     this.forEachOwned((placement, partition) => {
-      if (this.owners.ownersOf(placement, partition).length === 1) this.grant(placement, partition, 0);
+      const owners = this.owners.askedOf(placement, partition);
+      if (owners.length === 1 && owners[0] === this.owners.self) this.grant(placement, partition, 0);
     });
   }
 
   private forEachOwned(visit: (placement: number, partition: number) => void): void {
     for (let placement = 0; placement < this.owners.placements; placement++) {
-      for (const partition of this.owners.ownedBy(this.owners.self, placement)) visit(placement, partition);
+      for (const partition of this.owners.ownedBy(this.owners.self, placement)) {
+        if (mustBeReady(this.owners, placement, partition)) visit(placement, partition);
+      }
     }
   }
 
   /** `othersEmpty`: how many other owners had an empty disk, unless enough ready ones had every acknowledged write. */
   private grant(placement: number, partition: number, othersEmpty: number): void {
     setBit(this.granted[placement] as Uint8Array, partition);
-    const owners = this.owners.ownersOf(placement, partition).length;
+    // The new owners have everything once they are asked, so a sync with them is as good as a copy.
+    if (this.areNewAsked) setBit(this.change.copied[placement] as Uint8Array, partition);
+    const owners = this.owners.askedOf(placement, partition).length;
     if (this.disk.isEmpty) this.disk.onReady(placement, partition, owners, 1 + othersEmpty);
     // One commit serves all partitions that become ready in this turn, because its record is made after the turn.
     this.schedulePersist(0);
@@ -219,12 +345,14 @@ export class Readiness {
   private persist(): void {
     this.cancelPersist = undefined;
     const actor = this.actor();
-    const bits = this.granted.map((each) => each.slice());
+    const { change } = this;
+    const [bits, copied] = [copyOfAll(this.granted), copyOfAll(change.copied)];
     this.world.storage.commit([this.record(), ...this.disk.record()], (error) => {
       if (actor !== this.actor()) return;
       // A partition is ready only once that is durable. A full disk may have room later.
       if (error !== undefined) return this.schedulePersist(this.limits.syncRetryMs);
-      this.durable = bits;
+      this.durable = intersection(this.granted, bits);
+      change.durable = intersection(change.copied, copied);
       this.recount();
     });
   }
@@ -245,6 +373,26 @@ export class Readiness {
   }
 }
 
+/** Whether this node's answers in a partition count only if it is ready: it is asked, or old owners still must hold. */
+export function mustBeReady(owners: ChangingOwners, placement: number, partition: number): boolean {
+  const { self, topology } = owners;
+  if (owners.askedOf(placement, partition).includes(self)) return true;
+  return topology.phase !== "write-new" && ownersIn(topology.old, placement, partition).includes(self);
+}
+
+function changeTo(version: number): Change {
+  return { version, isEmptied: false, copied: [], durable: [] };
+}
+
+function copyOfAll(bitmaps: readonly Uint8Array[]): Uint8Array[] {
+  return bitmaps.map((bits) => Uint8Array.from(bits));
+}
+
+/** The bits that are set now and were stored. */
+function intersection(present: readonly Uint8Array[], stored: readonly Uint8Array[]): Uint8Array[] {
+  return present.map((bits, placement) => Uint8Array.from(bits, (byte, at) => byte & (stored[placement]?.[at] ?? 0)));
+}
+
 /**
  * Whether a node that reported these bitmaps is ready in a partition. No bitmaps: it is ready in all that it owns.
  * Undefined: it has not reported.
@@ -253,15 +401,21 @@ export function isReadyIn(bitmaps: readonly Uint8Array[] | undefined, placement:
   return bitmaps !== undefined && (bitmaps.length === 0 || hasBit(bitmaps[placement] ?? NO_BYTES, partition));
 }
 
-function readRecord(bytes: Uint8Array | undefined, actor: Actor, blank: Uint8Array[]): Uint8Array[] | undefined {
+function readRecord(
+  bytes: Uint8Array | undefined,
+  actor: Actor,
+): { granted: Uint8Array[]; change: Change } | undefined {
   if (bytes === undefined) return undefined;
   const reader = new Reader(bytes);
   if (reader.u8() !== RECORD_FORMAT)
     throw new MalformedBytes(
       "the stored record of ready partitions has an unknown format: another version may have written it",
     );
-  if (reader.u64() !== actor || reader.u8() !== blank.length) return undefined;
-  return blank.map(() => copyOf(reader.long()));
+  if (reader.u64() !== actor) return undefined;
+  const granted = Array.from({ length: reader.u8() }, () => copyOf(reader.long()));
+  if (reader.remaining === 0) return { granted, change: changeTo(0) };
+  const [version, isEmptied, copied] = [reader.u32(), reader.u8() === 1, copyOfAll(readBitmaps(reader))];
+  return { granted, change: { version, isEmptied, copied, durable: copyOfAll(copied) } };
 }
 
 interface BootstrapParts {
@@ -336,7 +490,7 @@ export class Bootstrap {
 
 interface RebuildingParts {
   readonly readiness: Readiness;
-  readonly owners: Owners;
+  readonly owners: ChangingOwners;
   readonly isAlive: (node: NodeId) => boolean;
   /** The ready partitions that a peer reported; see `isReadyIn`. */
   readonly readyPartitionsOf: (node: NodeId) => readonly Uint8Array[] | undefined;
@@ -351,11 +505,11 @@ export function rebuildingText({ readiness, owners, isAlive, readyPartitionsOf }
   const toStart = new Set<NodeId>();
   let owned = 0;
   for (let placement = 0; placement < owners.placements; placement++) {
-    const partitions = owners.ownedBy(owners.self, placement);
+    const partitions = owners.ownedBy(owners.self, placement).filter((each) => mustBeReady(owners, placement, each));
     owned += partitions.length;
     for (const partition of partitions) {
       if (readiness.has(placement, partition)) continue;
-      const others = owners.ownersOf(placement, partition).filter((node) => node !== owners.self);
+      const others = owners.askedOf(placement, partition).filter((node) => node !== owners.self);
       const synced = new Set(others.filter(isAlive));
       const ready = new Set([...synced].filter((node) => isReadyIn(readyPartitionsOf(node), placement, partition)));
       if (readiness.isCovered(placement, partition, { synced, ready })) continue;

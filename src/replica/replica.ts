@@ -26,7 +26,7 @@ import type { CollectedRows } from "./collected-rows.js";
 import type { EntryAges } from "./entry-age.js";
 import type { HybridClock } from "./hybrid-clock.js";
 import type { Merkle } from "./merkle/tree.js";
-import { type Owners, ownsAt, type Readiness } from "./readiness.js";
+import { type ChangingOwners, ownsAt, type Readiness } from "./readiness.js";
 import {
   bucketOfRow,
   encodeRecord,
@@ -41,7 +41,7 @@ import { StoredBuckets } from "./stored-buckets.js";
 export interface ReplicaParts {
   readonly world: World;
   readonly limits: Limits;
-  readonly owners: Owners;
+  readonly owners: ChangingOwners;
   readonly latticeOf: (bucket: string) => AnyLattice;
   /** Why a bucket cannot be used now: a running node takes it for another type; undefined when it can. */
   readonly bucketRefusal: (bucket: string) => string | undefined;
@@ -92,11 +92,15 @@ export class Replica {
     return this.buckets.names;
   }
 
-  /** The durable states of these rows, or of as many of the first ones as fit into one message. */
-  read(rows: readonly Uint8Array[]): RowAnswer[] {
+  /**
+   * The durable states of these rows, or of as many of the first ones as fit into one message. `isHandOver`: also of
+   * rows that this node no longer owns.
+   */
+  read(rows: readonly Uint8Array[], isHandOver = false): RowAnswer[] {
     const answers: RowAnswer[] = [];
     for (let bytes = 0; answers.length < rows.length && bytes < this.parts.limits.syncBatchBytesMax; ) {
-      const answer = this.readRow(rows[answers.length] as Uint8Array);
+      const row = rows[answers.length] as Uint8Array;
+      const answer = isHandOver || this.owns(row) ? this.readRow(row) : NOT_MINE;
       bytes += answer.state?.length ?? 0;
       answers.push(answer);
     }
@@ -106,15 +110,19 @@ export class Replica {
   /** Merges each entry. `onDone` is called when the last one is durable or refused. */
   merge(cause: Cause, entries: readonly Entry[], onDone: (results: MergeResult[]) => void): void {
     const mergeOne = (entry: Entry, onResult: (result: MergeResult) => void) =>
-      this.mergeEntry(cause, entry, (status, stamp) =>
-        onResult({ status, isReady: this.isOwnAndReady(entry.row), stamp }),
-      );
+      this.mergeEntry(cause, entry, (status, stamp) => onResult({ status, isReady: this.holds(entry.row), stamp }));
     each(entries, mergeOne, onDone);
   }
 
   /** Whether this node is a ready replica of a row, so that its answers count toward a quorum. */
   isOwnAndReady(row: Uint8Array): boolean {
     return this.owns(row) && this.isReadyFor(row);
+  }
+
+  /** Whether this node's copy of a row counts toward the level of a write: it is ready, or a new owner. */
+  holds(row: Uint8Array): boolean {
+    const { readiness, owners } = this.parts;
+    return this.owns(row) && readiness.holds(placementOfRow(row), partitionOfRow(row, owners.partitions));
   }
 
   hasRoomFor(bytes: number): boolean {
@@ -200,7 +208,6 @@ export class Replica {
   }
 
   private readRow(row: Uint8Array): RowAnswer {
-    if (!this.owns(row)) return NOT_MINE;
     const isReady = this.isReadyFor(row);
     try {
       const record = this.parts.world.storage.durable(row);

@@ -153,6 +153,16 @@ export function rowBounds(placement: number, from: bigint, to: bigint): { from: 
   return { from: new Writer(BUCKET_OFFSET).u8(SPACE.rows).u8(placement).u64(from).finish(), to: end.finish() };
 }
 
+/** Storage bounds of the rows of one partition. */
+export function partitionBounds(
+  placement: number,
+  partitions: number,
+  partition: number,
+): ReturnType<typeof rowBounds> {
+  const { from, to } = partitionTokens(partitions, partition);
+  return rowBounds(placement, from, to);
+}
+
 /** The record of a row: its digest, then its state. */
 export function encodeRecord(row: Uint8Array, state: Uint8Array): Uint8Array {
   const record = Buffer.allocUnsafe(DIGEST_BYTES + state.length);

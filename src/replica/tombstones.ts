@@ -20,6 +20,8 @@
  * A restored disk brings nothing back either. Before a replica collects, it raises the bound of its stamps, which its
  * peers remember. So the restored store finds out that it is old, and its rows are doubtful (repair/restored-rows.ts).
  *
+ * Nothing is collected while the layout changes, or while a former owner has rows: it would hand older states over.
+ *
  * Expiry is judged by a clock that never goes back, at the time of the slowest trusted clock. A replica whose own clock
  * is off does not vote.
  */
@@ -29,6 +31,7 @@ import { mayHaveIds } from "../crdt/idempotency.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import type { Actor } from "../crdt/stamp.js";
 import { StorageDamage } from "../ports.js";
+import type { Topology } from "../ring/topology.js";
 import type { Collectable, TombstoneReply } from "../rpc/messages.js";
 import { copyOf, equalBytes, MalformedBytes, Writer } from "../util/bytes.js";
 import { each } from "../util/each.js";
@@ -50,6 +53,11 @@ import {
 type RowOrIds = Pick<Collectable, "row" | "upToUs">;
 
 const IDS_SEED = 0x69647320;
+
+/** Whether the present owners are the only nodes that have rows. */
+export function isAtRest({ phase, leaving }: Topology): boolean {
+  return phase === "stable" && leaving.length === 0;
+}
 
 export class Tombstones {
   constructor(
@@ -149,6 +157,7 @@ export class Tombstones {
   /** The latest record of a row, if it has exactly the state to collect and this replica may vote on it. */
   private matchingRecord(toCollect: Collectable): Uint8Array | undefined {
     const { row, digest, upToUs } = toCollect;
+    if (!isAtRest(this.parts.owners.topology)) return undefined;
     if (!this.isReadyFor(row) || this.parts.entryAges.isClockOff) return undefined;
     if (upToUs > 0) return this.recordWithIds(toCollect);
     const isSame = (record: Uint8Array) => equalBytes(digestOfRecord(record), digest) && this.isDead(row, record);

@@ -39,6 +39,14 @@ export interface Topology {
   readonly bucketPlacements?: ReadonlyMap<string, number>;
 }
 
+/** The step of a cluster whose layout has never changed. */
+export const FIRST_STEP = 1;
+
+/** The layout whose owners reads ask. */
+export function askedLayout(topology: Topology): Layout {
+  return topology[PHASES[topology.phase].asked] as Layout;
+}
+
 /** The topology of a cluster whose layout has never changed. */
 export function firstTopology(layout: Layout): Topology {
   return { step: layout.version, phase: "stable", old: layout, new: undefined, aboveUs: 0, stores: {}, leaving: [] };

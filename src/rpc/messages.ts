@@ -341,6 +341,14 @@ const collectable = struct({
   digest,
 });
 
+/** What a sync compares, in a cluster whose layout has changed or is changing. */
+const syncScope = struct({
+  /** A node at another step of the topology refuses as `busy`. */
+  step: u32,
+  /** Per placement, one bit for each partition. Empty: all that both nodes own. */
+  partitions: list(bytes),
+});
+
 const REPAIRS = { lane: "bulk", work: "repair" } as const;
 
 const REPAIR_MESSAGES = {
@@ -351,6 +359,7 @@ const REPAIR_MESSAGES = {
   "sync-shared": message({ code: 6, ...REPAIRS, reply: "sync-shared-reply" }).of({
     digest: sumDigest,
     disk: added(diskNews),
+    scope: added(syncScope),
   }),
   "sync-shared-reply": message({ code: 7, lane: "bulk" }).of({ same: bool, readyPartitions, disk: added(diskNews) }),
 
@@ -358,6 +367,7 @@ const REPAIR_MESSAGES = {
   "sync-blocks": message({ code: 8, ...REPAIRS, reply: "sync-blocks-reply" }).of({
     placement: u8,
     blocks: list(summedBlock),
+    scope: added(syncScope),
   }),
   /** The answers are in the order of the blocks. The last ones may be missing: these blocks are sent again. */
   "sync-blocks-reply": message({ code: 9, lane: "bulk" }).of({ answers: list(blockAnswer) }),
@@ -496,6 +506,7 @@ export type NotUpdated = Exclude<UpdateResult, { status: "updated" | "refused" }
 export type SyncShared = MessageOf<"sync-shared">;
 export type SyncSharedReply = MessageOf<"sync-shared-reply">;
 export type DiskNews = TypeOf<typeof diskNews>;
+export type SyncScope = TypeOf<typeof syncScope>;
 export type SyncBlocks = MessageOf<"sync-blocks">;
 export type SyncBlocksReply = MessageOf<"sync-blocks-reply">;
 export type SummedBlock = TypeOf<typeof summedBlock>;

@@ -35,6 +35,7 @@ import { SimMeter } from "./meter.js";
 
 const BUCKET = "locks";
 const KEY = utf8("a");
+const YES = () => true;
 const AGREED = latticeNamed("agreed") as AnyLattice;
 const SKEW_MS = 10;
 const LIMITS: Limits = { ...DEFAULT_LIMITS, clockSkewMsMax: SKEW_MS, idKeptMs: 1e9, keptIdsMax: 1000 };
@@ -166,7 +167,7 @@ class WalkNode {
     this.member = new AgreementMember(world, () => actor, hasRows);
     this.acceptor = new Acceptor({
       ...{ world, hybridClock, entryAges, latticeOf: () => AGREED, bucketRefusal: () => undefined },
-      replica: { isOwnAndReady: () => this.hasRows, hasRoomFor: () => true, onDamaged: () => {} },
+      replica: { isOwnAndReady: () => this.hasRows, holds: () => this.hasRows, hasRoomFor: YES, onDamaged: () => {} },
       isMember: () => this.member.isMember,
       isConfirmed: () => true,
     });
@@ -220,7 +221,7 @@ class WalkNode {
         },
       },
     };
-    this.join = new AgreementJoin(joinParts as never, others, () => actor, true);
+    this.join = new AgreementJoin(joinParts as never, others, () => actor, YES);
   }
 
   private get wallMs(): number {
@@ -315,7 +316,7 @@ class Walk {
     this.ring = {
       ...{ partitions: 1, placements: 1, placementOf: () => 0, datacenterOf: () => "dc1" },
       ...{ step: 1, topology: { aboveUs: 0 }, heldOf: () => [this.ids] },
-      ...{ ownersOf: () => this.ids, ownedBy: () => [0], hintCandidates: () => [] },
+      ...{ ownersOf: () => this.ids, askedOf: () => this.ids, ownedBy: () => [0], hintCandidates: () => [] },
     };
     this.history = new AgreementHistory(options.trace ?? (() => {}));
     if (happens(random, 0.2)) this.victim = this.reached = pick(random, this.ids);

@@ -377,6 +377,10 @@ export function setBit(bits: Uint8Array, index: number): void {
   bits[index >>> 3] = (bits[index >>> 3] ?? 0) | (1 << (index & 7));
 }
 
+export function clearBit(bits: Uint8Array, index: number): void {
+  bits[index >>> 3] = (bits[index >>> 3] ?? 0) & ~(1 << (index & 7));
+}
+
 /** The number of bits that are set. */
 export function countBits(bits: Uint8Array): number {
   let count = 0;

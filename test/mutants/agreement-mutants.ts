@@ -97,9 +97,9 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
     edits: [
       {
         file: ACCEPTOR,
-        find: "this.commit([write(row, { promised, state, accepted })], () => OK, onAnswer);",
+        find: "this.commit([this.write(row, { promised, state, accepted })], () => OK, onAnswer);",
         replace:
-          "this.commit([write(row, { promised, state, accepted }), { key: row, value: encodeRecord(row, state) }], () => OK, onAnswer);",
+          "this.commit([this.write(row, { promised, state, accepted }), { key: row, value: encodeRecord(row, state) }], () => OK, onAnswer);",
       },
     ],
   },

@@ -36,7 +36,7 @@ beforeEach(() => {
   acceptor = new Acceptor({
     world: { storage, meter: new SimMeter() },
     latticeOf: () => latticeNamed("agreed") as AnyLattice,
-    replica: { isOwnAndReady: () => true, hasRoomFor: () => true, onDamaged: () => {} },
+    replica: { isOwnAndReady: () => true, holds: () => true, hasRoomFor: () => true, onDamaged: () => {} },
     hybridClock: { observe: () => {}, latestSaneUs: () => SANE_US },
     entryAges: { isClockOff: false, passedMs: 0 },
     isConfirmed: () => true,

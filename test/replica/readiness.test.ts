@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_LIMITS } from "../../src/config/limits.js";
 import type { World } from "../../src/ports.js";
-import { type Owners, Readiness } from "../../src/replica/readiness.js";
+import { type ChangingOwners, Readiness } from "../../src/replica/readiness.js";
+import { firstTopology } from "../../src/ring/topology.js";
 import { SimClock } from "../../src/sim/clock.js";
 import { SimDisk } from "../../src/sim/disk.js";
 import { SimMeter } from "../../src/sim/meter.js";
@@ -52,9 +53,19 @@ class Bench {
     };
     this.turn = new Turn(world);
     const names = this.names.split(" ");
-    const owners: Owners = {
+    const owners: ChangingOwners = {
       ...{ self: names[0] as string, partitions: 1, placements: 1 },
+      topology: firstTopology({
+        version: 1,
+        digest: "",
+        partitions: 1,
+        members: [],
+        placements: [],
+        owners: [[names]],
+      }),
       ownersOf: () => names,
+      askedOf: () => names,
+      isMoving: () => false,
       ownedBy: () => [0],
       datacenterOf: (node) => node[0] as string,
     };

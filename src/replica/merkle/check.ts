@@ -31,8 +31,6 @@ interface LongLeaf {
  */
 export class LeafCheck {
   private readonly perPlacement: number;
-  /** The number of leaves of all placements. */
-  readonly total: number;
   private long: LongLeaf | undefined;
 
   constructor(
@@ -40,7 +38,11 @@ export class LeafCheck {
     private readonly merkle: Merkle,
   ) {
     this.perPlacement = merkle.leaves.perPlacement;
-    this.total = this.perPlacement * owners.placements;
+  }
+
+  /** The number of leaves of all placements. */
+  get total(): number {
+    return this.perPlacement * this.owners.placements;
   }
 
   /** The leaf of a row or position. */

@@ -109,21 +109,27 @@ export class Leaves {
   readonly perPlacement: number;
   /** How many bits of a token give the leaf. */
   private readonly bits: number;
-  private readonly placements: Partition[][];
+  private readonly placements: Partition[][] = [];
   /** Reused by `change`. */
   private readonly delta = newSum();
 
   /** `perPartition`: a power of two. */
   constructor(
-    owners: Owners,
+    private readonly owners: Owners,
     /** How many leaves a partition has. */
     readonly perPartition: number,
   ) {
     this.perPlacement = owners.partitions * perPartition;
     this.bits = Math.log2(this.perPlacement);
-    this.placements = placementsOf(owners).map(() =>
-      Array.from({ length: owners.partitions }, () => ({ root: newSum(), leaves: undefined })),
-    );
+    this.addPlacements();
+  }
+
+  /** Adds empty partitions for the placements that the layout has got. */
+  addPlacements(): void {
+    const { placements, partitions } = this.owners;
+    while (this.placements.length < placements) {
+      this.placements.push(Array.from({ length: partitions }, () => ({ root: newSum(), leaves: undefined })));
+    }
   }
 
   /** A row's record has changed; undefined means that there is none. */
@@ -254,7 +260,8 @@ function equalWords(a: Uint32Array | undefined, b: Uint32Array | undefined): boo
  */
 export function leavesPerPartition(owners: Owners, { treeLeavesMax }: Pick<Limits, "treeLeavesMax">): number {
   const owned = placementsOf(owners).reduce((sum, placement) => sum + owners.ownedBy(owners.self, placement).length, 0);
-  const affordable = Math.floor(Math.log2(treeLeavesMax / Math.max(1, owned)));
+  // A node that waits to be added may get any of the partitions.
+  const affordable = Math.floor(Math.log2(treeLeavesMax / (owned || owners.placements * owners.partitions)));
   return 2 ** Math.min(LEAF_BITS_MAX, Math.max(0, affordable));
 }
 

@@ -163,14 +163,16 @@ export class Merkle {
     this.leaves = new Leaves(owners, leavesPerPartition(owners, limits));
     this.treeRebuild = new TreeRebuild(world, limits, this.leaves, (stretch) => this.invalidate(stretch));
     // Until the disk has been read, each partition may have a record.
-    this.records = placementsOf(owners).map(() =>
-      Array.from({ length: owners.partitions }, () => ({
-        mayExist: true,
-        isValid: false,
-        isFound: false,
-        pendingRows: 0,
-      })),
-    );
+    this.records = [];
+    this.addPlacements();
+  }
+
+  /** Adds empty trees for the placements that the layout has got. */
+  addPlacements(): void {
+    const { placements, partitions } = this.owners;
+    const unknown = (): RecordState => ({ mayExist: true, isValid: false, isFound: false, pendingRows: 0 });
+    while (this.records.length < placements) this.records.push(Array.from({ length: partitions }, unknown));
+    this.leaves.addPlacements();
   }
 
   /** Loads the stored leaves, computes the missing ones from the rows, and stores all of them from time to time. */
@@ -253,14 +255,20 @@ export class Merkle {
 
   /** Eight bytes over all rows that this node and a peer both own. */
   digestWith(peer: NodeId): Uint8Array {
+    const { owners } = this;
+    return this.digestOf((placement, partition) => {
+      const nodes = owners.ownersOf(placement, partition);
+      return nodes.includes(peer) && nodes.includes(owners.self);
+    });
+  }
+
+  /** Eight bytes over all rows of the partitions that `counts` accepts. */
+  digestOf(counts: (placement: number, partition: number) => boolean): Uint8Array {
     const { owners, leaves } = this;
     const sum = newSum();
     for (const placement of placementsOf(owners)) {
-      const isShared = (partition: number) => {
-        const nodes = owners.ownersOf(placement, partition);
-        return nodes.includes(peer) && nodes.includes(owners.self);
-      };
-      for (const partition of owners.ownedBy(owners.self, placement)) {
+      const isShared = (partition: number) => counts(placement, partition);
+      for (let partition = 0; partition < owners.partitions; partition++) {
         if (isShared(partition)) addSum(sum, leaves.root(placement, partition));
       }
       this.randomizeUnknown(sum, { placement, first: 0, end: leaves.perPlacement }, isShared);

@@ -1,0 +1,74 @@
+/**
+ * Rerouting of hints whose target will not take them, because it no longer owns the row.
+ *
+ * At ANY a hint may be the only copy of a write, so it becomes a hint for each present owner. A node that leaves the
+ * cluster does the same with its hints for an owner that is down: it cannot wait for that owner.
+ */
+
+import type { NodeId } from "../ports.js";
+import type { SentHint } from "../replica/hint-index.js";
+import type { HintStore } from "../replica/hints.js";
+import { ownsAt } from "../replica/readiness.js";
+import { partitionOfRow, placementOfRow } from "../replica/rows.js";
+import type { Ring } from "../ring/ring.js";
+import { each } from "../util/each.js";
+import type { SyncParts } from "./blocks.js";
+
+export interface ReroutingParts extends Pick<SyncParts, "ring" | "limits" | "replica" | "throttle" | "isAlive"> {
+  readonly hints: HintStore;
+}
+
+interface Stranded {
+  readonly target: NodeId;
+  readonly sent: SentHint;
+}
+
+/** Whether this node is in no layout. */
+export function isOutside(ring: Ring): boolean {
+  return !ring.members.some(({ id }) => id === ring.self);
+}
+
+/** Walks over all hints, in throttled turns. `onDone` gets whether all that needed it were rerouted. */
+export function rerouteHints(parts: ReroutingParts, onDone: (areAllRerouted: boolean) => void): void {
+  const { hints, ring, limits, throttle, isAlive } = parts;
+  const walk = hints.walk();
+  const step = (areAllRerouted: boolean): void => {
+    const stranded: Stranded[] = [];
+    const isLeaving = isOutside(ring);
+    let isAtEnd = false;
+    for (let seen = 0, bytes = 0; !isAtEnd && seen < limits.hintBatchRows && bytes < limits.hintBatchBytes; seen++) {
+      const { done, value } = walk.next();
+      isAtEnd = done === true;
+      if (done || (ownsAt(ring, value.row, value.target) && (!isLeaving || isAlive(value.target)))) continue;
+      const sent = value.read();
+      if (sent !== undefined) stranded.push({ target: value.target, sent });
+      bytes += sent?.record.length ?? 0;
+    }
+    each(
+      stranded,
+      (hint, onRerouted: (isRerouted: boolean) => void) => reroute(parts, hint, onRerouted),
+      (results) => {
+        const areAll = areAllRerouted && !results.includes(false);
+        if (isAtEnd) onDone(areAll);
+        else throttle.soon(() => step(areAll));
+      },
+    );
+  };
+  step(true);
+}
+
+/** One owner is enough: the others get the state from it by sync. */
+function reroute(parts: ReroutingParts, { target, sent }: Stranded, onDone: (isRerouted: boolean) => void): void {
+  const { hints, ring, replica, isAlive } = parts;
+  const { entry } = sent;
+  const owners = ring.ownersOf(placementOfRow(entry.row), partitionOfRow(entry.row, ring.partitions));
+  const takers = owners.filter((owner) => owner !== target && (!isOutside(ring) || isAlive(owner)));
+  const give = (owner: NodeId, onTaken: (isTaken: boolean) => void) =>
+    owner === ring.self
+      ? replica.merge("hint", [entry], ([result]) => onTaken(result?.status === "ok"))
+      : hints.keep(owner, [entry], ([isKept]) => onTaken(isKept === true));
+  each(takers, give, (taken) => {
+    if (taken.includes(true)) hints.onDelivered(target, sent);
+    onDone(taken.includes(true));
+  });
+}

@@ -1,0 +1,31 @@
+/**
+ * The size of partitions, for the plan of a change of the layout.
+ *
+ * The hash trees count the rows of each partition. Their mean size comes from a sample: tokens are hashes, so the first
+ * rows of a partition are as good as any.
+ */
+
+import type { Storage } from "../ports.js";
+import { countOf, placementsOf } from "./merkle/leaves.js";
+import type { Merkle } from "./merkle/tree.js";
+import type { Owners } from "./readiness.js";
+import { partitionBounds } from "./rows.js";
+import { readSlice } from "./slice.js";
+
+const SAMPLED_PARTITIONS = 32;
+const SAMPLE = { rowsMax: 32, bytesMax: 256 * 1024 };
+
+/** The estimated bytes of keys and records that this node stores, by placement and partition. */
+export function partitionBytes(storage: Storage, owners: Owners, merkle: Merkle): number[][] {
+  return placementsOf(owners).map((placement) => {
+    const counts = Array.from({ length: owners.partitions }, (_, each) => countOf(merkle.leaves.root(placement, each)));
+    const sampled = [...counts.keys()].filter((partition) => counts[partition] !== 0).slice(0, SAMPLED_PARTITIONS);
+    const rows = sampled.flatMap((partition) => {
+      const { from, to } = partitionBounds(placement, owners.partitions, partition);
+      return readSlice(storage, from, to, SAMPLE).rows;
+    });
+    const meanBytes =
+      rows.reduce((sum, { key, value }) => sum + key.length + value.length, 0) / Math.max(1, rows.length);
+    return counts.map((count) => Math.round(count * meanBytes));
+  });
+}
