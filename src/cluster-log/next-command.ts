@@ -8,6 +8,8 @@ import type { ClusterState, Command } from "./state.js";
 
 export interface Report extends Progress {
   readonly store: StoreId;
+  /** Only in a survey: JSON about the node's store, for the plan of a change. */
+  readonly facts?: string;
 }
 
 /** The latest report of each node that answers. */

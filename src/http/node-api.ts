@@ -3,6 +3,7 @@
  *
  * Every callback is called exactly once, perhaps before the call returns.
  */
+import type { LogApi } from "../cluster-log/log-api.js";
 import type { BatchOutcome, BatchRequest } from "../coordinator/batch.js";
 import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../coordinator/coordinator.js";
 import type { ListOutcome, ListRequest } from "../coordinator/list.js";
@@ -74,6 +75,8 @@ export interface Condition {
 export interface Reports {
   cluster(): reports.ClusterStatus;
   ring(): reports.RingStatus;
+  /** Undefined: this node keeps none. */
+  clusterLog(): LogApi | undefined;
   owners(bucket: string, key: Uint8Array): reports.OwnersStatus;
   /** What each owner of a key holds. */
   replicas(

@@ -15,6 +15,7 @@ export const PROBLEMS = {
   "not-found": { status: 404, title: "Not found" },
   "method-not-allowed": { status: 405, title: "Method not allowed" },
   "request-timeout": { status: 408, title: "The request did not arrive in time" },
+  conflict: { status: 409, title: "Does not fit the cluster as it is now" },
   "type-mismatch": { status: 409, title: "Not an operation of this bucket's type" },
   "too-many-siblings": { status: 409, title: "Too many concurrent values" },
   "out-of-range": { status: 409, title: "Out of the range of a counter" },

@@ -5,7 +5,15 @@
 import { DEFAULT_LIMITS } from "../config/limits.js";
 import type { ClusterStatus, RingStatus } from "./node-api.js";
 
-type Troubles = "refusing" | "waitsFor" | "disk" | "certificateEnds" | "dataLoss" | "differences" | "clockSkewMsMax";
+type Troubles =
+  | "phase"
+  | "refusing"
+  | "waitsFor"
+  | "disk"
+  | "certificateEnds"
+  | "dataLoss"
+  | "differences"
+  | "clockSkewMsMax";
 
 /** What the verdict reads of a node's `/v1/cluster`. Nodes of earlier releases lack some of the optional fields. */
 export interface NodeReport
@@ -27,6 +35,7 @@ export interface Finding {
     | "certificate"
     | "authority"
     | "not-ready"
+    | "change"
     | "settings"
     | "hints"
     | "versions";
@@ -73,6 +82,7 @@ export function verdictOf(reports: Reports, placements?: RingStatus["placements"
     ...clocks,
     ...disksOf(reports),
     ...notReadyOf(waiting),
+    ...changeOf(reports),
     ...settingsOf(reports),
     ...hintsOf(reports, down),
     ...versionsOf(reports),
@@ -200,6 +210,13 @@ function notReadyOf(waiting: ReadonlyMap<string, string>): Finding[] {
   const reason = ids.length === 1 ? first[1] : first.join(": ");
   const remedy = "stop no other node until `murmur health` says that all are ready";
   return [finding("warning", "not-ready", ids, `${subject(ids)} not ready (${reason}): ${remedy}`)];
+}
+
+function changeOf(reports: Reports): Finding[] {
+  const phase = reports.find((report) => report.phase !== undefined)?.phase;
+  if (phase === undefined) return [];
+  const remedy = "stop no node until it is done, and `murmur layout status` shows how far it has come";
+  return [finding("warning", "change", [], `The layout is changing (phase ${phase}): ${remedy}`)];
 }
 
 function settingsOf(reports: Reports): Finding[] {

@@ -2,6 +2,7 @@
  * The reports about a node: those of /v1/cluster, /v1/ring, the probes of health and similar routes.
  */
 
+import type { LogApi } from "../cluster-log/log-api.js";
 import {
   type BucketConfig,
   type ClusterConfig,
@@ -48,15 +49,16 @@ export function reportsOf(member: Member, config: ClusterConfig, host: Host): Re
   const startedMs = performance.now();
   return {
     cluster: () => clusterStatus(member, config, self, host, performance.now() - startedMs),
+    clusterLog: () => (member as { readonly log?: LogApi }).log,
     ring: () => ringStatus(member),
-    owners: (bucket, key) => ownersStatus(member, config, bucket, key),
+    owners: (bucket, key) => ownersStatus(member, bucket, key),
     replicas: (request, done) => member.replicas(request, (copies) => done(copies.map(replicaReport))),
     latency: () => latencyReport(member, config, self),
     conflicts: (bucket, itemsMax) => conflictsReport(member, self, bucket, itemsMax),
     top: () => topReport(member, self),
     readiness: () => {
       const { rebuilding, refusing } = member.describe();
-      const sees = config.nodes.map(({ id }) => id).filter((id) => member.opinionOf(id).alive);
+      const sees = member.ring.members.map(({ id }) => id).filter((id) => member.opinionOf(id).alive);
       const disk = host.disk();
       return { sees, rebuilding, refusing, waitsFor: host.waitsFor(), disk: disk === "ok" ? undefined : disk };
     },
@@ -70,7 +72,7 @@ export function reportsOf(member: Member, config: ClusterConfig, host: Host): Re
  * ready owners. A lower share would not do: with two of five nodes down, the others still serve most keys, and must
  * get the requests. Where the default levels are local, only the owners in its own datacenter count.
  */
-export function cutOff(member: Member, { defaults, nodes }: ClusterConfig): string | undefined {
+export function cutOff(member: Member, { defaults }: ClusterConfig): string | undefined {
   const { ring, self } = member;
   const isLocal = Object.values(defaults.consistency).every((level) => String(level).startsWith("LOCAL_"));
   const counts = (node: NodeId) => !isLocal || ring.datacenterOf(node) === ring.datacenterOf(self);
@@ -83,7 +85,7 @@ export function cutOff(member: Member, { defaults, nodes }: ClusterConfig): stri
     if (up.length >= quorumOf(owners.length)) served++;
   }
   if (2 * served >= ring.partitions) return undefined;
-  const down = nodes.map(({ id }) => id).filter((id) => counts(id) && !member.opinionOf(id).alive);
+  const down = ring.members.map(({ id }) => id).filter((id) => counts(id) && !member.opinionOf(id).alive);
   const cause = down.length === 0 ? "too few of their owners are ready" : `it does not reach ${down.join(", ")}`;
   return `${self} has a quorum in ${served} of ${ring.partitions} partitions; ${cause}`;
 }
@@ -97,6 +99,7 @@ function clusterStatus(
 ): ClusterStatus {
   const { rows, incarnation, refusing, clockMs } = member.describe();
   const { version: layoutVersion, digest } = member.ring.layout;
+  const { step, phase } = member.ring.topology;
   const dataLoss = member.lostData();
   const differences = member
     .settingDifferences()
@@ -107,6 +110,8 @@ function clusterStatus(
     version: host.version,
     partitions: config.partitions,
     layout: { version: layoutVersion, digest },
+    step,
+    phase: phase === "stable" ? undefined : phase,
     durability: config.durability,
     uptimeMs: Math.round(uptimeMs),
     clockMs,
@@ -115,9 +120,9 @@ function clusterStatus(
     refusing,
     differences: differences.length === 0 ? undefined : differences,
     dataLoss: dataLoss.partitions === 0 ? undefined : dataLoss,
-    nodes: config.nodes.map((node) => nodeStatus(member, node, config.security)),
-    buckets: [...config.buckets].map(([bucket, facts]) => ({ bucket, ...bucketStatus(facts) })),
-    defaults: bucketStatus(config.defaults),
+    nodes: nodesOf(member, config).map((node) => nodeStatus(member, node, config.security)),
+    buckets: [...config.buckets].map(([bucket, facts]) => ({ bucket, ...bucketStatus(member, bucket, facts) })),
+    defaults: bucketStatus(member, "", config.defaults),
     process: host.describe(),
     storedBuckets: shortList(member.storedBuckets()),
     clockSkewMsMax: config.limits.clockSkewMsMax,
@@ -135,16 +140,20 @@ function shortList(names: readonly string[] | undefined): readonly string[] | un
   return names === undefined || names.length > STORED_BUCKETS_SHOWN ? undefined : [...names].sort();
 }
 
-function bucketStatus({
-  type,
-  cells,
-  isAgreed,
-  replication,
-  consistency,
-  hedge,
-}: BucketConfig): ClusterStatus["defaults"] {
+/** The members in the order of the cluster file, each with the rack and the datacenter that the layout gives it. */
+function nodesOf({ ring }: Member, config: ClusterConfig): NodeConfig[] {
+  return config.nodes.flatMap((node) => {
+    const placed = ring.members.find(({ id }) => id === node.id);
+    return placed === undefined ? [] : { ...node, rack: placed.rack, datacenter: placed.datacenter };
+  });
+}
+
+function bucketStatus({ ring }: Member, bucket: string, settings: BucketConfig): ClusterStatus["defaults"] {
+  const { type, cells, isAgreed, consistency, hedge } = settings;
+  const placement = ring.placementOf(bucket);
+  const replication = ring.layout.placements[placement]?.replication;
   const writes = isAgreed ? "agreed" : undefined;
-  return { type, cells, writes, replication, consistency, hedge: hedgePolicyText(hedge.after) };
+  return { type, cells, writes, replication, placement, consistency, hedge: hedgePolicyText(hedge.after) };
 }
 
 function nodeStatus(member: Member, node: NodeConfig, security: SecurityConfig): NodeStatus {
@@ -236,13 +245,13 @@ function rounded(value: number | undefined): number | undefined {
   return value === undefined ? undefined : Math.round(value * 1000) / 1000;
 }
 
-function ownersStatus(member: Member, config: ClusterConfig, bucket: string, key: Uint8Array): OwnersStatus {
+function ownersStatus(member: Member, bucket: string, key: Uint8Array): OwnersStatus {
   const { ring } = member;
   const token = tokenOf(key);
   const placement = ring.placementOf(bucket);
   const partition = ring.partitionOf(token);
   const owners = ring.ownersOf(placement, partition).map((node) => {
-    const rack = config.nodes.find(({ id }) => id === node)?.rack ?? "";
+    const rack = ring.members.find(({ id }) => id === node)?.rack ?? "";
     return { node, datacenter: ring.datacenterOf(node), rack, state: ownerState(member, node, placement, partition) };
   });
   return { token: String(token), partition, owners };

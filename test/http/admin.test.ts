@@ -138,7 +138,10 @@ test("the first page links to all others", async () => {
   const index = await edge.ask("GET", "/");
   assert.equal(index.status, 200);
   assert.equal(index.json.node, "n1");
-  for (const link of index.json.links as string[]) assert.equal((await edge.ask("GET", link)).status, 200, link);
+  for (const link of index.json.links as string[]) {
+    const needsLog = /^\/v1\/(layout|layout\/plan|log)$/.test(link);
+    assert.equal((await edge.ask("GET", link)).status, needsLog ? 503 : 200, link);
+  }
 });
 
 test("an unknown path is answered by a problem, never by an HTML page", async () => {

@@ -129,6 +129,8 @@ export class FakeStore implements NodeApi, Reports {
     this.later(() => done(this.rangeOutcome));
   }
 
+  clusterLog: Reports["clusterLog"] = () => undefined;
+
   readiness(): ReturnType<Reports["readiness"]> {
     return { sees: ["n1"], waitsFor: this.waitsFor };
   }
@@ -318,6 +320,8 @@ export interface TestEdge {
 export interface Changes {
   readonly limits?: Partial<Limits>;
   readonly node?: Partial<NodeConfig>;
+  /** Ids of more nodes of the cluster file. */
+  readonly otherNodes?: readonly string[];
   readonly security?: Partial<ClusterConfig["security"]>;
   readonly mergers?: Mergers;
   readonly log?: Partial<Log>;
@@ -345,7 +349,7 @@ export function configOf(changes: Changes): ClusterConfig {
     partitions: 8,
     data: "unused",
     durability: "group",
-    nodes: [{ ...node, ...changes.node }],
+    nodes: [{ ...node, ...changes.node }, ...(changes.otherNodes ?? []).map((id) => ({ ...node, id, rack: id }))],
     buckets: new Map<string, BucketConfig>([
       ["short", short],
       ["row", { ...defaults, type: "row", cells: "register" }],

@@ -8,10 +8,12 @@ import type { Level } from "../../config/limits.js";
 import type { LogLevel } from "../../ports.js";
 import { count, flag, number, report, type TypeOf, text, texts, written } from "./fields.js";
 
-const NODE = text("The node that answers.");
-const REPLICATION = z.unknown().describe("How many owners a key has: a number, or a number for each datacenter.");
+export const NODE = text("The node that answers.");
+export const REPLICATION = z
+  .unknown()
+  .describe("How many owners a key has: a number, or a number for each datacenter.");
 const LEVEL = written<Level>({ description: "The default level: a name such as QUORUM, or a number of owners." });
-const DATE = z.string().meta({ format: "date-time" });
+export const DATE = z.string().meta({ format: "date-time" });
 const DISK = "low: its disk is getting full. full: it accepts only deletes.";
 const SHORT_DISK = z.enum(["low", "full"]).describe(`${DISK} Left out while there is room.`).optional();
 
@@ -26,11 +28,12 @@ const LOSS_FIELDS = {
   empty: count("Those of them where all owners were empty."),
 };
 
-const BUCKET_FIELDS = {
+export const BUCKET_FIELDS = {
   type: text("As in cluster.yaml."),
   cells: text("The type of the cells, in a row bucket.").optional(),
   writes: z.enum(["agreed"]).describe("In buckets on whose writes the owners agree.").optional(),
   replication: REPLICATION,
+  placement: count("Its index among the placements of /v1/ring.").optional(),
   consistency: report("Levels", { read: LEVEL, write: LEVEL }).optional(),
   hedge: text("The policy of its hedged reads, such as p95.").optional(),
 };
@@ -101,6 +104,8 @@ export const CLUSTER = report("Cluster", {
   version: text("The version of MurmurDB."),
   partitions: count("Partitions of the ring."),
   layout: report("Layout", LAYOUT_FIELDS),
+  step: count("Increases with each phase of each change of the layout, from 1.").optional(),
+  phase: text("Of a change of the layout. Left out while there is none.").optional(),
   durability: text("As in cluster.yaml."),
   uptimeMs: count("Since the start of this node."),
   // Clients date their writes by it, and not by their own clock.

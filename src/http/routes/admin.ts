@@ -4,13 +4,15 @@
  */
 import { LOG_LEVELS, type Log, type LogLevel } from "../../ports.js";
 import { BUCKET_NAME_EXPECTED, isBucketName } from "../address.js";
-import { COUNT_SCHEMA, DURATION_SCHEMA, NEVER_SCHEMA } from "../openapi/schemas.js";
+import { DURATION_SCHEMA, NEVER_SCHEMA } from "../openapi/schemas.js";
 import { badRequest, overloaded, Problem } from "../problem.js";
 import { quoted, timeoutMsOf } from "../query.js";
 import { written } from "../reports/fields.js";
 import * as reports from "../reports/reports.js";
+import { LOG_ROUTES } from "./cluster-log.js";
+import { LAYOUT_ROUTES } from "./layout.js";
 import { OWNER_ROUTES } from "./owners.js";
-import { ANSWERED, flagParameter, type Parameter, type Route, route } from "./route.js";
+import { ANSWERED, flagParameter, LIMIT, type Parameter, type Route, route } from "./route.js";
 import { TOKEN_ROUTES } from "./tokens.js";
 
 const NOT_STOPPED_HERE = new Problem(
@@ -63,6 +65,8 @@ export const ROUTES: readonly Route[] = [
     handle: ({ edge }) => edge.reports.ring(),
   }),
   ...OWNER_ROUTES,
+  ...LAYOUT_ROUTES,
+  ...LOG_ROUTES,
   route({
     method: "GET",
     path: "/v1/latency",
@@ -185,14 +189,7 @@ export const ROUTES: readonly Route[] = [
     summary: "The last lost updates through this node: writes that replaced a value which their client had not read.",
     parameters: {
       bucket: bucketParameter("Only conflicts in this bucket."),
-      limit: {
-        description: "How many at most. Default: 100.",
-        schema: COUNT_SCHEMA,
-        parse: ([text = "100"]) =>
-          /^[1-9]\d{0,5}$/.test(text)
-            ? Number(text)
-            : badRequest(`limit takes a number from 1 on, not ${quoted(text)}`),
-      },
+      limit: LIMIT,
     },
     answer: { schema: reports.CONFLICTS },
     problems: ["bad-request"],

@@ -14,7 +14,7 @@ import type { ZodType } from "zod";
 import type { Limits } from "../../config/limits.js";
 import type { Log } from "../../ports.js";
 import { splitTarget } from "../address.js";
-import type { Json } from "../openapi/schemas.js";
+import { COUNT_SCHEMA, type Json } from "../openapi/schemas.js";
 import { badRequest, Problem, type ProblemCode } from "../problem.js";
 import { quoted } from "../query.js";
 import type { TypeOf } from "../reports/fields.js";
@@ -138,3 +138,11 @@ export function flagParameter(name: string, description: string): Parameter<bool
         : badRequest(`${name} takes true or false, not ${quoted(text)}`),
   };
 }
+
+/** The most items of a list. */
+export const LIMIT: Parameter<number> = {
+  description: "How many at most. Default: 100.",
+  schema: COUNT_SCHEMA,
+  parse: ([text = "100"]) =>
+    /^[1-9]\d{0,5}$/.test(text) ? Number(text) : badRequest(`limit takes a number from 1 on, not ${quoted(text)}`),
+};

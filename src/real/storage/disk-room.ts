@@ -80,6 +80,11 @@ export class DiskRoom {
     return this.isFull ? "full" : this.isLow ? "low" : "ok";
   }
 
+  /** By how much rows may still grow; undefined: the disk does not tell. */
+  get roomBytes(): number | undefined {
+    return Number.isFinite(this.freeBytes) ? Math.max(0, Math.floor(this.freeBytes - this.reserveBytes)) : undefined;
+  }
+
   /** See `Storage.claimRoom`. Before a refusal it looks at the disk again: a delete may just have made room. */
   claim(bytes: number, measure: () => Space): boolean {
     if (bytes <= 0) return true;

@@ -145,6 +145,11 @@ export class SqliteStorage implements Storage {
     return this.store?.room.state ?? "ok";
   }
 
+  /** See `DiskRoom.roomBytes`. */
+  get roomBytes(): number | undefined {
+    return this.store?.room.roomBytes;
+  }
+
   identity(): string {
     return this.engine.identity();
   }
