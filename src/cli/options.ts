@@ -65,9 +65,15 @@ export function withWriteOptions(command: Command): Command {
   return withClusterOptions(command);
 }
 
-export function declare(parent: Command, name: string, description: string, lines: readonly string[]): Command {
+export function declare(
+  parent: Command,
+  name: string,
+  description: string,
+  lines: readonly string[],
+  isDefault = false,
+): Command {
   const command = parent
-    .command(name)
+    .command(name, { isDefault })
     .description(description)
     .addHelpText("before", examples(...lines));
   return command.showHelpAfterError(`(${nameOf(command)} --help shows examples and options)`);

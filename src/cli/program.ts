@@ -9,6 +9,7 @@ import { addBenchCommand } from "./bench-command.js";
 import { addBackupCommands, addClusterCommands, addHealthCommands } from "./cluster-commands.js";
 import { addFileCommands } from "./file-commands.js";
 import { addKeyCommands } from "./key-commands.js";
+import { addLayoutCommands } from "./layout-commands.js";
 import {
   CONFIG,
   DATA,
@@ -97,6 +98,7 @@ export function buildProgram(outcome: Outcome): Command {
   addKeyCommands(program, onExit);
   addHealthCommands(program, onExit);
   addClusterCommands(program, onExit);
+  addLayoutCommands(program, onExit);
   addBackupCommands(program, onExit);
   addFileCommands(program, onExit);
   addBenchCommand(program, onExit);

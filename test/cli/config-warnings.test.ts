@@ -16,7 +16,7 @@ function warnings(racks: readonly string[], lines = ""): string[] {
 }
 
 test("usual clusters have no warnings", () => {
-  for (const racks of [[""], ["", "", ""], ["a", "b", "c"], ["a", "a", "b"]]) assert.deepEqual(warnings(racks), []);
+  for (const racks of [[""], ["", "", ""], ["a", "b", "c"]]) assert.deepEqual(warnings(racks), []);
   assert.deepEqual(warnings(["", "", ""], "consistency: { read: ONE, write: ALL }"), []);
   assert.deepEqual(warnings(["a", "a"], "replication: 1"), [], "there is nothing that racks could protect");
 });
@@ -31,6 +31,7 @@ test("reads that may miss the latest write are told, each pair of levels once", 
 });
 
 test("racks that all nodes share are told, and a QUORUM that one node can stop", () => {
+  assert.match(warnings(["a", "a", "b"]).join("\n"), /^nodes: 3 replicas have only 2 racks \(dc1\/a, dc1\/b\)[^\n]+$/);
   assert.match(warnings(["a", "a", "a"]).join("\n"), /^nodes: n1, n2, n3 are all in the rack dc1\/a, [^\n]+$/);
   assert.match(warnings(["", ""]).join("\n"), /^defaults: QUORUM of 2 replicas is both of them, [^\n]+$/);
 });

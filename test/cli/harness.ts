@@ -197,6 +197,8 @@ export class FakeNode {
       }
       // The client library asks for the ring in the background, and does without it.
       if (path === "/v1/ring" && request.headers.accept === undefined) return reply(response, 404, {});
+      // Its members have never changed, so commands go by the cluster file.
+      if (path === "/v1/members") return reply(response, 404, {});
       if (path === "/" && this.cluster !== undefined) return reply(response, 200, { cluster: this.cluster });
       this.asked.push(asked);
       return this.instead(asked, response) || this.answer(asked, response);

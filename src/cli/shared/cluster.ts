@@ -9,6 +9,7 @@ import { relative } from "node:path";
 import type { AxiosResponse, AxiosStatic } from "axios";
 import { type ConfigMistake, loadClusterFile, mistakeLine, parseClusterFile } from "../../cluster-file/cluster-file.js";
 import type { ClusterConfig, NodeConfig } from "../../config/cluster.js";
+import type { MembersReport } from "../../http/reports/layout-reports.js";
 import { authority, isLocalUrl } from "../../util/network.js";
 import { TIMER_MS_MAX } from "../../util/text.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "./exit.js";
@@ -175,14 +176,30 @@ export interface Target {
   readonly expected?: ExpectedCluster;
 }
 
-/** All nodes of the cluster file, or the one of `--node`. */
-export async function targetsOf(options: ClusterOptions): Promise<readonly Target[]> {
+/** All members, or the node of `--node`. `withOthers`: also nodes of the cluster file that are no members. */
+export async function targetsOf(options: ClusterOptions, withOthers = false): Promise<readonly Target[]> {
   if (options.node !== undefined) {
     const url = nodeUrl(options.node, options.config);
     return [{ node: url, url }];
   }
   const { config, expected } = await configOf(options);
-  return config.nodes.map((node) => ({ node: node.id, url: urlOf(node), expected }));
+  const listed = config.nodes.map((node) => ({ node: node.id, url: urlOf(node), expected }));
+  const members = await changedMembers(listed);
+  if (members === undefined) return listed;
+  const added = members.filter(({ node }) => !listed.some((target) => target.node === node));
+  const kept = listed.filter((target) => withOthers || members.some(({ node }) => node === target.node));
+  return [...kept, ...added.map((member) => ({ node: member.node, url: urlOf(member), expected }))];
+}
+
+const MEMBERS_PATIENCE_MS = 1000;
+
+/** The members as the best informed node knows them; undefined: nobody says that they have ever changed. */
+async function changedMembers(listed: readonly Target[]): Promise<MembersReport["nodes"] | undefined> {
+  const asked = listed.map(({ url, expected }) =>
+    askJson<MembersReport>(new Cluster([url], MEMBERS_PATIENCE_MS, expected), "/v1/members"),
+  );
+  const reports = (await Promise.allSettled(asked)).flatMap((each) => (each.status === "fulfilled" ? each.value : []));
+  return reports.filter((report) => report?.step > 1).sort((a, b) => b.step - a.step)[0]?.nodes;
 }
 
 /** The addresses for administration, by the address for clients, of nodes that have a port of its own for it. */

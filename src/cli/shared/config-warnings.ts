@@ -4,6 +4,9 @@
 import type { BucketConfig, ClusterConfig, Replication } from "../../config/cluster.js";
 import type { Level } from "../../config/limits.js";
 import { quorumOf } from "../../coordinator/quorum.js";
+import { rackWarningsOf, replicaGroupsOf } from "../../ring/racks.js";
+import { layoutSpecOf } from "../../ring/ring.js";
+import { isLoopback } from "../../util/network.js";
 
 export interface ConfigWarning {
   /** The parts of the file that it is about, such as `buckets.users`. */
@@ -22,7 +25,8 @@ export function warningsOf(config: ClusterConfig): ConfigWarning[] {
     warn(key, staleReads(bucket));
     warn(key, pairOfReplicas(bucket));
   }
-  for (const sentence of new Set(sharedRacks(config))) warn("nodes", sentence);
+  for (const sentence of new Set([...rackWarningsOf(layoutSpecOf(config)), ...sharedHosts(config)]))
+    warn("nodes", sentence);
   return [...keysOf].map(([sentence, keys]) => ({ keys, sentence }));
 }
 
@@ -43,23 +47,18 @@ function pairOfReplicas({ consistency, replication }: BucketConfig): string | un
   return `${level} of 2 replicas is both of them, so it fails while one node is down; with three nodes and replication 3 it goes on`;
 }
 
-/** A node without a rack has one of its own, so only racks that are given can be shared by all nodes. */
-function sharedRacks({ nodes, defaults, buckets }: ClusterConfig): string[] {
-  const replications = [defaults, ...buckets.values()].map(({ replication }) => replication);
-  const groups = replications.flatMap((replication) =>
-    typeof replication === "number"
-      ? [{ members: nodes, count: replication }]
-      : Object.entries(replication).map(([name, count]) => ({
-          members: nodes.filter(({ datacenter }) => datacenter === name),
-          count,
-        })),
+/** Nodes of one host fail together, but only racks keep replicas apart. On loopback all are one host on purpose. */
+function sharedHosts(config: ClusterConfig): string[] {
+  const hosts = new Map(config.nodes.map(({ id, host }) => [id, host]));
+  const groups = replicaGroupsOf(layoutSpecOf(config)).filter(({ replicas }) => replicas > 1);
+  return groups.flatMap(({ members }) =>
+    [...new Set(hosts.values())].flatMap((host) => {
+      const here = members.filter(({ id }) => hosts.get(id) === host);
+      if (isLoopback(host) || new Set(here.map(({ rack }) => rack)).size < 2) return [];
+      const ids = here.map(({ id }) => id).join(", ");
+      return `${ids} share the host ${host} but not a rack, so two replicas can meet there; give them the same rack`;
+    }),
   );
-  return groups.flatMap(({ members, count }) => {
-    const [rack, ...others] = new Set(members.map(({ datacenter, rack }) => `${datacenter}/${rack}`));
-    if (count < 2 || rack === undefined || others.length > 0) return [];
-    const ids = members.map(({ id }) => id).join(", ");
-    return `${ids} are all in the rack ${rack}, so racks protect nothing; name what fails together, or leave rack out`;
-  });
 }
 
 function neededFor(level: Level, replicas: number): number {

@@ -89,7 +89,7 @@ function withoutAdvice<Status>(answer: NodeAnswer<Status>): NodeAnswer<Status> {
 
 /** The node with this id: of the cluster file, or of the cluster to which the node of `--node` belongs. */
 export async function targetNamed(id: string, options: ClusterOptions): Promise<Target> {
-  const targets = options.node === undefined ? await targetsOf(options) : await membersOf(options);
+  const targets = options.node === undefined ? await targetsOf(options, true) : await membersOf(options);
   const ids = targets.map(({ node }) => node);
   expectKnown([id], ids);
   return targets[ids.indexOf(id)] as Target;

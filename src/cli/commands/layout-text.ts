@@ -1,0 +1,43 @@
+/**
+ * The status of the layout, for people.
+ */
+import type { Replication } from "../../config/cluster.js";
+import type { LayoutReport } from "../../http/reports/layout-reports.js";
+import { replicationText } from "../../ring/ring.js";
+import { bytesText } from "../../util/text.js";
+import { visible } from "../shared/one-line.js";
+import { grouped, paint, span, table } from "../shared/terminal.js";
+
+export function statusText(report: LayoutReport): string {
+  const { version, members, placements, staged, change, waitsFor } = report;
+  const rows = members.map(({ node, role, state, rack, datacenter, weight, partitions, log }) => {
+    const seen = state === "up" ? paint("green", "UP") : paint("red", "DOWN");
+    return [seen, node, role, rack, datacenter, String(weight), grouped(partitions), log];
+  });
+  const begun =
+    change?.begunAt === undefined ? "" : `, since ${change.begunAt.slice(0, 19)}Z by ${visible(change.by ?? "")}`;
+  return [
+    paint("bold", `layout ${version}: ${report.settled ? "no change is under way" : phaseText(report)}${begun}`),
+    ...(change?.changes ?? []).map((line) => `  ${line}`),
+    ...waitsFor.map(({ node, reason }) => paint("yellow", `waits for ${node}, which ${reason}`)),
+    `\n${table([["state", "node", "role", "rack", "datacenter", "weight", "partitions", "log"], ...rows], [5, 6], 1)}\n`,
+    ...placements.map(({ replication, buckets }) => {
+      return `replication ${replicationText(replication as Replication)} (buckets: ${buckets.join(", ") || "none"})`;
+    }),
+    ...staged.map((line) => `staged: ${line}`),
+  ].join("\n");
+}
+
+/** One line. */
+export function progressText(report: LayoutReport): string {
+  const nodes = [...new Set(report.waitsFor.map(({ node }) => node))];
+  return phaseText(report) + (nodes.length === 0 ? "" : `; waits for ${nodes.join(", ")}`);
+}
+
+function phaseText({ change }: LayoutReport): string {
+  if (change === undefined) return "former owners hand over and drop what they have";
+  const { phase, done, copiedBytes, leftMs } = change;
+  if (phase !== "copy") return `phase ${phase}`;
+  const left = leftMs === undefined ? "" : `, about ${span(leftMs)} left`;
+  return `phase copy, ${Math.floor(100 * done)} % done, ${bytesText(copiedBytes)} copied${left}`;
+}

@@ -1,0 +1,193 @@
+/**
+ * `murmur layout`: stages changes of members and replication, shows their plan, commits it, and follows the change.
+ * What is staged lies in the cluster's log, so all operators see the same.
+ */
+import { setTimeout as sleep } from "node:timers/promises";
+import type { LayoutReport, PlanReport } from "../../http/reports/layout-reports.js";
+import { bytesText, parseDurationMs } from "../../util/text.js";
+import { type AskLog, openLog } from "../shared/changes.js";
+import { type ClusterOptions, configPath, loadConfig, Unanswered } from "../shared/cluster.js";
+import { CommandFailure, EXIT, type ExitCode, usage } from "../shared/exit.js";
+import {
+  commandLine,
+  counted,
+  grouped,
+  ProgressLine,
+  paint,
+  print,
+  printJson,
+  say,
+  table,
+} from "../shared/terminal.js";
+import { editsForFile } from "./layout-from-file.js";
+import { progressText, statusText } from "./layout-text.js";
+
+interface TraitOptions extends ClusterOptions {
+  readonly rack?: string;
+  readonly datacenter?: string;
+  readonly weight?: string;
+}
+
+interface WaitOptions extends ClusterOptions {
+  readonly wait?: boolean;
+  readonly timeout?: string;
+}
+
+const EVERY_MS = 250;
+
+export function add(nodes: readonly string[], options: TraitOptions): Promise<ExitCode> {
+  return stage("add", { node: nodes.join(), ...traitsOf(options) }, options);
+}
+
+export function remove(nodes: readonly string[], options: ClusterOptions): Promise<ExitCode> {
+  return stage("remove", { node: nodes.join() }, options);
+}
+
+export function replace(member: string, node: string, options: TraitOptions): Promise<ExitCode> {
+  return stage("replace", { member, node, ...traitsOf(options) }, options);
+}
+
+export function set(
+  nodes: readonly string[],
+  options: TraitOptions & { readonly replication?: string; readonly bucket?: string },
+): Promise<ExitCode> {
+  const { replication, bucket } = options;
+  return stage("set", { node: nodes.join() || undefined, ...traitsOf(options), replication, of: bucket }, options);
+}
+
+function traitsOf({ rack, datacenter, weight }: TraitOptions): Record<string, string | undefined> {
+  return { rack, datacenter, weight };
+}
+
+async function stage(
+  verb: string,
+  query: Record<string, string | undefined>,
+  options: ClusterOptions,
+): Promise<ExitCode> {
+  const ask = await openLog(options);
+  const report = await ask<LayoutReport>("POST", `/v1/layout/${verb}`, query);
+  if (options.json) printJson(report);
+  else if (report.staged.length === 0) say("nothing is staged: the layout is so already");
+  else {
+    print(report.staged.map((line) => `staged: ${line}`).join("\n"));
+    say(`nothing has moved yet; next: ${next("plan", [], options)}`);
+  }
+  return EXIT.ok;
+}
+
+function next(verb: string, words: readonly string[], { config, node }: ClusterOptions, wait = false): string {
+  return commandLine(`layout ${verb}`, words, { wait, config, node });
+}
+
+export async function plan(options: ClusterOptions & { readonly fromFile?: boolean }): Promise<ExitCode> {
+  if (options.fromFile && options.node !== undefined)
+    throw usage("--from-file reads the cluster file: leave --node out");
+  const ask = await openLog(options);
+  const wishes = async () => editsForFile(loadConfig(configPath(options.config)), await ask("GET", "/v1/layout"));
+  if (options.fromFile) {
+    const edits = await wishes();
+    await ask("DELETE", "/v1/layout/plan");
+    for (const { verb, query } of edits) await ask("POST", `/v1/layout/${verb}`, query);
+  }
+  const report = await ask<PlanReport>("GET", "/v1/layout/plan");
+  if (options.json) printJson(report);
+  else if (report.changes.length > 0) printPlan(report, options);
+  else {
+    say("nothing is staged: murmur layout add, remove, replace and set do that");
+    if (options.node === undefined && (await wishes()).length > 0)
+      say(`the cluster file describes another layout: ${next("plan --from-file", [], options)} stages it`);
+  }
+  return report.changes.length > 0 && report.obstacles.length > 0 ? EXIT.failure : EXIT.ok;
+}
+
+function printPlan({ number, changes, nodes, moved, obstacles, warnings }: PlanReport, options: ClusterOptions): void {
+  print(changes.join("\n"));
+  if (number !== undefined) {
+    const cells = ({ partitions, bytes }: PlanReport["moved"], sign = "") =>
+      partitions === 0 ? ["", ""] : [sign + grouped(partitions), bytesText(bytes)];
+    const rows = nodes.map(({ node, has, gains, loses, freeBytes }) => {
+      const free = freeBytes === undefined ? "?" : bytesText(freeBytes);
+      return [node, ...cells(has), ...cells(gains, "+"), ...cells(loses, "-"), free];
+    });
+    print(
+      `\n${table([["node", "partitions", "", "gains", "", "loses", "", "free disk"], ...rows], [1, 2, 3, 4, 5, 6, 7])}\n`,
+    );
+    print(`plan ${number} moves ${counted(moved.partitions, "partition")}, about ${bytesText(moved.bytes)}`);
+  }
+  for (const warning of warnings) print(paint("yellow", `warning: ${warning}`));
+  for (const obstacle of obstacles) print(paint("red", `cannot be committed: ${obstacle}`));
+  if (obstacles.length === 0) say(`to make it: ${next("commit", [String(number)], options, true)}`);
+}
+
+export async function commit(plan: string | undefined, options: WaitOptions): Promise<ExitCode> {
+  const timeoutMs = timeoutMsOf(options);
+  const ask = await openLog(options);
+  const begun = await ask<LayoutReport>("POST", "/v1/layout/commit", { plan });
+  if (!options.wait) {
+    if (options.json) printJson(begun);
+    else say(`committed; the data move while the cluster serves. To follow it: ${next("status", [], options, true)}`);
+    return EXIT.ok;
+  }
+  const ended = await settled(ask, begun, timeoutMs);
+  printStatus(ended, options);
+  if (begun.change === undefined || ended.version >= begun.change.version) return EXIT.ok;
+  throw new CommandFailure(EXIT.failure, `the change was cancelled: ${commandLine("log", [], {})} says by whom`);
+}
+
+export async function status(options: WaitOptions): Promise<ExitCode> {
+  const timeoutMs = timeoutMsOf(options);
+  const ask = await openLog(options);
+  const report = await ask<LayoutReport>("GET", "/v1/layout");
+  printStatus(options.wait ? await settled(ask, report, timeoutMs) : report, options);
+  return EXIT.ok;
+}
+
+export async function cancel(options: ClusterOptions): Promise<ExitCode> {
+  const ask = await openLog(options);
+  printStatus(await ask<LayoutReport>("POST", "/v1/layout/cancel"), options);
+  return EXIT.ok;
+}
+
+function printStatus(report: LayoutReport, { json }: ClusterOptions): void {
+  if (json) printJson(report);
+  else print(statusText(report));
+}
+
+function timeoutMsOf({ wait, timeout }: WaitOptions): number {
+  if (timeout === undefined) return Number.POSITIVE_INFINITY;
+  if (!wait) throw usage("--timeout goes with --wait");
+  const timeoutMs = parseDurationMs(timeout);
+  if (timeoutMs) return timeoutMs;
+  throw usage(`--timeout: expected a duration such as 30s or 2h, found ${JSON.stringify(timeout)}`);
+}
+
+/** Waits for the end of the change. Nodes may restart meanwhile, and the next one that answers may be behind. */
+async function settled(ask: AskLog, first: LayoutReport, timeoutMs: number): Promise<LayoutReport> {
+  let report = first;
+  let trouble: string | undefined;
+  const line = new ProgressLine(() => ({ share: report.change?.done, text: trouble ?? progressText(report) }));
+  try {
+    while (!report.settled) {
+      if (line.elapsedMs > timeoutMs) {
+        throw new CommandFailure(
+          EXIT.failure,
+          `not done yet, and it goes on: ${trouble ?? progressText(report)}`,
+          report,
+        );
+      }
+      await sleep(EVERY_MS);
+      try {
+        const answer = await ask<LayoutReport>("GET", "/v1/layout");
+        if (answer.step >= report.step) report = answer;
+        trouble = undefined;
+      } catch (error) {
+        const isPassing = error instanceof Unanswered || (error as CommandFailure).exitCode === EXIT.levelNotMet;
+        if (!isPassing) throw error;
+        trouble = (error as Error).message;
+      }
+    }
+    return report;
+  } finally {
+    line.end();
+  }
+}

@@ -1,0 +1,204 @@
+/** `murmur layout`, `log` and `bucket` against the real routes, on a log whose entries are applied at once. */
+import assert from "node:assert/strict";
+import { type TestContext, test } from "node:test";
+import type { HistoryEntry, LogApi } from "../../src/cluster-log/log-api.js";
+import type { Report } from "../../src/cluster-log/next-command.js";
+import { apply, type ClusterState, type Command, firstState } from "../../src/cluster-log/state.js";
+import type { StoreFacts } from "../../src/http/layout/cluster-view.js";
+import { computeLayout, type Layout } from "../../src/ring/layout.js";
+import { firstTopology } from "../../src/ring/topology.js";
+import { configOf, startEdge } from "../http/harness.js";
+import { murmur } from "./harness.js";
+
+const MIB = 1024 * 1024;
+const IDS = ["n1", "n2", "n3", "n4", "n5"];
+
+class InstantLog implements LogApi {
+  state: ClusterState;
+  readonly whyNoState = "";
+  readonly leader = "n1";
+  readonly voters = ["n1/a", "n2/a", "n3/a"] as const;
+  hasMajority = true;
+  /** Of the nodes that are up. */
+  readonly facts = new Map<string, StoreFacts>(IDS.map((id) => [id, { bytes: [64 * MIB], freeBytes: 1000 * MIB }]));
+  /** Runs once before the next proposal. */
+  meanwhile: (() => void) | undefined;
+  private readonly entries: HistoryEntry[] = [];
+
+  constructor() {
+    const members = IDS.slice(0, 3).map((id) => ({ id, rack: id, datacenter: "dc1", capacity: 1 }));
+    const layout = computeLayout(undefined, { partitions: 64, members, placements: [{ replication: 3 }] }) as Layout;
+    const topology = { ...firstTopology(layout), stores: Object.fromEntries(IDS.map((id) => [id, `${id}/a`])) };
+    this.state = firstState(topology);
+    this.enter({
+      kind: "found",
+      topology,
+      buckets: new Map([["", { settings: configOf({}).defaults, placement: 0 }]]),
+    });
+  }
+
+  enter(command: Command, after = this.state.revision, by = "n1"): boolean {
+    const decision = { ...command, after, by, atMs: 0 };
+    const state = apply(this.state, decision);
+    if (state === this.state) return false;
+    this.state = state;
+    this.entries.push({ index: state.revision, decision, phase: state.topology.phase });
+    return true;
+  }
+
+  finish(): void {
+    while (this.enter({ kind: "next", aboveUs: 0 }));
+    for (const node of this.state.topology.leaving) this.enter({ kind: "left", node });
+  }
+
+  history = () => this.entries;
+  read: LogApi["read"] = (done) => done(this.hasMajority ? this.state : undefined);
+  recover: LogApi["recover"] = (_by, done) => done({ kind: "refused", message: "most voters answer" });
+
+  propose: LogApi["propose"] = (command, after, by, done) => {
+    this.meanwhile?.();
+    this.meanwhile = undefined;
+    done({ kind: this.enter(command, after, by) ? "done" : "stale" });
+  };
+
+  survey: LogApi["survey"] = (done) => {
+    const { step } = this.state.topology;
+    const progress = { step, unreadyOld: 0, unreadyNew: 19, undropped: 1, highestBallotUs: 0, copiedBytes: MIB };
+    const reportOf = (id: string, facts: StoreFacts): Report => ({
+      ...progress,
+      store: `${id}/a`,
+      facts: JSON.stringify(facts),
+    });
+    done(new Map([...this.facts].map(([id, facts]) => [id, reportOf(id, facts)])));
+  };
+}
+
+/** n1 to n3 are members, and n4 and n5 wait. `run` returns the exit code and all output as one text. */
+async function start(context: TestContext) {
+  const log = new InstantLog();
+  const edge = await startEdge({ otherNodes: IDS.slice(1) });
+  context.after(() => edge.stop());
+  edge.store.clusterLog = () => log;
+  const run = async (line: string) => {
+    const { code, stdout, stderr } = await murmur([...line.split(" "), "--node", `127.0.0.1:${edge.server.port}`]);
+    return `${code} ${stdout}${stderr}`;
+  };
+  const json = async (line: string) => JSON.parse((await run(`${line} --json`)).slice(2));
+  return { log, run, json };
+}
+
+test("a plan shows the fewest moves, and its commit is in the log with its operator", async (context) => {
+  const { log, run, json } = await start(context);
+  assert.match(await run("layout plan"), /^0 nothing is staged/);
+  assert.match(
+    await run("layout add n4 n5"),
+    /^0 staged: add n4 \(rack n4, datacenter dc1, weight 1\)\nstaged: add n5/,
+  );
+  const plan = await json("layout plan");
+  assert.deepEqual(plan.moved, { partitions: 76, bytes: 76 * MIB });
+  assert.match(await run("layout plan"), /\nn4 +\+38 +38\.0 MiB +1000\.0 MiB\n/);
+  assert.match(await run(`layout commit ${plan.number}`), /^0 committed/);
+  log.enter({ kind: "next", aboveUs: 0 });
+  assert.match(await run("layout status"), /phase copy, 50 % done, .*waits for n4, which has 19 .*n5 +joining/s);
+  assert.match(await run("layout remove n1"), /^1 .*a change is under way/);
+  assert.match(await run("layout status --wait --timeout 1ms"), /^1 .*not done yet/);
+  log.finish();
+  assert.equal((await json("layout status --wait")).settled, true);
+  assert.match(await run("log"), /127\.0\.0\.1 +committed: add n4 .*phase copy.*the change is done/s);
+  assert.equal((await json("log --limit 2")).entries.length, 2);
+});
+
+test("a replacement takes exactly the partitions of a dead member", async (context) => {
+  const { log, run, json } = await start(context);
+  await run("layout add n4");
+  await run("layout commit");
+  log.finish();
+  log.facts.delete("n2");
+  await run("layout replace n2 n5");
+  const { moved, warnings } = await json("layout plan");
+  assert.equal(moved.partitions, 48);
+  assert.match(warnings.join(), /n2 is down, so it is removed as dead/);
+  await run("layout commit");
+  assert.deepEqual(log.state.change?.dead, ["n2"]);
+});
+
+test("of two operators none loses an edit, and none commits what the other has staged since", async (context) => {
+  const { log, run, json } = await start(context);
+  await run("layout add n4");
+  const [{ number }, wanted] = [await json("layout plan"), log.state.staged];
+  await run("layout cancel");
+  log.meanwhile = () => log.enter({ kind: "stage", wanted });
+  assert.equal((await json("layout add n5")).staged.length, 2);
+  assert.match(await run(`layout commit ${number}`), /^1 .*the plan is not \d+ any more/);
+  assert.equal(log.state.topology.phase, "stable");
+});
+
+test("a plan that cannot work is refused with the remedy", async (context) => {
+  const { log, run } = await start(context);
+  const refuses = async (edit: string, reason: RegExp) => {
+    assert.match(await run(`layout ${edit}`), /^0 staged/);
+    for (const verb of ["plan", "commit"])
+      assert.match(await run(`layout ${verb}`), new RegExp(`^1 .*${reason.source}`, "s"));
+    await run("layout cancel");
+  };
+  await refuses("remove n3", /add nodes, or lower it/);
+  log.facts.set("n4", { freeBytes: 50 * MIB });
+  await refuses("add n4", /the disk of n4 would overflow: it needs 72\.0 MiB and has 50\.0 MiB/);
+  await run("bucket create strict --read THREE");
+  await refuses("set --replication 2", /bucket strict has the level THREE/);
+  log.facts.delete("n2");
+  await refuses("add n5", /n2 is down: start it/);
+  assert.equal(log.state.topology.step, 1);
+});
+
+test("edits that make no sense are refused, and stage nothing", async (context) => {
+  const { log, run } = await start(context);
+  const refusals: readonly [string, RegExp][] = [
+    ["add n9", /^1 .*n9 has not connected/],
+    ["add n4 n1", /^1 .*n1 is a member/],
+    ["remove n4", /^1 .*n4 is no member/],
+    ["replace n1 n1", /^2 .*empty folder/],
+    ["set n1", /^2 .*set takes/],
+    ["set --weight 2", /^2 .*set takes/],
+    ["set n1 --weight 0", /^2 .*weight takes/],
+    ["set --replication dc1:2,dc1:1", /^2 .*replication takes/],
+    ["set --replication 2 --bucket users", /^1 .*no settings of its own/],
+    ["commit", /^1 .*nothing is staged/],
+    ["cancel", /^1 .*no change/],
+  ];
+  for (const [edit, refusal] of refusals) assert.match(await run(`layout ${edit}`), refusal);
+  log.hasMajority = false;
+  assert.match(await run("layout add n4"), /^4 .*too few voters .*murmur log recover/);
+  assert.match(await run("layout status"), /^0 layout 1/);
+  assert.equal(log.state.revision, 1);
+});
+
+test("a leaver that has died is given up by a second remove", async (context) => {
+  const { log, run, json } = await start(context);
+  await run("layout replace n3 n4");
+  await run("layout commit");
+  while (log.enter({ kind: "next", aboveUs: 0 }));
+  log.facts.delete("n3");
+  assert.match(await run("layout status"), /waits for n3, which does not answer/);
+  await run("layout remove n3");
+  assert.equal((await json("layout status")).settled, true);
+  assert.deepEqual(log.state.barred, ["n3/a"]);
+});
+
+test("a bucket is created once, and what contradicts it or its keys is told", async (context) => {
+  const { log, run } = await start(context);
+  assert.match(await run("bucket create orders --type set"), /^0 bucket orders \(set\) is created/);
+  assert.match(await run("bucket create orders --type set"), /^0 .*is there already/);
+  assert.match(await run("bucket create orders --type map"), /^1 .*a type never changes/);
+  assert.match(
+    await run("bucket create orders --type set --replication 2"),
+    /layout set --replication 2 --bucket orders/,
+  );
+  assert.match(await run("bucket create orders --type set --read ONE"), /^1 .*differs in consistency/);
+  assert.match(await run("bucket create other --type sett"), /^2 .*did you mean set\?/);
+  assert.match(await run("bucket create other --type set --ttl 1s"), /^2 .*expected a bucket of type register/);
+  log.facts.set("n3", { buckets: ["users"] });
+  assert.match(await run("bucket create users --type counter"), /^1 .*has keys already \(at n3\)/);
+  assert.match(await run("bucket create users --ttl 1h"), /^0 /);
+  assert.deepEqual([...log.state.buckets.keys()], ["", "orders", "users"]);
+});
