@@ -61,6 +61,8 @@ const MEDIAN_LIFE_MS = 50;
 export class KnownNodes {
   private byUrl = new Map<string, Endpoint>();
   private readonly given: readonly Endpoint[];
+  /** Given addresses that the cluster has named too. When it names them no more, their nodes have left. */
+  private readonly ofMembers = new Set<Endpoint>();
   private all: readonly Endpoint[];
   private ring: RingView<Endpoint> | undefined;
   /** Why this client cannot use any node: its datacenter has none. */
@@ -92,7 +94,8 @@ export class KnownNodes {
     const nowMs = this.world.nowMs();
     const start = this.turn++;
     const rotated = this.all.map((_, step) => this.all[(start + step) % this.all.length] as Endpoint);
-    return rotated.sort((a, b) => a.health(nowMs) - b.health(nowMs));
+    const left = [...this.ofMembers].filter((endpoint) => !this.all.includes(endpoint));
+    return [...rotated.sort((a, b) => a.health(nowMs) - b.health(nowMs)), ...left];
   }
 
   /** Takes over a new cluster and ring. Throws, and changes nothing, if they do not fit together. */
@@ -106,7 +109,8 @@ export class KnownNodes {
     this.ring = new RingView(cluster, ring, (id) => learned.get(id));
     this.byUrl = byUrl;
     this.misfit = near.length === 0 ? misfitOf(this.datacenter, cluster.nodes) : undefined;
-    const fit = this.given.filter(({ url }) => !far.has(url));
+    for (const endpoint of this.given) if ([...learned.values()].includes(endpoint)) this.ofMembers.add(endpoint);
+    const fit = this.given.filter((endpoint) => !far.has(endpoint.url) && !this.ofMembers.has(endpoint));
     // Without a node in the datacenter, the given ones are kept, to learn when that changes.
     const all = [...new Set([...learned.values(), ...fit])];
     this.all = near.length === 0 || all.length === 0 ? this.given : all;

@@ -66,6 +66,9 @@ export class RingLearner {
     this.isTimed = this.clock.onRead(cluster.clockMs, asked);
     const known = fingerprint(cluster);
     if (known === this.known) return cluster;
+    // A node that has left, or has not joined yet, may know an old ring.
+    const isOutside = cluster.self !== undefined && !cluster.nodes.some(({ node }) => node === cluster.self);
+    if (isOutside && this.known !== undefined) return cluster;
     this.fleet.learn(cluster, checkedRing(await get("/v1/ring")));
     this.known = known;
     return cluster;

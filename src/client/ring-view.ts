@@ -8,6 +8,8 @@ import { tokenOf } from "../util/hash.js";
 
 /** The part of `/v1/cluster` that the client uses. */
 export interface ClusterFacts {
+  /** The node that answers. */
+  readonly self?: string;
   readonly layout: LayoutName;
   readonly nodes: readonly NodeFacts[];
   readonly buckets: readonly BucketFacts[];
@@ -33,6 +35,8 @@ interface BucketFacts {
   readonly cells?: string;
   readonly writes?: string;
   readonly replication: unknown;
+  /** Its index in the ring. Nodes before release 0.2.0 do not say it: there the replication decides. */
+  readonly placement?: number;
 }
 
 interface LayoutName {
@@ -65,14 +69,10 @@ export class RingView<Node> {
     if (cluster.layout.digest !== ring.layout.digest) throw new Error("the layout changed between the two requests");
     this.partitions = ring.partitions;
     const members = new Map(cluster.nodes.map(({ node }) => [node, nodeOf(node)]));
-    const placed = new Map(
-      ring.placements.map(({ replication, owners }) => [
-        canonical(replication),
-        owners.map((row) => row.flatMap((id) => members.get(id) ?? [])),
-      ]),
-    );
-    const bucketOf = ({ type, cells, writes, replication }: Omit<BucketFacts, "bucket">): Bucket<Node> => {
-      const owners = placed.get(canonical(replication));
+    const placed = ring.placements.map(({ owners }) => owners.map((row) => row.flatMap((id) => members.get(id) ?? [])));
+    const texts = ring.placements.map(({ replication }) => canonical(replication));
+    const bucketOf = ({ type, cells, writes, replication, placement }: Omit<BucketFacts, "bucket">): Bucket<Node> => {
+      const owners = placed[placement ?? texts.indexOf(canonical(replication))];
       if (owners?.length !== ring.partitions) throw new Error("a bucket has no placement");
       return { type: writes ?? cells ?? type, owners };
     };
