@@ -75,6 +75,11 @@ export function checkOptions(options: ClusterOptions): void {
   for (const [index, node] of options.nodes.entries()) expect(`nodes[${index}]`, node, NODE);
 }
 
+/** Checks the argument of `add`. Its fields are checked as part of the cluster file. */
+export function checkNode(node: Partial<TestNodeOptions>): void {
+  expect("node", node, NODE);
+}
+
 /** Checks the argument of `slow`. Throws a TypeError as `checkOptions` does. */
 export function checkSlowness(slowness: { readonly percent: number; readonly delayMs: number }): void {
   expect("slowness", slowness, ["how slow, such as { percent: 2, delayMs: 100 }", isObject]);
@@ -108,14 +113,14 @@ function isObject(value: unknown): boolean {
 }
 
 /** One node of a cluster with several racks or datacenters. */
-interface TestNodeOptions {
+export interface TestNodeOptions {
   readonly id: string;
   readonly rack?: string | undefined;
   readonly datacenter?: string | undefined;
 }
 
 /** Options with the names and rules of `cluster.yaml`. */
-interface ClusterSettings {
+export interface ClusterSettings {
   /** The number of replicas, or the number for each datacenter, such as `{ dc1: 3, dc2: 2 }`. */
   readonly replication?: Replication | undefined;
   /** The number of partitions of the ring, a power of two. Default: 64. */

@@ -7,13 +7,25 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { defaultReplication } from "../cluster-file/rules.js";
+import type { NodeConfig } from "../config/cluster.js";
 import type { NodeId } from "../ports.js";
 import { CleanupProcess } from "./cleanup.js";
 import { NO_FAULTS, type Slowness } from "./fault-transport.js";
+import { changeMembers, type Operator, strangersTo } from "./layout-changes.js";
 import type { View } from "./node-messages.js";
-import { type ClusterOptions, checkOptions, checkSlowness, nodeOptions, writeClusterFile } from "./options.js";
+import {
+  type ClusterOptions,
+  type ClusterSettings,
+  checkNode,
+  checkOptions,
+  checkSlowness,
+  nodeOptions,
+  type TestNodeOptions,
+  writeClusterFile,
+} from "./options.js";
 import { freePorts, giveBack, untilNone } from "./processes.js";
-import { type ClusterNode, TestNode } from "./test-node.js";
+import { type ClusterNode, type Shared, TestNode } from "./test-node.js";
 import { OWN_TOKEN, writeTokens } from "./tokens.js";
 
 /**
@@ -51,20 +63,23 @@ type Ids = string | readonly string[];
  * Faults add up, and stay when their node is restarted. `heal` ends all of them, but does not start killed nodes.
  */
 export class TestCluster implements AsyncDisposable {
-  readonly nodes: readonly ClusterNode[];
-  /** The addresses of the nodes for clients, in the order of `nodes`. */
-  readonly urls: readonly string[];
   /** The access tokens by name, as in the option `tokens`. */
   readonly tokens: Readonly<Record<string, string>>;
   /** The path of the cluster file, for the command `murmur`. */
   readonly file: string;
-  private readonly members: readonly TestNode[];
+  private members: readonly TestNode[];
+  /** Nodes that wait to be added. */
+  private readonly spares = new Set<string>();
+  private readonly shared: Shared;
+  private readonly settings: ClusterSettings;
+  /** The number in the id of the last node. */
+  private lastNumber: number;
   private readonly cleanupProcess: CleanupProcess;
   private isStopped = false;
 
   private constructor(
     private readonly folder: string,
-    private readonly ports: readonly number[],
+    private readonly ports: number[],
     private readonly deadlineMs: number,
     options: ClusterOptions,
   ) {
@@ -74,10 +89,10 @@ export class TestCluster implements AsyncDisposable {
     const { [OWN_TOKEN]: token, ...tokens } = written?.tokens ?? {};
     this.tokens = tokens;
     this.file = file;
-    const shared = { config, token, deadlineMs, distanceMs, onLine: log, onPid: () => this.reportPids() };
-    this.members = config.nodes.map((node) => new TestNode(node, shared));
-    this.nodes = this.members;
-    this.urls = this.nodes.map(({ url }) => url);
+    this.shared = { config, token, deadlineMs, distanceMs, onLine: log, onPid: () => this.reportPids() };
+    this.members = config.nodes.map((node) => new TestNode(node, this.shared));
+    this.lastNumber = config.nodes.length;
+    this.settings = { ...settings, replication: settings.replication ?? defaultReplication(config.nodes.length) };
     this.cleanupProcess = new CleanupProcess(folder);
   }
 
@@ -94,6 +109,15 @@ export class TestCluster implements AsyncDisposable {
       giveBack(ports);
       throw error;
     }
+  }
+
+  get nodes(): readonly ClusterNode[] {
+    return this.members;
+  }
+
+  /** The addresses of the nodes for clients, in the order of `nodes`. */
+  get urls(): readonly string[] {
+    return this.members.map(({ url }) => url);
   }
 
   /** The node with this id. */
@@ -134,6 +158,53 @@ export class TestCluster implements AsyncDisposable {
   /** Deletes the data of a killed node, as if its disk was lost. After its next start it gets them from the others. */
   async wipe(id: string): Promise<void> {
     this.member(id).wipe();
+  }
+
+  /**
+   * Starts a new node and adds it to the running cluster. Resolves when it has its share of the data.
+   *
+   *     const n4 = await cluster.add()
+   */
+  async add(options: Partial<TestNodeOptions> = {}): Promise<ClusterNode> {
+    const node = await this.spare(options);
+    await this.change(`add?node=${node.id}`, []);
+    return node;
+  }
+
+  /** Removes nodes, running or killed. Resolves when the others have their data; then they are stopped and gone. */
+  async remove(ids: Ids): Promise<void> {
+    const leaving = this.listed(ids);
+    await this.change(`remove?node=${leaving.map(({ id }) => id).join()}`, leaving);
+  }
+
+  /** Replaces a node, running or killed, by a new one with another id and other ports, in the same datacenter. */
+  async replace(id: string, options: Partial<TestNodeOptions> = {}): Promise<ClusterNode> {
+    const leaving = this.member(id);
+    checkNode(options);
+    const node = await this.spare({ datacenter: leaving.datacenter, ...options });
+    await this.change(`replace?member=${id}&node=${node.id}`, [leaving]);
+    return node;
+  }
+
+  /** Starts a new node that owns nothing, and waits for `murmur layout add`. Default id: the next of n1, n2, … */
+  async spare(options: Partial<TestNodeOptions> = {}): Promise<ClusterNode> {
+    this.expectRunning();
+    checkNode(options);
+    const ports = await freePorts(2);
+    this.ports.push(...ports);
+    const id = options.id ?? this.nextId();
+    this.writeFile({ ...options, id }, ports);
+    const node = new TestNode(this.shared.config.nodes.at(-1) as NodeConfig, this.shared);
+    this.members = [...this.members, node];
+    this.spares.add(id);
+    await this.applyFaults();
+    await node.start();
+    await untilNone(
+      this.deadlineMs,
+      () => strangersTo(id, this.operatorBesides([node])),
+      () => node.lastLines,
+    );
+    return node;
   }
 
   /**
@@ -197,6 +268,43 @@ export class TestCluster implements AsyncDisposable {
     return this.stop();
   }
 
+  private nextId(): string {
+    const id = `n${++this.lastNumber}`;
+    return this.members.some((node) => node.id === id) ? this.nextId() : id;
+  }
+
+  private async change(edit: string, leaving: readonly TestNode[]): Promise<void> {
+    const { members } = await changeMembers(this.operatorBesides(leaving), edit);
+    for (const { node, role } of members) if (role === "member") this.spares.delete(node);
+    await Promise.all(leaving.map((node) => (node.state === "down" ? undefined : node.kill())));
+    for (const node of leaving) node.wipe();
+    this.members = this.members.filter((node) => !leaving.includes(node));
+    for (const node of this.members) for (const { id } of leaving) node.cutFrom.delete(id);
+    this.writeFile();
+    await this.waitUntilStable();
+  }
+
+  private operatorBesides(others: readonly TestNode[]): Operator {
+    const node = this.members.find((each) => each.state === "running" && !others.includes(each));
+    if (node === undefined) throw new Error("this needs a running node that stays");
+    const lastLines = () => this.members.map((each) => each.lastLines).join("\n");
+    return { url: node.url, token: this.shared.token, deadlineMs: this.deadlineMs, lastLines };
+  }
+
+  /** Writes the cluster file anew, perhaps with one more node. */
+  private writeFile(added?: TestNodeOptions, addedPorts: readonly number[] = []): void {
+    const { nodes, security } = this.shared.config;
+    const kept = nodes.filter(({ id }) => this.members.some((node) => node.id === id));
+    const all = [...kept.map(({ id, rack, datacenter }) => ({ id, rack, datacenter })), ...(added ? [added] : [])];
+    const ports = [...kept.flatMap(({ http, peer }) => [http, peer]), ...addedPorts];
+    try {
+      this.shared.config = writeClusterFile(this.folder, all, ports, this.settings, security.tokensFile).config;
+    } catch (error) {
+      if (added !== undefined) this.writeFile();
+      throw error;
+    }
+  }
+
   private disconnect(from: Ids, to: Ids): void {
     for (const sender of this.listed(from)) {
       for (const receiver of this.listed(to)) {
@@ -216,9 +324,10 @@ export class TestCluster implements AsyncDisposable {
     const hear = (one: string, other: string) =>
       !this.member(one).cutFrom.has(other) && !this.member(other).cutFrom.has(one);
     const ask = async () => {
-      const asked = this.members.filter(({ state, isPrompt }) => state === "running" && isPrompt);
+      const members = this.members.filter(({ id }) => !this.spares.has(id));
+      const asked = members.filter(({ state, isPrompt }) => state === "running" && isPrompt);
       const views = new Map(await Promise.all(asked.map(async (node) => [node.id, await node.look()] as const)));
-      const isWhole = asked.length === this.members.length && asked.every(({ cutFrom }) => cutFrom.size === 0);
+      const isWhole = asked.length === members.length && asked.every(({ cutFrom }) => cutFrom.size === 0);
       return lackingViews(views, hear, isWhole);
     };
     await untilNone(this.deadlineMs, ask, () => this.members.map(({ lastLines }) => lastLines).join("\n"));

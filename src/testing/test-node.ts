@@ -35,7 +35,9 @@ export interface Launch extends Pick<StartMessage, "wallOffsetMs" | "bootId"> {
 }
 
 /** What all nodes of a cluster have in common. */
-interface Shared extends Pick<StartMessage, "config" | "token"> {
+export interface Shared extends Pick<StartMessage, "token"> {
+  /** The cluster file. It changes with the members, and a node reads it at its start. */
+  config: StartMessage["config"];
   readonly deadlineMs: number;
   readonly distanceMs: number;
   readonly onLine: (line: string) => void;
@@ -57,7 +59,6 @@ export class TestNode implements ClusterNode {
   /** Nodes from which this one gets nothing. */
   readonly cutFrom = new Set<NodeId>();
   slowness: Slowness = NO_FAULTS.slowness;
-  private readonly distance: Faults["distance"];
   private forked: Forked | undefined;
   private isPaused = false;
   private commands = 0;
@@ -67,15 +68,12 @@ export class TestNode implements ClusterNode {
     { id, host, http, peer, rack, datacenter }: NodeConfig,
     private readonly shared: Shared,
   ) {
-    const { config, distanceMs } = shared;
-    const far = config.nodes.filter((node) => node.datacenter !== datacenter);
-    this.distance = { to: far.map((node) => node.id), delayMs: distanceMs };
     this.id = id;
     this.rack = rack;
     this.datacenter = datacenter;
     this.url = `http://${host}:${http}`;
     this.peerPort = peer;
-    this.folder = join(config.data, id);
+    this.folder = join(shared.config.data, id);
   }
 
   get state(): ClusterNode["state"] {
@@ -201,7 +199,9 @@ export class TestNode implements ClusterNode {
   }
 
   private get faults(): Faults {
-    const { cutTo, cutFrom, slowness, distance } = this;
+    const { cutTo, cutFrom, slowness, shared } = this;
+    const far = shared.config.nodes.filter(({ datacenter }) => datacenter !== this.datacenter);
+    const distance = { to: far.map(({ id }) => id), delayMs: shared.distanceMs };
     return { cutTo: [...cutTo], cutFrom: [...cutFrom], slowness, distance };
   }
 

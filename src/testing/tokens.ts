@@ -8,13 +8,13 @@ import { hashOfToken, isTokenId, newToken, parseGrant, ROLES, tokenLine } from "
 /** Roles by the name of their token, such as `{ shop: ['read', 'write:carts'] }`. */
 export type TokenRoles = Readonly<Record<string, readonly string[]>>;
 
-/** With this token the cluster looks at its own nodes. */
+/** With this token the cluster looks at its own nodes, and changes its members. */
 export const OWN_TOKEN = "murmurdb-testing";
 
 /** Writes a tokens file into `folder`. Returns its path, and the tokens by name. */
 export function writeTokens(folder: string, roles: TokenRoles): { file: string; tokens: Record<string, string> } {
   const tokens: Record<string, string> = {};
-  const lines = Object.entries({ ...roles, [OWN_TOKEN]: ["metrics"] }).map(([id, list]) => {
+  const lines = Object.entries({ ...roles, [OWN_TOKEN]: ["admin"] }).map(([id, list]) => {
     const grants = Array.isArray(list) ? list.flatMap((role) => parseGrant(String(role)) ?? []) : [];
     if (!isTokenId(id) || grants.length === 0 || grants.length !== list.length) {
       throw new TypeError(`tokens.${id}: expected roles such as ['read', 'write:carts'], of ${ROLES.join(", ")}`);

@@ -1,0 +1,51 @@
+/**
+ * Changes the members of a test cluster, by the routes that `murmur layout` uses.
+ */
+import type { LayoutReport } from "../http/reports/layout-reports.js";
+import { untilNone } from "./processes.js";
+
+export interface Operator {
+  /** The address of a running node that stays. */
+  readonly url: string;
+  readonly token: string | undefined;
+  readonly deadlineMs: number;
+  lastLines(): string;
+}
+
+/** `edit`: such as `add?node=n4`. Resolves when all data have moved. If it is refused, nothing stays staged. */
+export async function changeMembers(operator: Operator, edit: string): Promise<LayoutReport> {
+  await ask(operator, "POST", `/v1/layout/${edit}`);
+  await ask(operator, "POST", "/v1/layout/commit").catch(async (error: unknown) => {
+    await ask(operator, "DELETE", "/v1/layout/plan");
+    throw error;
+  });
+  const missing = async () => {
+    const { settled, waitsFor } = await ask(operator, "GET", "/v1/layout");
+    return settled ? [] : ["the change is not done", ...waitsFor.map(({ node, reason }) => `${node}: ${reason}`)];
+  };
+  await untilNone(operator.deadlineMs, missing, operator.lastLines);
+  return ask(operator, "GET", "/v1/layout");
+}
+
+/** What is missing until the cluster knows a new node. */
+export async function strangersTo(id: string, operator: Operator): Promise<string[]> {
+  const { members } = await ask(operator, "GET", "/v1/layout");
+  return members.some(({ node, state }) => node === id && state === "up") ? [] : [`the cluster does not see ${id}`];
+}
+
+/** Repeats the request while the cluster's log has no leader. */
+async function ask(operator: Operator, method: string, path: string): Promise<LayoutReport> {
+  const { url, token, deadlineMs, lastLines } = operator;
+  const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
+  let report: LayoutReport | undefined;
+  const missing = async () => {
+    const response = await fetch(url + path, { method, headers, signal: AbortSignal.timeout(deadlineMs) });
+    const answer = (await response.json()) as LayoutReport & { readonly detail: string };
+    if (response.status === 503) return [answer.detail];
+    if (!response.ok) throw new Error(answer.detail);
+    report = answer;
+    return [];
+  };
+  await untilNone(deadlineMs, missing, lastLines);
+  return report as LayoutReport;
+}
