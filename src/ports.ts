@@ -70,6 +70,7 @@ export const ABILITIES = [
   "agreement", // rpc/agreement-messages.ts
   "clock-check", // the message of that name
   "disk-news", // the field `disk` of a sync
+  "log", // rpc/log-messages.ts
   "settings", // all buckets in the handshake, unless they do not fit
   "tls", // only nodes that have a certificate
   "tokens", // the message `sync-tokens`
@@ -80,6 +81,10 @@ export type Ability = (typeof ABILITIES)[number];
 export interface Write {
   readonly key: Uint8Array;
   readonly value: Uint8Array | undefined;
+  /** Its batch survives a power cut, also under `durability: os`. */
+  readonly mustSync?: true;
+  /** From this row on the store has this format, so that releases which do not know it refuse the store. */
+  readonly format?: number | undefined;
 }
 
 /** The reason why a commit failed. Errors after which a node cannot continue are not reported: they end the process. */

@@ -2,13 +2,9 @@
 import type { NodeId } from "../ports.js";
 import type { Reports } from "./next-command.js";
 import type { StoreId } from "./raft-types.js";
-import type { ClusterState, Command, Decision } from "./state.js";
+import type { ClusterState, Command, HistoryEntry } from "./state.js";
 
-/** An entry that had an effect. `phase`: the one to which it led. */
-export type HistoryEntry = { readonly index: number } & (
-  | { readonly decision: Decision; readonly phase: ClusterState["topology"]["phase"] }
-  | { readonly voters: readonly StoreId[] }
-);
+export type { HistoryEntry };
 
 export type Outcome =
   /** This node has applied it, and obeys the new state. */
@@ -26,6 +22,8 @@ export interface LogApi {
   readonly whyNoState: string;
   readonly leader: NodeId | undefined;
   readonly voters: readonly StoreId[];
+  /** What this node adds to its report in a survey. */
+  facts: () => string;
   /** The latest entries, the oldest first. */
   history(): readonly HistoryEntry[];
   /** `after`: the revision on which the command was decided. */

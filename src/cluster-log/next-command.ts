@@ -1,15 +1,20 @@
 /** What the leader does next, decided from the state and from what the nodes report. */
 import type { Replication } from "../config/cluster.js";
+import type { NodeAddress } from "../membership/shared-settings.js";
 import type { NodeId } from "../ports.js";
 import type { Layout } from "../ring/layout.js";
 import type { Progress, Topology } from "../ring/topology.js";
 import type { StoreId } from "./raft-types.js";
-import type { ClusterState, Command } from "./state.js";
+import type { ClusterState, Command, Position } from "./state.js";
 
 export interface Report extends Progress {
   readonly store: StoreId;
-  /** Only in a survey: JSON about the node's store, for the plan of a change. */
-  readonly facts?: string;
+  readonly address: NodeAddress | undefined;
+  /** Of its state, and the voters of that log as far as it knows them. */
+  readonly position: Position;
+  readonly voters: readonly StoreId[];
+  /** What operators want to know of its store, as `LogApi.facts` gives it. The leader does not ask for it. */
+  readonly facts?: string | undefined;
 }
 
 /** The latest report of each node that answers. */
@@ -32,9 +37,10 @@ export function nextCommand(state: ClusterState, reports: Reports): Command | un
   const { topology } = state;
   // A new disk counts from its entry on. Otherwise the votes that were lost with the former one would be counted.
   for (const node of nodesOf(topology)) {
-    const store = reports.get(node)?.store;
-    const isNew = store !== undefined && store !== topology.stores[node] && !state.barred.includes(store);
-    if (isNew) return { kind: "disk", store };
+    const { store, address } = reports.get(node) ?? {};
+    if (store !== undefined && store !== topology.stores[node]) return { kind: "disk", store };
+    const hasMoved = address !== undefined && JSON.stringify(address) !== JSON.stringify(state.addresses[node]);
+    if (hasMoved) return { kind: "address", node, address };
   }
   if (topology.phase === "stable") {
     const node = topology.leaving.find((each) => presentReport(topology, reports, each)?.undropped === 0);

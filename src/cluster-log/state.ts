@@ -1,13 +1,16 @@
 /**
- * The state of the cluster, and the entries that change it. All nodes apply the same entries in the same order, so
- * `apply` is pure, and a release must never change what a known entry does.
+ * The state of the cluster, and the commands that change it. All nodes apply the same commands in the same order, so
+ * `apply` is pure, and a release must never change what a known command does.
  */
 import type { BucketConfig } from "../config/cluster.js";
+import type { Departure, NodeAddress } from "../membership/shared-settings.js";
 import type { NodeId } from "../ports.js";
 import type { Layout, LayoutSpec } from "../ring/layout.js";
 import { replicationText } from "../ring/ring.js";
 import { PHASES, type Phase, type Topology } from "../ring/topology.js";
 import { nodeOfStore, type StoreId } from "./raft-types.js";
+
+const HISTORY_MAX = 1000;
 
 /** Who did something, and when in milliseconds since 1970. */
 export interface Signature {
@@ -20,25 +23,39 @@ export interface LoggedBucket {
   readonly settings: BucketConfig;
   /** The number with which the addresses of its rows begin. */
   readonly placement: number;
+  /** The cluster files decide its settings, and the log only keeps its placement. */
+  readonly isFromFile?: boolean | undefined;
 }
 
+/** An entry that had an effect, with layouts that lack their owners. `phase`: the one to which it led. */
+export type HistoryEntry = { readonly index: number } & (
+  | { readonly decision: Decision; readonly phase: Phase }
+  | { readonly voters: readonly StoreId[] }
+);
+
 export interface ClusterState {
-  /** The number of entries that had an effect. */
+  /** The name of the log. Of two logs of one cluster the higher name wins: see founding.ts. */
+  readonly logId: string;
+  /** The number of commands that had an effect. */
   readonly revision: number;
   readonly topology: Topology;
   /** The layout that operators have asked for, and not committed yet. Its placements are given by their numbers. */
   readonly staged: LayoutSpec | undefined;
   /** The running change. `dead`: the members that it removes without waiting for them. */
   readonly change: (Signature & { readonly dead: readonly NodeId[] }) | undefined;
-  /** The stores of members that were removed as dead. They have missed deletes, so they must never come back. */
-  readonly barred: readonly StoreId[];
+  readonly departures: Readonly<Record<NodeId, Departure>>;
+  /** For nodes whose cluster files lack a member. An address in a file, or from a handshake, comes first. */
+  readonly addresses: Readonly<Record<NodeId, NodeAddress>>;
   /** By name. Under "" are the settings of all buckets without a name of their own. */
   readonly buckets: ReadonlyMap<string, LoggedBucket>;
+  /** The latest entries, the oldest first. */
+  readonly history: readonly HistoryEntry[];
 }
 
 export type Command =
-  /** The first command of a log. */
-  | { readonly kind: "found"; readonly topology: Topology; readonly buckets: ClusterState["buckets"] }
+  /** The beginning of a log, and of a new one after the former has lost its majority. Both are only history. */
+  | { readonly kind: "found"; readonly topology: Topology }
+  | { readonly kind: "recover" }
   | { readonly kind: "stage"; readonly wanted: LayoutSpec | undefined }
   /** Begins a change, and clears what is staged. The layout gets its version here. */
   | { readonly kind: "plan"; readonly layout: Layout; readonly dead: readonly NodeId[] }
@@ -47,29 +64,68 @@ export type Command =
   | { readonly kind: "cancel"; readonly aboveUs?: number }
   /** A node has a new store: what its former one has said is void. */
   | { readonly kind: "disk"; readonly store: StoreId }
-  /** A node has handed over all that it no longer owns. With `isDead` it is gone, and its store is barred instead. */
+  | { readonly kind: "address"; readonly node: NodeId; readonly address: NodeAddress }
+  /** A node has handed over all that it no longer owns. With `isDead` it is gone, and its folder is barred instead. */
   | { readonly kind: "left"; readonly node: NodeId; readonly isDead?: boolean }
-  /** Makes a bucket, or changes those of its settings on which its stored rows do not depend. */
-  | { readonly kind: "bucket"; readonly name: string; readonly settings: BucketConfig };
+  /** Makes a bucket. With `placementInFile` it only notes where the rows of a bucket of the cluster file lie. */
+  | {
+      readonly kind: "bucket";
+      readonly name: string;
+      readonly settings: BucketConfig;
+      readonly placementInFile?: number;
+    };
 
-/** A command as the log has it. It has no effect unless `after` is the revision: two may decide on the same state. */
-export type Decision = Command & Signature & { readonly after: number };
+/**
+ * A command as the log has it. It has no effect unless `after` is the revision: two may decide on the same state, and
+ * one may be sent twice. By the random `id` its proposer finds it in the history.
+ */
+export type Decision = Command & Signature & { readonly after: number; readonly id?: number };
 
-export function firstState(topology: Topology): ClusterState {
-  return { revision: 0, topology, staged: undefined, change: undefined, barred: [], buckets: new Map() };
+/** The state after a decision: the same object if it has no effect, undefined if only a later release knows it. */
+export function apply(state: ClusterState, decision: Decision): ClusterState | undefined {
+  if (decision.after !== state.revision || refusalOf(state, decision) !== undefined) return state;
+  const effect = effectOf(state, decision);
+  if (effect === undefined) return undefined;
+  const next = { ...state, ...effect, revision: state.revision + 1 };
+  return recorded(next, { decision: withoutOwners(decision), phase: next.topology.phase });
 }
 
-/** The state after a decision; the same object if it has no effect. */
-export function apply(state: ClusterState, decision: Decision): ClusterState {
-  if (decision.after !== state.revision || refusalOf(state, decision) !== undefined) return state;
-  return { ...state, ...effectOf(state, decision), revision: state.revision + 1 };
+/** The state with one more entry in its history. */
+export function recorded(
+  state: ClusterState,
+  entry: { decision: Decision; phase: Phase } | { voters: readonly StoreId[] },
+): ClusterState {
+  return { ...state, history: [...state.history.slice(1 - HISTORY_MAX), { index: indexOf(state) + 1, ...entry }] };
+}
+
+/** Where a state stands among all that a cluster ever had. */
+export interface Position {
+  readonly logId: string;
+  readonly index: number;
+}
+
+export function positionOf(state: ClusterState | undefined): Position {
+  return state === undefined ? { logId: "", index: 0 } : { logId: state.logId, index: indexOf(state) };
+}
+
+export function isLater(a: Position, b: Position): boolean {
+  return a.logId === b.logId ? a.index > b.index : a.logId > b.logId;
+}
+
+function indexOf({ history }: ClusterState): number {
+  return history.at(-1)?.index ?? 0;
+}
+
+function withoutOwners(decision: Decision): Decision {
+  if (decision.kind === "plan") return { ...decision, layout: { ...decision.layout, owners: [] } };
+  if (decision.kind !== "found") return decision;
+  return { ...decision, topology: { ...decision.topology, old: { ...decision.topology.old, owners: [] } } };
 }
 
 /** Why a command does not fit the state, as a sentence for the operator; undefined: it fits. */
 export function refusalOf(state: ClusterState, command: Command): string | undefined {
   const { phase, old } = state.topology;
-  if ((command.kind === "found") !== (state.revision === 0)) return "a log is founded once, by its first command";
-  if (command.kind === "bucket") return bucketRefusal(state, command.name, command.settings);
+  if (command.kind === "bucket") return bucketRefusal(state, command);
   if (command.kind === "plan") {
     if (phase !== "stable") return "a change of the layout is running: wait for its end, or cancel it";
     const { partitions, placements } = command.layout;
@@ -82,12 +138,13 @@ export function refusalOf(state: ClusterState, command: Command): string | undef
   return "the new owners answer reads already: let the change end, and then change the layout back";
 }
 
-function effectOf(state: ClusterState, decision: Decision): Partial<ClusterState> {
+function effectOf(state: ClusterState, decision: Decision): Partial<ClusterState> | undefined {
   const { topology } = state;
   const step = topology.step + 1;
   switch (decision.kind) {
     case "found":
-      return withBuckets(decision.topology, decision.buckets);
+    case "recover":
+      return {};
     case "stage":
       return { staged: decision.wanted };
     case "plan": {
@@ -98,31 +155,32 @@ function effectOf(state: ClusterState, decision: Decision): Partial<ClusterState
     case "next": {
       const aboveUs = Math.max(topology.aboveUs, decision.aboveUs);
       const phase = PHASE_ORDER[PHASE_ORDER.indexOf(topology.phase) + 1];
-      if (phase === undefined) return ended(state, topology.new as Layout, aboveUs);
+      if (phase === undefined) return ended(state, "new", aboveUs);
       return { topology: { ...topology, step, phase, aboveUs } };
     }
     case "cancel":
-      return ended(state, topology.old, Math.max(topology.aboveUs, decision.aboveUs ?? 0));
-    case "disk":
-      return {
-        topology: { ...topology, stores: { ...topology.stores, [nodeOfStore(decision.store)]: decision.store } },
-      };
+      return ended(state, "old", Math.max(topology.aboveUs, decision.aboveUs ?? 0));
+    case "disk": {
+      const { store } = decision;
+      return { topology: { ...topology, stores: { ...topology.stores, [nodeOfStore(store)]: store } } };
+    }
+    case "address":
+      return { addresses: { ...state.addresses, [decision.node]: decision.address } };
     case "left":
       return without(state, topology, [decision.node], decision.isDead === true);
-    case "bucket": {
-      const { name, settings } = decision;
-      const placement = placementFor(state, name, settings);
-      return withBuckets(topology, new Map(state.buckets).set(name, { settings, placement }));
-    }
+    case "bucket":
+      return withBucket(state, decision);
+    default:
+      return undefined;
   }
 }
 
 const PHASE_ORDER = Object.keys(PHASES) as Phase[];
 
-/** The end of a change, after which `layout` alone counts. Who had a partition in the other one is leaving. */
-function ended(state: ClusterState, layout: Layout, aboveUs: number): Partial<ClusterState> {
+/** The end of a change, after which one layout alone counts. Who had a partition in the other one is leaving. */
+function ended(state: ClusterState, kept: "old" | "new", aboveUs: number): Partial<ClusterState> {
   const { topology, change } = state;
-  const other = layout === topology.old ? (topology.new as Layout) : topology.old;
+  const [layout, other] = [topology[kept], topology[kept === "old" ? "new" : "old"]] as [Layout, Layout];
   const leaving = new Set(topology.leaving);
   for (const [placement, partitions] of other.owners.entries()) {
     for (const [partition, owners] of partitions.entries()) {
@@ -135,38 +193,45 @@ function ended(state: ClusterState, layout: Layout, aboveUs: number): Partial<Cl
   return { ...without(state, { ...stable, leaving: [...leaving].sort() }, dead, true), change: undefined };
 }
 
-/** These nodes are not waited for any more. */
-function without(state: ClusterState, topology: Topology, nodes: readonly NodeId[], areDead: boolean) {
+/** These nodes are not waited for any more. Those of them that are in no layout have left the cluster. */
+function without(state: ClusterState, topology: Topology, nodes: readonly NodeId[], isDead: boolean) {
   const members = [...topology.old.members, ...(topology.new?.members ?? [])].map(({ id }) => id);
-  const isGone = (node: NodeId) => nodes.includes(node) && !members.includes(node);
-  const entries = Object.entries(topology.stores) as [NodeId, StoreId][];
-  const stores = Object.fromEntries(entries.filter(([node]) => !isGone(node)));
-  const barred = areDead ? entries.flatMap(([node, store]) => (isGone(node) ? [store] : [])) : [];
+  const gone = nodes.filter((node) => !members.includes(node));
+  const kept = <Value>(byNode: Readonly<Record<NodeId, Value>>) =>
+    Object.fromEntries(Object.entries(byNode).filter(([node]) => !gone.includes(node)));
   const leaving = topology.leaving.filter((node) => !nodes.includes(node));
-  return { topology: { ...topology, stores, leaving }, barred: [...state.barred, ...barred] };
+  const departures = Object.fromEntries(gone.map((node) => [node, { step: topology.step, isDead }]));
+  return {
+    topology: { ...topology, stores: kept(topology.stores), leaving },
+    addresses: kept(state.addresses),
+    departures: { ...state.departures, ...departures },
+  };
 }
 
-function withBuckets(topology: Topology, buckets: ClusterState["buckets"]): Partial<ClusterState> {
-  const bucketPlacements = new Map([...buckets].map(([name, { placement }]) => [name, placement]));
-  return { topology: { ...topology, bucketPlacements }, buckets };
+type BucketCommand = Extract<Command, { kind: "bucket" }>;
+
+function withBucket(state: ClusterState, command: BucketCommand): Partial<ClusterState> {
+  const { name, settings } = command;
+  const isFromFile = command.placementInFile !== undefined;
+  const buckets = new Map(state.buckets).set(name, { settings, placement: placementFor(state, command), isFromFile });
+  // Nodes take requests from the steps beside their own. With two steps between them, one that still takes the bucket
+  // for one of the default type exchanges no rows with one that knows it.
+  return { buckets, topology: { ...state.topology, step: state.topology.step + (isFromFile ? 0 : 2) } };
 }
 
-/** A bucket keeps its placement. A new one shares that of the defaults if it can: it may have rows there already. */
-function placementFor({ buckets, topology }: ClusterState, name: string, { replication }: BucketConfig): number {
-  const known = buckets.get(name);
-  if (known !== undefined) return known.placement;
-  const texts = (topology.new ?? topology.old).placements.map((each) => replicationText(each.replication));
+/** A new bucket shares the placement of the defaults if it can, because it may have rows there already. */
+function placementFor({ buckets, topology }: ClusterState, { settings, placementInFile }: BucketCommand): number {
+  const texts = (topology.new ?? topology.old).placements.map(({ replication }) => replicationText(replication));
+  const wanted = replicationText(settings.replication);
   const ofDefaults = buckets.get("")?.placement ?? 0;
-  return texts[ofDefaults] === replicationText(replication) ? ofDefaults : texts.indexOf(replicationText(replication));
+  return placementInFile ?? (texts[ofDefaults] === wanted ? ofDefaults : texts.indexOf(wanted));
 }
 
-function bucketRefusal(state: ClusterState, name: string, settings: BucketConfig): string | undefined {
+function bucketRefusal(state: ClusterState, command: BucketCommand): string | undefined {
+  const { name, settings } = command;
   const known = state.buckets.get(name)?.settings;
-  if (known !== undefined && kindOfRows(known) !== kindOfRows(settings)) {
-    const subject = name === "" ? "the default type" : `the type of the bucket ${name}`;
-    return `${subject} is ${kindOfRows(known)}, and cannot become ${kindOfRows(settings)}: use a new bucket`;
-  }
-  if (placementFor(state, name, settings) >= 0) return undefined;
+  if (known !== undefined) return `the bucket ${name} exists already, as ${kindOfRows(known)}: choose another name`;
+  if (placementFor(state, command) >= 0) return undefined;
   const { placements } = state.topology.new ?? state.topology.old;
   const present = [...new Set(placements.map(({ replication }) => replicationText(replication)))].join(" or ");
   return `no bucket has the replication ${replicationText(settings.replication)}: give ${name} ${present}`;

@@ -106,8 +106,8 @@ export class Gossip {
   private own: MemberEntry;
   /** The xor of the digests of all entries: cheap to update, and enough to compare whole tables. */
   private readonly digest: Uint8Array = new Uint8Array(DIGEST_BYTES);
-  private readonly gossip: RumourQueue;
-  private readonly known: ReadonlySet<NodeId>;
+  private gossip: RumourQueue;
+  private known: ReadonlySet<NodeId>;
   /** The last gossip of each member, encoded and decoded. */
   private readonly lastGossip = new Map<NodeId, { readonly gossip: Uint8Array; readonly table: MemberTable }>();
   /** Encoded entries, because each is sent many times. */
@@ -132,6 +132,21 @@ export class Gossip {
 
   entryOf(node: NodeId): MemberEntry | undefined {
     return this.table.get(node);
+  }
+
+  /** The list of the others has changed. Open rumours are dropped; the next comparison of tables makes up for them. */
+  onMembers(): void {
+    this.known = new Set(this.others);
+    this.gossip = new RumourQueue(this.others.length + 1, this.limits.gossipFactor);
+    this.lastGossip.clear();
+    this.nextExchangeMs = Number.NEGATIVE_INFINITY;
+    const table = new Map(this.table);
+    for (const [node, entry] of this.table) {
+      if (node === this.self || this.known.has(node)) continue;
+      xorInto(this.digest, hash128(TABLE_SEED, encodeEntry(node, entry)));
+      table.delete(node);
+    }
+    this.table = table;
   }
 
   /** Compares tables with another member from time to time. */

@@ -107,7 +107,7 @@ const SAVE_INTERVAL_MS = 60_000;
  * only the stored incarnations can show it.
  */
 export class PeerIncarnations {
-  private readonly incarnations: ReadonlyMap<NodeId, IncarnationHistory>;
+  private readonly incarnations: Map<NodeId, IncarnationHistory>;
 
   constructor(
     nodes: readonly NodeId[],
@@ -119,6 +119,7 @@ export class PeerIncarnations {
   }
 
   of(node: NodeId): IncarnationHistory {
+    if (!this.incarnations.has(node)) this.incarnations.set(node, new IncarnationHistory());
     return this.incarnations.get(node) as IncarnationHistory;
   }
 

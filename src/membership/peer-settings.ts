@@ -8,14 +8,23 @@
  */
 import type { Log, NodeId } from "../ports.js";
 import {
+  type Departure,
   differencesOf,
+  isBarred,
   isUnknownTo,
   type NodeAddress,
   type SettingDifference,
   type SharedSettings,
+  type Standing,
 } from "./shared-settings.js";
 
+function hasState(settings: SharedSettings | undefined): boolean {
+  return (settings?.standing?.step ?? 0) > 0;
+}
+
 export class PeerSettings {
+  /** From the cluster's log. */
+  departures: Readonly<Record<NodeId, Departure>> = {};
   /** As each peer reported them when it last connected. Peers of older releases report none: no difference is shown. */
   private readonly settingsOf = new Map<NodeId, SharedSettings>();
   /** The differences that are in the log, by peer: every reconnection finds them again. */
@@ -25,9 +34,46 @@ export class PeerSettings {
 
   constructor(
     readonly self: NodeId,
-    readonly own: SharedSettings,
+    public own: SharedSettings,
     private readonly log: Log,
   ) {}
+
+  /** The nodes that have told their settings, members or not. */
+  get peers(): NodeId[] {
+    return [...this.settingsOf.keys()];
+  }
+
+  peersWithState(): NodeId[] {
+    return this.peers.filter((peer) => hasState(this.settingsOf.get(peer)));
+  }
+
+  /** Where a peer's own cluster file places it. */
+  placeOf(peer: NodeId): Standing | undefined {
+    return this.settingsOf.get(peer)?.standing;
+  }
+
+  /** Whether one of the two nodes is about to take the layout of the other, so that theirs may differ now. */
+  isAdopting(theirs: SharedSettings): boolean {
+    const asks = ({ standing }: SharedSettings) => standing?.isAsking === true;
+    return (asks(this.own) && hasState(theirs)) || (asks(theirs) && hasState(this.own));
+  }
+
+  /** Whether a node may connect though it is no member: it waits to be added, or knows members that this one does not. */
+  mayVisit(theirs: SharedSettings | undefined): boolean {
+    return theirs?.address !== undefined && theirs.standing !== undefined && (hasState(theirs) || hasState(this.own));
+  }
+
+  /** Whether a peer has a folder from before it left the cluster. */
+  isBarred(peer: NodeId, theirs = this.settingsOf.get(peer)): boolean {
+    const departure = Object.hasOwn(this.departures, peer) ? this.departures[peer] : undefined;
+    return theirs !== undefined && isBarred(departure, theirs.standing ?? { step: 0, bornStep: 1 });
+  }
+
+  /** A node that is no member has closed its connection. */
+  forget(peer: NodeId): void {
+    this.learn(peer, undefined);
+    this.logged.delete(peer);
+  }
 
   /** A peer has connected. `settings` is undefined for a peer of an older release. */
   learn(peer: NodeId, settings: SharedSettings | undefined): void {

@@ -78,7 +78,10 @@ export class Peers {
   private readonly standstills: Standstills;
   private readonly swim: Swim;
   private readonly members: Gossip;
-  private readonly peers: ReadonlyMap<NodeId, Peer>;
+  /** Also those that have left, since answers may still come from them. */
+  private readonly peers: Map<NodeId, Peer>;
+  /** This node was the only member at its start, so no peer can remember more of it. */
+  private readonly wasAlone: boolean;
   private readonly incarnations: PeerIncarnations;
   private readonly tickMs: number;
   private lastTickMs: number;
@@ -88,11 +91,13 @@ export class Peers {
     private readonly world: World,
     private readonly limits: Limits,
     private readonly self: NodeId,
-    others: readonly NodeId[],
+    /** The other members. All parts of a node share this list, and `setOthers` changes it. */
+    readonly others: NodeId[],
     private readonly host: PeersHost,
   ) {
     this.tickMs = limits.pingIntervalMs / TICKS_PER_INTERVAL;
     this.lastTickMs = world.clock.nowMs();
+    this.wasAlone = others.length === 0;
     this.standstills = new Standstills(world.log);
     this.incarnations = new PeerIncarnations(others, host.incarnationStore, this.lastTickMs);
     this.peers = new Map(others.map((node) => [node, newPeer(node, this.incarnations.of(node))]));
@@ -139,6 +144,22 @@ export class Peers {
     this.cancelTick = this.world.clock.after(this.tickMs, () => this.tick());
   }
 
+  /** Members have come or gone. */
+  setOthers(others: readonly NodeId[]): void {
+    const before = this.others.splice(0, this.others.length, ...others);
+    const gone = before.filter((node) => !others.includes(node));
+    const added = others.filter((node) => !before.includes(node));
+    if (gone.length + added.length === 0) return;
+    for (const node of gone) this.reach.remove(node);
+    for (const node of added) {
+      this.peers.set(node, newPeer(node, this.incarnations.of(node)));
+      this.reach.add(node);
+    }
+    this.members.onMembers();
+    this.swim.onMembers();
+    for (const node of added) this.ping(node, this.limits.peerSilenceMsMax, () => {});
+  }
+
   /** Tells the peers that this node stops, so that none waits for its answers. */
   stop(): void {
     this.cancelTick?.();
@@ -183,7 +204,7 @@ export class Peers {
    * recognized. A lone node has no peer to ask.
    */
   get isConfirmed(): boolean {
-    return this.peers.size === 0 || [...this.peers.values()].some(({ hasAnswered }) => hasAnswered);
+    return this.wasAlone || [...this.peers.values()].some(({ hasAnswered }) => hasAnswered);
   }
 
   /** The ready partitions of a peer; undefined while unknown, no bitmaps if it is ready in all that it owns. */

@@ -53,19 +53,29 @@ export class Reachability {
     others: readonly NodeId[],
     private readonly host: ReachHost,
   ) {
-    for (const node of others) {
-      const path = {
-        node,
-        isUp: false,
-        isSilent: false,
-        isLeaving: false,
-        askedMs: undefined,
-        heardMs: NEVER_MS,
-        pingedMs: NEVER_MS,
-      };
-      this.paths.set(node, path);
-      this.down.add(path);
-    }
+    for (const node of others) this.add(node);
+  }
+
+  /** A new peer is down until it answers. */
+  add(node: NodeId): void {
+    const path = {
+      node,
+      isUp: false,
+      isSilent: false,
+      isLeaving: false,
+      askedMs: undefined,
+      heardMs: NEVER_MS,
+      pingedMs: NEVER_MS,
+    };
+    this.paths.set(node, path);
+    this.down.add(path);
+  }
+
+  remove(node: NodeId): void {
+    const path = this.paths.get(node) as Path;
+    this.paths.delete(node);
+    this.down.delete(path);
+    this.unanswered.delete(path);
   }
 
   isUp(node: NodeId): boolean {

@@ -7,7 +7,7 @@
  * together refuse each other (`conflictOf`). All other differences are only reported to the operator (`differencesOf`),
  * because they are normal during a rolling restart.
  */
-import type { BucketConfig, ClusterConfig } from "../config/cluster.js";
+import type { BucketConfig, ClusterConfig, NodeConfig } from "../config/cluster.js";
 import { hedgePolicyText } from "../config/hedge-policy.js";
 import type { Limits } from "../config/limits.js";
 import { replicationText } from "../ring/ring.js";
@@ -24,8 +24,31 @@ export interface NodeAddress {
   readonly peer: number;
 }
 
+/** How much of the cluster's log a node knows, and where its own cluster file places it. */
+export interface Standing extends Pick<NodeConfig, "rack" | "datacenter"> {
+  /** The step of its state; 0: it has none. */
+  readonly step: number;
+  /** The step since which its folder may have rows; 0: it has none. */
+  readonly bornStep: number;
+  /** It is empty, and will take the layout of any peer that has a state, whatever its own file says. */
+  readonly isAsking: boolean;
+}
+
+/** When a node left. Its folders from before that step have missed deletes, so they must not come back. */
+export interface Departure {
+  readonly step: number;
+  /** It has not handed over and dropped its rows. So its folder is barred, even if that learns of later steps. */
+  readonly isDead: boolean;
+}
+
+export function isBarred(departure: Departure | undefined, folder: Pick<Standing, "step" | "bornStep">): boolean {
+  if (departure === undefined || folder.bornStep === 0) return false;
+  return (departure.isDead ? folder.bornStep : folder.step) < departure.step;
+}
+
 export interface SharedSettings {
   readonly address?: NodeAddress | undefined;
+  readonly standing?: Standing | undefined;
   readonly node: Fields;
   readonly defaults: Fields;
   readonly buckets: ReadonlyMap<string, Fields>;
@@ -96,10 +119,11 @@ function fieldsOf(bucket: BucketConfig): Fields {
   return new Map(Object.entries(fields).flatMap(([name, value]) => (value === undefined ? [] : [[name, value]])));
 }
 
-export function settingsText({ address, node, defaults, buckets }: SharedSettings): string {
+export function settingsText({ address, standing, node, defaults, buckets }: SharedSettings): string {
   const named = [...buckets].map(([name, fields]) => [name, Object.fromEntries(fields)]);
   return JSON.stringify({
     address,
+    standing,
     node: Object.fromEntries(node),
     defaults: Object.fromEntries(defaults),
     buckets: Object.fromEntries(named),
@@ -108,10 +132,11 @@ export function settingsText({ address, node, defaults, buckets }: SharedSetting
 
 /** Parses a peer's settings. Later releases may add names. */
 export function parseSettings(text: string): SharedSettings {
-  const { address, node, defaults, buckets } = parseObject(text);
+  const { address, standing, node, defaults, buckets } = parseObject(text);
   const named = Object.entries(objectIn(buckets)).map(([name, fields]) => [safe(name), fieldsIn(fields)] as const);
   return {
     address: address === undefined ? undefined : addressIn(objectIn(address)),
+    ...(standing === undefined ? {} : { standing: standingIn(objectIn(standing)) }),
     ...{ node: fieldsIn(node), defaults: fieldsIn(defaults), buckets: new Map(named) },
   };
 }
@@ -121,6 +146,13 @@ function addressIn({ host, http, peer }: Readonly<Record<string, unknown>>): Nod
     Number.isInteger(value) && Number(value) > 0 && Number(value) < 65536;
   if (!isPort(http) || !isPort(peer)) throw new MalformedBytes("an address without ports");
   return { host: safe(host), http, peer };
+}
+
+function standingIn({ rack, datacenter, step, bornStep, isAsking }: Readonly<Record<string, unknown>>): Standing {
+  const isName = (value: unknown): value is string => typeof value === "string" && /^\P{C}{0,1000}$/u.test(value);
+  if (!isName(rack) || !isName(datacenter)) throw new MalformedBytes("a place that is no printable text");
+  if (typeof step !== "number" || typeof bornStep !== "number") throw new MalformedBytes("a step that is no number");
+  return { rack, datacenter, step, bornStep, isAsking: isAsking === true };
 }
 
 function parseObject(text: string): Readonly<Record<string, unknown>> {

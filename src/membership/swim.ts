@@ -121,7 +121,7 @@ export class Swim {
   private readonly probes = new Map<NodeId, Probe>();
   /** Since when each suspect is suspected. */
   private readonly suspicions = new Map<NodeId, number>();
-  private readonly suspicionOptions: SuspicionOptions;
+  private suspicionOptions: SuspicionOptions;
   private nextProbesMs = Number.NEGATIVE_INFINITY;
 
   constructor(
@@ -151,6 +151,13 @@ export class Swim {
     this.awareness.onMissed(1);
     const nowMs = this.world.clock.nowMs();
     for (const [node, sinceMs] of this.suspicions) this.suspicions.set(node, Math.min(nowMs, sinceMs + sleptMs));
+  }
+
+  /** The list of the others has changed. */
+  onMembers(): void {
+    this.suspicionOptions = { ...this.suspicionOptions, members: this.others.length + 1 };
+    this.round = [];
+    for (const node of this.suspicions.keys()) if (!this.others.includes(node)) this.suspicions.delete(node);
   }
 
   /** Others suspect this node: it may be slow. */

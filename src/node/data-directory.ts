@@ -3,8 +3,9 @@
  * which the data was stored.
  */
 
+import { readStateRecord } from "../cluster-log/records.js";
 import { type ClusterConfig, latticeNameOf } from "../config/cluster.js";
-import { type Storage, StorageDamage } from "../ports.js";
+import { type Storage, StorageDamage, type Write } from "../ports.js";
 import { ownKey, ownRecord, readOwnRecord } from "../replica/rows.js";
 import { storedBuckets } from "../replica/stored-buckets.js";
 import {
@@ -18,6 +19,7 @@ import {
 } from "../ring/layout.js";
 import { layoutSpecOf, replicationText } from "../ring/ring.js";
 import { MalformedBytes, utf8 } from "../util/bytes.js";
+import { asAtFirst, contradiction } from "./live-config.js";
 
 const RECORD_KEY = ownKey("layout");
 
@@ -29,7 +31,8 @@ export type OpenedLayout =
  * Opens the layout, which says which nodes own which partitions.
  *
  * The owners must not change because the cluster file of one machine was edited. So the first start computes the layout
- * and stores it. Later starts use the stored one, and refuse a cluster file that would give another one.
+ * and stores it. Later starts use the stored one, and refuse a cluster file that would give another one. Once
+ * the cluster has its log, that decides, and the file may wish for anything.
  */
 export function openLayout(storage: Storage, spec: LayoutSpec, onOpened: (opened: OpenedLayout) => void): void {
   const layout = storedLayout(storage);
@@ -42,7 +45,7 @@ export function openLayout(storage: Storage, spec: LayoutSpec, onOpened: (opened
     return;
   }
   if (layout !== undefined) {
-    const difference = describeDifference(layout, spec);
+    const difference = readStateRecord(storage) === undefined ? describeDifference(layout, spec) : undefined;
     const remedy = "set it back, or begin a new cluster with another data directory";
     if (difference === undefined) onOpened({ ok: true, layout });
     else
@@ -54,11 +57,15 @@ export function openLayout(storage: Storage, spec: LayoutSpec, onOpened: (opened
     onOpened({ ok: false, message: first.refusal });
     return;
   }
-  storage.commit([{ key: RECORD_KEY, value: encodeLayout(first) }], (error) => {
+  storage.commit([putFirstLayout(first)], (error) => {
     if (error === undefined) onOpened({ ok: true, layout: first });
     else onOpened({ ok: false, message: `the layout cannot be stored: ${error.detail}` });
   });
   storage.release();
+}
+
+export function putFirstLayout(layout: Layout): Write {
+  return { key: RECORD_KEY, value: encodeLayout(layout) };
 }
 
 const SPELLED_KEY = ownKey("names-as-spelled");
@@ -93,7 +100,20 @@ export function misfit(storage: Pick<Storage, "durable" | "scan">, file: Cluster
   const layout = storedLayout(storage);
   if (layout === "damaged") return "its layout is damaged";
   if (layout === undefined) return undefined;
-  return describeDifference(layout, layoutSpecOf(config)) ?? changedBucket(storage, config, layout);
+  const hasLog = readStateRecord(storage) !== undefined;
+  return (
+    (hasLog ? undefined : describeDifference(layout, layoutSpecOf(config))) ?? bucketMisfit(storage, config, layout)
+  );
+}
+
+/** Why the buckets of a cluster file do not fit the stored rows, or the cluster's log; undefined: they do. */
+export function bucketMisfit(
+  storage: Pick<Storage, "durable" | "scan">,
+  file: ClusterConfig,
+  first: Layout,
+): string | undefined {
+  const state = readStateRecord(storage)?.state;
+  return (state && contradiction(file, first, state)) ?? changedBucket(storage, asAtFirst(file, first, state), first);
 }
 
 function storedLayout(storage: Pick<Storage, "durable">): Layout | "damaged" | undefined {

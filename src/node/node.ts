@@ -5,6 +5,11 @@
  * its callbacks come after that turn.
  */
 
+import type { ClusterLog } from "../cluster-log/cluster-log.js";
+import type { LogApi } from "../cluster-log/log-api.js";
+import { nodesOf } from "../cluster-log/next-command.js";
+import { readStateRecord } from "../cluster-log/records.js";
+import type { ClusterConfig } from "../config/cluster.js";
 import { hedgeAfterMs } from "../config/hedge-policy.js";
 import type { Limits } from "../config/limits.js";
 import { type BatchOutcome, type BatchRequest, batch } from "../coordinator/batch.js";
@@ -34,6 +39,8 @@ import type { Reply, Request } from "../rpc/messages.js";
 import { Turn } from "../turn.js";
 import { unreachable } from "../util/assert.js";
 import { EarlyRequests, type Timed } from "./early-requests.js";
+import { LiveConfig } from "./live-config.js";
+import { apiOf, openLog } from "./log-wiring.js";
 import { type ReplicaCopy, type ReplicasRequest, readReplicas } from "./replicas.js";
 import { type MemberOptions, type MemberParts, openParts } from "./wiring.js";
 
@@ -99,11 +106,17 @@ interface HedgeAfter {
 export class Member implements NodeApi {
   readonly self: NodeId;
   readonly ring: Ring;
+  /** The cluster file, with the members and buckets that the cluster has now. */
+  readonly config: ClusterConfig;
+  /** The cluster file as it was read. */
+  readonly file: ClusterConfig;
+  readonly log: LogApi | undefined;
   /** Called when the state of a member changes for this node, its own included. */
   onMemberChange: (node: NodeId, change: MemberChange) => void = () => {};
   private readonly turn: Turn;
   private readonly world: World;
   private readonly parts: MemberParts;
+  private readonly clusterLog: ClusterLog | undefined;
   private readonly early: EarlyRequests;
   /** The number of clients' requests that are running. */
   private serving = 0;
@@ -115,18 +128,34 @@ export class Member implements NodeApi {
     private readonly options: MemberOptions,
   ) {
     this.self = options.self;
-    this.ring = new Ring(options.layout, options.self, options.config, options.topology);
+    const { layout, self, hasLog } = options;
+    const live = hasLog ? new LiveConfig(options.config, layout, self, options.peerSettings) : undefined;
+    const state = live && readStateRecord(world.storage)?.state;
+    const config = live?.config ?? options.config;
+    this.config = config;
+    this.file = options.config;
+    this.ring = new Ring(layout, self, config, state ? live.follow(state) : options.topology);
     this.turn = new Turn(world);
     this.world = this.turn.world;
     this.early = new EarlyRequests(this.world.clock);
     this.parts = this.turn.run(() =>
-      openParts(this.turn, this.ring, options, {
-        onRequest: (from, request, reply) => this.onRequest(from, request, reply),
-        isServing: () => this.serving > 0,
-        onChanged: (node, change) => this.turn.answer(() => this.onMemberChange(node, change)),
-      }),
+      openParts(
+        this.turn,
+        this.ring,
+        { ...options, config },
+        {
+          onLaterStep: (from) => this.clusterLog?.fetch(from),
+          onDoubted: () => this.clusterLog?.onStoreDoubted(),
+          onRequest: (from, request, reply) => this.onRequest(from, request, reply),
+          isServing: () => this.serving > 0,
+          onChanged: (node, change) => this.turn.answer(() => this.onMemberChange(node, change)),
+        },
+      ),
     );
     this.parts.network.peers.skew.onCompared = () => this.early.beginAll();
+    const { turn, ring, parts } = this;
+    this.clusterLog = live && openLog({ turn, ring, live, parts, progress: () => this.progress() }, options);
+    this.log = this.clusterLog && apiOf(this.clusterLog, turn);
   }
 
   /** Joins the cluster. `onBuilt` comes when the hash trees cover all stored rows. */
@@ -137,6 +166,7 @@ export class Member implements NodeApi {
       network.peers.tick();
       store.hints.load();
       tokens.exchange.tick();
+      this.clusterLog?.tick();
       store.merkle.build(() => {
         // A build may end while the node stops. Its background work would then go on for ever.
         if (this.isStopped) return;
@@ -249,6 +279,7 @@ export class Member implements NodeApi {
     const { incarnation, store, network, background, coordinators, tokens } = this.parts;
     this.isStopped = true;
     this.turn.run(() => {
+      this.clusterLog?.stop();
       network.lag.stop();
       network.peers.stop();
       background.sync.stop();
@@ -302,6 +333,8 @@ export class Member implements NodeApi {
     const isAlive = (node: NodeId) => peers.isAlive(node);
     const readyPartitionsOf = (node: NodeId) => peers.readyPartitionsOf(node);
     const rebuilding = rebuildingText({ readiness, owners: this.ring, isAlive, readyPartitionsOf });
+    const isMember = this.log === undefined || nodesOf(this.ring.topology).includes(this.self);
+    if (!isMember) return `${this.self} is no member of the cluster: \`murmur layout add ${this.self}\` makes it one`;
     return peers.skew.stampRefusal ?? rebuilding ?? this.parts.background.agreementJoin.waitsFor;
   }
 
@@ -414,6 +447,12 @@ export class Member implements NodeApi {
         return;
       case "sync-tokens":
         tokens.exchange.onRequest(request, reply);
+        return;
+      case "log-tell":
+        this.clusterLog?.onTell(request);
+        return;
+      case "log-ask":
+        this.clusterLog?.onAsk(request, reply);
         return;
       case "read":
         reply({ kind: "read-reply", answers: store.replica.read(request.rows) });

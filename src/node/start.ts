@@ -2,18 +2,20 @@
  * Starts a node in this process.
  *
  * The steps: the store (finds another process with the same data directory, and damage), the layout (refuses a cluster
- * file that disagrees with the stored data), the port for peers, the node itself, the HTTP port, and then a short wait
- * until the node is ready. If a step fails, everything opened before it is closed again.
+ * file that disagrees with the stored data), the port for peers, the state of the cluster if the store lacks it
+ * (joining.ts), the node itself, the HTTP port, and then a short wait until the node is ready. If a step fails,
+ * everything opened before it is closed again.
  */
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
+import { readStateRecord, type StateRecord } from "../cluster-log/records.js";
 import { type BucketConfig, type ClusterConfig, clientUrl, type NodeConfig, tlsFilesOf } from "../config/cluster.js";
 import type { Limits } from "../config/limits.js";
 import { createHttpServer, type HttpServer } from "../http/server/server.js";
 import { PeerSettings } from "../membership/peer-settings.js";
 import { sharedSettingsOf } from "../membership/shared-settings.js";
 import { Mergers } from "../merge-function/runner.js";
-import type { Clock, Log, Random, Storage, Transport, World } from "../ports.js";
+import type { Clock, Log, NodeId, Random, Storage, Transport, World } from "../ports.js";
 import { Certificate } from "../real/certificate.js";
 import { RealClock } from "../real/clock.js";
 import { PromMeter } from "../real/meter.js";
@@ -24,9 +26,12 @@ import { type Facts, type Refusal, remedyOf } from "../real/transport/handshake.
 import { PeerSecurity } from "../real/transport/peer-security.js";
 import { TcpTransport } from "../real/transport/transport.js";
 import { lastEndOf } from "../replica/hybrid-clock.js";
+import { holdsRows } from "../replica/rows.js";
 import type { Layout } from "../ring/layout.js";
 import { layoutSpecOf, replicationText } from "../ring/ring.js";
-import { asStored, changedBucket, noteSpelling, openLayout, otherCluster } from "./data-directory.js";
+import { asStored, bucketMisfit, noteSpelling, openLayout, otherCluster } from "./data-directory.js";
+import { askForState } from "./joining.js";
+import { asAnnounced, peersOf, wishOf } from "./live-config.js";
 import { Member } from "./node.js";
 import { type Host, reportsOf } from "./status.js";
 import { type OpenAccess, openAccess, readTokens } from "./tokens-file.js";
@@ -186,11 +191,7 @@ class Starting {
       const other = otherCluster(storage, config.cluster);
       if (other !== undefined) return this.fail(`${other} (data directory ${dataDir})`);
       this.settleNames(storage);
-      openLayout(storage, layoutSpecOf(config), (opened) => {
-        const refusal = opened.ok ? changedBucket(storage, this.config, opened.layout) : opened.message;
-        if (opened.ok && refusal === undefined) this.listen(node, opened.layout);
-        else this.fail(`${refusal} (data directory ${dataDir})`);
-      });
+      this.openLayout(node, true);
     } catch (error) {
       if (!(error instanceof StorageOpenError)) throw error;
       this.fail(error.message);
@@ -208,34 +209,89 @@ class Starting {
     }
   }
 
-  private listen(node: NodeConfig, layout: Layout): void {
+  /** `mayAsk`: a node without a state of the cluster's log asks its peers for one, and then comes here again. */
+  private openLayout(node: NodeConfig, mayAsk: boolean): void {
+    const storage = this.storage as SqliteStorage;
+    openLayout(storage, layoutSpecOf(this.config), (opened) => {
+      const refusal = opened.ok ? bucketMisfit(storage, this.config, opened.layout) : opened.message;
+      if (opened.ok && refusal === undefined) this.listen(node, opened.layout, mayAsk);
+      else this.fail(`${refusal} (data directory ${this.options.dataDir})`);
+    });
+  }
+
+  private listen(node: NodeConfig, layout: Layout, mayAsk: boolean): void {
     const { log } = this.options;
     const { config, clock, random, meter, limits } = this;
+    const storage = this.storage as SqliteStorage;
     const security = new PeerSecurity(config, node.id, this.certificate);
     try {
       security.open(clock, log);
     } catch (error) {
       return this.fail((error as Error).message);
     }
-    const peers = config.nodes.map(({ id, host, peer, datacenter }) => ({ id, host, port: peer, datacenter }));
-    const options = { self: node.id, bind: node.bind, port: node.peer, peers, facts: factsOf(config, layout) };
+    const record = readStateRecord(storage);
+    const wish = record && wishOf(config, layout, record.state);
+    if (wish !== undefined) log.warn(wish);
+    const announced = asAnnounced(config, layout, record?.state);
+    const peerSettings = new PeerSettings(node.id, sharedSettingsOf(announced, node), log);
+    const isAsking = mayAsk && record === undefined;
+    this.announce(peerSettings, node, record, isAsking);
+    const peers = peersOf(config, record?.state);
+    const options = { self: node.id, bind: node.bind, port: node.peer, peers, facts: factsOf(announced, layout) };
     const shared = { secret: config.security.secret, security, limits, clock, random, log, meter };
     const onVerdict = (refusal: Refusal) => this.onVerdict(refusal);
-    const peerSettings = new PeerSettings(node.id, sharedSettingsOf(config, node), log);
-    this.transport = TcpTransport.listen({ ...options, ...shared, peerSettings, onVerdict }, (error) => {
-      if (error === undefined) this.join(node, layout, peerSettings);
-      else this.fail(error.message);
+    const transport = TcpTransport.listen({ ...options, ...shared, peerSettings, onVerdict }, (error) => {
+      if (error !== undefined) this.fail(error.message);
+      else if (isAsking) this.ask(node, layout, peerSettings);
+      else this.join(node, layout, peerSettings);
     });
+    this.transport = transport;
+  }
+
+  /** Tells later handshakes how much of the cluster's log this node knows. */
+  private announce(to: PeerSettings, node: NodeConfig, record: StateRecord | undefined, mayAsk = false): void {
+    const bornStep = record?.bornStep ?? (holdsRows(this.storage as SqliteStorage) ? 1 : 0);
+    const { rack, datacenter } = node;
+    const step = record?.state.topology.step ?? 0;
+    to.own = { ...to.own, standing: { rack, datacenter, step, bornStep, isAsking: mayAsk && bornStep === 0 } };
+    to.departures = record?.state.departures ?? {};
+  }
+
+  private ask(node: NodeConfig, layout: Layout, peerSettings: PeerSettings): void {
+    const transport = this.transport as TcpTransport;
+    const parts = { world: this.worldWith(transport), limits: this.limits, peerSettings };
+    askForState({ ...parts, hasTriedAll: () => transport.hasTriedAll, isCancelled: () => this.isOver }, (hasAsked) => {
+      if (this.isOver) return;
+      this.announce(peerSettings, node, undefined);
+      if (!hasAsked) return this.join(node, layout, peerSettings);
+      // The connections were made without comparing the layouts, so all are made anew.
+      this.transport = undefined;
+      transport.close(() => this.openLayout(node, false));
+    });
+  }
+
+  private worldWith(transport: Transport): World {
+    const { clock, random, meter } = this;
+    const storage = this.storage as SqliteStorage;
+    return { clock, random, transport, meter, log: this.options.log, storage, bootId: this.options.bootId ?? bootId() };
   }
 
   private join(node: NodeConfig, layout: Layout, peerSettings: PeerSettings): void {
     const { log, newCluster, wrapTransport } = this.options;
-    const { config, clock, random, meter, limits } = this;
-    const storage = this.storage as SqliteStorage;
+    const { clock, random, meter, limits } = this;
     const tcp = this.transport as TcpTransport;
-    const transport = wrapTransport?.(tcp, clock, random) ?? tcp;
-    const world: World = { clock, random, transport, meter, log, storage, bootId: this.options.bootId ?? bootId() };
-    const member = new Member(world, { config, layout, self: node.id, newCluster, peerSettings });
+    const onState = (record: StateRecord) => {
+      this.announce(peerSettings, node, record);
+      const { departures } = record.state;
+      // A node that has handed over its rows learns of that over its connections, and may be added again.
+      const mayStay = (peer: NodeId) => !departures[peer]?.isDead || !peerSettings.isBarred(peer);
+      tcp.setPeers(peersOf(this.config, record.state), mayStay);
+    };
+    const member = new Member(this.worldWith(wrapTransport?.(tcp, clock, random) ?? tcp), {
+      ...{ config: this.config, layout, self: node.id, newCluster, peerSettings },
+      ...{ hasLog: true, onState, onFatal: (message: string) => this.onFatal(message) },
+    });
+    const { config } = member;
     const connectionsMax = connectionsWithin(limits.connectionsMax);
     try {
       this.access = openAccess(config.security, member.tokens(), { clock, meter, log });
@@ -329,7 +385,10 @@ class Starting {
 
   private onVerdict(refusal: Refusal): void {
     const { field, ours, theirs, peer } = refusal;
-    const message = `${peer} refuses this node: ${field} is ${ours} here and ${theirs} there; ${remedyOf(refusal)}`;
+    this.onFatal(`${peer} refuses this node: ${field} is ${ours} here and ${theirs} there; ${remedyOf(refusal)}`);
+  }
+
+  private onFatal(message: string): void {
     if (!this.isOver) return this.fail(message);
     this.fatal.message = message;
     this.fatal.onFatal?.(message);

@@ -5,6 +5,8 @@
  * parts here.
  */
 
+import { nodesOf } from "../cluster-log/next-command.js";
+import type { StateRecord } from "../cluster-log/records.js";
 import { type ClusterConfig, latticeNameOf } from "../config/cluster.js";
 import type { Limits } from "../config/limits.js";
 import { AgreedCells } from "../coordinator/agreed-cells.js";
@@ -78,10 +80,18 @@ export interface MemberOptions {
   readonly newCluster: boolean;
   /** The settings that peers have reported; undefined: all nodes have the same. */
   readonly peerSettings?: PeerSettings | undefined;
+  /** The node runs the cluster's log, and has its topology from there. Without it `Member.follow` hands one over. */
+  readonly hasLog?: boolean | undefined;
+  /** Called within a turn for each new state of the log, before the node obeys it. */
+  readonly onState?: (record: StateRecord) => void;
+  /** The node cannot follow the log, and must be stopped. */
+  readonly onFatal?: (message: string) => void;
 }
 
 /** What the parts need from their `Member`. */
-interface MemberHost extends Pick<RpcHost, "onRequest"> {
+interface MemberHost extends Pick<Required<RpcHost>, "onRequest" | "onLaterStep"> {
+  /** The store may have lost acknowledged writes. */
+  onDoubted(): void;
   onChanged(node: NodeId, change: MemberChange): void;
   /** Whether clients' requests are running. */
   isServing(): boolean;
@@ -95,7 +105,8 @@ interface NodeBase {
   readonly limits: Limits;
   readonly ring: Ring;
   readonly self: NodeId;
-  readonly others: readonly NodeId[];
+  /** The other members. The list changes with them: see `Peers.setOthers`. */
+  readonly others: NodeId[];
   readonly host: MemberHost;
   readonly peers: () => Peers;
   readonly isAlive: (node: NodeId) => boolean;
@@ -119,6 +130,7 @@ export interface MemberParts {
 export function openParts(turn: Turn, ring: Ring, options: MemberOptions, host: MemberHost): MemberParts {
   const { config, self, newCluster, peerSettings } = options;
   const isAlive = (peer: NodeId) => network.peers.isAlive(peer);
+  const ids = options.hasLog ? nodesOf(ring.topology) : [...ring.members, ...config.nodes].map(({ id }) => id);
   const node: NodeBase = {
     turn,
     world: turn.world,
@@ -126,7 +138,7 @@ export function openParts(turn: Turn, ring: Ring, options: MemberOptions, host: 
     limits: config.limits,
     ring,
     self,
-    others: [...new Set([...ring.members, ...config.nodes].map(({ id }) => id))].filter((id) => id !== self),
+    others: [...new Set(ids)].filter((id) => id !== self),
     host,
     peers: () => network.peers,
     isAlive,
@@ -159,7 +171,7 @@ export function openParts(turn: Turn, ring: Ring, options: MemberOptions, host: 
     background.agreementJoin.startOver();
     background.moves.wake();
   });
-  if (newCluster) incarnation.bootstrap.begin();
+  if (newCluster && ring.step === 1) incarnation.bootstrap.begin();
   return { incarnation, store, network, background, coordinators, tokens };
 }
 
@@ -208,6 +220,7 @@ function openIncarnation({
     else readiness.reset();
     member.onRenewed(hasAll);
     isFirstStore &&= hasAll;
+    if (!keepsReadiness) host.onDoubted();
     onRenewed();
   };
   const lostData = new LostData(world, partitions);
@@ -283,6 +296,7 @@ function openNetwork({ node, incarnation, onUp }: Pick<Opened, "node" | "incarna
   const rpc = new Rpc(self, turn, ring, {
     refusal: (request, remainingMs) => shedder.refusal(request, remainingMs),
     onRequest: (from, request, reply) => host.onRequest(from, request, reply),
+    onLaterStep: (from, step) => host.onLaterStep(from, step),
     onAnswered: (from) => peers.reach.onAnswered(from),
     onUnanswered: (to) => peers.reach.onUnanswered(to),
   });
@@ -478,9 +492,9 @@ function presentOf(
   return { actor, boundUs, foundBoundUs, readyPartitions: readiness.bitmaps() };
 }
 
-export function latticesOf({ buckets, defaults }: ClusterConfig): (bucket: string) => AnyLattice {
+export function latticesOf(config: ClusterConfig): (bucket: string) => AnyLattice {
   return (bucket) => {
-    const lattice = latticeNamed(latticeNameOf(buckets.get(bucket) ?? defaults));
+    const lattice = latticeNamed(latticeNameOf(config.buckets.get(bucket) ?? config.defaults));
     assert(lattice !== undefined, "the cluster file was checked for unknown types");
     return lattice;
   };

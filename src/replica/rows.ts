@@ -22,10 +22,10 @@ import { asBuffer, compareBytes, equalBytes, NO_BYTES, Writer, wordAt } from "..
 import { DIGEST_BYTES, hash128 } from "../util/hash.js";
 
 /**
- * The first byte of every storage key: the node's own records, its rows, hints for other nodes, hash trees, and what it
- * has promised and accepted in agreements.
+ * The first byte of every storage key: the node's own records, its rows, hints for other nodes, hash trees, what it
+ * has promised and accepted in agreements, and its votes in the cluster's log.
  */
-export const SPACE = { self: 0, rows: 1, hints: 2, trees: 3, agreements: 4 } as const;
+export const SPACE = { self: 0, rows: 1, hints: 2, trees: 3, agreements: 4, log: 5 } as const;
 
 /** The storage keys of all rows; `to` is the first key behind them. */
 export const ALL_ROWS = { from: Uint8Array.of(SPACE.rows), to: Uint8Array.of(SPACE.rows + 1) };

@@ -38,6 +38,7 @@ import {
   u64,
   variant,
 } from "./fields.js";
+import { LOG_MESSAGES } from "./log-messages.js";
 import { MEMBERSHIP_MESSAGES } from "./membership-messages.js";
 
 const rowAnswer = checked(
@@ -425,6 +426,7 @@ export const MESSAGES = {
   ...WRITE_MESSAGES,
   ...REPAIR_MESSAGES,
   ...AGREEMENT_MESSAGES,
+  ...LOG_MESSAGES,
   ...RPC_MESSAGES,
 };
 

@@ -37,6 +37,8 @@ export interface SimClusterOptions {
   readonly nodes?: number;
   /** How many of the nodes, the last ones, are not in the first layout: they run, and own nothing. */
   readonly spares?: number;
+  /** The nodes run the cluster's log. */
+  readonly hasLog?: boolean;
   readonly partitions?: number;
   readonly replication?: Replication;
   /** Datacenter and rack of the nodes by index; all in dc1, each in its own rack, by default. */
@@ -131,10 +133,20 @@ export class SimCluster {
       random: this.random.fork(`${id}/${node.starts}`),
       transport: this.network.port(id),
     };
-    const { newCluster = false } = this.options;
+    const { newCluster = false, hasLog } = this.options;
     const peerSettings = this.options.peerSettings?.(id);
     const { config, layout } = this;
-    const member = new Member(world, { config, layout, topology: node.topology, self: id, newCluster, peerSettings });
+    const onFatal = (message: string) => world.log.warn(message);
+    const member = new Member(world, {
+      config,
+      layout,
+      topology: node.topology,
+      self: id,
+      newCluster,
+      peerSettings,
+      hasLog,
+      onFatal,
+    });
     node.running = { member, clock, storage };
     member.start(() => {});
   }

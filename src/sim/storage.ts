@@ -113,6 +113,7 @@ export class SimStorage implements Storage {
     if (this.isCrashed) return;
     assert(first !== undefined, "what was written is a group");
     const error = this.disk.write(first.rows);
+    if (first.batches.some((batch) => batch[0]?.mustSync)) this.disk.sync();
     const done = this.groups.splice(0, error === undefined ? 1 : this.groups.length);
     this.isWriting = false;
     for (const { callbacks } of done) {

@@ -7,6 +7,7 @@ import { type Decision, kindOfRows } from "../../cluster-log/state.js";
 import type { LayoutSpec } from "../../ring/layout.js";
 import { replicationText } from "../../ring/ring.js";
 import { differencesOf } from "../../ring/staging.js";
+import { authority } from "../../util/network.js";
 import type { LogReport } from "../reports/layout-reports.js";
 import { bucketName } from "./cluster-view.js";
 
@@ -32,6 +33,10 @@ function textOf(decision: Decision, phase: string, layout: LayoutSpec | undefine
   switch (decision.kind) {
     case "found":
       return `the log begins: ${summaryOf(decision.topology.old)}`;
+    case "recover":
+      return "a new log begins, because the former one had lost the majority of its voters";
+    case "address":
+      return `${decision.node} has the address ${authority(decision.address.host, decision.address.http)}`;
     case "stage":
       return decision.wanted === undefined ? "nothing is staged any more" : `staged: ${changesTo(decision.wanted)}`;
     case "plan":

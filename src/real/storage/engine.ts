@@ -112,7 +112,8 @@ export class Table {
   /** Writes the rows in one transaction. The operating system then has the bytes; the disk only after a sync. */
   apply(rows: Iterable<Write>): StorageError | undefined {
     return this.transact(() => {
-      for (const { key, value } of rows) {
+      for (const { key, value, format } of rows) {
+        if (format !== undefined) this.connection.pragma(`user_version = ${format}`);
         if (value === undefined) this.remove.run(key);
         else this.put.run(key, value);
       }
@@ -160,8 +161,8 @@ export interface StorageEngine {
   read(key: Uint8Array, isPending: boolean): Uint8Array | undefined;
   /** Durable rows; see `Storage.scan`. */
   scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax: number): Row[];
-  /** Makes the rows durable, all or none; one group at a time, keys distinct. */
-  write(rows: Iterable<Write>, onDone: (error?: StorageError) => void): void;
+  /** Makes the rows durable, all or none; one group at a time, keys distinct. `mustSync`: see `Write`. */
+  write(rows: Iterable<Write>, onDone: (error?: StorageError) => void, mustSync?: boolean): void;
   /** See `Storage.identity`. */
   identity(): string;
   /** Bytes in the log. */
@@ -227,8 +228,8 @@ export class SyncedLogEngine implements StorageEngine {
     return (this.isSyncing ? this.before : this.written).scan(from, to, rowsMax, bytesMax);
   }
 
-  write(rows: Iterable<Write>, onDone: (error?: StorageError) => void): void {
-    this.checkpoints.beforeGroup(() => this.writeGroup(rows, onDone));
+  write(rows: Iterable<Write>, onDone: (error?: StorageError) => void, mustSync = false): void {
+    this.checkpoints.beforeGroup(() => this.writeGroup(rows, onDone, mustSync || this.durability === "group"));
   }
 
   identity(): string {
@@ -298,8 +299,7 @@ export class SyncedLogEngine implements StorageEngine {
     return fstatSync(this.files.databaseFile).size > this.written.pages().all * PAGE_BYTES;
   }
 
-  private writeGroup(rows: Iterable<Write>, onDone: (error?: StorageError) => void): void {
-    const mustSync = this.durability === "group";
+  private writeGroup(rows: Iterable<Write>, onDone: (error?: StorageError) => void, mustSync: boolean): void {
     if (mustSync) this.before.open();
     const error = this.written.apply(rows);
     const frames = this.written.logFrames();

@@ -59,8 +59,10 @@ export interface StoreFiles {
 
 /** "MURM": marks the files of MurmurDB. */
 const APPLICATION_ID = 0x4d55524d;
-/** Raised with every change of the format that an older version cannot read. */
+/** The format of a new store. It gets the next one with the first change of its cluster: see `Write.format`. */
 const FORMAT = 1;
+/** Raised with every change of the format that an older version cannot read. */
+const FORMAT_MAX = 2;
 /**
  * SQLite stores this text in the file. It is checked, because a flipped bit may change the columns or the sort order.
  */
@@ -186,9 +188,9 @@ function prepare(writer: Connection, file: string): void {
   if (!isNew && application !== APPLICATION_ID) {
     throw new StorageOpenError(`${file} belongs to another program: name another data directory, or move it away`);
   }
-  if (!isNew && format !== FORMAT) {
+  if (!isNew && !(Number(format) >= FORMAT && Number(format) <= FORMAT_MAX)) {
     throw new StorageOpenError(
-      `${file} has format ${String(format)}, this version reads ${FORMAT}: start the version of MurmurDB that wrote it`,
+      `${file} has format ${String(format)}, this version reads up to ${FORMAT_MAX}: start the version of MurmurDB that wrote it`,
     );
   }
   if (!isNew && schema.join() !== SCHEMA) {

@@ -64,8 +64,10 @@ class Group {
   readonly rows = new Map<string, Write>();
   readonly callbacks: Array<(error?: StorageError) => void> = [];
   bytes = 0;
+  mustSync = false;
 
   add(write: Write): void {
+    if (write.mustSync) this.mustSync = true;
     const mapKey = bytesToMapKey(write.key);
     const replaced = this.rows.get(mapKey);
     if (replaced !== undefined) this.bytes -= bytesOf(replaced);
@@ -206,7 +208,7 @@ export class SqliteStorage implements Storage {
     assert(group !== undefined, "there is a group to write");
     this.phase = "writing";
     if (group.rows.size === 0) this.onWritten(undefined);
-    else this.engine.write(group.rows.values(), (error) => this.onWritten(error));
+    else this.engine.write(group.rows.values(), (error) => this.onWritten(error), group.mustSync);
   }
 
   private onWritten(error: StorageError | undefined): void {

@@ -90,6 +90,10 @@ export class Acceptor {
     return { field: "node id", ours: processName(peer, present.instance), theirs: processName(peer, instance) };
   }
 
+  has(peer: NodeId): boolean {
+    return this.inbound.has(peer);
+  }
+
   /** Closes the connections of former members. */
   keepOnly(members: ReadonlySet<NodeId>): void {
     for (const [peer, { connection }] of this.inbound) if (!members.has(peer)) connection.destroy();

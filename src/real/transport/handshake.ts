@@ -19,6 +19,7 @@
  */
 import { createHash, createHmac, timingSafeEqual } from "node:crypto";
 import { deflateRawSync, inflateRawSync } from "node:zlib";
+import type { PeerSettings } from "../../membership/peer-settings.js";
 import {
   conflictOf,
   newReplicationIn,
@@ -93,6 +94,8 @@ function readFacts(reader: Reader): Facts {
 
 /** The fact that stands for all buckets, for older releases. */
 const BUCKETS = "buckets";
+/** The facts that an empty node takes from the cluster. */
+const ADOPTED = ["replication", "layout"];
 /** Unpacked. Compressed, the settings of 1000 buckets take about 4 KiB of a message. */
 const SETTINGS_BYTES_MAX = 1024 * 1024;
 
@@ -151,6 +154,7 @@ export function refusalSentence({ peer, field, ours, theirs }: Refusal): string 
 const REMEDIES: Readonly<Record<string, string>> = {
   certificate:
     "`murmur certs` makes certificates that fit together, with `--new-ca` if the authority has expired: copy its folders to all hosts",
+  "data folder": "a node that was removed has missed deletes: move its data directory away, and start it again",
   "node id": "start each node once, at the address that the cluster file has for it",
 };
 
@@ -251,7 +255,9 @@ export interface Party {
   /** Whether a member has ever accepted this node. */
   isSettled(): boolean;
   /** The acceptor's last check: the reason to refuse a peer that has passed all others. */
-  admit(peer: NodeId, instance: Uint8Array): Difference | undefined;
+  admit(peer: NodeId, instance: Uint8Array, settings?: SharedSettings): Difference | undefined;
+  /** What the cluster's log has to say about a peer. */
+  readonly log?: Pick<PeerSettings, "isAdopting" | "isBarred"> | undefined;
 }
 
 export type HandshakeEnd = AcceptedEnd | RefusedEnd | { readonly kind: "broken"; readonly detail: string };
@@ -306,6 +312,7 @@ export class Handshake {
   private secret: Uint8Array | undefined;
   private them: Hello | undefined;
   private theirSettings: SharedSettings | undefined;
+  private theirFacts: Facts = [];
   private namedAbilities: ReadonlySet<Ability> | undefined;
   /** Both hellos as they were sent: every seal covers them. */
   private diallerHello = NO_BYTES;
@@ -405,11 +412,12 @@ export class Handshake {
   private onFacts(message: Uint8Array): Step {
     const body = this.unseal(KIND.facts, message);
     if (body === undefined) return this.refuseSecret();
-    const difference = this.factsDifference(new Reader(body));
+    this.readTheirs(new Reader(body));
+    const difference = this.factsDifference();
     if (difference !== undefined) return this.refuse(difference);
     if (this.role === "dialler") return this.await("welcome", [this.seal(KIND.facts, this.ownFacts())]);
     const { from, instance } = this.other();
-    const objection = this.party.admit(from, instance);
+    const objection = this.party.admit(from, instance, this.theirSettings);
     if (objection !== undefined) return this.refuse(objection);
     return this.accept([this.seal(KIND.welcome, NO_BYTES)]);
   }
@@ -430,20 +438,33 @@ export class Handshake {
     return ABILITIES.filter((each) => (each !== "settings" || settings !== undefined) && (each !== "tls" || hasTls));
   }
 
-  private factsDifference(reader: Reader): Difference | undefined {
-    const { facts } = this.party;
-    const settings = this.sharedSettings();
-    const theirs = readFacts(reader);
-    if (settings !== undefined) this.theirSettings = readSettings(reader);
+  private readTheirs(reader: Reader): void {
+    this.theirFacts = readFacts(reader);
+    if (this.sharedSettings() !== undefined) this.theirSettings = readSettings(reader);
     if (this.other().namesAbilities) this.namedAbilities = readAbilities(reader);
     reader.end();
-    if (settings === undefined || this.theirSettings === undefined) return firstDifference(facts, theirs);
-    const others = facts.filter(([field]) => field !== BUCKETS);
-    return mostHelpful(firstDifference(others, theirs), settings, this.theirSettings);
   }
 
+  private factsDifference(): Difference | undefined {
+    const { facts, log } = this.party;
+    const { theirFacts, theirSettings } = this;
+    const settings = this.sharedSettings();
+    if (settings === undefined || theirSettings === undefined) return firstDifference(facts, theirFacts);
+    const others = facts.filter(([field]) => field !== BUCKETS);
+    if (log?.isAdopting(theirSettings)) {
+      const kept = (all: Facts) => all.filter(([field]) => !ADOPTED.includes(field));
+      return firstDifference(kept(others), kept(theirFacts));
+    }
+    const difference = mostHelpful(firstDifference(others, theirFacts), settings, theirSettings);
+    if (difference !== undefined || !log?.isBarred(this.other().from, theirSettings)) return difference;
+    return { field: "data folder", ours: "expected to be new", theirs: "from before the node was removed" };
+  }
+
+  /** The facts are compared again, because this node may have stopped asking for a layout meanwhile. */
   private onWelcome(message: Uint8Array): Step {
-    return this.unseal(KIND.welcome, message) === undefined ? this.refuseSecret() : this.accept([]);
+    if (this.unseal(KIND.welcome, message) === undefined) return this.refuseSecret();
+    const difference = this.factsDifference();
+    return difference === undefined ? this.accept([]) : this.refuse(difference);
   }
 
   /** The peer refuses this node. Its `ours` is our `theirs`. */

@@ -129,6 +129,11 @@ export class Link {
     return this.isConnected;
   }
 
+  /** Whether the peer has been reached, or was dialled in vain in every way. */
+  get isTried(): boolean {
+    return this.hasConnected || this.failures >= this.context.security.ways.length;
+  }
+
   can(ability: Ability): boolean {
     return this.abilities.has(ability);
   }

@@ -31,6 +31,8 @@ import { PeerVerdicts } from "./peer-verdicts.js";
 
 /** Room for the parts of a message beside the settings: its kind and its seal. */
 const SEAL_ROOM = 64;
+/** Of nodes that are connected without being members. */
+const VISITORS_MAX = 256;
 const TOO_LONG =
   "the settings of the buckets do not fit into a message of handshakeBytesMax: only nodes with the same buckets can join, and other differences are not told; raise this limit on all nodes";
 
@@ -74,6 +76,9 @@ export class TcpTransport implements Transport {
   private readonly context: LinkContext;
   private readonly acceptor: Acceptor;
   private readonly links = new Map<NodeId, Link>();
+  /** The nodes that are no members. They have a link as long as they stay connected to this node. */
+  private readonly visitors = new Set<NodeId>();
+  private readonly peerSettings: PeerSettings | undefined;
   private receiver: ((from: NodeId, frames: readonly Uint8Array[]) => void) | undefined;
   /** Links with frames of the current turn. */
   private queued = new Set<Link>();
@@ -86,13 +91,14 @@ export class TcpTransport implements Transport {
   private framesDropped = 0;
 
   private constructor(options: TcpTransportOptions) {
-    const { self, secret, clock, random, limits, log, meter } = options;
+    const { self, secret, clock, random, limits, log, meter, peerSettings } = options;
+    this.peerSettings = peerSettings;
     const facts = abridged(options.facts);
     assert(
       2 * writeFacts(facts).length <= limits.handshakeBytesMax,
       "the facts must fit into a message of the handshake",
     );
-    const settings = options.peerSettings?.own;
+    const settings = peerSettings?.own;
     const roomBytes = limits.handshakeBytesMax - SEAL_ROOM - writeAbilities().length;
     const fits = settings !== undefined && writeSettings(facts, settings).length <= roomBytes;
     if (settings !== undefined && !fits) log.warn(TOO_LONG);
@@ -102,17 +108,28 @@ export class TcpTransport implements Transport {
       self,
       instance: newInstance(random),
       facts,
-      settings: fits ? settings : undefined,
+      get settings() {
+        return fits ? peerSettings?.own : undefined;
+      },
+      log: peerSettings,
       secret,
       ageMs: () => clock.nowMs() - startMs,
       isSettled: () => peerVerdicts.isSettled,
-      admit: (peer: NodeId, instance: Uint8Array) =>
-        this.acceptor.objectionTo(peer, instance, new Set(this.links.keys())),
+      admit: (peer: NodeId, instance: Uint8Array, theirs?: SharedSettings) => {
+        const mayVisit = peerSettings?.mayVisit(theirs) === true && peer !== self && this.visitors.size < VISITORS_MAX;
+        return this.acceptor.objectionTo(peer, instance, new Set([...this.links.keys(), ...(mayVisit ? [peer] : [])]));
+      },
     };
     const onSettings = (peer: NodeId, theirs: SharedSettings | undefined) => {
-      options.peerSettings?.learn(peer, theirs);
+      peerSettings?.learn(peer, theirs);
       const { host, peer: port } = theirs?.address ?? {};
-      if (host !== undefined && port !== undefined) this.links.get(peer)?.learn({ host, port });
+      if (host === undefined || port === undefined) return;
+      if (this.links.has(peer)) return this.links.get(peer)?.learn({ host, port });
+      this.visitors.add(peer);
+      this.links.set(
+        peer,
+        new Link({ id: peer, host, port, datacenter: theirs?.standing?.datacenter ?? "" }, this.context),
+      );
     };
     const security =
       options.security ??
@@ -142,19 +159,26 @@ export class TcpTransport implements Transport {
     return this.acceptor.port;
   }
 
-  /** Replaces the list of members. Links to members whose address has not changed stay open. */
-  setPeers(peers: readonly Peer[]): void {
+  get hasTriedAll(): boolean {
+    return [...this.links.values()].every((link) => link.isTried);
+  }
+
+  /**
+   * Replaces the list of members. Links to members whose address has not changed stay open, and so do those to former
+   * members that `mayStay`.
+   */
+  setPeers(peers: readonly Peer[], mayStay: (node: NodeId) => boolean = () => false): void {
     assert(!this.isClosed, "a closed transport has no peers");
     const { self } = this.context.party;
     const wanted = new Map(peers.filter(({ id }) => id !== self).map((peer) => [peer.id, peer]));
     for (const [id, link] of this.links) {
       const peer = wanted.get(id);
-      if (peer?.host === link.peer.host && peer.port === link.peer.port) continue;
-      link.close();
-      this.links.delete(id);
+      if (peer === undefined && mayStay(id)) this.visitors.add(id);
+      else if (peer?.host === link.peer.host && peer.port === link.peer.port) this.visitors.delete(id);
+      else this.unlink(id, peer === undefined);
     }
     for (const [id, peer] of wanted) if (!this.links.has(id)) this.links.set(id, new Link(peer, this.context));
-    this.acceptor.keepOnly(new Set(wanted.keys()));
+    this.acceptor.keepOnly(new Set(this.links.keys()));
   }
 
   send(to: NodeId, bytes: Uint8Array, lane: Lane = "small"): void {
@@ -220,6 +244,13 @@ export class TcpTransport implements Transport {
     this.acceptor.close(onClosed);
   }
 
+  private unlink(node: NodeId, isGone: boolean): void {
+    this.links.get(node)?.close();
+    this.links.delete(node);
+    this.visitors.delete(node);
+    if (isGone) this.peerSettings?.forget(node);
+  }
+
   private flush(): void {
     if (this.flushing !== undefined) clearImmediate(this.flushing);
     this.flushing = undefined;
@@ -229,6 +260,7 @@ export class TcpTransport implements Transport {
 
   private tick(): void {
     this.cancelTick = this.context.clock.after(this.context.limits.pingIntervalMs, () => this.tick());
+    for (const node of this.visitors) if (!this.acceptor.has(node)) this.unlink(node, true);
     for (const link of this.links.values()) link.tick();
     this.acceptor.tick();
   }

@@ -1,0 +1,79 @@
+/** Connects the cluster's log to the other parts of a node, and to the requests of operators. */
+import { ClusterLog } from "../cluster-log/cluster-log.js";
+import type { LogApi } from "../cluster-log/log-api.js";
+import { nodesOf } from "../cluster-log/next-command.js";
+import type { StateRecord } from "../cluster-log/records.js";
+import { isBarred } from "../membership/shared-settings.js";
+import type { NodeId } from "../ports.js";
+import type { Ring } from "../ring/ring.js";
+import type { Progress } from "../ring/topology.js";
+import type { Turn } from "../turn.js";
+import type { LiveConfig } from "./live-config.js";
+import type { MemberOptions, MemberParts } from "./wiring.js";
+
+interface LoggedNode {
+  readonly turn: Turn;
+  readonly ring: Ring;
+  readonly live: LiveConfig;
+  readonly parts: MemberParts;
+  progress(): Progress;
+}
+
+export function openLog({ turn, ring, live, parts, progress }: LoggedNode, options: MemberOptions): ClusterLog {
+  const { self, config, peerSettings } = options;
+  const { world } = turn;
+  const { rpc, peers } = parts.network;
+  const onFatal = (message: string) => turn.answer(() => options.onFatal?.(message));
+  const onState = (record: StateRecord) => {
+    const { state, bornStep } = record;
+    const { step, phase } = state.topology;
+    if (isBarred(state.departures[self], { step, bornStep })) {
+      return onFatal(`${self} was removed from the cluster as dead: move its data directory away, and start it again`);
+    }
+    if (step !== ring.step) world.log.info(`the layout is in the phase ${phase}`, { step });
+    options.onState?.(record);
+    peers.setOthers(nodesOf(state.topology).filter((node) => node !== self));
+    ring.follow(live.follow(state));
+  };
+  const known = () => peerSettings?.peers ?? config.nodes.map(({ id }) => id);
+  const isWaiting = (node: NodeId) => node !== self && !peers.others.includes(node);
+  return new ClusterLog({
+    ...{ world, limits: config.limits, self, rpc, first: options.layout, progress, onState, onFatal },
+    address: peerSettings?.own.address,
+    peers: () => [...peers.others.filter((node) => peers.isAlive(node)), ...known().filter(isWaiting)],
+    fileBuckets: () => live.fileBuckets,
+  });
+}
+
+/** Each call is a turn, and its callback comes after the turn that has the result. */
+export function apiOf(log: ClusterLog, turn: Turn): LogApi {
+  const after =
+    <Result>(done: (result: Result) => void) =>
+    (result: Result) =>
+      turn.answer(() => done(result));
+  return {
+    get state() {
+      return log.state;
+    },
+    get whyNoState() {
+      return log.whyNoState;
+    },
+    get leader() {
+      return log.leader;
+    },
+    get voters() {
+      return log.voters;
+    },
+    get facts() {
+      return log.facts;
+    },
+    set facts(facts) {
+      log.facts = facts;
+    },
+    history: () => log.state?.history ?? [],
+    propose: (command, revision, by, done) => turn.run(() => log.propose(command, revision, by, after(done))),
+    read: (done) => turn.run(() => log.read(after(done))),
+    survey: (done) => turn.run(() => log.survey(true, after(done))),
+    recover: (by, done) => turn.run(() => log.recover(by, after(done))),
+  };
+}
