@@ -1,9 +1,10 @@
 /** `murmur layout`, `log` and `bucket` against the real routes, on a log whose entries are applied at once. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import type { HistoryEntry, LogApi } from "../../src/cluster-log/log-api.js";
+import { firstState } from "../../src/cluster-log/founding.js";
+import type { LogApi } from "../../src/cluster-log/log-api.js";
 import type { Report } from "../../src/cluster-log/next-command.js";
-import { apply, type ClusterState, type Command, firstState } from "../../src/cluster-log/state.js";
+import { apply, type ClusterState, type Command, positionOf } from "../../src/cluster-log/state.js";
 import type { StoreFacts } from "../../src/http/layout/cluster-view.js";
 import { computeLayout, type Layout } from "../../src/ring/layout.js";
 import { firstTopology } from "../../src/ring/topology.js";
@@ -20,30 +21,23 @@ class InstantLog implements LogApi {
   readonly voters = ["n1/a", "n2/a", "n3/a"] as const;
   hasMajority = true;
   /** Of the nodes that are up. */
-  readonly facts = new Map<string, StoreFacts>(IDS.map((id) => [id, { bytes: [64 * MIB], freeBytes: 1000 * MIB }]));
+  readonly stores = new Map<string, StoreFacts>(IDS.map((id) => [id, { bytes: [64 * MIB], freeBytes: 1000 * MIB }]));
   /** Runs once before the next proposal. */
   meanwhile: (() => void) | undefined;
-  private readonly entries: HistoryEntry[] = [];
 
   constructor() {
     const members = IDS.slice(0, 3).map((id) => ({ id, rack: id, datacenter: "dc1", capacity: 1 }));
     const layout = computeLayout(undefined, { partitions: 64, members, placements: [{ replication: 3 }] }) as Layout;
     const topology = { ...firstTopology(layout), stores: Object.fromEntries(IDS.map((id) => [id, `${id}/a`])) };
-    this.state = firstState(topology);
-    this.enter({
-      kind: "found",
-      topology,
-      buckets: new Map([["", { settings: configOf({}).defaults, placement: 0 }]]),
-    });
+    const buckets = new Map([["", { settings: configOf({}).defaults, placement: 0 }]]);
+    const state = firstState(topology, buckets, new Map(), { by: "n1", atMs: 0 }, "n1");
+    this.state = { ...state, topology };
   }
 
   enter(command: Command, after = this.state.revision, by = "n1"): boolean {
-    const decision = { ...command, after, by, atMs: 0 };
-    const state = apply(this.state, decision);
-    if (state === this.state) return false;
-    this.state = state;
-    this.entries.push({ index: state.revision, decision, phase: state.topology.phase });
-    return true;
+    const before = this.state;
+    this.state = apply(before, { ...command, after, by, atMs: 0 }) as ClusterState;
+    return this.state !== before;
   }
 
   finish(): void {
@@ -51,7 +45,8 @@ class InstantLog implements LogApi {
     for (const node of this.state.topology.leaving) this.enter({ kind: "left", node });
   }
 
-  history = () => this.entries;
+  facts = () => "";
+  history = () => this.state.history;
   read: LogApi["read"] = (done) => done(this.hasMajority ? this.state : undefined);
   recover: LogApi["recover"] = (_by, done) => done({ kind: "refused", message: "most voters answer" });
 
@@ -67,9 +62,12 @@ class InstantLog implements LogApi {
     const reportOf = (id: string, facts: StoreFacts): Report => ({
       ...progress,
       store: `${id}/a`,
+      address: undefined,
+      position: positionOf(this.state),
+      voters: this.voters,
       facts: JSON.stringify(facts),
     });
-    done(new Map([...this.facts].map(([id, facts]) => [id, reportOf(id, facts)])));
+    done(new Map([...this.stores].map(([id, facts]) => [id, reportOf(id, facts)])));
   };
 }
 
@@ -113,7 +111,7 @@ test("a replacement takes exactly the partitions of a dead member", async (conte
   await run("layout add n4");
   await run("layout commit");
   log.finish();
-  log.facts.delete("n2");
+  log.stores.delete("n2");
   await run("layout replace n2 n5");
   const { moved, warnings } = await json("layout plan");
   assert.equal(moved.partitions, 48);
@@ -142,11 +140,11 @@ test("a plan that cannot work is refused with the remedy", async (context) => {
     await run("layout cancel");
   };
   await refuses("remove n3", /add nodes, or lower it/);
-  log.facts.set("n4", { freeBytes: 50 * MIB });
+  log.stores.set("n4", { freeBytes: 50 * MIB });
   await refuses("add n4", /the disk of n4 would overflow: it needs 72\.0 MiB and has 50\.0 MiB/);
   await run("bucket create strict --read THREE");
   await refuses("set --replication 2", /bucket strict has the level THREE/);
-  log.facts.delete("n2");
+  log.stores.delete("n2");
   await refuses("add n5", /n2 is down: start it/);
   assert.equal(log.state.topology.step, 1);
 });
@@ -178,11 +176,11 @@ test("a leaver that has died is given up by a second remove", async (context) =>
   await run("layout replace n3 n4");
   await run("layout commit");
   while (log.enter({ kind: "next", aboveUs: 0 }));
-  log.facts.delete("n3");
+  log.stores.delete("n3");
   assert.match(await run("layout status"), /waits for n3, which does not answer/);
   await run("layout remove n3");
   assert.equal((await json("layout status")).settled, true);
-  assert.deepEqual(log.state.barred, ["n3/a"]);
+  assert.deepEqual(log.state.departures.n3?.isDead, true);
 });
 
 test("a bucket is created once, and what contradicts it or its keys is told", async (context) => {
@@ -197,7 +195,7 @@ test("a bucket is created once, and what contradicts it or its keys is told", as
   assert.match(await run("bucket create orders --type set --read ONE"), /^1 .*differs in consistency/);
   assert.match(await run("bucket create other --type sett"), /^2 .*did you mean set\?/);
   assert.match(await run("bucket create other --type set --ttl 1s"), /^2 .*expected a bucket of type register/);
-  log.facts.set("n3", { buckets: ["users"] });
+  log.stores.set("n3", { buckets: ["users"] });
   assert.match(await run("bucket create users --type counter"), /^1 .*has keys already \(at n3\)/);
   assert.match(await run("bucket create users --ttl 1h"), /^0 /);
   assert.deepEqual([...log.state.buckets.keys()], ["", "orders", "users"]);
