@@ -2,17 +2,24 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { NodeId } from "../../src/ports.js";
-import { ownersIn, partitionOf } from "../../src/ring/layout.js";
+import { ALL_AGREEMENTS } from "../../src/replica/acceptor.js";
+import { ALL_ROWS } from "../../src/replica/rows.js";
+import { computeLayout, type Layout, ownersIn, partitionOf } from "../../src/ring/layout.js";
 import { firstTopology, type Phase, type Topology } from "../../src/ring/topology.js";
 import type { SimCluster, SimClusterOptions } from "../../src/sim/sim-cluster.js";
 import { topologiesOfChange, type Wanted } from "../../src/sim/topologies.js";
 import { utf8 } from "../../src/util/bytes.js";
 import { tokenOf } from "../../src/util/hash.js";
-import { clusterOf, putOf, readOf, rowsOf, WAIT_MS, write } from "../replica/tombstone-cluster.js";
+import { clusterOf, DELETE, putOf, readOf, rowsOf, WAIT_MS, write } from "../replica/tombstone-cluster.js";
 
-const KEYS = Array.from({ length: 120 }, (_, index) => `key ${index}`);
+const KEYS = Array.from({ length: 40 }, (_, index) => `key ${index}`);
 const THREE = ["n1", "n2", "n3"];
 const FIVE = [...THREE, "n4", "n5"];
+/** n4 takes the place of n3. */
+const REPLACED = { members: ["n1", "n2", "n4"] };
+/** Hints do not expire during a test. */
+const PATIENT = { limits: { carrierAgeMaxMs: 3_600_000 } };
+const AGREED = { bucket: { isAgreed: true }, ...PATIENT };
 
 /** A cluster, and what its log would do. */
 class Changing {
@@ -23,7 +30,7 @@ class Changing {
   constructor(options: Partial<SimClusterOptions>, keys = KEYS) {
     this.cluster = clusterOf({ seed: 1, nodes: 5, spares: 2, partitions: 8, ...options });
     this.topology = firstTopology(this.cluster.layout);
-    for (const key of keys) assert.ok(write(this.cluster, "n1", key, putOf(key), "ALL").ok);
+    for (const key of keys) assert.ok(write(this.cluster, "n1", key, putOf(key)).ok);
     this.cluster.run(WAIT_MS);
   }
 
@@ -36,7 +43,7 @@ class Changing {
     return this;
   }
 
-  get planned(): Topology["old"] {
+  get planned(): Layout {
     return (this.coming.at(-1) as Topology).old;
   }
 
@@ -72,9 +79,15 @@ class Changing {
     return this;
   }
 
-  /** A key whose owners before and after the planned change meet a condition. */
-  keyWhere(is: (old: readonly NodeId[], coming: readonly NodeId[]) => boolean): string {
-    return KEYS.find((key) => is(ownersOf(this.topology.old, key), ownersOf(this.planned, key))) as string;
+  /** Writes a key at ONE so that only this node has it, and kills the node. */
+  writeOnlyAt(node: NodeId, key: string): void {
+    const { cluster } = this;
+    cluster.network.partition([[node], cluster.ids.filter((id) => id !== node)]);
+    assert.ok(write(cluster, node, key, putOf(key), "ONE").ok);
+    cluster.run(100);
+    cluster.crash(node);
+    cluster.run(WAIT_MS);
+    cluster.network.heal();
   }
 
   sumOf(metric: string, labels: Record<string, string>): number {
@@ -88,21 +101,22 @@ class Changing {
       assert.equal(rowsOf(this.cluster, id), owned.length, `the rows of ${id}`);
       assert.equal(this.cluster.member(id).treeFault(), undefined);
     }
-    for (const key of keys) assert.equal(readOf(this.cluster, "n1", key), key);
+    const level = this.cluster.config.defaults.isAgreed ? "QUORUM" : "ALL";
+    for (const key of keys) assert.equal(readOf(this.cluster, "n1", key, level), key);
   }
 
   private reports() {
     return this.running.map((id) => this.cluster.member(id).progress());
   }
 
-  private enter(topology: Topology): void {
+  enter(topology: Topology): void {
     this.topology = topology;
     this.cluster.follow(topology);
     this.cluster.runUntil(() => this.reports().every(({ step }) => step === topology.step));
   }
 }
 
-function ownersOf(layout: Topology["old"], key: string): readonly NodeId[] {
+function ownersOf(layout: Layout, key: string): readonly NodeId[] {
   return ownersIn(layout, 0, partitionOf(layout.partitions, tokenOf(utf8(key))));
 }
 
@@ -118,4 +132,205 @@ test("a cluster grows and shrinks, and each row moves once to each new owner", (
     assert.equal(it.sumOf("murmur_sync_rows_total", { direction: "pulled" }), least);
     assert.equal(it.sumOf("murmur_sync_rows_total", { direction: "pushed" }), 0);
   }
+});
+
+test("a newcomer holds writes before it has copied, and no node is rebuilding for that", () => {
+  const it = new Changing({}).plan(REPLACED).goTo("write-both");
+  assert.ok(write(it.cluster, "n1", "new", putOf("new"), "ALL").ok);
+  assert.equal(rowsOf(it.cluster, "n4"), 1);
+  assert.equal(it.cluster.member("n4").progress().unreadyNew, 8);
+  assert.equal(it.cluster.member("n4").waitsFor(), undefined);
+  it.finish().assertComplete([...KEYS, "new"]);
+});
+
+test("a dead node is replaced, and its successor takes part in agreements", () => {
+  const it = new Changing(AGREED);
+  it.cluster.crash("n3");
+  it.plan(REPLACED).finish();
+  it.cluster.crash("n2");
+  for (const key of KEYS) assert.equal(readOf(it.cluster, "n4", key, "QUORUM"), key);
+  assert.ok(write(it.cluster, "n4", "new", putOf("new")).ok);
+});
+
+test("one old owner of three is too few to copy from", () => {
+  const it = new Changing({}).plan(REPLACED).goTo("write-both");
+  for (const id of ["n2", "n3"]) it.cluster.crash(id);
+  it.goTo("copy").cluster.run(5000);
+  for (const id of ["n1", "n4"]) assert.equal(it.cluster.member(id).progress().unreadyNew, 8);
+  it.cluster.start("n2");
+  it.finish().assertComplete();
+});
+
+test("old owners that have not learnt of the phase are not copied from", () => {
+  const it = new Changing({}).plan(REPLACED).goTo("write-both");
+  it.cluster.follow({ ...it.topology, step: it.topology.step + 1, phase: "copy" }, ["n1", "n4"]);
+  it.cluster.run(5000);
+  assert.equal(it.cluster.member("n4").progress().unreadyNew, 8);
+  it.finish().assertComplete();
+});
+
+test("copying goes on after a restart, and fetches nothing twice", () => {
+  const it = new Changing({ limits: { syncBatchRowsMax: 4 } }).plan(REPLACED).goTo("copy");
+  it.cluster.runUntil(() => rowsOf(it.cluster, "n4") >= KEYS.length / 2);
+  it.cluster.crash("n4");
+  it.cluster.start("n4");
+  it.awaitCopies();
+  assert.ok(it.sumOf("murmur_sync_rows_total", { direction: "pulled" }) <= KEYS.length + 4);
+  it.cluster.crash("n4");
+  it.cluster.start("n4");
+  it.finish().assertComplete();
+});
+
+for (const phase of ["write-both", "copy", "read-new", "pause", "write-new"] as const) {
+  for (const [node, role] of Object.entries({ n2: "stays", n3: "leaves", n4: "comes" })) {
+    test(`an owner that ${role} loses its disk in the phase ${phase}`, () => {
+      const keys = KEYS.slice(0, 8);
+      const it = new Changing({ nodes: 4, spares: 1, partitions: 2, ...AGREED }, keys).plan(REPLACED).goTo(phase);
+      const { cluster } = it;
+      if (phase === "copy") it.awaitCopies();
+      cluster.crash(node);
+      cluster.wipe(node);
+      cluster.start(node);
+      const { unreadyOld, unreadyNew } = cluster.member(node).progress();
+      assert.ok(unreadyOld + unreadyNew > 0);
+      cluster.runUntil(() => cluster.member(node).waitsFor() === undefined);
+      it.finish().assertComplete(keys);
+      cluster.crash("n1");
+      assert.ok(write(cluster, "n2", "new", putOf("new")).ok);
+    });
+  }
+}
+
+test("a cancelled change leaves nothing at the newcomers, and its copies do not count for the next", () => {
+  const it = new Changing({}).plan(REPLACED).goTo("copy").awaitCopies();
+  it.cancel().finish().assertComplete();
+  it.plan(REPLACED).goTo("write-both");
+  assert.equal(it.cluster.member("n4").progress().unreadyNew, 8);
+  it.finish().assertComplete();
+});
+
+test("a newcomer that has slept through a cancel begins empty, and copies again", () => {
+  const it = new Changing({}).plan(REPLACED).goTo("copy").awaitCopies();
+  it.cluster.crash("n4");
+  it.cancel();
+  assert.ok(write(it.cluster, "n1", "new", putOf("new"), "ALL").ok);
+  it.plan(REPLACED).goTo("write-both").cluster.start("n4");
+  it.cluster.runUntil(() => it.cluster.member("n4").progress().undropped === 0);
+  assert.equal(rowsOf(it.cluster, "n4"), 0);
+  assert.equal(it.cluster.member("n4").progress().unreadyNew, 8);
+  it.finish().assertComplete([...KEYS, "new"]);
+});
+
+test("a write at ONE is copied before the new owners are asked, whichever old owner has it", () => {
+  for (const node of THREE) {
+    const it = new Changing({ nodes: 4, spares: 1, limits: { settleMs: 60_000 } }, []);
+    it.writeOnlyAt(node, "lone");
+    it.cluster.startAll(2000);
+    it.plan({ members: ["n4"], replication: 1 })
+      .goTo("copy")
+      .awaitCopies();
+    assert.equal(rowsOf(it.cluster, "n4"), 1);
+  }
+});
+
+test("a leaver that was down hands over what only it has, however old, and no tombstone is forgotten before", () => {
+  const it = new Changing({});
+  const [gone, ...kept] = KEYS as [string, ...string[]];
+  it.writeOnlyAt("n3", "lone");
+  assert.ok(write(it.cluster, "n1", gone, DELETE).ok);
+  it.plan(REPLACED).goTo("stable");
+  it.enter({ ...it.topology, leaving: ["n3"] });
+  it.cluster.run(10 * WAIT_MS);
+  assert.equal(rowsOf(it.cluster, "n1"), KEYS.length);
+  it.cluster.start("n3");
+  it.finish().cluster.run(120_000);
+  assert.equal(readOf(it.cluster, "n1", gone), undefined);
+  it.assertComplete([...kept, "lone"]);
+});
+
+for (const kind of ["files", "snapshot"] as const) {
+  test(`an old copy (${kind}) of a node that has left brings nothing back`, () => {
+    const it = new Changing({});
+    const [gone, ...kept] = KEYS as [string, ...string[]];
+    it.cluster.disk("n3").copy();
+    it.plan(REPLACED).finish();
+    assert.ok(write(it.cluster, "n1", gone, DELETE, "ALL").ok);
+    it.cluster.runUntil(() => REPLACED.members.every((id) => rowsOf(it.cluster, id) === kept.length));
+    it.cluster.crash("n3");
+    it.cluster.disk("n3").restore(kind);
+    it.enter({ ...it.topology, leaving: ["n3"] });
+    it.cluster.start("n3");
+    it.finish().assertComplete(kept);
+  });
+}
+
+test("a hint for a node that has left goes to the present owners", () => {
+  const it = new Changing(PATIENT, []);
+  const { cluster } = it;
+  cluster.network.partition([["n4"], [...THREE, "n5"]]);
+  cluster.run(5000);
+  assert.ok(write(cluster, "n4", "hinted", putOf("hinted"), "ANY").ok);
+  cluster.crash("n4");
+  cluster.network.heal();
+  it.plan({ members: ["n5"], replication: 1 }).finish();
+  for (const id of THREE) cluster.crash(id);
+  cluster.start("n4");
+  it.finish();
+  assert.equal(readOf(cluster, "n5", "hinted"), "hinted");
+  assert.deepEqual(cluster.member("n4").hints(), []);
+});
+
+test("a state that a majority has accepted, and no row has, is found by wholly new owners", () => {
+  const it = new Changing({ nodes: 6, spares: 3, ...AGREED }, []);
+  const { cluster } = it;
+  const recordsOf = (id: NodeId) => cluster.disk(id).keys(ALL_AGREEMENTS.from, ALL_AGREEMENTS.to, 9).length;
+  assert.ok(write(cluster, "n1", "agreed", putOf("agreed")).ok);
+  for (const id of THREE) cluster.crash(id);
+  cluster.startAll();
+  assert.deepEqual(
+    THREE.map((id) => rowsOf(cluster, id)),
+    [0, 0, 0],
+  );
+  it.plan({ members: ["n4", "n5", "n6"] }).finish();
+  assert.ok(it.topology.aboveUs > 0, "the promises of earlier processes are reported");
+  assert.deepEqual(THREE.map(recordsOf), [0, 0, 0]);
+  assert.equal(readOf(cluster, "n4", "agreed", "QUORUM"), "agreed");
+});
+
+test("the replication goes from 1 to 3 to 2", () => {
+  const it = new Changing({ nodes: 3, spares: 0, replication: 1 });
+  for (const replication of [3, 2]) it.plan({ members: THREE, replication }).finish().assertComplete();
+});
+
+test("a datacenter is added and filled, and the first one removed", () => {
+  const place = (index: number) => ({ datacenter: index < 3 ? "dc1" : "dc2", rack: `r${index}` });
+  const it = new Changing({ place, replication: { dc1: 3 } });
+  it.plan({ members: FIVE, replication: { dc1: 3, dc2: 2 } })
+    .finish()
+    .assertComplete();
+  it.plan({ members: ["n4", "n5"], replication: { dc2: 2 } })
+    .finish()
+    .assertComplete();
+});
+
+test("a placement that is added while nodes run gets trees, and becomes ready", () => {
+  const it = new Changing({ nodes: 3, spares: 0 });
+  const { old } = it.topology;
+  const wider = computeLayout(old, { ...old, placements: [{ replication: 2 }] }) as Layout;
+  it.enter({ ...it.topology, step: 2, old: wider, bucketPlacements: new Map([["", 1]]) });
+  it.cluster.runUntil(() => THREE.every((id) => it.cluster.member(id).waitsFor() === undefined));
+  assert.ok(write(it.cluster, "n1", "new", putOf("new"), "ALL").ok);
+  for (const id of THREE) assert.equal(it.cluster.member(id).treeFault(), undefined);
+});
+
+test("the bytes of partitions are estimated from their rows", () => {
+  const { cluster } = new Changing({});
+  const rows = cluster.disk("n1").scan(ALL_ROWS.from, ALL_ROWS.to, KEYS.length, Number.POSITIVE_INFINITY);
+  const stored = rows.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
+  const estimated = cluster
+    .member("n1")
+    .partitionBytes()
+    .flat()
+    .reduce((sum, bytes) => sum + bytes, 0);
+  assert.ok(Math.abs(estimated - stored) <= 8, `${estimated} for ${stored}`);
 });
