@@ -49,6 +49,8 @@ export class Sync {
   private rebuilding = 0;
   /** While partitions rebuild: the time between two ticks. */
   private rebuildIntervalMs = 0;
+  /** Commits that may hold writes of an earlier step. Sums count only durable rows, so no peer is answered meanwhile. */
+  private barriers = 0;
   private isStopped = false;
 
   constructor(
@@ -72,6 +74,8 @@ export class Sync {
 
   /** The topology has changed. A node that lacks partitions in the new one syncs at once. */
   onTopology(): void {
+    this.barriers++;
+    this.parts.storage.commit([], () => this.barriers--);
     if (this.cancelTick === undefined || this.isStopped || this.parts.readiness.rebuilding === 0) return;
     this.cancelTick();
     this.rebuilding = 0;
@@ -113,7 +117,7 @@ export class Sync {
     const same = equalBytes(digestOfPartitions(merkle, partitionsIn(ring, from, request.scope)), request.digest);
     // A peer that begins a new comparison has ended the exchange that it led.
     if (this.exchange?.peer === from && !this.exchange.isOurs) this.exchange = undefined;
-    if (!isAtSameStep(ring, request.scope)) return BUSY;
+    if (!isAtSameStep(ring, request.scope) || this.barriers > 0) return BUSY;
     return { kind: "sync-shared-reply", same, readyPartitions: readiness.bitmaps(), disk: diskNews.newsFor(from) };
   }
 

@@ -49,6 +49,8 @@ export class Copying {
   private readonly sources: NodeId[];
   /** Those whose session has ended at least once, unless as busy. */
   private readonly tried = new Set<NodeId>();
+  /** The sources whose records are here, with the incarnations in which they came. */
+  private readonly recorded = new Map<NodeId, string>();
   /** By placement and partition. */
   private readonly met: Map<number, Met>[];
 
@@ -62,9 +64,7 @@ export class Copying {
     this.met = this.wanted.byPlacement.map(() => new Map());
     const owners = new Set(this.wanted.all.flatMap(([placement, partition]) => ring.askedOf(placement, partition)));
     owners.delete(ring.self);
-    // The first source sends nearly all rows, so it is one in this datacenter if possible.
-    const distanceOf = (node: NodeId) => (ring.datacenterOf(node) === ring.datacenterOf(ring.self) ? 0 : 1);
-    this.sources = shuffled(random, [...owners]).sort((a, b) => distanceOf(a) - distanceOf(b));
+    this.sources = shuffled(random, [...owners]);
   }
 
   /** Whether an old owner that is up has not been met yet. */
@@ -74,13 +74,18 @@ export class Copying {
 
   /** Meets one old owner, if any is needed. `onDone` says whether it is worth going on at once. */
   next(onDone: (goesOn: boolean) => void): void {
-    const { ring, isAlive } = this.parts;
+    const { ring, readiness, isAlive } = this.parts;
+    const missing = this.wanted.all.filter(([placement, partition]) => !readiness.hasCopied(placement, partition));
     // An owner that stays may be all the old owners that it needs.
-    for (const [placement, partition] of this.wanted.all) this.check(placement, partition);
+    for (const [placement, partition] of missing) this.check(placement, partition);
     const up = this.sources.filter(isAlive);
     const untried = up.filter((source) => !this.tried.has(source));
+    // The first source sends nearly all rows, so it is one in this datacenter if possible.
     const nearest = untried.filter((source) => ring.datacenterOf(source) === ring.datacenterOf(ring.self));
-    const source = nearest[0] ?? untried[0] ?? up.find((each) => this.partitionsFrom(each).all.length > 0);
+    const source =
+      nearest[0] ??
+      untried[0] ??
+      up.find((each) => missing.some(([placement, partition]) => this.needs(each, placement, partition)));
     if (source === undefined) return onDone(false);
     this.sources.push(...this.sources.splice(this.sources.indexOf(source), 1));
     this.meet(source, (end) => {
@@ -90,19 +95,17 @@ export class Copying {
   }
 
   /** At first all that a source owns; later only what is still missing. */
-  private partitionsFrom(source: NodeId): Shared {
+  private needs(source: NodeId, placement: number, partition: number): boolean {
     const { ring, readiness } = this.parts;
-    return partitionsWhere(ring, (placement, partition) => {
-      if (!this.wanted.byPlacement[placement]?.has(partition)) return false;
-      if (!ring.askedOf(placement, partition).includes(source)) return false;
-      if (!this.tried.has(source)) return true;
-      return !readiness.hasCopied(placement, partition) && !this.metIn(placement, partition).ready.has(source);
-    });
+    if (!this.wanted.byPlacement[placement]?.has(partition)) return false;
+    if (!ring.askedOf(placement, partition).includes(source)) return false;
+    if (!this.tried.has(source)) return true;
+    return !readiness.hasCopied(placement, partition) && !this.metIn(placement, partition).ready.has(source);
   }
 
   private meet(source: NodeId, onEnd: (end: SessionEnd) => void): void {
-    const { sync, hasAgreements, incarnationsWith } = this.parts;
-    const partitions = this.partitionsFrom(source);
+    const { ring, sync, hasAgreements, incarnationsWith } = this.parts;
+    const partitions = partitionsWhere(ring, (placement, partition) => this.needs(source, placement, partition));
     const incarnations = incarnationsWith(source);
     const syncRows = (isMember: boolean) => {
       const onSynced: Move["onSynced"] = (placement, partition, isReady) => {
@@ -115,12 +118,14 @@ export class Copying {
       const move: Move = { kind: "copy", step: this.step, partitions, onSynced, onPulled: this.onPulled };
       sync.run({ peer: source, isCheck: false, bucket: undefined, isWhole: true, move }, onEnd);
     };
-    if (!hasAgreements()) return syncRows(true);
+    if (!hasAgreements() || this.recorded.get(source) === incarnations) return syncRows(true);
     this.isAtStep(source, (isAtStep) => {
       if (!isAtStep) return onEnd("busy");
-      this.copyRecords(source, partitions, NO_BYTES, (isMember) =>
-        isMember === undefined ? onEnd("broken") : syncRows(isMember),
-      );
+      this.copyRecords(source, partitions, NO_BYTES, (isMember) => {
+        if (isMember === undefined) return onEnd("broken");
+        if (isMember) this.recorded.set(source, incarnations);
+        syncRows(isMember);
+      });
     });
   }
 

@@ -48,6 +48,8 @@ export class HandOver {
   constructor(
     private readonly parts: HandOverParts,
     partitions: Shared,
+    /** Whether the node has stopped or gone on to another step, in which it may own the partitions again. */
+    private readonly isOver: () => boolean,
   ) {
     this.step = parts.ring.step;
     this.left = partitions.byPlacement.map((numbers) => new Set(numbers));
@@ -92,7 +94,7 @@ export class HandOver {
   private dropAll(partitions: Partition[], onDone: () => void): void {
     const { ring, readiness, hybridClock } = this.parts;
     const next = partitions.pop();
-    if (next === undefined || ring.step !== this.step) return onDone();
+    if (next === undefined || this.isOver()) return onDone();
     const [placement, partition] = next;
     readiness.release(placement, partition);
     // Peers then recognize a disk that is set back to the time when it had these rows.
@@ -109,9 +111,9 @@ export class HandOver {
   }
 
   private dropRows(from: Uint8Array, to: Uint8Array, onDone: (areDropped: boolean) => void): void {
-    const { storage, limits, merkle, throttle, ring } = this.parts;
+    const { storage, limits, merkle, throttle } = this.parts;
     throttle.soon(() => {
-      if (ring.step !== this.step) return onDone(false);
+      if (this.isOver()) return onDone(false);
       const { rows, next } = readSlice(storage, from, to, {
         rowsMax: limits.scanRowsMax,
         bytesMax: limits.scanBytesMax,
@@ -130,8 +132,8 @@ export class HandOver {
   }
 
   private dropRecords(from: Uint8Array, to: Uint8Array, onDone: (areDropped: boolean) => void): void {
-    const { storage, limits, ring } = this.parts;
-    if (ring.step !== this.step) return onDone(false);
+    const { storage, limits } = this.parts;
+    if (this.isOver()) return onDone(false);
     const deletes = keysBetween(storage, from, to, limits.scanRowsMax).map((key) => ({ key, value: undefined }));
     if (deletes.length === 0) return onDone(true);
     storage.commit(deletes, (error) => (error === undefined ? this.dropRecords(from, to, onDone) : onDone(false)));

@@ -29,10 +29,17 @@ export function isOutside(ring: Ring): boolean {
 }
 
 /** Walks over all hints, in throttled turns. `onDone` gets whether all that needed it were rerouted. */
-export function rerouteHints(parts: ReroutingParts, onDone: (areAllRerouted: boolean) => void): void {
+export function rerouteHints(
+  parts: ReroutingParts,
+  isOver: () => boolean,
+  onDone: (areAllRerouted: boolean) => void,
+): void {
   const { hints, ring, limits, throttle, isAlive } = parts;
+  // A former member is not "down for too long".
+  for (const { node } of hints.counts()) if (!ring.members.some(({ id }) => id === node)) hints.onUp(node);
   const walk = hints.walk();
   const step = (areAllRerouted: boolean): void => {
+    if (isOver()) return onDone(false);
     const stranded: Stranded[] = [];
     const isLeaving = isOutside(ring);
     let isAtEnd = false;

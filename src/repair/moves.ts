@@ -45,7 +45,12 @@ interface Work {
   areHintsRouted: boolean;
 }
 
+/** A piece of work. `goesOn`: it has made progress, and the next piece may begin at once. */
+type Task = (onDone: (goesOn: boolean) => void) => void;
+
 const RETRY_SPREAD = 0.8;
+/** Without progress the pauses double, up to this many times `syncRetryMs`. */
+const PAUSES_MAX = 16;
 
 export class Moves {
   private work: Work | undefined;
@@ -55,6 +60,7 @@ export class Moves {
   private arePromisesSurveyed = false;
   private isRunning = false;
   private isBusy = false;
+  private pauses = 1;
   private cancelTick: Cancel | undefined;
 
   constructor(private readonly parts: MovesParts) {}
@@ -81,7 +87,7 @@ export class Moves {
   }
 
   progress(): Progress {
-    const { ring, readiness, acceptor, hints, missesPromises } = this.parts;
+    const { ring, readiness, acceptor, missesPromises } = this.parts;
     const { work } = this;
     const facts = { highestBallotUs: acceptor.highestUs, copiedBytes: this.copiedBytes };
     if (work === undefined || !this.isPresent(work)) {
@@ -94,18 +100,22 @@ export class Moves {
       missesPromises()
         ? all.length
         : all.filter(([placement, partition]) => !readiness[has](placement, partition)).length;
-    const hasHints = !work.areHintsRouted || (isOutside(ring) && hints.progress.hints > 0);
     return {
       step: work.step,
       unreadyOld: lacking(work.old, "has"),
       unreadyNew: Math.max(lacking(work.toCopy, "hasCopied"), work.copying?.hasUntried ? 1 : 0),
-      undropped: Math.max(work.stale.partitionsLeft + work.lost.partitionsLeft, hasHints ? 1 : 0),
+      undropped: Math.max(work.stale.partitionsLeft + work.lost.partitionsLeft, this.hasHintsToMove(work) ? 1 : 0),
       ...facts,
     };
   }
 
-  private isPresent({ step, actor }: Work): boolean {
-    return step === this.parts.ring.step && actor === this.parts.hybridClock.actor;
+  private hasHintsToMove({ areHintsRouted }: Work): boolean {
+    const { ring, hints } = this.parts;
+    return !areHintsRouted || (isOutside(ring) && hints.progress.hints > 0);
+  }
+
+  private isPresent({ step, actor }: Pick<Work, "step" | "actor">): boolean {
+    return this.isRunning && step === this.parts.ring.step && actor === this.parts.hybridClock.actor;
   }
 
   private tickAfter(delayMs: number): void {
@@ -121,19 +131,19 @@ export class Moves {
     this.isBusy = true;
     task((goesOn) => {
       this.isBusy = false;
-      const isOutdated = this.work !== undefined && !this.isPresent(this.work);
-      this.tickAfter(goesOn || isOutdated ? 0 : jitter(random, limits.syncRetryMs, RETRY_SPREAD));
+      const isAtOnce = goesOn || (this.work !== undefined && !this.isPresent(this.work));
+      this.tickAfter(isAtOnce ? 0 : jitter(random, this.pauses * limits.syncRetryMs, RETRY_SPREAD));
+      this.pauses = isAtOnce ? 1 : Math.min(2 * this.pauses, PAUSES_MAX);
     });
   }
 
   /** Undefined: nothing is left to do at this step. */
-  private nextTask(): ((onDone: (goesOn: boolean) => void) => void) | undefined {
-    const { ring, readiness, hints, missesPromises, isConfirmed } = this.parts;
+  private nextTask(): Task | undefined {
+    const { ring, readiness, missesPromises, isConfirmed } = this.parts;
     const { work } = this;
     if (work === undefined || !this.isPresent(work)) return (onDone) => this.survey(() => onDone(true));
-    const tasks: ((onDone: (goesOn: boolean) => void) => void)[] = [];
-    if (!work.areHintsRouted || (isOutside(ring) && hints.progress.hints > 0))
-      tasks.push((onDone) => this.reroute(work, onDone));
+    const tasks: Task[] = [];
+    if (this.hasHintsToMove(work)) tasks.push((onDone) => this.reroute(work, onDone));
     if (work.stale.partitionsLeft > 0) tasks.push((onDone) => work.stale.next(onDone));
     else if (ring.topology.new !== undefined && !readiness.isEmptied) readiness.markEmptied();
     const { copying, lost } = work;
@@ -146,20 +156,24 @@ export class Moves {
 
   private runInTurn(
     work: Work,
-    [task, ...rest]: readonly ((onDone: (goesOn: boolean) => void) => void)[],
+    [task, ...rest]: readonly Task[],
     goesOn: boolean,
     onDone: (goesOn: boolean) => void,
   ): void {
-    if (task === undefined || !this.isRunning || !this.isPresent(work)) return onDone(goesOn);
+    if (task === undefined || !this.isPresent(work)) return onDone(goesOn);
     task((hasProgress) => this.runInTurn(work, rest, goesOn || hasProgress, onDone));
   }
 
   private reroute(work: Work, onDone: (goesOn: boolean) => void): void {
     if (!this.parts.hints.isLoaded) return onDone(false);
-    rerouteHints(this.parts, (areAllRerouted) => {
-      work.areHintsRouted = areAllRerouted;
-      onDone(false);
-    });
+    rerouteHints(
+      this.parts,
+      () => !this.isPresent(work),
+      (areAllRerouted) => {
+        work.areHintsRouted = areAllRerouted;
+        onDone(false);
+      },
+    );
   }
 
   /** Begins when all that was taken at earlier steps is durable, and so can be found and copied. */
@@ -169,7 +183,7 @@ export class Moves {
     this.work = undefined;
     storage.commit([], () =>
       this.surveyPromises(ALL_AGREEMENTS.from, () => {
-        if (step === ring.step && actor === hybridClock.actor) this.work = this.workNow();
+        if (this.isPresent({ step, actor })) this.work = this.workNow();
         onDone();
       }),
     );
@@ -177,7 +191,8 @@ export class Moves {
 
   private surveyPromises(from: Uint8Array, onDone: () => void): void {
     const { storage, limits, acceptor, throttle } = this.parts;
-    const keys = this.arePromisesSurveyed ? [] : keysFrom(storage, from, limits.scanRowsMax, limits.scanBytesMax);
+    if (this.arePromisesSurveyed || !this.isRunning) return onDone();
+    const keys = keysFrom(storage, from, limits.scanRowsMax, limits.scanBytesMax);
     acceptor.survey(keys);
     const last = keys.at(-1);
     if (last !== undefined) return void throttle.soon(() => this.surveyPromises(positionAfter(last), onDone));
@@ -195,13 +210,15 @@ export class Moves {
       this.copiedBytes += bytes;
     };
     const lost = this.storedWhere((placement, partition) => !ring.ownersOf(placement, partition).includes(ring.self));
+    const { actor } = hybridClock;
+    const isOver = () => !this.isPresent({ step, actor });
     return {
       step,
-      actor: hybridClock.actor,
+      actor,
       old: partitionsWhere(ring, (placement, partition) => ownersIn(old, placement, partition).includes(ring.self)),
       toCopy: partitionsToCopy(ring),
-      stale: new HandOver(parts, this.staleNow()),
-      lost: new HandOver(parts, lost),
+      stale: new HandOver(parts, this.staleNow(), isOver),
+      lost: new HandOver(parts, lost, isOver),
       copying: phase === "copy" ? new Copying(parts, onPulled) : undefined,
       areHintsRouted: false,
     };

@@ -148,7 +148,7 @@ export class Acceptor {
         return this.write(row, { promised: later(ours.promised, stampOf(accepted)), state, accepted, isCopy: true });
       } catch (error) {
         // A damaged record stays, and keeps this owner silent about the cell.
-        if (error instanceof StorageDamage) return [];
+        if (error instanceof StorageDamage || error instanceof MalformedBytes) return [];
         throw error;
       }
     });
