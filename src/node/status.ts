@@ -28,6 +28,8 @@ import type {
 } from "../http/node-api.js";
 import { siblingOf } from "../http/sibling-answers.js";
 import type { NodeId } from "../ports.js";
+import type { Layout } from "../ring/layout.js";
+import { PHASES } from "../ring/topology.js";
 import { hasBit } from "../util/bytes.js";
 import { tokenOf } from "../util/hash.js";
 import type { Member } from "./node.js";
@@ -177,11 +179,16 @@ function nodeStatus(member: Member, node: NodeConfig, security: SecurityConfig):
 }
 
 function ringStatus(member: Member): RingStatus {
-  const { partitions, version, digest, placements, owners } = member.ring.layout;
+  const { layout, topology } = member.ring;
+  const { partitions, version, digest } = layout;
+  const other = PHASES[topology.phase].held.map((name) => topology[name]).find((each) => each !== layout);
+  const placementsOf = ({ placements, owners }: Layout) =>
+    placements.map(({ replication }, index) => ({ replication, owners: owners[index] ?? [] }));
   return {
     partitions,
     layout: { version, digest },
-    placements: placements.map(({ replication }, index) => ({ replication, owners: owners[index] ?? [] })),
+    placements: placementsOf(layout),
+    alsoWritten: other && placementsOf(other),
   };
 }
 

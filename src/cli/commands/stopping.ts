@@ -41,11 +41,11 @@ export async function okToStop(stopped: readonly string[], options: OkToStopOpti
   const { nodes } = await askJson<ClusterStatus>(cluster, "/v1/cluster");
   const ids = nodes.map(({ node }) => node);
   expectKnown(stopped, ids);
-  const { placements } = await askJson<RingStatus>(cluster, "/v1/ring");
+  const { placements, alsoWritten = [] } = await askJson<RingStatus>(cluster, "/v1/ring");
   const troubles = await Promise.all(nodes.map((node) => notReadyReason(urlOf(node))));
   const isLeft = (node: string) => !stopped.includes(node) && troubles[ids.indexOf(node)] === undefined;
   const shortagesFor = (neededOf: (replicas: number) => number) =>
-    placements.flatMap(({ owners }) => shortageOf(owners, isLeft, neededOf) ?? []);
+    [...placements, ...alsoWritten].flatMap(({ owners }) => shortageOf(owners, isLeft, neededOf) ?? []);
   const names = stopped.join(", ");
   const otherTroubles = ids.flatMap((node, index) =>
     stopped.includes(node) || troubles[index] === undefined ? [] : `${node} ${troubles[index]}`,

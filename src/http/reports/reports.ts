@@ -136,16 +136,17 @@ export const CLUSTER = report("Cluster", {
   hints: z.array(HINTS_OF_OWNER).describe("The hints that this node keeps, as in /v1/hints.").optional(),
 });
 
+const PLACEMENT = report("Placement", {
+  replication: REPLICATION,
+  owners: z.array(z.array(z.string())).describe("The owners of each partition in preference order."),
+});
+
 export type RingStatus = TypeOf<typeof RING>;
 export const RING = report("Ring", {
   partitions: count("Partitions of the ring."),
   layout: report("Layout", LAYOUT_FIELDS),
-  placements: z.array(
-    report("Placement", {
-      replication: REPLICATION,
-      owners: z.array(z.array(z.string())).describe("The owners of each partition in preference order."),
-    }),
-  ),
+  placements: z.array(PLACEMENT),
+  alsoWritten: z.array(PLACEMENT).describe("While the layout changes, writes meet their level here too.").optional(),
 });
 
 const OWNER = report("Owner", {

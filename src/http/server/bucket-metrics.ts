@@ -22,19 +22,14 @@ interface BucketLabels {
 }
 
 export class BucketMetrics {
-  private readonly named: ReadonlyMap<string, BucketLabels>;
+  private readonly named = new Map<string, BucketLabels>();
   private readonly others = labelsOf(OTHER);
 
   constructor(
-    buckets: ClusterConfig["buckets"],
+    private readonly buckets: ClusterConfig["buckets"],
     private readonly meter: Meter,
   ) {
-    const names = [...buckets.keys()].slice(0, NAMED_MAX);
-    this.named = new Map(names.map((name) => [name, name === OTHER ? this.others : labelsOf(name)]));
-    // Prometheus sees no increase in a counter that appears with 1, so an alert would miss the first failure.
-    for (const { ok, failed } of [...this.named.values(), this.others]) {
-      for (const labels of [ok.read, ok.write, failed.read, failed.write]) meter.count(REQUESTS, labels, 0);
-    }
+    this.nameNewBuckets();
   }
 
   count(bucket: string, operation: "read" | "write", result: string, times: number): void {
@@ -54,7 +49,18 @@ export class BucketMetrics {
   }
 
   private of(bucket: string): BucketLabels {
+    if (this.named.size < Math.min(this.buckets.size, NAMED_MAX)) this.nameNewBuckets();
     return this.named.get(bucket) ?? this.others;
+  }
+
+  /** Buckets are also created while the node runs. */
+  private nameNewBuckets(): void {
+    const names = [...this.buckets.keys()].slice(0, NAMED_MAX).filter((name) => !this.named.has(name));
+    for (const name of names) this.named.set(name, name === OTHER ? this.others : labelsOf(name));
+    // Prometheus sees no increase in a counter that appears with 1, so an alert would miss the first failure.
+    for (const { ok, failed } of [...this.named.values(), this.others]) {
+      for (const labels of [ok.read, ok.write, failed.read, failed.write]) this.meter.count(REQUESTS, labels, 0);
+    }
   }
 }
 
