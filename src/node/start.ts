@@ -333,6 +333,7 @@ class Starting {
       },
       waitsFor: () => this.waitsFor(member),
       disk: () => this.storage?.disk,
+      roomBytes: () => this.storage?.roomBytes,
       certificateEnds: () => this.certificate?.ends,
       stopper: () => this.onStopRequest,
     };

@@ -2,7 +2,6 @@
  * The reports about a node: those of /v1/cluster, /v1/ring, the probes of health and similar routes.
  */
 
-import type { LogApi } from "../cluster-log/log-api.js";
 import {
   type BucketConfig,
   type ClusterConfig,
@@ -13,6 +12,7 @@ import {
 import { hedgePolicyText } from "../config/hedge-policy.js";
 import type { LostUpdate } from "../coordinator/lost-updates.js";
 import { quorumOf } from "../coordinator/quorum.js";
+import type { StoreFacts } from "../http/layout/cluster-view.js";
 import type {
   ClusterStatus,
   ConflictsReport,
@@ -42,6 +42,8 @@ export interface Host {
   /** Why the node is not ready; undefined: it is. */
   waitsFor(): string | undefined;
   disk(): ClusterStatus["disk"];
+  /** By how much its rows may still grow. */
+  roomBytes(): number | undefined;
   certificateEnds(): ClusterStatus["certificateEnds"];
   stopper: Reports["stopper"];
 }
@@ -49,9 +51,10 @@ export interface Host {
 export function reportsOf(member: Member, config: ClusterConfig, host: Host): Reports {
   const { self } = member;
   const startedMs = performance.now();
+  if (member.log !== undefined) member.log.facts = () => JSON.stringify(storeFacts(member, host));
   return {
     cluster: () => clusterStatus(member, config, self, host, performance.now() - startedMs),
-    clusterLog: () => (member as { readonly log?: LogApi }).log,
+    clusterLog: () => member.log,
     ring: () => ringStatus(member),
     owners: (bucket, key) => ownersStatus(member, bucket, key),
     replicas: (request, done) => member.replicas(request, (copies) => done(copies.map(replicaReport))),
@@ -67,6 +70,11 @@ export function reportsOf(member: Member, config: ClusterConfig, host: Host): Re
     cutOff: () => cutOff(member, config),
     stopper: host.stopper,
   };
+}
+
+function storeFacts(member: Member, host: Host): StoreFacts {
+  const bytes = member.partitionBytes().map((partitions) => partitions.reduce((sum, each) => sum + each, 0));
+  return { bytes, freeBytes: host.roomBytes(), buckets: shortList(member.storedBuckets()) };
 }
 
 /**

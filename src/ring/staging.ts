@@ -7,7 +7,15 @@
 import type { Replication } from "../config/cluster.js";
 import type { NodeId } from "../ports.js";
 import { nearestName } from "../util/text.js";
-import { type Layout, type LayoutMember, type LayoutRefusal, type LayoutSpec, ownersIn } from "./layout.js";
+import {
+  changeLayout,
+  isRefusal,
+  type Layout,
+  type LayoutMember,
+  type LayoutRefusal,
+  type LayoutSpec,
+  ownersIn,
+} from "./layout.js";
 import { replicationText } from "./ring.js";
 
 /** What an edit says of a member. Undefined: it stays as it is. */
@@ -46,6 +54,30 @@ function noMember(id: NodeId, members: readonly LayoutMember[]): string {
   const ids = members.map((member) => member.id);
   const nearest = nearestName(id, ids);
   return `${id} is no member; ${nearest === undefined ? `there are ${ids.join(", ")}` : `did you mean ${nearest}?`}`;
+}
+
+/**
+ * The layout for a staged spec. Newcomers inherit the partitions of those who leave if that moves less: otherwise the
+ * rounding of shares can move some between members that stay.
+ */
+export function stagedLayout(from: Layout, spec: LayoutSpec): Layout | LayoutRefusal {
+  const plain = changeLayout(from, spec);
+  const missingIn =
+    ({ members }: LayoutSpec) =>
+    (member: LayoutMember) =>
+      !members.some(({ id }) => id === member.id);
+  const newcomers = spec.members.filter(missingIn(from));
+  const heirs = new Map<NodeId, NodeId>();
+  for (const { id, datacenter } of from.members.filter(missingIn(spec))) {
+    const heir = newcomers.find((each) => each.datacenter === datacenter && ![...heirs.values()].includes(each.id));
+    if (heir !== undefined) heirs.set(id, heir.id);
+  }
+  if (isRefusal(plain) || heirs.size === 0) return plain;
+  const owners = from.owners.map((rows) => rows.map((row) => row.map((id) => heirs.get(id) ?? id)));
+  const inherited = changeLayout({ ...from, owners }, spec) as Layout;
+  const moved = (to: Layout) =>
+    [...movesOf(from, to, []).values()].reduce((sum, { gains }) => sum + gains.partitions, 0);
+  return moved(inherited) <= moved(plain) ? inherited : plain;
 }
 
 /** What differs between two layouts, in words: one line for each member and each placement. */

@@ -6,8 +6,11 @@
  */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
+import { nodesOf } from "../../cluster-log/next-command.js";
+import { readStateRecord } from "../../cluster-log/records.js";
 import type { ClusterConfig } from "../../config/cluster.js";
 import { misfit } from "../../node/data-directory.js";
+import type { Storage } from "../../ports.js";
 import { type Backup, backupAt, backupsIn, filesOf, type NodeBackup } from "../../real/storage/backup-folder.js";
 import { type Copied, withBackup } from "../../real/storage/backup-rows.js";
 import { runJobs } from "../../real/storage/backup-threads.js";
@@ -127,9 +130,20 @@ function sourceFor(dir: string, node: string, { time, nodes }: Backup, config: C
   const files = filesOf(dir, node, nodes[node] as NodeBackup);
   const missing = files.find((file) => !existsSync(file));
   if (missing !== undefined) throw failure(`the backup ${time} of ${node} needs ${missing}, which is missing`);
-  const reason = withRemedy(dir, () => withBackup(files, (storage) => misfit(storage, config)));
+  const reason = withRemedy(dir, () =>
+    withBackup(files, (storage) => misfit(storage, config) ?? absentMembers(storage, config)),
+  );
   if (reason !== undefined) throw failure(`the backup ${time} of ${node} does not fit the cluster file: ${reason}`);
   return { node, time, files };
+}
+
+/** Nodes would look for members that the file lacks at their former addresses, where another cluster may run. */
+function absentMembers(storage: Pick<Storage, "durable">, config: ClusterConfig): string | undefined {
+  const state = readStateRecord(storage)?.state;
+  const members = state === undefined ? [] : nodesOf(state.topology);
+  const absent = members.filter((id) => !config.nodes.some((node) => node.id === id));
+  if (absent.length === 0) return undefined;
+  return `its members were ${members.join(", ")}; give ${absent.join(", ")} a line in the file too`;
 }
 
 /** `--at` as the beginning of a backup's name. */

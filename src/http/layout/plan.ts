@@ -3,10 +3,10 @@
  */
 import { quorumOf } from "../../coordinator/quorum.js";
 import type { NodeId } from "../../ports.js";
-import { changeLayout, isRefusal, type Layout } from "../../ring/layout.js";
+import { isRefusal, type Layout } from "../../ring/layout.js";
 import { rackWarningsOf } from "../../ring/racks.js";
 import { replicationText } from "../../ring/ring.js";
-import { differencesOf, movesOf, type Share } from "../../ring/staging.js";
+import { differencesOf, movesOf, type Share, stagedLayout } from "../../ring/staging.js";
 import { bytesText } from "../../util/text.js";
 import type { PlanReport } from "../reports/layout-reports.js";
 import { bucketName, bucketsOf, type ClusterView, factsOf, partitionBytesOf } from "./cluster-view.js";
@@ -24,7 +24,7 @@ export function planOf(view: ClusterView): Plan {
   const { self, state } = view;
   const { staged } = state;
   const from = state.topology.old;
-  const next = staged === undefined ? from : changeLayout(from, staged);
+  const next = staged === undefined ? from : stagedLayout(from, staged);
   const layout = isRefusal(next) || next === from ? undefined : next;
   const nodes = [...movesOf(from, layout ?? from, partitionBytesOf(view))].map(([node, { has, gains, loses }]) => {
     return {
