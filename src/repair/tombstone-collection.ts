@@ -9,7 +9,7 @@ import type { Actor } from "../crdt/stamp.js";
 import { type Cancel, type NodeId, type Row, StorageDamage } from "../ports.js";
 import { entriesGoneAfterMs } from "../replica/entry-age.js";
 import { ALL_ROWS, partitionOfRow, partitionTokens, placementOfRow, rowBounds } from "../replica/rows.js";
-import { readSlice } from "../replica/slice.js";
+import { readSlice, type SliceSize } from "../replica/slice.js";
 import type { Tombstones } from "../replica/tombstones.js";
 import type { Collectable, CollectTombstones, TombstoneVote } from "../rpc/messages.js";
 import { asBuffer, compareBytes, Writer, wordAt } from "../util/bytes.js";
@@ -140,6 +140,9 @@ interface Agreed {
 export const COLLECT_INTERVAL_SPREAD = 0.2;
 /** The least share of that time to wait, even if all rows of a slice were agreed on: votes are work for all owners. */
 const LEAST_REST = 1 / 8;
+/** A slice is read in pieces, with requests between them: a whole one takes some milliseconds, in every second. */
+const PIECE_ROWS = 128;
+const PIECE_REST_MS = 2;
 
 /**
  * Walks slowly over all stored rows, a slice at a time. When it finds a dead row, all owners vote on it. Hours later
@@ -173,7 +176,22 @@ export class TombstoneCollection {
   /** Handles one slice, and schedules the next. */
   tick(): void {
     this.firstRound.sweep();
-    const candidates = this.slice();
+    [this.ledRows, this.agreedRows] = [0, 0];
+    const { scanRowsMax, scanBytesMax } = this.parts.limits;
+    this.readPiece({ rowsMax: scanRowsMax, bytesMax: scanBytesMax }, []);
+  }
+
+  /** `left`: what the slice may still read. */
+  private readPiece(left: SliceSize, candidates: Candidate[]): void {
+    const rows = this.nextRows({ rowsMax: Math.min(left.rowsMax, PIECE_ROWS), bytesMax: left.bytesMax });
+    candidates.push(...this.candidatesIn(rows));
+    const rowsMax = left.rowsMax - rows.length;
+    const bytesMax = rows.reduce((bytes, { value }) => bytes - value.length, left.bytesMax);
+    if (rows.length < PIECE_ROWS || rowsMax === 0 || bytesMax <= 0) return this.vote(candidates);
+    this.cancelTick = this.parts.clock.after(PIECE_REST_MS, () => this.readPiece({ rowsMax, bytesMax }, candidates));
+  }
+
+  private vote(candidates: readonly Candidate[]): void {
     if (candidates.length === 0) return this.scheduleNext();
     const nowMs = this.parts.clock.nowMs();
     const stageOf = (candidate: Candidate) => this.firstRound.stageOf(candidate, nowMs);
@@ -193,12 +211,11 @@ export class TombstoneCollection {
     this.cancelTick?.();
   }
 
-  /** The collectable rows of the next slice that this node leads, if all their owners are up. */
-  private slice(): Candidate[] {
+  /** The collectable rows that this node leads, if all their owners are up. */
+  private candidatesIn(rows: readonly Row[]): Candidate[] {
     const { ring, isAlive } = this.parts;
     const candidates: Candidate[] = [];
-    [this.ledRows, this.agreedRows] = [0, 0];
-    for (const { key: row, value: record } of this.nextRows()) {
+    for (const { key: row, value: record } of rows) {
       const owners = ring.ownersOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
       if (owners[0] !== ring.self) continue;
       this.ledRows++;
@@ -210,10 +227,8 @@ export class TombstoneCollection {
     return candidates;
   }
 
-  private nextRows(): readonly Row[] {
-    const { storage, limits } = this.parts;
-    const size = { rowsMax: limits.scanRowsMax, bytesMax: limits.scanBytesMax };
-    const { rows, next } = readSlice(storage, this.cursor, ALL_ROWS.to, size);
+  private nextRows(size: SliceSize): readonly Row[] {
+    const { rows, next } = readSlice(this.parts.storage, this.cursor, ALL_ROWS.to, size);
     if (rows.length === 0 && next === undefined) this.endPass();
     else this.cursor = next === undefined ? ALL_ROWS.to : this.nextLed(next);
     return rows;

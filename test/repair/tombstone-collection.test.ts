@@ -18,6 +18,16 @@ test("when more rows expire than regular slices could collect, slices come soone
   assert.ok(rows < 400, `${rows} rows`);
 });
 
+test("the search for tombstones reads a slice in pieces, and still all of it", (t) => {
+  const cluster = clusterOf({ seed: "pieces", nodes: 1, partitions: 1, limits: { reapIntervalMs: 1000 } });
+  for (let count = 0; count < 600; count++) assert.ok(write(cluster, "n1", `key ${count}`, putOf("x"), "ONE").ok);
+  const scans = t.mock.method(cluster.disk("n1"), "scan");
+  cluster.run(3000);
+  const counts = scans.mock.calls.map(({ result }) => result?.length ?? 0);
+  assert.equal(Math.max(...counts), 128);
+  assert.ok(counts.reduce((sum, count) => sum + count) >= 600);
+});
+
 test("tombstones behind an unreadable row are collected", () => {
   const cluster = clusterOf({ seed: "unreadable", nodes: 3, partitions: 1 });
   const [leader, ...others] = cluster.member("n1").ring.ownersOf(0, 0) as [string, ...string[]];
