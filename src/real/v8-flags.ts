@@ -16,3 +16,5 @@ setFlagsFromString(`--gc-memory-reducer-start-delay-ms=${NEARLY_NEVER}`);
 // Ordinary full collections come on an idle node too, some hours apart.
 setFlagsFromString(`--retain-maps-for-n-gc=${NEARLY_NEVER}`);
 setFlagsFromString("--no-flush-bytecode");
+// A full collection stops the node for some 10 ms. By default a small heap gets one after every 8 MiB.
+setFlagsFromString("--heap-growing-percent=200");
