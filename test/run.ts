@@ -45,6 +45,7 @@ const PATIENT = [
   "node/",
   "ports/",
   "rolling-settings",
+  "rpc/",
   "samples",
   "store-rebuild",
   "testing/lifecycle",

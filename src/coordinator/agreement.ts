@@ -36,7 +36,7 @@ import {
   type WriteOutcome,
   type WriteRequest,
 } from "./coordinator.js";
-import { latestOf, reasonOf } from "./proposer.js";
+import { answerIn, latestOf, reasonOf } from "./proposer.js";
 import { type Owner, type Plan, planFor, quorumOf } from "./quorum.js";
 import { QuorumRequest, ReplicaCalls } from "./quorum-request.js";
 
@@ -87,7 +87,7 @@ export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
 
   protected onReply(node: NodeId, reply: AgreementReply | Refused): void {
     if (this.calls.isFinished) return;
-    const answer = reply.kind === "agreement-reply" ? reply.answers[0] : undefined;
+    const answer = answerIn(reply);
     if (answer?.status === "ok") {
       this.answers.push(answer);
       return;

@@ -226,7 +226,7 @@ export class ProposedStep {
     for (const node of asked) {
       ask(node, (reply) => {
         if (round !== this.round || this.isOver) return;
-        const answer = reply?.kind === "agreement-reply" ? reply.answers[0] : undefined;
+        const answer = answerIn(reply);
         if (answer?.status === "ok") return onOk(answer);
         refused++;
         if (answer?.status === "behind") {
@@ -367,4 +367,11 @@ export function latestOf(answers: readonly AgreementAnswer[], majority: number):
     else if (order === 0) [isKnown, owners] = [isKnown || answer.isDecided, owners + 1];
   }
   return { current, isDecided: isKnown || owners >= majority, isKnown };
+}
+
+/** Throws MalformedBytes for a state that cannot be read, while its frame can still be dropped for that. */
+export function answerIn(reply: AgreementReply | Refused | undefined): AgreementAnswer | undefined {
+  const answer = reply?.kind === "agreement-reply" ? reply.answers[0] : undefined;
+  if (answer?.state !== undefined) agreed.decode(answer.state);
+  return answer;
 }

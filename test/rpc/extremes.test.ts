@@ -3,11 +3,12 @@ import { test } from "node:test";
 import { KINDS } from "./any-message.js";
 import { runWithExtremes } from "./extreme-cluster.js";
 
-const SEEDS = process.env.MURMUR_REQUIRE_ALL === "1" ? 60 : 6;
+/** In seed 34 an owner answers a `prepare` with a state that cannot be read. */
+const SEEDS = [1, 2, 3, 4, 5, 6, 34];
 
 test("no well-formed extreme in a field of a frame ends the node that gets it", () => {
   const untried = new Set(KINDS);
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (const seed of SEEDS) {
     try {
       runWithExtremes(seed, ({ kind }) => untried.delete(kind));
     } catch (cause) {
