@@ -1,4 +1,6 @@
-/** `Promise.all` for the core, which has callbacks and no Promise. */
+/**
+ * `Promise.all` for the core, which has callbacks and no Promise.
+ */
 
 /** Begins all items. `onDone` gets their results in the order of the items, when the last one has come. */
 export function each<Item, Result>(

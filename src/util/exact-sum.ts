@@ -1,4 +1,6 @@
-/** A sum of increments that is never rounded, in whatever order they are added up. */
+/**
+ * A sum of increments that is never rounded, in whatever order they are added up.
+ */
 
 export class ExactSum {
   total = 0;

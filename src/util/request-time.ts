@@ -1,4 +1,6 @@
-/** The time that a request has used, and what is left for its next step. */
+/**
+ * The time that a request has used, and what is left for its next step.
+ */
 
 /** No step begins after this share of the deadline, so that the last one has time to end. */
 const WORKING_SHARE = 0.5;

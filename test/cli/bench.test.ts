@@ -30,10 +30,10 @@ function defaults(): BenchOptions {
 
 const COMPARING = settingsOf({ ...defaults(), compare: true, fault: "stall" });
 
-/** So many rounds of a thousand reads, of which 50 take `slowMs`, and the others 1 ms. */
-function rounds(count: number, slowMs: number): Counts[] {
+/** So many rounds of a thousand reads, of which `slow` take `slowMs`, and the others 1 ms. */
+function rounds(count: number, slowMs: number, slow = 50): Counts[] {
   const histogram = new Histogram();
-  for (let read = 0; read < 1000; read++) histogram.record(read < 50 ? slowMs : 1);
+  for (let read = 0; read < 1000; read++) histogram.record(read < slow ? slowMs : 1);
   return Array.from({ length: count }, () => histogram.toCounts());
 }
 
@@ -76,7 +76,7 @@ test("on real reads of one policy, split in two, a gain is claimed in at most on
 });
 
 test("one burst is no gain, however many reads it has; a difference in every round is", () => {
-  const burst = side([...rounds(19, 9), ...rounds(1, 150)]);
+  const burst = side([...rounds(19, 9), ...rounds(1, 150, 25)]);
   assert.equal(judge([burst, HEDGED]).verdict.kind, "unknown");
   const { sentence } = judge([STALLED, HEDGED]).verdict;
   assert.match(

@@ -200,9 +200,11 @@ test("after the end of the authority, nodes and commands name --new-ca, which me
 test("a node measures the earlier of both ends, and warns once when its files stay away", async (context) => {
   const { files } = await withAuthority(10);
   // Certificates of earlier releases outlive their authority.
-  const words = ["x509", "-in", files.cert, "-CA", files.ca, "-CAkey", files.ca.replace(/crt$/, "key"), "-days", "700"];
-  const longer = spawnSync("openssl", [...words, "-set_serial", "1"]);
-  if (longer.status !== 0) return context.skip("OpenSSL is not installed");
+  const request = spawnSync("openssl", ["req", "-new", "-key", files.key, "-subj", "/CN=n1"]);
+  if (request.error !== undefined) return context.skip("OpenSSL is not installed");
+  const words = ["x509", "-req", "-CA", files.ca, "-CAkey", files.ca.replace(/crt$/, "key"), "-days", "700"];
+  const longer = spawnSync("openssl", [...words, "-set_serial", "1"], { input: request.stdout });
+  assert.equal(longer.status, 0, String(longer.stderr));
   writeFileSync(files.cert, longer.stdout);
   const gauges = new Map<string, number>();
   const warnings: string[] = [];

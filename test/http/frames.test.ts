@@ -235,7 +235,7 @@ test("requests that ask for such a protocol are answered in their order, and the
 });
 
 test("a node that stops says so, answers what is under way, and refuses what comes later", async () => {
-  const stopping = await startEdge();
+  const stopping = await startEdge({ limits: { drainNoticeMs: 250 } });
   const framed = await connect(stopping.server.port);
   stopping.store.held = [];
   const first = framed.send("GET", ADA);

@@ -12,7 +12,7 @@ import { bodyOf, configOf, FakeStore, startEdge } from "./harness.js";
 const ADA = "/v1/buckets/users/keys/ada";
 
 test("draining finishes the requests under way, then closes", async () => {
-  const draining = await startEdge();
+  const draining = await startEdge({ limits: { drainNoticeMs: 250 } });
   draining.store.held = [];
   const agent = new Agent({ keepAlive: true });
   const idle = connect(draining.server.port, "127.0.0.1");
@@ -89,7 +89,7 @@ test("all bodies under way together have a limit, and each leaves room when it i
 });
 
 test("draining sends a 503 on idle connections, and a request that crosses it has it as its answer", async () => {
-  const edge = await startEdge();
+  const edge = await startEdge({ limits: { drainNoticeMs: 250 } });
   const put = ["PUT /v1/buckets/b/keys/k HTTP/1.1", "Host: localhost", "Content-Length: 1", "", "x"].join("\r\n");
   const socket = connect(edge.server.port, "127.0.0.1").setEncoding("latin1");
   let text = "";
