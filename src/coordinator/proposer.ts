@@ -258,7 +258,7 @@ export class ProposedStep {
     for (const node of asked) {
       ask(node, (reply) => {
         if (round !== this.round || this.isOver) return;
-        const answer = reply?.kind === "agreement-reply" ? reply.answers[0] : undefined;
+        const answer = answerIn(reply);
         if (answer?.status === "ok") {
           if (areMajorities(sets, agreeing)) return;
           agreeing.set(node, answer);
@@ -418,4 +418,11 @@ export function latestOf(answers: readonly AgreementAnswer[], { asked, held, abo
   const isTheirs = held.length === 1 && (current?.stamp.timeUs ?? 0) > aboveUs;
   const majority = quorumOf(asked.length);
   return { current, isDecided: isKnown || (isTheirs && owners >= majority), isKnown };
+}
+
+/** Throws MalformedBytes for a state that cannot be read, while its frame can still be dropped for that. */
+export function answerIn(reply: AgreementReply | Refused | undefined): AgreementAnswer | undefined {
+  const answer = reply?.kind === "agreement-reply" ? reply.answers[0] : undefined;
+  if (answer?.state !== undefined) agreed.decode(answer.state);
+  return answer;
 }
