@@ -64,8 +64,11 @@ export class Faults {
 
   /** Whether a node answers clients. */
   serves(node: NodeId): boolean {
-    const answers = this.cluster.runs(node) && !this.paused.has(node) && !this.stopping.has(node);
-    return answers && !(this.oldCopy?.node === node && this.oldCopy.isUnnoticed);
+    return this.isAwake(node) && !(this.oldCopy?.node === node && this.oldCopy.isUnnoticed);
+  }
+
+  isAwake(node: NodeId): boolean {
+    return this.cluster.runs(node) && !this.paused.has(node) && !this.stopping.has(node);
   }
 
   /** How long a node has been paused so far. */

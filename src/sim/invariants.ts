@@ -6,7 +6,7 @@
 import { latticesOf } from "../node/wiring.js";
 import { type NodeId, type Row, StorageDamage } from "../ports.js";
 import { ALL_ROWS, partitionOfRow, placementOfRow } from "../replica/rows.js";
-import type { Layout } from "../ring/layout.js";
+import { type Layout, ownersIn } from "../ring/layout.js";
 import { bytesToMapKey, equalBytes } from "../util/bytes.js";
 import { LOSING_KINDS } from "./script/draw-faults.js";
 import type { Script, Shape } from "./script/script.js";
@@ -87,7 +87,7 @@ export function areEqual(cluster: SimCluster): boolean {
     if (stored === undefined) return false;
     rows.set(node, stored);
   }
-  return differingRow(rows, cluster.layout) === undefined;
+  return differingRow(rows, cluster.topology.old) === undefined;
 }
 
 /** Which node has more in memory than its limits allow; undefined if none. */
@@ -106,8 +106,9 @@ export function overBound(cluster: SimCluster): string | undefined {
 /** Why the cluster has not converged yet; undefined if it has. */
 export function apart(cluster: SimCluster): string | undefined {
   const rows = new Map<NodeId, Row[]>();
-  for (const node of cluster.ids) {
-    const missed = cluster.ids.find((other) => !cluster.member(node).opinionOf(other).alive);
+  const { members, topology } = cluster;
+  for (const node of members) {
+    const missed = members.find((other) => !cluster.member(node).opinionOf(other).alive);
     if (missed !== undefined) return `${node} considers ${missed} down`;
     const kept = cluster
       .member(node)
@@ -123,7 +124,17 @@ export function apart(cluster: SimCluster): string | undefined {
     if (stored.length !== counted) return `${node} holds ${stored.length} rows and counts ${counted}`;
     rows.set(node, stored);
   }
-  return differingRow(rows, cluster.layout) ?? wrongTree(cluster);
+  return differingRow(rows, topology.old) ?? wrongTree(cluster) ?? leftBehind(cluster);
+}
+
+/** Which node still stores a row that has moved away; undefined if none does. */
+function leftBehind(cluster: SimCluster): string | undefined {
+  const { old, step } = cluster.topology;
+  if (step === 1) return undefined;
+  const isStrayAt = (node: NodeId, key: Uint8Array) =>
+    !ownersIn(old, placementOfRow(key), partitionOfRow(key, old.partitions)).includes(node);
+  const node = cluster.ids.find((id) => storedAt(cluster, id)?.some(({ key }) => isStrayAt(id, key)));
+  return node === undefined ? undefined : `${node} still stores a row that it does not own`;
 }
 
 /**

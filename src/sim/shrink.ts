@@ -55,6 +55,8 @@ const PLAINER: readonly ((shape: Shape) => Shape)[] = [
 ];
 
 function withPlainerShape(script: Script, fails: (script: Script) => boolean): Script {
+  // The orders of an operator name nodes and replications, which must stay possible.
+  if (script.shape.spares !== undefined) return script;
   let smallest = script;
   for (const plainer of PLAINER) {
     const candidate = { ...smallest, shape: plainer(smallest.shape) };

@@ -21,7 +21,7 @@ import { Member } from "../node/node.js";
 import type { Log, NodeId } from "../ports.js";
 import { computeLayout, isRefusal, type Layout, partitionOf } from "../ring/layout.js";
 import { layoutSpecOf } from "../ring/ring.js";
-import type { Topology } from "../ring/topology.js";
+import { firstTopology, type Topology } from "../ring/topology.js";
 import { assert } from "../util/assert.js";
 import { tokenOf } from "../util/hash.js";
 import { keyOf } from "./cells.js";
@@ -158,6 +158,18 @@ export class SimCluster {
       node.topology = topology;
       node.running?.member.follow(topology);
     }
+  }
+
+  /** The latest topology that a running node knows. */
+  get topology(): Topology {
+    const known = [...this.nodes.values()].flatMap(({ running }) => running?.member.ring.topology ?? []);
+    return known.reduce((latest, each) => (each.step > latest.step ? each : latest), firstTopology(this.layout));
+  }
+
+  /** The nodes in the present layout of `topology`. */
+  get members(): readonly NodeId[] {
+    const { members } = this.topology.old;
+    return this.ids.filter((node) => members.some(({ id }) => id === node));
   }
 
   /** kill -9: writes that were not durable are lost. The group that is being written is lost, kept, or torn. */

@@ -26,6 +26,9 @@ import {
   keptAllHints,
   overBound,
 } from "./invariants.js";
+import { LaggingLog } from "./lagging-log.js";
+import { Operator } from "./operator.js";
+import { SimRandom } from "./random.js";
 import { probesOf } from "./probes.js";
 import { LOSING_KINDS, ROTTEN_KEYS } from "./script/draw-faults.js";
 import { scrubsSoon } from "./script/draw-rot.js";
@@ -56,6 +59,8 @@ const CONVERGE_STEP_MS = 250;
 const CHECKS_MAX = 1000;
 /** Memory limits are checked once in so many steps. */
 const BOUNDS_EVERY = 16;
+/** The time for a change of the layout to end. A replica waits for a minute before it agrees with a new disk. */
+const CHANGE_MS_MAX = 180_000;
 const LAST_DEADLINE_MS = 2000;
 /** A key that no script uses. */
 const NEW_KEY = 1_000_000;
@@ -78,6 +83,8 @@ class Simulation {
   private readonly keys: ReadonlySet<number>;
   private readonly modelledKeys: ModelledKeys;
   private readonly rows: RowChecker;
+  /** Only in runs that change the layout. */
+  private operator: Operator | undefined;
   /** Virtual time that the final checks took; it does not count as time that the cluster needed. */
   private checkingMs = 0;
 
@@ -90,7 +97,12 @@ class Simulation {
     this.trace = new Trace(say);
     this.cluster = clusterOf(script, (node, sentence) => this.say(`${node} says: ${sentence}`));
     const losesCopies = script.swarm.some((kind) => LOSING_KINDS.includes(kind));
-    this.owners = new Owners(shape.replication, losesCopies, (key) => datacentersOf(this.cluster, key));
+    const areMoving = shape.spares !== undefined;
+    // If the replication names no datacenters, a key that moves may get another number of owners in each.
+    const isSpreadKnown = !areMoving || typeof shape.replication !== "number";
+    const spreadOf = isSpreadKnown ? (key: number) => datacentersOf(this.cluster, key) : undefined;
+    this.owners = new Owners(shape.replication, losesCopies, spreadOf);
+    this.owners.areMoving = areMoving;
     // An owner that lost a key to a flipped bit answers "absent" and does not know better.
     this.owners.blind = script.swarm.includes(ROTTEN_KEYS) ? 1 : 0;
     const nowMs = () => this.cluster.clock.wallMs();
@@ -112,7 +124,7 @@ class Simulation {
       models,
       noted,
       hedge: { after: script.hedge, budgetPercent: HEDGE_BUDGET_PERCENT },
-      serves: (node) => this.faults.serves(node),
+      serves: (node) => this.faults.serves(node) && this.cluster.member(node).ring.members.some(({ id }) => id === node),
       judgeAt: (node) => (this.clocksMayGoBack ? undefined : `${node}/${this.cluster.startsOf(node)}`),
       stillMs: (node) => this.faults.stillMs(node),
       say: (line) => this.say(line),
@@ -151,6 +163,11 @@ class Simulation {
   private runSteps(): string | undefined {
     const { cluster, script } = this;
     cluster.startAll(START_MS + ROUND_TRIPS_TO_START * 2 * script.shape.distanceMs);
+    const { lagMsMax } = script.shape;
+    if (lagMsMax !== undefined) {
+      const random = new SimRandom(`${script.seed}/log`);
+      this.operator = new Operator(cluster, new LaggingLog(cluster, random, lagMsMax, (node) => this.faults.isAwake(node)));
+    }
     const fromMs = cluster.clock.nowMs();
     for (const [index, step] of script.steps.entries()) {
       cluster.clock.runUntil(Math.max(cluster.clock.nowMs(), fromMs + step.atMs));
@@ -165,7 +182,10 @@ class Simulation {
     if ("operation" in deed) this.workload.run(deed.operation);
     else if ("range" in deed) this.workload.run(deed.range);
     else if ("change" in deed) this.workload.run(deed.change);
-    else if (this.faults.strike(deed.fault, deed.drawnFor)) this.say(faultText(deed.fault));
+    else if ("layout" in deed) {
+      this.say(`OPERATOR ${JSON.stringify(deed.layout)}`);
+      this.operator?.order(deed.layout);
+    } else if (this.faults.strike(deed.fault, deed.drawnFor)) this.say(faultText(deed.fault));
   }
 
   /** Ends all faults. The cluster has a limited time to converge, and then to collect its tombstones. */
@@ -173,6 +193,8 @@ class Simulation {
     const { cluster, script } = this;
     this.say("all faults end");
     this.faults.heal();
+    const unsettled = this.failureAfter(cluster.clock.nowMs(), CHANGE_MS_MAX, () => this.operator?.whyUnsettled());
+    if (unsettled !== undefined) return unsettled;
     const fromMs = cluster.clock.nowMs();
     const convergeMs = convergeMsMax(script.shape);
     const forgetMs = collectsWithinSeconds(script.shape)
@@ -228,6 +250,7 @@ class Simulation {
   /** Reads and writes every key. Returns the first wrong answer, if any. */
   private wrongAnswer(): string | undefined {
     this.owners.blind = 0;
+    this.owners.areMoving = false;
     if (keptAllHints(this.cluster, this.script)) {
       this.checker.onHintsDelivered();
       this.owners.areHintsDelivered = true;
@@ -276,7 +299,8 @@ class Simulation {
   }
 
   private nodeOf(key: number): NodeId {
-    return this.cluster.ids[key % this.cluster.ids.length] as NodeId;
+    const { members } = this.cluster;
+    return members[key % members.length] as NodeId;
   }
 
   private say(line: string): void {

@@ -2,7 +2,7 @@
 
 import type { ClusterConfig, Replication } from "../config/cluster.js";
 import type { NodeId } from "../ports.js";
-import { changeLayout, isRefusal } from "../ring/layout.js";
+import { changeLayout, isRefusal, type Layout } from "../ring/layout.js";
 import { layoutSpecOf } from "../ring/ring.js";
 import { PHASES, type Phase, type Topology } from "../ring/topology.js";
 import { assert } from "../util/assert.js";
@@ -15,16 +15,19 @@ export interface Wanted {
 
 /** The six topologies after a stable one, from `write-both` to the next `stable`. */
 export function topologiesOfChange(config: ClusterConfig, from: Topology, wanted: Wanted): Topology[] {
-  const { old } = from;
-  const members = layoutSpecOf(config).members.filter(({ id }) => wanted.members.includes(id));
-  const { replication } = wanted;
-  const placements = replication === undefined ? old.placements : [{ replication }, ...old.placements.slice(1)];
-  const changed = changeLayout(old, { partitions: old.partitions, members, placements });
-  assert(!isRefusal(changed), "a simulated change has a possible layout");
-  const layout = { ...changed, version: from.step + 1 };
+  const layout = { ...layoutFor(config, from.old, wanted), version: from.step + 1 };
   const phases = Object.keys(PHASES).slice(1) as Phase[];
   return [
     ...phases.map((phase, index) => ({ ...from, step: layout.version + index, phase, new: layout })),
     { ...from, step: layout.version + phases.length, old: layout },
   ];
+}
+
+export function layoutFor(config: ClusterConfig, old: Layout, wanted: Wanted): Layout {
+  const members = layoutSpecOf(config).members.filter(({ id }) => wanted.members.includes(id));
+  const { replication } = wanted;
+  const placements = replication === undefined ? old.placements : [{ replication }, ...old.placements.slice(1)];
+  const changed = changeLayout(old, { partitions: old.partitions, members, placements });
+  assert(!isRefusal(changed), "a simulated change has a possible layout");
+  return changed;
 }

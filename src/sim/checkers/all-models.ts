@@ -91,7 +91,8 @@ export class ModelledKeys {
   }
 
   private nodeOf(key: number): string {
-    return this.cluster.ids[key % this.cluster.ids.length] as string;
+    const { members } = this.cluster;
+    return members[key % members.length] as string;
   }
 }
 

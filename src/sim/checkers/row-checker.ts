@@ -71,7 +71,7 @@ export class RowChecker {
   /** Reads every row at ALL, page after page; returns the first failure, if any. */
   readAll(cluster: SimCluster, hedge: Hedge, deadlineMs: number): string | undefined {
     for (const key of this.rows.keys()) {
-      const node = cluster.ids[key % cluster.ids.length] as string;
+      const node = cluster.members[key % cluster.members.length] as string;
       const rest = {
         to: undefined,
         readRepair: true,

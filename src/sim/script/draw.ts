@@ -12,6 +12,7 @@ import { cellOf, counterCellOf } from "../cells.js";
 import { SimRandom } from "../random.js";
 import { type DrawnChanges, drawChanges, FIRST_KEY, withCoalescing, withExpiry, withIds } from "./draw-changes.js";
 import { apart, DATACENTER_CUT, drawFaults, type FaultAt, nodesOf, now, SECOND_MS, stepsOf } from "./draw-faults.js";
+import { LAYOUT_SEEDS_FROM, withLayoutChanges } from "./draw-layouts.js";
 import { drawScrubber, withRottenKeys, withScrubber } from "./draw-rot.js";
 import type { NodeTime, Operation, RangeReading, Request, Script, Shape, Step } from "./script.js";
 import { collectsWithinSeconds, forgetsWithin, withShortLimits } from "./short-limits.js";
@@ -26,7 +27,8 @@ const COLLECTS_SOON_CHANCE = 0.3;
 /** The script of a seed. */
 export function drawScript(seed: number): Script {
   const random = new SimRandom(seed);
-  const drawn = withDatacenters(random.fork("datacenters"), drawShape(random.fork("shape")));
+  const changesLayout = seed >= LAYOUT_SEEDS_FROM;
+  const drawn = withDatacenters(random.fork("datacenters"), drawShape(random.fork("shape"), changesLayout));
   const collection = random.fork("memory");
   const shape = happens(collection, COLLECTS_SOON_CHANCE) ? withShortLimits(collection, drawn) : drawn;
   // Some runs are long enough for the longest pause.
@@ -49,13 +51,9 @@ export function drawScript(seed: number): Script {
   const { swarm, faults } = withRottenKeys(random.fork("rotten keys"), usual, shape, durationMs, hasChanges);
   const steps = [...faults, ...requests, ...updates.steps].sort((a, b) => a.atMs - b.atMs);
   const scrubbed = withScrubber(updates.shape, drawScrubber(random.fork("scrub"), swarm));
-  return withNight(random.fork("night"), {
-    seed,
-    shape: scrubbed,
-    hedge: pick(random.fork("hedge"), HEDGES),
-    swarm,
-    steps,
-  });
+  const last = random.fork(changesLayout ? "layouts" : "night");
+  const script = { seed, shape: scrubbed, hedge: pick(random.fork("hedge"), HEDGES), swarm, steps };
+  return changesLayout ? withLayoutChanges(last, script, durationMs) : withNight(last, script);
 }
 
 const HEDGES: readonly HedgePolicy[] = [
@@ -73,8 +71,9 @@ const HEDGES: readonly HedgePolicy[] = [
   },
 ];
 
-function drawShape(random: Random): Shape {
-  const nodes = pick(random, [3, 3, 3, 4, 5, 5, 6, 7, 9, happens(random, 0.2) ? 25 : 5]);
+function drawShape(random: Random, changesLayout: boolean): Shape {
+  const sizes = changesLayout ? [4, 5, 5, 6, 6, 7] : [3, 3, 3, 4, 5, 5, 6, 7, 9, happens(random, 0.2) ? 25 : 5];
+  const nodes = pick(random, sizes);
   const datacenters = nodes >= 5 && happens(random, 0.3) ? 2 : 1;
   const replication = datacenters === 2 ? pick(random, [3, 5, { dc1: 3, dc2: 2 }]) : pick(random, [1, 2, 3, 3, 3, 3]);
   const partitions = pick(random, [1, 2, 16, 64]);

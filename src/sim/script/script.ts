@@ -14,6 +14,10 @@ import type { Weather } from "../transport.js";
 /** The cluster. */
 export interface Shape {
   readonly nodes: number;
+  /** In runs that change the layout: how many of the nodes, the last ones, are no members at first. */
+  readonly spares?: number;
+  /** In such runs: how late a node may learn a step. */
+  readonly lagMsMax?: number;
   readonly datacenters: number;
   /** The minimum delay between two datacenters. */
   readonly distanceMs: number;
@@ -63,6 +67,11 @@ export type Fault =
   | { readonly kind: "busy"; readonly msPerFrame: number }
   /** Damages one stored row, chosen by a number: it cannot be read, or a bit of its value or key is flipped. */
   | { readonly kind: "unreadable" | "flip" | "flip-key"; readonly node: number; readonly pick: number };
+
+/** What an operator does to the layout. Nodes are numbered from 0. */
+export type LayoutOrder =
+  | { readonly kind: "plan"; readonly members: readonly number[]; readonly replication: Replication }
+  | { readonly kind: "cancel" };
 
 /** What all requests of clients have in common. */
 export interface Request {
@@ -139,6 +148,7 @@ export interface Step {
     | { readonly operation: Operation }
     | { readonly range: RangeReading }
     | { readonly change: Change }
+    | { readonly layout: LayoutOrder }
     | { readonly fault: Fault; readonly drawnFor: string };
 }
 

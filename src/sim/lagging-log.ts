@@ -1,0 +1,71 @@
+/**
+ * A cluster's log without Raft: its decisions are those of production, and each node learns them late, by chance.
+ *
+ * The real log reaches a node within a round trip, so nodes at different steps seldom meet there. Here they often do.
+ */
+import { nextCommand, type Report } from "../cluster-log/next-command.js";
+import type { StoreId } from "../cluster-log/raft-types.js";
+import { apply, type ClusterState, type Command, firstState } from "../cluster-log/state.js";
+import type { NodeId } from "../ports.js";
+import { firstTopology } from "../ring/topology.js";
+import { between, happens, type Random } from "../util/seeded-random.js";
+import type { SimCluster } from "./sim-cluster.js";
+
+const TICK_MS = 10;
+/** The chance that a node learns a step at once. */
+const PROMPT_CHANCE = 0.6;
+
+export class LaggingLog {
+  state: ClusterState;
+  /** When each node that is behind learns the latest state. */
+  private readonly dueMs = new Map<NodeId, number>();
+
+  /** `isAwake`: the node runs, and is not paused. */
+  constructor(
+    private readonly cluster: SimCluster,
+    private readonly random: Random,
+    private readonly lagMsMax: number,
+    private readonly isAwake: (node: NodeId) => boolean,
+  ) {
+    this.state = { ...firstState(firstTopology(cluster.layout)), revision: 1 };
+    this.tick();
+  }
+
+  /** Whether all nodes know the latest state. */
+  get isKnown(): boolean {
+    return this.dueMs.size === 0;
+  }
+
+  propose(command: Command): void {
+    const { cluster, random, state } = this;
+    const aboveUs = Math.max(0, ...[...this.reports().values()].map(({ highestBallotUs }) => highestBallotUs));
+    const completed = command.kind === "cancel" ? { ...command, aboveUs } : command;
+    this.state = apply(state, { ...completed, after: state.revision, by: "", atMs: cluster.clock.wallMs() });
+    if (this.state === state) return;
+    for (const node of cluster.ids) {
+      const lagMs = happens(random, PROMPT_CHANCE) ? 0 : between(random, 0, this.lagMsMax);
+      if (!this.dueMs.has(node)) this.dueMs.set(node, cluster.clock.nowMs() + lagMs);
+    }
+  }
+
+  private tick(): void {
+    const { cluster } = this;
+    cluster.clock.after(TICK_MS, () => this.tick());
+    for (const [node, dueMs] of this.dueMs) {
+      if (dueMs > cluster.clock.nowMs() || !this.isAwake(node)) continue;
+      this.dueMs.delete(node);
+      cluster.follow(this.state.topology, [node]);
+    }
+    const { phase, leaving } = this.state.topology;
+    if (phase === "stable" && leaving.length === 0) return;
+    const command = nextCommand(this.state, this.reports());
+    if (command !== undefined) this.propose(command);
+  }
+
+  /** Reports are never older than a disk here, so a node keeps the name of its store. */
+  reports(): Map<NodeId, Report> {
+    const { cluster } = this;
+    const reportOf = (node: NodeId) => ({ ...cluster.member(node).progress(), store: `${node}/0` as StoreId });
+    return new Map(cluster.ids.filter(this.isAwake).map((node) => [node, reportOf(node)]));
+  }
+}

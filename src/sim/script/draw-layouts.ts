@@ -1,0 +1,61 @@
+/**
+ * Draws what an operator does to the layout: nodes join and leave, the replication changes, and changes are cancelled.
+ *
+ * Only the seeds from `LAYOUT_SEEDS_FROM` on have such steps, so the runs of lower seeds do not depend on this file.
+ */
+import type { Replication } from "../../config/cluster.js";
+import type { Level } from "../../config/limits.js";
+import { between, happens, pick, type Random, shuffled } from "../../util/seeded-random.js";
+import { nodesOf, SECOND_MS } from "./draw-faults.js";
+import type { Script, Shape, Step } from "./script.js";
+
+export const LAYOUT_SEEDS_FROM = 1_000_000;
+
+const REPLICATION_CHANCE = 0.3;
+const REPLICAS_MAX = 5;
+
+export function withLayoutChanges(random: Random, script: Script, durationMs: number): Script {
+  const { shape } = script;
+  const mayChangeReplication = shape.datacenters === 1 && shape.replication !== 1;
+  const changesReplication = mayChangeReplication && happens(random, REPLICATION_CHANCE);
+  const gapMs = pick(random, [1, 3, 8]) * SECOND_MS;
+  const cancelChance = pick(random, [0, 0.2, 0.5]);
+  const orders: Step[] = [];
+  for (let atMs = between(random, 0, gapMs); atMs < durationMs; atMs += between(random, 0, 2 * gapMs)) {
+    const replication = changesReplication ? between(random, 2, Math.min(shape.nodes, REPLICAS_MAX)) : shape.replication;
+    const members = enoughOf(random, shuffled(random, nodesOf(shape.nodes)), { ...shape, replication });
+    orders.push({ atMs, deed: { layout: { kind: "plan", members, replication } } });
+    if (happens(random, cancelChance))
+      orders.push({ atMs: atMs + between(random, 0, SECOND_MS), deed: { layout: { kind: "cancel" } } });
+  }
+  const spares = shape.nodes - enoughOf(random, nodesOf(shape.nodes), shape).length;
+  const requests = changesReplication ? script.steps.map(withoutCount) : script.steps;
+  return {
+    ...script,
+    shape: { ...shape, spares, lagMsMax: pick(random, [20, 300, 3000]) },
+    steps: [...requests, ...orders].sort((a, b) => a.atMs - b.atMs),
+  };
+}
+
+/** The first of these nodes: often just enough for the replication, so that all owners of a partition may change. */
+function enoughOf(random: Random, nodes: readonly number[], { replication, datacenters }: Shape): number[] {
+  let least = 1;
+  while (!areEnough(nodes.slice(0, least), replication, datacenters)) least++;
+  return nodes.slice(0, happens(random, 0.5) ? least : between(random, least, nodes.length));
+}
+
+function areEnough(nodes: readonly number[], replication: Replication, datacenters: number): boolean {
+  if (typeof replication === "number") return nodes.length >= replication;
+  const countIn = (name: string) => nodes.filter((node) => `dc${1 + (node % datacenters)}` === name).length;
+  return Object.entries(replication).every(([name, replicas]) => countIn(name) >= replicas);
+}
+
+/** A level that is a count means something else for each replication, and the checkers know one replication only. */
+function withoutCount(step: Step): Step {
+  const plain = <Asked extends { level: Level }>(asked: Asked) =>
+    typeof asked.level === "number" ? { ...asked, level: "QUORUM" as const } : asked;
+  const { deed } = step;
+  if ("operation" in deed) return { ...step, deed: { operation: plain(deed.operation) } };
+  if ("range" in deed) return { ...step, deed: { range: plain(deed.range) } };
+  return "change" in deed ? { ...step, deed: { change: plain(deed.change) } } : step;
+}
