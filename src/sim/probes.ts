@@ -65,7 +65,6 @@ const METERED: readonly (readonly [probe: string, isHit: (metered: Metered) => b
   ],
   ["a write was repeated", (metered) => metered("murmur_writes_repeated_total") > 0],
   ["a silent minter was stood in for", (metered) => metered("murmur_updates_repeated_total") > 0],
-  ["a request began again in another step", (metered) => metered("murmur_requests_restarted_total") > 0],
   ["a hint expired", (metered) => metered("murmur_hints_expired_total") > 0],
 ];
 

@@ -28,8 +28,8 @@ import {
 } from "./invariants.js";
 import { LaggingLog } from "./lagging-log.js";
 import { Operator } from "./operator.js";
-import { SimRandom } from "./random.js";
 import { probesOf } from "./probes.js";
+import { SimRandom } from "./random.js";
 import { LOSING_KINDS, ROTTEN_KEYS } from "./script/draw-faults.js";
 import { scrubsSoon } from "./script/draw-rot.js";
 import { faultText, type Script, type Step, UPDATED_TYPES } from "./script/script.js";
@@ -124,7 +124,8 @@ class Simulation {
       models,
       noted,
       hedge: { after: script.hedge, budgetPercent: HEDGE_BUDGET_PERCENT },
-      serves: (node) => this.faults.serves(node) && this.cluster.member(node).ring.members.some(({ id }) => id === node),
+      serves: (node) =>
+        this.faults.serves(node) && this.cluster.member(node).ring.members.some(({ id }) => id === node),
       judgeAt: (node) => (this.clocksMayGoBack ? undefined : `${node}/${this.cluster.startsOf(node)}`),
       stillMs: (node) => this.faults.stillMs(node),
       say: (line) => this.say(line),
@@ -166,7 +167,10 @@ class Simulation {
     const { lagMsMax } = script.shape;
     if (lagMsMax !== undefined) {
       const random = new SimRandom(`${script.seed}/log`);
-      this.operator = new Operator(cluster, new LaggingLog(cluster, random, lagMsMax, (node) => this.faults.isAwake(node)));
+      this.operator = new Operator(
+        cluster,
+        new LaggingLog(cluster, random, lagMsMax, (node) => this.faults.isAwake(node)),
+      );
     }
     const fromMs = cluster.clock.nowMs();
     for (const [index, step] of script.steps.entries()) {

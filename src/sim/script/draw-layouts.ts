@@ -22,7 +22,9 @@ export function withLayoutChanges(random: Random, script: Script, durationMs: nu
   const cancelChance = pick(random, [0, 0.2, 0.5]);
   const orders: Step[] = [];
   for (let atMs = between(random, 0, gapMs); atMs < durationMs; atMs += between(random, 0, 2 * gapMs)) {
-    const replication = changesReplication ? between(random, 2, Math.min(shape.nodes, REPLICAS_MAX)) : shape.replication;
+    const replication = changesReplication
+      ? between(random, 2, Math.min(shape.nodes, REPLICAS_MAX))
+      : shape.replication;
     const members = enoughOf(random, shuffled(random, nodesOf(shape.nodes)), { ...shape, replication });
     orders.push({ atMs, deed: { layout: { kind: "plan", members, replication } } });
     if (happens(random, cancelChance))
