@@ -76,6 +76,8 @@ export class AgreementJoin {
   startOver(): void {
     this.synced.clear();
     this.ready.clear();
+    // At once: a node that has just become an owner is asked to accept from now on.
+    if (!this.isStopped && this.cancelTick !== undefined && !this.parts.member.isMember) this.step();
   }
 
   tick(): void {

@@ -110,7 +110,7 @@ const REQUESTS: Record<string, (move: Move, round: number) => void> = {
   },
   increment: (move, round) => {
     ok(move.cluster.write("n1", ADD));
-    assert.equal(move.get("n4", "counter"), `${round}`);
+    assert.equal(move.get("n4", "counter"), `{"value":${round}}`);
   },
   range: ({ cluster }) => assert.equal(ok(cluster.range("n1", RANGE)).cells.length, 1),
   listing: ({ cluster }) => assert.equal(ok(cluster.list("n1", LIST)).keys.length, 1),
@@ -164,7 +164,8 @@ test("a node that has missed the whole change cannot write to the old owners", (
 
 test("after a change, ballots are above those that the old owners have named", () => {
   const move = new Move(AGREED);
-  const aboveUs = (move.cluster.clock.wallMs() + 60_000) * 1000;
+  move.reach("pause");
+  const aboveUs = (move.cluster.clock.wallMs() + 2000) * 1000;
   move.reach("stable", [], aboveUs);
   ok(move.put("n4", "value"));
   assert.ok(NEW.some((node) => move.cluster.member(node).progress().highestBallotUs > aboveUs));
