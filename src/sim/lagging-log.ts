@@ -5,7 +5,7 @@
  */
 import { nextCommand, type Report } from "../cluster-log/next-command.js";
 import type { StoreId } from "../cluster-log/raft-types.js";
-import { apply, type ClusterState, type Command, firstState } from "../cluster-log/state.js";
+import { apply, type ClusterState, type Command, positionOf } from "../cluster-log/state.js";
 import type { NodeId } from "../ports.js";
 import { firstTopology } from "../ring/topology.js";
 import { between, happens, type Random } from "../util/seeded-random.js";
@@ -14,6 +14,10 @@ import type { SimCluster } from "./sim-cluster.js";
 const TICK_MS = 10;
 /** The chance that a node learns a step at once. */
 const PROMPT_CHANCE = 0.6;
+const EMPTY_STATE: Omit<ClusterState, "topology"> = {
+  ...{ logId: "", revision: 1, staged: undefined, change: undefined },
+  ...{ departures: {}, addresses: {}, buckets: new Map(), history: [] },
+};
 
 export class LaggingLog {
   state: ClusterState;
@@ -27,20 +31,15 @@ export class LaggingLog {
     private readonly lagMsMax: number,
     private readonly isAwake: (node: NodeId) => boolean,
   ) {
-    this.state = { ...firstState(firstTopology(cluster.layout)), revision: 1 };
+    this.state = { ...EMPTY_STATE, topology: firstTopology(cluster.layout) };
     this.tick();
-  }
-
-  /** Whether all nodes know the latest state. */
-  get isKnown(): boolean {
-    return this.dueMs.size === 0;
   }
 
   propose(command: Command): void {
     const { cluster, random, state } = this;
     const aboveUs = Math.max(0, ...[...this.reports().values()].map(({ highestBallotUs }) => highestBallotUs));
     const completed = command.kind === "cancel" ? { ...command, aboveUs } : command;
-    this.state = apply(state, { ...completed, after: state.revision, by: "", atMs: cluster.clock.wallMs() });
+    this.state = apply(state, { ...completed, after: state.revision, by: "", atMs: cluster.clock.wallMs() }) ?? state;
     if (this.state === state) return;
     for (const node of cluster.ids) {
       const lagMs = happens(random, PROMPT_CHANCE) ? 0 : between(random, 0, this.lagMsMax);
@@ -63,9 +62,10 @@ export class LaggingLog {
   }
 
   /** Reports are never older than a disk here, so a node keeps the name of its store. */
-  reports(): Map<NodeId, Report> {
+  private reports(): Map<NodeId, Report> {
     const { cluster } = this;
-    const reportOf = (node: NodeId) => ({ ...cluster.member(node).progress(), store: `${node}/0` as StoreId });
+    const rest = { address: undefined, position: positionOf(this.state), voters: [] };
+    const reportOf = (node: NodeId) => ({ ...cluster.member(node).progress(), ...rest, store: `${node}/0` as StoreId });
     return new Map(cluster.ids.filter(this.isAwake).map((node) => [node, reportOf(node)]));
   }
 }

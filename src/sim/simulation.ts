@@ -26,10 +26,8 @@ import {
   keptAllHints,
   overBound,
 } from "./invariants.js";
-import { LaggingLog } from "./lagging-log.js";
 import { Operator } from "./operator.js";
 import { probesOf } from "./probes.js";
-import { SimRandom } from "./random.js";
 import { LOSING_KINDS, ROTTEN_KEYS } from "./script/draw-faults.js";
 import { scrubsSoon } from "./script/draw-rot.js";
 import { faultText, type Script, type Step, UPDATED_TYPES } from "./script/script.js";
@@ -164,14 +162,8 @@ class Simulation {
   private runSteps(): string | undefined {
     const { cluster, script } = this;
     cluster.startAll(START_MS + ROUND_TRIPS_TO_START * 2 * script.shape.distanceMs);
-    const { lagMsMax } = script.shape;
-    if (lagMsMax !== undefined) {
-      const random = new SimRandom(`${script.seed}/log`);
-      this.operator = new Operator(
-        cluster,
-        new LaggingLog(cluster, random, lagMsMax, (node) => this.faults.isAwake(node)),
-      );
-    }
+    if (script.shape.spares !== undefined)
+      this.operator = new Operator(cluster, script, (node) => this.faults.isAwake(node));
     const fromMs = cluster.clock.nowMs();
     for (const [index, step] of script.steps.entries()) {
       cluster.clock.runUntil(Math.max(cluster.clock.nowMs(), fromMs + step.atMs));

@@ -34,7 +34,7 @@ export function withLayoutChanges(random: Random, script: Script, durationMs: nu
   const requests = changesReplication ? script.steps.map(withoutCount) : script.steps;
   return {
     ...script,
-    shape: { ...shape, spares, lagMsMax: pick(random, [20, 300, 3000]) },
+    shape: { ...shape, spares, lagMsMax: pick(random, [20, 300, 3000]), hasLog: happens(random, 0.5) },
     steps: [...requests, ...orders].sort((a, b) => a.atMs - b.atMs),
   };
 }

@@ -16,7 +16,8 @@ export interface Shape {
   readonly nodes: number;
   /** In runs that change the layout: how many of the nodes, the last ones, are no members at first. */
   readonly spares?: number;
-  /** In such runs: how late a node may learn a step. */
+  /** In such runs: whether the nodes run the real log. If not, how late they may learn a step (lagging-log.ts). */
+  readonly hasLog?: boolean;
   readonly lagMsMax?: number;
   readonly datacenters: number;
   /** The minimum delay between two datacenters. */
