@@ -146,7 +146,7 @@ test("a plan that cannot work is refused with the remedy", async (context) => {
   await refuses("set --replication 2", /bucket strict has the level THREE/);
   log.stores.delete("n2");
   await refuses("add n5", /n2 is down: start it/);
-  assert.equal(log.state.topology.step, 1);
+  assert.equal(log.state.topology.phase, "stable");
 });
 
 test("edits that make no sense are refused, and stage nothing", async (context) => {

@@ -3,6 +3,7 @@
  */
 import type { Reports } from "../../cluster-log/next-command.js";
 import type { ClusterState } from "../../cluster-log/state.js";
+import type { BucketConfig, ClusterConfig } from "../../config/cluster.js";
 import type { NodeId } from "../../ports.js";
 import type { LayoutMember } from "../../ring/layout.js";
 
@@ -14,6 +15,8 @@ export interface ClusterView {
   readonly voters: readonly NodeId[];
   /** All nodes that it has heard of, as their cluster files describe them. */
   readonly known: readonly LayoutMember[];
+  /** The buckets as this node serves them. */
+  readonly config: Pick<ClusterConfig, "buckets" | "defaults">;
   /** Of the nodes that are up. */
   readonly reports: Reports;
 }
@@ -34,6 +37,15 @@ export function factsOf({ reports }: Pick<ClusterView, "reports">, node: NodeId)
 /** As reports name the buckets that have no settings of their own. */
 export function bucketName(logged: string): string {
   return logged === "" ? "*" : logged;
+}
+
+/** The present settings of a bucket; of "", the defaults. Of a bucket of the file the log keeps only the placement. */
+export function settingsOf({ state: { buckets, topology }, config }: ClusterView, name: string): BucketConfig {
+  const logged = buckets.get(name);
+  const settings =
+    config.buckets.get(name) ?? (logged === undefined || logged.isFromFile ? config.defaults : logged.settings);
+  const placement = logged && (topology.new ?? topology.old).placements[logged.placement];
+  return { ...settings, ...placement };
 }
 
 export function bucketsOf({ buckets }: ClusterState, placement: number): string[] {

@@ -37,6 +37,7 @@ export async function look(call: Call): Promise<ClusterView | Problem> {
     leader: log.leader,
     voters: log.voters.map(nodeOfStore),
     known: config.nodes.map(({ id, rack, datacenter }) => ({ id, rack, datacenter, capacity: 1 })),
+    config,
     reports,
   };
 }

@@ -9,7 +9,7 @@ import { replicationText } from "../../ring/ring.js";
 import { differencesOf, movesOf, type Share, stagedLayout } from "../../ring/staging.js";
 import { bytesText } from "../../util/text.js";
 import type { PlanReport } from "../reports/layout-reports.js";
-import { bucketName, bucketsOf, type ClusterView, factsOf, partitionBytesOf } from "./cluster-view.js";
+import { bucketName, bucketsOf, type ClusterView, factsOf, partitionBytesOf, settingsOf } from "./cluster-view.js";
 
 export interface Plan {
   readonly report: PlanReport;
@@ -94,10 +94,12 @@ function missingNodes({ state, reports: up }: ClusterView, layout: Layout): stri
 const REPLICAS_FOR: Readonly<Record<string, number>> = { TWO: 2, THREE: 3 };
 
 /** Buckets whose default level would need more replicas than they have. */
-function unmetLevels({ state }: ClusterView, layout: Layout): string[] {
-  return [...state.buckets].flatMap(([name, { settings, placement }]) => {
+function unmetLevels(view: ClusterView, layout: Layout): string[] {
+  return [...view.state.buckets].flatMap(([name, { placement }]) => {
     const replicas = layout.owners[placement]?.[0]?.length ?? 0;
-    const level = Object.values(settings.consistency).find((each) => (REPLICAS_FOR[each] ?? Number(each)) > replicas);
+    const level = Object.values(settingsOf(view, name).consistency).find(
+      (each) => (REPLICAS_FOR[each] ?? Number(each)) > replicas,
+    );
     if (level === undefined) return [];
     const replication = replicationText(layout.placements[placement]?.replication ?? replicas);
     return `bucket ${bucketName(name)} has the level ${level}, which replication ${replication} cannot meet: lower its consistency first`;

@@ -4,10 +4,10 @@
 import { isDeepStrictEqual } from "node:util";
 import type { LogApi, Outcome } from "../../cluster-log/log-api.js";
 import { nodeOfStore } from "../../cluster-log/raft-types.js";
-import { type Command, kindOfRows, type LoggedBucket } from "../../cluster-log/state.js";
+import { type Command, kindOfRows } from "../../cluster-log/state.js";
 import type { BucketConfig } from "../../config/cluster.js";
 import { replicationText } from "../../ring/ring.js";
-import { type ClusterView, factsOf } from "../layout/cluster-view.js";
+import { type ClusterView, factsOf, settingsOf } from "../layout/cluster-view.js";
 import { conflict, decide, logOf, operatorOf, problemOfOutcome } from "../layout/deciding.js";
 import { entriesOf } from "../layout/history.js";
 import { BUCKET_NAME, REPLICATION, setting } from "../layout/parameters.js";
@@ -74,14 +74,14 @@ export const LOG_ROUTES: readonly Route[] = [
       const { newBucket } = await import("../../cluster-file/new-bucket.js");
       let created = false;
       const view = await decide(call, (view) => {
-        const rules = { defaults: presentSettings(view, ""), limits: call.edge.limits };
+        const rules = { defaults: settingsOf(view, ""), limits: call.edge.limits };
         const settings = newBucket(written, rules, view.state.topology.old.members);
         const command = typeof settings === "string" ? badRequest(settings) : creation(view, name, settings);
         created = command !== undefined;
         return command;
       });
       if (view instanceof Problem) return view;
-      const { type, cells, isAgreed, replication, consistency } = presentSettings(view, name);
+      const { type, cells, isAgreed, replication, consistency } = settingsOf(view, name);
       const writes = isAgreed ? ("agreed" as const) : undefined;
       return { node: view.self, created, bucket: name, type, cells, writes, replication, consistency };
     },
@@ -93,16 +93,10 @@ function reportOf(node: string, log: LogApi, limit: number): LogReport {
   return { node, leader: log.leader, voters: log.voters.map(nodeOfStore), entries };
 }
 
-function presentSettings({ state: { buckets, topology } }: ClusterView, name: string): BucketConfig {
-  const { settings, placement } = buckets.get(name) as LoggedBucket;
-  const { placements } = topology.new ?? topology.old;
-  return { ...settings, replication: placements[placement]?.replication ?? settings.replication };
-}
-
 /** Undefined: the bucket is there, with these settings. */
 function creation(view: ClusterView, name: string, settings: BucketConfig): Command | Problem | undefined {
   const isKnown = view.state.buckets.has(name);
-  const present = presentSettings(view, isKnown ? name : "");
+  const present = settingsOf(view, name);
   const [was, wanted] = [present, settings].map((each) => replicationText(each.replication));
   const holder = isKnown || [...view.reports.keys()].find((node) => factsOf(view, node).buckets?.includes(name));
   const subject = `the bucket ${name} ${isKnown ? "is there" : `has keys already (at ${holder})`}`;
