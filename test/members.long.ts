@@ -1,0 +1,160 @@
+/**
+ * The operator's walk with real processes under load: three nodes grow to five, one is killed for good and replaced,
+ * and they shrink to three. No request may fail, and every key is read back at ALL.
+ *
+ * As a drill: `MURMUR_WALK_KEYS=300000 npm run test:long -- members`
+ */
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { MurmurClient } from "../src/client/client.js";
+import type { LayoutReport, PlanReport } from "../src/http/reports/layout-reports.js";
+import { startCluster, type TestCluster } from "../src/testing/start-cluster.js";
+import { murmur } from "./cli/harness.js";
+import { eachOf, until } from "./process-cluster.js";
+import { createCluster } from "./unstarted-cluster.js";
+
+const KEYS = Number(process.env.MURMUR_WALK_KEYS ?? 3000);
+const BATCH = 500;
+const PATIENT = { consistency: "ALL", timeoutMs: 30_000 } as const;
+const OPTIONS = {
+  deadlineMs: 120_000,
+  buckets: { visits: { type: "counter" } },
+  // On a busy machine a running node is soon silent for a second.
+  limits: { pingIntervalMs: 500, peerSilenceMsMax: 5000, requestDeadlineMs: 20_000 },
+};
+
+const firsts = Array.from({ length: Math.ceil(KEYS / BATCH) }, (_, batch) => batch * BATCH);
+const keysFrom = (first: number) =>
+  Array.from({ length: Math.min(BATCH, KEYS - first) }, (_, step) => `k${first + step}`);
+const textOf = (key: string) => key.padEnd(100, ".");
+
+function clientOf(context: TestContext, { urls }: Pick<TestCluster, "urls">): MurmurClient {
+  const db = new MurmurClient({ nodes: urls, timeoutMs: 20_000 });
+  context.after(() => db.close());
+  return db;
+}
+
+async function command(cluster: TestCluster, line: string): Promise<string> {
+  const { code, stdout, stderr } = await murmur([...line.split(" "), "--config", cluster.file]);
+  assert.equal(code, 0, `murmur ${line}: ${stdout}${stderr}`);
+  return stdout;
+}
+
+async function fill(db: MurmurClient): Promise<void> {
+  await eachOf(firsts, 4, async (first) => {
+    const writes = keysFrom(first).map((key) => ({ bucket: "users", key, value: textOf(key) }));
+    await db.batch({ writes, partial: false, ...PATIENT });
+  });
+}
+
+async function readBack(db: MurmurClient): Promise<void> {
+  await eachOf(firsts, 4, async (first) => {
+    const keys = keysFrom(first);
+    const { reads } = await db.batch({
+      reads: keys.map((key) => ({ bucket: "users", key })),
+      partial: false,
+      ...PATIENT,
+    });
+    assert.deepEqual(
+      reads.map((read) => ("value" in read ? read.value : read)),
+      keys.map(textOf),
+    );
+  });
+}
+
+/** Writes, deletes and counts, and reads each change at once. Returns the function that ends it and checks the result. */
+function load(db: MurmurClient): () => Promise<number> {
+  const [live, visits] = [db.bucket("live"), db.bucket("visits")];
+  const failures: string[] = [];
+  let [rounds, isOver] = [0, false];
+  const work = async () => {
+    while (!isOver) {
+      const round = rounds++;
+      try {
+        await live.put(`l${round}`, { round });
+        if (round % 2 === 0) await live.delete(`l${round}`);
+        assert.deepEqual((await live.get(`l${round}`)).value, round % 2 === 0 ? undefined : { round });
+        await visits.add(`v${round % 16}`, 1, { idempotencyKey: true });
+      } catch (error) {
+        failures.push(`${new Date().toISOString()} round ${round}: ${error}`);
+      }
+    }
+  };
+  const workers = Promise.all([work(), work()]);
+  return async () => {
+    isOver = true;
+    await workers;
+    assert.deepEqual(failures.slice(0, 10), [], `${failures.length} of ${rounds} rounds failed`);
+    await eachOf([...Array(rounds).keys()], 32, async (round) => {
+      assert.deepEqual((await live.get(`l${round}`, PATIENT)).value, round % 2 === 0 ? undefined : { round });
+    });
+    const counts = await Promise.all([...Array(16).keys()].map((key) => visits.get(`v${key}`, PATIENT)));
+    assert.equal(
+      counts.reduce((sum, { value }) => sum + Number(value), 0),
+      rounds,
+    );
+    return rounds;
+  };
+}
+
+/** Stages an edit and commits it, as an operator does. Returns the number of partitions that have moved. */
+async function change(context: TestContext, cluster: TestCluster, edit: string): Promise<number> {
+  const startedMs = performance.now();
+  await command(cluster, `layout ${edit}`);
+  const { number, moved }: PlanReport = JSON.parse(await command(cluster, "layout plan --json"));
+  await command(cluster, `layout commit ${number}`);
+  let copiedBytes = 0;
+  await until(
+    async (): Promise<LayoutReport> => JSON.parse(await command(cluster, "layout status --json")),
+    ({ change }) => {
+      copiedBytes = Math.max(copiedBytes, change?.copiedBytes ?? 0);
+      return change === undefined;
+    },
+  );
+  await command(cluster, "layout status --wait --timeout 2m");
+  const seconds = Math.round((performance.now() - startedMs) / 1000);
+  context.diagnostic(
+    `${edit}: ${moved.partitions} partitions, ${moved.bytes} bytes planned, ${copiedBytes} copied, ${seconds} s`,
+  );
+  return moved.partitions;
+}
+
+test("three nodes grow to five, one is replaced, and they shrink to three; a backup of the five is restored", async (context) => {
+  const backups = mkdtempSync(join(tmpdir(), "murmur-members-"));
+  context.after(() => rmSync(backups, { recursive: true, force: true }));
+  const cluster = await startCluster({ ...OPTIONS, nodes: 3 });
+  context.after(() => cluster.stop());
+  const db = clientOf(context, cluster);
+  await fill(db);
+  const endLoad = load(db);
+  context.after(() => endLoad().catch(() => {}));
+
+  await cluster.spare();
+  await cluster.spare();
+  assert.equal(await change(context, cluster, "add n4 n5"), 76, "two fifths of 192 replicas, rounded down for each");
+  await command(cluster, `backup ${backups}`);
+  await command(cluster, "bucket create tags --type set");
+
+  await cluster.spare();
+  await cluster.kill("n2");
+  const { members }: LayoutReport = JSON.parse(await command(cluster, "layout status --json"));
+  assert.equal(await change(context, cluster, "replace n2 n6"), members[1]?.partitions);
+  await change(context, cluster, "remove n1 n4");
+  for (const id of ["n1", "n4"]) if (cluster.node(id).state !== "down") await cluster.drain(id);
+
+  context.diagnostic(`${await endLoad()} rounds of load, without a failure`);
+  await readBack(db);
+  assert.match(await command(cluster, "status"), /3 of 3 nodes up.*\ntags +set/s);
+  assert.match(await command(cluster, "health"), /^(?!.*n[124])(?=.*n6)/s);
+  assert.match(await command(cluster, "log --limit 1000"), /committed: add n4.*n2 is dead.*remove n1; remove n4/s);
+  await cluster.stop();
+
+  const { cluster: restored } = await createCluster({ ...OPTIONS, nodes: 5 });
+  context.after(() => restored.stop());
+  await command(restored, `restore ${backups}`);
+  await restored.start();
+  await readBack(clientOf(context, restored));
+});

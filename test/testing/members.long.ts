@@ -1,0 +1,50 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { MurmurClient } from "../../src/client/client.js";
+import { startCluster } from "../../src/testing/start-cluster.js";
+import { murmur } from "../cli/harness.js";
+
+test("a test cluster adds, replaces and removes nodes, gets more copies, and gains and loses a datacenter", async (context) => {
+  const limits = { pingIntervalMs: 500, peerSilenceMsMax: 5000, requestDeadlineMs: 20_000 };
+  const cluster = await startCluster({ nodes: 2, partitions: 16, limits, deadlineMs: 120_000 });
+  context.after(() => cluster.stop());
+  const keys = Array.from({ length: 50 }, (_, index) => `k${index}`);
+  const command = async (line: string) => {
+    const { code, stdout, stderr } = await murmur([...line.split(" "), "--config", cluster.file]);
+    assert.equal(code, 0, `murmur ${line}: ${stdout}${stderr}`);
+    return stdout;
+  };
+  const through = async (
+    id: string,
+    use: (users: ReturnType<MurmurClient["bucket"]>, key: string) => Promise<unknown>,
+  ) => {
+    const { url, datacenter } = cluster.node(id);
+    const db = new MurmurClient({ nodes: [url], datacenter, timeoutMs: 20_000 });
+    await Promise.all(keys.map((key) => use(db.bucket("users"), key))).finally(() => db.close());
+  };
+  const readsAll = (id: string, consistency: "THREE" | "LOCAL_ONE" | "ALL") =>
+    through(id, async (users, key) => assert.equal((await users.get(key, { consistency })).value, key));
+  await through("n1", (users, key) => users.put(key, key));
+
+  await assert.rejects(cluster.remove("n2"), /lower it/);
+  assert.equal((await cluster.add()).id, "n3");
+  await command("layout set --replication 3");
+  await command("layout commit --wait --timeout 2m");
+  await readsAll("n3", "THREE");
+
+  await cluster.kill("n1");
+  await cluster.replace("n1");
+  assert.deepEqual(
+    cluster.nodes.map(({ id }) => id),
+    ["n2", "n3", "n4"],
+  );
+
+  await cluster.spare({ id: "far", datacenter: "dc2" });
+  await command("layout add far");
+  await command("layout set --replication dc1:3,dc2:1");
+  await command("layout commit --wait --timeout 2m");
+  await readsAll("far", "LOCAL_ONE");
+  await command("layout set --replication dc1:3");
+  await cluster.remove("far");
+  await readsAll("n4", "ALL");
+});
