@@ -129,9 +129,9 @@ test("an edited file that would change the stored layout is refused, and the err
   try {
     await other.startAll();
     await other.killAll();
-    other.writeFile(other.file, { replication: 2 });
+    other.writeFile(other.file, { partitions: 2 });
     const message = await other.start("n1").then(String, (reason: Error) => reason.message);
-    assert.match(message, /disagrees with the stored layout.*replication/s);
+    assert.match(message, /partitions.*set it back/s);
   } finally {
     await other.close();
   }
