@@ -49,10 +49,13 @@ interface Waiting {
 const TICKS_PER_BEAT = 5;
 /** The mean time of the election timer, in beats. */
 const ELECTION_BEATS = 3;
+/** The timer runs up to so many times longer after failures, and keeps this share of that each time it ends well. */
+const BACK_OFF_MAX = 8;
+const BACK_OFF_KEPT = 0.9;
 /** How often a leader asks for reports while nothing changes, in beats. */
 const SURVEY_BEATS = 4;
 /** How long a proposal or a read waits: for two elections, and not less on a machine that is slower than its limits. */
-const PATIENCE_BEATS = 14;
+const PATIENCE_TIMERS = 4;
 const PATIENCE_MS_MIN = 7000;
 
 export class ClusterLog {
@@ -65,6 +68,8 @@ export class ClusterLog {
   private lastRead = 0;
   private ticks = 0;
   private electionMs = 0;
+  private backOff = 1;
+  private lastLeader: NodeId | undefined;
   /** The next survey of a leader, or of the node that would found a log. */
   private surveyMs = 0;
   private isSurveying = false;
@@ -113,10 +118,8 @@ export class ClusterLog {
     const { world, limits } = this.parts;
     const nowMs = world.clock.nowMs();
     this.cancelTick = world.clock.after(limits.pingIntervalMs / TICKS_PER_BEAT, () => this.tick());
-    if (nowMs >= this.electionMs) {
-      this.electionMs = nowMs + jitter(world.random, ELECTION_BEATS * limits.pingIntervalMs, 1 / ELECTION_BEATS);
-      this.driver.step({ kind: "timeout" });
-    }
+    if (nowMs >= this.electionMs) this.onElectionTimer(nowMs);
+    this.noteLeader();
     if (++this.ticks % TICKS_PER_BEAT === 0) {
       this.driver.step({ kind: "beat", to: this.nodes() });
       this.noteFileBucket();
@@ -124,6 +127,29 @@ export class ClusterLog {
     }
     this.attemptAll();
     if (nowMs >= this.surveyMs) this.lookAround();
+  }
+
+  /** On a busy machine a round trip may take longer than the timer. So it backs off, until elections succeed. */
+  private onElectionTimer(nowMs: number): void {
+    const { raft } = this.driver;
+    const before = raft.role;
+    this.driver.step({ kind: "timeout" });
+    const up = this.voters.filter((voter) => this.nodes().includes(nodeOfStore(voter)));
+    const couldWin = this.voters.length === 0 || up.length * 2 > this.voters.length;
+    const hasFailed = before !== "follower" && raft.role !== "leader" && couldWin;
+    this.backOff = Math.min(BACK_OFF_MAX, Math.max(1, this.backOff * (hasFailed ? 2 : BACK_OFF_KEPT)));
+    this.electionMs = nowMs + jitter(this.parts.world.random, this.electionTimeMs, 1 / ELECTION_BEATS);
+  }
+
+  private get electionTimeMs(): number {
+    return this.backOff * ELECTION_BEATS * this.parts.limits.pingIntervalMs;
+  }
+
+  private noteLeader(): void {
+    const { leader } = this;
+    if (leader === undefined || leader === this.lastLeader) return;
+    this.lastLeader = leader;
+    this.parts.world.log.info(`${leader} leads the cluster's log`, { term: this.driver.raft.currentTerm });
   }
 
   /** A leader hands over, so that the others need not wait for its beats to be missed. */
@@ -269,8 +295,7 @@ export class ClusterLog {
   }
 
   private wait(attempt: () => boolean, giveUp: () => void): void {
-    const { world, limits } = this.parts;
-    const untilMs = world.clock.nowMs() + Math.max(PATIENCE_MS_MIN, PATIENCE_BEATS * limits.pingIntervalMs);
+    const untilMs = this.parts.world.clock.nowMs() + Math.max(PATIENCE_MS_MIN, PATIENCE_TIMERS * this.electionTimeMs);
     if (!attempt()) this.waiting.add({ untilMs, attempt, giveUp });
   }
 

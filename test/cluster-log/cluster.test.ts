@@ -68,6 +68,12 @@ test("there is no log before all members run, and the node says who is missing",
   assert.match(logOf(cluster, "n1").whyNoState, /start or upgrade n3$/);
 });
 
+test("a leader is elected though a round trip takes longer than the election timer", () => {
+  const place = (index: number) => ({ datacenter: `dc${index}`, rack: "r" });
+  const cluster = founded({ place, distanceMs: 250, limits: { pingIntervalMs: 100, peerSilenceMsMax: 5000 } });
+  assert.deepEqual(propose(cluster, "n2", { kind: "stage", wanted: undefined }), { kind: "done" });
+});
+
 test("members come and go, and the voters follow", () => {
   const cluster = founded({ nodes: 5, spares: 2 });
   assert.match(cluster.member("n5").waitsFor() ?? "", /murmur layout add n5/);

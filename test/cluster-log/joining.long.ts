@@ -11,7 +11,11 @@ import { freePorts } from "../../src/testing/processes.js";
 import { murmur } from "../cli/harness.js";
 import { until } from "../process-cluster.js";
 
-const succeeds = (attempt: () => Promise<unknown>) => until(() => attempt().then(() => "", String), (error) => error === "");
+const succeeds = (attempt: () => Promise<unknown>) =>
+  until(
+    () => attempt().then(() => "", String),
+    (error) => error === "",
+  );
 
 /** Up to five nodes in this process. Each start has a cluster file of its own. */
 async function hosts(context: TestContext) {
@@ -38,7 +42,13 @@ async function hosts(context: TestContext) {
     assert.equal(code, 0, `${words}: ${stdout}${stderr}`);
     return stdout;
   };
-  const ready = () => succeeds(async () => assert.deepEqual([...running.values()].flatMap((it) => it.waitsFor() ?? []), []));
+  const ready = () =>
+    succeeds(async () =>
+      assert.deepEqual(
+        [...running.values()].flatMap((it) => it.waitsFor() ?? []),
+        [],
+      ),
+    );
   const found = async (nodes: number[], more = "") => {
     await Promise.all(nodes.map((n) => start(n, nodes, more)));
     await ready();
@@ -103,7 +113,10 @@ test("a file may name a bucket that was made, but not with another type", async 
   await found([1]);
   await run(1, "bucket create visits --type counter");
   await stop(1);
-  assert.match(await tryStart(1, [1], "buckets: { visits: { type: map } }\n"), /visits was made as counter.*remove it from/);
+  assert.match(
+    await tryStart(1, [1], "buckets: { visits: { type: map } }\n"),
+    /visits was made as counter.*remove it from/,
+  );
   await start(1, [1], "buckets: { visits: { type: counter } }\n");
   await run(1, "add visits ada 42");
 });
