@@ -25,6 +25,8 @@ function hasState(settings: SharedSettings | undefined): boolean {
 export class PeerSettings {
   /** From the cluster's log. */
   departures: Readonly<Record<NodeId, Departure>> = {};
+  /** Called when a peer that has the cluster's log is refused for its layout. */
+  onOtherLayout: () => void = () => {};
   /** As each peer reported them when it last connected. Peers of older releases report none: no difference is shown. */
   private readonly settingsOf = new Map<NodeId, SharedSettings>();
   /** The differences that are in the log, by peer: every reconnection finds them again. */

@@ -6,7 +6,7 @@
 import { readStateRecord } from "../cluster-log/records.js";
 import { type ClusterConfig, latticeNameOf } from "../config/cluster.js";
 import { type Storage, StorageDamage, type Write } from "../ports.js";
-import { ownKey, ownRecord, readOwnRecord } from "../replica/rows.js";
+import { ownKey, ownRecord, readOwnRecord, SPACE } from "../replica/rows.js";
 import { storedBuckets } from "../replica/stored-buckets.js";
 import {
   computeLayout,
@@ -18,7 +18,7 @@ import {
   type LayoutSpec,
 } from "../ring/layout.js";
 import { layoutSpecOf, replicationText } from "../ring/ring.js";
-import { MalformedBytes, utf8 } from "../util/bytes.js";
+import { equalBytes, MalformedBytes, utf8 } from "../util/bytes.js";
 import { asAtFirst, contradiction } from "./live-config.js";
 
 const RECORD_KEY = ownKey("layout");
@@ -66,6 +66,13 @@ export function openLayout(storage: Storage, spec: LayoutSpec, onOpened: (opened
 
 export function putFirstLayout(layout: Layout): Write {
   return { key: RECORD_KEY, value: encodeLayout(layout) };
+}
+
+/** Deletes all that a store without rows has noted under another layout, such as its ready partitions. */
+export function forgetLayout(storage: Storage): Write[] {
+  const all = storage.scan(Uint8Array.of(SPACE.self), Uint8Array.of(SPACE.log), Number.MAX_SAFE_INTEGER);
+  const isKept = (key: Uint8Array) => equalBytes(key, NAME_KEY) || equalBytes(key, SPELLED_KEY);
+  return all.flatMap(({ key }) => (isKept(key) ? [] : { key, value: undefined }));
 }
 
 const SPELLED_KEY = ownKey("names-as-spelled");

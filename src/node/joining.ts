@@ -10,14 +10,17 @@ import type { Limits } from "../config/limits.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
 import type { NodeId, World } from "../ports.js";
 import { holdsRows } from "../replica/rows.js";
+import type { Layout } from "../ring/layout.js";
 import { Rpc } from "../rpc/rpc.js";
 import { Turn } from "../turn.js";
-import { putFirstLayout } from "./data-directory.js";
+import { forgetLayout, putFirstLayout } from "./data-directory.js";
 
 interface JoiningParts {
   readonly world: World;
   readonly limits: Limits;
   readonly peerSettings: PeerSettings;
+  /** The one that this node has computed from its file. */
+  readonly layout: Layout;
   hasTriedAll(): boolean;
   isCancelled(): boolean;
 }
@@ -38,7 +41,7 @@ export function askForState(parts: JoiningParts, onDone: (hasAsked: boolean) => 
   check();
 }
 
-function fetchFrom(peer: NodeId, { world, limits, peerSettings }: JoiningParts, onDone: () => void): void {
+function fetchFrom(peer: NodeId, { world, limits, peerSettings, layout }: JoiningParts, onDone: () => void): void {
   const turn = new Turn(world);
   const host = { refusal: () => undefined, onRequest() {}, onAnswered() {}, onUnanswered() {} };
   const rpc = new Rpc(peerSettings.self, turn, { step: 0 }, host);
@@ -48,9 +51,9 @@ function fetchFrom(peer: NodeId, { world, limits, peerSettings }: JoiningParts, 
       if (state === undefined || first === undefined) return turn.answer(onDone);
       world.log.info(`${peer} has handed over the state of the cluster`, { step: state.topology.step });
       const bornStep = holdsRows(world.storage) ? 1 : state.topology.step;
-      turn.world.storage.commit([putFirstLayout(first), putStateRecord({ state, bornStep })], () =>
-        turn.answer(onDone),
-      );
+      const cleared = first.digest === layout.digest ? [] : forgetLayout(world.storage);
+      const batch = [putStateRecord({ state, bornStep }), putFirstLayout(first)];
+      turn.world.storage.commit([...cleared, ...batch], () => turn.answer(onDone));
     }),
   );
 }

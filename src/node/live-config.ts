@@ -48,7 +48,7 @@ export class LiveConfig {
     const { buckets, defaults } = replicatedAs(topology[PHASES[topology.phase].asked] as Layout, all);
     this.defaults = defaults;
     for (const [name, bucket] of buckets) this.buckets.set(name, bucket);
-    const placements = [...state.buckets, ...all].map(([name, { placement }]) => [name, placement] as const);
+    const placements = [...all].map(([name, { placement }]) => [name, placement] as const);
     return { ...topology, bucketPlacements: new Map(placements) };
   }
 

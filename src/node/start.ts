@@ -33,6 +33,7 @@ import { asStored, bucketMisfit, noteSpelling, openLayout, otherCluster } from "
 import { askForState } from "./joining.js";
 import { asAnnounced, peersOf, wishOf } from "./live-config.js";
 import { Member } from "./node.js";
+import { MUST_REJOIN, startRejoining } from "./rejoining.js";
 import { type Host, reportsOf } from "./status.js";
 import { type OpenAccess, openAccess, readTokens } from "./tokens-file.js";
 
@@ -104,8 +105,7 @@ const VERSION: string = JSON.parse(readFileSync(new URL("../../../package.json",
 
 /** Starts one node. `onOutcome` comes once; the message of a failure is a sentence with a remedy. */
 export function startNode(options: StartOptions, onOutcome: (outcome: StartOutcome) => void): void {
-  const starting = new Starting(options, onOutcome);
-  starting.begin();
+  startRejoining((mayRejoin, onEnd) => new Starting(options, mayRejoin, onEnd).begin(), onOutcome);
 }
 
 class Starting {
@@ -132,6 +132,7 @@ class Starting {
 
   constructor(
     private readonly options: StartOptions,
+    private readonly mayRejoin: boolean,
     private readonly onOutcome: (outcome: StartOutcome) => void,
   ) {
     this.clock = new RealClock(options.wallOffsetMs ?? 0);
@@ -259,7 +260,7 @@ class Starting {
 
   private ask(node: NodeConfig, layout: Layout, peerSettings: PeerSettings): void {
     const transport = this.transport as TcpTransport;
-    const parts = { world: this.worldWith(transport), limits: this.limits, peerSettings };
+    const parts = { world: this.worldWith(transport), limits: this.limits, peerSettings, layout };
     askForState({ ...parts, hasTriedAll: () => transport.hasTriedAll, isCancelled: () => this.isOver }, (hasAsked) => {
       if (this.isOver) return;
       this.announce(peerSettings, node, undefined);
@@ -318,6 +319,10 @@ class Starting {
     http.listen((error) => {
       if (error !== undefined) return this.fail(error.message);
       this.leave = (onLeft) => http.drain(() => member.stop(onLeft));
+      peerSettings.onOtherLayout = () => {
+        const isEmpty = member.log?.state === undefined && !holdsRows(this.storage as SqliteStorage);
+        if (this.mayRejoin && isEmpty) clock.after(0, () => this.onFatal(MUST_REJOIN));
+      };
       // With --new-cluster the node is not ready before its peers have had `startSettleMs` to object: see `Bootstrap`.
       const patienceMs = (newCluster ? 2 : 1) * limits.startSettleMs;
       member.start(() => this.awaitReadiness(member, http, node, clock.nowMs() + patienceMs));
@@ -390,6 +395,7 @@ class Starting {
   }
 
   private onFatal(message: string): void {
+    if (this.isClosing) return;
     if (!this.isOver) return this.fail(message);
     this.fatal.message = message;
     this.fatal.onFatal?.(message);

@@ -108,6 +108,18 @@ test("a node that was replaced is refused with its old folder or a copy, and wel
   assert.match(await run(3, "get users ada --consistency ALL"), /1/);
 });
 
+test("new nodes that start before the members join when they meet them", async (context) => {
+  const { start, stop, run, found, change, running } = await hosts(context);
+  await found([1]);
+  await run(1, "put users ada 1");
+  await stop(1);
+  await Promise.all([2, 3].map((n) => start(n, [1, 2, 3])));
+  await start(1, [1, 2, 3]);
+  for (const n of [2, 3]) await succeeds(async () => assert.match(running.get(n)?.waitsFor() ?? "", /layout add/));
+  await change(1, "add n2", "add n3", "set --replication 3");
+  assert.match(await run(3, "get users ada --consistency ALL"), /1/);
+});
+
 test("a file may name a bucket that was made, but not with another type", async (context) => {
   const { tryStart, start, stop, run, found } = await hosts(context);
   await found([1]);

@@ -257,7 +257,7 @@ export interface Party {
   /** The acceptor's last check: the reason to refuse a peer that has passed all others. */
   admit(peer: NodeId, instance: Uint8Array, settings?: SharedSettings): Difference | undefined;
   /** What the cluster's log has to say about a peer. */
-  readonly log?: Pick<PeerSettings, "isAdopting" | "isBarred"> | undefined;
+  readonly log?: Pick<PeerSettings, "isAdopting" | "isBarred" | "onOtherLayout"> | undefined;
 }
 
 export type HandshakeEnd = AcceptedEnd | RefusedEnd | { readonly kind: "broken"; readonly detail: string };
@@ -455,7 +455,9 @@ export class Handshake {
       const kept = (all: Facts) => all.filter(([field]) => !ADOPTED.includes(field));
       return firstDifference(kept(others), kept(theirFacts));
     }
-    const difference = mostHelpful(firstDifference(others, theirFacts), settings, theirSettings);
+    const first = firstDifference(others, theirFacts);
+    if (ADOPTED.includes(first?.field ?? "") && (theirSettings.standing?.step ?? 0) > 0) log?.onOtherLayout();
+    const difference = mostHelpful(first, settings, theirSettings);
     if (difference !== undefined || !log?.isBarred(this.other().from, theirSettings)) return difference;
     return { field: "data folder", ours: "expected to be new", theirs: "from before the node was removed" };
   }
