@@ -74,9 +74,10 @@ export function keysFrom(
   from: Uint8Array,
   rowsMax: number,
   bytesMax: number,
+  to: Uint8Array = ALL_AGREEMENTS.to,
 ): Uint8Array[] {
   try {
-    return storage.scan(from, ALL_AGREEMENTS.to, rowsMax, bytesMax).map(({ key }) => key);
+    return storage.scan(from, to, rowsMax, bytesMax).map(({ key }) => key);
   } catch (error) {
     // The scrub finds damage, and reports it.
     if (!(error instanceof StorageDamage)) throw error;

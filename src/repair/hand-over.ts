@@ -16,6 +16,7 @@ import { readSlice } from "../replica/slice.js";
 import type { Shared } from "../ring/ring.js";
 import { each } from "../util/each.js";
 import { shuffled } from "../util/seeded-random.js";
+import { keysFrom } from "./agreement-upkeep.js";
 import type { Sync } from "./anti-entropy.js";
 import type { SyncParts } from "./blocks.js";
 import type { Move } from "./exchange.js";
@@ -134,7 +135,8 @@ export class HandOver {
   private dropRecords(from: Uint8Array, to: Uint8Array, onDone: (areDropped: boolean) => void): void {
     const { storage, limits } = this.parts;
     if (this.isOver()) return onDone(false);
-    const deletes = keysBetween(storage, from, to, limits.scanRowsMax).map((key) => ({ key, value: undefined }));
+    const keys = keysFrom(storage, from, limits.scanRowsMax, limits.scanBytesMax, to);
+    const deletes = keys.map((key) => ({ key, value: undefined }));
     if (deletes.length === 0) return onDone(true);
     storage.commit(deletes, (error) => (error === undefined ? this.dropRecords(from, to, onDone) : onDone(false)));
   }
@@ -157,15 +159,5 @@ function latestOr(storage: Storage, row: Uint8Array, durable: Uint8Array): Uint8
   } catch (error) {
     if (!(error instanceof StorageDamage)) throw error;
     return durable;
-  }
-}
-
-/** What cannot be read is left to the scrubber. */
-function keysBetween(storage: Storage, from: Uint8Array, to: Uint8Array, keysMax: number): Uint8Array[] {
-  try {
-    return storage.scan(from, to, keysMax).map(({ key }) => key);
-  } catch (error) {
-    if (!(error instanceof StorageDamage)) throw error;
-    return [];
   }
 }
