@@ -14,7 +14,8 @@ import type { Ring } from "../ring/ring.js";
 import { each } from "../util/each.js";
 import type { SyncParts } from "./blocks.js";
 
-export interface ReroutingParts extends Pick<SyncParts, "ring" | "limits" | "replica" | "throttle" | "isAlive"> {
+export interface ReroutingParts
+  extends Pick<SyncParts, "ring" | "limits" | "replica" | "throttle" | "isAlive" | "entryAges"> {
   readonly hints: HintStore;
 }
 
@@ -66,7 +67,7 @@ export function rerouteHints(
 
 /** One owner is enough: the others get the state from it by sync. */
 function reroute(parts: ReroutingParts, { target, sent }: Stranded, onDone: (isRerouted: boolean) => void): void {
-  const { hints, ring, replica, isAlive } = parts;
+  const { hints, ring, replica, isAlive, entryAges } = parts;
   const { entry } = sent;
   const owners = ring.ownersOf(placementOfRow(entry.row), partitionOfRow(entry.row, ring.partitions));
   const takers = owners.filter((owner) => owner !== target && (!isOutside(ring) || isAlive(owner)));
@@ -75,7 +76,9 @@ function reroute(parts: ReroutingParts, { target, sent }: Stranded, onDone: (isR
       ? replica.merge("hint", [entry], ([result]) => onTaken(result?.status === "ok"))
       : hints.keep(owner, [entry], ([isKept]) => onTaken(isKept === true));
   each(takers, give, (taken) => {
-    if (taken.includes(true)) hints.onDelivered(target, sent);
-    onDone(taken.includes(true));
+    // No owner will ever take a hint that is too old.
+    const isDone = taken.includes(true) || (!entryAges.isClockOff && !entryAges.isAcceptable(entry.createdAtUs));
+    if (isDone) hints.onDelivered(target, sent);
+    onDone(isDone);
   });
 }

@@ -280,6 +280,16 @@ test("a hint for a node that has left goes to the present owners", () => {
   assert.deepEqual(cluster.member("n4").hints(), []);
 });
 
+test("a hint for a node that has left is dropped when it is too old for the owners", () => {
+  const it = new Changing({}, []);
+  it.cluster.crash("n3");
+  assert.ok(write(it.cluster, "n1", "old", putOf("old")).ok);
+  it.cluster.runUntil(() => it.sumOf("murmur_hints_kept_total", {}) > 0);
+  it.cluster.run(WAIT_MS);
+  it.plan(REPLACED).finish();
+  for (const id of it.running) assert.deepEqual(it.cluster.member(id).hints(), []);
+});
+
 test("a state that a majority has accepted, and no row has, is found by wholly new owners", () => {
   const it = new Changing({ nodes: 6, spares: 3, ...AGREED }, []);
   const { cluster } = it;
