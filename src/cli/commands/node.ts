@@ -161,7 +161,8 @@ export async function runtimeTrouble(nodeVersion = process.versions.node): Promi
     return undefined;
   } catch (error) {
     const [reason] = (error as Error).message.split("\n");
-    const remedy = "run `npm rebuild better-sqlite3` (it downloads a binary, or compiles one in about a minute)";
+    const remedy =
+      "run `npm rebuild better-sqlite3`, or with pnpm `pnpm approve-builds` (it downloads a binary, or compiles one in about a minute)";
     return `better-sqlite3 ${version} has no binary that fits Node.js ${nodeVersion}: ${reason}; ${remedy}`;
   }
 }

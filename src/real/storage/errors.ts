@@ -110,7 +110,7 @@ const NO_SPACE = "has no space left: free some, or choose a directory on another
 const OPEN_REMEDIES: ReadonlyArray<readonly [RegExp, string]> = [
   [
     /ERR_DLOPEN_FAILED|MODULE_NOT_FOUND|bindings file/,
-    "cannot be opened without the native part of better-sqlite3: run `npm rebuild better-sqlite3` (it needs python3, make and g++) or `npm install --foreground-scripts`, with the Node.js that runs MurmurDB",
+    "cannot be opened without the native part of better-sqlite3: run `npm rebuild better-sqlite3` (it needs python3, make and g++) or `npm install --foreground-scripts`, or with pnpm `pnpm approve-builds`, with the Node.js that runs MurmurDB",
   ],
   [
     /^SQLITE_BUSY|^SQLITE_LOCKED/,
