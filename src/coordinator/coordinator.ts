@@ -160,7 +160,7 @@ export interface ReadRequest {
   readonly hedge: Hedge;
   /** False: take the first answers that the level needs, and repair nothing. */
   readonly readRepair: boolean;
-  /** How often it has waited to begin again; see restarts.ts. */
+  /** How often it has waited to begin again; see `Restarts` in quorum-request.ts. */
   readonly restarts?: number;
 }
 

@@ -44,10 +44,9 @@ import {
 import { HintedHandoff, type HintedHandoffHost } from "./hinted-handoff.js";
 import { WriteLosses } from "./lost-updates.js";
 import { type Owner, type Plan, planFor, quorumOf, readLevelBefore, WriteTally } from "./quorum.js";
-import { ReplicaCalls } from "./quorum-request.js";
+import { ReplicaCalls, Restarts } from "./quorum-request.js";
 import { readState } from "./read.js";
 import { type Age, type Attempt, ageOf, mayBeSecond } from "./repeated-write.js";
-import { Restarts } from "./restarts.js";
 import { UpdatePath } from "./update.js";
 
 /** Writes one key; `done` is called exactly once. */

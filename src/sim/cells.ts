@@ -18,6 +18,8 @@ const FIRST_COUNTER_ROW = 50;
 /** A bucket is named after its type (`SimClusterOptions.types`). Only the bucket of registers, `BUCKET`, is not. */
 export const ROW_BUCKET = ROW;
 export const COUNTER_ROW_BUCKET = `${ROW} of counter`;
+/** Registers with agreed writes. */
+export const AGREED_BUCKET = "agreed";
 const BUCKET = "b";
 
 export interface Address {

@@ -1,4 +1,6 @@
-/** The operator of a simulated cluster, who changes its layout. An order that does not fit the moment has no effect. */
+/**
+ * The operator of a simulated cluster, who changes its layout. An order that does not fit the moment has no effect.
+ */
 import { nodesOf } from "../cluster-log/next-command.js";
 import type { Command } from "../cluster-log/state.js";
 import type { NodeId } from "../ports.js";

@@ -24,7 +24,7 @@ import { layoutSpecOf } from "../ring/ring.js";
 import { firstTopology, type Topology } from "../ring/topology.js";
 import { assert } from "../util/assert.js";
 import { tokenOf } from "../util/hash.js";
-import { keyOf } from "./cells.js";
+import { AGREED_BUCKET, keyOf } from "./cells.js";
 import { type ClockError, type NodeClock, SimClock } from "./clock.js";
 import { SimDisk, type Tail } from "./disk.js";
 import { SimMeter } from "./meter.js";
@@ -340,6 +340,7 @@ function configOf(options: SimClusterOptions): ClusterConfig {
 }
 
 function typeNamed(name: string, { coalesceMs }: SimClusterOptions): Partial<BucketConfig> {
+  if (name === AGREED_BUCKET) return { isAgreed: true };
   const [type = "", cells = "register"] = name.split(" of ");
   return { type, cells: type === ROW ? cells : undefined, coalesceMs: type === "counter" ? coalesceMs : undefined };
 }

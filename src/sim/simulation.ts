@@ -9,7 +9,8 @@
 import { EMPTY_CONTEXT, highestTimeUs } from "../crdt/causal-context.js";
 import type { NodeId } from "../ports.js";
 import { utf8 } from "../util/bytes.js";
-import { addressOf, COUNTER_ROW_BUCKET, isCell, ROW_BUCKET } from "./cells.js";
+import { AgreedClients } from "./agreed-clients.js";
+import { AGREED_BUCKET, addressOf, COUNTER_ROW_BUCKET, isCell, ROW_BUCKET } from "./cells.js";
 import { ModelledKeys, modelsOf } from "./checkers/all-models.js";
 import { Owners } from "./checkers/owners.js";
 import { Checker } from "./checkers/registers.js";
@@ -28,6 +29,7 @@ import {
 } from "./invariants.js";
 import { Operator } from "./operator.js";
 import { probesOf } from "./probes.js";
+import { SimRandom } from "./random.js";
 import { LOSING_KINDS, ROTTEN_KEYS } from "./script/draw-faults.js";
 import { scrubsSoon } from "./script/draw-rot.js";
 import { faultText, type Script, type Step, UPDATED_TYPES } from "./script/script.js";
@@ -83,6 +85,7 @@ class Simulation {
   private readonly rows: RowChecker;
   /** Only in runs that change the layout. */
   private operator: Operator | undefined;
+  private agreedClients: AgreedClients | undefined;
   /** Virtual time that the final checks took; it does not count as time that the cluster needed. */
   private checkingMs = 0;
 
@@ -122,8 +125,7 @@ class Simulation {
       models,
       noted,
       hedge: { after: script.hedge, budgetPercent: HEDGE_BUDGET_PERCENT },
-      serves: (node) =>
-        this.faults.serves(node) && this.cluster.member(node).ring.members.some(({ id }) => id === node),
+      serves: (node) => this.serves(node),
       judgeAt: (node) => (this.clocksMayGoBack ? undefined : `${node}/${this.cluster.startsOf(node)}`),
       stillMs: (node) => this.faults.stillMs(node),
       say: (line) => this.say(line),
@@ -162,8 +164,7 @@ class Simulation {
   private runSteps(): string | undefined {
     const { cluster, script } = this;
     cluster.startAll(START_MS + ROUND_TRIPS_TO_START * 2 * script.shape.distanceMs);
-    if (script.shape.spares !== undefined)
-      this.operator = new Operator(cluster, script, (node) => this.faults.isAwake(node));
+    if (script.shape.spares !== undefined) this.beginLayoutChanges();
     const fromMs = cluster.clock.nowMs();
     for (const [index, step] of script.steps.entries()) {
       cluster.clock.runUntil(Math.max(cluster.clock.nowMs(), fromMs + step.atMs));
@@ -172,6 +173,25 @@ class Simulation {
       if (wrong !== undefined) return wrong;
     }
     return undefined;
+  }
+
+  private beginLayoutChanges(): void {
+    const { cluster, script } = this;
+    this.operator = new Operator(cluster, script, (node) => this.faults.isAwake(node));
+    if (script.shape.hasAgreedCell !== true) return;
+    this.agreedClients = new AgreedClients({
+      cluster,
+      random: new SimRandom(`${script.seed}/agreed`),
+      violations: this.checker.violations,
+      serves: (node) => this.serves(node),
+      say: (line) => this.say(line),
+    });
+    this.agreedClients.tick();
+  }
+
+  /** Clients use a node only while it takes itself for a member. */
+  private serves(node: NodeId): boolean {
+    return this.faults.serves(node) && this.cluster.member(node).ring.members.some(({ id }) => id === node);
   }
 
   private apply({ deed }: Step): void {
@@ -189,7 +209,9 @@ class Simulation {
     const { cluster, script } = this;
     this.say("all faults end");
     this.faults.heal();
-    const unsettled = this.failureAfter(cluster.clock.nowMs(), CHANGE_MS_MAX, () => this.operator?.whyUnsettled());
+    this.agreedClients?.stop();
+    const whyUnsettled = () => this.operator?.whyUnsettled() ?? this.agreedClients?.whyUnreadable();
+    const unsettled = this.failureAfter(cluster.clock.nowMs(), CHANGE_MS_MAX, whyUnsettled);
     if (unsettled !== undefined) return unsettled;
     const fromMs = cluster.clock.nowMs();
     const convergeMs = convergeMsMax(script.shape);
@@ -311,6 +333,7 @@ function clusterOf({ seed, shape, steps }: Script, onSaid: (node: NodeId, senten
     seed,
     onLog: onSaid,
     types: [
+      ...(shape.hasAgreedCell === true ? [AGREED_BUCKET] : []),
       ...(steps.some(({ deed }) => "change" in deed) ? UPDATED_TYPES : []),
       ...(steps.some(({ deed }) => "operation" in deed && isCell(deed.operation.key)) ? [ROW_BUCKET] : []),
       ...(steps.some(({ deed }) => "change" in deed && isCell(deed.change.key)) ? [COUNTER_ROW_BUCKET] : []),

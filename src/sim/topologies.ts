@@ -1,4 +1,6 @@
-/** The topologies of a change of the layout, for tests that hand them to nodes in place of the cluster's log. */
+/**
+ * The topologies of a change of the layout, for tests that hand them to nodes in place of the cluster's log.
+ */
 
 import type { ClusterConfig, Replication } from "../config/cluster.js";
 import type { NodeId } from "../ports.js";

@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { LAYOUT_SEEDS_FROM } from "../../src/sim/script/draw-layouts.js";
 import { changedFiles } from "./build.js";
 import { checkerOf, SEEDS_MAX } from "./hunt.js";
 import { edited } from "./mutant.js";
@@ -47,13 +48,26 @@ const UNKILLED = new Set([
   "late-write-is-new",
   "hint-given-up-at-once",
   "old-copy-lives-on",
+  // Of changes of the layout.
+  "writes-to-one-layout",
+  "copies-nothing",
+  "copies-from-one",
+  "copies-early",
+  "takes-old-steps",
+  "waits-for-nobody",
+  "keeps-its-old-plan",
+  "answers-before-it-moves",
+  "leaves-without-hand-over",
+  "copies-no-records",
+  "accepts-in-one-layout",
+  "begins-below-old-ballots",
 ]);
 
 test("the record has a seed that kills each mutant, and the docs have the same table", () => {
   const kills = readKills();
   const known = MUTANTS.map(({ name }) => name).filter((name) => !UNKILLED.has(name));
   assert.deepEqual([...kills.keys()], known);
-  for (const [name, { seed }] of kills) assert.ok(seed >= 1 && seed <= SEEDS_MAX, name);
+  for (const [name, { seed }] of kills) assert.ok(seed >= 1 && seed % LAYOUT_SEEDS_FROM <= SEEDS_MAX, name);
 });
 
 test("the record has failures without the details of one run", () => {

@@ -6,7 +6,7 @@
 import type { Replication } from "../../config/cluster.js";
 import type { Level } from "../../config/limits.js";
 import { between, happens, pick, type Random, shuffled } from "../../util/seeded-random.js";
-import { nodesOf, SECOND_MS } from "./draw-faults.js";
+import { nodesOf, ROTTEN_KEYS, SECOND_MS } from "./draw-faults.js";
 import type { Script, Shape, Step } from "./script.js";
 
 export const LAYOUT_SEEDS_FROM = 1_000_000;
@@ -32,9 +32,12 @@ export function withLayoutChanges(random: Random, script: Script, durationMs: nu
   }
   const spares = shape.nodes - enoughOf(random, nodesOf(shape.nodes), shape).length;
   const requests = changesReplication ? script.steps.map(withoutCount) : script.steps;
+  const log = { lagMsMax: pick(random, [20, 300, 3000]), hasLog: happens(random, 0.5) };
+  // An owner that has lost a key without knowing it breaks its promise, which no majority makes up for.
+  const hasAgreedCell = happens(random, 0.5) && !script.swarm.includes(ROTTEN_KEYS);
   return {
     ...script,
-    shape: { ...shape, spares, lagMsMax: pick(random, [20, 300, 3000]), hasLog: happens(random, 0.5) },
+    shape: { ...shape, spares, ...log, hasAgreedCell },
     steps: [...requests, ...orders].sort((a, b) => a.atMs - b.atMs),
   };
 }

@@ -19,6 +19,8 @@ export interface Shape {
   /** In such runs: whether the nodes run the real log. If not, how late they may learn a step (lagging-log.ts). */
   readonly hasLog?: boolean;
   readonly lagMsMax?: number;
+  /** In such runs: whether there are clients of an agreed cell too (agreed-clients.ts). */
+  readonly hasAgreedCell?: boolean;
   readonly datacenters: number;
   /** The minimum delay between two datacenters. */
   readonly distanceMs: number;
