@@ -1,4 +1,6 @@
-/** The cluster's log as operators' requests see it, on any node. Callbacks come once, after the turn. */
+/**
+ * The cluster's log as operators' requests see it, on any node. Callbacks come once, after the turn.
+ */
 import type { NodeId } from "../ports.js";
 import type { Reports } from "./next-command.js";
 import type { StoreId } from "./raft-types.js";

@@ -1,4 +1,6 @@
-/** What the leader does next, decided from the state and from what the nodes report. */
+/**
+ * What the leader does next, decided from the state and from what the nodes report.
+ */
 import type { Replication } from "../config/cluster.js";
 import type { NodeAddress } from "../membership/shared-settings.js";
 import type { NodeId } from "../ports.js";

@@ -1,4 +1,6 @@
-/** What nodes ask each other about the log, beside the messages of Raft. */
+/**
+ * What nodes ask each other about the log, beside the messages of Raft.
+ */
 import type { NodeId } from "../ports.js";
 import type { Layout } from "../ring/layout.js";
 import type { Rpc } from "../rpc/rpc.js";

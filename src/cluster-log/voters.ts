@@ -1,4 +1,6 @@
-/** Who votes in the log: one, three or five members, in as many datacenters and racks as possible. */
+/**
+ * Who votes in the log: one, three or five members, in as many datacenters and racks as possible.
+ */
 import type { NodeId } from "../ports.js";
 import type { LayoutMember } from "../ring/layout.js";
 import type { Topology } from "../ring/topology.js";

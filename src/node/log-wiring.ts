@@ -1,4 +1,6 @@
-/** Connects the cluster's log to the other parts of a node, and to the requests of operators. */
+/**
+ * Connects the cluster's log to the other parts of a node, and to the requests of operators.
+ */
 import { ClusterLog } from "../cluster-log/cluster-log.js";
 import type { LogApi } from "../cluster-log/log-api.js";
 import { nodesOf } from "../cluster-log/next-command.js";

@@ -8,6 +8,8 @@ import * as codec from "../../src/rpc/codec.js";
 import type { Message } from "../../src/rpc/messages.js";
 import type { TestNode } from "../../src/testing/test-node.js";
 import * as bytes from "../../src/util/bytes.js";
+import { murmur } from "../cli/harness.js";
+import { until } from "../process-cluster.js";
 import { createCluster } from "../unstarted-cluster.js";
 import { bucketsOf, Program } from "./program.js";
 import { fileOf, moduleOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
@@ -77,6 +79,7 @@ for (const release of RELEASES) {
     test("its nodes are upgraded one by one under load, with their data and their clients", async (context) => {
       const { cluster, nodes, working, single } = await startOld(context, release);
       const programs = [...working, single];
+      const { launch } = nodes[2] as TestNode;
       await underLoad(programs);
       for (const node of nodes) {
         // One node leaves its files as a crash does.
@@ -87,6 +90,17 @@ for (const release of RELEASES) {
         await single.round();
         await Promise.all(nodes.map(assertAllUnderstood));
       }
+      const run = (words: string) => murmur([...words.split(" "), "--node", cluster.urls[2] as string]);
+      const { stdout } = await until(
+        () => run("log"),
+        ({ code }) => code === 0,
+      );
+      assert.equal(stdout.match(/the log begins/g)?.length, 1, stdout);
+      // From its first change on, the cluster cannot go back.
+      assert.equal((await run("bucket create tags --type set")).code, 0);
+      await cluster.drain("n3");
+      (nodes[2] as TestNode).launch = launch;
+      await assert.rejects(cluster.start("n3"), /has format 2/);
       context.diagnostic(programs.map(({ rounds, failures }) => `${rounds} rounds, ${failures} repeated`).join("; "));
     });
   });
