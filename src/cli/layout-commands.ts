@@ -8,7 +8,7 @@ const WEIGHT = "with twice the weight, a node owns twice the partitions";
 const WAIT = "return when the change is done, and those who leave have handed everything over";
 const TIMEOUT = "with --wait: fail after this time, such as 2h; the change goes on (default: never)";
 
-const load = () => import("./commands/layout.js");
+const load = () => import("./layout/layout.js");
 
 export function addLayoutCommands(program: Command, onExit: OnExit): void {
   const layout = declare(program, "layout", "add, remove and replace nodes, or change replication, while it serves", [
@@ -90,13 +90,13 @@ function addLogCommands(program: Command, onExit: OnExit): void {
   ]).helpCommand(false);
   const show = declare(log, "show", "show the newest entries; the same as murmur log", ["murmur log show"], true);
   withClusterOptions(show.option("--limit <count>", "show at most this many (default: 50)")).action(async (options) =>
-    onExit(await (await import("./commands/cluster-log.js")).showLog(options)),
+    onExit(await (await import("./layout/cluster-log.js")).showLog(options)),
   );
   withClusterOptions(
     declare(log, "recover", "begin a new log when most of its voters are lost for good; refuses while they answer", [
       "murmur log recover",
     ]),
-  ).action(async (options) => onExit(await (await import("./commands/cluster-log.js")).recover(options)));
+  ).action(async (options) => onExit(await (await import("./layout/cluster-log.js")).recover(options)));
 }
 
 function addBucketCommands(program: Command, onExit: OnExit): void {
@@ -119,6 +119,6 @@ function addBucketCommands(program: Command, onExit: OnExit): void {
     .option("--coalesce <duration>", "for counters: how long increments wait for others, such as 5ms")
     .option("--client-stamps", "for registers: clients may set the timestamps of their writes");
   withClusterOptions(create).action(async (name, options) =>
-    onExit(await (await import("./commands/cluster-log.js")).createBucket(name, options)),
+    onExit(await (await import("./layout/cluster-log.js")).createBucket(name, options)),
   );
 }

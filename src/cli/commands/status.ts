@@ -27,7 +27,7 @@ export async function status(options: ClusterOptions): Promise<ExitCode> {
   const ring = isAnyDown
     ? await ifAnswered<RingStatus>(options.node === undefined ? answering : asked, "/v1/ring")
     : undefined;
-  const verdict = verdictOf(reports, ring && [...ring.placements, ...(ring.alsoWritten ?? [])]);
+  const verdict = verdictOf(reports, ring?.placements && [...ring.placements, ...(ring.alsoWritten ?? [])]);
   const isReady = isWhole(cluster) && !verdict.findings.some(({ kind }) => NOT_READY.includes(kind));
   const exitCode = isReady ? EXIT.ok : EXIT.failure;
   const nodes = cluster.nodes.map((node) => {

@@ -27,7 +27,10 @@ export async function recover(options: ClusterOptions): Promise<ExitCode> {
   const ask = await openLog(options);
   const report = await ask<LogReport>("POST", "/v1/log/recover");
   if (options.json) printJson(report);
-  else say(`the cluster has a new log; ${votersText(report)}\nremove or replace the lost nodes with murmur layout`);
+  else
+    say(
+      `the cluster has a new log; ${votersText(report)}\nreplace the lost nodes with murmur layout, or start them with empty folders`,
+    );
   return EXIT.ok;
 }
 
