@@ -283,6 +283,7 @@ test("a hint for a node that has left goes to the present owners", () => {
 test("a hint for a node that has left is dropped when it is too old for the owners", () => {
   const it = new Changing({}, []);
   it.cluster.crash("n3");
+  it.cluster.run(5000);
   assert.ok(write(it.cluster, "n1", "old", putOf("old")).ok);
   it.cluster.runUntil(() => it.sumOf("murmur_hints_kept_total", {}) > 0);
   it.cluster.run(WAIT_MS);
@@ -301,8 +302,10 @@ test("a state that a majority has accepted, and no row has, is found by wholly n
     THREE.map((id) => rowsOf(cluster, id)),
     [0, 0, 0],
   );
-  it.plan({ members: ["n4", "n5", "n6"] }).finish();
-  assert.ok(it.topology.aboveUs > 0, "the promises of earlier processes are reported");
+  it.plan({ members: ["n4", "n5", "n6"] }).goTo("write-both");
+  const reported = THREE.filter((id) => cluster.member(id).progress().highestBallotUs > 0);
+  assert.ok(reported.length >= 2, "the promises of earlier processes are reported");
+  it.finish();
   assert.deepEqual(THREE.map(recordsOf), [0, 0, 0]);
   assert.equal(readOf(cluster, "n4", "agreed", "QUORUM"), "agreed");
 });
