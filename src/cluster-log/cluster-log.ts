@@ -390,8 +390,11 @@ export class ClusterLog {
     const { store, voters } = this;
     const facts = withFacts ? this.facts() : undefined;
     const position = positionOf(this.state);
-    const ownVoters = this.driver.logId === position.logId ? voters : [];
-    return { ...this.parts.progress(), store, address: this.parts.address, position, voters: ownVoters, facts };
+    const report = { ...this.parts.progress(), store, address: this.parts.address, position, voters: [], facts };
+    const { raft, logId } = this.driver;
+    if (logId !== position.logId) return report;
+    const index = raft.lastIndex;
+    return { ...report, voters, last: { term: raft.entryAt(index)?.term ?? raft.snapshot.term, index } };
   }
 
   private askState(node: NodeId, kind: "state" | "read", onAnswer: (answer: Answer | undefined) => void): void {
@@ -424,10 +427,12 @@ function newestOf(reports: Reports): [NodeId, Report] {
   return [...reports].reduce((best, each) => (isLater(each[1].position, best[1].position) ? each : best));
 }
 
-/** Whether the newest log can elect a leader, as far as any node with its latest state knows the voters. */
+/** Whether the newest log can elect a leader. The node with most of it decides: it refuses its vote to all others. */
 function hasMajority(reports: Reports): boolean {
-  const [, newest] = newestOf(reports);
-  return [...reports.values()].some(
-    ({ position, voters }) => !isLater(newest.position, position) && isMajority(voters, reports),
+  const { logId } = newestOf(reports)[1].position;
+  const logs = [...reports.values()].flatMap(({ position, last, voters }) =>
+    position.logId === logId && last !== undefined ? { ...last, voters } : [],
   );
+  const [longest] = logs.sort((a, b) => b.term - a.term || b.index - a.index);
+  return longest !== undefined && isMajority(longest.voters, reports);
 }

@@ -15,6 +15,8 @@ export interface Report extends Progress {
   /** Of its state, and the voters of that log as far as it knows them. */
   readonly position: Position;
   readonly voters: readonly StoreId[];
+  /** Of its last entry in that log. */
+  readonly last?: { readonly term: number; readonly index: number } | undefined;
   /** What operators want to know of its store, as `LogApi.facts` gives it. The leader does not ask for it. */
   readonly facts?: string | undefined;
 }

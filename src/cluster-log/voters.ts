@@ -18,7 +18,7 @@ export function foundersOf(topology: Topology, founder: NodeId, reports: Reports
 
 /**
  * The store that the leader adds to the voters, or removes from them; undefined: none. A member that is only down stays
- * a voter. No change is made after which those who answer would be no majority.
+ * a voter. None is removed before its successor is there, or if those who answer would be no majority afterwards.
  */
 export function voterToToggle(topology: Topology, voters: readonly StoreId[], reports: Reports): StoreId | undefined {
   const members = membersOf(topology);
@@ -33,7 +33,7 @@ export function voterToToggle(topology: Topology, voters: readonly StoreId[], re
   const spare = fit.length > wanted ? (fit.find((voter) => !answers(voter)) ?? fit.at(-1)) : undefined;
   const removed = voters.find((voter) => !isFit(voter)) ?? spare;
   const rest = voters.filter((voter) => voter !== removed);
-  return rest.filter(answers).length * 2 > rest.length ? removed : undefined;
+  return rest.length >= wanted && isMajority(rest, reports) ? removed : undefined;
 }
 
 /** Whether the stores that answer are a majority of these voters. */

@@ -91,6 +91,14 @@ test("members come and go, and the voters follow", () => {
   );
 });
 
+test("a voter that leaves stays one until its successor answers", () => {
+  const cluster = founded({ nodes: 4, spares: 1 });
+  cluster.crash("n4");
+  propose(cluster, "n1", planOf(cluster, "n1", ["n1", "n2", "n4"]));
+  cluster.run(10_000);
+  assert.deepEqual(votersOf(cluster, "n1"), ["n1", "n2", "n3"]);
+});
+
 test("of two operators who act at once, one is told that the state has changed", () => {
   const cluster = founded({ nodes: 5, spares: 2 });
   const outcomes: string[] = [];
