@@ -129,7 +129,8 @@ export function optional<Value>(field: Field<Value>): Field<Value | undefined> {
 
 /**
  * A field that was added at the end of a released message; without it the bytes are as before. Older nodes refuse a
- * message that has it, so it is given only to peers that have an ability (ports.ts).
+ * message that has it, so it is given only to peers that have an ability (ports.ts). Of several such fields, a later
+ * one can be given only together with those before it.
  */
 export function added<Value>(field: Field<Value>): Field<Value | undefined> & Omissible {
   return omissible({

@@ -55,9 +55,12 @@ export function anyValueOf(outer: field.AnyField, outerName: string, simpleValue
   const structOf = (fields: field.Fields, depth: number, tag = {}): Any => {
     const members = Object.entries(fields).map(([name, each]) => [name, valuesOf(each, name, depth)]);
     return fc.record(Object.fromEntries(members)).map((values) => {
-      const present = Object.entries(values).filter(
-        ([name, value]) => value !== undefined || !fields[name]?.isOmissible,
-      );
+      // Of several fields that were added to a message, a later one needs those before it.
+      let isOmitted = false;
+      const present = Object.entries(values).filter(([name, value]) => {
+        isOmitted = fields[name]?.isOmissible === true && (isOmitted || value === undefined);
+        return !isOmitted;
+      });
       return { ...tag, ...Object.fromEntries(present) };
     });
   };
