@@ -35,15 +35,17 @@ test("a PUT takes the way that the docs describe", async () => {
         outcome.ok ? resolve(outcome.running) : reject(new Error(outcome.message)),
       ),
     );
-  const running = await Promise.all(["n0", "n1", "n2"].map(start));
   const session = new Session();
   session.connect();
+  // V8 may miss calls of a function that has run before the counting began.
+  await session.post("Profiler.enable");
+  await session.post("Profiler.startPreciseCoverage", { callCount: true, detailed: false });
+  const running = await Promise.all(["n0", "n1", "n2"].map(start));
   try {
     const put = () =>
       fetch(`http://127.0.0.1:${ports[0]}/v1/buckets/users/keys/ada?w=ALL`, { method: "PUT", body: "Ada" });
     while ((await put()).status !== 204);
-    await session.post("Profiler.enable");
-    await session.post("Profiler.startPreciseCoverage", { callCount: true, detailed: false });
+    await session.post("Profiler.takePreciseCoverage");
     assert.equal((await put()).status, 204);
     const { result } = await session.post("Profiler.takePreciseCoverage");
     const called = new Set(
