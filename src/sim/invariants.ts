@@ -159,7 +159,7 @@ export function deadRowOf(cluster: SimCluster): string | undefined {
 
 /** Which node has a hash tree that does not match its rows; undefined if none has. */
 function wrongTree(cluster: SimCluster): string | undefined {
-  for (const node of cluster.ids) {
+  for (const node of cluster.members) {
     const fault = cluster.member(node).treeFault();
     if (fault !== undefined) return `${node}: ${fault}`;
   }

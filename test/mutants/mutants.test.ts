@@ -48,8 +48,7 @@ const UNKILLED = new Set([
   "late-write-is-new",
   "hint-given-up-at-once",
   "old-copy-lives-on",
-  // Of changes of the layout.
-  "writes-to-one-layout",
+  // Those tests do not cover the rest, of which each was tried on a few seeds only.
   "copies-nothing",
   "copies-from-one",
   "copies-early",

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { PROBES } from "../../src/sim/probes.js";
 import { drawScript } from "../../src/sim/script/draw.js";
+import { LAYOUT_SEEDS_FROM } from "../../src/sim/script/draw-layouts.js";
 import { simulate } from "../../src/sim/simulation.js";
 import { murmur } from "../cli/harness.js";
 
@@ -47,3 +48,9 @@ for (const [seed, why] of PINNED) {
     assert.ok(ok, failure);
   });
 }
+
+test("runs that change the layout pass, with the real log and with one that lags", () => {
+  const scripts = [4, 7, 8, 9, 10].map((index) => drawScript(LAYOUT_SEEDS_FROM + index));
+  assert.equal(new Set(scripts.map(({ shape }) => shape.hasLog)).size, 2);
+  for (const script of scripts) assert.equal(simulate(script).failure, undefined, `seed ${script.seed}`);
+});
