@@ -48,17 +48,18 @@ const UNKILLED = new Set([
   "late-write-is-new",
   "hint-given-up-at-once",
   "old-copy-lives-on",
-  // Those tests do not cover the rest, of which each was tried on a few seeds only.
+  // The rest was tried on a few seeds only. coordinator/moving-keys.test.ts fails with these five.
   "copies-nothing",
-  "copies-from-one",
-  "copies-early",
   "takes-old-steps",
-  "waits-for-nobody",
   "keeps-its-old-plan",
   "answers-before-it-moves",
+  "accepts-in-one-layout",
+  // No test is known that fails with these.
+  "copies-from-one",
+  "copies-early",
+  "waits-for-nobody",
   "leaves-without-hand-over",
   "copies-no-records",
-  "accepts-in-one-layout",
   "begins-below-old-ballots",
 ]);
 
