@@ -106,15 +106,15 @@ async function change(context: TestContext, cluster: TestCluster, edit: string):
   await command(cluster, `layout ${edit}`);
   const { number, moved }: PlanReport = JSON.parse(await command(cluster, "layout plan --json"));
   await command(cluster, `layout commit ${number}`);
+  const status = async (): Promise<LayoutReport> => JSON.parse(await command(cluster, "layout status --json"));
   let copiedBytes = 0;
-  await until(
-    async (): Promise<LayoutReport> => JSON.parse(await command(cluster, "layout status --json")),
-    ({ change }) => {
-      copiedBytes = Math.max(copiedBytes, change?.copiedBytes ?? 0);
-      return change === undefined;
-    },
-  );
-  await command(cluster, "layout status --wait --timeout 2m");
+  // A large drill takes longer than `until` waits, so each wait is only for progress.
+  for (;;) {
+    const { change } = await until(status, (report) => (report.change?.copiedBytes ?? Number.POSITIVE_INFINITY) > copiedBytes);
+    if (change === undefined) break;
+    copiedBytes = change.copiedBytes;
+  }
+  await command(cluster, "layout status --wait --timeout 10m");
   const seconds = Math.round((performance.now() - startedMs) / 1000);
   context.diagnostic(
     `${edit}: ${moved.partitions} partitions, ${moved.bytes} bytes planned, ${copiedBytes} copied, ${seconds} s`,
