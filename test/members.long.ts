@@ -91,9 +91,9 @@ function load(db: MurmurClient): () => Promise<number> {
     await eachOf([...Array(rounds).keys()], 32, async (round) => {
       assert.deepEqual((await live.get(`l${round}`, PATIENT)).value, round % 2 === 0 ? undefined : { round });
     });
-    const counts = await Promise.all([...Array(16).keys()].map((key) => visits.get(`v${key}`, PATIENT)));
+    const counts = await Promise.all([...Array(16).keys()].map((key) => visits.count(`v${key}`, PATIENT)));
     assert.equal(
-      counts.reduce((sum, { value }) => sum + Number(value), 0),
+      counts.reduce((sum, { value }) => sum + value, 0),
       rounds,
     );
     return rounds;
