@@ -110,7 +110,10 @@ async function change(context: TestContext, cluster: TestCluster, edit: string):
   let copiedBytes = 0;
   // A large drill takes longer than `until` waits, so each wait is only for progress.
   for (;;) {
-    const { change } = await until(status, (report) => (report.change?.copiedBytes ?? Number.POSITIVE_INFINITY) > copiedBytes);
+    const { change } = await until(
+      status,
+      (report) => (report.change?.copiedBytes ?? Number.POSITIVE_INFINITY) > copiedBytes,
+    );
     if (change === undefined) break;
     copiedBytes = change.copiedBytes;
   }
