@@ -75,7 +75,10 @@ test("get --replicas shows the copies of every type", async () => {
   ] as const) {
     assert.equal((await run(write)).code, 0, write);
     const look = () => run(`get ${read} --replicas`);
-    const { stdout } = await until(look, ({ stderr }) => stderr.endsWith("all owners hold the same\n"));
+    // An agreed change reaches the rows a moment after its answer.
+    const { stdout } = await until(look, ({ stderr, stdout }) => {
+      return stderr.endsWith("all owners hold the same\n") && !stdout.includes("(nothing)");
+    });
     const rows = stdout.trim().split("\n").slice(1);
     const copies = rows.map((row) => /^n\d +same +\d{4}-\S+Z +n\d +(.*)$/.exec(row)?.[1]);
     assert.deepEqual(copies, [value, value, value], stdout);
