@@ -11,7 +11,7 @@ import fc from "fast-check";
 import { encodeRow, orderedToken } from "../../src/replica/rows.js";
 import { readMessage, writeMessage } from "../../src/rpc/codec.js";
 import type { Message } from "../../src/rpc/messages.js";
-import { NO_BYTES, Reader, utf8, Writer } from "../../src/util/bytes.js";
+import { MalformedBytes, NO_BYTES, Reader, utf8, Writer } from "../../src/util/bytes.js";
 import { packFrames } from "../../src/util/frames.js";
 import { tokenOf } from "../../src/util/hash.js";
 import { below, happens, pick, type Random } from "../../src/util/seeded-random.js";
@@ -48,8 +48,8 @@ export class FrameGarbage {
     const reader = new Reader(frame);
     const id = reader.u32();
     reader.raw(HEADER_BYTES - ID_BYTES);
-    const { kind } = readMessage(reader);
-    if (kind.endsWith("reply") || kind === "pong" || kind === "refused") return undefined;
+    const kind = kindIn(reader);
+    if (kind === undefined || kind.endsWith("reply") || kind === "pong" || kind === "refused") return undefined;
     const expected = kind === "ping" ? "pong" : `${kind}-reply`;
     const fitting = this.messages.filter((message) => message.kind === expected);
     const isFitting = fitting.length > 0 && happens(this.random, 0.8);
@@ -130,6 +130,16 @@ export class FrameGarbage {
   private randomBytes(): Buffer {
     const { random } = this;
     return Buffer.from(Array.from({ length: 1 + below(random, RANDOM_BYTES_MAX) }, () => below(random, 256)));
+  }
+}
+
+/** Undefined for a frame that nodes drop too: a stamp above the highest that garbage can have is beyond 2^53. */
+function kindIn(reader: Reader): Message["kind"] | undefined {
+  try {
+    return readMessage(reader).kind;
+  } catch (error) {
+    if (error instanceof MalformedBytes) return undefined;
+    throw error;
   }
 }
 
