@@ -55,7 +55,7 @@ export function choose<Node extends Candidate>(
  * A read is hedged at the latest after this many times the median of all nodes' 90th percentiles. A node's own 99th
  * percentile is not enough: if it stalls often, that is as long as the stall.
  */
-const MEDIAN_FACTOR = 2;
+const MEDIAN_FACTOR = 3;
 const MEDIAN_LIFE_MS = 50;
 
 export class KnownNodes {
