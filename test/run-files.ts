@@ -7,6 +7,7 @@
  */
 import { rmSync, writeFileSync } from "node:fs";
 import { describe } from "node:test";
+import "./seed.js";
 
 /** `names` are those of sources below test/. Until this process ends, `noteFile` says where it is, in case it hangs. */
 export async function runFiles(names: readonly string[], noteFile: string): Promise<void> {

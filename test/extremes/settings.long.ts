@@ -6,10 +6,10 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { freePorts } from "../../src/testing/processes.js";
 import { SeededRandom } from "../../src/util/seeded-random.js";
+import { SEED } from "../seed.js";
 import { clusterFile } from "./cluster.js";
 import { type Extreme, extremes, grouped, linesText, mayRun, parseAll, sampled, withSettings } from "./settings.js";
 import { FILE, simulateAll } from "./simulated.js";
-import { SEED } from "./values.js";
 
 const CHILD = fileURLToPath(new URL("settings-child.js", import.meta.url));
 const GROUP_SIZE = Number(process.env.MURMUR_EXTREMES ?? 60);

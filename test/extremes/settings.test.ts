@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SeededRandom } from "../../src/util/seeded-random.js";
+import { SEED } from "../seed.js";
 import { parseAll } from "./settings.js";
 import { FILE, simulateAll } from "./simulated.js";
-import { SEED } from "./values.js";
 
 test("a file with any value for any key is read or refused", () => {
   const valid = parseAll(new SeededRandom(SEED), FILE, 0.05);

@@ -9,9 +9,10 @@ import { clusterShape } from "../../src/cluster-file/schema.js";
 import type { ClusterConfig } from "../../src/config/cluster.js";
 import { LIMITS } from "../../src/config/limits.js";
 import { happens, type Random, shuffled } from "../../src/util/seeded-random.js";
+import { SEED } from "../seed.js";
 import type { Settings } from "./cluster.js";
 import { setAt } from "./requests.js";
-import { DURATIONS, NUMBERS, SEED, TEXTS } from "./values.js";
+import { DURATIONS, NUMBERS, TEXTS } from "./values.js";
 
 /** The steps to a setting, and its value. */
 type Line = readonly [steps: readonly string[], value: unknown];

@@ -5,9 +5,9 @@ import type { Op } from "../../src/crdt/operation.js";
 import { SimCluster } from "../../src/sim/sim-cluster.js";
 import { utf8 } from "../../src/util/bytes.js";
 import { SeededRandom } from "../../src/util/seeded-random.js";
+import { SEED } from "../seed.js";
 import { clusterFile } from "./cluster.js";
 import { configOf, type Extreme, extremes, grouped, naming, sampled, withSettings } from "./settings.js";
-import { SEED } from "./values.js";
 
 const PUT: Op = { kind: "put", contentType: "a", value: utf8("v"), expiresAtMs: undefined };
 const OPS: Readonly<Record<string, Op>> = {

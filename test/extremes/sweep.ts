@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import type { TestContext } from "node:test";
 import { freePorts } from "../../src/testing/processes.js";
 import { happens, pick, SeededRandom, shuffled } from "../../src/util/seeded-random.js";
+import { SEED } from "../seed.js";
 import { clusterFile, Nodes } from "./cluster.js";
 import { bucketsOf, type Input, inputsOf, isHuge, type Operation, operations, requestOf } from "./requests.js";
 import { NO_ANSWER, Sender } from "./sender.js";
-import { SEED } from "./values.js";
 
 /** Frames are cheaper. The rest goes over HTTP. */
 const FRAMES_SHARE = 0.95;

@@ -2,8 +2,6 @@
  * Values that are well-formed, but extreme. Garbage is refused by the first check; these get past it, and reach timers,
  * encoders and arithmetic.
  */
-/** MURMUR_FUZZ_SEED repeats a run. */
-export const SEED = Number(process.env.MURMUR_FUZZ_SEED ?? Date.now() % 2 ** 32);
 
 /** The ends of what bytes, timers, dates, stamps and doubles hold. */
 const ENDS = [2 ** 8, 2 ** 16, 2 ** 31, 2 ** 32, 2 ** 52, 8.64e15, 2 ** 53];

@@ -1,18 +1,16 @@
 /**
  * Thousands of requests of garbage: each is answered by a documented refusal, or its connection is closed. There is
  * never an internal error, and the server survives.
- *
- * MURMUR_FUZZ_SEED repeats a run byte for byte. A failure prints the seed.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SeededRandom } from "../../src/util/seeded-random.js";
+import { SEED } from "../seed.js";
 import { HttpGarbage, verdictOn } from "../torture/garbage-http.js";
 import { startEdge } from "./harness.js";
 
 const REQUESTS = process.env.MURMUR_REQUIRE_ALL === "1" ? 4000 : 1000;
 const AT_ONCE = 32;
-const SEED = Number(process.env.MURMUR_FUZZ_SEED ?? Date.now() % 2 ** 32);
 
 test(`${REQUESTS} pieces of garbage are refused, and the server survives`, async () => {
   const edge = await startEdge({ limits: { drainMsMax: 10 } });

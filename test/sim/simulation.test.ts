@@ -11,10 +11,11 @@ import { LAYOUT_SEEDS_FROM } from "../../src/sim/script/draw-layouts.js";
 import type { Script, Step } from "../../src/sim/script/script.js";
 import { shrink } from "../../src/sim/shrink.js";
 import { replayTwice, simulate } from "../../src/sim/simulation.js";
+import { SEED } from "../seed.js";
 
-test("a new seed passes, with the same trace in two runs, and another seed has another trace", () => {
+test("a seed passes, with the same trace in two runs, and another seed has another trace", () => {
   // The smallest of some, because a large cluster or a night takes many seconds.
-  const first = Date.now() % (LAYOUT_SEEDS_FROM - 20);
+  const first = SEED % (LAYOUT_SEEDS_FROM - 20);
   const scripts = Array.from({ length: 20 }, (_, index) => drawScript(first + index));
   const costOf = ({ steps, shape }: Script) => shape.nodes * (steps.length + (steps.at(-1)?.atMs ?? 0) / 100);
   const [one, other] = scripts.sort((a, b) => costOf(a) - costOf(b)) as [Script, Script];
