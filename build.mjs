@@ -3,7 +3,7 @@
  * this package from git or from a folder. `npm start` and `npm test` run it too; then only what has changed is compiled.
  */
 import { spawnSync } from 'node:child_process'
-import { chmodSync, existsSync, writeFileSync } from 'node:fs'
+import { chmodSync, cpSync, existsSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -23,8 +23,10 @@ function build() {
   if (!existsSync(command)) console.error('murmurdb: compiling the sources; the first time this takes up to a minute')
   const compile = (project) =>
     spawnSync(process.execPath, [join(typescript, 'bin/tsc'), '-p', join(root, project)], { stdio: 'inherit' }).status ?? 1
-  const status = compile('tsconfig.json')
+  // The pages come second: they take the types of the API from what is compiled.
+  const status = compile('tsconfig.json') || compile('tsconfig.web.json')
   if (status !== 0) return status
+  cpSync(join(root, 'src/web'), join(root, 'dist/src/web'), { recursive: true, filter: (file) => !file.endsWith('.ts') })
   chmodSync(command, 0o755)
   // Only other projects need the client in CommonJS.
   if (event !== 'prepare' && event !== 'build:cjs') return 0

@@ -1,0 +1,19 @@
+/**
+ * Preact with htm's templates. A browser gets the package's own file in place of this one (http/web-files.ts): it could
+ * find a package by its name only with an import map, which is an inline script.
+ */
+import {
+  h,
+  html,
+  render,
+  useCallback,
+  useEffect,
+  useErrorBoundary,
+  useLayoutEffect,
+  useMemo,
+  useRef,
+  useState,
+} from "htm/preact/standalone";
+
+export type { ComponentChildren, VNode } from "preact";
+export { h, html, render, useCallback, useEffect, useErrorBoundary, useLayoutEffect, useMemo, useRef, useState };

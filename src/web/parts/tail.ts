@@ -1,0 +1,83 @@
+/**
+ * The tail of times: the share of requests that took longer than a time. Further left is better.
+ *
+ * Both axes are logarithmic. On a linear axis all beyond the 99th percentile would be the last hundredth of the height,
+ * and that is the interesting part. It needs no browser, so `murmur bench` draws with it too.
+ */
+import { html, type VNode } from "../lib/preact.js";
+import { number } from "./words.js";
+
+/** This share took longer than this time. */
+export type CurvePoint = readonly [ms: number, shareAbove: number];
+
+export interface Curve {
+  readonly name: string;
+  /** The subject is compared with the reference: the area between is yellow. The floor is what the machine allows. */
+  readonly kind: "subject" | "reference" | "floor";
+  readonly points: readonly CurvePoint[];
+}
+
+interface TailProps {
+  readonly curves: readonly Curve[];
+  /** The size in which it is shown (`useWidth`), so that its letters have their usual size. */
+  readonly widthPx: number;
+  readonly heightPx: number;
+}
+
+const [LEFT_PX, RIGHT_PX, TOP_PX, BOTTOM_PX] = [84, 28, 10, 28];
+
+/** The curve of single times, in any order. */
+export function pointsOf(timesMs: readonly number[]): CurvePoint[] {
+  return timesMs.toSorted((one, other) => one - other).map((time, index) => [time, 1 - index / timesMs.length]);
+}
+
+export function Tail({ curves, widthPx, heightPx }: TailProps): VNode {
+  // A logarithmic axis cannot show 0, which is the share at the longest time.
+  const shown = (curve?: Curve) => curve?.points.filter(([time, share]) => time > 0 && share > 0) ?? [];
+  const points = curves.flatMap((curve) => shown(curve));
+  const times = powersAround([1, 10, ...points.map(([time]) => time)]);
+  const shares = powersAround([1, 0.01, ...points.map(([, share]) => share)]);
+  const [right, bottom] = [widthPx - RIGHT_PX, heightPx - BOTTOM_PX];
+  const x = (time: number) => (LEFT_PX + placeOf(time, times) * (right - LEFT_PX)).toFixed(1);
+  const y = (share: number) => (bottom - placeOf(share, shares) * (bottom - TOP_PX)).toFixed(1);
+  const line = (of: readonly CurvePoint[]) => `M${of.map(([time, share]) => `${x(time)} ${y(share)}`).join("L")}`;
+  const [subject = [], reference = []] = ["subject", "reference"].map((kind) =>
+    shown(curves.find((curve) => curve.kind === kind)),
+  );
+  const area = subject.length > 0 && reference.length > 0 && `${line([...reference, ...subject.toReversed()])}Z`;
+  const label = "The share of requests that took longer than a time";
+  return html`<figure class="tail">
+    <svg viewBox="0 0 ${widthPx} ${heightPx}" role="img" aria-label=${label}>
+      ${shares.map(
+        (share) => html`<path class="grid" d="M${LEFT_PX} ${y(share)}H${right}" />
+          <text x="0" y=${y(share)} dy="4">${share === 1 ? "all" : `1 in ${number(1 / share)}`}</text>`,
+      )}
+      ${times.map(
+        (time) => html`<path class="grid" d="M${x(time)} ${TOP_PX}V${bottom}" />
+          <text x=${x(time)} y=${bottom + 20} text-anchor="middle">${time < 1 ? time : number(time)} ms</text>`,
+      )}
+      ${area && html`<path class="gain" d=${area} />`}
+      ${curves.map((curve) => shown(curve).length > 0 && html`<path class="curve ${curve.kind}" d=${line(shown(curve))} />`)}
+    </svg>
+    <figcaption class="legend">
+      ${curves.map(
+        ({ name, kind }) => html`<span>
+          <svg viewBox="0 0 22 14" aria-hidden="true"><path class="curve ${kind}" d="M0 7h22" /></svg>${name}
+        </span>`,
+      )}
+    </figcaption>
+  </figure>`;
+}
+
+/** The powers of ten from below all values to above them. */
+function powersAround(values: readonly number[]): number[] {
+  const logarithms = values.map((value) => Number(Math.log10(value).toFixed(6)));
+  const first = Math.floor(logarithms.reduce((least, each) => Math.min(least, each)));
+  const last = Math.ceil(logarithms.reduce((most, each) => Math.max(most, each)));
+  return Array.from({ length: last - first + 1 }, (_, index) => Number(`1e${first + index}`));
+}
+
+/** From 0 at the first power to 1 at the last. */
+function placeOf(value: number, powers: readonly number[]): number {
+  return Math.log10(value / (powers[0] as number)) / (powers.length - 1);
+}
