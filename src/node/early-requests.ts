@@ -39,7 +39,9 @@ export class EarlyRequests {
 
 function deadlineOf(request: Timed): number {
   if ("deadlineMs" in request) return request.deadlineMs;
-  return Math.min(...[...request.reads, ...request.writes].map(deadlineOf));
+  const items = [...request.reads, ...request.writes];
+  // An empty batch has no deadline, and nothing to wait for.
+  return items.length === 0 ? 0 : Math.min(...items.map(deadlineOf));
 }
 
 function shortened<Request extends Timed>(request: Request, byMs: number): Request {

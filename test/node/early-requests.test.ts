@@ -22,3 +22,13 @@ test("a request that waited begins with the rest of its time, and with a millise
   clock.runUntil(5001);
   assert.deepEqual(begun, [900, 500, 1]);
 });
+
+test("a batch without items, such as the delete of an empty range, does not wait for the node", () => {
+  const clock = new SimClock();
+  let isBegun = false;
+  new EarlyRequests(clock.nodeClock()).add({ reads: [], writes: [] }, () => {
+    isBegun = true;
+  });
+  clock.runUntil(1);
+  assert.ok(isBegun);
+});
