@@ -1,8 +1,10 @@
 /** The data of agreed buckets with real processes: import and export, backup and restore, old and lost disks. */
 import assert from "node:assert/strict";
-import { cpSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
+import Database from "better-sqlite3";
+import { SPACE } from "../src/replica/rows.js";
 import { type Answer, eachOf, ProcessCluster, until } from "./process-cluster.js";
 
 const KEYS = 24;
@@ -65,16 +67,25 @@ test("records are imported into agreed buckets, and an export gives them back", 
   assert.deepEqual([refused.code, /has a value already\ncontext: /.test(refused.err)], [7, true]);
 });
 
-test("after a restore of all nodes, the versions that came after the backup are unknown, and tokens rise on", async () => {
+test("a restore of all nodes has what was acknowledged, knows no later version, and tokens rise on", async () => {
   const backups = join(cluster.folder, "backups");
   const kept = await cluster.get("n1", "jobs", "key-0");
   await done(["backup", backups]);
+  assert.equal((await change("n1", "only-accepted", "last", {})).status, 204);
+  await done(["backup", backups]);
+  assert.ok(unlearn(backups, "only-accepted") >= 2, "a majority has accepted it");
   const later = await change("n1", "key-0", "two", { "if-match": kept.headers.etag });
   assert.equal(later.status, 204);
   await cluster.killAll();
   await done(["restore", backups, "--replace"]);
   await cluster.startAll();
   assert.deepEqual(await valuesOf("n3"), all("one"));
+  // Nobody reads the key, so the nodes have to settle it by themselves.
+  await until(
+    () => cluster.call("GET", "n1", "/v1/buckets/jobs/keys?r=ALL"),
+    ({ body }) => body.includes("only-accepted"),
+  );
+  assert.equal(String((await cluster.get("n2", "jobs", "only-accepted")).body), "last");
   assert.equal((await change("n2", "key-0", "x", { "if-match": later.headers.etag })).status, 412);
   const { status, headers } = await change("n2", "key-0", "two", { "if-match": kept.headers.etag });
   assert.equal(status, 204);
@@ -133,6 +144,21 @@ test("when all owners of a key have lost their disks, only the operator can say 
   assert.equal((await cluster.get("n1", "jobs", second)).status, 404);
   assert.equal((await change("n1", second, "new", { "if-none-match": "*" })).status, 204);
 });
+
+/** Makes the backups as if no owner had heard yet that the key's state is decided. Counts the records of agreement. */
+function unlearn(backups: string, key: string): number {
+  const files = readdirSync(backups, { recursive: true, encoding: "utf8" }).filter((name) => /n\d\.db$/.test(name));
+  return files.reduce((sum, name) => {
+    const file = new Database(join(backups, name));
+    const where = "substr(key, 1, 1) = ? AND instr(key, ?)";
+    file.prepare(`DELETE FROM rows WHERE ${where}`).run(Buffer.of(SPACE.rows), Buffer.from(key));
+    const records = file
+      .prepare(`SELECT key FROM rows WHERE ${where}`)
+      .all(Buffer.of(SPACE.agreements), Buffer.from(key));
+    file.close();
+    return sum + records.length;
+  }, 0);
+}
 
 function codeOf(body: Buffer): unknown {
   return (JSON.parse(String(body)) as { code?: unknown }).code;

@@ -11,6 +11,9 @@
  * All files are in the order of the keys, so they are read side by side, a slice of each in memory. Only keys and
  * digests are compared. Hash trees are left out, because a node builds them anew. So are the records of the store's
  * identity: a restored store must begin a new incarnation, and may belong to another cluster.
+ *
+ * Records of agreement are in a backup, because an acknowledged change of an agreed bucket may be in no row yet. They
+ * are restored as records: only a majority of the owners can tell whether their state was decided (replica/acceptor.ts).
  */
 import { type Row, type Storage, StorageDamage } from "../../ports.js";
 import { bucketOfRow, isSoundRecord, keyOfRow, ownKey, SPACE } from "../../replica/rows.js";
@@ -28,7 +31,7 @@ export interface DamagedRow {
 }
 
 export interface Copied {
-  /** Rows of the store, or of the restored one. Hints are copied too, but not counted. */
+  /** Rows of the store, or of the restored one. Hints and records of agreement are copied too, but not counted. */
   readonly rows: number;
   /** Those of them that were written. */
   readonly written: number;
@@ -52,11 +55,11 @@ const DAMAGED_LISTED_MAX = 100;
 /** Small: there may be dozens of files, and each is read once from its start to its end. */
 const CACHE_KIB = 1024;
 
-const SPACES = [SPACE.self, SPACE.rows, SPACE.hints].map((space) => ({
+const SPACES = [SPACE.self, SPACE.rows, SPACE.hints, SPACE.agreements].map((space) => ({
   from: Uint8Array.of(space),
   to: Uint8Array.of(space + 1),
 }));
-const END = Uint8Array.of(SPACE.hints + 1);
+const END = Uint8Array.of(SPACE.agreements + 1);
 /** The records of the store's identity: the name of its cluster, and its clock with the actor of the incarnation. */
 const OF_THIS_STORE = [ownKey("cluster"), ownKey("mint")];
 /** The digest of a row. The node's own records are few, and some have no digest, so their whole values are compared. */
@@ -244,7 +247,7 @@ class Copy {
       if (isOfBucket(key)) this.written++;
       return;
     }
-    // A damaged hint is dropped, as a node does.
+    // A damaged hint is dropped, as a node does. So is a record of agreement: the other owners have theirs.
     if (!isOfBucket(key)) return;
     this.damaged++;
     if (this.firstDamaged.length === DAMAGED_LISTED_MAX) return;
@@ -262,7 +265,7 @@ class Copy {
   }
 }
 
-/** Whether a key is that of a row, and not of a hint or a record of the node. */
+/** Whether a key is that of a row, and not of a hint or a record. */
 function isOfBucket(key: Uint8Array): boolean {
   return key[0] === SPACE.rows;
 }
