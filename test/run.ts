@@ -31,34 +31,10 @@ const MS_PER_MINUTE = 60_000;
 /** The folders that take longest start first, so that no core is idle at the end. */
 const SLOW_FOLDERS = ["coordinator", "cli", "crdt", "http", "repair", "replica", "ports"];
 /**
- * Long tests whose names begin so mostly wait, and pass on a busy machine, so two run at a time. All others run alone:
- * they use all cores, or count the requests that fail under load.
+ * Long tests whose names begin so run alone: they use all cores, or count the requests that fail under load. All others
+ * mostly wait, and pass on a busy machine, so two run at a time.
  */
-const PATIENT = [
-  "agreed-data",
-  "backup",
-  "bench/",
-  "cli/",
-  "client/docs",
-  "client/ends",
-  "crdt/",
-  "disk",
-  "extremes/requests",
-  "failed-sync",
-  "members",
-  "mutants/agreement",
-  "node/",
-  "testing/members",
-  "ports/",
-  "rolling-settings",
-  "rpc/",
-  "samples",
-  "store-rebuild",
-  "testing/lifecycle",
-  "testing/tokens",
-  "tombstone-collection",
-  "types",
-];
+const ALONE = ["client/faults", "client/rolling", "fuzz", "hosts/", "mutants/mutants", "sim/", "torture", "upgrade/"];
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
 const isLong = process.argv.includes("--long");
@@ -112,8 +88,8 @@ async function runLong(): Promise<number> {
       process.stderr.write(`${code === 0 ? "ok" : "FAILED"} ${name} (${seconds} s)\n`);
     }
   };
-  const patient = sources.filter((name) => PATIENT.some((start) => name.startsWith(start)));
-  const alone = sources.filter((name) => !patient.includes(name));
+  const alone = sources.filter((name) => ALONE.some((start) => name.startsWith(start)));
+  const patient = sources.filter((name) => !alone.includes(name));
   if (patient.length === 1) await runInTurn(patient, run);
   else await Promise.all([runInTurn(patient, runAndShow), runInTurn(patient, runAndShow)]);
   await runInTurn(alone, run);

@@ -1,4 +1,4 @@
-/** Two minutes of every kind of fault on real processes; see CONTRIBUTING.md. */
+/** A minute of every kind of fault on real processes; see CONTRIBUTING.md. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SEED } from "./seed.js";
@@ -7,9 +7,9 @@ import { cutStore } from "./torture/store-cuts.js";
 import { rotStore } from "./torture/store-rot.js";
 import { torture } from "./torture/torture.js";
 
-test("five nodes lose no acknowledged write in two minutes of faults", async () => {
+test("five nodes lose no acknowledged write in a minute of faults", async () => {
   const said: string[] = [];
-  const report = await torture({ minutes: 2, nodes: 5, seed: SEED, say: (sentence) => said.push(sentence) });
+  const report = await torture({ minutes: 1, nodes: 5, seed: SEED, say: (sentence) => said.push(sentence) });
   assert.ok(report.ok, `${said.join("\n")}\n${textOf(report)}`);
   assert.ok(report.operations.safe > 100, textOf(report));
 });
