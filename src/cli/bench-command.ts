@@ -10,6 +10,10 @@ const FAULT =
   "start a cluster of its own, with the settings of the cluster file, and disturb one replica. " +
   "stall: it stands still for 150 ms in each second; late: 1.5 % of its messages leave 100 ms late";
 
+const MIX =
+  "a workload of YCSB. A: half reads, half writes; B: 95 % reads; C or reads: only reads; D: 95 % reads of the " +
+  "latest keys, 5 % inserts; E: 95 % short scans, 5 % inserts; F: half reads, half read-modify-writes";
+
 const NOTES = `
 Requests go through MurmurClient, or with --node as plain HTTP to that node alone. At most 4,096 are under way; one more
 waits, and its wait counts. The exit code is 1 if more than 1 % of the requests failed, or the run was stopped.`;
@@ -30,7 +34,7 @@ export function addBenchCommand(program: Command, onExit: OnExit): void {
     .option("--rate <count>", "requests a second, sent without waiting for earlier answers", "1000")
     .option("--seconds <count>", "how long to measure (with --compare, each policy)", "20")
     .option("--warm-up <seconds>", "how long to send requests that do not count (default: as --seconds, 10 at most)")
-    .option("--mix <name>", "A: half reads, half writes; B: 95 % reads; C or reads: only reads", "reads")
+    .option("--mix <name>", MIX, "reads")
     .option("--keys <count>", "how many different keys: murmur-bench-0, murmur-bench-1, …", "10000")
     .addOption(
       new Option("--distribution <name>", "zipfian: a few keys get most requests; uniform: all keys get equally many")

@@ -2,6 +2,7 @@
  * Sends the load through `MurmurClient`, as a program does: the client chooses the node, hedges and retries.
  */
 import { type Bucket, type GetOptions, MurmurClient, MurmurError, type PutOptions } from "../client/client.js";
+import { scanStart } from "./mix.js";
 import { keyName, type LoadPlan } from "./plan.js";
 import { type Ended, type LoadRequest, NO_VALUE, type Sender } from "./sender.js";
 
@@ -22,15 +23,24 @@ export class ClientSender implements Sender {
     return this.client.stats().hedgesSent;
   }
 
-  ask({ rank, value }: LoadRequest, _restMs: number, ended: Ended): void {
+  ask({ rank, value, scanKeys }: LoadRequest, _restMs: number, ended: Ended): void {
     const key = keyName(rank);
     const onError = (error: unknown) => ended(error instanceof MurmurError ? error.code : String(error));
-    if (value === undefined) {
+    if (scanKeys !== undefined) this.scan(rank, scanKeys).then(() => ended(undefined), onError);
+    else if (value === undefined) {
       this.bucket.get(key, this.reading).then((got) => ended(got.found ? undefined : NO_VALUE, got.replicas), onError);
     } else this.bucket.put(key, value, this.writing).then(() => ended(undefined), onError);
   }
 
   close(): void {
     void this.client.close();
+  }
+
+  /** A listing has no values, so a batch reads them. */
+  private async scan(rank: number, limit: number): Promise<void> {
+    const { name: bucket } = this.bucket;
+    const { consistency, hedge } = this.reading;
+    const { keys } = await this.bucket.keys({ after: scanStart(bucket, rank), limit, consistency });
+    await this.client.batch({ reads: keys.map((key) => ({ bucket, key })), consistency, hedge, partial: false });
   }
 }

@@ -7,21 +7,13 @@
  * up. For the same reason a run has one schedule: warm-up and sides follow each other without a wait for answers.
  */
 import { monitorEventLoopDelay } from "node:perf_hooks";
-import { below, fraction, SeededRandom } from "../util/seeded-random.js";
+import { SeededRandom } from "../util/seeded-random.js";
 import { ClientSender } from "./client.js";
 import { FloorSender } from "./floor.js";
 import { LoadHttpClient } from "./http.js";
 import { Metronome, SCHEDULE_STREAM, sharedNowMs } from "./metronome.js";
-import {
-  type DrawKey,
-  drawKey,
-  type LoadPlan,
-  type Schedule,
-  type Side,
-  scheduleOf,
-  TURN_MS,
-  type Turn,
-} from "./plan.js";
+import { Requests } from "./mix.js";
+import { type LoadPlan, type Schedule, type Side, scheduleOf, TURN_MS, type Turn } from "./plan.js";
 import type { LoadProgress, LoadReport } from "./report.js";
 import { type Ended, type LoadRequest, NEVER_SENT, NO_ROOM, NO_VALUE, type Sender } from "./sender.js";
 import { Tally } from "./tally.js";
@@ -46,16 +38,13 @@ export class Generator {
   /** Warm-up is recorded too, and thrown away. Else the code that records would be compiled while it is measured. */
   private readonly warmUp = new Tally(1);
   private readonly schedule: Schedule;
-  private readonly choices: SeededRandom;
-  private readonly keyOf: DrawKey;
-  private readonly value: Buffer;
+  private readonly requests: Requests;
   private readonly lag = monitorEventLoopDelay({ resolution: LAG_RESOLUTION_MS });
   private startMs = sharedNowMs();
   private dueMs: number | undefined;
   private turnIndex = 0;
   private cpuBefore = process.cpuUsage();
   private underWay = 0;
-  private written = 0;
   private answered = 0;
   private failed = 0;
   private isOver = false;
@@ -69,10 +58,7 @@ export class Generator {
       return { sender, tally: new Tally(rounds), hedgesBefore: undefined, lastTurnMs: 0, lastAnswerMs: 0 };
     });
     this.schedule = scheduleOf(plan, random.fork(SCHEDULE_STREAM));
-    this.choices = random.fork("choices");
-    this.keyOf = drawKey(plan.distribution, plan.keys);
-    // Letters, so that a value is readable when a person looks at it.
-    this.value = Buffer.from(Array.from({ length: plan.valueBytes }, () => 97 + below(this.choices, 26)));
+    this.requests = new Requests(plan, random.fork("choices"));
   }
 
   /** Resolves with a report for each side, when all requests that became due have ended. */
@@ -136,9 +122,10 @@ export class Generator {
     const side = this.sides[index] as RunningSide;
     const tally = round === undefined ? this.warmUp : side.tally;
     if (round !== undefined) side.hedgesBefore ??= side.sender.hedges;
-    const request = this.nextRequest();
+    const request = this.requests.next(this.plan.sides?.[index]?.kind === "floor");
     const record: Ended = (trouble, replicas) => {
       side.lastAnswerMs = this.elapsedMs;
+      this.requests.onEnded(request);
       tally.record(
         request.value === undefined ? (round ?? 0) : undefined,
         side.lastAnswerMs - dueMs,
@@ -154,19 +141,22 @@ export class Generator {
     tally.waits.record(nowMs - dueMs);
     if (restMs <= 0) return record(NEVER_SENT);
     this.underWay++;
-    side.sender.ask(request, restMs, (trouble, replicas) => {
+    this.ask(side.sender, request, restMs, (trouble, replicas) => {
       this.underWay--;
       record(trouble, replicas);
       this.sendDue();
     });
   }
 
-  private nextRequest(): LoadRequest {
-    const { plan, choices, value } = this;
-    const target = below(choices, plan.urls.length);
-    if (plan.arrivals.kind === "each") return { target, rank: this.written++, value };
-    const isRead = fraction(choices) < plan.readShare || plan.sides?.[this.turn.side]?.kind === "floor";
-    return { target, rank: this.keyOf(choices), value: isRead ? undefined : value };
+  private ask(sender: Sender, request: LoadRequest, restMs: number, ended: Ended): void {
+    const { writes, arrivals } = this.plan;
+    const readsFirst = writes === "read-modify-write" && request.value !== undefined && arrivals.kind !== "each";
+    if (!readsFirst) return sender.ask(request, restMs, ended);
+    const untilMs = this.elapsedMs + restMs;
+    sender.ask({ target: request.target, rank: request.rank, value: undefined }, restMs, (trouble) => {
+      if (trouble === undefined || trouble === NO_VALUE) sender.ask(request, untilMs - this.elapsedMs, ended);
+      else ended(trouble);
+    });
   }
 
   private endTurnsBefore(momentMs: number): void {

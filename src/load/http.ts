@@ -8,6 +8,7 @@
 import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { parseServerTiming } from "../client/values.js";
+import { scanStart } from "./mix.js";
 import { keyName, type LoadPlan } from "./plan.js";
 import { type Ended, type LoadRequest, NO_ANSWER, NO_VALUE, type Sender, type Trouble } from "./sender.js";
 
@@ -15,7 +16,7 @@ export interface Answer {
   readonly status: number;
   /** Whether the node closes the connection after this answer. */
   readonly isLast: boolean;
-  /** The beginning of the body, if the answer is an error. */
+  /** The beginning of the body, if the answer is an error; all of it, if that was asked for. */
   readonly text: string;
   /** Its `Server-Timing`, if that tells of a hedge. */
   readonly timing?: string;
@@ -31,6 +32,8 @@ type Rest = number | "chunks" | "all";
 
 /** Reads the answers of HTTP/1.1 from a connection. The next request is sent only after the last answer. */
 export class AnswerReader {
+  /** Whether the body of a success is wanted too. */
+  keepsBody = false;
   private head = "";
   private status = 0;
   private isLast = false;
@@ -94,7 +97,7 @@ export class AnswerReader {
   }
 
   private keep(part: string): void {
-    if (this.status >= 300 && this.text.length < TEXT_CHARACTERS_MAX) this.text += part;
+    if (this.keepsBody || (this.status >= 300 && this.text.length < TEXT_CHARACTERS_MAX)) this.text += part;
   }
 
   private whole(): Answer {
@@ -103,6 +106,14 @@ export class AnswerReader {
     const answer = { status, isLast: isLast || rest === "all", text };
     return timing === undefined ? answer : { ...answer, timing };
   }
+}
+
+/** One request of HTTP. */
+interface Question {
+  readonly head: string;
+  readonly body?: Buffer;
+  /** Takes the body of a success, and returns the request that follows. */
+  readonly next?: (text: string) => Question | undefined;
 }
 
 interface Waiting {
@@ -139,7 +150,8 @@ class Connection {
     return this.socket.writable;
   }
 
-  ask(head: string, body: Buffer | undefined, waiting: Waiting): void {
+  ask({ head, body, next }: Question, waiting: Waiting): void {
+    this.reader.keepsBody = next !== undefined;
     this.waiting = waiting;
     this.socket.write(body === undefined ? head : head + body.toString("latin1"), "latin1");
   }
@@ -197,13 +209,18 @@ const OPENING_MAX = 32;
 export class LoadHttpClient implements Sender {
   readonly hedges = 0;
   private readonly targets: readonly Target[];
+  private readonly bucket: string;
   private readonly path: string;
+  /** The options of reads, as a batch takes them. */
+  private readonly reading: object;
   private readonly readQuery: string;
   private readonly writeQuery: string;
 
   constructor({ urls, ca, token, bucket, readLevel, writeLevel, deadlineMs }: LoadPlan, hedge: string | undefined) {
     const timeout = deadlineMs === undefined ? undefined : `${deadlineMs}ms`;
-    this.path = `/v1/buckets/${bucket}/keys/`;
+    this.bucket = bucket;
+    this.path = `/v1/buckets/${bucket}/keys`;
+    this.reading = { r: readLevel, hedge, timeoutMs: deadlineMs };
     this.readQuery = queryOf({ r: readLevel, hedge, timeout });
     this.writeQuery = queryOf({ w: writeLevel, timeout });
     const authorization = token === undefined ? "" : `Authorization: Bearer ${token}\r\n`;
@@ -227,8 +244,8 @@ export class LoadHttpClient implements Sender {
     return idle.length > 0 || opening < OPENING_MAX;
   }
 
-  ask(question: LoadRequest, restMs: number, ended: Ended): void {
-    const target = this.targets[question.target] as Target;
+  ask(request: LoadRequest, restMs: number, ended: Ended): void {
+    const target = this.targets[request.target] as Target;
     let connection: Connection | undefined;
     const timer = setTimeout(() => {
       connection?.close();
@@ -238,30 +255,56 @@ export class LoadHttpClient implements Sender {
       clearTimeout(timer);
       ended(trouble, replicas);
     };
-    const send = () => {
+    const send = (question: Question) => {
       connection = idleConnection(target) ?? open(target);
       const used = connection;
-      used.ask(this.headOf(question, target), question.value, {
+      used.ask(question, {
         answered: (answer) => {
           if (!answer.isLast) target.idle.push(used);
+          if (answer.status === 200 && question.next !== undefined) {
+            const next = question.next(answer.text);
+            return next === undefined ? end("bad-answer") : send(next);
+          }
           end(troubleOf(answer), answer.timing === undefined ? undefined : parseServerTiming(answer.timing));
         },
         // The node may close a connection while it is idle. That is no error: the request is sent again on another one.
-        lost: (code, hadAnswered) => (hadAnswered && CLOSED.has(code) ? send() : end(code)),
+        lost: (code, hadAnswered) => (hadAnswered && CLOSED.has(code) ? send(question) : end(code)),
       });
     };
-    send();
+    send(this.questionOf(request, target));
   }
 
   close(): void {
     for (const { idle } of this.targets) for (const connection of idle) connection.close();
   }
 
-  private headOf({ rank, value }: LoadRequest, { headers }: Target): string {
-    const path = `${this.path}${keyName(rank)}`;
-    if (value === undefined) return `GET ${path}${this.readQuery} HTTP/1.1\r\n${headers}\r\n`;
-    return `PUT ${path}${this.writeQuery} HTTP/1.1\r\n${headers}Content-Length: ${value.length}\r\n\r\n`;
+  private questionOf({ rank, value, scanKeys }: LoadRequest, { headers }: Target): Question {
+    if (scanKeys !== undefined) return this.scanOf(rank, scanKeys, headers);
+    const path = `${this.path}/${keyName(rank)}`;
+    if (value === undefined) return { head: `GET ${path}${this.readQuery} HTTP/1.1\r\n${headers}\r\n` };
+    return withBody(`PUT ${path}${this.writeQuery}`, headers, value);
   }
+
+  /** A listing has no values, so a batch reads them. */
+  private scanOf(rank: number, limit: number, headers: string): Question {
+    const { bucket, path, readQuery, reading } = this;
+    const query = `${readQuery === "" ? "?" : `${readQuery}&`}limit=${limit}&after=${scanStart(bucket, rank)}`;
+    const next = (text: string) => {
+      const { keys } = fieldsIn(Buffer.from(text, "latin1").toString());
+      if (!Array.isArray(keys)) return undefined;
+      const batch = { reads: keys.map((key) => ({ bucket, key })), partial: false, ...reading };
+      return withBody(
+        "POST /v1/batch",
+        `${headers}Content-Type: application/json\r\n`,
+        Buffer.from(JSON.stringify(batch)),
+      );
+    };
+    return { head: `GET ${path}${query} HTTP/1.1\r\n${headers}\r\n`, next };
+  }
+}
+
+function withBody(methodAndPath: string, headers: string, body: Buffer): Question {
+  return { head: `${methodAndPath} HTTP/1.1\r\n${headers}Content-Length: ${body.length}\r\n\r\n`, body };
 }
 
 /** The most recently used connection. So those that are not needed stay idle until the node closes them. */
@@ -284,14 +327,16 @@ function queryOf(parameters: Readonly<Record<string, string | undefined>>): stri
 
 function troubleOf({ status, text }: Answer): Trouble {
   if (status === 404) return NO_VALUE;
-  return status >= 200 && status < 300 ? undefined : (codeOf(text) ?? `status ${status}`);
+  if (status >= 200 && status < 300) return undefined;
+  const { code } = fieldsIn(text);
+  return typeof code === "string" ? code : `status ${status}`;
 }
 
-function codeOf(text: string): string | undefined {
+/** None if the text is not JSON. */
+function fieldsIn(text: string): Readonly<Record<string, unknown>> {
   try {
-    const { code } = JSON.parse(text) as { code?: unknown };
-    return typeof code === "string" ? code : undefined;
+    return JSON.parse(text) ?? {};
   } catch {
-    return undefined;
+    return {};
   }
 }

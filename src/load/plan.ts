@@ -36,7 +36,17 @@ export interface Turn {
   readonly round: number | undefined;
 }
 
-export interface LoadPlan {
+/** The kinds of requests; see mix.ts. */
+export interface Mix {
+  /** From 0 (writes only) to 1 (reads only). */
+  readonly readShare: number;
+  /** `latest`: the newest keys are the most popular. `scan`: some keys from one on, with their values. Default: one key. */
+  readonly reads?: "latest" | "scan" | undefined;
+  /** `insert`: of a new key. `read-modify-write`: a read and then a write, timed as one. Default: of a key that is there. */
+  readonly writes?: "insert" | "read-modify-write" | undefined;
+}
+
+export interface LoadPlan extends Mix {
   /** Base URLs of the nodes. */
   readonly urls: readonly string[];
   /**
@@ -49,12 +59,10 @@ export interface LoadPlan {
   /** For `https://`: the authorities that sign the certificates of the nodes (PEM). */
   readonly ca?: string | undefined;
   readonly bucket: string;
-  /** The number of different keys. */
+  /** The number of different keys. Inserts add keys with the ranks from this one on. */
   readonly keys: number;
   readonly distribution: Distribution;
   readonly valueBytes: number;
-  /** From 0 (writes only) to 1 (reads only). */
-  readonly readShare: number;
   /** Undefined: the level of the bucket. */
   readonly readLevel?: string | undefined;
   readonly writeLevel?: string | undefined;
@@ -78,9 +86,6 @@ export interface LoadPlan {
   readonly failsBeyondMax?: boolean;
   readonly seed: number | string;
 }
-
-/** The share of reads in each workload of YCSB (Cooper and others 2010) that only reads and updates. */
-export const MIXES: Readonly<Record<string, number>> = { A: 0.5, B: 0.95, C: 1, reads: 1 };
 
 /** The exponent of Zipf's law in the workloads of YCSB. */
 export const ZIPF_EXPONENT = 0.99;

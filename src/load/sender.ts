@@ -11,6 +11,8 @@ export interface LoadRequest {
   readonly rank: number;
   /** What it writes; undefined: it is a read. */
   readonly value: Buffer | undefined;
+  /** Only for a scan: how many keys it lists and then reads, from its key on. */
+  readonly scanKeys?: number;
 }
 
 /** Undefined after a success, else the code of a node's problem or a network error, or one of the codes below. */

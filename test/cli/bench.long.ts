@@ -8,6 +8,7 @@ import type { ServerResponse } from "node:http";
 import { join } from "node:path";
 import { after, before, type TestContext, test } from "node:test";
 import { disturb } from "../../src/cli/bench/own-cluster.js";
+import { scanStart } from "../../src/load/mix.js";
 import { startCluster, type TestCluster } from "../../src/testing/start-cluster.js";
 import { until } from "../process-cluster.js";
 import { type Asked, FakeNode, murmur, problem, reply, start, temporaryFolder } from "./harness.js";
@@ -83,6 +84,22 @@ test("the levels are the bucket's, and the text names them, the rate, and what p
   assert.ok(
     (await metric('murmur_reads_total{level="ONE"')) > 10 && (await metric('murmur_writes_total{level="ALL"')) > 20,
   );
+});
+
+test("YCSB's scans list and read keys from one on, through the client and over plain HTTP", async () => {
+  for (const way of [
+    ["--config", cluster.file],
+    ["--node", cluster.urls[0] as string],
+  ]) {
+    const readsBefore = await metric("murmur_reads_total");
+    const { code, stdout, stderr } = await murmur(["bench", "--mix", "E", "--json", ...COLD, "--rate", "20", ...way]);
+    assert.equal(code, 0, stderr);
+    const { mix, sides } = JSON.parse(stdout);
+    assert.deepEqual([mix, sides[0].errors], [{ reads: "scan", writes: "insert" }, {}]);
+    assert.ok((await metric("murmur_reads_total")) - readsBefore > 2 * sides[0].readsMs.count);
+  }
+  const page = await fetch(`${cluster.urls[0]}/v1/buckets/murmur-bench/keys?after=${scanStart("murmur-bench", 7)}`);
+  assert.equal(((await page.json()) as { keys: string[] }).keys[0], "murmur-bench-7");
 });
 
 test("a comparison with a bucket that never hedges says so", async () => {
@@ -169,7 +186,10 @@ test("wrong options are refused before anything is sent", async (context) => {
     assert.equal(code, 2, stderr);
     return stderr;
   };
-  assert.match(await refused("--mix", "constructor"), /--mix: expected one of A, B, C, reads, found constructor/);
+  assert.match(
+    await refused("--mix", "constructor"),
+    /--mix: expected one of A, B, C, D, E, F, reads, found constructor/,
+  );
   assert.match(await refused("--rate", "0"), /--rate: expected a number from 1 to 100000, found "0"/);
   assert.match(await refused("--keys", "1e9"), /--keys: expected a number from 1 to 1000000/);
   assert.match(await refused("--compare", "--hedge", "never"), /both sides would be the same/);

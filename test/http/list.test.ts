@@ -3,10 +3,11 @@ import assert from "node:assert/strict";
 import { after, before, beforeEach, test } from "node:test";
 import fc from "fast-check";
 import type { Failure } from "../../src/coordinator/coordinator.js";
-import { pageToken, readPageToken } from "../../src/http/routes/list.js";
+import { readPageToken } from "../../src/http/routes/list.js";
 import { orderedToken } from "../../src/replica/rows.js";
 import { NO_BYTES, utf8, Writer } from "../../src/util/bytes.js";
 import { hash128, tokenOf } from "../../src/util/hash.js";
+import { pageToken } from "../../src/util/page-token.js";
 import { startEdge, type TestEdge } from "./harness.js";
 
 const LIST = "/v1/buckets/users/keys";

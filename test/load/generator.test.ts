@@ -9,6 +9,7 @@ import { afterEach, test } from "node:test";
 import { parseServerTiming } from "../../src/client/values.js";
 import { Generator } from "../../src/load/generator.js";
 import { SCHEDULE_STREAM } from "../../src/load/metronome.js";
+import { MIXES } from "../../src/load/mix.js";
 import type { LoadPlan } from "../../src/load/plan.js";
 import { poisson } from "../../src/load/plan.js";
 import { LoadProcess } from "../../src/load/process.js";
@@ -220,6 +221,38 @@ test("the same seed gives the same requests, another seed gives others", async (
   assert.notDeepEqual(other, first);
   assert.ok(first.some((line) => /^GET \/v1\/buckets\/bench\/keys\/murmur-bench-\d+\?r=QUORUM$/.test(line)));
   assert.ok(first.some((line) => /^PUT \/v1\/buckets\/bench\/keys\/murmur-bench-\d+\?w=ALL$/.test(line)));
+});
+
+/** The requests of a mix, one after the other, as method and rank. */
+async function requestsOf(mix: string) {
+  const asked: [method: string, rank: number][] = [];
+  const url = await serve((request, response) => {
+    if (asked.push([request.method as string, Number(/bench-(\d+)/.exec(request.url as string)?.[1])]) === 200)
+      generator.stop();
+    response.end();
+  });
+  const closed = { arrivals: { kind: "closed" }, underWayMax: 1, lastingMs: 60_000, distribution: "zipfian" } as const;
+  const generator = new Generator(planFor(url, { ...MIXES[mix], ...closed }));
+  return { asked, ...(await outcomeOf(generator)) };
+}
+
+test("YCSB's D inserts new keys, and reads the latest most often", async () => {
+  let [latest, latestReads] = [99, 0];
+  for (const [method, rank] of (await requestsOf("D")).asked) {
+    if (method === "PUT") assert.equal(rank, ++latest);
+    else if (rank === latest) latestReads++;
+    assert.ok(rank <= latest && rank > latest - 100);
+  }
+  assert.ok(latest > 102 && latestReads > 20, `${latest}, ${latestReads}`);
+});
+
+test("YCSB's F reads a key before it writes it, and times both as one write", async () => {
+  const { asked, reads, writes } = await requestsOf("F");
+  for (const [index, [method, rank]] of asked.entries()) {
+    if (method === "PUT") assert.deepEqual(asked[index - 1], ["GET", rank]);
+  }
+  assert.ok(writes.count > 40);
+  assert.equal(reads.count + 2 * writes.count, asked.length);
 });
 
 test("with `each`, every key is written once, with a value of the right length", async () => {

@@ -2,6 +2,7 @@
  * The parts of a result that the terminal and the page have in common: settings, table, counts and curves.
  */
 import { availableParallelism } from "node:os";
+import { SCAN_KEYS_MAX } from "../../load/mix.js";
 import { type Histogram, PERCENTILES } from "../../load/report.js";
 import { counted, figure, grouped } from "../shared/terminal.js";
 import { FAULT_TEXTS } from "./own-cluster.js";
@@ -12,6 +13,12 @@ import type { Figures, Judged } from "./verdict.js";
 const CURVE_END_READS = 3;
 const FLOOR = "floor";
 export const FLOOR_TEXT = "a byte through two bare Node.js processes on this machine, on the same schedule";
+const KIND_TEXTS = {
+  latest: "reads of the latest keys",
+  scan: `scans of 1 to ${SCAN_KEYS_MAX} keys`,
+  insert: "inserts",
+  "read-modify-write": "read-modify-writes",
+};
 
 /** The levels that were used; undefined: the bucket's, which nobody has told. */
 export function levelsOf({ settings, setup }: Judged): { read: string | undefined; write: string | undefined } {
@@ -31,7 +38,9 @@ export function settingLines(result: Judged): Array<readonly [subject: string, t
   const { settings, setup, isWhole } = result;
   const { rate, seconds, warmUpSeconds, readShare, keys, valueBytes, distribution, bucket, policies, fault } = settings;
   const { read = "the bucket's level", write = "the bucket's level" } = levelsOf(result);
-  const mix = readShare === 1 ? `reads at ${read}` : `${100 * readShare} % reads at ${read}, writes at ${write}`;
+  const reads = `${settings.reads === undefined ? "reads" : KIND_TEXTS[settings.reads]} at ${read}`;
+  const writes = `${settings.writes === undefined ? "writes" : KIND_TEXTS[settings.writes]} at ${write}`;
+  const mix = readShare === 1 ? reads : `${100 * readShare} % ${reads}, ${writes}`;
   const hedging = policies.map((policy) => policy ?? `default (${setup.hedge ?? "the bucket's"})`).join(" and ");
   const time = `${seconds} s${policies.length > 1 ? " each, in turns" : ""}, after ${warmUpSeconds} s of warm-up`;
   const via = setup.via === "client" ? "through MurmurClient" : "plain HTTP";

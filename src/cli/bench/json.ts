@@ -17,6 +17,7 @@ export function resultJson(result: Judged): object {
   return {
     ...{ nodes: setup.urls, bucket, keys, distribution, valueBytes, readShare, consistency: levels.read ?? "default" },
     ...{ rate, seconds, warmUpSeconds, levels, via: setup.via, replication: setup.replication, fault },
+    mix: { reads: settings.reads ?? "read", writes: settings.writes ?? "update" },
     ownCluster: setup.source && { settingsOf: setup.source.name, nodesThere: setup.source.nodes },
     sides,
     floorMs: percentilesOf(floorFigures.reads),

@@ -73,11 +73,11 @@ class Run {
     private readonly load: LoadProcess,
     private readonly watcher: Watcher,
   ) {
-    const { bucket, keys, distribution, valueBytes, readShare, readLevel, writeLevel } = settings;
+    const { bucket, keys, distribution, valueBytes, readShare, reads, writes, readLevel, writeLevel } = settings;
     this.policies = settings.policies.map((hedge) => ({ kind: "cluster", hedge }));
     this.base = {
       ...{ urls: target.setup.urls, via: target.setup.via, ...target.access },
-      ...{ bucket, keys, distribution, valueBytes, readShare, readLevel, writeLevel },
+      ...{ bucket, keys, distribution, valueBytes, readShare, reads, writes, readLevel, writeLevel },
       arrivals: { kind: "each" },
       lastingMs: 0,
       timeoutMs: TIMEOUT_MS,

@@ -1,7 +1,8 @@
 /**
  * The options of `murmur bench`, checked, and the order of the turns that follows from them.
  */
-import { type Distribution, KEYS_MAX, MIXES, type Turn } from "../../load/plan.js";
+import { MIXES } from "../../load/mix.js";
+import { type Distribution, KEYS_MAX, type Mix, type Turn } from "../../load/plan.js";
 import { samplesFor } from "../../load/report.js";
 import { type Random, shuffled } from "../../util/seeded-random.js";
 import { checkBucket, countOf } from "../shared/arguments.js";
@@ -29,12 +30,11 @@ export interface BenchOptions extends ClusterOptions {
   readonly svg?: string;
 }
 
-export interface Settings {
+export interface Settings extends Mix {
   readonly rate: number;
   /** The time of each policy. */
   readonly seconds: number;
   readonly warmUpSeconds: number;
-  readonly readShare: number;
   readonly keys: number;
   readonly distribution: Distribution;
   readonly valueBytes: number;
@@ -67,16 +67,15 @@ export function settingsOf(options: BenchOptions, platform: NodeJS.Platform = pr
   if (fault === "stall" && platform === "win32") {
     throw usage("--fault stall: Windows cannot pause a process; --fault late works here");
   }
-  const readShare = Object.hasOwn(MIXES, options.mix) ? MIXES[options.mix] : undefined;
-  if (readShare === undefined)
-    throw usage(`--mix: expected one of ${Object.keys(MIXES).join(", ")}, found ${options.mix}`);
+  const mix = Object.hasOwn(MIXES, options.mix) ? MIXES[options.mix] : undefined;
+  if (mix === undefined) throw usage(`--mix: expected one of ${Object.keys(MIXES).join(", ")}, found ${options.mix}`);
   const seconds = countOf("--seconds", options.seconds, SECONDS_MAX);
   const ownWarmUp = warmUp === undefined || warmUp === "0" ? 0 : countOf("--warm-up", warmUp, SECONDS_MAX);
   return {
     rate: countOf("--rate", options.rate, RATE_MAX),
     seconds,
     warmUpSeconds: warmUp === undefined ? Math.min(WARM_UP_SECONDS, seconds) : ownWarmUp,
-    readShare,
+    ...mix,
     keys: countOf("--keys", options.keys, KEYS_MAX),
     distribution,
     valueBytes: countOf("--value-bytes", options.valueBytes, VALUE_BYTES_MAX),
