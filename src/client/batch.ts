@@ -28,7 +28,7 @@ import type {
 } from "./options.js";
 import { mayHaveBeenApplied } from "./retry.js";
 import type { ClientParts } from "./shared.js";
-import { type Base64Value, encodeValue, innerValue, severalOf, siblingOf, singleOf } from "./values.js";
+import { type Base64Value, encodeInPlace, encodeValue, innerValue, severalOf, siblingOf, singleOf } from "./values.js";
 
 type Write = AnyWrite & BatchRead;
 
@@ -199,19 +199,19 @@ function isDelete(write: AnyWrite): boolean {
  */
 function writeItem(shared: ClientParts, write: Write, takesLatest: boolean, place: string): object {
   const { bucket, key, sort, op } = write;
-  const address = { bucket, key, sort };
   const stamp = !isNothing(op) || write.stamp === undefined ? undefined : checkedStamp(write.stamp);
   const idempotencyKey = idKeyOf(write.idempotencyKey, shared.world.random);
   const isAlone = stamp !== undefined || (isDelete(write) && !takesLatest);
   const context = shared.contexts.forWrite(write, write.context, isAlone);
   const ifAbsent = (needsNoValue(write) && shared.fleet.mayBeAgreed(bucket)) || write.ifAbsent;
-  const condition = { ifAbsent, ifVersion: write.version, fence: write.fence };
-  if (isDelete(write)) return { ...address, delete: true, context, stamp, idempotencyKey, ...condition };
-  if (!isNothing(op)) return { ...address, op, context, idempotencyKey, ...condition };
-  const { bytes, contentType } = encodeValue(write.value, write.contentType, `${place}.value`);
+  const { version: ifVersion, fence } = write;
+  if (isDelete(write))
+    return { bucket, key, sort, delete: true, context, stamp, idempotencyKey, ifAbsent, ifVersion, fence };
+  if (!isNothing(op)) return { bucket, key, sort, op, context, idempotencyKey, ifAbsent, ifVersion, fence };
+  const { bytes, contentType } = encodeInPlace(write.value, write.contentType, `${place}.value`);
+  const value = asBuffer(bytes).toString("base64");
   const ttl = typeof write.ttl === "number" ? `${write.ttl}ms` : write.ttl;
-  const content = { value: asBuffer(bytes).toString("base64"), contentType, ttl };
-  return { ...address, ...content, context, stamp, idempotencyKey, ...condition };
+  return { bucket, key, sort, value, contentType, ttl, context, stamp, idempotencyKey, ifAbsent, ifVersion, fence };
 }
 
 /** One item of the answer, with the fields that a request for this key alone would get. */

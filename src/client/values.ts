@@ -22,6 +22,12 @@ interface Encoded {
  * error message.
  */
 export function encodeValue(value: unknown, contentType?: string, place = "value"): Encoded {
+  // A copy, because the request may still wait for a connection when the caller reuses the memory.
+  return encodeInPlace(isBytes(value) ? new Uint8Array(value) : value, contentType, place);
+}
+
+/** The same for a caller that uses the bytes at once: they may be those of `value`. */
+export function encodeInPlace(value: unknown, contentType: string | undefined, place: string): Encoded {
   if (contentType !== undefined && !/^[\x20-\x7e]+$/.test(contentType)) {
     throw badRequest(`contentType takes printable ASCII, not ${JSON.stringify(contentType)}`);
   }
@@ -29,8 +35,7 @@ export function encodeValue(value: unknown, contentType?: string, place = "value
     const type = contentType ?? TEXT_TYPE;
     return { bytes: bytesOf(value, type, place), contentType: type };
   }
-  // A copy, because the request may still wait for a connection when the caller reuses the memory.
-  if (isBytes(value)) return { bytes: new Uint8Array(value), contentType: contentType ?? BYTES_TYPE };
+  if (isBytes(value)) return { bytes: value, contentType: contentType ?? BYTES_TYPE };
   return { bytes: utf8(jsonOf(value, place)), contentType: contentType ?? JSON_TYPE };
 }
 

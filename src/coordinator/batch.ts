@@ -180,11 +180,11 @@ class BatchRun {
   private startRead(index: number): void {
     const request = this.request.reads[index] as ReadRequest;
     if (this.reads[index] !== undefined) return;
-    read(this.parts, { ...request, deadlineMs: this.remainingMs(request) }, (outcome) => this.onRead(index, outcome));
+    read(this.parts, this.withTimeLeft(request), (outcome) => this.onRead(index, outcome));
   }
 
   private startWrite({ request: original, items }: BatchWrite): void {
-    const request = { ...original, deadlineMs: this.remainingMs(original) };
+    const request = this.withTimeLeft(original);
     const onWritten = (outcome: WriteOutcome) => {
       const isTooLarge = !outcome.ok && outcome.failure.kind === "out-of-range" && items.length > 1;
       if (isTooLarge) this.writeEach(items);
@@ -197,8 +197,7 @@ class BatchRun {
   /** Writes each increment by itself, so that none fails because of the others. */
   private writeEach(items: readonly number[]): void {
     for (const index of items) {
-      const original = this.request.writes[index] as WriteRequest;
-      const request = { ...original, deadlineMs: this.remainingMs(original) };
+      const request = this.withTimeLeft(this.request.writes[index] as WriteRequest);
       write(this.parts, request, (outcome) => this.onWritten([index], outcome));
     }
   }
@@ -235,7 +234,8 @@ class BatchRun {
     this.done({ reads: this.reads as ReadOutcome[], writes: this.writes as WriteOutcome[] });
   }
 
-  private remainingMs({ deadlineMs }: { deadlineMs: number }): number {
-    return timeLeftMs(deadlineMs, this.parts.clock.nowMs() - this.startedMs);
+  private withTimeLeft<Item extends ReadRequest | WriteRequest>(item: Item): Item {
+    const deadlineMs = timeLeftMs(item.deadlineMs, this.parts.clock.nowMs() - this.startedMs);
+    return deadlineMs === item.deadlineMs ? item : { ...item, deadlineMs };
   }
 }

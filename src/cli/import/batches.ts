@@ -78,7 +78,7 @@ class OpenBatch {
     const joined = before === undefined ? write.content : together(type, before.write.content, write.content);
     if (joined === undefined) return false;
     this.writes.set(id, {
-      write: { ...write, content: joined },
+      write: joined === write.content ? write : { ...write, content: joined },
       idempotencyKey: before?.idempotencyKey ?? (needsName(type, write) ? idempotencyKey : undefined),
       records: before === undefined || type === "register" ? [record] : [...before.records, record],
     });

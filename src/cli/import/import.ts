@@ -176,12 +176,11 @@ class ImportRun {
 
 /** A write of a batch. Values are bytes and changes are JSON text, so that their numbers keep their digits. */
 function itemOf(bucket: string, { key, sort, content }: Write, idempotencyKey: string | undefined): Item {
-  const owner = { bucket, key, sort, idempotencyKey };
-  if ("op" in content) return { ...owner, op: new JsonOp(content.op) as object };
+  if ("op" in content) return { bucket, key, sort, idempotencyKey, op: new JsonOp(content.op) as object };
   const { value, contentType, expiresAt } = content;
   // A value that has expired since the export expires at once.
   const ttl = expiresAt === undefined ? undefined : Math.max(1, Date.parse(expiresAt) - Date.now());
-  return { ...owner, value, contentType, ttl };
+  return { bucket, key, sort, idempotencyKey, value, contentType, ttl };
 }
 
 function asFailure(error: unknown): CommandFailure {

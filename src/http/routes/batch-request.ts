@@ -279,7 +279,7 @@ class BatchParser {
     const address = this.address(fields, place);
     const { level, readRepair, hedge } = this.queryFor("read", address.bucket);
     const sort = this.sort("read", fields, address, place);
-    return { ...address, sort, level, readRepair, hedge, deadlineMs: this.deadlineMs };
+    return { bucket: address.bucket, key: address.key, sort, level, readRepair, hedge, deadlineMs: this.deadlineMs };
   }
 
   private write(item: unknown, place: string): WriteRequest {
@@ -289,7 +289,9 @@ class BatchParser {
     const query = this.queryFor("put", address.bucket);
     const text = fields.context;
     if (text !== undefined && typeof text !== "string") throw refusal(`${place}.context`, "takes a text");
-    const owner = { ...address, sort: this.sort("put", fields, address, place) };
+    const { bucket, key } = address;
+    const sort = this.sort("put", fields, address, place);
+    const owner = { bucket, key, sort };
     const seen = text === undefined ? NO_CONTEXT : clientContextOf(this.edge, owner, text, `${place}.context`);
     if (seen instanceof Problem) throw refuseWith(seen);
     const stampUs = this.stampUs(fields, place, query, address.bucket);
@@ -305,11 +307,22 @@ class BatchParser {
     const { level } = query;
     const ttlMs = () => this.ownQuery("ttl", fields.ttl, query, address.bucket, place).ttlMs;
     const op = opOfItem(this.edge, fields, place, ttlMs);
-    const id = idKey === undefined ? {} : { id: changeIdOf(idKey, op) };
-    const latest = op.kind === "delete" && this.headerOptions.takesLatest === true ? { takesLatest: true } : {};
-    const attempt = this.attemptOf(address, idKey !== undefined || stampUs !== undefined, place);
-    const options = { ...latest, ...id, condition, fence, stampUs, attempt, level, deadlineMs: this.deadlineMs };
-    const request = { ...owner, op, ...seen, ...options };
+    const request: WriteRequest = {
+      bucket,
+      key,
+      sort,
+      op,
+      context: seen.context,
+      sawNothing: seen.sawNothing,
+      takesLatest: op.kind === "delete" ? this.headerOptions.takesLatest : undefined,
+      id: idKey === undefined ? undefined : changeIdOf(idKey, op),
+      attempt: this.attemptOf(address, idKey !== undefined || stampUs !== undefined, place),
+      condition,
+      fence,
+      stampUs,
+      level,
+      deadlineMs: this.deadlineMs,
+    };
     if (idKey === undefined) this.increments.keep(fields, request);
     return request;
   }

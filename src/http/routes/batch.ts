@@ -188,7 +188,9 @@ function writeResult(outcome: WriteOutcome, request: WriteRequest, isMinimal: bo
   if (!outcome.ok) return withoutValue(failedResult(outcome.failure, request));
   if (isMinimal) return MINIMAL;
   const context = contextText(request, outcome.context);
-  const short = withoutValue({ status: 204, context });
+  // A context is base64url, which needs no escapes.
+  const stored = `{"status":204,"context":"${context}"}`;
+  const short = { text: stored, valueBytes: 0, short: stored };
   const { kind } = request.op;
   if (!isPostKind(kind)) return short;
   const value = changedValue(kind, outcome);
