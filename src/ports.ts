@@ -71,6 +71,7 @@ export const ABILITIES = [
   "clock-check", // the message of that name
   "disk-news", // the field `disk` of a sync
   "log", // rpc/log-messages.ts
+  "pubsub", // rpc/pubsub-messages.ts
   "settings", // all buckets in the handshake, unless they do not fit
   "tls", // only nodes that have a certificate
   "tokens", // the message `sync-tokens`

@@ -8,6 +8,7 @@ import { isLoopback } from "../util/network.js";
 import type { Random } from "../util/seeded-random.js";
 import { nearestName, parseDurationMs, TIMER_MS_MAX } from "../util/text.js";
 import { badRequest } from "./errors.js";
+import type { PublishOptions, SubscribeOptions } from "./messaging/types.js";
 import type {
   Abort,
   AddManyOptions,
@@ -147,6 +148,8 @@ const PUT: Names<PutOptions> = { ...DELETE, contentType: true, ttl: true, ifAbse
 const RANGE: Names<RangeOptions> = { from: true, to: true, limit: true, ...CALL };
 const KEYS: Names<KeysOptions> = { ...CALL, limit: true, after: true };
 const ADD_MANY: Names<AddManyOptions> = { ...CALL, idempotencyKey: true };
+const PUBLISH: Names<PublishOptions> = { timeoutMs: true, signal: true };
+const SUBSCRIBE: Names<SubscribeOptions> = { pattern: true, onGap: true, onError: true, timeoutMs: true };
 const BUCKET: Names<BucketOptions> = { coalesceMs: true };
 const CLIENT: Names<MurmurClientOptions> = {
   ...{ nodes: true, ca: true, datacenter: true, timeoutMs: true, hedge: true, coalesceMs: true, limits: true },
@@ -189,6 +192,8 @@ const KNOWN = {
   batch: namesOf(BATCH),
   "a read of a batch": namesOf(READ),
   "a write of a batch": namesOf(WRITE),
+  publish: namesOf(PUBLISH),
+  subscribe: namesOf(SUBSCRIBE),
   bucket: namesOf(BUCKET),
   MurmurClient: namesOf(CLIENT),
 };

@@ -30,6 +30,15 @@ import { Contexts } from "./contexts.js";
 import { badRequest, closedError, OverloadedError } from "./errors.js";
 import { AT_LEAST_ONE, CLIENT_LIMITS, type ClientLimits } from "./limits.js";
 import { Locks } from "./locks.js";
+import { publish } from "./messaging/publish.js";
+import { Subscriptions } from "./messaging/subscriptions.js";
+import type {
+  MessageListener,
+  PublishOptions,
+  PublishResult,
+  SubscribeOptions,
+  Subscription,
+} from "./messaging/types.js";
 import { NodeLimits } from "./node-limits.js";
 import { KnownNodes } from "./nodes.js";
 import type { BatchOptions, BatchResult, Bucket, BucketOptions, ClientStats, MurmurClientOptions } from "./options.js";
@@ -50,6 +59,13 @@ export {
   UnavailableError,
 } from "./errors.js";
 export type { ClientLimits } from "./limits.js";
+export type {
+  MessageListener,
+  PublishOptions,
+  PublishResult,
+  SubscribeOptions,
+  Subscription,
+} from "./messaging/types.js";
 export type {
   Abort,
   AddManyOptions,
@@ -109,6 +125,7 @@ export class MurmurClient {
   private readonly shared: ClientParts;
   private readonly coalesceMs: number;
   private readonly buckets = new Map<string, ClientBucket>();
+  private readonly subscriptions: Subscriptions;
   private isClosed = false;
   private isDisconnected = false;
   private nextCheckMs = 0;
@@ -144,6 +161,7 @@ export class MurmurClient {
       locks: new Locks(world),
       ofLocks: this.admission(() => this.isDisconnected),
     };
+    this.subscriptions = new Subscriptions(this.shared);
   }
 
   /**
@@ -179,6 +197,25 @@ export class MurmurClient {
     return runBatch(this.shared, all) as Promise<BatchResult<Value>>;
   }
 
+  /**
+   * Sends a message to all who subscribe to its channel now, at any node. It arrives at most once, and is not stored.
+   *
+   *     await db.publish('orders:new', JSON.stringify({ id: 7 }))
+   */
+  publish(channel: string, message: Uint8Array | string, options: PublishOptions = {}): Promise<PublishResult> {
+    return publish(this.shared, channel, message, options);
+  }
+
+  /**
+   * Calls `listener` with each message of a channel. Resolves when that is effective. The subscription moves to another
+   * node by itself, and keeps the process alive until it ends.
+   *
+   *     const subscription = await db.subscribe('orders:new', (message) => console.log(String(message)))
+   */
+  subscribe(channel: string, listener: MessageListener, options: SubscribeOptions = {}): Promise<Subscription> {
+    return this.subscriptions.add(channel, listener, options);
+  }
+
   /** How many hedges and retries this client has sent so far. */
   stats(): ClientStats {
     return { ...this.shared.stats };
@@ -192,6 +229,7 @@ export class MurmurClient {
    */
   async close(): Promise<void> {
     this.isClosed = true;
+    this.subscriptions.close();
     for (const operation of [...this.shared.underWay]) operation.close();
     const givenBack = this.isDisconnected ? undefined : this.shared.locks.close();
     if (givenBack !== undefined) await givenBack;

@@ -41,7 +41,7 @@ export function askAny(shared: ClientParts, call: JsonCall, patience: Patience):
       return { method, path: call.path(timeoutMs), headers: [...headers, ...ofBody], body };
     };
     const take: Call["take"] = ({ status, body }, from, isUnknown) => {
-      const json = status === 200 ? parsed(body) : undefined;
+      const json = status === 200 ? parsedAnswer(body) : undefined;
       if (json === undefined) return false;
       const refusal = call.refusalIn?.({ json, from, isUnknown });
       if (refusal === undefined) resolve({ json, from, isUnknown });
@@ -80,7 +80,7 @@ export function countdown(shared: ClientParts, timeoutMs: number | undefined): (
 }
 
 /** The answer as JSON; undefined if it is no object, because then no node has sent it. */
-function parsed(body: Uint8Array): object | undefined {
+export function parsedAnswer(body: Uint8Array): object | undefined {
   try {
     const json: unknown = JSON.parse(asBuffer(body).toString());
     return typeof json === "object" && json !== null ? json : undefined;

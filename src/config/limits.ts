@@ -492,7 +492,35 @@ const RELAY_LIMITS = {
   relayRestMs: limit(2 * SECOND_MS, 1, 10 * MINUTE_MS, "how long an owner that failed as a relay is not used as one"),
 };
 
-export const LIMITS = { ...EDGE_LIMITS, ...CORE_LIMITS, ...RELAY_LIMITS, ...MERGE_LIMITS } as const;
+/** Limits of publish and subscribe. A channel's name is limited like a key, and a message like a value. */
+const PUBSUB_LIMITS = {
+  publishWaitMs: limit(
+    500,
+    1,
+    MINUTE_MS,
+    "how long a publisher waits for other nodes; a later one still gets the message",
+  ),
+  subscribedItemsMax: limit(
+    100_000,
+    0,
+    10_000_000,
+    "subscriptions to channels and patterns at one node, and their streams",
+  ),
+  subscriberBytesPendingMax: limit(
+    4 * MIB,
+    64 * KIB,
+    256 * MIB,
+    "messages that wait for one subscriber; further ones are dropped",
+  ),
+  subscriberHeartbeatMs: limit(
+    SECOND_MS,
+    10,
+    MINUTE_MS,
+    "how often subscribers get a sign of life; after three missing ones a client moves to another node",
+  ),
+};
+
+export const LIMITS = { ...EDGE_LIMITS, ...CORE_LIMITS, ...RELAY_LIMITS, ...PUBSUB_LIMITS, ...MERGE_LIMITS } as const;
 
 /** The limits a node runs with, by name. */
 export type Limits = { readonly [Name in keyof typeof LIMITS]: number };

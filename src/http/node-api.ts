@@ -10,6 +10,7 @@ import type { ListOutcome, ListRequest } from "../coordinator/list.js";
 import type { RangeOutcome, RangeRequest } from "../coordinator/range.js";
 import type { MemberChange } from "../membership/peers.js";
 import type { NodeId } from "../ports.js";
+import type { PubSubApi } from "../pubsub/pubsub.js";
 import type { FlushOutcome, HintStatus } from "../repair/hint-delivery.js";
 import type { RepairOrder, RepairStatus } from "../repair/repair.js";
 import type { LossSummary } from "../replica/lost-data.js";
@@ -54,6 +55,7 @@ export interface NodeApi {
    */
   acceptLoss(): LossSummary;
   tokens(): SharedTokens;
+  readonly pubsub: PubSubApi;
   describe(): Condition;
   /** The one listener for changes of members. */
   onMemberChange: (node: NodeId, change: MemberChange) => void;

@@ -27,6 +27,7 @@ import type { PeerSettings } from "../membership/peer-settings.js";
 import type { MemberChange } from "../membership/peers.js";
 import type { NodeAddress } from "../membership/shared-settings.js";
 import type { NodeId, World } from "../ports.js";
+import type { PubSubApi } from "../pubsub/pubsub.js";
 import type { FlushOutcome, HintStatus } from "../repair/hint-delivery.js";
 import type { RepairOrder, RepairStatus } from "../repair/repair.js";
 import type { LossSummary } from "../replica/lost-data.js";
@@ -247,6 +248,10 @@ export class Member implements NodeApi {
     );
   }
 
+  get pubsub(): PubSubApi {
+    return this.parts.pubsub;
+  }
+
   /** The access tokens that all nodes share. */
   tokens(): SharedTokens {
     const { table, exchange } = this.parts.tokens;
@@ -292,6 +297,7 @@ export class Member implements NodeApi {
       background.agreementUpkeep.stop();
       background.moves.stop();
       tokens.exchange.stop();
+      this.parts.pubsub.stop();
       background.hintDelivery.stop();
       background.flushes.stop();
       coordinators.increments.stop();
@@ -447,6 +453,9 @@ export class Member implements NodeApi {
         return;
       case "sync-tokens":
         tokens.exchange.onRequest(request, reply);
+        return;
+      case "publish":
+        reply(this.parts.pubsub.onRequest(from, request));
         return;
       case "log-tell":
         this.clusterLog?.onTell(request);

@@ -28,6 +28,7 @@ import type { IncarnationStore } from "../membership/peer-incarnations.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
 import { type MemberChange, Peers, type PeersHost } from "../membership/peers.js";
 import type { NodeId, Storage, World } from "../ports.js";
+import { PubSub } from "../pubsub/pubsub.js";
 import { AgreementJoin } from "../repair/agreement-join.js";
 import { AgreementUpkeep } from "../repair/agreement-upkeep.js";
 import { Sync } from "../repair/anti-entropy.js";
@@ -124,6 +125,7 @@ export interface MemberParts {
   readonly background: ReturnType<typeof openRepair>;
   readonly coordinators: ReturnType<typeof openCoordinators>;
   readonly tokens: ReturnType<typeof openTokens>;
+  readonly pubsub: PubSub;
 }
 
 /** A subsystem is created from those above it. What it tells or asks a later one goes through a function. */
@@ -155,13 +157,15 @@ export function openParts(turn: Turn, ring: Ring, options: MemberOptions, host: 
   const onUp = (peer: NodeId) => {
     background.sync.wake(peer);
     tokens.exchange.compare(peer);
+    pubsub.remind(peer);
     background.hintDelivery.onUp(peer);
     coordinators.breaker.onUp(peer, turn.world.clock.nowMs());
   };
-  const network = openNetwork({ node, incarnation, onUp });
+  const network = openNetwork({ node, incarnation, onUp, onDown: () => pubsub.onGap() });
   const background = openRepair({ node, incarnation, store, network });
   const coordinators = openCoordinators({ node, incarnation, store, network });
   const tokens = openTokens({ node, network });
+  const pubsub: PubSub = new PubSub({ ...node, rpc: network.rpc });
   ring.onTopology((previous) => {
     store.merkle.addPlacements();
     incarnation.readiness.follow(previous);
@@ -172,11 +176,11 @@ export function openParts(turn: Turn, ring: Ring, options: MemberOptions, host: 
     background.moves.wake();
   });
   if (newCluster && ring.step === 1) incarnation.bootstrap.begin();
-  return { incarnation, store, network, background, coordinators, tokens };
+  return { incarnation, store, network, background, coordinators, tokens, pubsub };
 }
 
 /** What a subsystem is created from. */
-interface Opened extends Omit<MemberParts, "background" | "coordinators" | "tokens"> {
+interface Opened extends Omit<MemberParts, "background" | "coordinators" | "tokens" | "pubsub"> {
   readonly node: NodeBase;
 }
 
@@ -288,7 +292,12 @@ function openStore({ node, incarnation }: Pick<Opened, "node" | "incarnation">) 
 }
 
 /** The connections to other nodes, and which of them are up. */
-function openNetwork({ node, incarnation, onUp }: Pick<Opened, "node" | "incarnation"> & Pick<PeersHost, "onUp">) {
+function openNetwork({
+  node,
+  incarnation,
+  onUp,
+  onDown,
+}: Pick<Opened, "node" | "incarnation"> & Record<"onUp" | "onDown", PeersHost["onUp"]>) {
   const { turn, world, limits, ring, self, others, host } = node;
   const { hybridClock, readiness, bootstrap, emptyDisk, lostData } = incarnation;
   const lag = new Lag(world.clock);
@@ -305,7 +314,10 @@ function openNetwork({ node, incarnation, onUp }: Pick<Opened, "node" | "incarna
     incarnationStore: incarnationStoreIn(world.storage),
     present: () => presentOf(hybridClock, readiness),
     onUp,
-    onChanged: (peer, change) => host.onChanged(peer, change),
+    onChanged(peer, change) {
+      if (change === "down") onDown(peer);
+      host.onChanged(peer, change);
+    },
     onRemembered: (boundUs, isFirst) => hybridClock.observeRemembered(boundUs, isFirst),
     onKnownAs: (actor) => bootstrap.onKnownAs(actor),
   });

@@ -88,6 +88,13 @@ const REQUESTS: Metrics = {
   murmur_answers_cut_total: counter("Responses cut off because the client did not read them."),
   murmur_event_listeners: gauge("Clients that listen to /v1/events."),
   murmur_event_listeners_dropped_total: counter("Listeners of /v1/events that read too slowly and were disconnected."),
+  murmur_published_total: counter("Messages that clients have published through this node."),
+  murmur_subscriptions: gauge(
+    "Subscriptions to channels and patterns at this node, and one for each of their streams.",
+  ),
+  murmur_subscription_gaps_total: counter("How often subscribers may have missed messages.", {
+    cause: "peer: one went down, or its messages were lost; slow: a subscriber did not read them",
+  }),
 };
 
 const OVERLOAD: Metrics = {

@@ -40,6 +40,7 @@ import {
 } from "./fields.js";
 import { LOG_MESSAGES } from "./log-messages.js";
 import { MEMBERSHIP_MESSAGES } from "./membership-messages.js";
+import { PUBSUB_MESSAGES } from "./pubsub-messages.js";
 
 const rowAnswer = checked(
   struct({
@@ -427,6 +428,7 @@ export const MESSAGES = {
   ...REPAIR_MESSAGES,
   ...AGREEMENT_MESSAGES,
   ...LOG_MESSAGES,
+  ...PUBSUB_MESSAGES,
   ...RPC_MESSAGES,
 };
 

@@ -70,6 +70,12 @@ const ALLOWED: Readonly<Record<string, readonly (string | undefined)[]>> = {
   "get /v1/replicas/{bucket}/{key}": READERS,
   "get /v1/replicas64/{bucket}/{key}": READERS,
   "post /v1/batch": ALL,
+  // The roles of these depend on their channels: see test/client/pubsub.long.ts.
+  "post /v1/publish": ALL,
+  "get /v1/subscribe": ALL,
+  "put /v1/subscribe/{stream}": ALL,
+  "delete /v1/subscribe/{stream}": ALL,
+
   "get /": ALL,
   "get /openapi.json": ALL,
   "get /v1/cluster": ALL,

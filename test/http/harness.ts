@@ -38,6 +38,7 @@ import type { Certificate } from "../../src/real/certificate.js";
 import { PromMeter } from "../../src/real/meter.js";
 import type { RepairOrder, RepairStatus } from "../../src/repair/repair.js";
 import type { LossSummary } from "../../src/replica/lost-data.js";
+import { SimCluster } from "../../src/sim/sim-cluster.js";
 import { bytesToMapKey } from "../../src/util/bytes.js";
 
 export const NOW_MS = 1_700_000_000_000;
@@ -197,6 +198,15 @@ export class FakeStore implements NodeApi, Reports {
   readonly revokedIds: string[] = [];
   missing: string[] = [];
   isBehind = false;
+  /** That of a simulated node without peers. */
+  get pubsub(): NodeApi["pubsub"] {
+    if (this.simulated === undefined) {
+      this.simulated = new SimCluster({ seed: 1, nodes: 1 });
+      this.simulated.startAll();
+    }
+    return this.simulated.member("n1").pubsub;
+  }
+  private simulated: SimCluster | undefined;
   private onTokens: () => void = () => {};
 
   tokens(): SharedTokens {

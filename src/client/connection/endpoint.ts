@@ -2,6 +2,7 @@
  * A node as the client sees it: its connections, its usual latency, its unanswered requests and its health.
  */
 
+import type { ClientRequest } from "node:http";
 import { Quantiles } from "../../util/quantile.js";
 import { jitter, type Random } from "../../util/seeded-random.js";
 import { TransientSet } from "../../util/transient-map.js";
@@ -203,6 +204,10 @@ export class Endpoint {
     });
     this.callsPending++;
     return flight;
+  }
+
+  openStream(path: string): ClientRequest {
+    return this.pool.openStream(path);
   }
 
   /** A GET in the background, which keeps no process alive. The body of the answer; undefined unless a 200 came in time. */

@@ -32,6 +32,8 @@ export class Pool {
   private readonly agent: WatchfulAgent;
   /** Batches and lists have connections of their own, so that a large batch does not delay a small read. */
   private readonly bulkAgent: WatchfulAgent;
+  /** Streams have their own too, because they never give them back. */
+  private readonly streamAgent: WatchfulAgent;
   private readonly channel: Channel;
   private readonly address: { readonly host: string; readonly port: number };
   private readonly hostHeader: readonly string[];
@@ -54,6 +56,7 @@ export class Pool {
     const secureContext = isSecure ? contextFor(ca) : undefined;
     this.agent = new WatchfulAgent(limits, onUnexpectedData, secureContext);
     this.bulkAgent = new WatchfulAgent(limits, onUnexpectedData, secureContext);
+    this.streamAgent = new WatchfulAgent(limits, onUnexpectedData, secureContext);
     this.channel = new Channel({ agent: this.agent, address: this.address, host, authorization, limits });
   }
 
@@ -65,6 +68,12 @@ export class Pool {
   /** Sends any other request, never in a frame. */
   sendBulk(question: HttpRequest, done: (outcome: HttpOutcome) => void): Sent {
     return this.sendOverHttp(this.bulkAgent, { ...question, headers: [...BULK_HEADERS, ...question.headers] }, done);
+  }
+
+  /** Begins a GET whose answer does not end. */
+  openStream(path: string): ClientRequest {
+    const headers = [...this.hostHeader, ...this.authorization(), ...BULK_HEADERS];
+    return request({ ...this.address, path, headers, agent: this.streamAgent }).end();
   }
 
   private sendOverHttp(agent: WatchfulAgent, question: HttpRequest, done: (outcome: HttpOutcome) => void): Sent {
@@ -89,6 +98,7 @@ export class Pool {
     this.channel.destroy();
     this.agent.destroy();
     this.bulkAgent.destroy();
+    this.streamAgent.destroy();
   }
 }
 

@@ -319,6 +319,7 @@ const PATH_PARAMETERS: Readonly<Record<string, Json>> = {
   bucket: BUCKET,
   key: KEY,
   id: pathParameter("id", "The name of a token.", NAME_SCHEMA),
+  stream: pathParameter("stream", "The id of a stream, from its event `hello`.", NAME_SCHEMA),
 };
 
 /** The paths that are not about data, from the declarations of their routes. */
@@ -335,6 +336,8 @@ function adminPaths(): Json {
   return paths;
 }
 
+const BYTES_CONTENT = { "application/octet-stream": { schema: { type: "string", format: "binary" } } };
+
 function operationOf(route: Route): Json {
   const { summary, description, problems: codes = ["unknown-host"] } = route;
   const { schema, contentType = JSON_TYPE, failure, description: answered = "The report." } = route.answer;
@@ -348,6 +351,7 @@ function operationOf(route: Route): Json {
     summary,
     ...(description !== undefined && { description }),
     ...(parameters.length > 0 && { parameters }),
+    ...(route.body !== undefined && { requestBody: { description: route.body, content: BYTES_CONTENT } }),
     responses: {
       200: { description: answered, content },
       ...(failure && { 503: { description: failure.description, content } }),

@@ -12,6 +12,7 @@ import * as reports from "../reports/reports.js";
 import { LOG_ROUTES } from "./cluster-log.js";
 import { LAYOUT_ROUTES } from "./layout.js";
 import { OWNER_ROUTES } from "./owners.js";
+import { PUBSUB_ROUTES } from "./pubsub.js";
 import { ANSWERED, flagParameter, LIMIT, type Parameter, type Route, route } from "./route.js";
 import { TOKEN_ROUTES } from "./tokens.js";
 
@@ -303,6 +304,7 @@ export const ROUTES: readonly Route[] = [
     answer: { schema: written<object>({ type: "object" }) },
     handle: ({ openApi }) => openApi(),
   }),
+  ...PUBSUB_ROUTES,
   ...TOKEN_ROUTES,
 ];
 

@@ -161,6 +161,17 @@ const HEADERS = [
   ...["X-Accel-Buffering", "no"],
 ];
 
+/** Begins a stream of Server-Sent Events. False: the request was a HEAD, and is answered. */
+export function beginEvents(request: IncomingMessage, response: ServerResponse): boolean {
+  // The connection ends with the stream.
+  response.shouldKeepAlive = false;
+  response.writeHead(200, HEADERS);
+  if (request.method === "HEAD") response.end();
+  // A stream would go on for a client that has closed the connection until the next write fails.
+  else response.socket?.once("end", () => response.end());
+  return request.method !== "HEAD";
+}
+
 /** The listeners of this node, and what they are sent. */
 export class Events {
   private readonly listeners = new Set<Listener>();
@@ -184,11 +195,7 @@ export class Events {
     if (response.destroyed) return undefined;
     const refusal = this.refusal();
     if (refusal !== undefined) return refusal;
-    // The connection ends with the stream.
-    response.shouldKeepAlive = false;
-    response.writeHead(200, HEADERS);
-    if (request.method === "HEAD") response.end();
-    else this.addListener({ request, response, wantsStats });
+    if (beginEvents(request, response)) this.addListener({ request, response, wantsStats });
     return undefined;
   }
 
@@ -214,8 +221,6 @@ export class Events {
   private addListener(listener: Listener): void {
     this.listeners.add(listener);
     this.onListenersChange();
-    // A stream would go on for a client that has closed the connection until the next write fails.
-    listener.response.socket?.once("end", () => listener.response.end());
     listener.response.on("close", () => {
       this.listeners.delete(listener);
       this.onListenersChange();

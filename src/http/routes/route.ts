@@ -21,6 +21,7 @@ import type { TypeOf } from "../reports/fields.js";
 import type { Edge } from "../server/edge.js";
 import type { Role } from "../tokens.js";
 import type { Events } from "./events.js";
+import type { Subscriptions } from "./subscriptions.js";
 
 /** `anyone`: no token is needed. `token`: any valid one is enough. */
 export type Need = Role | "anyone" | "token";
@@ -39,6 +40,7 @@ export interface Parameter<Value> {
 export interface Services {
   readonly edge: Edge;
   readonly events: Events;
+  readonly subscriptions: Subscriptions;
   readonly log: Log;
   /** All metrics in the text format of Prometheus. */
   metrics(): Promise<string>;
@@ -69,6 +71,8 @@ export interface Route<Query = unknown, Schema extends ZodType = ZodType> {
   readonly parameters?: { readonly [Name in keyof Query]: Parameter<Query[Name]> };
   /** What the refusal of another parameter calls the request, such as `a flush`. Default: its method and path. */
   readonly subject?: string;
+  /** What the bytes of its body are, if the handler reads one. */
+  readonly body?: string;
   readonly answer: Answer<Schema>;
   /** The refusals that the description names. Default: only that of an unknown host. */
   readonly problems?: readonly ProblemCode[];

@@ -101,12 +101,18 @@ export class Access {
 
   /** Why a batch is not served: the token is not for one of its buckets. */
   batchRefusal(request: Pick<IncomingMessage, "headers">, { reads, writes }: Pick<BatchRequest, "reads" | "writes">) {
+    if (this.authorizationOf(request) === undefined) return undefined;
+    const needs = (role: Role) => (item: { readonly bucket: string }) => ({ role, bucket: item.bucket });
+    return this.rolesRefusal(request, [...reads.map(needs("read")), ...writes.map(needs("write"))]);
+  }
+
+  /** Why a request that was let in is not served: its token lacks one of these roles. */
+  rolesRefusal(request: Pick<IncomingMessage, "headers">, needed: readonly Needed[]): Problem | undefined {
     const authorization = this.authorizationOf(request);
     if (authorization === undefined) return undefined;
     const token = this.find(authorization);
     if (token === undefined) return this.refuseUnknown(authorization);
-    const needs = (role: Role) => (item: { readonly bucket: string }) => ({ role, bucket: item.bucket });
-    const missing = firstMissing(token, reads.map(needs("read"))) ?? firstMissing(token, writes.map(needs("write")));
+    const missing = needed.find((each) => !allows(token, each));
     return missing === undefined ? undefined : this.refuseRole(token, missing);
   }
 
@@ -181,8 +187,4 @@ function allows({ grants }: TokenRecord, { role, bucket }: Needed): boolean {
     if (grant.buckets === undefined || (bucket !== undefined && grant.buckets.includes(bucket))) return true;
   }
   return false;
-}
-
-function firstMissing(token: TokenRecord, needed: readonly Needed[]): Needed | undefined {
-  return needed.find((each) => !allows(token, each));
 }

@@ -22,6 +22,7 @@ import { Events } from "../routes/events.js";
 import { handleKey } from "../routes/keys.js";
 import { handleList } from "../routes/list.js";
 import { handleRange } from "../routes/range.js";
+import { Subscriptions } from "../routes/subscriptions.js";
 import type { Mergers } from "../sibling-answers.js";
 import type { Access } from "./access.js";
 import { createAdmin } from "./admin-app.js";
@@ -84,7 +85,8 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
   const guard = new Guard(node, config.security, config.cluster);
   const pipelining = new Pipelining(edge);
   const events = new Events(edge, meter);
-  const serveRest = createAdmin({ edge, events, log, metrics });
+  const subscriptions = new Subscriptions(edge);
+  const serveRest = createAdmin({ edge, events, subscriptions, log, metrics });
   const serveFramed = (request: FramedRequest, response: FramedAnswer) => {
     if (log.debug !== undefined) logAnswer(log, request, response);
     admit(request, response);
@@ -157,6 +159,7 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
       edge.draining = true;
       admissionControl.close();
       events.close();
+      subscriptions.close();
       edge.failures.close();
       connections.drain((which) => tls?.close(which), onDrained);
     },

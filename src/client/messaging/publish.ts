@@ -1,0 +1,50 @@
+/**
+ * Publishing. A message is sent again only if it was certainly not published, so that it arrives at most once.
+ */
+import { asBuffer, utf8 } from "../../util/bytes.js";
+import { checkKey, checkOptions } from "../arguments.js";
+import { parsedAnswer } from "../cluster-call.js";
+import { badRequest, promised } from "../errors.js";
+import { begin, type Call } from "../operation.js";
+import type { Told } from "../retry.js";
+import type { ClientParts } from "../shared.js";
+import type { PublishOptions, PublishResult } from "./types.js";
+
+/** Other nodes are preferred for this time to one that reaches few others. */
+const CUT_OFF_REST_MS = 1000;
+
+/** The failure at a node that has no such routes. Another node may have been upgraded already. */
+export function tooOld(node: string): Told {
+  const detail = `${node} does not know publish and subscribe: it needs release 0.2.0 or later`;
+  return { code: "unavailable", detail, mayHaveApplied: false, retryAfterMs: undefined, node };
+}
+
+export function publish(
+  parts: ClientParts,
+  channel: string,
+  message: Uint8Array | string,
+  options: PublishOptions,
+): Promise<PublishResult> {
+  return promised((resolve, onFailed) => {
+    checkKey(channel, "channel");
+    checkOptions("publish", options);
+    if (typeof message !== "string" && !(message instanceof Uint8Array)) {
+      throw badRequest("a message is a string or a Uint8Array; use JSON.stringify for other values");
+    }
+    const body = typeof message === "string" ? utf8(message) : asBuffer(message);
+    const path = `/v1/publish?channel=${encodeURIComponent(channel)}`;
+    const headers = ["Content-Type", "application/octet-stream", "Content-Length", String(body.length)];
+    const take: Call["take"] = (answer, from) => {
+      if (answer.status === 404) return tooOld(from.url);
+      const json = answer.status === 200 ? parsedAnswer(answer.body) : undefined;
+      if (json === undefined) return false;
+      const { receivers, unreached, cutOff } = json as PublishResult & { cutOff: boolean };
+      if (cutOff) from.rest(parts.world.nowMs(), CUT_OFF_REST_MS);
+      resolve({ receivers, unreached });
+      return true;
+    };
+    const what = { kind: "bulk", isWrite: true, owners: [], mayHedge: false, countsOnce: false } as const;
+    const request: Call["request"] = () => ({ method: "POST", path, headers, body });
+    begin(parts, { ...what, clock: undefined, request, take, onFailed }, options);
+  });
+}

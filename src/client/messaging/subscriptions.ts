@@ -1,0 +1,197 @@
+/**
+ * The subscriptions of a client. All share one stream. When it ends, they move to another node, and are told of the gap.
+ */
+import { checkedTimeout, checkKey, checkOptions } from "../arguments.js";
+import type { Endpoint } from "../connection/endpoint.js";
+import { badRequest, closedError, errorOf, type MurmurError, promised, TimeoutError } from "../errors.js";
+import { backoffMs } from "../retry.js";
+import type { ClientParts } from "../shared.js";
+import { type Received, Stream } from "./stream.js";
+import type { MessageListener, SubscribeOptions, Subscription } from "./types.js";
+
+interface Listening {
+  readonly listener: MessageListener;
+  readonly options: SubscribeOptions;
+  /** Ends the call of `subscribe`; undefined when it has ended. */
+  settle: ((error?: MurmurError) => void) | undefined;
+}
+
+/** Changes of the stream that are under way at once. They leave connections for batches. */
+const CHANGES_MAX = 16;
+
+function queryOf(name: string, isPattern: boolean): string {
+  return `${isPattern ? "pattern" : "channel"}=${encodeURIComponent(name)}`;
+}
+
+export class Subscriptions {
+  /** The listeners of each channel and pattern, by the query that names it. */
+  private readonly wanted = new Map<string, Set<Listening>>();
+  private stream: Stream | undefined;
+  /** What the stream has, what is to be compared with `wanted`, and what is being changed. */
+  private readonly effective = new Set<string>();
+  private readonly due = new Set<string>();
+  private readonly changing = new Set<string>();
+  /** The nodes that have failed since a subscription last became effective. */
+  private tried: Endpoint[] = [];
+  private failures = 0;
+  private lastError: MurmurError | undefined;
+  private cancelWait: (() => void) | undefined;
+
+  constructor(private readonly parts: ClientParts) {}
+
+  add(name: string, listener: MessageListener, options: SubscribeOptions): Promise<Subscription> {
+    return promised((resolve, reject) => {
+      checkKey(name, "channel");
+      checkOptions("subscribe", options);
+      if (typeof listener !== "function") throw badRequest("subscribe takes a channel, and then a function");
+      const timeoutMs = checkedTimeout(options.timeoutMs ?? this.parts.timeoutMs);
+      this.parts.admit();
+      const query = queryOf(name, options.pattern === true);
+      const unsubscribe = () => this.remove(query, listening);
+      const settle = (error?: MurmurError) => {
+        listening.settle = undefined;
+        cancelDeadline();
+        if (error === undefined) return resolve({ unsubscribe });
+        unsubscribe();
+        reject(error);
+      };
+      const listening: Listening = { listener, options, settle };
+      const cancelDeadline = this.parts.world.after(timeoutMs, () => {
+        const detail = `no subscription within ${timeoutMs} ms`;
+        settle(this.lastError ?? new TimeoutError({ code: "timeout", detail }));
+      });
+      this.wanted.set(query, (this.wanted.get(query) ?? new Set<Listening>()).add(listening));
+      if (this.effective.has(query)) return settle();
+      this.due.add(query);
+      this.advance();
+    });
+  }
+
+  close(): void {
+    for (const { settle } of this.all()) settle?.(closedError());
+    this.wanted.clear();
+    this.advance();
+  }
+
+  private all(): Listening[] {
+    return [...this.wanted.values()].flatMap((all) => [...all]);
+  }
+
+  private remove(query: string, listening: Listening): void {
+    const all = this.wanted.get(query);
+    if (all?.delete(listening) !== true || all.size > 0) return;
+    this.wanted.delete(query);
+    this.due.add(query);
+    this.advance();
+  }
+
+  /** Takes the next steps that bring the stream to what is wanted. Without subscriptions there is no stream. */
+  private advance(): void {
+    const { stream, wanted, effective, due, changing } = this;
+    if (wanted.size === 0) return this.leave();
+    if (stream === undefined) return this.cancelWait === undefined ? this.open() : undefined;
+    for (const query of due) {
+      if (stream !== this.stream || stream.id === undefined || changing.size >= CHANGES_MAX) return;
+      if (changing.has(query)) continue;
+      due.delete(query);
+      if (wanted.has(query) === effective.has(query)) continue;
+      const isAdded = wanted.has(query);
+      effective.delete(query);
+      changing.add(query);
+      stream.change(isAdded ? "PUT" : "DELETE", query, (error) => this.onChanged(query, isAdded, error));
+    }
+  }
+
+  private onChanged(query: string, isAdded: boolean, error: MurmurError | undefined): void {
+    const all = [...(this.wanted.get(query) ?? [])];
+    const isMoving = all.some(({ settle }) => settle === undefined);
+    // What one node refuses to a subscription that was effective, another may allow.
+    if (error !== undefined && (isMoving || !isAdded)) return this.onEnd(error);
+    this.changing.delete(query);
+    if (isAdded && error === undefined) {
+      this.effective.add(query);
+      if (this.due.size === 0) [this.tried, this.failures, this.lastError] = [[], 0, undefined];
+    }
+    for (const { settle, options } of isAdded ? all : []) {
+      if (settle !== undefined) settle(error);
+      else callSafely(() => options.onGap?.());
+    }
+    this.advance();
+  }
+
+  private open(endpoint = this.parts.fleet.choose([], this.tried)): void {
+    try {
+      this.stream = new Stream(this.parts, endpoint, {
+        onOpen: () => this.advance(),
+        onMessage: (message) => this.onMessage(message),
+        onGap: () => this.onGap(),
+        onCutOff: () => void this.moveToServing(),
+        onEnd: (error) => this.onEnd(error),
+      });
+    } catch (cause) {
+      this.onEnd(errorOf({ code: "bad-request", status: 400, detail: String(cause), cause }));
+    }
+  }
+
+  private leave(): void {
+    this.stream?.close();
+    this.cancelWait?.();
+    [this.stream, this.cancelWait] = [undefined, undefined];
+    for (const set of [this.effective, this.changing, this.due]) set.clear();
+    for (const query of this.wanted.keys()) this.due.add(query);
+    if (this.wanted.size === 0) [this.tried, this.failures, this.lastError] = [[], 0, undefined];
+  }
+
+  private onEnd(error: MurmurError): void {
+    const { fleet, limits, world, learner } = this.parts;
+    const endpoint = this.stream?.endpoint;
+    const wasEffective = this.failures === 0 && this.effective.size > 0;
+    this.leave();
+    this.lastError = error;
+    this.tried = endpoint === undefined || this.tried.includes(endpoint) ? [] : [...this.tried, endpoint];
+    learner.hurry();
+    this.cancelWait = world.after(backoffMs(this.failures++, limits, world.random), () => {
+      this.cancelWait = undefined;
+      // A client that only listens makes no calls, which would look for nodes that are new or back.
+      learner.tick(world.nowMs());
+      fleet.probe(world.nowMs());
+      this.advance();
+    });
+    const isLasting = error.code === "unauthorized" || error.code === "bad-request";
+    for (const { settle, options } of this.all()) {
+      if (settle !== undefined && isLasting) settle(error);
+      if (settle === undefined && !wasEffective) callSafely(() => options.onError?.(error));
+    }
+  }
+
+  /** Leaves a node that is cut off, but only for one that is not: it still brings the messages of its own clients. */
+  private async moveToServing(): Promise<void> {
+    const { stream, parts } = this;
+    const other = parts.fleet.choose([], stream === undefined ? [] : [stream.endpoint]);
+    const isServing = (await other.fetch("/health/serving", parts.timeoutMs).catch(() => {})) !== undefined;
+    if (!isServing || stream !== this.stream || other === stream?.endpoint) return;
+    this.leave();
+    this.open(other);
+  }
+
+  private onMessage({ channel, pattern, text, base64 = "" }: Received): void {
+    for (const { listener } of this.wanted.get(queryOf(pattern ?? channel, pattern !== undefined)) ?? []) {
+      callSafely(() => listener(text === undefined ? Buffer.from(base64, "base64") : Buffer.from(text), channel));
+    }
+  }
+
+  private onGap(): void {
+    for (const { settle, options } of this.all()) if (settle === undefined) callSafely(() => options.onGap?.());
+  }
+}
+
+/** An error of the caller's function is an uncaught exception, as in any listener, but the other listeners go on. */
+function callSafely(call: () => void): void {
+  try {
+    call();
+  } catch (error) {
+    queueMicrotask(() => {
+      throw error;
+    });
+  }
+}
