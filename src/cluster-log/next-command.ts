@@ -58,7 +58,7 @@ export function nextCommand(state: ClusterState, reports: Reports): Command | un
 
 /** The nodes that keep the change from going on. After a change: those that have not handed over all rows. */
 export function awaited({ topology }: ClusterState, reports: Reports): Awaited[] {
-  const { phase, old, new: next, leaving } = topology;
+  const { phase, old, new: next, leaving, dead } = topology;
   const reportOf = (node: NodeId) => presentReport(topology, reports, node);
   const explained = (nodes: readonly NodeId[], why: (report: Report) => string) =>
     nodes.map((node) => {
@@ -68,9 +68,10 @@ export function awaited({ topology }: ClusterState, reports: Reports): Awaited[]
     });
   if (next === undefined) return explained(leaving, ({ undropped }) => `has ${undropped} partitions to hand over`);
   const isHere = (node: NodeId) => reportOf(node) !== undefined;
-  const nodes = new Set([...lacking(old, isHere), ...lacking(next, isHere)]);
+  const nodes = new Set([...lacking(old, isHere, dead), ...lacking(next, isHere)]);
   if (phase === "copy") for (const { id } of next.members) if (reportOf(id)?.unreadyNew !== 0) nodes.add(id);
-  if (phase === "pause") for (const node of lacking(old, (each) => reportOf(each)?.unreadyOld === 0)) nodes.add(node);
+  const isReadyOld = (node: NodeId) => reportOf(node)?.unreadyOld === 0;
+  if (phase === "pause") for (const node of lacking(old, isReadyOld, dead)) nodes.add(node);
   const unready = (report: Report) => (phase === "copy" ? report.unreadyNew : report.unreadyOld);
   return explained([...nodes].sort(), (report) => `has ${unready(report)} partitions to copy`);
 }
@@ -81,8 +82,12 @@ function presentReport({ step, stores }: Topology, reports: Reports, node: NodeI
   return report !== undefined && report.step >= step && report.store === stores[node] ? report : undefined;
 }
 
-/** The owners that do not count, of the partitions in which so few count that a majority could do without them. */
-function lacking({ members, placements, owners }: Layout, counts: (node: NodeId) => boolean): Set<NodeId> {
+/**
+ * The owners that do not count, of the partitions in which so few count that a majority could do without them. A
+ * datacenter's majority may be `dead`, but not that of all owners.
+ */
+function lacking(layout: Layout, counts: (node: NodeId) => boolean, dead: readonly NodeId[] = []): Set<NodeId> {
+  const { members, placements, owners } = layout;
   const absent = new Set(members.map(({ id }) => id).filter((node) => !counts(node)));
   const found = new Set<NodeId>();
   if (absent.size === 0) return found;
@@ -91,7 +96,8 @@ function lacking({ members, placements, owners }: Layout, counts: (node: NodeId)
     for (const all of owners[placement] ?? []) {
       for (const set of setsOf(all, replication, datacenters)) {
         const missing = set.filter((node) => absent.has(node));
-        if (missing.length * 2 > set.length) for (const node of missing) found.add(node);
+        if (missing.length * 2 <= set.length) continue;
+        for (const node of missing) if (set === all || !dead.includes(node)) found.add(node);
       }
     }
   }

@@ -41,8 +41,8 @@ export interface ClusterState {
   readonly topology: Topology;
   /** The layout that operators have asked for, and not committed yet. Its placements are given by their numbers. */
   readonly staged: LayoutSpec | undefined;
-  /** The running change. `dead`: the members that it removes without waiting for them. */
-  readonly change: (Signature & { readonly dead: readonly NodeId[] }) | undefined;
+  /** Who has committed the running change, and when. */
+  readonly change: Signature | undefined;
   readonly departures: Readonly<Record<NodeId, Departure>>;
   /** For nodes whose cluster files lack a member. An address in a file, or from a handshake, comes first. */
   readonly addresses: Readonly<Record<NodeId, NodeAddress>>;
@@ -149,8 +149,8 @@ function effectOf(state: ClusterState, decision: Decision): Partial<ClusterState
       return { staged: decision.wanted };
     case "plan": {
       const { layout, dead, by, atMs } = decision;
-      const planned: Topology = { ...topology, step, phase: "write-both", new: { ...layout, version: step } };
-      return { topology: planned, staged: undefined, change: { by, atMs, dead } };
+      const planned: Topology = { ...topology, step, phase: "write-both", dead, new: { ...layout, version: step } };
+      return { topology: planned, staged: undefined, change: { by, atMs } };
     }
     case "next": {
       const aboveUs = Math.max(topology.aboveUs, decision.aboveUs);
@@ -179,7 +179,7 @@ const PHASE_ORDER = Object.keys(PHASES) as Phase[];
 
 /** The end of a change, after which one layout alone counts. Who had a partition in the other one is leaving. */
 function ended(state: ClusterState, kept: "old" | "new", aboveUs: number): Partial<ClusterState> {
-  const { topology, change } = state;
+  const { topology } = state;
   const [layout, other] = [topology[kept], topology[kept === "old" ? "new" : "old"]] as [Layout, Layout];
   const leaving = new Set(topology.leaving);
   for (const [placement, partitions] of other.owners.entries()) {
@@ -188,8 +188,16 @@ function ended(state: ClusterState, kept: "old" | "new", aboveUs: number): Parti
     }
   }
   const step = topology.step + 1;
-  const stable: Topology = { ...topology, step, phase: "stable", old: layout, new: undefined, aboveUs };
-  const dead = (change?.dead ?? []).filter((node) => !layout.members.some(({ id }) => id === node));
+  const stable: Topology = {
+    ...topology,
+    step,
+    phase: "stable",
+    old: layout,
+    new: undefined,
+    dead: undefined,
+    aboveUs,
+  };
+  const dead = (topology.dead ?? []).filter((node) => !layout.members.some(({ id }) => id === node));
   return { ...without(state, { ...stable, leaving: [...leaving].sort() }, dead, true), change: undefined };
 }
 

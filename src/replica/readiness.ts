@@ -267,12 +267,14 @@ export class Readiness {
     const owners = this.owners.askedOf(placement, partition);
     const home = this.owners.datacenterOf(self);
     const homeOwners = owners.filter((owner) => this.owners.datacenterOf(owner) === home);
-    return [owners, homeOwners].every((group) => {
+    const covers = (group: readonly NodeId[], unable: readonly NodeId[]) => {
       const quorum = Math.floor(group.length / 2) + 1;
       const ready = group.filter((owner) => progress.ready.has(owner)).length;
-      const unable = group.includes(self) && !progress.ready.has(self) ? 1 : 0;
-      return ready >= Math.min(group.length - quorum + 1, group.length - unable);
-    });
+      const able = group.filter((owner) => progress.ready.has(owner) || !unable.includes(owner)).length;
+      return ready >= Math.min(group.length - quorum + 1, able);
+    };
+    // The operator has given up what only dead members had. It may have been a majority of one datacenter.
+    return covers(owners, [self]) && covers(homeOwners, [self, ...(this.owners.topology.dead ?? [])]);
   }
 
   private get areNewAsked(): boolean {

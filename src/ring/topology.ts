@@ -35,6 +35,8 @@ export interface Topology {
   readonly stores: Readonly<Record<NodeId, string>>;
   /** Nodes that may still have rows of partitions which they no longer own. No tombstone is forgotten meanwhile. */
   readonly leaving: readonly NodeId[];
+  /** The members that the change removes as dead. It does not wait for them, even if a datacenter has no others. */
+  readonly dead?: readonly NodeId[] | undefined;
   /** The placement of each bucket, and under "" that of all unnamed buckets. Without it the replication decides. */
   readonly bucketPlacements?: ReadonlyMap<string, number>;
 }

@@ -12,7 +12,7 @@ import { assert } from "../util/assert.js";
 /** What a change leads to. `replication` is that of the first placement. */
 export interface Wanted {
   readonly members: readonly NodeId[];
-  readonly replication?: Replication;
+  readonly replication?: Replication | undefined;
 }
 
 /** The six topologies after a stable one, from `write-both` to the next `stable`. */

@@ -111,13 +111,15 @@ test("a replacement takes exactly the partitions of a dead member", async (conte
   await run("layout add n4");
   await run("layout commit");
   log.finish();
-  log.stores.delete("n2");
   await run("layout replace n2 n5");
+  const { number } = await json("layout plan");
+  log.stores.delete("n2");
+  assert.match(await run(`layout commit ${number}`), /^1 .*the plan is not \d+ any more/);
   const { moved, warnings } = await json("layout plan");
   assert.equal(moved.partitions, 48);
   assert.match(warnings.join(), /n2 is down, so it is removed as dead/);
   await run("layout commit");
-  assert.deepEqual(log.state.change?.dead, ["n2"]);
+  assert.match(await run("layout status"), /n2 is removed as dead/);
 });
 
 test("of two operators none loses an edit, and none commits what the other has staged since", async (context) => {

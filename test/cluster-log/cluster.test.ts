@@ -4,9 +4,10 @@ import { test } from "node:test";
 import type { LogApi, Outcome } from "../../src/cluster-log/log-api.js";
 import { nodeOfStore } from "../../src/cluster-log/raft-types.js";
 import type { ClusterState, Command } from "../../src/cluster-log/state.js";
-import { changeLayout, type Layout } from "../../src/ring/layout.js";
-import { layoutSpecOf } from "../../src/ring/ring.js";
+import type { Replication } from "../../src/config/cluster.js";
 import { SimCluster, type SimClusterOptions } from "../../src/sim/sim-cluster.js";
+import { layoutFor } from "../../src/sim/topologies.js";
+import { putOf, readOf, write } from "../replica/tombstone-cluster.js";
 
 function founded(options: Partial<SimClusterOptions> = {}): SimCluster {
   const cluster = new SimCluster({ seed: 1, hasLog: true, ...options });
@@ -44,10 +45,15 @@ function propose(cluster: SimCluster, at: string, command: Command): Outcome {
   return resultOf(cluster, (done) => logOf(cluster, at).propose(command, revision, "ada", done));
 }
 
-function planOf(cluster: SimCluster, at: string, ids: string[], dead: string[] = []): Command {
+function planOf(
+  cluster: SimCluster,
+  at: string,
+  members: string[],
+  dead: string[] = [],
+  replication?: Replication,
+): Command {
   const { old } = stateOf(cluster, at).topology;
-  const members = layoutSpecOf(cluster.config).members.filter(({ id }) => ids.includes(id));
-  return { kind: "plan", layout: changeLayout(old, { ...old, members }) as Layout, dead };
+  return { kind: "plan", layout: layoutFor(cluster.config, old, { members, replication }), dead };
 }
 
 test("a cluster founds one log, and keeps it when all nodes lose their power", () => {
@@ -119,6 +125,29 @@ test("a dead leader is replaced, and told so when it comes back", () => {
   cluster.startAll(5000);
   assert.ok(cluster.logLines.some((line) => line.includes("n1 n1 was removed from the cluster as dead")));
 });
+
+/** n1 and n2 are in dc1, and the others in dc2. */
+const TWO_DATACENTERS = {
+  nodes: 4,
+  spares: 1,
+  partitions: 2,
+  place: (index: number) => ({ datacenter: index < 2 ? "dc1" : "dc2", rack: `r${index}` }),
+};
+
+for (const [what, before, members, after] of [
+  ["the only owner in its datacenter is replaced", 3, ["n1", "n2", "n4"], 3],
+  ["the only replica of a datacenter is replaced", { dc1: 2, dc2: 1 }, ["n1", "n2", "n4"], { dc1: 2, dc2: 1 }],
+  ["a whole datacenter is removed", { dc1: 2, dc2: 1 }, ["n1", "n2"], { dc1: 2 }],
+] as const) {
+  test(`${what} as dead`, () => {
+    const cluster = founded({ ...TWO_DATACENTERS, replication: before });
+    assert.ok(write(cluster, "n1", "key", putOf("value")).ok);
+    cluster.crash("n3");
+    propose(cluster, "n1", planOf(cluster, "n1", [...members], ["n3"], after));
+    settle(cluster);
+    assert.equal(readOf(cluster, "n1", "key", "ALL"), "value");
+  });
+}
 
 test("a change that waits for a dead newcomer can be cancelled", () => {
   const cluster = founded({ nodes: 4, spares: 1 });

@@ -7,6 +7,8 @@ import { isRefusal, type Layout } from "../../ring/layout.js";
 import { rackWarningsOf } from "../../ring/racks.js";
 import { replicationText } from "../../ring/ring.js";
 import { differencesOf, movesOf, type Share, stagedLayout } from "../../ring/staging.js";
+import { utf8 } from "../../util/bytes.js";
+import { tokenOf } from "../../util/hash.js";
 import { bytesText } from "../../util/text.js";
 import type { PlanReport } from "../reports/layout-reports.js";
 import { bucketName, bucketsOf, type ClusterView, factsOf, partitionBytesOf, settingsOf } from "./cluster-view.js";
@@ -42,7 +44,7 @@ export function planOf(view: ClusterView): Plan {
   ];
   const report = {
     node: self,
-    number: layout && numberOf(from, layout),
+    number: layout && numberOf(from, layout, deadOf(view, layout)),
     changes: staged === undefined ? [] : differencesOf(from, staged, (number) => bucketsOf(state, number)),
     nodes,
     moved: sumOf(nodes.map(({ gains }) => gains)),
@@ -65,10 +67,10 @@ function deadWarning(id: NodeId): string {
   return `${id} is down, so it is removed as dead: writes that only it has are lost, and its folder can never come back`;
 }
 
-/** Six digits that are the same at each node, and change with the layout before and with the one after. */
-function numberOf(from: Layout, to: Layout): number {
-  const [before, after] = [from, to].map(({ digest }) => Number.parseInt(digest.slice(0, 8), 16)) as [number, number];
-  return 100_000 + ((31 * before + after) % 900_000);
+/** Six digits that are the same at each node, and change with either layout and with who counts as dead. */
+function numberOf(from: Layout, to: Layout, dead: readonly NodeId[]): number {
+  const hash = tokenOf(utf8([from.digest, to.digest, ...dead].join()));
+  return 100_000 + Number(BigInt.asUintN(64, hash) % 900_000n);
 }
 
 function sumOf(shares: readonly Share[]): Share {

@@ -52,13 +52,16 @@ function roleOf(topology: Topology, id: NodeId): LayoutReport["members"][number]
 function changeOf(view: ClusterView, coming: Layout): LayoutReport["change"] {
   const { state, reports, nowMs } = view;
   const { topology, change: begun } = state;
-  const { phase, old } = topology;
+  const { phase, old, dead = [] } = topology;
   const canCancel = PHASES[phase].asked === "old";
   const done = canCancel ? copiedShare(view, coming) : 1;
   return {
     phase,
     version: coming.version,
-    changes: differencesOf(old, coming, (placement) => bucketsOf(state, placement)),
+    changes: [
+      ...differencesOf(old, coming, (placement) => bucketsOf(state, placement)),
+      ...dead.map((id) => `${id} is removed as dead`),
+    ],
     begunAt: begun && new Date(begun.atMs).toISOString(),
     by: begun?.by,
     done,
