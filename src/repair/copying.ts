@@ -29,6 +29,9 @@ export interface CopyingParts extends SyncParts {
   readonly hasAgreements: () => boolean;
 }
 
+/** One lost message must not leave a source out. But one with a damaged row never completes a session. */
+const BROKEN_MAX = 3;
+
 /** The moving partitions of which this node is a new owner, also if it is an old one. */
 export function partitionsToCopy(ring: Ring): Shared {
   const { new: coming } = ring.topology;
@@ -47,8 +50,9 @@ export class Copying {
   private readonly wanted: Shared;
   /** The other old owners, with the next to be met first. */
   private readonly sources: NodeId[];
-  /** Those whose session has ended at least once, unless as busy. */
+  /** Those with which a session was complete, or `BROKEN_MAX` have broken off. */
   private readonly tried = new Set<NodeId>();
+  private readonly broken = new Map<NodeId, number>();
   /** The sources whose records are here, with the incarnations in which they came. */
   private readonly recorded = new Map<NodeId, string>();
   /** By placement and partition. */
@@ -89,7 +93,8 @@ export class Copying {
     if (source === undefined) return onDone(false);
     this.sources.push(...this.sources.splice(this.sources.indexOf(source), 1));
     this.meet(source, (end) => {
-      if (end !== "busy") this.tried.add(source);
+      if (end === "broken") this.broken.set(source, (this.broken.get(source) ?? 0) + 1);
+      if (end === "complete" || this.broken.get(source) === BROKEN_MAX) this.tried.add(source);
       onDone(end === "complete" && untried.length > 1);
     });
   }

@@ -233,6 +233,20 @@ test("a write at ONE is copied before the new owners are asked, whichever old ow
   }
 });
 
+test("an old owner whose first session broke off is met again, though the others are enough for a majority", () => {
+  const it = new Changing({ nodes: 4, spares: 1, limits: { settleMs: 60_000 } }, []);
+  const { cluster } = it;
+  it.writeOnlyAt("n3", "lone");
+  cluster.startAll(2000);
+  it.plan({ members: ["n4"], replication: 1 }).goTo("write-both");
+  cluster.network.cut("n4", "n3");
+  it.goTo("copy");
+  cluster.runUntil(() => cluster.meter("n4").sum("murmur_syncs_total", { end: "broken" }) > 0);
+  cluster.network.heal();
+  it.awaitCopies();
+  assert.equal(rowsOf(cluster, "n4"), 1);
+});
+
 test("a leaver that was down hands over what only it has, however old, and no tombstone is forgotten before", () => {
   const it = new Changing({});
   const [gone, ...kept] = KEYS as [string, ...string[]];
