@@ -22,6 +22,7 @@ import type { Random } from "../util/seeded-random.js";
 import type { CopyKind, Tail } from "./disk.js";
 import { areEqual, SIM_ROWS_MAX } from "./invariants.js";
 import { SimRandom } from "./random.js";
+import { DEAD_MEMBER } from "./script/draw-faults.js";
 import type { Fault } from "./script/script.js";
 import type { SimCluster } from "./sim-cluster.js";
 import { CALM } from "./transport.js";
@@ -39,6 +40,9 @@ export class Faults {
   /** The total length of each node's pauses that have ended. */
   private readonly pausedMs = new Map<NodeId, number>();
   private readonly stopping = new Set<NodeId>();
+  /** The node that no fault starts, because it is removed as dead. */
+  private dead: NodeId | undefined;
+  private isHealed = false;
   /** Some link is cut. */
   private isCut = false;
   /** The last snapshot that was restored. */
@@ -78,9 +82,25 @@ export class Faults {
     return (this.pausedMs.get(node) ?? 0) + (sinceMs === undefined ? 0 : nowMs - sinceMs);
   }
 
+  /** Kills a node until `revive`; false if that was skipped, as the loss of its disk would be. */
+  killForGood(node: NodeId): boolean {
+    if (!this.canLoseDisk(node)) return false;
+    this.dead = node;
+    this.counts.set(DEAD_MEMBER, (this.counts.get(DEAD_MEMBER) ?? 0) + 1);
+    return this.crash(node, "lost");
+  }
+
+  revive(node: NodeId): void {
+    this.dead = undefined;
+    this.start(node);
+    const clock = this.cluster.nodeClock(node);
+    if (this.isHealed) clock.jump(this.cluster.clock.wallMs() - clock.wallMs());
+  }
+
   /** Ends all faults and starts all nodes. */
   heal(): void {
     const { cluster } = this;
+    this.isHealed = true;
     for (const node of [...this.paused.keys()]) this.resume(node);
     cluster.network.heal();
     cluster.network.weather = CALM;
@@ -90,6 +110,7 @@ export class Faults {
       cluster.network.slow(node, 1);
       cluster.disk(node).fail(0, "full");
       cluster.disk(node).failReads(0, this.random);
+      if (node === this.dead) continue;
       if (!cluster.runs(node)) this.start(node);
       const clock = cluster.nodeClock(node);
       clock.jump(cluster.clock.wallMs() - clock.wallMs());
@@ -132,7 +153,7 @@ export class Faults {
         cluster.disk(node).copy();
         return true;
       case "start":
-        return !cluster.runs(node) && this.start(node);
+        return !cluster.runs(node) && node !== this.dead && this.start(node);
       default:
         if (!cluster.runs(node) || this.stopping.has(node)) return false;
         if (this.collectsSoon && ENDS_PROCESS.has(fault.kind) && this.oldCopy?.isLastWitness(node)) return false;

@@ -2,44 +2,55 @@
  * The operator of a simulated cluster, who changes its layout. An order that does not fit the moment has no effect.
  */
 import { nodesOf } from "../cluster-log/next-command.js";
-import type { Command } from "../cluster-log/state.js";
+import type { ClusterState, Command } from "../cluster-log/state.js";
 import type { NodeId } from "../ports.js";
-import type { Topology } from "../ring/topology.js";
 import { pick, type Random } from "../util/seeded-random.js";
+import type { Faults } from "./faults.js";
 import { LaggingLog } from "./lagging-log.js";
 import { SimRandom } from "./random.js";
 import type { LayoutOrder, Script } from "./script/script.js";
 import type { SimCluster } from "./sim-cluster.js";
 import { layoutFor } from "./topologies.js";
 
+const CHECK_MS = 100;
+/** After this time an order that has had no effect is on its way no more. */
+const ORDER_MS_MAX = 60_000;
+
 export class Operator {
   private readonly random: Random;
   /** Undefined: the nodes run the real log. */
   private readonly lagging: LaggingLog | undefined;
+  private dead: NodeId | undefined;
 
-  /** `isAwake`: the node runs, and is not paused. */
   constructor(
     private readonly cluster: SimCluster,
     { seed, shape }: Script,
-    private readonly isAwake: (node: NodeId) => boolean,
+    private readonly faults: Pick<Faults, "isAwake" | "killForGood" | "revive">,
   ) {
     this.random = new SimRandom(`${seed}/operator`);
+    const isAwake = (node: NodeId) => faults.isAwake(node);
     if (shape.hasLog !== true) this.lagging = new LaggingLog(cluster, this.random, shape.lagMsMax ?? 0, isAwake);
   }
 
   /** Gives the order to any member, which decides by what it knows. */
   order(order: LayoutOrder): void {
     const { cluster, lagging } = this;
-    if (lagging !== undefined) return lagging.propose(this.commandOf(order, lagging.state.topology));
-    const awake = cluster.members.filter(this.isAwake);
-    const log = awake.length === 0 ? undefined : cluster.member(pick(this.random, awake)).log;
+    if (lagging !== undefined) {
+      const command = this.commandOf(order, lagging.state);
+      return command && lagging.propose(command);
+    }
+    const awake = cluster.members.filter((node) => this.faults.isAwake(node));
+    const node = awake.length === 0 ? undefined : pick(this.random, awake);
+    const log = node === undefined ? undefined : cluster.member(node).log;
     if (log?.state === undefined) return;
-    log.propose(this.commandOf(order, log.state.topology), log.state.revision, "operator", () => {});
+    const command = this.commandOf(order, log.state, node);
+    if (command !== undefined) log.propose(command, log.state.revision, "operator", () => {});
   }
 
   /** Why the last change is not over; undefined if it is, and all who left have handed over their rows. */
   whyUnsettled(): string | undefined {
-    const { cluster } = this;
+    const { cluster, dead } = this;
+    if (dead !== undefined) return `${dead} is not removed yet (phase ${cluster.topology.phase})`;
     const topology = this.lagging?.state.topology ?? cluster.topology;
     const { step, phase, leaving } = topology;
     const concerned = nodesOf(topology);
@@ -52,10 +63,38 @@ export class Operator {
     return `the change of the layout stays in the phase ${phase} (step ${step}, leaving: ${leaving}; ${reports.join(", ")})`;
   }
 
-  private commandOf(order: LayoutOrder, { old }: Topology): Command {
+  /** `asked`: the node that takes the order. Undefined: `murmur layout` would refuse it. */
+  private commandOf(order: LayoutOrder, state: ClusterState, asked?: NodeId): Command | undefined {
     if (order.kind === "cancel") return order;
+    if (this.dead !== undefined) return undefined;
     const { ids, config } = this.cluster;
+    const { old, phase, leaving } = state.topology;
     const members = order.members.map((index) => ids[index] as NodeId);
-    return { kind: "plan", layout: layoutFor(config, old, { ...order, members }), dead: [] };
+    const layout = layoutFor(config, old, { ...order, members });
+    // Of fewer than three members only one votes in the log.
+    const mayDie = order.isForDead && phase === "stable" && leaving.length === 0 && old.members.length >= 3;
+    const dead = old.members.find(({ id }) => id !== asked && !members.includes(id))?.id;
+    if (!mayDie || dead === undefined || !this.faults.killForGood(dead)) return { kind: "plan", layout, dead: [] };
+    this.dead = dead;
+    this.awaitRemoval(dead, state.revision, this.cluster.clock.nowMs() + ORDER_MS_MAX);
+    return { kind: "plan", layout, dead: [dead] };
+  }
+
+  /** The dead node comes back: with an empty disk if it was removed, else with its own. */
+  private awaitRemoval(dead: NodeId, revision: number, untilMs: number): void {
+    const { cluster, lagging } = this;
+    const running = cluster.ids.filter((node) => cluster.runs(node));
+    const states = lagging ? [lagging.state] : running.flatMap((node) => cluster.member(node).log?.state ?? []);
+    const isKept = (state: ClusterState) =>
+      !state.topology.dead?.includes(dead) && (state.revision > revision || cluster.clock.nowMs() > untilMs);
+    const isRemoved = states.every(({ topology }) => !nodesOf(topology).includes(dead));
+    const stays = states.every((state) => isKept(state) && nodesOf(state.topology).includes(dead));
+    if (running.length < cluster.ids.length - 1 || !(isRemoved || stays)) {
+      return void cluster.clock.after(CHECK_MS, () => this.awaitRemoval(dead, revision, untilMs));
+    }
+    if (isRemoved) cluster.wipe(dead);
+    if (lagging !== undefined) cluster.follow(lagging.state.topology, [dead]);
+    this.dead = undefined;
+    this.faults.revive(dead);
   }
 }

@@ -31,6 +31,7 @@ import { Operator } from "./operator.js";
 import { probesOf } from "./probes.js";
 import { SimRandom } from "./random.js";
 import { LOSING_KINDS, ROTTEN_KEYS } from "./script/draw-faults.js";
+import { keepsSpread } from "./script/draw-layouts.js";
 import { scrubsSoon } from "./script/draw-rot.js";
 import { faultText, type Script, type Step, UPDATED_TYPES } from "./script/script.js";
 import { collectsWithinSeconds, forgetMsMax } from "./script/short-limits.js";
@@ -98,12 +99,9 @@ class Simulation {
     this.trace = new Trace(say);
     this.cluster = clusterOf(script, (node, sentence) => this.say(`${node} says: ${sentence}`));
     const losesCopies = script.swarm.some((kind) => LOSING_KINDS.includes(kind));
-    const areMoving = shape.spares !== undefined;
-    // If the replication names no datacenters, a key that moves may get another number of owners in each.
-    const isSpreadKnown = !areMoving || typeof shape.replication !== "number";
-    const spreadOf = isSpreadKnown ? (key: number) => datacentersOf(this.cluster, key) : undefined;
+    const spreadOf = keepsSpread(script) ? (key: number) => datacentersOf(this.cluster, key) : undefined;
     this.owners = new Owners(shape.replication, losesCopies, spreadOf);
-    this.owners.areMoving = areMoving;
+    this.owners.areMoving = shape.spares !== undefined;
     // An owner that lost a key to a flipped bit answers "absent" and does not know better.
     this.owners.blind = script.swarm.includes(ROTTEN_KEYS) ? 1 : 0;
     const nowMs = () => this.cluster.clock.wallMs();
@@ -177,7 +175,7 @@ class Simulation {
 
   private beginLayoutChanges(): void {
     const { cluster, script } = this;
-    this.operator = new Operator(cluster, script, (node) => this.faults.isAwake(node));
+    this.operator = new Operator(cluster, script, this.faults);
     if (script.shape.hasAgreedCell !== true) return;
     this.agreedClients = new AgreedClients({
       cluster,

@@ -110,6 +110,9 @@ export const ROTTEN_KEYS = "rotten keys";
 
 export const FAULT_KINDS: readonly string[] = [...KINDS.map(([name]) => name), DATACENTER_CUT, ROTTEN_KEYS];
 
+/** Only in runs that change the layout; see draw-layouts.ts. */
+export const DEAD_MEMBER = "dead member";
+
 /** Kinds that destroy copies, so that only writes which a majority stored must survive. */
 export const LOSING_KINDS: readonly string[] = [
   "wipe",
@@ -118,6 +121,7 @@ export const LOSING_KINDS: readonly string[] = [
   "failing reads",
   "damage",
   ROTTEN_KEYS,
+  DEAD_MEMBER,
 ];
 
 /** Tombstone collection needs clocks that do not jump. Damaged rows need a second replica. */

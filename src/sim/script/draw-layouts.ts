@@ -1,32 +1,39 @@
 /**
- * Draws what an operator does to the layout: nodes join and leave, the replication changes, and changes are cancelled.
+ * Draws what an operator does to the layout: nodes join, leave and are removed as dead, the replication changes,
+ * datacenters go and come, and changes are cancelled.
  *
  * Only the seeds from `LAYOUT_SEEDS_FROM` on have such steps, so the runs of lower seeds do not depend on this file.
  */
 import type { Replication } from "../../config/cluster.js";
 import type { Level } from "../../config/limits.js";
+import { replicationText } from "../../ring/ring.js";
 import { between, happens, pick, type Random, shuffled } from "../../util/seeded-random.js";
-import { nodesOf, ROTTEN_KEYS, SECOND_MS } from "./draw-faults.js";
+import { DEAD_MEMBER, nodesOf, ROTTEN_KEYS, SECOND_MS } from "./draw-faults.js";
 import type { Script, Shape, Step } from "./script.js";
 
 export const LAYOUT_SEEDS_FROM = 1_000_000;
 
 const REPLICATION_CHANCE = 0.3;
+const DATACENTER_CHANCE = 0.6;
+const DEAD_CHANCE = 0.4;
 const REPLICAS_MAX = 5;
 
 export function withLayoutChanges(random: Random, script: Script, durationMs: number): Script {
   const { shape } = script;
-  const mayChangeReplication = shape.datacenters === 1 && shape.replication !== 1;
-  const changesReplication = mayChangeReplication && happens(random, REPLICATION_CHANCE);
+  const changesReplication =
+    typeof shape.replication === "number"
+      ? shape.datacenters === 1 && shape.replication !== 1 && happens(random, REPLICATION_CHANCE)
+      : happens(random, DATACENTER_CHANCE);
+  // A damaged row may have had its only sound copy at the dead member.
+  const hasDead = !script.swarm.includes("damage") && happens(random, DEAD_CHANCE);
   const gapMs = pick(random, [1, 3, 8]) * SECOND_MS;
   const cancelChance = pick(random, [0, 0.2, 0.5]);
   const orders: Step[] = [];
   for (let atMs = between(random, 0, gapMs); atMs < durationMs; atMs += between(random, 0, 2 * gapMs)) {
-    const replication = changesReplication
-      ? between(random, 2, Math.min(shape.nodes, REPLICAS_MAX))
-      : shape.replication;
+    const replication = changesReplication ? drawReplication(random, shape) : shape.replication;
     const members = enoughOf(random, shuffled(random, nodesOf(shape.nodes)), { ...shape, replication });
-    orders.push({ atMs, deed: { layout: { kind: "plan", members, replication } } });
+    const isForDead = hasDead && happens(random, 0.5);
+    orders.push({ atMs, deed: { layout: { kind: "plan", members, replication, isForDead } } });
     if (happens(random, cancelChance))
       orders.push({ atMs: atMs + between(random, 0, SECOND_MS), deed: { layout: { kind: "cancel" } } });
   }
@@ -38,8 +45,26 @@ export function withLayoutChanges(random: Random, script: Script, durationMs: nu
   return {
     ...script,
     shape: { ...shape, spares, ...log, hasAgreedCell },
+    swarm: hasDead ? [...script.swarm, DEAD_MEMBER] : script.swarm,
     steps: [...requests, ...orders].sort((a, b) => a.atMs - b.atMs),
   };
+}
+
+/** Another number of replicas; or some of the datacenters, each with its replicas of the first layout. */
+function drawReplication(random: Random, { nodes, replication }: Shape): Replication {
+  if (typeof replication === "number") return between(random, 2, Math.min(nodes, REPLICAS_MAX));
+  const all = Object.entries(replication);
+  const chosen = Object.fromEntries(shuffled(random, all).slice(0, between(random, 1, all.length)));
+  return Object.values(chosen).some((replicas) => replicas > 1) ? chosen : replication;
+}
+
+/** Whether each key keeps its number of owners in each datacenter throughout a run. */
+export function keepsSpread({ shape, steps }: Script): boolean {
+  if (shape.spares === undefined) return true;
+  const first = replicationText(shape.replication);
+  const isOther = ({ deed }: Step) =>
+    "layout" in deed && deed.layout.kind === "plan" && replicationText(deed.layout.replication) !== first;
+  return typeof shape.replication !== "number" && !steps.some(isOther);
 }
 
 /** The first of these nodes: often just enough for the replication, so that all owners of a partition may change. */

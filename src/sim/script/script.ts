@@ -73,7 +73,13 @@ export type Fault =
 
 /** What an operator does to the layout. Nodes are numbered from 0. */
 export type LayoutOrder =
-  | { readonly kind: "plan"; readonly members: readonly number[]; readonly replication: Replication }
+  /** `isForDead`: a member that leaves dies just before, and is removed as dead. */
+  | {
+      readonly kind: "plan";
+      readonly members: readonly number[];
+      readonly replication: Replication;
+      readonly isForDead?: boolean;
+    }
   | { readonly kind: "cancel" };
 
 /** What all requests of clients have in common. */
