@@ -24,6 +24,7 @@ let soon: (() => void)[];
 let timers: { readonly dueMs: number; readonly fn: () => void }[];
 let nowMs: number;
 let lastUs: number;
+let topology: { aboveUs: number };
 /** The owners and versions of each message with decided states. */
 let merged: [string, number[]][];
 /** What was sent and not yet answered. */
@@ -31,6 +32,7 @@ let asked: { readonly request: Request; readonly onReply: (reply: Reply) => void
 
 beforeEach(() => {
   [soon, timers, asked, merged, nowMs, lastUs] = [[], [], [], [], 0, 100];
+  topology = { aboveUs: 0 };
   const after = (delayMs: number, fn: () => void) => {
     assert.ok(delayMs >= 0, "as the clock of a process wants it");
     const timer = { dueMs: nowMs + delayMs, fn };
@@ -59,7 +61,7 @@ beforeEach(() => {
     hybridClock: { tick, observe: () => {}, nowMs: () => nowMs },
     entryAges: { nowUs: () => 0 },
     canAgree: () => true,
-    ring: { step: 1, topology: { aboveUs: 0 }, partitions: 1, heldOf: () => [OWNERS] },
+    ring: { step: 1, topology, partitions: 1, heldOf: () => [OWNERS] },
     stepOf: () => 1,
     later,
   });
@@ -151,6 +153,16 @@ test("a state that a majority has accepted gets into the rows, though its propos
     merged.map(([node]) => node),
     OWNERS,
   );
+});
+
+test("a state from before the last move may only have been copied to a majority, so a read confirms it first", () => {
+  topology.aboveUs = 5;
+  const content = { tombstone: false, contentType: "", value: utf8("a"), fence: 0, known: NO_CHANGES };
+  const read = put("", 0, { op: undefined });
+  answer({ state: agreed.encode({ ...content, stamp: at(5), version: at(4) }) });
+  assert.equal(read.reply, undefined);
+  assert.equal(answer({}).kind, "accept");
+  assert.deepEqual(endOf(read), ["done", 4]);
 });
 
 test("two versions never have the same time, which is their fencing token", () => {

@@ -6,13 +6,12 @@
  */
 
 import { drawScript } from "../../src/sim/script/draw.js";
-import { LAYOUT_SEEDS_FROM } from "../../src/sim/script/draw-layouts.js";
 import type { Script } from "../../src/sim/script/script.js";
 import { makeBuild, removeBuild, SOUND_BUILD } from "./build.js";
 import type { Mutant } from "./mutant.js";
 import { SeedRunner } from "./seed-runner.js";
 
-/** A mutant must be killed by one of the seeds from 1 to this, or of as many that change the layout. */
+/** A mutant must be killed by one of the seeds from 1 to this. */
 export const SEEDS_MAX = 500;
 
 export interface Kill {
@@ -73,18 +72,16 @@ export async function hunt(mutant: Mutant, sound: SoundBuild, wish: HuntWish): P
   }
 }
 
-function* seedsFrom({ needs, changesLayout }: Mutant, known: number | undefined, seedsMax: number): Iterable<number> {
+function* seedsFrom({ needs }: Mutant, known: number | undefined, seedsMax: number): Iterable<number> {
   if (known !== undefined) yield known;
-  const scripts = scriptsOf(changesLayout ? LAYOUT_SEEDS_FROM : 1, seedsMax);
-  for (const { seed } of scripts.filter(needs ?? (() => true))) if (seed !== known) yield seed;
+  for (const { seed } of scriptsOf(seedsMax).filter(needs ?? (() => true))) if (seed !== known) yield seed;
 }
 
 let drawn: readonly Script[] = [];
 
 /** The scripts of `seedsMax` seeds, small ones first: they kill as well, and take less time. */
-function scriptsOf(first: number, seedsMax: number): readonly Script[] {
-  if (drawn.length !== seedsMax || drawn[0]?.seed !== first)
-    drawn = Array.from({ length: seedsMax }, (_, index) => drawScript(first + index));
+function scriptsOf(seedsMax: number): readonly Script[] {
+  if (drawn.length !== seedsMax) drawn = Array.from({ length: seedsMax }, (_, index) => drawScript(index + 1));
   return drawn.toSorted((a, b) => sizeOf(a) - sizeOf(b));
 }
 

@@ -24,8 +24,6 @@ export interface Mutant {
   readonly edits: readonly Edit[];
   /** What a script must have so that the defect matters; other seeds are skipped. */
   readonly needs?: (script: Script) => boolean;
-  /** It is hunted with the seeds that change the layout. */
-  readonly changesLayout?: boolean;
   /** Each run passes alone, but two runs of one seed differ. So each seed is run twice. */
   readonly isErratic?: boolean;
 }

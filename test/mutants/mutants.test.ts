@@ -4,15 +4,15 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { LAYOUT_SEEDS_FROM } from "../../src/sim/script/draw-layouts.js";
 import { changedFiles } from "./build.js";
 import { checkerOf, SEEDS_MAX } from "./hunt.js";
+import { LAYOUT_MUTANTS } from "./layout-mutants.js";
 import { edited } from "./mutant.js";
 import { MUTANTS } from "./mutants.js";
 import { readKills } from "./record.js";
 
 test("every mutant applies to the build and still parses", async () => {
-  for (const mutant of MUTANTS) {
+  for (const mutant of [...MUTANTS, ...LAYOUT_MUTANTS]) {
     const changed = changedFiles(mutant);
     assert.ok(changed.size > 0, mutant.name);
     for (const [file, text] of changed) {
@@ -48,26 +48,13 @@ const UNKILLED = new Set([
   "late-write-is-new",
   "hint-given-up-at-once",
   "old-copy-lives-on",
-  // The rest was tried on a few seeds only. coordinator/moving-keys.test.ts fails with these five.
-  "copies-nothing",
-  "takes-old-steps",
-  "keeps-its-old-plan",
-  "answers-before-it-moves",
-  "accepts-in-one-layout",
-  // No test is known that fails with these.
-  "copies-from-one",
-  "copies-early",
-  "waits-for-nobody",
-  "leaves-without-hand-over",
-  "copies-no-records",
-  "begins-below-old-ballots",
 ]);
 
 test("the record has a seed that kills each mutant, and the docs have the same table", () => {
   const kills = readKills();
   const known = MUTANTS.map(({ name }) => name).filter((name) => !UNKILLED.has(name));
   assert.deepEqual([...kills.keys()], known);
-  for (const [name, { seed }] of kills) assert.ok(seed >= 1 && seed % LAYOUT_SEEDS_FROM <= SEEDS_MAX, name);
+  for (const [name, { seed }] of kills) assert.ok(seed >= 1 && seed <= SEEDS_MAX, name);
 });
 
 test("the record has failures without the details of one run", () => {

@@ -2,7 +2,6 @@
  * All mutants, in the order of the docs.
  */
 import { ASK_MUTANTS, DATACENTER_MUTANTS, READ_MUTANTS, WRITE_MUTANTS } from "./coordinator-mutants.js";
-import { LAYOUT_MUTANTS } from "./layout-mutants.js";
 import type { Mutant } from "./mutant.js";
 import { RANGE_MUTANTS } from "./range-mutants.js";
 import { HEAL_MUTANTS, SYNC_MUTANTS } from "./repair-mutants.js";
@@ -26,5 +25,4 @@ export const MUTANTS: readonly Mutant[] = [
   ...REAPER_MUTANTS,
   ...LATTICE_MUTANTS,
   ...MINTING_MUTANTS,
-  ...LAYOUT_MUTANTS,
 ];

@@ -144,3 +144,11 @@ test("a record is deleted below the floor, once the row has its state; an undeci
   flush();
   assert.deepEqual([keys().length, acceptor.mayForget(ROW, at(10)), acceptor.mayForget(ROW, at(21))], [0, true, false]);
 });
+
+test("a state that was copied is told to proposers, but is no vote for a ballot below the promise", () => {
+  prepare(at(20));
+  acceptor.copy([{ row: ROW, promised: at(10), accepted: stateOf(at(10)) }], () => {});
+  flush();
+  assert.deepEqual(prepare(undefined).state, stateOf(at(10)));
+  assert.equal(accept(at(10)), "behind");
+});
