@@ -7,12 +7,15 @@ import { randomBytes } from "node:crypto";
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { NEWEST_FORMAT } from "../src/real/storage/format.js";
 import { LossyDisk } from "./lossy-disk.js";
+import { createStore } from "./ports/storage-real.js";
 import { ProcessCluster } from "./process-cluster.js";
 
 /** The smallest limit, so that the log is copied into the database every few writes. */
 const LINES = ["limits: { walBytesMax: 1048576 }"];
 const VALUE = randomBytes(60_000);
+const FORMAT = Number(process.env.MURMUR_STORE_FORMAT ?? NEWEST_FORMAT);
 const MIB = 1024 * 1024;
 
 /** One node on a disk that can fail, and the keys that it has acknowledged. */
@@ -65,6 +68,7 @@ async function onLossyDisk(
       assert.ok(process.env.MURMUR_REQUIRE_ALL !== "1", disk);
       return context.skip("a disk of its own needs root, a loop device and the tools of ext4");
     }
+    createStore(cluster.dataOf("n1"), FORMAT);
     await cluster.start("n1");
     await body(new Trial(cluster, disk));
   } finally {

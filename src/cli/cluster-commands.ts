@@ -210,4 +210,15 @@ export function addBackupCommands(program: Command, onExit: OnExit): void {
     .action(async (dir, nodes, options) =>
       onExit(await (await import("./commands/restore.js")).restore(dir, nodes, options)),
     );
+  declare(program, "upgrade-store", "copy the data of stopped nodes into the newest storage format", [
+    "murmur upgrade-store n1",
+    "murmur upgrade-store n1 --data /var/lib/murmur",
+  ])
+    .argument("[node...]", "ids of nodes (default: those of this machine)")
+    .addOption(CONFIG())
+    .addOption(DATA())
+    .addOption(JSON_OUT())
+    .action(async (nodes, options) =>
+      onExit((await import("./commands/upgrade-store.js")).upgradeStores(nodes, options)),
+    );
 }

@@ -1,6 +1,6 @@
 /** Nodes with real sockets and disks, whose cluster files and folders differ from the cluster that they meet. */
 import assert from "node:assert/strict";
-import { cpSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { cpSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
@@ -9,6 +9,7 @@ import type { ClusterConfig } from "../../src/config/cluster.js";
 import { type RunningNode, type StartOutcome, startNode } from "../../src/node/start.js";
 import { freePorts } from "../../src/testing/processes.js";
 import { murmur } from "../cli/harness.js";
+import { createStore, headerOf } from "../ports/storage-real.js";
 import { until } from "../process-cluster.js";
 
 const succeeds = (attempt: () => Promise<unknown>) =>
@@ -65,23 +66,21 @@ async function hosts(context: TestContext) {
   return { dirOf, tryStart, start, stop, run, ready, found, change, running };
 }
 
-/** The header of a file of SQLite has its `user_version` at this place. */
-const formatOf = (dir: string) => readFileSync(join(dir, "store.db")).readUInt32BE(60);
-
 test("one node grows to three whose files lack each other, and old files undo nothing", async (context) => {
   const { dirOf, start, stop, run, ready, found, change, running } = await hosts(context);
   const files = [[1], [1, 2], [1, 3]];
+  createStore(dirOf(1), 1);
   await found([1], "defaults: { replication: 1 }\n");
   await run(1, "put users ada 1");
   await stop(1);
-  assert.equal(formatOf(dirOf(1)), 1, "earlier releases can open it until the first change");
+  assert.equal(headerOf(dirOf(1)).format, 1, "earlier releases can open it until the first change");
   for (const [at, file] of files.entries()) await start(at + 1, file, "defaults: { replication: 1 }\n");
   assert.match(running.get(2)?.waitsFor() ?? "", /murmur layout add n2/);
   await change(1, "add n2", "add n3", "set --replication 3");
   await run(2, "bucket create visits --type counter");
   await run(3, "add visits ada 42");
   for (const n of [1, 2, 3]) await stop(n);
-  assert.equal(formatOf(dirOf(1)), 2);
+  assert.equal(headerOf(dirOf(1)).format, 2);
   rmSync(dirOf(1), { recursive: true });
   await Promise.all(files.map((file, at) => start(at + 1, file, "defaults: { replication: 1 }\n")));
   await succeeds(async () => assert.match(await run(1, "get visits ada --consistency ALL"), /42/));

@@ -10,10 +10,9 @@ import { fileURLToPath } from "node:url";
 import { DEFAULT_LIMITS } from "../../src/config/limits.js";
 import { StorageDamage } from "../../src/ports.js";
 import { commitErrorOf, DiskBroken, StorageOpenError } from "../../src/real/storage/errors.js";
-import { PAGE_BYTES } from "../../src/real/storage/open.js";
 import { openStorage, type SqliteStorage } from "../../src/real/storage/storage.js";
 import { barrier, commit, put, remove, text } from "./storage-harness.js";
-import { close, filesOf, makeTemporaryDirectory, TIGHT_LIMITS, writeFiles } from "./storage-real.js";
+import { close, filesOf, headerOf, makeTemporaryDirectory, TIGHT_LIMITS, writeFiles } from "./storage-real.js";
 import { until } from "./until.js";
 
 const CHILD = fileURLToPath(new URL("./storage-child.js", import.meta.url));
@@ -193,9 +192,10 @@ describe("a store in its directory", () => {
     for (const key of keys) commit(storage, [put(key, "v".repeat(200))]);
     await close(storage);
     const database = readFileSync(join(dir, "store.db"));
-    // The first three pages are the schema, the map for auto-vacuum, and the root of the tree.
-    for (let page = 3; page * PAGE_BYTES < database.length; page += 2) {
-      database.fill(0xff, page * PAGE_BYTES, page * PAGE_BYTES + 64);
+    const { pageBytes } = headerOf(dir);
+    // The first four pages are the schema, the map for auto-vacuum, and the roots of the tables.
+    for (let page = 4; page * pageBytes < database.length; page += 2) {
+      database.fill(0xff, page * pageBytes, page * pageBytes + 64);
     }
     writeFileSync(join(dir, "store.db"), database);
 

@@ -7,7 +7,6 @@ import { after, describe, test } from "node:test";
 import type Sqlite from "better-sqlite3";
 import { DEFAULT_LIMITS } from "../../src/config/limits.js";
 import { openErrorOf, StorageOpenError } from "../../src/real/storage/errors.js";
-import { PAGE_BYTES } from "../../src/real/storage/open.js";
 import { openStorage } from "../../src/real/storage/storage.js";
 import { close, makeTemporaryDirectory } from "./storage-real.js";
 
@@ -76,7 +75,7 @@ describe("opening a data directory", () => {
     const dir = join(root, "index");
     const storage = open(dir);
     const { size, blocks } = statSync(join(dir, "store.db-shm"));
-    const framesMax = (2 * DEFAULT_LIMITS.walBytesMax) / PAGE_BYTES;
+    const framesMax = (2 * DEFAULT_LIMITS.walBytesMax) / 4096;
     assert.ok(size > 8 * framesMax && 512 * blocks >= size, `${size} bytes in ${blocks} blocks`);
     await close(storage);
   });
@@ -127,7 +126,7 @@ describe("opening a data directory", () => {
     const database = new Database(join(dir, "store.db"));
     database.pragma("user_version = 7");
     database.close();
-    refuses(dir, /has format 7, this version reads up to 2: start the version/);
+    refuses(dir, /has format 7, this version reads up to 3: start the version/);
   });
 
   test("a damaged lock file is not reported as a damaged store", () => {

@@ -9,6 +9,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Durability } from "../../src/config/cluster.js";
 import { DEFAULT_LIMITS, type Limits } from "../../src/config/limits.js";
+import { FIRST_FORMAT, NEWEST_FORMAT } from "../../src/real/storage/format.js";
+import { writeStore } from "../../src/real/storage/open.js";
 import { openStorage, type SqliteStorage } from "../../src/real/storage/storage.js";
 import { barrier, type Harness } from "./storage-harness.js";
 
@@ -17,6 +19,22 @@ export const TIGHT_LIMITS: Limits = { ...DEFAULT_LIMITS, commitRowsMax: 5, walBy
 
 export function makeTemporaryDirectory(): string {
   return mkdtempSync(join(tmpdir(), "murmur-storage-"));
+}
+
+/** One format for each shape of the tables. */
+export const FORMATS = [FIRST_FORMAT, NEWEST_FORMAT] as const;
+
+/** Creates an empty store in `dir`, and returns `dir`. */
+export function createStore(dir: string, format: number): string {
+  mkdirSync(dir, { recursive: true });
+  writeStore(join(dir, "store.db"), "WAL", () => {}, format);
+  return dir;
+}
+
+/** What the header of a closed store says. */
+export function headerOf(dir: string): { format: number; pageBytes: number } {
+  const file = readFileSync(join(dir, "store.db"));
+  return { format: file.readUInt32BE(60), pageBytes: file.readUInt16BE(16) };
 }
 
 export function close(storage: SqliteStorage): Promise<void> {
@@ -47,7 +65,9 @@ export class RealHarness implements Harness {
   constructor(
     private readonly durability: Durability,
     private readonly losesPower = false,
+    format?: number,
   ) {
+    if (format !== undefined) createStore(this.dir, format);
     this.storage = this.open();
   }
 

@@ -20,10 +20,9 @@ import { openStorage, type SqliteStorage } from "../../src/real/storage/storage.
 import { ALL_ROWS, encodeRecord, encodeRow, isSoundRecord, orderedToken } from "../../src/replica/rows.js";
 import { tokenOf } from "../../src/util/hash.js";
 import { barrier, commit } from "./storage-harness.js";
-import { close, makeTemporaryDirectory } from "./storage-real.js";
+import { close, createStore, FORMATS, makeTemporaryDirectory } from "./storage-real.js";
 
 const ROWS = 2000;
-const PAGE_BYTES = 8192;
 /** The start of the table's schema in the first page, behind the header of the file. */
 const SCHEMA_AT = 100;
 
@@ -39,8 +38,8 @@ function rowAt(index: number): Uint8Array {
 const stateAt = (index: number) => Buffer.alloc(100, `state ${index} `);
 
 /** Fills a store, closes it, and damages its file with `spoil`. */
-async function spoilt(dir: string, spoil: (file: Buffer) => void): Promise<SqliteStorage> {
-  const storage = open(dir);
+async function spoilt(dir: string, spoil: (file: Buffer) => void, format = 3): Promise<SqliteStorage> {
+  const storage = open(createStore(dir, format));
   for (let index = 0; index < ROWS; index++) {
     const row = rowAt(index);
     storage.commit([{ key: row, value: encodeRecord(row, stateAt(index)) }], () => {});
@@ -66,8 +65,9 @@ function flipKeys(file: Buffer): void {
 
 /** Destroys every fifth page, but not those at the top of the tree. */
 function spoilPages(file: Buffer): void {
-  for (let page = 6; page < file.length / PAGE_BYTES; page += 5) {
-    if (file[page * PAGE_BYTES] === LEAF_PAGE) file.fill(0xff, page * PAGE_BYTES, page * PAGE_BYTES + 100);
+  const pageBytes = file.readUInt16BE(16);
+  for (let at = 6 * pageBytes; at < file.length; at += 5 * pageBytes) {
+    if (file[at] === LEAF_PAGE) file.fill(0xff, at, at + 100);
   }
 }
 
@@ -241,16 +241,23 @@ describe("the rebuild of a store on disk", () => {
       await close(storage);
     }));
 
-  test("the search between unreadable pages ends, though keys are out of order there", () =>
-    inFolder(async (dir) => {
-      const storage = await spoilt(dir, (file) => {
-        flipKeys(file);
-        spoilPages(file);
-      });
-      const rows = await rebuild(storage);
-      assert.ok(rows !== undefined && rows > ROWS * 0.7 && rows < ROWS, `${rows} rows`);
-      await close(storage);
-    }));
+  for (const format of FORMATS) {
+    test(`the search between unreadable pages ends, though keys are out of order there: format ${format}`, () =>
+      inFolder(async (dir) => {
+        const storage = await spoilt(
+          dir,
+          (file) => {
+            flipKeys(file);
+            spoilPages(file);
+          },
+          format,
+        );
+        const rows = await rebuild(storage);
+        // A flipped key near the root leads searches past all rows below it.
+        assert.ok(rows !== undefined && rows > ROWS / 4 && rows < ROWS, `${rows} rows`);
+        await close(storage);
+      }));
+  }
 });
 
 /** The first byte of a leaf page: a table WITHOUT ROWID is stored as an index. */

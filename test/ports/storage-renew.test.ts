@@ -18,11 +18,11 @@ import { after, afterEach, describe, mock, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { StorageDamage } from "../../src/ports.js";
 import { DiskBroken, StorageOpenError } from "../../src/real/storage/errors.js";
-import { closeLast, connect, PAGE_BYTES } from "../../src/real/storage/open.js";
+import { closeLast, connect } from "../../src/real/storage/open.js";
 import { takeCopy } from "../../src/real/storage/rebuild.js";
 import { assertWhole, brokenStore, FOLDED, keyAt, open } from "./storage-broken.js";
 import { text } from "./storage-harness.js";
-import { close, makeTemporaryDirectory } from "./storage-real.js";
+import { close, headerOf, makeTemporaryDirectory } from "./storage-real.js";
 
 const CHILD = fileURLToPath(new URL("./storage-child.js", import.meta.url));
 const root = makeTemporaryDirectory();
@@ -139,7 +139,7 @@ describe("a store with the mark", () => {
       assert.deepEqual([readdirSync(dir), isMarked(dir)], [files, true]);
       mock.restoreAll();
     };
-    replace("statfsSync", () => ({ bavail: 1, bsize: PAGE_BYTES }));
+    replace("statfsSync", () => ({ bavail: 1, bsize: 4096 }));
     refuses();
     replace("writeFileSync", failing("ENOSPC", "write"));
     refuses();
@@ -162,7 +162,7 @@ describe("a store with the mark", () => {
     const dir = join(root, "unreadable");
     await brokenStore(dir);
     const { readSync } = fs;
-    const lostAt = 5 * PAGE_BYTES;
+    const lostAt = 5 * headerOf(dir).pageBytes;
     replace("readSync", (file: number, part: Buffer, offset: number, length: number, at: number) => {
       const isLost = at <= lostAt && lostAt < at + length && fs.fstatSync(file).ino === inodeOf(dir);
       return isLost ? failing("EIO", "read")() : readSync(file, part, offset, length, at);

@@ -47,6 +47,7 @@ storageSuite("simulated", () => simulated("lost"), 50);
 storageSuite("simulated, a crash keeps the group on its way", () => simulated("kept"), 50);
 storageSuite("SQLite, synced in groups", () => new RealHarness("group"), 7);
 storageSuite("SQLite, synced in groups, a crash loses power", () => new RealHarness("group", true), 7);
+storageSuite("SQLite in format 1, a crash loses power", () => new RealHarness("group", true, 1), 4);
 storageSuite("SQLite, synced by the operating system", () => new RealHarness("os"), 7);
 
 describe("faults of the simulated disk", () => {

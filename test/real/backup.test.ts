@@ -13,7 +13,8 @@ import {
   type NodeBackup,
 } from "../../src/real/storage/backup-folder.js";
 import { type Copied, copyChanges, copyState } from "../../src/real/storage/backup-rows.js";
-import { connect, connectReader, PAGE_BYTES, writeStore } from "../../src/real/storage/open.js";
+import { connect, connectReader, writeStore } from "../../src/real/storage/open.js";
+import { Table } from "../../src/real/storage/table.js";
 import { encodeRecord, encodeRow, keyOfRow } from "../../src/replica/rows.js";
 import { NO_BYTES } from "../../src/util/bytes.js";
 import { below, happens, SeededRandom } from "../../src/util/seeded-random.js";
@@ -74,9 +75,9 @@ class Stored {
     rmSync(target, { force: true });
     copyState(filesOf(this.dir, "n1", nodes.n1 as NodeBackup), target);
     const reader = connectReader(target);
-    const rows = reader.prepare<[], [Buffer, Buffer]>("SELECT key, value FROM rows").raw().all();
+    const rows = new Table(reader).scan(Uint8Array.of(0), Uint8Array.of(0xff), 1e6, Number.POSITIVE_INFINITY);
     reader.close();
-    return Object.fromEntries(rows.map(([key, value]) => [String(keyOfRow(key)), String(value.subarray(16))]));
+    return Object.fromEntries(rows.map(({ key, value }) => [String(keyOfRow(key)), String(value.subarray(16))]));
   }
 }
 
@@ -139,8 +140,9 @@ test("rows on a page that cannot be read do not count as deleted", () => {
   const stored = new Stored("pages", rows);
   stored.backUp();
   const bytes = readFileSync(stored.store);
-  const page = Math.floor(bytes.indexOf(rowOf("k".repeat(30))) / PAGE_BYTES);
-  writeFileSync(stored.store, bytes.fill(0xff, page * PAGE_BYTES, (page + 1) * PAGE_BYTES));
+  const pageBytes = bytes.readUInt16BE(16);
+  const page = Math.floor(bytes.indexOf(rowOf("k".repeat(30))) / pageBytes);
+  writeFileSync(stored.store, bytes.fill(0xff, page * pageBytes, (page + 1) * pageBytes));
   const { gaps, gone, rows: found } = stored.backUp();
   assert.ok(gaps > 0 && found < 60, `${gaps} gaps, ${found} rows`);
   assert.equal(gone, 0);

@@ -1,16 +1,16 @@
 /**
  * The bytes of SQLite's log: where it ends, and which frames a loss of power may take.
  *
- *     store.db-wal   header of 32 bytes (salts at 16), then frames: a header of 24 bytes (salts at 8) and a page
+ *     store.db-wal   header of 32 bytes (page size at 8, salts at 16), then frames: a header of 24 bytes (salts at 8) and a page
  *     store.db-shm   index: number of frames at 16, salts at 32, frames that a checkpoint has begun to copy at 128
  *
  * The index is a file in shared memory, so what a killed process wrote last can be read afterwards. (The formats are
  * SQLite's: fileformat2.html section 4, and walformat.html.)
  */
-import { PAGE_BYTES } from "../../src/real/storage/open.js";
 
 export const LOG_HEADER_BYTES = 32;
-export const FRAME_BYTES = 24 + PAGE_BYTES;
+const FRAME_HEADER_BYTES = 24;
+const PAGE_SIZE_OFFSET = 8;
 const LOG_SALTS_OFFSET = 16;
 const FRAME_SALTS_OFFSET = 8;
 const INDEX_FRAMES_OFFSET = 16;
@@ -41,11 +41,16 @@ export function saltsOfLog(log: Buffer): string {
   return saltsAt(log, LOG_SALTS_OFFSET);
 }
 
+export function frameBytesOf(log: Buffer): number {
+  return FRAME_HEADER_BYTES + log.readUInt32BE(PAGE_SIZE_OFFSET);
+}
+
 /** The number of valid frames from the start of the log. */
 export function framesOfLog(log: Buffer): number {
   const salts = saltsOfLog(log);
+  const frameBytes = frameBytesOf(log);
   let frames = 0;
-  for (let at = LOG_HEADER_BYTES; at + FRAME_BYTES <= log.length; at += FRAME_BYTES) {
+  for (let at = LOG_HEADER_BYTES; at + frameBytes <= log.length; at += frameBytes) {
     if (saltsAt(log, at + FRAME_SALTS_OFFSET) !== salts) break;
     frames++;
   }

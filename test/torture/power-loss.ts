@@ -8,7 +8,7 @@
 import { closeSync, existsSync, ftruncateSync, openSync, readFileSync, rmSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import { below, happens, type Random } from "../../src/util/seeded-random.js";
-import { FRAME_BYTES, foldedFrames, framesOfLog, LOG_HEADER_BYTES, markOfIndex, saltsOfLog } from "./log-files.js";
+import { foldedFrames, frameBytesOf, framesOfLog, LOG_HEADER_BYTES, markOfIndex, saltsOfLog } from "./log-files.js";
 import { readNote } from "./synced.js";
 
 /** Disks lose whole blocks. */
@@ -20,8 +20,8 @@ export function losePower(random: Random, dir: string, noteFile: string): number
   if (!existsSync(file)) return 0;
   const log = readFileSync(file);
   if (log.length < LOG_HEADER_BYTES) return 0;
-  const durableBytes = LOG_HEADER_BYTES + durableFrames(log, indexFile, noteFile) * FRAME_BYTES;
-  const endBytes = LOG_HEADER_BYTES + framesOfLog(log) * FRAME_BYTES;
+  const durableBytes = LOG_HEADER_BYTES + durableFrames(log, indexFile, noteFile) * frameBytesOf(log);
+  const endBytes = LOG_HEADER_BYTES + framesOfLog(log) * frameBytesOf(log);
   // The index is in memory, which a loss of power clears.
   rmSync(indexFile, { force: true });
   if (endBytes <= durableBytes) return 0;

@@ -3,6 +3,7 @@ import { createRequire } from "node:module";
 import { join } from "node:path";
 import type Sqlite from "better-sqlite3";
 import { type NodeId, type Row, StorageDamage } from "../../src/ports.js";
+import { Table } from "../../src/real/storage/table.js";
 import { ALL_ROWS, stateOfRecord } from "../../src/replica/rows.js";
 import { differingRow } from "../../src/sim/invariants.js";
 import type { TorturedCluster } from "./cluster.js";
@@ -31,6 +32,7 @@ function readableRows(dataDir: string): Row[] | undefined {
   try {
     return rowsOf(dataDir);
   } catch (error) {
+    if (error instanceof StorageDamage) return undefined;
     if (error instanceof Error && "code" in error && String(error.code).startsWith("SQLITE_")) return undefined;
     throw error;
   }
@@ -40,10 +42,7 @@ function rowsOf(dataDir: string): Row[] {
   const Database = require("better-sqlite3") as typeof Sqlite;
   const database = new Database(join(dataDir, "store.db"), { readonly: true });
   try {
-    const select = database.prepare<[Uint8Array, Uint8Array], Row>(
-      "SELECT key, value FROM rows WHERE key >= ? AND key < ?",
-    );
-    return select.all(ALL_ROWS.from, ALL_ROWS.to);
+    return new Table(database).scan(ALL_ROWS.from, ALL_ROWS.to, Number.MAX_SAFE_INTEGER, Number.POSITIVE_INFINITY);
   } finally {
     database.close();
   }

@@ -5,9 +5,11 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { EMPTY_CONTEXT } from "../../src/crdt/causal-context.js";
+import { NEWEST_FORMAT } from "../../src/real/storage/format.js";
 import { Owners } from "../../src/sim/checkers/owners.js";
 import { Checker } from "../../src/sim/checkers/registers.js";
 import { below, happens, SeededRandom } from "../../src/util/seeded-random.js";
+import { createStore } from "../ports/storage-real.js";
 import { BUCKET, TorturedCluster } from "./cluster.js";
 import { plainDoor, type Wish } from "./doors.js";
 import { losePower } from "./power-loss.js";
@@ -27,7 +29,7 @@ const KEYS = 200;
 const WRITING_MS = { least: 50, span: 250 };
 const TIMEOUT_MS = 10_000;
 
-export async function cutStore(cuts: number, seed: number): Promise<StoreCuts> {
+export async function cutStore(cuts: number, seed: number, format = NEWEST_FORMAT): Promise<StoreCuts> {
   const random = new SeededRandom(seed);
   const cluster = await TorturedCluster.create({ nodes: 1, replication: 1, durability: "group" });
   const { violations } = cluster;
@@ -38,7 +40,8 @@ export async function cutStore(cuts: number, seed: number): Promise<StoreCuts> {
     const door = doors[key % doors.length] as ReturnType<typeof plainDoor>;
     const name = `${kind} ${++number} key ${key}`;
     const ticket = checker.begin(key, name, "ONE");
-    const value = kind === "put" ? `value of ${name}` : undefined;
+    // Small and large values lie in different tables.
+    const value = kind === "put" ? `value of ${name}`.padEnd(number % 2 === 0 ? 0 : 300, ".") : undefined;
     if (value !== undefined) checker.onAttempt(key, value, undefined);
     const answer = await door.ask({
       ...{
@@ -62,6 +65,7 @@ export async function cutStore(cuts: number, seed: number): Promise<StoreCuts> {
     }
   };
   try {
+    createStore(member.dataDir, format);
     await cluster.start(ID);
     for (let cut = 0; cut < cuts && violations.length === 0; cut++) {
       const writing = Promise.all(Array.from({ length: WRITERS }, write));

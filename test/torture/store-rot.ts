@@ -8,11 +8,13 @@ import { join } from "node:path";
 import { DEFAULT_LIMITS } from "../../src/config/limits.js";
 import { StorageDamage } from "../../src/ports.js";
 import { StorageOpenError } from "../../src/real/storage/errors.js";
+import { NEWEST_FORMAT } from "../../src/real/storage/format.js";
 import { openStorage, type SqliteStorage } from "../../src/real/storage/storage.js";
 import { encodeRecord, encodeRow, orderedToken, stateOfRecord } from "../../src/replica/rows.js";
 import { utf8 } from "../../src/util/bytes.js";
 import { tokenOf } from "../../src/util/hash.js";
 import { SeededRandom } from "../../src/util/seeded-random.js";
+import { createStore } from "../ports/storage-real.js";
 import { flipBit } from "./bit-rot.js";
 
 export interface StoreRot {
@@ -28,18 +30,19 @@ export interface StoreRot {
 }
 
 const ROWS = 500;
-const VALUE_BYTES = 100;
+/** Small and large values lie in different tables. */
+const VALUE_BYTES = [100, 300];
 
 type Rows = ReadonlyMap<Uint8Array, Uint8Array>;
 
-export async function rotStore(flips: number, seed: number): Promise<StoreRot> {
+export async function rotStore(flips: number, seed: number, format = NEWEST_FORMAT): Promise<StoreRot> {
   const random = new SeededRandom(seed);
   const folder = mkdtempSync(join(tmpdir(), "murmur-rot-"));
   const [sound, rotten] = [join(folder, "sound"), join(folder, "rotten")];
   const rot: StoreRot = { flips, rowsRead: flips * ROWS, wrong: 0, damaged: 0, absent: 0, unopenable: 0, harmless: 0 };
   try {
     const rows = rowsOf();
-    await fill(sound, rows);
+    await fill(createStore(sound, format), rows);
     for (let flip = 0; flip < flips; flip++) {
       rmSync(rotten, { recursive: true, force: true });
       mkdirSync(rotten);
@@ -59,7 +62,7 @@ function rowsOf(): Rows {
     const key = utf8(`key ${number}`);
     const token = orderedToken(tokenOf(key));
     const row = encodeRow({ placement: 0, token, bucket: "rot", key, sort: new Uint8Array() });
-    rows.set(row, encodeRecord(row, Buffer.alloc(VALUE_BYTES, `state ${number} `)));
+    rows.set(row, encodeRecord(row, Buffer.alloc(VALUE_BYTES[number % 2] as number, `state ${number} `)));
   }
   return rows;
 }

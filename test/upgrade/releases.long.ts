@@ -101,6 +101,15 @@ for (const release of RELEASES) {
       await cluster.drain("n3");
       (nodes[2] as TestNode).launch = launch;
       await assert.rejects(cluster.start("n3"), /has format 2/);
+      // Node by node the stores get the newest format, also with keys that no other node has.
+      for (const node of [nodes[2], nodes[0]] as TestNode[]) {
+        if (node.state === "running") await underLoad(working, () => cluster.drain(node.id));
+        const upgraded = await murmur(["upgrade-store", node.id, "--config", cluster.file]);
+        assert.match(upgraded.stdout, /has format 3 now/, upgraded.stderr);
+        node.launch = undefined;
+        await underLoad(working, () => cluster.start(node.id));
+        for (const program of programs) await program.check();
+      }
       context.diagnostic(programs.map(({ rounds, failures }) => `${rounds} rounds, ${failures} repeated`).join("; "));
     });
   });

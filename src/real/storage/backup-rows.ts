@@ -20,9 +20,9 @@ import { bucketOfRow, isSoundRecord, keyOfRow, ownKey, SPACE } from "../../repli
 import { readSlice } from "../../replica/slice.js";
 import { asBuffer, compareBytes, equalBytes } from "../../util/bytes.js";
 import { DIGEST_BYTES } from "../../util/hash.js";
-import { Table } from "./engine.js";
 import { errorCode } from "./errors.js";
 import { type Connection, connectReader, writeStore } from "./open.js";
+import { Table } from "./table.js";
 
 /** A damaged row. The key is in base64, because it may be any bytes. */
 export interface DamagedRow {
@@ -228,11 +228,11 @@ class Copy {
   private gone = 0;
   private damaged = 0;
   private readonly firstDamaged: DamagedRow[] = [];
-  private readonly insert;
+  private readonly table: Table;
   private readonly insertGone;
 
   constructor(to: Connection) {
-    this.insert = to.prepare<[Uint8Array, Uint8Array]>("REPLACE INTO rows (key, value) VALUES (?, ?)");
+    this.table = new Table(to);
     this.insertGone = to.prepare<[Uint8Array]>("REPLACE INTO rows (key, value) VALUES (?, x'')");
   }
 
@@ -243,7 +243,7 @@ class Copy {
   /** `value`: undefined if it could not be read. */
   put(key: Uint8Array, value: Uint8Array | undefined): void {
     if (value !== undefined && (key[0] === SPACE.self || isSoundRecord(key, value))) {
-      this.insert.run(key, value);
+      this.table.put(key, value);
       if (isOfBucket(key)) this.written++;
       return;
     }

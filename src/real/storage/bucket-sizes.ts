@@ -4,6 +4,7 @@
  * The whole store is read for it, even while a node uses the store. A running count would make every write slower.
  */
 import { ALL_ROWS, bucketOfRow } from "../../replica/rows.js";
+import { formatOf, hasLargeTable } from "./format.js";
 import { connectReader } from "./open.js";
 
 export interface BucketSize {
@@ -16,9 +17,12 @@ export interface BucketSize {
 export function bucketSizesIn(store: string): BucketSize[] {
   const reader = connectReader(store);
   try {
+    const source = hasLargeTable(formatOf(reader))
+      ? "SELECT key, value FROM rows WHERE typeof(value) = 'blob' UNION ALL SELECT key, value FROM large"
+      : "SELECT key, value FROM rows";
     // The sums are made here: for GROUP BY, SQLite would sort a copy of all values in a temporary file.
     const rows = reader.prepare<[Uint8Array, Uint8Array], [Uint8Array, number]>(
-      "SELECT key, length(value) FROM rows WHERE key >= ? AND key < ?",
+      `SELECT key, length(value) FROM (${source}) WHERE key >= ? AND key < ?`,
     );
     const sizes = new Map<string, { bucket: string; rows: number; bytes: number }>();
     for (const [key, valueBytes] of rows.raw().iterate(ALL_ROWS.from, ALL_ROWS.to)) {

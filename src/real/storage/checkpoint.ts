@@ -11,10 +11,10 @@ import { Worker } from "node:worker_threads";
 import { assert } from "../../util/assert.js";
 import type { PassResult } from "./checkpoint-worker.js";
 import { diskBroken, hasNoRoom } from "./errors.js";
-import { PAGE_BYTES, type StoreFiles } from "./open.js";
+import type { StoreFiles } from "./open.js";
 
 /** A frame is a page and its header; the log's own header comes before the first. */
-const FRAME_BYTES = PAGE_BYTES + 24;
+const FRAME_HEADER_BYTES = 24;
 const LOG_HEADER_BYTES = 32;
 /** The last pass, for which the next group waits, starts when at most this share of the limit is left. */
 const HELD_PART = 1 / 8;
@@ -63,7 +63,7 @@ export class Folding {
   /** The group is durable, or has failed. `frames`: the length of the log. */
   afterGroup(frames: number): void {
     this.groupUnderWay = false;
-    this.bytes = logBytesOf(frames);
+    this.bytes = this.bytesOf(frames);
     if (this.phase === "idle" && this.bytes > this.startAtBytes) {
       this.passes = 0;
       this.pass("passing");
@@ -126,7 +126,7 @@ export class Folding {
   }
 
   private onPassSynced(copied: number | undefined): void {
-    const leftBytes = copied === undefined ? 0 : this.bytes - logBytesOf(copied);
+    const leftBytes = copied === undefined ? 0 : this.bytes - this.bytesOf(copied);
     const isShort = leftBytes <= this.logBytesMax * HELD_PART || this.passes >= PASSES_MAX;
     if (!isShort && this.heldGroup === undefined) {
       this.pass("passing");
@@ -145,8 +145,8 @@ export class Folding {
     this.heldGroup = undefined;
     if (group !== undefined) this.beforeGroup(group);
   }
-}
 
-function logBytesOf(frames: number): number {
-  return frames === 0 ? 0 : LOG_HEADER_BYTES + frames * FRAME_BYTES;
+  private bytesOf(frames: number): number {
+    return frames === 0 ? 0 : LOG_HEADER_BYTES + frames * (FRAME_HEADER_BYTES + this.files.pageBytes);
+  }
 }

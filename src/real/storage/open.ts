@@ -1,7 +1,7 @@
 /**
  * Opening a data directory: creates it if it is missing, locks it, and checks that its files are MurmurDB's.
  *
- *     <dir>/store.db       rows(key, value), in WAL mode
+ *     <dir>/store.db       the rows, in WAL mode: see format.ts
  *     <dir>/store.db-wal   the write-ahead log: commits since the last checkpoint
  *     <dir>/store.db-shm   the index of the log
  *     <dir>/lock.db        an empty database, locked while the process runs; its size is a mark: see suspect-mark.ts
@@ -31,6 +31,15 @@ import type Sqlite from "better-sqlite3";
 import type { Log } from "../../ports.js";
 import { diskBroken, errorCode, IS_DAMAGED, isFailedSync, openErrorOf, StorageOpenError } from "./errors.js";
 import { nameOf, removeCopy, syncDirectory, syncFile } from "./files.js";
+import {
+  APPLICATION_ID,
+  choosePages,
+  createTables,
+  FIRST_FORMAT,
+  formatOf,
+  NEWEST_FORMAT,
+  schemaOf,
+} from "./format.js";
 import { renewIfSuspect } from "./renew.js";
 import { markSuspect } from "./suspect-mark.js";
 
@@ -55,20 +64,9 @@ export interface StoreFiles {
   readonly indexFile: number;
   /** See `Storage.identity`. */
   readonly identity: string;
+  readonly pageBytes: number;
 }
 
-/** "MURM": marks the files of MurmurDB. */
-const APPLICATION_ID = 0x4d55524d;
-/** The format of a new store. It gets the next one with the first change of its cluster: see `Write.format`. */
-const FORMAT = 1;
-/** Raised with every change of the format that an older version cannot read. */
-const FORMAT_MAX = 2;
-/**
- * SQLite stores this text in the file. It is checked, because a flipped bit may change the columns or the sort order.
- */
-const SCHEMA = "CREATE TABLE rows (key BLOB PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID";
-/** Fits a row of 1 KiB. With SQLite's default of 4 KiB such a row would need an overflow page, at half the speed. */
-export const PAGE_BYTES = 8192;
 /** Short, because no other process should use these files, and waiting would block the event loop. */
 const BUSY_MS_MAX = 50;
 /** Longer, because a process that only reads has no event loop to keep free. */
@@ -89,7 +87,7 @@ export function openFiles(dir: string, logFileBytes: number, log?: Log): StoreFi
     undo.push(() => lock.close());
     removeCopy(file);
     syncLeftLog(file);
-    renewIfSuspect(file, PAGE_BYTES, log);
+    renewIfSuspect(file, log);
     const writer = connect(file);
     undo.push(() => closeLast(writer));
     prepare(writer, file);
@@ -101,13 +99,21 @@ export function openFiles(dir: string, logFileBytes: number, log?: Log): StoreFi
     undo.unshift(() => closeSync(databaseFile));
     const indexFile = openSync(`${file}-shm`, "a");
     undo.unshift(() => closeSync(indexFile));
-    reserveIndex(indexFile, logFileBytes);
-    return { file, lock, writer, logFile, databaseFile, indexFile, identity: nameOf(file) };
+    const pageBytes = Number(writer.pragma("page_size", { simple: true }));
+    reserveIndex(indexFile, logFileBytes / pageBytes);
+    return { file, lock, writer, logFile, databaseFile, indexFile, identity: nameOf(file), pageBytes };
   } catch (error) {
     if (isFailedSync(error)) markSuspect(file);
     for (const step of undo.reverse()) step();
     throw openErrorOf(path, error);
   }
+}
+
+/** Closes all but the lock. No other connection of this process may be open. */
+export function closeFiles({ writer, logFile, databaseFile, indexFile }: StoreFiles): void {
+  // Closing the last connection removes the log.
+  closeLast(writer);
+  for (const file of [logFile, databaseFile, indexFile]) closeSync(file);
 }
 
 /** Syncs the log of the former process. This also reports a failure of the disk that no earlier sync has reported. */
@@ -179,61 +185,52 @@ export function closeLast(writer: Connection): void {
   writer.close();
 }
 
-/** Creates the table in a new file, and refuses the files of other programs and formats. */
+/** Creates the tables in a new file, and refuses the files of other programs and formats. */
 function prepare(writer: Connection, file: string): void {
   const application = writer.pragma("application_id", { simple: true });
-  const format = writer.pragma("user_version", { simple: true });
+  const format = formatOf(writer);
   const schema = writer.prepare<[], string>("SELECT sql FROM sqlite_schema").pluck().all();
   const isNew = application === 0 && format === 0 && schema.length === 0;
   if (!isNew && application !== APPLICATION_ID) {
     throw new StorageOpenError(`${file} belongs to another program: name another data directory, or move it away`);
   }
-  if (!isNew && !(Number(format) >= FORMAT && Number(format) <= FORMAT_MAX)) {
+  if (!isNew && !(format >= FIRST_FORMAT && format <= NEWEST_FORMAT)) {
     throw new StorageOpenError(
-      `${file} has format ${String(format)}, this version reads up to ${FORMAT_MAX}: start the version of MurmurDB that wrote it`,
+      `${file} has format ${format}, this version reads up to ${NEWEST_FORMAT}: start the version of MurmurDB that wrote it`,
     );
   }
-  if (!isNew && schema.join() !== SCHEMA) {
+  if (!isNew && schema.join() !== schemaOf(format).join()) {
     throw new StorageOpenError(`the data directory ${dirname(file)} ${IS_DAMAGED}`);
   }
-  if (isNew) chooseLayout(writer);
+  if (isNew) choosePages(writer, NEWEST_FORMAT);
   if (writer.pragma("journal_mode = WAL", { simple: true }) !== "wal") {
     throw new StorageOpenError(
       `${file} lies on a file system without shared memory: name a data directory on a local disk`,
     );
   }
   writer.pragma("cell_size_check = ON");
-  if (isNew) createTable(writer);
+  if (isNew) createTables(writer, NEWEST_FORMAT);
   // Creates the log, which a file that was written by VACUUM INTO does not have yet.
   else writer.exec("SELECT 1 FROM sqlite_schema");
-}
-
-/** Only possible in an empty file. Earlier versions open such files too. */
-function chooseLayout(writer: Connection): void {
-  writer.pragma(`page_size = ${PAGE_BYTES}`);
-  writer.pragma("auto_vacuum = INCREMENTAL");
-}
-
-function createTable(writer: Connection): void {
-  writer.exec(`BEGIN IMMEDIATE;
-    ${SCHEMA};
-    PRAGMA application_id = ${APPLICATION_ID};
-    PRAGMA user_version = ${FORMAT};
-    COMMIT`);
 }
 
 /**
  * Writes a complete new store, and syncs it.
  *
  * A log would need space for all rows once more, and a journal on disk is of no use: after an error the file is written
- * anew. `mode`: WAL for a store that a node opens, and DELETE for a file that may lie on a disk that is only read.
+ * anew. `mode`: WAL for a store that a node opens, and DELETE for a backup, which may lie on a disk that is only read.
  */
-export function writeStore<Result>(file: string, mode: "WAL" | "DELETE", write: (to: Connection) => Result): Result {
+export function writeStore<Result>(
+  file: string,
+  mode: "WAL" | "DELETE",
+  write: (to: Connection) => Result,
+  format = mode === "WAL" ? NEWEST_FORMAT : FIRST_FORMAT,
+): Result {
   const to = connect(file);
   try {
-    chooseLayout(to);
+    choosePages(to, format);
     to.pragma("journal_mode = MEMORY");
-    createTable(to);
+    createTables(to, format);
     to.exec("BEGIN IMMEDIATE");
     const result = write(to);
     to.exec("COMMIT");
@@ -260,8 +257,8 @@ export function connectReader(file: string): Connection {
  * Gives the log's index its full size at once. SQLite would let it grow after a commit is in the log: on a full disk
  * such a commit fails, but is there after a restart.
  */
-function reserveIndex(file: number, logBytes: number): void {
-  const parts = 1 + Math.ceil(logBytes / PAGE_BYTES / INDEX_PART_FRAMES);
+function reserveIndex(file: number, frames: number): void {
+  const parts = 1 + Math.ceil(frames / INDEX_PART_FRAMES);
   appendFileSync(file, Buffer.alloc(Math.max(0, parts * INDEX_PART_BYTES - fstatSync(file).size)));
 }
 

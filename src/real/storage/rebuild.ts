@@ -1,5 +1,5 @@
 /**
- * Rebuilds a store whose B-tree is damaged: copies all readable rows into a new file.
+ * Rebuilds a store whose B-tree is damaged: copies all readable rows into a new file of the same format.
  *
  * A walk along the pages of the tree finds rows that no search finds. An unreadable page ends the walk. Then a second
  * one comes from the other end, and searches find the rows between the two. The rows go into a new file,
@@ -17,9 +17,11 @@ import type { Row } from "../../ports.js";
 import { ALL_ROWS, isSoundRecord } from "../../replica/rows.js";
 import { readSlice } from "../../replica/slice.js";
 import { compareBytes, NO_BYTES } from "../../util/bytes.js";
-import { damageOf, diskBroken, errorCode } from "./errors.js";
+import { damageOf, diskBroken, errorCode, hasNoRoom } from "./errors.js";
 import { copyOf, putInPlace, removeCopy, syncDirectory } from "./files.js";
+import { formatOf, hasLargeTable } from "./format.js";
 import { type Connection, connect, writeStore } from "./open.js";
+import { Table } from "./table.js";
 
 /** The number of copied rows, or the error. */
 export type Copied = { readonly rows: number } | { readonly error: string };
@@ -66,47 +68,53 @@ export function copyRows(file: string): number {
 function copyInto(target: string, file: string): number {
   const from = connect(file);
   try {
-    return writeStore(target, "WAL", (to) => {
-      const copy = new Copy(to);
-      if (!copy.walk(from, "ASC")) {
-        copy.walk(from, "DESC");
-        copy.search(from);
+    const write = (to: Connection) => {
+      const copy = new Copy(from, to);
+      if (!copy.walk("ASC")) {
+        copy.walk("DESC");
+        copy.search();
       }
+      copy.takeLostValues();
       return copy.rows;
-    });
+    };
+    return writeStore(target, "WAL", write, formatOf(from));
   } finally {
     from.close();
   }
 }
 
-class Copy {
-  rows = 0;
-  private readonly insert;
-  private readonly find;
-  private readonly replace;
+/** A row as the table `rows` has it: a number is the id of a large value. Damage may give both fields any type. */
+interface Entry {
+  readonly key: unknown;
+  readonly value: unknown;
+}
 
-  constructor(connection: Connection) {
-    this.insert = connection.prepare<[Uint8Array, Uint8Array]>("INSERT OR IGNORE INTO rows (key, value) VALUES (?, ?)");
-    this.find = connection.prepare<[Uint8Array], Uint8Array>("SELECT value FROM rows WHERE key = ?").pluck();
-    this.replace = connection.prepare<[Uint8Array, Uint8Array]>("UPDATE rows SET value = ? WHERE key = ?");
+/** Copies rows from one file into another, of the same format or not. */
+export class Copy {
+  rows = 0;
+  /** Whether a row or a page was unreadable. */
+  hasLost = false;
+  private readonly to: Table;
+  private readonly largeValue;
+
+  constructor(
+    private readonly from: Connection,
+    to: Connection,
+  ) {
+    this.to = new Table(to);
+    this.largeValue = hasLargeTable(formatOf(from))
+      ? from.prepare<[number, Uint8Array]>("SELECT value FROM large WHERE id = ? AND key = ?").pluck()
+      : undefined;
   }
 
   /** Copies rows along the pages of the tree, from one end. False: an unreadable page ended the walk. */
-  walk(from: Connection, direction: "ASC" | "DESC"): boolean {
-    try {
-      for (const row of from.prepare<[], Row>(`SELECT key, value FROM rows ORDER BY key ${direction}`).iterate()) {
-        this.take(row);
-      }
-      return true;
-    } catch (error) {
-      if (!errorCode(error).startsWith("SQLITE_CORRUPT") && !errorCode(error).startsWith("SQLITE_IOERR")) throw error;
-      return false;
-    }
+  walk(direction: "ASC" | "DESC"): boolean {
+    return this.each(`rows ORDER BY key ${direction}`, (entry) => this.take(entry));
   }
 
   /** Copies the rows between the unreadable pages. */
-  search(connection: Connection): void {
-    const rowsFrom = connection.prepare<[Uint8Array, Uint8Array], Row>(
+  search(): void {
+    const rowsFrom = this.from.prepare<[Uint8Array, Uint8Array], Entry>(
       "SELECT key, value FROM rows WHERE key >= ? AND key < ? ORDER BY key",
     );
     const scan = (from: Uint8Array, to: Uint8Array, rowsMax: number) =>
@@ -117,13 +125,48 @@ class Copy {
   }
 
   /**
+   * Copies the large values whose entries in `rows` are unreadable or have a wrong id. A value whose key `rows` does not
+   * have is left out: it may have been deleted.
+   */
+  takeLostValues(): void {
+    if (!this.hasLost || this.largeValue === undefined) return;
+    const find = this.from.prepare<[Uint8Array]>("SELECT 1 FROM rows WHERE key = ?");
+    const take = (entry: Entry) => {
+      if (!isSound(entry) || this.to.get(entry.key) !== undefined) return;
+      if (this.read(() => find.get(entry.key) === undefined) !== true) this.take(entry);
+    };
+    if (!this.each("large ORDER BY id ASC", take)) this.each("large ORDER BY id DESC", take);
+  }
+
+  /** Walks through a table. False: an unreadable page ended the walk. */
+  private each(source: string, onEntry: (entry: Entry) => void): boolean {
+    const isComplete = this.read(() => {
+      for (const entry of this.from.prepare<[], Entry>(`SELECT key, value FROM ${source}`).iterate()) onEntry(entry);
+      return true;
+    });
+    return isComplete === true;
+  }
+
+  /** Undefined: the old file is unreadable there. */
+  private read<Result>(read: () => Result): Result | undefined {
+    try {
+      return read();
+    } catch (error) {
+      const code = errorCode(error);
+      if (hasNoRoom(code) || !/^SQLITE_(CORRUPT|IOERR)/.test(code)) throw error;
+      this.hasLost = true;
+      return undefined;
+    }
+  }
+
+  /**
    * Returns up to `rowsMax` keys in order. Keys in a wrong place are left out: they do not show how far the search is.
    */
-  private takeFrom(rows: Iterable<Row>, from: Uint8Array, rowsMax: number): Row[] {
+  private takeFrom(entries: Iterable<Entry>, from: Uint8Array, rowsMax: number): Row[] {
     const passed: Row[] = [];
     try {
-      for (const row of rows) {
-        this.take(row);
+      for (const entry of entries) {
+        const row = this.take(entry);
         const isPassed = isSound(row) && compareBytes(passed.at(-1)?.key ?? from, row.key) <= 0;
         if (isPassed) passed.push({ key: row.key, value: NO_BYTES });
         if (passed.length === rowsMax) break;
@@ -134,23 +177,26 @@ class Copy {
     }
   }
 
-  /** Copies a row. A damaged tree may have two rows of one key: the one with a valid checksum is kept. */
-  private take(row: Row): void {
-    const { key, value } = row;
-    if (!areBytes(row)) return;
-    if (this.insert.run(key, value).changes > 0) {
-      this.rows++;
-    } else if (isSound(row) && !isSoundRecord(key, this.find.get(key) as Uint8Array)) {
-      this.replace.run(value, key);
+  /** Copies a row, and returns it. A damaged tree may have two rows of one key: the one with a valid checksum is kept. */
+  private take({ key, value }: Entry): Entry {
+    const isId = typeof value === "number" && key instanceof Uint8Array;
+    const row = { key, value: isId ? this.read(() => this.largeValue?.get(value, key)) : value };
+    if (!areBytes(row)) {
+      this.hasLost = true;
+      return row;
     }
+    const taken = this.to.get(row.key);
+    if (taken === undefined) this.rows++;
+    if (taken === undefined || (isSound(row) && !isSoundRecord(row.key, taken))) this.to.put(row.key, row.value);
+    return row;
   }
 }
 
 /** False if a flipped bit has turned the bytes into text or a number. */
-function areBytes({ key, value }: Row): boolean {
-  return key instanceof Uint8Array && value instanceof Uint8Array;
+function areBytes(entry: Entry): entry is Row {
+  return entry.key instanceof Uint8Array && entry.value instanceof Uint8Array;
 }
 
-function isSound(row: Row): boolean {
-  return areBytes(row) && isSoundRecord(row.key, row.value);
+function isSound(entry: Entry): entry is Row {
+  return areBytes(entry) && isSoundRecord(entry.key, entry.value);
 }

@@ -18,29 +18,32 @@ import { copyOf, putInPlace, removeCopy, type Suffix, shareName } from "./files.
 import { clearSuspect, isSuspect } from "./suspect-mark.js";
 
 const MIB = 1024 * 1024;
+/** The position of the page size in the header of a database. */
+const PAGE_SIZE_AT = 16;
+const PAGE_BYTES_MIN = 4096;
 
 /** Copies the store if it has the mark. The files must not be open. Throws `StorageOpenError` if there is no space. */
-export function renewIfSuspect(file: string, pageBytes: number, log: Log | undefined): void {
+export function renewIfSuspect(file: string, log: Log | undefined): void {
   if (!isSuspect(file)) return;
   const startMs = performance.now();
   log?.warn(
     "the disk failed under the last process, and may lack data that can still be read from memory; copying the store into new files first",
   );
-  const bytes = renew(file, "-wal", pageBytes) + renew(file, "", pageBytes);
+  const bytes = renew(file, "-wal") + renew(file, "");
   clearSuspect(file);
   const seconds = Math.round(performance.now() - startMs) / 1000;
   log?.info("the store was copied into new files, and is now completely on disk", { bytes, seconds });
 }
 
 /** Copies one file, and returns its size. */
-function renew(file: string, suffix: Suffix, pageBytes: number): number {
+function renew(file: string, suffix: Suffix): number {
   // SQLite removes a log without its database.
   if (!existsSync(file) || !existsSync(file + suffix)) return 0;
   const { size } = statSync(file + suffix);
   try {
     // Checked before copying, so that the disk is not filled up to find out.
     if ((fileSystemOf(dirname(file))?.freeBytes ?? size) < size) throw noRoom(file, size);
-    copy(file + suffix, copyOf(file, suffix), { pageBytes, mayLackPages: suffix === "" });
+    copy(file + suffix, copyOf(file, suffix), { pageBytes: pageBytesOf(file), mayLackPages: suffix === "" });
     if (suffix === "") shareName(file);
   } catch (error) {
     removeCopy(file);
@@ -48,6 +51,20 @@ function renew(file: string, suffix: Suffix, pageBytes: number): number {
   }
   putInPlace(file, suffix);
   return size;
+}
+
+/** Reads the page size from the header, since SQLite must not open the file yet. A new file may have no header. */
+function pageBytesOf(file: string): number {
+  const [database, size] = [openSync(file, "r"), Buffer.alloc(2)];
+  try {
+    readPage(database, size, PAGE_SIZE_AT);
+  } catch (error) {
+    // The log may still have this page.
+    if (errorCode(error) !== "EIO") throw error;
+  } finally {
+    closeSync(database);
+  }
+  return Math.max(PAGE_BYTES_MIN, size.readUInt16BE());
 }
 
 interface CopyOptions {

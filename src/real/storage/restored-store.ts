@@ -10,6 +10,7 @@ import type { Write } from "../../ports.js";
 import { openErrorOf } from "./errors.js";
 import { copyOf, removeCopy, syncDirectory, syncFile } from "./files.js";
 import { type Connection, closeLast, connect, lockDirectory } from "./open.js";
+import { Table } from "./table.js";
 
 export class RestoredStore {
   /** Whether the directory has a store already. */
@@ -45,7 +46,7 @@ export class RestoredStore {
   put({ key, value }: Write): void {
     const to = connect(this.target);
     try {
-      to.prepare("REPLACE INTO rows (key, value) VALUES (?, ?)").run(key, value);
+      to.transaction(() => new Table(to).put(key, value))();
     } finally {
       closeLast(to);
     }

@@ -1,0 +1,67 @@
+/**
+ * Copies the store of a stopped node into a file of the newest format.
+ *
+ * The copy has every row and record, so it keeps the identity of the old file: the node is ready at its next start as
+ * after any other, and needs no other replica. A crash leaves the old file or the new one (files.ts).
+ */
+import { existsSync, statSync } from "node:fs";
+import { dirname, join, resolve } from "node:path";
+import { fileSystemOf } from "./disk-room.js";
+import { openErrorOf, StorageOpenError } from "./errors.js";
+import { copyOf, removeCopy, shareName } from "./files.js";
+import { formatOf, NEWEST_FORMAT } from "./format.js";
+import { closeFiles, openFiles, type StoreFiles, writeStore } from "./open.js";
+import { Copy, takeCopy } from "./rebuild.js";
+
+export interface Upgraded {
+  /** The format that the store had. If it is the newest, nothing was done. */
+  readonly formatBefore: number;
+  readonly bytesBefore: number;
+  readonly bytes: number;
+}
+
+const MIB = 1024 * 1024;
+
+/** Throws `StorageOpenError`; the old store is in place then. */
+export function upgradeStore(dir: string): Upgraded {
+  const file = join(resolve(dir), "store.db");
+  if (!existsSync(file)) throw new StorageOpenError(`there is no ${file}: name the folder of the data with --data`);
+  const files = openFiles(dir, 0);
+  try {
+    const [formatBefore, bytesBefore] = [formatOf(files.writer), statSync(file).size];
+    const isDue = formatBefore < NEWEST_FORMAT;
+    try {
+      if (isDue) writeCopy(files, bytesBefore);
+    } finally {
+      closeFiles(files);
+    }
+    if (isDue) replace(file);
+    return { formatBefore, bytesBefore, bytes: statSync(file).size };
+  } catch (error) {
+    removeCopy(file);
+    throw openErrorOf(dirname(file), error);
+  } finally {
+    files.lock.close();
+  }
+}
+
+function writeCopy({ file, writer }: StoreFiles, bytes: number): void {
+  // Checked before copying, so that other nodes on this disk do not find it full.
+  if ((fileSystemOf(file)?.freeBytes ?? bytes) < bytes) {
+    throw new StorageOpenError(`a copy of ${file} needs about ${Math.ceil(bytes / MIB)} MiB: free as much on its disk`);
+  }
+  writeStore(copyOf(file), "WAL", (to) => {
+    const copy = new Copy(writer, to);
+    copy.walk("ASC");
+    if (!copy.hasLost) return;
+    throw new StorageOpenError(
+      `${file} is damaged: start the node and run \`murmur repair\` first, or give it an empty folder`,
+    );
+  });
+}
+
+function replace(file: string): void {
+  shareName(file);
+  if (takeCopy(file)) return;
+  throw new StorageOpenError(`another process, such as a backup, reads ${file}: run this again when it has ended`);
+}
