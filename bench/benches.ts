@@ -25,6 +25,10 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       purpose: "requests a second beside Cassandra, Redis and etcd, where they are installed",
       load: () => import("./other-stores/side-by-side.js"),
     },
+    size: {
+      purpose: "requests, bytes written and memory as the keys grow to a million, beside Cassandra",
+      load: () => import("./size/size.js"),
+    },
     levels: {
       purpose: "put and get at each consistency level, beside plain node:http",
       load: () => import("./requests/consistency-levels.js"),

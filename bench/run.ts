@@ -4,9 +4,11 @@
  */
 import { relative } from "node:path";
 import { fileURLToPath } from "node:url";
+import { parseArgs } from "node:util";
 import { BENCHES } from "./benches.js";
 import { closeAll, INTERRUPTED, interruptWith } from "./shared/closing.js";
-import { circumstances, save, tableText } from "./shared/report.js";
+import { type BenchOptions, circumstances, save, tableText } from "./shared/report.js";
+import { SIZE_FLAGS, SIZE_HELP, sizeOptionsOf } from "./size/options.js";
 
 const RESULTS_FOLDER = fileURLToPath(new URL("../../bench/results/", import.meta.url));
 const EXIT = { ok: 0, failure: 1, usage: 2 } as const;
@@ -14,9 +16,15 @@ const EXIT = { ok: 0, failure: 1, usage: 2 } as const;
 let isInterrupted = false;
 
 async function main(words: readonly string[]): Promise<number> {
-  const quick = words.includes("--quick");
-  const asked = words.flatMap((word) => (word === "all" ? [...BENCHES.keys()] : word === "--quick" ? [] : word));
-  if (asked.length === 0 || asked.includes("--help")) {
+  let call: ReturnType<typeof callOf>;
+  try {
+    call = callOf(words);
+  } catch (error) {
+    say(`${(error as Error).message}\n\n${listText()}`);
+    return EXIT.usage;
+  }
+  const { asked, help, ...options } = call;
+  if (asked.length === 0 || help) {
     process.stdout.write(`${listText()}\n`);
     return EXIT.ok;
   }
@@ -26,8 +34,18 @@ async function main(words: readonly string[]): Promise<number> {
     return EXIT.usage;
   }
   interruptWith(interrupt);
-  for (const name of asked) await runOne(name, quick);
+  for (const name of asked) await runOne(name, options);
   return EXIT.ok;
+}
+
+function callOf(args: readonly string[]) {
+  const options = { quick: { type: "boolean" }, help: { type: "boolean" }, ...SIZE_FLAGS } as const;
+  const { values, positionals } = parseArgs({ args: [...args], options, allowPositionals: true });
+  const { quick = false, help, ...size } = values;
+  const asked = positionals.flatMap((word) => (word === "all" ? [...BENCHES.keys()] : word));
+  const [flag] = Object.keys(size);
+  if (flag !== undefined && !asked.includes("size")) throw new TypeError(`--${flag} is an option of size`);
+  return { asked, help, quick, size: sizeOptionsOf(size) };
 }
 
 function listText(): string {
@@ -40,13 +58,14 @@ function listText(): string {
     ...lines,
     "",
     "--quick shows that a bench works; do not quote its figures.",
+    SIZE_HELP,
   ].join("\n");
 }
 
-async function runOne(name: string, quick: boolean): Promise<void> {
+async function runOne(name: string, given: BenchOptions): Promise<void> {
   const startedMs = performance.now();
   const onProgress = (text: string) => say(`${name} ${((performance.now() - startedMs) / 1000).toFixed(0)} s: ${text}`);
-  const options = { quick, onProgress };
+  const options = { ...given, onProgress };
   const measured = circumstances(options);
   const bench = await BENCHES.get(name)?.load();
   const result = await bench?.run(options);

@@ -8,6 +8,8 @@ export interface Store {
   readonly about: string;
   readonly pids: readonly (number | undefined)[];
   readonly access: Access;
+  /** The data of each node, for benches that look at the files. */
+  readonly folders?: readonly string[];
   /** The time under load until it is hardly faster any more: what runs often is compiled while it runs. */
   readonly warmUpMs: number;
 }

@@ -1,4 +1,4 @@
-/** CPU time and resident memory of other processes, from /proc; undefined where there is no /proc. */
+/** CPU time, written bytes and resident memory of other processes, from /proc; undefined where there is no /proc. */
 import { readdirSync, readFileSync } from "node:fs";
 
 /** Linux reports CPU time in hundredths of a second. */
@@ -20,6 +20,12 @@ export function cpuMicros(pids: readonly (number | undefined)[]): number | undef
     ticks += Number(fields[USER_TICKS]) + Number(fields[SYSTEM_TICKS]);
   }
   return ticks * MICROS_PER_TICK;
+}
+
+/** The bytes that these processes have sent to disks; undefined if one cannot be read. */
+export function writtenBytes(pids: readonly (number | undefined)[]): number | undefined {
+  const each = pids.map((pid) => Number(/^write_bytes: (\d+)/m.exec(read(`/proc/${pid}/io`) ?? "")?.[1]));
+  return each.some(Number.isNaN) ? undefined : each.reduce((sum, bytes) => sum + bytes, 0);
 }
 
 /** Resident memory of a process. */

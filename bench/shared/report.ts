@@ -6,6 +6,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { availableParallelism, loadavg } from "node:os";
 import { join } from "node:path";
 import { type CurvePanel, curveChart } from "../../src/cli/bench/svg.js";
+import type { SizeOptions } from "../size/options.js";
 import { barChart } from "./bar-chart.js";
 import type { Spread } from "./spread.js";
 
@@ -15,6 +16,7 @@ export interface BenchOptions {
   readonly quick: boolean;
   /** For tests: the smallest run that still uses all code. */
   readonly tiny?: boolean;
+  readonly size?: SizeOptions;
   /** Called with the present step. */
   readonly onProgress?: (text: string) => void;
 }

@@ -142,7 +142,7 @@ export interface ClusterSettings {
 }
 
 /** Failures are noticed faster than in production, where a false alarm costs more than waiting a second. */
-const TEST_LIMITS: Partial<Limits> = {
+export const TEST_LIMITS: Partial<Limits> = {
   pingIntervalMs: 100,
   peerSilenceMsMax: 1000,
   dialRetryMsMax: 200,

@@ -1,0 +1,51 @@
+/** The files of a store: their size, and whether the operating system has them in its page cache. */
+import { spawnSync } from "node:child_process";
+import { closeSync, fdatasyncSync, openSync, readdirSync, readSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+
+/** Only the dd of GNU can drop single files from the cache. That needs no root, and leaves other programs alone. */
+export function canEvict(): boolean {
+  return drop(fileURLToPath(import.meta.url));
+}
+
+export function evict(folders: readonly string[]): void {
+  eachFile(folders, (file, path) => {
+    // Pages that are not written yet would stay.
+    fdatasyncSync(file);
+    drop(path);
+  });
+}
+
+export function warm(folders: readonly string[]): void {
+  const part = Buffer.allocUnsafe(2 ** 20);
+  eachFile(folders, (file) => {
+    while (readSync(file, part) > 0);
+  });
+}
+
+export function bytesIn(folder: string): number {
+  return filesIn(folder).reduce((sum, path) => sum + (statSync(path, { throwIfNoEntry: false })?.size ?? 0), 0);
+}
+
+function drop(path: string): boolean {
+  return spawnSync("dd", [`if=${path}`, "iflag=nocache", "count=0"], { stdio: "ignore" }).status === 0;
+}
+
+function eachFile(folders: readonly string[], use: (file: number, path: string) => void): void {
+  for (const path of folders.flatMap(filesIn)) {
+    try {
+      const file = openSync(path, "r");
+      use(file, path);
+      closeSync(file);
+    } catch (error) {
+      // Cassandra deletes files that it has merged.
+      if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw error;
+    }
+  }
+}
+
+function filesIn(folder: string): string[] {
+  const paths = readdirSync(folder, { recursive: true, encoding: "utf8" }).map((name) => join(folder, name));
+  return paths.filter((path) => statSync(path, { throwIfNoEntry: false })?.isFile());
+}
