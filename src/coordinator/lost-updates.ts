@@ -74,7 +74,7 @@ export class LostUpdates {
     meter.count("murmur_lost_updates_total", { kind });
     const list = kind === "blind" ? this.blind : this.withContext;
     // A row is often a view of a whole frame: the copy does not keep the frame in memory.
-    list.add({ row: row.slice(), kind, lost, kept, atMs: wallMs() }, limits.overwriteItemsMax);
+    list.add({ row: new Uint8Array(row), kind, lost, kept, atMs: wallMs() }, limits.overwriteItemsMax);
   }
 
   /**

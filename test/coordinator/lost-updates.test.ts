@@ -42,3 +42,18 @@ test("two values that come late from the same side of a network partition are no
   lostUpdates.onReplaced(new Uint8Array(64), { timeUs: 1, actor: 1n }, { timeUs: 2, actor: 2n });
   assert.equal(meter.value("murmur_lost_updates_total", { kind: "apart" }), 0);
 });
+
+test("a lost update keeps a copy of its row, not the frame in which that came", () => {
+  const lostUpdates = new LostUpdates({
+    self: "n1",
+    meter: new SimMeter(),
+    limits: DEFAULT_LIMITS,
+    ring: { ownersOf: () => ["n1"], partitions: 1 },
+    wallMs: () => 0,
+    nodeOf: () => "n1",
+    wasCutOff: () => false,
+  });
+  const frame = Buffer.alloc(1000);
+  lostUpdates.note(frame.subarray(0, 64), "blind", { timeUs: 1, actor: 1n }, { timeUs: 2, actor: 2n });
+  assert.equal(lostUpdates.last(undefined, 1)[0]?.key.buffer.byteLength, 64);
+});
