@@ -103,13 +103,20 @@ const WITH_DOTS = 2;
  * The bytes of a context: a format byte, the lone dots with their number, the vector. Canonical: equal contexts are
  * equal bytes.
  */
-export function encodeContext({ vector, dots }: Context): Uint8Array {
-  const writer = new Writer(3 + 16 * (vector.length + dots.length));
+export function encodeContext(context: Context): Uint8Array {
+  return writeContext(new Writer(bytesOf(context)), context).finish();
+}
+
+function bytesOf({ vector, dots }: Context): number {
+  return (dots.length === 0 ? 1 : 3) + 16 * (vector.length + dots.length);
+}
+
+function writeContext(writer: Writer, { vector, dots }: Context): Writer {
   if (dots.length === 0) writer.u8(VECTOR_ALONE);
   else writer.u8(WITH_DOTS).u16(dots.length);
   for (const stamp of dots) writeStamp(writer, stamp);
   for (const stamp of vector) writeStamp(writer, stamp);
-  return writer.finish();
+  return writer;
 }
 
 /** The context in `bytes`, or undefined when no node can have written them. */
@@ -177,8 +184,8 @@ const checked = new Writer(256);
  * Canonical: equal contexts of one key are equal bytes, those of two keys are not.
  */
 export function encodeContextToken(owner: ContextOwner, context: Context): Uint8Array {
-  const bytes = encodeContext(context);
-  return new Writer(HEAD_BYTES + bytes.length).u8(FORMAT).u32(checkOf(owner)).raw(bytes).finish();
+  const writer = new Writer(HEAD_BYTES + bytesOf(context)).u8(FORMAT).u32(checkOf(owner));
+  return writeContext(writer, context).finish();
 }
 
 /** The context in `token`, without checking its key; undefined when no node can have written the token. */

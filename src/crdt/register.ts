@@ -9,17 +9,7 @@
  * A delete writes a value too, the tombstone. Expiry is a function of state and
  * time and never changes a state, so replicas do not diverge because of it.
  */
-import {
-  compareBytes,
-  copyOf,
-  equalBytes,
-  MalformedBytes,
-  NO_BYTES,
-  Reader,
-  textOf,
-  utf8,
-  Writer,
-} from "../util/bytes.js";
+import { compareBytes, MalformedBytes, NO_BYTES, Reader, Writer } from "../util/bytes.js";
 import { contextUpTo, EMPTY_CONTEXT } from "./causal-context.js";
 import type { Content, Lattice, View } from "./lattice.js";
 import type { Change } from "./operation.js";
@@ -40,6 +30,8 @@ export type Register = Written | undefined;
 const TAG = 1;
 const IS_TOMBSTONE = 1;
 const HAS_EXPIRY = 2;
+/** Tag, flags, stamp, and the length of the content type. */
+const HEAD_BYTES = 19;
 
 /**
  * Two values may have the same stamp if clients chose it. Then their bytes decide, so that all replicas keep the same
@@ -81,22 +73,21 @@ function view(state: Register, nowMs: number): View {
 
 function encode(state: Register): Uint8Array {
   if (state === undefined) throw new TypeError("bottom is not encoded");
-  const contentType = utf8(state.contentType);
-  const writer = new Writer(32 + contentType.length + state.value.length);
+  const { contentType, value } = state;
+  const writer = new Writer(HEAD_BYTES + (state.expiresAtMs === undefined ? 0 : 8) + contentType.length + value.length);
   writer.u8(TAG).u8((state.tombstone ? IS_TOMBSTONE : 0) | (state.expiresAtMs === undefined ? 0 : HAS_EXPIRY));
   writeStamp(writer, state.stamp);
   if (state.expiresAtMs !== undefined) writer.u53(state.expiresAtMs);
-  return writer.short(contentType).raw(state.value).finish();
+  return writer.shortText(contentType).raw(value).finish();
 }
 
-/** The last content type that was decoded. Most values have the same as the one before. */
-let lastType = { bytes: NO_BYTES, text: "" };
+/** The last content type in ASCII that was decoded. Most values have the same as the one before. */
+let lastType = "";
 
-function contentTypeOf(bytes: Uint8Array): string {
-  if (equalBytes(bytes, lastType.bytes)) return lastType.text;
-  const text = textOf(bytes);
+function readContentType(reader: Reader): string {
+  const text = reader.shortText(lastType);
   if (text === undefined) throw new MalformedBytes("a content type that is not UTF-8");
-  lastType = { bytes: copyOf(bytes), text };
+  if (text !== lastType && /^[ -~]*$/.test(text)) lastType = text;
   return text;
 }
 
@@ -107,7 +98,7 @@ function decode(bytes: Uint8Array): Register {
   if (tag !== TAG || flags > (IS_TOMBSTONE | HAS_EXPIRY)) throw new MalformedBytes("not a register");
   const stamp = readStamp(reader);
   const expiresAtMs = flags & HAS_EXPIRY ? reader.u53() : undefined;
-  const contentType = contentTypeOf(reader.short());
+  const contentType = readContentType(reader);
   return { stamp, tombstone: (flags & IS_TOMBSTONE) !== 0, contentType, value: reader.rest(), expiresAtMs };
 }
 

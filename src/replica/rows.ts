@@ -18,8 +18,8 @@
 
 import { type Storage, StorageDamage, type Write } from "../ports.js";
 import { assert } from "../util/assert.js";
-import { asBuffer, compareBytes, equalBytes, NO_BYTES, Writer, wordAt } from "../util/bytes.js";
-import { DIGEST_BYTES, hash128 } from "../util/hash.js";
+import { asBuffer, compareBytes, equalBytes, isTextAt, NO_BYTES, newBytes, Writer, wordAt } from "../util/bytes.js";
+import { DIGEST_BYTES, hashPairInto } from "../util/hash.js";
 
 /**
  * The first byte of every storage key: the node's own records, its rows, hints for other nodes, hash trees, what it
@@ -32,7 +32,7 @@ export const ALL_ROWS = { from: Uint8Array.of(SPACE.rows), to: Uint8Array.of(SPA
 
 const DIGEST_SEED = 0x6d75726d;
 /** Reused for each row. */
-const digestInput = new Writer(512);
+const expectedDigest = new Uint8Array(DIGEST_BYTES);
 export const TOKEN_OFFSET = 2;
 export const TOKEN_BITS = 64;
 const BUCKET_OFFSET = TOKEN_OFFSET + 8;
@@ -61,10 +61,15 @@ export function encodeRow(address: RowAddress): Uint8Array {
   return writer.u16(address.key.length).raw(address.key).raw(address.sort).finish();
 }
 
+/** Most rows have the bucket of the one before. The same string again is found in maps without being hashed. */
+let lastBucket = "";
+
 /** The bucket of a row. A damaged key, whose lengths may be wrong, gives only a part of a name. */
 export function bucketOfRow(row: Uint8Array): string {
-  const end = BUCKET_OFFSET + 1 + (row[BUCKET_OFFSET] ?? 0);
-  return asBuffer(row).latin1Slice(Math.min(BUCKET_OFFSET + 1, row.length), Math.min(end, row.length));
+  const start = Math.min(BUCKET_OFFSET + 1, row.length);
+  const end = Math.min(start + (row[BUCKET_OFFSET] ?? 0), row.length);
+  if (!isTextAt(row, start, end, lastBucket)) lastBucket = asBuffer(row).latin1Slice(start, end);
+  return lastBucket;
 }
 
 /** The key of a row, or of a position behind it; empty for a position where a token begins. */
@@ -165,8 +170,8 @@ export function partitionBounds(
 
 /** The record of a row: its digest, then its state. */
 export function encodeRecord(row: Uint8Array, state: Uint8Array): Uint8Array {
-  const record = Buffer.allocUnsafe(DIGEST_BYTES + state.length);
-  record.set(rowDigest(row, state), 0);
+  const record = newBytes(DIGEST_BYTES + state.length);
+  hashPairInto(record, DIGEST_SEED, row, state);
   record.set(state, DIGEST_BYTES);
   return record;
 }
@@ -231,7 +236,7 @@ export function readOwnRecord(storage: Pick<Storage, "durable">, key: Uint8Array
 export function isRow(row: Uint8Array): boolean {
   const bucketEnd = BUCKET_OFFSET + 1 + (row[BUCKET_OFFSET] ?? 0);
   if (row[0] !== SPACE.rows || row.length < bucketEnd + 2) return false;
-  return row.length >= bucketEnd + 2 + asBuffer(row).readUInt16BE(bucketEnd);
+  return row.length >= keyEndOf(row);
 }
 
 function beginsWith(record: Uint8Array, digest: Uint8Array): boolean {
@@ -239,8 +244,8 @@ function beginsWith(record: Uint8Array, digest: Uint8Array): boolean {
   return true;
 }
 
+/** Valid until the next call. */
 function rowDigest(row: Uint8Array, state: Uint8Array): Uint8Array {
-  const digest = hash128(DIGEST_SEED, digestInput.long(row).raw(state).finish());
-  digestInput.clear();
-  return digest;
+  hashPairInto(expectedDigest, DIGEST_SEED, row, state);
+  return expectedDigest;
 }

@@ -17,6 +17,11 @@ const SHORT_BYTES = 64;
 /** Up to this length bytes are copied one by one. */
 const SHORT_COPY_BYTES = 256;
 
+/** Memory that is not cleared. Short pieces come from Node's pool. */
+export function newBytes(length: number): Buffer {
+  return Bytes.allocUnsafe(length);
+}
+
 /** A copy of the first `length` bytes. */
 export function copyOf(bytes: Uint8Array, length = bytes.length): Uint8Array {
   const copy = Bytes.allocUnsafe(length);
@@ -43,6 +48,19 @@ function asciiText(bytes: Uint8Array, start = 0, end = bytes.length): string {
   return text;
 }
 
+/** Whether the bytes from `start` to `end` - 1 are this text, with one byte a character. */
+export function isTextAt(bytes: Uint8Array, start: number, end: number, text: string): boolean {
+  if (end - start !== text.length) return false;
+  for (let index = 0; index < text.length; index++) if (bytes[start + index] !== text.charCodeAt(index)) return false;
+  return true;
+}
+
+/** Writes a text at `at`, with one byte a character. */
+export function putLatin1(into: Buffer, at: number, text: string): void {
+  if (text.length > SHORT_COPY_BYTES) into.write(text, at, "latin1");
+  else for (let index = 0; index < text.length; index++) into[at + index] = text.charCodeAt(index);
+}
+
 /** Writes the text at `at` if all of it is ASCII, and returns whether it is. */
 function putAscii(into: Uint8Array, at: number, text: string): boolean {
   for (let index = 0; index < text.length; index++) {
@@ -59,7 +77,7 @@ function putBytes(into: Uint8Array, at: number, bytes: Uint8Array): void {
 }
 
 /** Writes a 32-bit integer. */
-function putWord(into: Uint8Array, at: number, value: number): void {
+export function putWord(into: Uint8Array, at: number, value: number): void {
   into[at] = value >>> 24;
   into[at + 1] = value >>> 16;
   into[at + 2] = value >>> 8;
@@ -125,7 +143,7 @@ export function textOf(bytes: Uint8Array): string | undefined {
   }
 }
 
-type NativeBuffer = Buffer & { latin1Slice(start: number, end: number): string };
+export type NativeBuffer = Buffer & { latin1Slice(start: number, end: number): string };
 
 /** The same memory as a Buffer, whose methods are native. */
 export function asBuffer(bytes: Uint8Array): NativeBuffer {
@@ -224,9 +242,9 @@ export class Writer {
     return this.u16(bytes.length).raw(bytes);
   }
 
-  /** The bytes so far, as a view of the buffer. */
+  /** The bytes so far, as a view of the buffer. An exact size hint saves the making of that view. */
   finish(): Uint8Array {
-    return this.buffer.subarray(0, this.length);
+    return this.length === this.buffer.length ? this.buffer : this.buffer.subarray(0, this.length);
   }
 
   /** A copy of the bytes so far; then the Writer is empty again. */
@@ -266,6 +284,13 @@ export class Reader {
 
   u8(): number {
     return this.buffer[this.take(1)] as number;
+  }
+
+  /** Reads the next byte only if it is this one. */
+  skipIf(byte: number): boolean {
+    const isNext = this.buffer[this.offset] === byte;
+    if (isNext) this.offset++;
+    return isNext;
   }
 
   u16(): number {
@@ -329,14 +354,18 @@ export class Reader {
     return this.raw(this.u8());
   }
 
-  /** Undefined when the bytes are not UTF-8. */
-  shortText(): string | undefined {
-    return this.utf8(this.u8());
+  /** Undefined when the bytes are not UTF-8. `likely`: an ASCII text that is not decoded again if it is the one. */
+  shortText(likely = ""): string | undefined {
+    const length = this.u8();
+    if (!isTextAt(this.buffer, this.offset, this.offset + length, likely)) return this.utf8(length);
+    this.offset += length;
+    return likely;
   }
 
   /** A text of `length` bytes; undefined when they are not UTF-8. */
   utf8(length: number): string | undefined {
-    const [start, { buffer, offset: end }] = [this.take(length), this];
+    const start = this.take(length);
+    const { buffer, offset: end } = this;
     if (!isAscii(buffer, start, end)) return textOf(buffer.subarray(start, end));
     return length > SHORT_TEXT_BYTES ? buffer.latin1Slice(start, end) : asciiText(buffer, start, end);
   }

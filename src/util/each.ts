@@ -8,6 +8,8 @@ export function each<Item, Result>(
   begin: (item: Item, onResult: (result: Result) => void) => void,
   onDone: (results: Result[]) => void,
 ): void {
+  // The usual case: a message of a single request has one item.
+  if (items.length === 1) return begin(items[0] as Item, (result) => onDone([result]));
   const results: Result[] = new Array(items.length);
   let unfinished = items.length;
   if (unfinished === 0) onDone(results);

@@ -9,10 +9,12 @@
  */
 import { crc32 } from "node:zlib";
 import { assert } from "./assert.js";
+import { newBytes, putWord, wordAt } from "./bytes.js";
 
 export const FRAME_HEADER_BYTES = 12;
 const MAGIC = 0x6d75;
 const VERSION = 1;
+const FIRST_WORD = (MAGIC << 16) | (VERSION << 8);
 const NOTHING = Buffer.alloc(0);
 
 /** Payloads up to this size are copied together into one buffer, which is cheaper than a buffer for each. */
@@ -22,7 +24,7 @@ const PACKED_BYTES_MAX = 16 * 1024;
 export function packFrames(payloads: readonly Uint8Array[]): Buffer[] {
   let packedBytes = 0;
   for (const payload of payloads) packedBytes += FRAME_HEADER_BYTES + (isPacked(payload) ? payload.length : 0);
-  const pack = Buffer.allocUnsafe(packedBytes);
+  const pack = newBytes(packedBytes);
   const buffers: Buffer[] = [];
   let start = 0;
   let end = 0;
@@ -36,7 +38,7 @@ export function packFrames(payloads: readonly Uint8Array[]): Buffer[] {
       start = end;
     }
   }
-  if (end > start) buffers.push(pack.subarray(start, end));
+  if (end > start) buffers.push(start === 0 ? pack : pack.subarray(start, end));
   return buffers;
 }
 
@@ -59,10 +61,10 @@ function isPacked(payload: Uint8Array): boolean {
 }
 
 function writeHeader(target: Buffer, offset: number, payload: Uint8Array): number {
-  target.writeUInt16BE(MAGIC, offset);
-  target.writeUInt16BE(VERSION << 8, offset + 2);
-  target.writeUInt32BE(payload.length, offset + 4);
-  return target.writeUInt32BE(crc32(payload), offset + 8);
+  putWord(target, offset, FIRST_WORD);
+  putWord(target, offset + 4, payload.length);
+  putWord(target, offset + 8, crc32(payload));
+  return offset + FRAME_HEADER_BYTES;
 }
 
 export interface Parsed {
@@ -136,9 +138,9 @@ export class FrameParser {
   /** The total length of the frame at `offset`; undefined: its header is incomplete or malformed. */
   private frameBytes(source: Buffer, offset: number, end: number): number | undefined {
     if (end - offset < FRAME_HEADER_BYTES) return undefined;
-    const length = source.readUInt32BE(offset + 4);
-    if (source.readUInt16BE(offset) !== MAGIC) this.malformed = "not a frame";
-    else if (source.readUInt16BE(offset + 2) !== VERSION << 8) this.malformed = "a frame of another version";
+    const first = wordAt(source, offset);
+    const length = wordAt(source, offset + 4);
+    if (first !== FIRST_WORD) this.malformed = first >>> 16 === MAGIC ? "a frame of another version" : "not a frame";
     else if (length > this.payloadBytesMax) this.malformed = `a frame of ${length} bytes`;
     return this.malformed === undefined ? FRAME_HEADER_BYTES + length : undefined;
   }
@@ -146,7 +148,7 @@ export class FrameParser {
   private take(source: Buffer, offset: number, frameBytes: number, payloads: Uint8Array[]): void {
     assert(offset + frameBytes <= source.length, "the frame is complete");
     const payload = source.subarray(offset + FRAME_HEADER_BYTES, offset + frameBytes);
-    if (crc32(payload) === source.readUInt32BE(offset + 8)) payloads.push(payload);
+    if (crc32(payload) === wordAt(source, offset + 8)) payloads.push(payload);
     else this.malformed = "a frame whose checksum does not match";
   }
 }

@@ -12,7 +12,7 @@
  */
 import murmurhash from "murmurhash3js";
 import { assert } from "./assert.js";
-import { bytesToMapKey } from "./bytes.js";
+import { bytesToMapKey, putWord } from "./bytes.js";
 
 /** 16 bytes: the four words of a hash, each big-endian, so that the hexadecimal form is the usual one. */
 export type Digest = Uint8Array;
@@ -26,9 +26,14 @@ const C4 = 0xa1e38b93;
 
 // The input is copied here and read as words. This is faster than to compose each word from four bytes,
 // or to create a view of every input.
-const SCRATCH_BYTES = 4096;
-const scratch = new Uint8Array(SCRATCH_BYTES);
-const words = new DataView(scratch.buffer);
+const SCRATCH_BYTES = 64 * 1024;
+const BLOCK_BYTES = 16;
+const SCRATCH = inputOf(SCRATCH_BYTES);
+
+interface Input {
+  readonly bytes: Uint8Array;
+  readonly words: DataView;
+}
 
 // A cache of tokens, of at most 3 MB: the library's 64-bit arithmetic takes as long as a read.
 const KEPT_TOKENS_MAX = 16 * 1024;
@@ -48,33 +53,57 @@ export function tokenOf(key: Uint8Array): bigint {
   return token;
 }
 
-/** MurmurHash3 x86_128 of the bytes. Allocates nothing but its result. */
+/** MurmurHash3 x86_128 of the bytes. */
 export function hash128(seed: number, bytes: Uint8Array): Digest {
-  const length = bytes.length;
+  const input = inputFor(bytes.length);
+  const digest = new Uint8Array(DIGEST_BYTES);
+  input.bytes.set(bytes);
+  hashInto(digest, seed, input, bytes.length);
+  return digest;
+}
+
+/** Hashes the length of `first` in four bytes, `first` and `second`, and writes the digest at the start of `target`. */
+export function hashPairInto(target: Uint8Array, seed: number, first: Uint8Array, second: Uint8Array): void {
+  const length = 4 + first.length + second.length;
+  const input = inputFor(length);
+  input.words.setUint32(0, first.length);
+  input.bytes.set(first, 4);
+  input.bytes.set(second, 4 + first.length);
+  hashInto(target, seed, input, length);
+}
+
+function inputFor(length: number): Input {
+  return length <= SCRATCH_BYTES ? SCRATCH : inputOf(length);
+}
+
+/** Room for so many bytes, and for the zeros behind them. */
+function inputOf(length: number): Input {
+  const bytes = new Uint8Array(length + BLOCK_BYTES);
+  return { bytes, words: new DataView(bytes.buffer) };
+}
+
+function hashInto(digest: Uint8Array, seed: number, { words }: Input, length: number): void {
   let h1 = seed | 0;
   let h2 = h1;
   let h3 = h1;
   let h4 = h1;
-  for (let start = 0; start < length; start += SCRATCH_BYTES) {
-    const loaded = load(bytes, start);
-    const whole = loaded & ~15;
-    for (let at = 0; at < whole; at += 16) {
-      h1 ^= scramble(words.getInt32(at, true), C1, 15, C2);
-      h1 = (Math.imul(rotate(h1, 19) + h2, 5) + 0x561ccd1b) | 0;
-      h2 ^= scramble(words.getInt32(at + 4, true), C2, 16, C3);
-      h2 = (Math.imul(rotate(h2, 17) + h3, 5) + 0x0bcaa747) | 0;
-      h3 ^= scramble(words.getInt32(at + 8, true), C3, 17, C4);
-      h3 = (Math.imul(rotate(h3, 15) + h4, 5) + 0x96cd1c35) | 0;
-      h4 ^= scramble(words.getInt32(at + 12, true), C4, 18, C1);
-      h4 = (Math.imul(rotate(h4, 13) + h1, 5) + 0x32ac3b17) | 0;
-    }
-    if (whole === loaded) continue;
-    // The last bytes, padded with zeros. A word of zeros scrambles to zero and changes nothing.
-    h1 ^= scramble(words.getInt32(whole, true), C1, 15, C2);
-    h2 ^= scramble(words.getInt32(whole + 4, true), C2, 16, C3);
-    h3 ^= scramble(words.getInt32(whole + 8, true), C3, 17, C4);
-    h4 ^= scramble(words.getInt32(whole + 12, true), C4, 18, C1);
+  const whole = length - (length % BLOCK_BYTES);
+  for (let at = 0; at < whole; at += BLOCK_BYTES) {
+    h1 ^= scramble(words.getInt32(at, true), C1, 15, C2);
+    h1 = (Math.imul(rotate(h1, 19) + h2, 5) + 0x561ccd1b) | 0;
+    h2 ^= scramble(words.getInt32(at + 4, true), C2, 16, C3);
+    h2 = (Math.imul(rotate(h2, 17) + h3, 5) + 0x0bcaa747) | 0;
+    h3 ^= scramble(words.getInt32(at + 8, true), C3, 17, C4);
+    h3 = (Math.imul(rotate(h3, 15) + h4, 5) + 0x96cd1c35) | 0;
+    h4 ^= scramble(words.getInt32(at + 12, true), C4, 18, C1);
+    h4 = (Math.imul(rotate(h4, 13) + h1, 5) + 0x32ac3b17) | 0;
   }
+  // The last bytes, padded with zeros. A word of zeros scrambles to zero and changes nothing.
+  for (let at = 0; at < BLOCK_BYTES; at += 4) words.setInt32(length + at, 0);
+  h1 ^= scramble(words.getInt32(whole, true), C1, 15, C2);
+  h2 ^= scramble(words.getInt32(whole + 4, true), C2, 16, C3);
+  h3 ^= scramble(words.getInt32(whole + 8, true), C3, 17, C4);
+  h4 ^= scramble(words.getInt32(whole + 12, true), C4, 18, C1);
   h2 ^= length;
   h3 ^= length;
   h4 ^= length;
@@ -83,34 +112,16 @@ export function hash128(seed: number, bytes: Uint8Array): Digest {
   h3 = avalanche(h3 + h1);
   h4 = avalanche(h4 + h1);
   h1 = (avalanche(h1) + h2 + h3 + h4) | 0;
-  const digest = new Uint8Array(DIGEST_BYTES);
   putWord(digest, 0, h1);
   putWord(digest, 4, h2 + h1);
   putWord(digest, 8, h3 + h1);
   putWord(digest, 12, h4 + h1);
-  return digest;
 }
 
 /** Adds a row to the digest of a set of rows, or removes it: that digest is the xor of the rows' digests. */
 export function xorInto(target: Uint8Array, other: Uint8Array): void {
   assert(target.length === DIGEST_BYTES && other.length === DIGEST_BYTES, "a digest has 16 bytes");
   for (let at = 0; at < DIGEST_BYTES; at++) target[at] = (target[at] as number) ^ (other[at] as number);
-}
-
-/** Copies the next bytes to the scratch memory, pads them with zeros to a whole block, and returns their number. */
-function load(bytes: Uint8Array, start: number): number {
-  const rest = bytes.length - start;
-  const loaded = Math.min(rest, SCRATCH_BYTES);
-  scratch.set(start === 0 && loaded === rest ? bytes : bytes.subarray(start, start + loaded));
-  for (let at = loaded; (at & 15) !== 0; at++) scratch[at] = 0;
-  return loaded;
-}
-
-function putWord(target: Uint8Array, at: number, value: number): void {
-  target[at] = value >>> 24;
-  target[at + 1] = value >>> 16;
-  target[at + 2] = value >>> 8;
-  target[at + 3] = value;
 }
 
 function rotate(value: number, bits: number): number {

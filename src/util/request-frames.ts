@@ -11,7 +11,7 @@
  * no more requests on this connection. Texts have one byte a character, as in HTTP.
  */
 
-import { asBuffer } from "./bytes.js";
+import { asBuffer, type NativeBuffer, newBytes, putLatin1, putWord, wordAt } from "./bytes.js";
 
 /** What `Upgrade` names. Another protocol gets another number. */
 export const REQUEST_FRAMES = "murmur/1";
@@ -56,6 +56,8 @@ export const HEADERS = [
 ];
 const NUMBERS = new Map(HEADERS.map((name, number) => [name, number]));
 
+const NO_BUFFER = newBytes(0);
+
 type HeaderValues = Record<string, string>;
 
 export interface RequestMessage {
@@ -81,8 +83,8 @@ export function encodeRequest(
   headers: readonly string[],
   body: Uint8Array,
 ): Buffer {
-  const bytes = Buffer.allocUnsafe(requestBytes(path, headers, body));
-  bytes.writeUInt32BE(id, 0);
+  const bytes = newBytes(requestBytes(path, headers, body));
+  putWord(bytes, 0, id);
   bytes[4] = METHODS.indexOf(method);
   let end = writeText(bytes, 5, path);
   end = writeHeaders(bytes, end, headers);
@@ -96,8 +98,8 @@ export function requestBytes(path: string, headers: readonly string[], body: Uin
 }
 
 export function encodeAnswer(id: number, status: number, headers: readonly string[], body: Uint8Array): Buffer {
-  const bytes = Buffer.allocUnsafe(6 + headerBytes(headers) + body.length);
-  bytes.writeUInt32BE(id, 0);
+  const bytes = newBytes(6 + headerBytes(headers) + body.length);
+  putWord(bytes, 0, id);
   bytes.writeUInt16BE(status, 4);
   bytes.set(body, writeHeaders(bytes, 6, headers));
   return bytes;
@@ -112,7 +114,7 @@ export function decodeRequest(payload: Uint8Array): RequestMessage | undefined {
   const path = reader.text(reader.u16());
   const headers = reader.headers();
   if (method === undefined || reader.isMalformed) return undefined;
-  return { id: bytes.readUInt32BE(0), method, path, headers, body: bytes.subarray(reader.at) };
+  return { id: wordAt(bytes, 0), method, path, headers, body: reader.rest() };
 }
 
 /** Undefined: the bytes are no answer. The body is a view of them. */
@@ -122,7 +124,7 @@ export function decodeAnswer(payload: Uint8Array): AnswerMessage | undefined {
   const reader = new TextReader(bytes, 6);
   const headers = reader.headers();
   if (reader.isMalformed) return undefined;
-  return { id: bytes.readUInt32BE(0), status: bytes.readUInt16BE(4), headers, body: bytes.subarray(reader.at) };
+  return { id: wordAt(bytes, 0), status: bytes.readUInt16BE(4), headers, body: reader.rest() };
 }
 
 function headerBytes(headers: readonly string[]): number {
@@ -152,7 +154,8 @@ function writeHeaders(bytes: Buffer, start: number, headers: readonly string[]):
 
 function writeText(bytes: Buffer, start: number, text: string): number {
   bytes.writeUInt16BE(text.length, start);
-  return start + 2 + bytes.write(text, start + 2, "latin1");
+  putLatin1(bytes, start + 2, text);
+  return start + 2 + text.length;
 }
 
 /** By the spelling that callers use, so that no name is converted for each request. */
@@ -171,8 +174,8 @@ class TextReader {
   isMalformed = false;
 
   constructor(
-    private readonly bytes: Buffer,
-    public at: number,
+    private readonly bytes: NativeBuffer,
+    private at: number,
   ) {}
 
   u8(): number {
@@ -188,7 +191,11 @@ class TextReader {
     const start = this.at;
     this.at += length;
     if (this.at > this.bytes.length) this.isMalformed = true;
-    return this.bytes.toString("latin1", start, Math.min(this.at, this.bytes.length));
+    return this.isMalformed ? "" : this.bytes.latin1Slice(start, this.at);
+  }
+
+  rest(): Uint8Array {
+    return this.at === this.bytes.length ? NO_BUFFER : this.bytes.subarray(this.at);
   }
 
   /** As in HTTP, names may have any case, and the values of a header that comes several times are joined. */

@@ -12,9 +12,9 @@ const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h
  * exact number. A number without a unit is no duration, because nobody can tell its unit.
  */
 export function parseDurationMs(text: string): number | undefined {
-  const [, count, unit] = /^(\d{1,15})(ms|s|m|h)$/.exec(text) ?? [];
-  if (count === undefined || unit === undefined) return undefined;
-  const durationMs = Number(count) * (UNIT_MS[unit] as number);
+  const match = /^(\d{1,15})(ms|s|m|h)$/.exec(text);
+  if (match === null) return undefined;
+  const durationMs = Number(match[1]) * (UNIT_MS[match[2] as string] as number);
   return Number.isSafeInteger(durationMs) ? durationMs : undefined;
 }
 

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import murmurhash from "murmurhash3js";
 import { bytesToMapKey, utf8 } from "../../src/util/bytes.js";
-import { DIGEST_BYTES, hash128, tokenOf, xorInto } from "../../src/util/hash.js";
+import { DIGEST_BYTES, hash128, hashPairInto, tokenOf, xorInto } from "../../src/util/hash.js";
 
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString("hex");
 const digests = fc.uint8Array({ minLength: DIGEST_BYTES, maxLength: DIGEST_BYTES });
@@ -49,6 +49,17 @@ test("our own 128-bit hash equals the library's, for every seed and length", () 
     }),
     { numRuns: 1000 },
   );
+});
+
+test("a pair is hashed as the length of its first part and both parts, also beyond the scratch memory", () => {
+  for (const length of [0, 9, 65_528, 65_529, 65_530, 70_000]) {
+    const [first, second] = [utf8("row"), Uint8Array.from({ length }, (_, at) => at * 31)];
+    const joined = Buffer.concat([Uint8Array.of(0, 0, 0, 3), first, second]);
+    const digest = new Uint8Array(DIGEST_BYTES);
+    hashPairInto(digest, 7, first, second);
+    assert.equal(hex(digest), murmurhash.x86.hash128(bytesToMapKey(joined), 7));
+    assert.deepEqual(hash128(7, joined), digest);
+  }
 });
 
 test("a hash does not depend on the position of the bytes in their buffer", () => {

@@ -134,10 +134,11 @@ export class Leaves {
 
   /** A row's record has changed; undefined means that there is none. */
   change(row: Uint8Array, before: Uint8Array | undefined, after: Uint8Array | undefined): void {
-    this.delta.fill(0);
+    for (let word = 0; word < SUM_WORDS; word++) this.delta[word] = 0;
     if (before !== undefined) removeRecord(this.delta, before);
     if (after !== undefined) addRecord(this.delta, after);
-    const [placement, leaf] = [placementOfRow(row), this.leafOfRow(row)];
+    const placement = placementOfRow(row);
+    const leaf = this.leafOfRow(row);
     const partition = Math.floor(leaf / this.perPartition);
     addSum(this.leavesOf(placement, partition), this.delta, (leaf % this.perPartition) * SUM_WORDS);
     addSum(this.root(placement, partition), this.delta);
