@@ -4,6 +4,7 @@
 
 import { assert } from "../util/assert.js";
 import { MalformedBytes, type Reader, type Writer } from "../util/bytes.js";
+import { readFrequent, writeFrequent } from "./frequent-messages.js";
 import { MESSAGES, type Message } from "./messages.js";
 
 const KINDS_BY_CODE: (Message["kind"] | undefined)[] = [];
@@ -18,12 +19,15 @@ export function kindByte(kind: Message["kind"]): number {
 }
 
 export function writeMessage(writer: Writer, message: Message): void {
+  if (writeFrequent(writer, message)) return;
   const { code, fields } = MESSAGES[message.kind];
   fields.write(writer.u8(code), message as never);
 }
 
 export function readMessage(reader: Reader): Message {
   const code = reader.u8();
+  const frequent = readFrequent(code, reader);
+  if (frequent !== undefined) return frequent;
   const kind = KINDS_BY_CODE[code];
   if (kind === undefined) throw new MalformedBytes(`no such kind of message: ${code}`);
   return MESSAGES[kind].fields.read(reader, { kind }) as Message;

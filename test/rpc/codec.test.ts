@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { EMPTY_CONTEXT } from "../../src/crdt/causal-context.js";
 import type { EditMap } from "../../src/crdt/operation.js";
 import { readMessage, writeMessage } from "../../src/rpc/codec.js";
-import type { Message } from "../../src/rpc/messages.js";
+import { MESSAGES, type Message } from "../../src/rpc/messages.js";
 import { MalformedBytes, Reader, Writer } from "../../src/util/bytes.js";
 import { anyMessage } from "./any-message.js";
 
@@ -41,6 +41,32 @@ test("a mangled message is malformed or another message, and never causes anothe
       }
     }),
     { numRuns: 5000 },
+  );
+});
+
+test("the messages that are coded by hand have the declared bytes, and are malformed in the same cases", () => {
+  const frequent = anyMessage.filter(({ kind }) => /^(read|merge)(-reply)?$/.test(kind));
+  const outcomeOf = (read: () => unknown) => {
+    try {
+      return read();
+    } catch (error) {
+      return (error as Error).name;
+    }
+  };
+  fc.assert(
+    fc.property(frequent, fc.nat(), fc.nat({ max: 8 }), (each, position, byte) => {
+      const { code, fields } = MESSAGES[each.kind];
+      const writer = new Writer().u8(code);
+      fields.write(writer, each as never);
+      const frame = encoded(each);
+      assert.deepEqual(frame, writer.finish());
+      frame[1 + (position % (frame.length - 1))] = byte;
+      assert.deepEqual(
+        outcomeOf(() => readMessage(new Reader(frame))),
+        outcomeOf(() => fields.read(new Reader(frame.subarray(1)), { kind: each.kind })),
+      );
+    }),
+    { numRuns: 200 },
   );
 });
 
