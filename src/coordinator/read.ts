@@ -21,10 +21,18 @@ import { type Repaired, RepairingRead } from "./read-repair.js";
 /** The merged state of a key, from the owners that answered. */
 export type StateOutcome = (Repaired & Found) | Failed;
 
-/** Reads one key; `done` is called exactly once. */
-export function read(parts: CoordinatorParts, request: ReadRequest, done: (outcome: ReadOutcome) => void): void {
+/** This node's durable state of a row; undefined if it cannot be had at once, or does not count toward a level. */
+export type OwnAnswer = (row: Uint8Array) => RowAnswer | undefined;
+
+/** Reads one key; `done` is called exactly once. With `ownAnswer`, a read that needs only this node ends at once. */
+export function read(
+  parts: CoordinatorParts,
+  request: ReadRequest,
+  done: (outcome: ReadOutcome) => void,
+  ownAnswer?: OwnAnswer,
+): void {
   if (isAgreed(parts, request.bucket) && beginsAgreedRead(parts, request, done)) return;
-  readState(parts, request, (found) => {
+  const onFound = (found: StateOutcome) => {
     if (!found.ok) return done(found);
     const { state, replicas, repaired } = found;
     const lattice = parts.latticeOf(request.bucket);
@@ -33,7 +41,8 @@ export function read(parts: CoordinatorParts, request: ReadRequest, done: (outco
     }
     const view = lattice.view(state, parts.hybridClock.nowMs());
     done({ ok: true, view, replicas, repaired });
-  });
+  };
+  readState(parts, request, onFound, ownAnswer);
 }
 
 /** False: the level needs less than a majority of all owners, so the read may see an older value; or it is refused. */
@@ -58,13 +67,46 @@ function beginsAgreedRead(
 }
 
 /** Reads the merged state itself, for callers that change it. */
-export function readState(parts: CoordinatorParts, request: ReadRequest, done: (found: StateOutcome) => void): void {
+export function readState(
+  parts: CoordinatorParts,
+  request: ReadRequest,
+  done: (found: StateOutcome) => void,
+  ownAnswer?: OwnAnswer,
+): void {
   const refusal = refusalOf(parts, request, parts.refusal());
   if (refusal !== undefined) return done({ ok: false, failure: refusal });
   const { row, owners, alsoHeldBy } = locate(parts, request);
   const plan = planFor(request.level, owners, hereOf(parts), request.readRepair ? alsoHeldBy : undefined);
-  if (plan.ok) new ReadPath(parts, request, row, plan, done).begin();
-  else done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
+  if (!plan.ok) return done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
+  const needsOnlySelf =
+    plan.required === 1 && plan.alsoHeld.length === 0 && plan.groups[0]?.owners[0]?.node === parts.self;
+  const found = ownAnswer !== undefined && needsOnlySelf ? readHere(parts, request, row, ownAnswer) : undefined;
+  if (found === undefined) new ReadPath(parts, request, row, plan, done).begin();
+  else done(found);
+}
+
+/** A read that this node answers alone has nothing to wait for, to hedge, to tally or to repair. */
+function readHere(
+  parts: CoordinatorParts,
+  request: ReadRequest,
+  row: Uint8Array,
+  ownAnswer: OwnAnswer,
+): StateOutcome | undefined {
+  const { self, clock } = parts;
+  const askedMs = clock.nowMs();
+  const answer = ownAnswer(row);
+  if (answer === undefined || answer.status === "damaged") return undefined;
+  parts.budget.earn(request.hedge.budgetPercent);
+  const lattice = parts.latticeOf(request.bucket);
+  const state = answer.state === undefined ? lattice.bottom : lattice.decode(answer.state);
+  return {
+    ok: true,
+    state,
+    encoded: () => answer.state ?? lattice.encode(state),
+    createdAtUs: parts.entryAges.nowUs(),
+    replicas: [{ node: self, askedMs: 0, answeredMs: clock.nowMs() - askedMs, role: "self", state: "same" }],
+    repaired: [],
+  };
 }
 
 class ReadPath extends RepairingRead<"read", unknown, Repaired & Found> {

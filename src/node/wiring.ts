@@ -20,7 +20,7 @@ import { PendingHintBytes } from "../coordinator/hinted-handoff.js";
 import { HotKeys } from "../coordinator/hot-keys.js";
 import { LostUpdates } from "../coordinator/lost-updates.js";
 import { withLateMerges } from "../coordinator/message-batching.js";
-import { read } from "../coordinator/read.js";
+import { type OwnAnswer, read } from "../coordinator/read.js";
 import { Latencies, measured } from "../coordinator/replica-latency.js";
 import { type AnyLattice, latticeNamed } from "../crdt/registry.js";
 import type { Actor } from "../crdt/stamp.js";
@@ -488,7 +488,8 @@ function openCoordinators({ node, incarnation, store, network }: Opened) {
   const lists = partsWith(new Latencies(limits, datacenterOf, latencies));
 
   const hotKeys = new HotKeys(clock);
-  const readOwners: CoalescedReadsHost["read"] = (request, done) => read(single, request, done);
+  const ownAnswer: OwnAnswer = (row) => (replica.isOwnAndReady(row) ? replica.read([row])[0] : undefined);
+  const readOwners: CoalescedReadsHost["read"] = (request, done) => read(single, request, done, ownAnswer);
   const coalescedReads = new CoalescedReads({ clock, meter, limits, hotKeys, read: readOwners });
   const windowMsOf = (bucket: string) => (config.buckets.get(bucket) ?? config.defaults).coalesceMs;
   const increments = new CoalescedIncrements({ parts: many, windowMsOf });

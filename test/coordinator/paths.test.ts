@@ -387,6 +387,19 @@ test("an unreadable row is never absent: a spare answers, and without one the re
   assert.equal(failureOf(get(cluster, "n1", "ALL")).kind, "failed");
 });
 
+test("an owner answers a read at ONE by itself, unless its row is damaged", () => {
+  const cluster = clusterOf({ seed: "alone" });
+  put(cluster, "n1", "x", "ALL");
+  const asked = (outcome: ReadOutcome) => outcome.ok && outcome.replicas.map(({ role, state }) => `${role} ${state}`);
+  const alone = get(cluster, "n1", "ONE");
+  assert.equal(textOf(alone), "x");
+  assert.deepEqual(asked(alone), ["self same"]);
+  cluster.disk("n1").damage(placeOf(cluster).row);
+  const helped = get(cluster, "n1", "ONE");
+  assert.equal(textOf(helped), "x");
+  assert.deepEqual(asked(helped), ["self failed", "hedge same"]);
+});
+
 test("a damaged row without another replica stays an error, and is never reported as absent", () => {
   const cluster = clusterOf({ replication: 1 });
   put(cluster, "n1", "x", "ONE");
