@@ -151,27 +151,28 @@ function parsed(body: Uint8Array): unknown {
  */
 export function parseServerTiming(header: string | undefined): Replica[] {
   if (header === undefined || header === "") return [];
-  return header.split(", ").map(replicaOf);
+  return header.includes(", ") ? header.split(", ").map(replicaOf) : [replicaOf(header)];
 }
 
 function replicaOf(entry: string): Replica {
-  const parts = entry.split(";");
-  let askedMs = 0;
-  let ms: number | undefined;
-  let description = "";
-  for (const part of parts) {
-    if (part.startsWith("start=")) askedMs = Number(part.slice(6));
-    else if (part.startsWith("dur=")) ms = Number(part.slice(4));
-    else if (part.startsWith("desc=")) description = part.slice(6, -1);
-  }
+  const description = parameterOf(entry, ";desc=")?.slice(1, -1) ?? "";
+  const duration = parameterOf(entry, ";dur=");
   const space = description.indexOf(" ");
   return {
-    node: parts[0] as string,
-    askedMs,
-    ms,
+    node: parameterOf(entry, "") as string,
+    askedMs: Number(parameterOf(entry, ";start=") ?? 0),
+    ms: duration === undefined ? undefined : Number(duration),
     role: description.slice(0, space),
     state: description.slice(space + 1),
   };
+}
+
+/** What follows `name`, up to the next semicolon. */
+function parameterOf(entry: string, name: string): string | undefined {
+  const at = entry.indexOf(name);
+  if (at < 0) return undefined;
+  const end = entry.indexOf(";", at + name.length);
+  return entry.slice(at + name.length, end < 0 ? entry.length : end);
 }
 
 /** The result of a `get`: one value, several siblings, or none. */
@@ -184,9 +185,9 @@ export function resultOf<Value>({ status, headers, body }: HttpAnswer, node: str
   }
   const contentType = headers["content-type"] ?? BYTES_TYPE;
   const value = decodeValue(body, contentType) as Value;
+  const result = { found: true, value, values: [value], siblings: [], contentType, context, replicas };
   // Only the answers of agreed buckets have a fencing token. Their context names one version.
-  const versioned = headers["murmur-fence"] === undefined ? {} : { version: context };
-  return { found: true, value, values: [value], siblings: [], contentType, context, ...versioned, replicas };
+  return headers["murmur-fence"] === undefined ? result : { ...result, version: context };
 }
 
 /** A value in the JSON of an answer. */

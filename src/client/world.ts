@@ -1,6 +1,7 @@
 /**
  * The clock and the random numbers of a client. Tests replace them.
  */
+import { performance } from "node:perf_hooks";
 import type { Random } from "../util/seeded-random.js";
 
 export interface ClientWorld {

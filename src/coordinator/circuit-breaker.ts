@@ -51,14 +51,18 @@ export class Breaker {
 
   /** Whether the peer gets no requests: it is enough that one of its circuits is open. */
   isOpen(node: NodeId, nowMs: number): boolean {
-    return WORKS.some((work) => nowMs < (this.circuits[work].get(node)?.openUntilMs ?? 0));
+    const { read, write } = this.circuits;
+    return nowMs < (read.get(node)?.openUntilMs ?? 0) || nowMs < (write.get(node)?.openUntilMs ?? 0);
   }
 
   /** The peer has answered. Returns whether that closed its circuit. */
   onAnswered(node: NodeId, work: Work, nowMs: number): boolean {
     const circuit = this.circuitOf(node, work);
     const wasOpened = circuit.openings > 0;
-    Object.assign(circuit, { failures: 0, openings: 0, openUntilMs: 0, judgedMs: nowMs });
+    circuit.failures = 0;
+    circuit.openings = 0;
+    circuit.openUntilMs = 0;
+    circuit.judgedMs = nowMs;
     return wasOpened;
   }
 

@@ -58,8 +58,9 @@ export class CoalescedReads {
 
   /** Reads one key; `done` is called exactly once. Except from the cache, the answer is no older than this call. */
   read(request: ReadRequest, done: OnOutcome): void {
-    this.host.hotKeys.record(nameOf(request.bucket, request.key), "read");
-    const name = nameOfCell(request);
+    const keyName = nameOf(request.bucket, request.key);
+    this.host.hotKeys.record(keyName, "read");
+    const name = nameOfCell(keyName, request.sort);
     const cached = this.cachedFor(name, request);
     if (cached !== undefined) {
       this.host.meter.count("murmur_reads_cached_total");
@@ -132,8 +133,7 @@ export class CoalescedReads {
  * A cell's name in maps. Hot keys are counted with all their cells, but only reads of one cell can be identical. The
  * length at the end makes the name unique, because keys may have line breaks.
  */
-function nameOfCell({ bucket, key, sort }: ReadRequest): string {
-  const name = nameOf(bucket, key);
+function nameOfCell(name: string, sort: Uint8Array | undefined): string {
   return sort === undefined ? name : `${name}\n${bytesToMapKey(sort)}\n${sort.length}`;
 }
 

@@ -178,7 +178,15 @@ export function ranked(owners: readonly Owner[], here: Here): Owner[] {
     const distance = owner.datacenter === here.datacenter ? 1 : 2;
     return owner.avoided ? distance + 2 : distance;
   };
-  return [...owners].sort((a, b) => cost(a) - cost(b));
+  // An insertion sort: for so few owners `sort` takes longer to begin than this does in all.
+  const sorted = owners.slice();
+  for (let index = 1; index < sorted.length; index++) {
+    const owner = sorted[index] as Owner;
+    let at = index;
+    for (; at > 0 && cost(sorted[at - 1] as Owner) > cost(owner); at--) sorted[at] = sorted[at - 1] as Owner;
+    sorted[at] = owner;
+  }
+  return sorted;
 }
 
 function countAlive(owners: readonly Owner[]): number {

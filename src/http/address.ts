@@ -9,7 +9,7 @@
  */
 
 import { isUtf8 } from "node:buffer";
-import { textOf } from "../util/bytes.js";
+import { newBytes, textOf } from "../util/bytes.js";
 import { badRequest, Problem } from "./problem.js";
 
 const PERCENT = 0x25;
@@ -21,8 +21,7 @@ const ASCII_MAX = 0x7f;
  * hexadecimal digits. The HTTP parser hands over one character per byte, so a raw byte beyond ASCII stays that byte.
  */
 function percentDecoded(text: string): Uint8Array | undefined {
-  if (!text.includes("%")) return Buffer.from(text, "latin1");
-  const bytes = Buffer.allocUnsafe(text.length);
+  const bytes = newBytes(text.length);
   let length = 0;
   for (let index = 0; index < text.length; index++) {
     let byte = text.charCodeAt(index);
@@ -34,7 +33,7 @@ function percentDecoded(text: string): Uint8Array | undefined {
     }
     bytes[length++] = byte;
   }
-  return bytes.subarray(0, length);
+  return length === bytes.length ? bytes : bytes.subarray(0, length);
 }
 
 /**
@@ -164,11 +163,5 @@ export function bucketAddress(path: string): string | Problem | undefined {
 }
 
 export function isBucketName(name: string): boolean {
-  if (name.length === 0 || name.length > BUCKET_CHARACTERS_MAX) return false;
-  for (let index = 0; index < name.length; index++) {
-    if (!BUCKET_CHARACTERS.includes(name.charAt(index))) return false;
-  }
-  return true;
+  return name.length <= BUCKET_CHARACTERS_MAX && /^[\w.-]+$/.test(name);
 }
-
-const BUCKET_CHARACTERS = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-";

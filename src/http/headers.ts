@@ -144,7 +144,9 @@ function agreedHeaders(text: string, context: Context, replicas: readonly Replic
  * `start` is left out if the replica was asked at once, `dur` if it has not answered.
  */
 export function addTiming(headers: string[], replicas: readonly ReplicaCall[]): void {
-  if (replicas.length > 0) headers.push("Server-Timing", replicas.map(timing).join(", "));
+  let text = "";
+  for (const asked of replicas) text += text === "" ? timing(asked) : `, ${timing(asked)}`;
+  if (text !== "") headers.push("Server-Timing", text);
 }
 
 /** How long a replica took to answer, in milliseconds to two decimals; undefined if it has not answered. */
@@ -161,10 +163,19 @@ function rounded(ms: number): number {
   return Math.round(ms * 100) / 100;
 }
 
+/** The same text as `String` gives for a rounded time. V8 writes whole numbers many times faster than fractions. */
+function decimal(ms: number): string {
+  const hundredths = Math.round(ms * 100);
+  const rest = hundredths % 100;
+  const whole = (hundredths - rest) / 100;
+  if (rest <= 0) return String(ms);
+  return rest % 10 === 0 ? `${whole}.${rest / 10}` : `${whole}.${rest < 10 ? "0" : ""}${rest}`;
+}
+
 function timing(asked: ReplicaCall): string {
   const [begun, ms] = [startMs(asked), tookMs(asked)];
-  const start = begun === 0 ? "" : `;start=${begun}`;
-  const duration = ms === undefined ? "" : `;dur=${ms}`;
+  const start = begun === 0 ? "" : `;start=${decimal(begun)}`;
+  const duration = ms === undefined ? "" : `;dur=${decimal(ms)}`;
   const owner = asked.hintFor === undefined ? "" : `;for=${asked.hintFor}`;
   return `${asked.node}${start}${duration};desc="${asked.role} ${asked.state}"${owner}`;
 }
@@ -258,8 +269,9 @@ export function prefers(accept: string | undefined, type: string, instead: strin
 
 /** The weight (`q`) that an Accept header gives to a type that it names in full; 0 when it does not, or declines it. */
 function qualityOf(accept: string | undefined, type: string): number {
-  const text = accept?.toLowerCase();
-  if (text === undefined || !text.includes(type)) return 0;
+  if (accept === undefined || accept.length < type.length) return 0;
+  const text = accept.toLowerCase();
+  if (!text.includes(type)) return 0;
   const qualities = text
     .split(",")
     .map((range) => range.split(";").map((part) => part.trim()))

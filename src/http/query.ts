@@ -204,7 +204,11 @@ export function parseQuery(
 ): KeyQuery | Problem {
   const query = defaultQuery(operation, bucket, limits);
   const seen: string[] = [];
-  for (const pair of text.split("&")) {
+  // Not by `split`, which is a call into V8's runtime.
+  for (let start = 0, end = 0; start < text.length; start = end + 1) {
+    end = text.indexOf("&", start);
+    if (end < 0) end = text.length;
+    const pair = text.slice(start, end);
     if (pair === "") continue;
     const equals = pair.indexOf("=");
     const given = decodedQueryText(equals < 0 ? pair : pair.slice(0, equals));

@@ -13,6 +13,7 @@
  * no more than 24 days. So any delay is taken here, and no caller has to bound what comes from a request or a setting.
  */
 
+import { performance } from "node:perf_hooks";
 import type { Cancel, Clock } from "../ports.js";
 import { assert } from "../util/assert.js";
 import { TIMER_MS_MAX } from "../util/text.js";

@@ -48,7 +48,7 @@ export class PromMeter implements Meter {
 
   /** All series of a counter or gauge. */
   readings(name: string): readonly { readonly labels: Labels; readonly value: number }[] {
-    return this.families.get(name)?.all ?? [];
+    return [...(this.families.get(name)?.all ?? [])];
   }
 
   /** All metrics in the text format of Prometheus. */
@@ -69,7 +69,7 @@ export class PromMeter implements Meter {
 
   private family(name: string, kind: Kind): Family {
     const family = this.families.get(name) ?? this.add(name, kind, `${name.replaceAll("_", " ")}.`);
-    assert(family.type === kind, `${name} is a ${family.type}, not a ${kind}`);
+    if (family.type !== kind) assert(false, `${name} is a ${family.type}, not a ${kind}`);
     return family;
   }
 
@@ -118,11 +118,18 @@ interface Sample {
   readonly value: number;
 }
 
+/** A tree with a level for each label, so that no key has to be put together for each count. */
+interface Branch {
+  readonly below: Map<string | undefined, Branch>;
+  series: Series | undefined;
+}
+
 /** All series of one metric. */
 class Family {
   /** Set by the first use. All series of a metric must have the same labels. */
   private labelNames: readonly string[] | undefined;
-  private readonly byLabels = new Map<string, Series>();
+  readonly all: Series[] = [];
+  private readonly root: Branch = { below: new Map(), series: undefined };
 
   constructor(
     readonly name: string,
@@ -132,14 +139,18 @@ class Family {
 
   series(labels: Labels): Series {
     this.labelNames ??= Object.keys(labels);
-    let key = "";
-    for (const name of this.labelNames) key += `${labels[name]}\n`;
-    const series = this.byLabels.get(key);
-    return series ?? this.addSeries(key, labels);
-  }
-
-  get all(): readonly Series[] {
-    return [...this.byLabels.values()];
+    let branch = this.root;
+    for (const name of this.labelNames) {
+      const value = labels[name];
+      let next = branch.below.get(value);
+      if (next === undefined) {
+        next = { below: new Map(), series: undefined };
+        branch.below.set(value, next);
+      }
+      branch = next;
+    }
+    branch.series ??= this.addSeries(labels);
+    return branch.series;
   }
 
   /** Called by prom-client at each scrape. */
@@ -148,14 +159,14 @@ class Family {
     return { name: this.name, help: this.help, type: this.type, values, aggregator: "sum" };
   }
 
-  private addSeries(key: string, labels: Labels): Series {
+  private addSeries(labels: Labels): Series {
     const names = this.labelNames as readonly string[];
     const isSame = Object.keys(labels).length === names.length && names.every((name) => labels[name] !== undefined);
     assert(isSame, `${this.name} has the labels ${names.join(", ")} and no others`);
-    assert(this.byLabels.size < SERIES_MAX, `${this.name} has too many series: one of its labels is not a closed set`);
+    assert(this.all.length < SERIES_MAX, `${this.name} has too many series: one of its labels is not a closed set`);
     const buckets = this.type === "histogram" ? new Array<number>(BUCKETS_MS.length + 1).fill(0) : [];
     const series = { labels: { ...labels }, value: 0, buckets };
-    this.byLabels.set(key, series);
+    this.all.push(series);
     return series;
   }
 

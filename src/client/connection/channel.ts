@@ -7,6 +7,7 @@
 
 import { type Agent, request } from "node:http";
 import type { Socket } from "node:net";
+import { performance } from "node:perf_hooks";
 import { NO_BYTES } from "../../util/bytes.js";
 import { FrameParser, writeFrames } from "../../util/frames.js";
 import {
@@ -70,7 +71,7 @@ export class Channel {
     const isSame = authorization[1] === connection.authorization;
     const headers = isSame ? question.headers : [...question.headers, ...authorization];
     const isSmall = requestBytes(question.path, headers, question.body ?? NO_BYTES) <= REQUEST_BYTES_MAX;
-    return isSmall ? connection.send({ ...question, headers }, done) : undefined;
+    return isSmall ? connection.send(question, headers, done) : undefined;
   }
 
   /** Closes the connection when its requests are answered. */
@@ -149,7 +150,11 @@ class Connection {
     socket.on("close", () => this.onClosed("the node closed the connection"));
   }
 
-  send({ method, path, headers, body = NO_BYTES }: HttpRequest, done: (outcome: HttpOutcome) => void): Sent {
+  send(
+    { method, path, body = NO_BYTES }: HttpRequest,
+    headers: readonly string[],
+    done: (outcome: HttpOutcome) => void,
+  ): Sent {
     this.lastId = (this.lastId % 0xffff_ffff) + 1;
     if (this.pending.size === 0) this.silentSinceMs = performance.now();
     const pending = new PendingFrame(this, this.lastId, encodeRequest(this.lastId, method, path, headers, body), done);

@@ -5,6 +5,7 @@
  */
 
 import { hash } from "node:crypto";
+import { performance } from "node:perf_hooks";
 import type { Failure, ReadOutcome } from "../../coordinator/coordinator.js";
 import type { ContextOwner } from "../../crdt/causal-context.js";
 import type { Content } from "../../crdt/lattice.js";

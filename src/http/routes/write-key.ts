@@ -2,6 +2,7 @@
  * PUT, POST and DELETE of a key.
  */
 import type { IncomingHttpHeaders } from "node:http";
+import { performance } from "node:perf_hooks";
 import type { WriteRequest } from "../../coordinator/coordinator.js";
 import { changeIdOf } from "../../coordinator/update.js";
 import type { ContextOwner } from "../../crdt/causal-context.js";

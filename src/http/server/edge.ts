@@ -2,6 +2,7 @@
  * The edge: what all HTTP requests of a node share, such as its store, its limits and the count of requests under way.
  */
 
+import { performance } from "node:perf_hooks";
 import type { BucketConfig, ClusterConfig } from "../../config/cluster.js";
 import type { Level, Limits } from "../../config/limits.js";
 import type { View } from "../../crdt/lattice.js";

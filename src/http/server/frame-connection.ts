@@ -22,7 +22,7 @@ import { TransientMap } from "../../util/transient-map.js";
 import { dueAnswer } from "./client-connection.js";
 import { DRAINING } from "./connections.js";
 import type { Edge } from "./edge.js";
-import { FramedAnswer, FramedRequest } from "./framed-call.js";
+import { FramedAnswer, FramedRequest, sharedHeaders } from "./framed-call.js";
 import { sendProblem } from "./responses.js";
 
 /** Says that the node takes no more requests on this connection. */
@@ -57,9 +57,8 @@ export class FrameConnections {
   }
 
   /** Takes over a connection. `head`: bytes behind the request that were read already. */
-  add({ headers: { host, authorization } }: IncomingMessage, socket: Socket, head: Buffer): void {
-    const shared = { ...(host && { host }), ...(authorization && { authorization }) };
-    const connection = new FrameConnection(socket, shared, this.edge, this.serve);
+  add({ headers }: IncomingMessage, socket: Socket, head: Buffer): void {
+    const connection = new FrameConnection(socket, sharedHeaders(headers), this.edge, this.serve);
     this.open.set(socket, connection);
     socket.on("close", () => this.open.delete(socket));
     socket.write(`HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${REQUEST_FRAMES}\r\n\r\n`);

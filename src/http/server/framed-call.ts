@@ -16,7 +16,7 @@ export class FramedRequest {
   /** The whole body. */
   readonly body: Uint8Array;
 
-  /** `shared`: headers of the request that opened the connection, for those that this one lacks. */
+  /** `shared`: see `sharedHeaders`. */
   constructor(
     readonly socket: Socket,
     { method, path, headers, body }: RequestMessage,
@@ -25,11 +25,16 @@ export class FramedRequest {
     this.method = method;
     this.url = path;
     this.body = body;
-    const all = { ...UNSET, ...shared };
+    const all = { ...shared };
     for (const name in headers) all[name] = headers[name];
     all["content-length"] = String(body.length);
     this.headers = all;
   }
+}
+
+/** The headers of the request that opened a connection, which hold for all its requests that lack them. */
+export function sharedHeaders({ host, authorization }: IncomingHttpHeaders): IncomingHttpHeaders {
+  return { ...UNSET, host: host || undefined, authorization: authorization || undefined };
 }
 
 /**
@@ -105,7 +110,7 @@ export class FramedAnswer {
   end(piece?: Uint8Array | string): void {
     if (this.destroyed) return;
     if (piece !== undefined) this.write(piece);
-    const [only = NO_BYTES] = this.hasBody ? this.pieces : [];
+    const only = (this.hasBody ? this.pieces[0] : undefined) ?? NO_BYTES;
     const body = this.hasBody && this.pieces.length > 1 ? Buffer.concat(this.pieces) : only;
     this.writableFinished = true;
     const headers = sentHeaders(this.headers, this.hasBody);

@@ -81,9 +81,9 @@ export class TcpTransport implements Transport {
   private readonly peerSettings: PeerSettings | undefined;
   private receiver: ((from: NodeId, frames: readonly Uint8Array[]) => void) | undefined;
   /** Links with frames of the current turn. */
-  private queued = new Set<Link>();
+  private queued: Link[] = [];
   /** Links with released frames. */
-  private ready = new Set<Link>();
+  private ready: Link[] = [];
   private flushing: NodeJS.Immediate | undefined;
   private cancelTick: Cancel | undefined;
   private isClosed = false;
@@ -190,7 +190,7 @@ export class TcpTransport implements Transport {
       return;
     }
     link.send(bytes, lane);
-    this.queued.add(link);
+    if (!this.queued.includes(link)) this.queued.push(link);
   }
 
   onReceive(receiver: (from: NodeId, frames: readonly Uint8Array[]) => void): void {
@@ -203,12 +203,12 @@ export class TcpTransport implements Transport {
   }
 
   release(): void {
-    if (this.queued.size === 0) return;
+    if (this.queued.length === 0) return;
     for (const link of this.queued) {
       link.release();
-      this.ready.add(link);
+      if (!this.ready.includes(link)) this.ready.push(link);
     }
-    this.queued.clear();
+    this.queued = [];
     this.flushing ??= setImmediate(() => this.flush());
   }
 
@@ -255,7 +255,7 @@ export class TcpTransport implements Transport {
     if (this.flushing !== undefined) clearImmediate(this.flushing);
     this.flushing = undefined;
     for (const link of this.ready) link.flush();
-    this.ready.clear();
+    this.ready = [];
   }
 
   private tick(): void {
