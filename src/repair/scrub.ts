@@ -4,7 +4,8 @@
  * A row that is never read can be damaged unnoticed, and on the day it is needed it may be the last copy. So the whole
  * store is read once in `scrubIntervalMs`, throttled like all background work. The position of the walk follows from
  * the clock, so that a node that restarts every day still gets through its store. After a kill the last writes may be
- * incomplete: then a walk without pauses begins at once, and begins again if it is interrupted.
+ * incomplete: then a walk without pauses begins at once, and begins again if it is interrupted. It passes over the rows
+ * that the building of the hash trees has just read and found sound, so that the store is read only once.
  *
  * It finds:
  * - a damaged row: row-repair.ts fetches it from the other owners;
@@ -20,9 +21,18 @@
 import { type Cancel, type Row, StorageDamage, type StorageError } from "../ports.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import { hasLeaf, LeafCheck } from "../replica/merkle/check.js";
-import { ALL_ROWS, bucketOfRow, isRow, isSoundRecord, keyOfRow, orderedToken, tokenOfRow } from "../replica/rows.js";
+import {
+  ALL_ROWS,
+  bucketOfRow,
+  isRow,
+  isSoundRecord,
+  keyOfRow,
+  orderedToken,
+  positionAfter,
+  tokenOfRow,
+} from "../replica/rows.js";
 import { readSlice, type Slice } from "../replica/slice.js";
-import { bytesToMapKey, equalBytes } from "../util/bytes.js";
+import { bytesToMapKey, compareBytes, equalBytes } from "../util/bytes.js";
 import { tokenOf } from "../util/hash.js";
 import type { SyncParts } from "./blocks.js";
 
@@ -72,6 +82,12 @@ interface Pass extends ScrubOrder {
   readonly onEnd: ((report: ScrubReport) => void) | undefined;
 }
 
+/** The rows from `from` up to `to` are sound. */
+interface SoundRange {
+  readonly from: Uint8Array;
+  to: Uint8Array;
+}
+
 export class Scrub {
   private readonly leaves: LeafCheck;
   private pass: Pass;
@@ -82,6 +98,8 @@ export class Scrub {
   private hasRenewed = false;
   /** Strays that could not be deleted, by map key. */
   private readonly undeletable = new Set<string>();
+  /** What the first walk after a kill need not read, in the order of the rows. */
+  private sound: SoundRange[] = [];
   private cancel: Cancel | undefined;
 
   constructor(private readonly parts: ScrubParts) {
@@ -94,6 +112,19 @@ export class Scrub {
     if (this.pass.onEnd === undefined) this.resume();
   }
 
+  /**
+   * Checks a slice that was read for the hash trees at the start. One with any damage is left to the walk. So is what
+   * follows the last row of a range: a damaged key may have ended the reading too early.
+   */
+  onReadAtStart(from: Uint8Array, { rows, gapFrom, hasDisorder }: Slice): void {
+    const last = rows.at(-1);
+    if (!this.parts.hybridClock.isUnchecked || last === undefined || gapFrom !== undefined || hasDisorder) return;
+    if (!rows.every(({ key, value }) => isSoundRecord(key, value))) return;
+    const [range, to] = [this.sound.at(-1), positionAfter(last.key)];
+    if (range !== undefined && equalBytes(range.to, from)) range.to = to;
+    else this.sound.push({ from, to });
+  }
+
   stop(): void {
     this.cancel?.();
   }
@@ -103,6 +134,7 @@ export class Scrub {
     const interrupted = this.pass;
     const report = this.report();
     this.cancel?.();
+    this.sound = [];
     this.begin(newPass(order, onEnd), 0);
     interrupted.onEnd?.(report);
     this.next(0);
@@ -151,7 +183,9 @@ export class Scrub {
     this.pass.rows += rows.length;
     meter.count("murmur_scrubbed_rows_total", {}, rows.length);
     this.checkRows(rows);
+    this.skipSound();
     if (slice.next !== undefined) return this.next(this.leaves.numberOf(this.position) - first);
+    this.sound = [];
     const { onEnd, isCheck, bucket } = this.pass;
     const report = { ...this.report(), progress: 1 };
     if (onEnd === undefined) {
@@ -161,6 +195,15 @@ export class Scrub {
     if (!isCheck && bucket === undefined) hybridClock.isUnchecked = false;
     this.resume();
     onEnd(report);
+  }
+
+  private skipSound(): void {
+    for (let [range] = this.sound; range && compareBytes(range.from, this.position) <= 0; [range] = this.sound) {
+      this.sound.shift();
+      if (compareBytes(range.to, this.position) <= 0) continue;
+      this.leaves.giveUp();
+      this.moveTo(range.to, false);
+    }
   }
 
   /** Checks the leaves that the slice has read to their end, and moves on behind them; returns their rows. */

@@ -67,11 +67,18 @@ test("after a kill all rows are checked at once, and rows with a flipped bit are
     for (const index of [3, 77, 499]) cluster.disk("n2").flip(rows[index] as Uint8Array, 8 * 16 + index);
   });
   cluster.run(100);
-  assert.equal(cluster.meter("n2").sum("murmur_scrubbed_rows_total"), KEYS, "each row once");
   assert.equal(foundAt(cluster, "n2", "row"), 3);
   cluster.run(5000);
   assert.equal(cluster.meter("n2").sum("murmur_repaired_rows_total"), 3);
   assert.ok(isWhole(cluster));
+});
+
+test("after a kill the rows are read once, for the hash trees and for their check together", () => {
+  const cluster = filled("once");
+  restartWith(cluster, "n2", () => {});
+  cluster.run(100);
+  assert.ok(cluster.meter("n2").sum("murmur_scrubbed_rows_total") <= 64, "only the first slice is read again");
+  assert.equal(cluster.member("n2").describe().rows, KEYS);
 });
 
 test("a row whose key has a flipped bit is deleted, and the original comes back from the peers", () => {

@@ -10,7 +10,7 @@ import type { Limits } from "../../config/limits.js";
 import type { Cancel, Row, World } from "../../ports.js";
 import { compareBytes } from "../../util/bytes.js";
 import { placementOfRow, rowBounds, TOKEN_BITS } from "../rows.js";
-import { readSlice, SCAN_COST_ROWS, type SliceSize } from "../slice.js";
+import { readSlice, SCAN_COST_ROWS, type Slice, type SliceSize } from "../slice.js";
 import type { Leaves, Stretch } from "./leaves.js";
 
 /** The stretch that is being computed. */
@@ -18,6 +18,8 @@ interface Present extends Stretch {
   readonly to: Uint8Array;
   cursor: Uint8Array;
 }
+
+export type OnRead = (from: Uint8Array, slice: Slice) => void;
 
 function overlap(a: Stretch, b: Stretch): boolean {
   return a.placement === b.placement && a.first < b.end && b.first < a.end;
@@ -31,6 +33,8 @@ function overlap(a: Stretch, b: Stretch): boolean {
  * ahead of it is counted when the cursor gets there.
  */
 export class TreeRebuild {
+  /** Called for each slice that is read, with the position where it begins. */
+  onRead: OnRead | undefined;
   private readonly queue: Stretch[] = [];
   private present: Present | undefined;
   /**
@@ -151,6 +155,7 @@ export class TreeRebuild {
     this.present ??= this.begin(this.queue.shift() as Stretch);
     const { present } = this;
     const slice = readSlice(this.world.storage, present.cursor, present.to, size);
+    this.onRead?.(present.cursor, slice);
     for (const { key, value } of slice.rows) this.leaves.change(key, undefined, value);
     if (slice.gapFrom !== undefined) this.noteGap(present, slice.gapFrom, slice.next);
     if (slice.next !== undefined) present.cursor = slice.next;

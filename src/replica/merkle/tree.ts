@@ -37,7 +37,7 @@ import {
   SUM_WORDS,
   type Sum,
 } from "./leaves.js";
-import { TreeRebuild } from "./rebuild.js";
+import { type OnRead, TreeRebuild } from "./rebuild.js";
 
 /** The storage keys of all tree records; `to` is the first key behind them. */
 export const ALL_TREES = { from: Uint8Array.of(SPACE.trees), to: Uint8Array.of(SPACE.trees + 1) };
@@ -176,7 +176,8 @@ export class Merkle {
   }
 
   /** Loads the stored leaves, computes the missing ones from the rows, and stores all of them from time to time. */
-  build(onBuilt: () => void): void {
+  build(onBuilt: () => void, onRead?: OnRead): void {
+    this.treeRebuild.onRead = onRead;
     this.waiting.push(onBuilt);
     this.load(ALL_TREES.from);
   }
@@ -345,6 +346,7 @@ export class Merkle {
     for (const stretch of this.unknownStretches()) this.treeRebuild.add(stretch);
     this.treeRebuild.run(() => {
       this.wasBuilt = true;
+      this.treeRebuild.onRead = undefined;
       this.warnOfDamage();
       this.scheduleSaves();
       for (const onBuilt of this.waiting.splice(0)) onBuilt();
