@@ -59,6 +59,14 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       purpose: "what it costs to compare replicas, and how soon they are equal",
       load: () => import("./data/anti-entropy.js"),
     },
+    batches: {
+      purpose: "keys a second by batches and by murmur import, beside single puts",
+      load: () => import("./bulk/batches.js"),
+    },
+    refill: {
+      purpose: "how soon an empty disk is filled, idle and under load; a start after a kill; murmur buckets",
+      load: () => import("./bulk/refill.js"),
+    },
     lattices: { purpose: "size and CPU time of each type of value", load: () => import("./data/type-costs.js") },
     detection: {
       purpose: "how soon a crash is noticed, and how often a live node is taken for dead (simulated)",

@@ -70,6 +70,7 @@ export const ABILITIES = [
   "agreement", // rpc/agreement-messages.ts
   "clock-check", // the message of that name
   "disk-news", // the field `disk` of a sync
+  "fetch", // the message `sync-fetch`
   "log", // rpc/log-messages.ts
   "pubsub", // rpc/pubsub-messages.ts
   "settings", // all buckets in the handshake, unless they do not fit

@@ -237,6 +237,12 @@ const CORE_LIMITS = {
   syncBlocksMax: limit(64, 4, 4096, "blocks compared in one message"),
   syncBatchRowsMax: limit(256, 8, 65_536, "rows in one message of a sync"),
   syncBatchBytesMax: limit(MIB, 64 * KIB, 16 * MIB, "bytes of rows in one message of a sync"),
+  syncFetchRowsMin: limit(
+    64,
+    1,
+    1_000_000_000,
+    "a node that lacks most rows of a block with at least so many fetches it whole, without a comparison row by row",
+  ),
   syncDeadlineMs: limit(5 * SECOND_MS, 10, 10 * MINUTE_MS, "the timeout of one request of a sync"),
   healRowsPendingMax: limit(
     1024,

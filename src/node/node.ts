@@ -168,17 +168,20 @@ export class Member implements NodeApi {
       store.hints.load();
       tokens.exchange.tick();
       this.clusterLog?.tick();
-      store.merkle.build(() => {
-        // A build may end while the node stops. Its background work would then go on for ever.
-        if (this.isStopped) return;
-        background.sync.tick();
-        background.scrub.start();
-        background.tombstoneCollection.tick();
-        background.agreementJoin.tick();
-        background.agreementUpkeep.start();
-        background.moves.start();
-        this.turn.answer(onBuilt);
-      });
+      store.merkle.build(
+        () => {
+          // A build may end while the node stops. Its background work would then go on for ever.
+          if (this.isStopped) return;
+          background.sync.tick();
+          background.scrub.start();
+          background.tombstoneCollection.tick();
+          background.agreementJoin.tick();
+          background.agreementUpkeep.start();
+          background.moves.start();
+          this.turn.answer(onBuilt);
+        },
+        (from, slice) => background.scrub.onReadAtStart(from, slice),
+      );
     });
   }
 
@@ -479,10 +482,9 @@ export class Member implements NodeApi {
         store.hints.keep(request.target, request.entries, (kept) => reply({ kind: "keep-hint-reply", kept }));
         return;
       case "sync-shared":
-        reply(background.sync.onShared(from, request));
-        return;
       case "sync-blocks":
-        background.sync.onBlocks(from, request, reply);
+      case "sync-fetch":
+        background.sync.onRequest(from, request, reply);
         return;
       case "scan":
         reply({ kind: "scan-reply", pages: store.pages.scan(request) });

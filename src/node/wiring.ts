@@ -378,6 +378,7 @@ function openRepair({ node, incarnation, store, network }: Opened) {
     latticeOf,
     restoredRows,
     incarnationsWith: (peer: NodeId) => `${hybridClock.actor} ${peers.actorOf(peer)}`,
+    canFetch: (peer: NodeId) => world.transport.can?.(peer, "fetch") === true,
     onDisorder,
     onBroken: onDisorder,
     onRebuilt: () => scrub.start(),

@@ -11,12 +11,13 @@
  */
 
 import type { Cancel, NodeId } from "../ports.js";
-import type { Refused, SyncBlocks, SyncBlocksReply, SyncShared, SyncSharedReply } from "../rpc/messages.js";
+import type { Refused, Reply, RequestOf, SyncShared, SyncSharedReply } from "../rpc/messages.js";
 import { equalBytes } from "../util/bytes.js";
 import { jitter, shuffled } from "../util/seeded-random.js";
 import type { SyncParts } from "./blocks.js";
 import { Session, type SessionEnd, type SessionOrder, type SessionReport } from "./exchange.js";
 import { BlockAnswers } from "./exchange-answers.js";
+import { answerFetch } from "./fetch-answer.js";
 import { digestOfPartitions, isAtSameStep, partitionsIn } from "./sync-scope.js";
 
 const INTERVAL_SPREAD = 0.2;
@@ -110,7 +111,19 @@ export class Sync {
     return this.running?.peer === peer ? this.running.report() : undefined;
   }
 
-  onShared(from: NodeId, request: SyncShared): SyncSharedReply | Refused {
+  onRequest(
+    from: NodeId,
+    request: RequestOf<"sync-shared" | "sync-blocks" | "sync-fetch">,
+    reply: (reply: Reply) => void,
+  ): void {
+    if (request.kind === "sync-shared") return reply(this.onShared(from, request));
+    if (!this.parts.merkle.isBuilt) return reply(NOT_READY);
+    if (!isAtSameStep(this.parts.ring, request.scope) || !this.serve(from)) return reply(BUSY);
+    if (request.kind === "sync-fetch") answerFetch(this.parts, request, reply);
+    else new BlockAnswers(this.parts, from, request, reply).start();
+  }
+
+  private onShared(from: NodeId, request: SyncShared): SyncSharedReply | Refused {
     const { diskNews, merkle, readiness, ring } = this.parts;
     diskNews.hear(from, request.disk);
     if (!merkle.isBuilt) return NOT_READY;
@@ -121,12 +134,6 @@ export class Sync {
     return { kind: "sync-shared-reply", same, readyPartitions: readiness.bitmaps(), disk: diskNews.newsFor(from) };
   }
 
-  onBlocks(from: NodeId, request: SyncBlocks, reply: (reply: SyncBlocksReply | Refused) => void): void {
-    if (!this.parts.merkle.isBuilt) return reply(NOT_READY);
-    if (!isAtSameStep(this.parts.ring, request.scope) || !this.serve(from)) return reply(BUSY);
-    new BlockAnswers(this.parts, from, request, reply).start();
-  }
-
   private next(): void {
     if (this.running !== undefined || this.isStopped || !this.parts.merkle.isBuilt) return;
     const order = this.orders.shift();
@@ -134,7 +141,7 @@ export class Sync {
     for (const peer of this.waiting) {
       this.waiting.delete(peer);
       if (!this.parts.isAlive(peer)) continue;
-      return this.begin({ peer, isCheck: false, bucket: undefined }, (end) => {
+      return this.begin({ peer, isCheck: false, bucket: undefined, isRoutine: true }, (end) => {
         if (end === "busy") this.retry(peer);
       });
     }

@@ -49,6 +49,8 @@ export interface SyncParts {
   /** The keys of the store are out of order; see store-rebuild.ts. */
   readonly onDisorder: () => void;
   readonly isAlive: (node: NodeId) => boolean;
+  /** Whether a peer is connected and understands `sync-fetch`. */
+  readonly canFetch: (peer: NodeId) => boolean;
   readonly throttle: Throttle;
   readonly diskNews: DiskNewsExchange;
 }
@@ -94,7 +96,7 @@ export function isBlock(placement: number, block: SummedBlock): boolean {
   return compareBytes(bounds.from, rest) <= 0 && compareBytes(rest, bounds.to) < 0;
 }
 
-function boundsOf(placement: number, { from, bits }: TokenBlock): { from: Uint8Array; to: Uint8Array } {
+export function boundsOf(placement: number, { from, bits }: TokenBlock): { from: Uint8Array; to: Uint8Array } {
   return rowBounds(placement, from, from + TOKENS / (1n << BigInt(bits)) - 1n);
 }
 

@@ -8,6 +8,9 @@
  *
  * Rows that differ are moved as soon as they fill a message, so that memory does not grow with the difference.
  *
+ * A block of which this node lacks most rows is fetched whole (transfer.ts), and then compared like any other. So a fetch
+ * only saves work, and decides nothing.
+ *
  * The stack has the blocks that remain, with the lowest tokens on top. So all partitions before the top block are
  * compared. They are in sync, except those in `notSynced`. If a session breaks off, nothing is lost, and a later one
  * starts again.
@@ -29,7 +32,16 @@ import type {
 } from "../rpc/messages.js";
 import { equalBytes } from "../util/bytes.js";
 import type { SyncParts } from "./blocks.js";
-import { type BlockListing, Blocks, blockSum, differenceOf, type Listing, partsOf, WHOLE_RING } from "./blocks.js";
+import {
+  type BlockListing,
+  Blocks,
+  blockSum,
+  boundsOf,
+  differenceOf,
+  type Listing,
+  partsOf,
+  WHOLE_RING,
+} from "./blocks.js";
 import { digestOfPartitions, scopeOf, usualPartitions } from "./sync-scope.js";
 import { Transfer } from "./transfer.js";
 
@@ -47,6 +59,8 @@ export interface SessionOrder {
   readonly bucket: string | undefined;
   /** It is complete only if this node has all rows of the peer then, also those that are probably on their way. */
   readonly isWhole?: boolean;
+  /** Anti-entropy's own session: nobody waits for it, and the peer leads such sessions too. */
+  readonly isRoutine?: boolean;
   readonly move?: Move;
 }
 
@@ -81,7 +95,12 @@ export interface SessionHost {
 interface PendingBlock {
   readonly placement: number;
   readonly block: SummedBlock;
+  /** The peer's rows in a block that is fetched before it is compared. */
+  readonly rowsToFetch?: number;
 }
+
+/** Neighbouring blocks are fetched together until they have so many pages. Partitions get ready only between fetches. */
+const FETCH_PAGES = 32;
 
 export class Session {
   private readonly blocks: Blocks;
@@ -153,10 +172,11 @@ export class Session {
   }
 
   private next(): void {
-    if (this.transfer.waiting >= this.parts.limits.syncBatchRowsMax || this.stack.length === 0) {
+    if (this.transfer.waiting >= this.parts.limits.syncBatchRowsMax || this.stack.length === 0 || this.isFetchNext) {
       this.transfer.run(() => {
         this.markCompared();
         if (this.stack.length === 0) this.complete();
+        else if (this.isFetchNext) this.fetch();
         else this.compare();
       });
     } else {
@@ -164,11 +184,41 @@ export class Session {
     }
   }
 
+  private get isFetchNext(): boolean {
+    return this.stack.at(-1)?.rowsToFetch !== undefined;
+  }
+
+  /** Fetches the topmost blocks of the stack, as far as they are neighbours, and then compares them. */
+  private fetch(): void {
+    const { placement, block: first } = this.stack.at(-1) as PendingBlock;
+    const { from } = boundsOf(placement, first);
+    const fetched: TokenBlock[] = [];
+    let [to, rows] = [from, 0];
+    while (this.isFetchNext && rows < FETCH_PAGES * this.parts.limits.syncBatchRowsMax) {
+      const top = this.stack.at(-1) as Required<PendingBlock>;
+      const bounds = boundsOf(top.placement, top.block);
+      if (!equalBytes(bounds.from, to)) break;
+      this.stack.pop();
+      fetched.push(top.block);
+      [to, rows] = [bounds.to, rows + top.rowsToFetch];
+    }
+    this.transfer.fetch(from, to, this.scope, () => {
+      for (const block of fetched.reverse()) {
+        this.stack.push({ placement, block: { ...block, ...(this.blocks.sumOf(placement, block) as BlockSum) } });
+      }
+      this.compare();
+    });
+  }
+
   /** Compares the topmost blocks of the stack, as far as they are of one placement. */
   private compare(): void {
     const top = this.stack.at(-1) as PendingBlock;
     const sent: PendingBlock[] = [];
-    while (sent.length < this.parts.limits.syncBlocksMax && this.stack.at(-1)?.placement === top.placement) {
+    while (
+      sent.length < this.parts.limits.syncBlocksMax &&
+      this.stack.at(-1)?.placement === top.placement &&
+      !this.isFetchNext
+    ) {
       sent.push(this.stack.pop() as PendingBlock);
     }
     const blocks = sent.map(({ block }) => block);
@@ -226,20 +276,44 @@ export class Session {
   ): void {
     const parts = partsOf(block);
     if (theirs.length !== parts.length) return this.end("broken");
+    const known = parts.flatMap((part) => this.blocks.sumOf(placement, part) ?? []);
+    const mayFetch = known.length === parts.length && this.mayFetchParts(block, parts[0] as TokenBlock);
     const differing = (ours: readonly BlockSum[]) =>
       onDone(
         parts.flatMap((part, index): PendingBlock[] => {
-          const sum = ours[index] as BlockSum;
-          return isSame(sum, theirs[index] as BlockSum) ? [] : [{ placement, block: { ...part, ...sum } }];
+          const [sum, peerSum] = [ours[index] as BlockSum, theirs[index] as BlockSum];
+          if (isSame(sum, peerSum)) return [];
+          const pending = { placement, block: { ...part, ...sum } };
+          if (!mayFetch) return [pending];
+          if (this.lacksMost(sum, peerSum)) return [{ ...pending, rowsToFetch: peerSum.count }];
+          // The peer fetches such a block in a session of its own, which is far quicker than to push it.
+          const isLeftToPeer = this.order.isRoutine === true && this.parts.readiness.rebuilding === 0;
+          if (!isLeftToPeer || !this.lacksMost(peerSum, sum)) return [pending];
+          this.markNotSynced(placement, part);
+          return [];
         }),
       );
-    const known = parts.flatMap((part) => this.blocks.sumOf(placement, part) ?? []);
     if (known.length === parts.length) return differing(known);
     this.blocks.read(placement, block, 0, (ours) => {
       // The sums lack the rows that could not be read, so they may be equal by mistake.
       if (ours.isDamaged && !this.isHandOver) this.markNotSynced(placement, block);
       differing(ours.parts.map(blockSum));
     });
+  }
+
+  /**
+   * Only the largest blocks that lie within one partition are fetched. Their counts are of shared rows alone, and no row
+   * is fetched twice. `murmur repair` counts each difference, so it fetches nothing.
+   */
+  private mayFetchParts(block: TokenBlock, part: TokenBlock): boolean {
+    const { peer, isRoutine, move } = this.order;
+    const partitionBits = Math.max(1, Math.log2(this.parts.ring.partitions));
+    if (block.bits >= partitionBits || part.bits < partitionBits) return false;
+    return (isRoutine === true || move?.kind === "copy") && this.parts.canFetch(peer);
+  }
+
+  private lacksMost(few: BlockSum, many: BlockSum): boolean {
+    return many.count >= this.parts.limits.syncFetchRowsMin && 2 * few.count < many.count;
   }
 
   /** Returns the rest of the block, if there is one. */

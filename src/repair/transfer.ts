@@ -4,11 +4,13 @@
  * Rows that differ, or that only the peer has, are pulled and merged here. Rows that the peer lacks are pushed, and so
  * are rows in which the merge has joined changes of both sides. Both ways use the same idempotent merge, one message at
  * a time.
+ *
+ * A range of which this node lacks most is fetched: page by page in the order of the rows, without a list of them first.
  */
 
 import type { NodeId } from "../ports.js";
 import { writtenAtUs } from "../replica/entry-age.js";
-import { bucketOfRow } from "../replica/rows.js";
+import { bucketOfRow, isRow } from "../replica/rows.js";
 import {
   type Entry,
   type MergeResult,
@@ -16,10 +18,11 @@ import {
   type Request,
   type RequestOf,
   type RowAnswer,
+  type SyncScope,
   TRY_AGAIN_LATER,
 } from "../rpc/messages.js";
 import { assert } from "../util/assert.js";
-import { equalBytes } from "../util/bytes.js";
+import { compareBytes, equalBytes } from "../util/bytes.js";
 import type { SyncParts } from "./blocks.js";
 import type { Move } from "./exchange.js";
 
@@ -32,6 +35,9 @@ export interface TransferHost {
   /** A row did not arrive, so its partition is not in sync yet. */
   onNotSynced(row: Uint8Array): void;
 }
+
+/** Fetched pages that may wait for the disk: one is synced while the next ones come. */
+const PAGES_PENDING_MAX = 4;
 
 export class Transfer {
   private readonly toPull: Uint8Array[] = [];
@@ -65,6 +71,56 @@ export class Transfer {
     else this.pushSome(onMoved);
   }
 
+  /**
+   * Merges the peer's rows from `from` up to `to`, then calls `onFetched`. Nothing is promised of the result: the caller
+   * compares the range afterwards.
+   */
+  fetch(from: Uint8Array, to: Uint8Array, scope: SyncScope | undefined, onFetched: () => void): void {
+    let position: Uint8Array | undefined = from;
+    let [isAsking, pending] = [false, 0];
+    const goOn = () => {
+      if (isAsking || pending >= PAGES_PENDING_MAX) return;
+      if (position === undefined) return pending === 0 ? onFetched() : undefined;
+      isAsking = true;
+      this.fetchPage({ kind: "sync-fetch", from: position, to, scope }, (entries, next) => {
+        pending++;
+        this.parts.replica.merge("sync", entries, () => {
+          pending--;
+          goOn();
+        });
+        [position, isAsking] = [next, false];
+        goOn();
+      });
+    };
+    goOn();
+  }
+
+  /** `onPage` runs in a throttled turn. */
+  private fetchPage(
+    request: RequestOf<"sync-fetch">,
+    onPage: (entries: readonly Entry[], next: Uint8Array | undefined) => void,
+  ): void {
+    const requestedUs = this.parts.entryAges.nowUs();
+    const isAsked = (row: Uint8Array) => compareBytes(request.from, row) <= 0 && compareBytes(row, request.to) < 0;
+    this.host.call(request, (page) => {
+      const answers = page.rows.filter(({ row }) => isRow(row) && isAsked(row));
+      const entries = this.entriesOf(
+        answers.map(({ row }) => row),
+        answers,
+        requestedUs,
+      );
+      this.onPulled(entries);
+      const { next } = page;
+      const goesOn = next !== undefined && isAsked(next) && !equalBytes(next, request.from);
+      this.parts.throttle.soon(() => onPage(entries, goesOn ? next : undefined));
+    });
+  }
+
+  private onPulled(entries: readonly Entry[]): void {
+    this.count("pulled", entries.length);
+    this.host.move?.onPulled?.(entries.reduce((sum, { row, state }) => sum + row.length + state.length, 0));
+  }
+
   private pullSome(onMoved: () => void): void {
     const rows = this.toPull.slice(0, this.parts.limits.syncBatchRowsMax);
     const requestedUs = this.parts.entryAges.nowUs();
@@ -76,8 +132,7 @@ export class Transfer {
         if (status === "damaged") this.host.onNotSynced(rows[index] as Uint8Array);
       }
       const entries = this.entriesOf(rows, answers, requestedUs);
-      this.count("pulled", entries.length);
-      this.host.move?.onPulled?.(entries.reduce((sum, { row, state }) => sum + row.length + state.length, 0));
+      this.onPulled(entries);
       this.parts.replica.merge("sync", entries, (results) => {
         this.onMerged(entries, results);
         this.parts.throttle.soon(() => this.run(onMoved));
@@ -157,7 +212,11 @@ export class Transfer {
     }
   }
 
-  private entriesOf(rows: readonly Uint8Array[], answers: readonly RowAnswer[], readUs: number): Entry[] {
+  private entriesOf(
+    rows: readonly Uint8Array[],
+    answers: readonly Omit<RowAnswer, "status">[],
+    readUs: number,
+  ): Entry[] {
     return answers.flatMap(({ state, isReady }, index) => {
       const row = rows[index] as Uint8Array;
       if (state === undefined) return [];

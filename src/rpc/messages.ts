@@ -374,6 +374,18 @@ const REPAIR_MESSAGES = {
   /** The answers are in the order of the blocks. The last ones may be missing: these blocks are sent again. */
   "sync-blocks-reply": message({ code: 9, lane: "bulk" }).of({ answers: list(blockAnswer) }),
 
+  /** Asks for the first rows from `from` up to `to`, of which the sender lacks most; see repair/transfer.ts. */
+  "sync-fetch": message({ code: 70, ...REPAIRS, reply: "sync-fetch-reply" }).of({
+    from: bytes,
+    to: bytes,
+    scope: optional(syncScope),
+  }),
+  "sync-fetch-reply": message({ code: 71, lane: "bulk" }).of({
+    rows: list(struct({ row: bytes, state: bytes, isReady: bool })),
+    /** Where the next page begins; undefined: there are no more rows. */
+    next: bytesOrNone,
+  }),
+
   /** Asks an owner whether it stores exactly these, durably and with no write pending. See replica/tombstones.ts. */
   "tombstone-vote": message({ code: 14, ...REPAIRS, reply: "tombstone-reply" }).of({ rows: list(collectable) }),
   /** All owners have voted for these rows twice: delete them. */

@@ -3,7 +3,8 @@ import { test } from "node:test";
 import { DEFAULT_HEDGE } from "../../src/config/cluster.js";
 import { DEFAULT_LIMITS } from "../../src/config/limits.js";
 import { EMPTY_CONTEXT } from "../../src/crdt/causal-context.js";
-import { keyOfRow } from "../../src/replica/rows.js";
+import { isSoundRecord, keyOfRow } from "../../src/replica/rows.js";
+import { SimDisk } from "../../src/sim/disk.js";
 import { apart } from "../../src/sim/invariants.js";
 import { SimRandom } from "../../src/sim/random.js";
 import { SimCluster } from "../../src/sim/sim-cluster.js";
@@ -86,6 +87,82 @@ test("a node with a wiped disk pulls all rows and becomes ready again", () => {
   cluster.start("n2");
   cluster.runUntil(() => cluster.member("n2").describe().rebuilding === 0, 10_000);
   assert.ok(areEqual(cluster));
+});
+
+/** Wipes n2 and lets it get ready, while `meanwhile` is called in each millisecond. Returns the frames that this took. */
+function refill(cluster: SimCluster, meanwhile = () => {}): number {
+  cluster.crash("n2");
+  cluster.wipe("n2");
+  const before = cluster.network.statistics.sent;
+  cluster.start("n2");
+  for (let ms = 0; cluster.member("n2").describe().rebuilding > 0; ms++) {
+    assert.ok(ms < 20_000, "it gets ready");
+    meanwhile();
+    cluster.run(1);
+  }
+  return cluster.network.statistics.sent - before;
+}
+
+test("a wiped node fetches each row once without lists of them, and from nodes of earlier releases with lists", () => {
+  const cluster = filled(2000, "fetched");
+  cluster.run(5000);
+  const searchedRows = (work: () => void) => {
+    let rows = 0;
+    for (const disk of [cluster.disk("n1"), cluster.disk("n3")]) {
+      disk.read = (key) => {
+        rows += key.startsWith("\u0001") ? 1 : 0;
+        return SimDisk.prototype.read.call(disk, key);
+      };
+    }
+    work();
+    return rows;
+  };
+  assert.equal(
+    searchedRows(() => refill(cluster)),
+    0,
+    "no row is searched for by its key",
+  );
+  assert.equal(movedRows(cluster), 2000);
+  assert.ok(areEqual(cluster));
+  for (const peer of ["n1", "n3"]) cluster.network.lacking.set(peer, ["fetch"]);
+  assert.ok(searchedRows(() => refill(cluster)) >= 2000);
+  assert.ok(areEqual(cluster));
+});
+
+test("a fetch leaves out a damaged row and may lose its source, while clients write, and still all rows arrive", () => {
+  const cluster = filled(2000, "disturbed");
+  const rows = cluster.storage("n1").scan(Uint8Array.of(1), Uint8Array.of(2), 2000);
+  for (const [index, node] of ["n1", "n3"].entries()) {
+    cluster.disk(node).flip(rows[100 + 200 * index]?.key as Uint8Array, 8 * 37);
+    cluster.disk(node).damage(rows[700 + 300 * index]?.key as Uint8Array);
+  }
+  let [count, isCut] = [0, false];
+  refill(cluster, () => {
+    if (count++ % 10 === 0) put(cluster, "n1", `key ${count % 2500}`, "second");
+    if (isCut || cluster.member("n2").describe().rows < 500) return;
+    isCut = true;
+    cluster.network.partition([["n1", "n3"], ["n2"]]);
+    cluster.run(DEFAULT_LIMITS.syncDeadlineMs);
+    cluster.network.heal();
+  });
+  cluster.run(5000);
+  const [source, filledAgain] = ["n1", "n2"].map((id) => cluster.member(id).describe().rows);
+  assert.deepEqual([isCut, filledAgain, cluster.member("n2").treeFault()], [true, source, undefined]);
+  for (const { key, value } of cluster.storage("n2").scan(Uint8Array.of(1), Uint8Array.of(2), 3000)) {
+    assert.ok(isSoundRecord(key, value) && /(first|second)$/.test(Buffer.from(value).toString()));
+  }
+});
+
+test("a ready node that lacks most rows gets them once, also if its peers notice it first", () => {
+  const cluster = new SimCluster({ seed: "behind", partitions: 16, limits: { hintRowsMax: 0 } });
+  cluster.startAll();
+  cluster.crash("n3");
+  for (let index = 0; index < 1500; index++) put(cluster, "n1", `key ${index}`, "first");
+  cluster.run(10_000);
+  cluster.start("n3");
+  cluster.runUntil(() => cluster.member("n3").describe().rows === 1500, 15_000);
+  assert.equal(cluster.meter("n3").value("murmur_sync_rows_total", { direction: "pulled" }), 1500);
+  assert.equal(movedRows(cluster), 1500);
 });
 
 /** The cells of one key, and the size of the bulk lane: a list of all cells would never fit into it. */
