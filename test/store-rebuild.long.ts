@@ -6,10 +6,14 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { connect } from "../src/real/storage/open.js";
 import { eachOf, ProcessCluster, until } from "./process-cluster.js";
 
 const KEYS = Array.from({ length: 1500 }, (_, index) => `key-${index}`);
 const BUCKET = "b";
+
+/** Small and large values lie in different tables. */
+const textOf = (key: string) => `value of ${key}`.padEnd(Number(key.slice(4)) % 3 === 0 ? 1000 : 0, ".");
 
 /** Flips the highest bit of the token of every hundredth row, in all places of the file that have the row. */
 function flipTokens(file: string): number {
@@ -26,14 +30,22 @@ function flipTokens(file: string): number {
   return flips;
 }
 
+/** Flips a bit in the id of some large values, so that their rows name the values of other keys. */
+function flipIds(file: string): void {
+  const store = connect(file);
+  store.exec("UPDATE rows SET value = value + 1 WHERE typeof(value) = 'integer' AND value % 50 = 0");
+  store.close();
+}
+
 test("`murmur repair` rebuilds a store with keys out of order, and then every owner has every row", async () => {
   const cluster = await ProcessCluster.create({ nodes: 3 });
   try {
     await cluster.startAll();
     await eachOf(KEYS, 32, async (key) => {
-      assert.equal((await cluster.put("n1", BUCKET, key, `value of ${key}`, "?w=ALL")).status, 204);
+      assert.equal((await cluster.put("n1", BUCKET, key, textOf(key), "?w=ALL")).status, 204);
     });
     await cluster.kill("n2", "SIGTERM");
+    flipIds(join(cluster.dataOf("n2"), "store.db"));
     assert.ok(flipTokens(join(cluster.dataOf("n2"), "store.db")) >= KEYS.length / 100);
     await cluster.start("n2");
     await cluster.allSeeAll();
@@ -49,7 +61,7 @@ test("`murmur repair` rebuilds a store with keys out of order, and then every ow
     await cluster.allSeeAll();
     await eachOf(KEYS, 32, async (key) => {
       const { status, body } = await cluster.get("n2", BUCKET, key, "?r=ALL");
-      assert.deepEqual([status, String(body)], [200, `value of ${key}`]);
+      assert.deepEqual([status, String(body)], [200, textOf(key)]);
     });
   } finally {
     await cluster.close();
