@@ -176,9 +176,9 @@ export function encodeRecord(row: Uint8Array, state: Uint8Array): Uint8Array {
   return record;
 }
 
-/** The stored digest, not verified. */
+/** The stored digest, not verified. A damaged record may be too short for one: zeros fill it up. */
 export function digestOfRecord(record: Uint8Array): Uint8Array {
-  return record.subarray(0, DIGEST_BYTES);
+  return record.length < DIGEST_BYTES ? Buffer.concat([record], DIGEST_BYTES) : record.subarray(0, DIGEST_BYTES);
 }
 
 /** The state in a record. Throws StorageDamage if the record is not the one that was written for this row. */

@@ -73,6 +73,16 @@ test("after a kill all rows are checked at once, and rows with a flipped bit are
   assert.ok(isWhole(cluster));
 });
 
+test("a record that is shorter than its digest is repaired like any damaged one", () => {
+  const cluster = filled("short");
+  restartWith(cluster, "n2", (rows) => {
+    const short = [0, 5, 15].map((length) => ({ key: rows[length] as Uint8Array, value: new Uint8Array(length) }));
+    cluster.disk("n2").write(new Map(short.map((row) => [bytesToMapKey(row.key), row])));
+  });
+  cluster.run(5000);
+  assert.ok(isWhole(cluster));
+});
+
 test("after a kill the rows are read once, for the hash trees and for their check together", () => {
   const cluster = filled("once");
   restartWith(cluster, "n2", () => {});

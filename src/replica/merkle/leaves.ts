@@ -74,8 +74,8 @@ export function digestOfSum(sum: Sum): Uint8Array {
   return bytes;
 }
 
+/** Bytes that a damaged record lacks count as zeros, as in `digestOfRecord`. */
 function xorDigest(sum: Sum, record: Uint8Array): void {
-  assert(record.length >= DIGEST_WORDS * 4, "a record begins with its digest");
   for (let word = 0; word < DIGEST_WORDS; word++) sum[word] = (sum[word] as number) ^ wordAt(record, 4 * word);
 }
 
