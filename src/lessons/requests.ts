@@ -1,0 +1,86 @@
+/**
+ * Plain HTTP requests to one node each. Lessons and playground do without the client library: it would go to another
+ * node and try again, and so hide the faults that they want to show.
+ */
+import { type Agent, request } from "node:http";
+import { text } from "node:stream/consumers";
+import type { Level, WayPicture } from "./shown.js";
+
+export interface Request {
+  readonly method: "GET" | "PUT" | "POST";
+  readonly path: string;
+  /** Sent as JSON. */
+  readonly body?: unknown;
+  readonly headers?: Readonly<Record<string, string>>;
+}
+
+export interface Answer<Body = unknown> {
+  /** 0: the node did not answer. */
+  readonly status: number;
+  /** Undefined unless it is JSON. */
+  readonly body: Body;
+  readonly context: string;
+  readonly timing: string;
+  readonly elapsedMs: number;
+}
+
+/** Sends a request to the node with this address. Never rejects. */
+export type Send = <Body>(url: string, request: Request, patienceMs?: number) => Promise<Answer<Body>>;
+
+const PATIENCE_MS = 15_000;
+
+export function senderWith(agent: Agent): Send {
+  return <Body>(url: string, { method, path, body, headers }: Request, patienceMs = PATIENCE_MS) =>
+    new Promise<Answer<Body>>((resolve) => {
+      const startedMs = performance.now();
+      const end = (status: number, json: unknown, context = "", timing = "") =>
+        resolve({ status, body: json as Body, context, timing, elapsedMs: performance.now() - startedMs });
+      const fail = () => end(0, undefined);
+      const type = body === undefined ? {} : { "Content-Type": "application/json" };
+      const options = {
+        method,
+        agent,
+        timeout: patienceMs,
+        headers: { Accept: "application/json", ...type, ...headers },
+      };
+      const sent = request(`${url}${path}`, options, (response) => {
+        const { "murmur-context": context = "", "server-timing": timing = "" } = response.headers;
+        text(response).then((got) => end(response.statusCode ?? 0, parsed(got), `${context}`, `${timing}`), fail);
+      });
+      sent.on("timeout", () => sent.destroy()).on("error", fail);
+      sent.end(body === undefined ? undefined : JSON.stringify(body));
+    });
+}
+
+function parsed(got: string): unknown {
+  try {
+    return JSON.parse(got);
+  } catch {
+    return undefined;
+  }
+}
+
+/** The path of a key such as `users/ada`, with parameters such as `r=ONE`. */
+export function pathOf(key: string, query = ""): string {
+  return `/v1/buckets/${key.replace("/", "/keys/")}${query && `?${query}`}`;
+}
+
+export function isDone({ status }: Answer): boolean {
+  return status >= 200 && status <= 300;
+}
+
+/** The code and the sentence of an error. */
+export function problemOf({ status, body }: Answer): { readonly code: string; readonly detail: string } {
+  if (status === 0) return { code: "no answer", detail: "the node did not answer" };
+  const { code = "", detail = "" } = (body ?? {}) as { code?: string; detail?: string };
+  return { code, detail };
+}
+
+export function wayOf(
+  { timing, elapsedMs }: Answer,
+  { asked, verb, owners, down = [] }: Pick<WayPicture, "asked" | "verb" | "owners"> & Partial<Pick<WayPicture, "down">>,
+  level: Level,
+): WayPicture {
+  const need = { ONE: 1, QUORUM: Math.floor(owners.length / 2) + 1, ALL: owners.length }[level];
+  return { kind: "way", asked, verb, level, need, owners, timing, elapsedMs, down };
+}
