@@ -103,6 +103,7 @@ export function buildProgram(outcome: Outcome): Command {
   addFileCommands(program, onExit);
   addBenchCommand(program, onExit);
   addSimulateCommand(program, onExit);
+  addLessonCommand(program, onExit);
   addConfigCommands(program, onExit);
   addTokenCommands(program, onExit);
   withTokenOption(program);
@@ -122,6 +123,8 @@ function addProcessCommands(program: Command, onExit: OnExit): void {
   ])
     .addOption(CONFIG())
     .addOption(DATA())
+    .option("--playground <port>", "the port of the playground, on loopback (default: 8100; none with --json)")
+    .option("--no-playground", "start the nodes alone")
     .addOption(JSON_OUT())
     .action(async (options) => onExit(await (await import("./commands/up.js")).up(options)));
   declare(program, "node", "run one node in the foreground", ["murmur node n1 --config /etc/murmur/cluster.yaml"])
@@ -148,6 +151,16 @@ function addSimulateCommand(program: Command, onExit: OnExit): void {
     .option("--shrink", "after a failure, find fewer steps that still fail, and print them")
     .addOption(JSON_OUT())
     .action(async (options) => onExit(await (await import("./commands/simulate.js")).simulate(options)));
+}
+
+function addLessonCommand(program: Command, onExit: OnExit): void {
+  declare(program, "lesson", "guess what a cluster does in trouble, and see it happen on five nodes of its own", [
+    "murmur lesson",
+    "murmur lesson quorums",
+  ])
+    .argument("[name]", "the lesson (default: list all)")
+    .addOption(JSON_OUT())
+    .action(async (name, options) => onExit(await (await import("./playground/lesson.js")).lesson(name, options)));
 }
 
 function addConfigCommands(program: Command, onExit: OnExit): void {

@@ -10,7 +10,7 @@ export interface Watched {
   readonly pids: readonly number[];
 }
 
-const [folder] = process.argv.slice(2) as [string];
+const [folder] = process.argv.slice(2);
 let pids: readonly number[] = [];
 
 function finish(): void {
@@ -22,7 +22,7 @@ function finish(): void {
     }
   }
   // Killed processes may keep their files open for a moment.
-  rmSync(folder, { recursive: true, force: true, maxRetries: 10, retryDelay: 50 });
+  if (folder !== undefined) rmSync(folder, { recursive: true, force: true, maxRetries: 10, retryDelay: 50 });
   process.exit(0);
 }
 
@@ -31,4 +31,5 @@ process.on("message", (message) => {
 });
 process.once("disconnect", finish);
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.on(signal, () => {});
-if (!process.connected) finish();
+if (process.connected) process.send?.("listening", undefined, undefined, () => {});
+else finish();

@@ -6,11 +6,16 @@ import type { Watched } from "./cleanup-process.js";
 import { Forked, processFiles } from "./processes.js";
 
 export class CleanupProcess {
+  /** What `watch` has sent before this resolves is lost if this process ends first. */
+  readonly listening: Promise<unknown>;
   private readonly forked: Forked;
 
-  constructor(folder: string) {
-    this.forked = new Forked(join(processFiles.folder, "cleanup-process.js"), [folder], { detached: true });
+  /** `folder` is deleted at the end. Without it, only processes are killed. */
+  constructor(folder?: string) {
+    const argv = folder === undefined ? [] : [folder];
+    this.forked = new Forked(join(processFiles.folder, "cleanup-process.js"), argv, { detached: true });
     this.forked.unref();
+    this.listening = this.forked.firstMessage();
   }
 
   /** Sets the processes to kill when the test ends. */

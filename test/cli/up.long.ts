@@ -31,18 +31,22 @@ interface Ready {
 }
 
 /** Starts `murmur up` and waits until it has reported every node. */
-async function up(...words: string[]): Promise<{ running: Running; ready: Ready[] }> {
+async function up(...words: string[]): Promise<{ running: Running; ready: Ready[]; playground: string | undefined }> {
   const running = start(["up", "--config", cluster.file, "--json", ...words]);
   let output = "";
   running.process.stdout?.on("data", (text: string) => {
     output += text;
   });
   const lines = () => output.split("\n").slice(0, -1);
+  const expected = words.includes("--playground") ? 4 : 3;
   // Killed after each test: the nodes of a failed test would keep the ports of the next one.
   begun.push(running);
-  await until(async () => lines().length >= 3 || running.process.exitCode !== null, Boolean);
+  await until(async () => lines().length >= expected || running.process.exitCode !== null, Boolean);
   if (running.process.exitCode !== null) assert.fail((await running.ended).stderr);
-  return { running, ready: lines().map((line) => JSON.parse(line)) };
+  const ready = lines().map((line) => JSON.parse(line) as Ready);
+  const playground = expected > 3 ? ready.shift()?.http : undefined;
+  // On a busy machine the nodes are reported in the order in which they get ready.
+  return { running, playground, ready: ready.sort((one, other) => one.node.localeCompare(other.node)) };
 }
 
 function isAlive(pid: number): boolean {
@@ -108,8 +112,12 @@ test("when a cluster is running on the same ports, it is named: this one, or ano
   );
 });
 
-test("the nodes stop by themselves when murmur up is killed", async () => {
-  const { running, ready } = await up();
+test("the nodes stop by themselves when murmur up is killed, also one that the playground has paused", async () => {
+  // This port is taken, so the playground gets another one.
+  const { running, ready, playground } = await up("--playground", new URL(cluster.url("n1")).port);
+  const body = JSON.stringify({ node: "n2", action: "pause" });
+  const headers = { "Content-Type": "application/json" };
+  assert.equal((await fetch(`${playground}/api/act`, { method: "POST", headers, body })).status, 200);
   running.process.kill("SIGKILL");
   await until(
     async () => ready.filter(({ pid }) => isAlive(pid)),

@@ -6,9 +6,11 @@
 import { createRequire } from "node:module";
 import { join, resolve } from "node:path";
 import type { ClusterConfig } from "../../config/cluster.js";
-import { type RunningNode, type StartOutcome, startNode } from "../../node/start.js";
+import { type RunningNode, type StartOptions, type StartOutcome, startNode } from "../../node/start.js";
 import type { Log } from "../../ports.js";
 import { type LogFormat, openLog } from "../../real/log.js";
+import { FaultTransport } from "../../testing/fault-transport.js";
+import type { NodeMessage, Numbered } from "../../testing/node-messages.js";
 import { nearestName } from "../../util/text.js";
 import { startTrouble } from "../setup/check.js";
 import { configPath, loadConfig, sourceOf } from "../shared/cluster.js";
@@ -60,7 +62,8 @@ async function runNode(id: string, options: NodeOptions): Promise<ExitCode> {
   const dataDir = join(options.data ?? config.data, id);
   const newCluster = options.newCluster === true;
   const start = { config, id, dataDir, newCluster, log, file: sourceOf(configPath(options.config)) };
-  const started = new Promise<StartOutcome>((resolve) => startNode(start, resolve));
+  const faults = isStartedByUp ? { wrapTransport: takingFaults(config) } : {};
+  const started = new Promise<StartOutcome>((resolve) => startNode({ ...start, ...faults }, resolve));
   const outcome = await Promise.race([started, stopRequested]);
   if (outcome === undefined) return EXIT.ok;
   if (!outcome.ok) throw new CommandFailure(EXIT.failure, `${id} cannot start: ${outcome.message}`);
@@ -95,6 +98,19 @@ async function runNode(id: string, options: NodeOptions): Promise<ExitCode> {
   if (isDrained) log.info("stopped");
   else log.warn("stopped without finishing all requests: they took too long");
   return isDrained ? EXIT.ok : EXIT.failure;
+}
+
+/** The playground of `murmur up` slows its nodes down and cuts them off, with the commands of `murmurdb/testing`. */
+function takingFaults({ limits }: ClusterConfig): NonNullable<StartOptions["wrapTransport"]> {
+  return (inner, clock, random) => {
+    const transport = new FaultTransport(inner, clock, random, limits.peerQueueBytesMax);
+    process.on("message", (command: Numbered) => {
+      if (command.kind !== "fault") return;
+      transport.faults = command.faults;
+      process.send?.({ kind: "done", number: command.number } satisfies NodeMessage, undefined, undefined, () => {});
+    });
+    return transport;
+  };
 }
 
 function warnIfWaiting(running: RunningNode, log: Log): void {

@@ -1,17 +1,17 @@
 /**
  * `murmur up`: starts all nodes of a cluster on this machine, one process each. It is the
  * quickest way to try a cluster, and to see what happens when one of its nodes is killed.
+ * It also serves the playground (../playground), in which that takes a click.
  */
 
-import { type ChildProcess, fork } from "node:child_process";
 import { resolve } from "node:path";
-import { createInterface } from "node:readline";
-import { fileURLToPath } from "node:url";
 import type { ClusterConfig, NodeConfig } from "../../config/cluster.js";
+import { NodeProcess } from "../playground/node-process.js";
+import { openPlayground, playgroundPort } from "../playground/open.js";
 import { configPath, expectedOf, loadConfig, sourceOf, urlOf } from "../shared/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, onStopSignals } from "../shared/exit.js";
 import { OtherCluster } from "../shared/expected-cluster.js";
-import { type NodeReport, type ReadyReport, STARTED_BY_UP } from "../shared/node-report.js";
+import type { ReadyReport } from "../shared/node-report.js";
 import { commandLine, paint, print, printJson, say, shown, table, type WordedOptions } from "../shared/terminal.js";
 import { keepDataReadable } from "./default-cluster.js";
 
@@ -19,9 +19,10 @@ interface UpOptions {
   readonly config?: string;
   readonly data?: string;
   readonly json?: boolean;
+  /** The port of `--playground`; false: `--no-playground`. */
+  readonly playground?: string | false;
 }
 
-const MAIN_FILE = fileURLToPath(new URL("../main.js", import.meta.url));
 /** Nodes are killed when they need this much longer than `drainMsMax` to stop. */
 const STOP_GRACE_MS = 3000;
 /** After this time, the nodes that are still starting are named. */
@@ -32,12 +33,13 @@ export async function up(options: UpOptions): Promise<ExitCode> {
   const path = configPath(options.config);
   const config = loadConfig(path);
   const { data, json } = options;
+  const port = playgroundPort(options, config);
   const argv = path === undefined ? [] : ["--config", path];
   if (data !== undefined) argv.push("--data", data);
   if (json) argv.push("--json");
   const logs = new NodeLogs();
   const take = options.json ? say : (line: string) => logs.take(line);
-  const children = config.nodes.map(({ id }) => new NodeProcess(id, MAIN_FILE, argv, take));
+  const children = config.nodes.map(({ id }) => new NodeProcess(id, argv, take));
   const stopping = new Stopping(children, config.limits.drainMsMax + STOP_GRACE_MS);
   const start = await Promise.race([startAll(children, logs), stopping.requested]);
   if (start === undefined || "failure" in start) {
@@ -48,19 +50,21 @@ export async function up(options: UpOptions): Promise<ExitCode> {
     if (start === undefined) return exitCode;
     throw new CommandFailure(EXIT.failure, `${start.failure}${await runningCluster(config, path)}`);
   }
-  if (options.json) reportReady(children, start.started);
-  else welcome(config, start.started, options, path);
+  const playground = port === undefined ? undefined : await openPlayground(port, config, children);
+  if (options.json) reportReady(children, start.started, playground?.url);
+  else welcome(config, start.started, options, path, playground?.url);
   logs.showWarnings();
-  for (const child of children) void watch(child, stopping, { config: path, data, json });
-  await Promise.race([stopping.requested, Promise.all(children.map(({ ended }) => ended))]);
+  await Promise.race([stopping.requested, watch(children, stopping, { config: path, data, json })]);
+  await playground?.close();
   if (!stopping.isRequested) throw new CommandFailure(EXIT.failure, "all nodes have stopped by themselves");
   return stopping.finished();
 }
 
 type Start = { readonly started: readonly ReadyReport[] } | { readonly failure: string };
 
-/** Prints a line for each node when it is ready. */
-function reportReady(children: readonly NodeProcess[], started: readonly ReadyReport[]): void {
+/** Prints a line for each node when it is ready, and one for the playground. */
+function reportReady(children: readonly NodeProcess[], started: readonly ReadyReport[], playground?: string): void {
+  if (playground !== undefined) printJson({ type: "playground", http: playground });
   for (const report of started) if (report.type === "ready") printJson(report);
   for (const [index, child] of children.entries()) {
     if (started[index]?.type !== "ready") void child.ready.then(printJson);
@@ -100,12 +104,22 @@ async function runningCluster(config: ClusterConfig, path: string | undefined): 
   }
 }
 
-/** Reports a node that stops by itself, with the command that starts it again. The other nodes go on. */
-async function watch(child: NodeProcess, stopping: Stopping, options: WordedOptions): Promise<void> {
-  const ending = await child.ended;
-  if (stopping.isRequested) return;
-  const command = commandLine("node", [child.id], options);
-  say(`${child.id} has stopped by itself (${ending}); the others go on. To start it again: ${command}`);
+/**
+ * Reports each node that stops, with the command that starts it again. The other nodes go on. Resolves when all have
+ * stopped by themselves.
+ */
+function watch(children: readonly NodeProcess[], stopping: Stopping, options: WordedOptions): Promise<void> {
+  return new Promise((resolve) => {
+    for (const child of children) {
+      child.onEnd((ending) => {
+        if (stopping.isRequested) return;
+        if (child.wasKilled) return say(`${child.id} was stopped in the playground; you can start it again there`);
+        const command = commandLine("node", [child.id], options);
+        say(`${child.id} has stopped by itself (${ending}); the others go on. To start it again: ${command}`);
+        if (children.every(({ state, wasKilled }) => state === "down" && !wasKilled)) resolve();
+      });
+    }
+  });
 }
 
 function noFileText(): string {
@@ -117,12 +131,14 @@ function welcome(
   ready: readonly ReadyReport[],
   options: UpOptions,
   path: string | undefined,
+  playground: string | undefined,
 ): void {
   const rows = config.nodes.map(({ id, rack, datacenter }, index) => {
     const { http, peer, pid } = ready[index] as ReadyReport;
     return [`  ${paint("bold", id)}`, http, `peer ${peer}`, `${datacenter}/${rack}`, `pid ${pid}`];
   });
   print(`${config.cluster} is up: ${ready.length} nodes\n\n${table(rows)}\n`);
+  for (const { waitsFor } of ready) if (waitsFor?.includes("murmur layout add")) print(`${waitsFor}.`);
   print(`Its data are in ${shown(resolve(options.data ?? config.data))}.`);
   print(path === undefined ? `${noFileText()}\n` : `Its cluster file is ${shown(resolve(path))}.\n`);
   const { config: file } = options;
@@ -131,66 +147,10 @@ function welcome(
   print(`  ${commandLine("put", ["users", "ada", '{"name":"Ada"}'], { config: file })}`);
   print(`  ${commandLine("get", ["users", "ada"], { trace: true, config: file })}`);
   print(`  ${commandLine("status", [], { config: file })}`);
+  if (playground !== undefined) {
+    print(`\nOr open ${paint("bold", playground)} in a browser: a playground to break nodes in, and lessons.`);
+  }
   print("\nThe lines below are the nodes' logs. Ctrl-C stops all nodes.");
-}
-
-/** How a process ended, for messages. */
-type Ending = string;
-
-/**
- * The process of one node. It stays in the terminal's process group, so that Ctrl-Z pauses
- * all nodes. When `murmur up` is killed, the IPC channel closes, and the node stops by itself.
- */
-class NodeProcess {
-  /** The first report of the node: it has started, or cannot start. */
-  readonly started: Promise<ReadyReport | { readonly type: "failed"; readonly message: string }>;
-  /** Resolves when the node is ready. */
-  readonly ready: Promise<ReadyReport>;
-  readonly ended: Promise<Ending>;
-  hasEnded = false;
-  private readonly process: ChildProcess;
-
-  /** `onLine` gets each line of the node's log. */
-  constructor(
-    readonly id: string,
-    mainFile: string,
-    argv: readonly string[],
-    onLine: (line: string) => void,
-  ) {
-    const env = { ...process.env, [STARTED_BY_UP]: "1" };
-    const child = fork(mainFile, ["node", id, ...argv], { env, stdio: ["ignore", "ignore", "pipe", "ipc"] });
-    this.process = child;
-    let lastLine = "";
-    createInterface({ input: child.stderr as NodeJS.ReadableStream }).on("line", (line) => {
-      lastLine = line;
-      onLine(line);
-    });
-    this.ended = new Promise((resolve) => {
-      child.once("error", (error) => resolve(error.message));
-      // "close" comes after the last line of the log, "exit" may come before.
-      child.once("close", (code, signal) => resolve(signal ?? `exit code ${code}`));
-    }).then((ending) => {
-      this.hasEnded = true;
-      return ending as Ending;
-    });
-    const reported = new Promise<NodeReport>((resolve) =>
-      child.once("message", (report) => resolve(report as NodeReport)),
-    );
-    this.ready = new Promise((resolve) =>
-      child.on("message", (report: NodeReport) => {
-        if (report.type === "ready") resolve(report);
-      }),
-    );
-    const endedFirst = this.ended.then((ending) => ({ type: "failed" as const, message: `${ending}: ${lastLine}` }));
-    this.started = Promise.race([reported, endedFirst]);
-  }
-
-  stop(signal: "SIGTERM" | "SIGKILL"): void {
-    if (this.hasEnded) return;
-    // On Windows every signal kills at once. A node stops in order when its channel closes, too.
-    if (signal === "SIGTERM" && process.platform === "win32" && this.process.connected) this.process.disconnect();
-    else this.process.kill(signal);
-  }
 }
 
 const HELD_BACK_MAX = 1000;

@@ -1,0 +1,50 @@
+/**
+ * What the playground's server answers to its page.
+ */
+import type { LessonNamed, LessonShown, NodeShown, WayPicture } from "../../lessons/shown.js";
+
+export type Action = "stop" | "pause" | "slow" | "cut" | "heal";
+
+/** Requests in one second. `away`: the node did not run. Null: it has told nothing. */
+export type Second = { readonly reads: number; readonly writes: number } | "away" | null;
+
+/** How many hints a node keeps for which owner. */
+export interface Kept {
+  readonly keeper: string;
+  readonly owner: string;
+  readonly hints: number;
+}
+
+export interface Scene {
+  readonly nodes: readonly NodeShown[];
+  readonly kept: readonly Kept[];
+}
+
+export interface PlayScene extends Scene {
+  /** For each of `nodes`, the newest last. */
+  readonly seconds: readonly (readonly Second[])[];
+  /** The key that the page writes and reads, with its owners. */
+  readonly key: string;
+  readonly owners: readonly string[];
+  /** Why the playground cannot send requests. */
+  readonly trouble: string | undefined;
+}
+
+export interface About {
+  readonly cluster: string;
+  readonly dashboard: string;
+  readonly lessons: readonly LessonNamed[];
+}
+
+/** What became of a write or a read. */
+export interface Outcome {
+  readonly words: string;
+  readonly isWrong: boolean;
+  readonly picture: WayPicture;
+}
+
+/** One walk through a lesson. A later one, also in another tab, ends it. */
+export interface Walk {
+  readonly id: number;
+  readonly lesson: LessonShown;
+}

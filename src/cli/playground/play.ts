@@ -1,0 +1,121 @@
+/**
+ * The requests that the playground sends to the user's cluster. They stay within one bucket, and their values expire.
+ */
+import type { ClusterConfig } from "../../config/cluster.js";
+import { EXPIRING, type Ground, measureFreshness, raceHedging } from "../../lessons/experiments.js";
+import { type Answer, isDone, pathOf, problemOf, type Send, wayOf } from "../../lessons/requests.js";
+import type { FreshPicture, Level, TailPicture, WayPicture } from "../../lessons/shown.js";
+import type { Slowness } from "../../testing/fault-transport.js";
+import type { Outcome, PlayScene } from "./api.js";
+import { Refusal } from "./refusal.js";
+import type { Stage } from "./stage.js";
+import { hintsKept, Watch } from "./watch.js";
+
+const BUCKET = "murmur-playground";
+const KEY = `${BUCKET}/note`;
+const RACE_READS = 1000;
+/** On one machine a message takes no time, and hardly ever hangs. The experiments get a network that does both. */
+const DISTANCE: Slowness = { percent: 100, delayMs: 5 };
+const HICCUPS: Slowness = { percent: 2, delayMs: 60 };
+const OWNERS_PATIENCE_MS = 500;
+
+export class Play {
+  private readonly watch: Watch;
+  private readonly trouble: string | undefined;
+  private owners: readonly string[] = [];
+  /** The values are 1, 2, 3, …, so a read can tell whether it is stale. */
+  private lastSent = 0;
+  private lastAcknowledged = 0;
+  private isMeasuring = false;
+
+  constructor(
+    private readonly stage: Stage,
+    private readonly send: Send,
+    { buckets, defaults }: ClusterConfig,
+  ) {
+    this.watch = new Watch(stage, send, BUCKET);
+    const { type, isAgreed } = buckets.get(BUCKET) ?? defaults;
+    if (type === "register" && !isAgreed) return;
+    this.trouble = `To send requests from here, add \`${BUCKET}: { type: register }\` to the buckets of your cluster file, and start again.`;
+  }
+
+  async look(hasTraffic: boolean): Promise<PlayScene> {
+    const { stage, watch, trouble } = this;
+    watch.keepOn(hasTraffic && trouble === undefined && !this.isMeasuring);
+    const [kept] = await Promise.all([hintsKept(this.send, stage.nodes), this.learnOwners()]);
+    return { nodes: stage.nodes, kept, seconds: watch.seconds, key: KEY, owners: this.owners, trouble };
+  }
+
+  async write(asked: string, level: Level): Promise<Outcome> {
+    const url = await this.urlOf(asked);
+    const value = ++this.lastSent;
+    const answer = await this.send(url, { method: "PUT", path: pathOf(KEY, `w=${level}&${EXPIRING}`), body: value });
+    const picture = this.wayOf(answer, asked, "write", level);
+    if (!isDone(answer)) return { words: failureOf(answer), isWrong: true, picture };
+    this.lastAcknowledged = Math.max(this.lastAcknowledged, value);
+    return { words: `You have written \`${value}\`.`, isWrong: false, picture };
+  }
+
+  async read(asked: string, level: Level): Promise<Outcome> {
+    const url = await this.urlOf(asked);
+    const newest = this.lastAcknowledged;
+    const answer = await this.send<number>(url, { method: "GET", path: pathOf(KEY, `r=${level}`) });
+    const picture = this.wayOf(answer, asked, "read", level);
+    if (answer.status === 404) return { words: "You have read that the key has no value.", isWrong: false, picture };
+    if (!isDone(answer)) return { words: failureOf(answer), isWrong: true, picture };
+    const isWrong = answer.body < newest;
+    const words = `You have read \`${answer.body}\`${isWrong ? `. That is stale: you had written \`${newest}\`` : ""}.`;
+    return { words, isWrong, picture };
+  }
+
+  measure(): Promise<FreshPicture> {
+    return this.experiment(DISTANCE, measureFreshness);
+  }
+
+  race(): Promise<TailPicture> {
+    return this.experiment(HICCUPS, (ground) => raceHedging(ground, RACE_READS));
+  }
+
+  close(): void {
+    this.watch.stop();
+  }
+
+  private async experiment<Result>(weather: Slowness, run: (ground: Ground) => Promise<Result>): Promise<Result> {
+    const urls = this.stage.running.map(({ url }) => url);
+    if (this.trouble !== undefined) throw new Refusal(409, this.trouble);
+    if (urls.length === 0) throw new Refusal(409, "no node runs: heal one first");
+    if (this.isMeasuring) throw new Refusal(409, "another measurement is running: wait for its end");
+    this.isMeasuring = true;
+    try {
+      return await this.stage.during(weather, () => run({ send: this.send, urls, bucket: BUCKET }));
+    } finally {
+      this.isMeasuring = false;
+    }
+  }
+
+  private wayOf(answer: Answer, asked: string, verb: WayPicture["verb"], level: Level): WayPicture {
+    const down = this.stage.nodes.filter(({ state }) => state === "down").map(({ id }) => id);
+    return wayOf(answer, { asked, verb, owners: this.owners, down }, level);
+  }
+
+  private async urlOf(id: string): Promise<string> {
+    if (this.trouble !== undefined) throw new Refusal(409, this.trouble);
+    const node = this.stage.running.find((each) => each.id === id);
+    if (node === undefined) throw new Refusal(409, `${id} does not run: ask another node`);
+    if (this.owners.length === 0) await this.learnOwners();
+    return node.url;
+  }
+
+  private async learnOwners(): Promise<void> {
+    const [node] = this.stage.running;
+    if (node === undefined) return;
+    const request = { method: "GET", path: `/v1/owners/${KEY}` } as const;
+    const answer = await this.send<{ owners: { node: string }[] }>(node.url, request, OWNERS_PATIENCE_MS);
+    if (answer.status === 200) this.owners = answer.body.owners.map((owner) => owner.node).sort();
+  }
+}
+
+function failureOf(answer: Answer): string {
+  const { code, detail } = problemOf(answer);
+  return answer.status === 0 ? "The node has not answered." : `\`${answer.status} ${code}\`: ${detail}.`;
+}

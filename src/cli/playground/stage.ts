@@ -1,0 +1,109 @@
+/**
+ * The nodes of `murmur up`, and what the playground does to them. A node has one fault at a time.
+ */
+import type { NodeShown } from "../../lessons/shown.js";
+import { CleanupProcess } from "../../testing/cleanup.js";
+// This import tells the harness where the files of its processes are.
+import "../../testing/start-cluster.js";
+import { type Faults, NO_FAULTS, type Slowness } from "../../testing/fault-transport.js";
+import type { Action } from "./api.js";
+import type { NodeProcess } from "./node-process.js";
+import { Refusal } from "./refusal.js";
+
+const SLOW: Slowness = { percent: 100, delayMs: 100 };
+
+export class Stage {
+  private readonly faults = new Map<NodeProcess, "slow" | "cut">();
+  /** Of all nodes without a fault, during an experiment. */
+  private weather = NO_FAULTS.slowness;
+  /** A paused node would not notice that `murmur up` was killed, and would keep its ports for ever. */
+  private cleanup: CleanupProcess | undefined;
+
+  /** `urls`: in the order of `processes`. */
+  constructor(
+    private readonly processes: readonly NodeProcess[],
+    private readonly urls: readonly string[],
+  ) {
+    process.on("SIGCONT", this.resumeAll);
+  }
+
+  get nodes(): NodeShown[] {
+    return this.processes.map((node, index) => {
+      const state = node.state === "running" ? (this.faults.get(node) ?? "up") : node.state;
+      return { id: node.id, url: this.urls[index] as string, state, apart: [] };
+    });
+  }
+
+  /** The nodes that answer clients. */
+  get running(): NodeShown[] {
+    return this.nodes.filter(({ state }) => state === "up" || state === "slow" || state === "cut");
+  }
+
+  /** Resolves when it is in effect. */
+  async act(id: string, action: Action): Promise<void> {
+    const node = this.processes.find((each) => each.id === id);
+    if (node === undefined) throw new Refusal(404, `there is no node ${id}`);
+    if (action === "heal") return this.heal(node);
+    if (action === "pause") {
+      this.cleanup ??= new CleanupProcess();
+      await this.cleanup.listening;
+    }
+    if (node.state !== "running") throw new Refusal(409, `${id} is ${node.state}: heal it first`);
+    this.faults.delete(node);
+    if (action === "stop") return node.kill();
+    if (action === "pause") {
+      node.pause();
+      this.reportPaused();
+    } else this.faults.set(node, action);
+    await node.setFaults(this.faultsOf(node));
+  }
+
+  async healAll(): Promise<void> {
+    await Promise.all(this.processes.map((node) => this.heal(node)));
+  }
+
+  /** Runs `work` while all healthy nodes are this slow. */
+  async during<Result>(weather: Slowness, work: () => Promise<Result>): Promise<Result> {
+    const change = (to: Slowness) => {
+      this.weather = to;
+      return Promise.all(this.processes.map((node) => node.setFaults(this.faultsOf(node))));
+    };
+    try {
+      await change(weather);
+      return await work();
+    } finally {
+      await change(NO_FAULTS.slowness);
+    }
+  }
+
+  async close(): Promise<void> {
+    process.off("SIGCONT", this.resumeAll);
+    this.resumeAll();
+    await this.cleanup?.dismiss();
+  }
+
+  /** After Ctrl-Z the shell continues all processes of the terminal, also those that were paused here. */
+  private readonly resumeAll = (): void => {
+    for (const node of this.processes) node.resume();
+    this.reportPaused();
+  };
+
+  private async heal(node: NodeProcess): Promise<void> {
+    this.faults.delete(node);
+    node.resume();
+    this.reportPaused();
+    if (node.state === "down") await node.restart();
+    await node.setFaults(this.faultsOf(node));
+  }
+
+  private faultsOf(node: NodeProcess): Faults {
+    const fault = this.faults.get(node);
+    const others = fault === "cut" ? this.processes.filter((each) => each !== node).map(({ id }) => id) : [];
+    return { ...NO_FAULTS, cutTo: others, cutFrom: others, slowness: fault === "slow" ? SLOW : this.weather };
+  }
+
+  private reportPaused(): void {
+    const pids = this.processes.flatMap(({ state, pid }) => (state === "paused" ? (pid ?? []) : []));
+    this.cleanup?.watch(pids);
+  }
+}

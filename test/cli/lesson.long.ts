@@ -1,0 +1,32 @@
+/**
+ * `murmur lesson`: a lesson in the terminal. test/web/playground.long.ts runs all lessons.
+ */
+import assert from "node:assert/strict";
+import { readdirSync } from "node:fs";
+import { test } from "node:test";
+import { murmur, start, temporaryFolder } from "./harness.js";
+
+test("a lesson takes guesses, shows its requests, and leaves nothing behind", async () => {
+  const folder = temporaryFolder();
+  const running = start(["lesson", "clocks"], { TMPDIR: folder });
+  // A right guess, one that is no option, a wrong one; then the input ends.
+  running.process.stdin?.end("1\n7\n1\n");
+  const { code, stdout, stderr } = await running.ended;
+  assert.equal(code, 0, stderr);
+  assert.match(stdout, /PUT \/v1\/buckets\/prices\/keys\/tea\?stamp=\d+ {2}4 {2}-> {2}204\n/);
+  assert.deepEqual(stdout.match(/^(As you|Not as|It was).*$/gm), [
+    "As you have guessed: 3.",
+    "Not as you have guessed, but: yes, the cluster lists it.",
+    "It was: 4.",
+  ]);
+  assert.match(stderr, /a guess is a number from 1 to 3/);
+  assert.match(stdout, /Next: murmur lesson once\n$/);
+  assert.deepEqual(readdirSync(folder), []);
+});
+
+test("without a name the lessons are listed, and a wrong name is corrected", async () => {
+  assert.match((await murmur(["lesson"])).stdout, /^quorums +How many must answer\?/);
+  assert.equal(JSON.parse((await murmur(["lesson", "--json"])).stdout).length, 11);
+  const { code, stderr } = await murmur(["lesson", "quorum"]);
+  assert.deepEqual([code, stderr], [2, 'murmur: there is no lesson "quorum"; did you mean quorums?\n']);
+});
