@@ -2,15 +2,18 @@
  * `murmur backup`: backs up the nodes of the cluster file that are on this machine, while
  * they run or stopped. It reads their files, and sends no requests.
  */
+
 import { isUtf8 } from "node:buffer";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { readStateRecord } from "../../cluster-log/records.js";
 import type { ClusterConfig } from "../../config/cluster.js";
 import { type Backup, BackupError, backupsIn, NewBackup } from "../../real/storage/backup-folder.js";
-import type { Copied } from "../../real/storage/backup-rows.js";
+import { type Copied, withBackup } from "../../real/storage/backup-rows.js";
 import { type JobResult, runJobs } from "../../real/storage/backup-threads.js";
 import { errorCode } from "../../real/storage/errors.js";
+import { FIRST_STEP } from "../../ring/topology.js";
 import { nearestName, parseDurationMs } from "../../util/text.js";
 import { configPath, loadConfig, sourceOf } from "../shared/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../shared/exit.js";
@@ -41,7 +44,8 @@ export async function backup(dir: string, ids: readonly string[], options: Backu
     plans.map(({ node, earlier, target }) => ({ store: storeOf(node), files: earlier, target })),
   );
   let isWhole = true;
-  for (const [index, { node, chain }] of plans.entries()) {
+  let hasChanged = false;
+  for (const [index, { node, chain, earlier, target }] of plans.entries()) {
     const result = results[index] as JobResult;
     if ("error" in result) {
       sayFailure(`${node} was not backed up: ${result.error}`);
@@ -50,12 +54,13 @@ export async function backup(dir: string, ids: readonly string[], options: Backu
     }
     const { rows, written, gone, damaged, gaps, bytes } = result;
     fresh.add(node, { rows, written, gone, damaged, bytes, chain });
+    hasChanged ||= (withBackup([...earlier, target], readStateRecord)?.state.topology.step ?? FIRST_STEP) > FIRST_STEP;
     if (damaged + gaps === 0) continue;
     sayDamage(node, result);
     say(`other replicas have what ${node} lacks: ${commandLine("repair", [], { config: options.config })} fetches it`);
     isWhole = false;
   }
-  const done = withRemedy(dir, () => fresh.finish());
+  const done = withRemedy(dir, () => fresh.finish(hasChanged ? 2 : 1));
   if (options.json) printJson({ ok: isWhole, ...done });
   else if (Object.keys(done.nodes).length > 0) {
     print(table([HEAD, ...linesOf(done)], NUMBERS));

@@ -35,7 +35,8 @@ export interface NodeBackup {
 
 /** The content of backup.json. */
 export interface Backup {
-  readonly format: 1;
+  /** 2: the layout or the buckets are not those of the first start, which releases before 0.2.0 would serve by. */
+  readonly format: 1 | 2;
   /** When it began, in UTC: the name of its folder. All writes that were acknowledged before are in it. */
   readonly time: string;
   readonly cluster: string;
@@ -57,7 +58,7 @@ export function backupsIn(dir: string): Backup[] {
 function readManifest(path: string): Backup {
   try {
     const backup = JSON.parse(readFileSync(path, "utf8")) as Backup;
-    if (backup.format === 1) return backup;
+    if (backup.format === 1 || backup.format === 2) return backup;
   } catch (error) {
     throw new BackupError(`${path} cannot be read (${(error as Error).message}): move its folder away`);
   }
@@ -157,9 +158,9 @@ export class NewBackup {
   }
 
   /** Puts the backup in place. A backup without any node is removed. */
-  finish(): Backup {
+  finish(format: Backup["format"] = 1): Backup {
     const { dir, folder, time, cluster, nodes } = this;
-    const backup: Backup = { format: 1, time, cluster, nodes };
+    const backup: Backup = { format, time, cluster, nodes };
     if (Object.keys(nodes).length === 0) {
       rmSync(folder, { recursive: true });
     } else {
