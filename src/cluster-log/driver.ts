@@ -61,8 +61,6 @@ export class Driver {
     this.hadRows = holdsRows(world.storage);
     this.stored = readStateRecord(world.storage);
     this.openFromDisk();
-    // A file that was restored or rebuilt lacks the number of its format, which comes with the state.
-    this.isStateUnsaved = this.stored !== undefined;
   }
 
   get store(): StoreId {

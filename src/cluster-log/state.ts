@@ -167,12 +167,20 @@ function effectOf(state: ClusterState, decision: Decision): Partial<ClusterState
     case "address":
       return { addresses: { ...state.addresses, [decision.node]: decision.address } };
     case "left":
+      if (decision.isDead && isBeingRemoved(topology, decision.node))
+        return { topology: { ...topology, dead: [...(topology.dead ?? []), decision.node] } };
       return without(state, topology, [decision.node], decision.isDead === true);
     case "bucket":
       return withBucket(state, decision);
     default:
       return undefined;
   }
+}
+
+/** Whether a node is a member, and the running change removes it. */
+export function isBeingRemoved({ old, new: next }: Topology, node: NodeId): boolean {
+  const isIn = ({ members }: Layout) => members.some(({ id }) => id === node);
+  return next !== undefined && isIn(old) && !isIn(next);
 }
 
 const PHASE_ORDER = Object.keys(PHASES) as Phase[];

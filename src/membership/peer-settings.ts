@@ -82,7 +82,8 @@ export class PeerSettings {
     if (settings === undefined) this.settingsOf.delete(peer);
     else this.settingsOf.set(peer, settings);
     this.lacking = this.findLacking();
-    const differences = settings === undefined ? [] : differencesOf(this.own, settings);
+    // A node that asks for the state announces its file, and has the cluster's settings at its next connection.
+    const differences = settings === undefined || this.isAdopting(settings) ? [] : differencesOf(this.own, settings);
     const known = this.logged.get(peer);
     const sentences = new Set<string>();
     for (const { field, ours, theirs } of differences) {

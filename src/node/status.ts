@@ -109,7 +109,7 @@ function clusterStatus(
 ): ClusterStatus {
   const { rows, incarnation, refusing, clockMs } = member.describe();
   const { version: layoutVersion, digest } = member.ring.layout;
-  const { step, phase } = member.ring.topology;
+  const { step, phase, leaving } = member.ring.topology;
   const dataLoss = member.lostData();
   const differences = member
     .settingDifferences()
@@ -121,7 +121,7 @@ function clusterStatus(
     partitions: config.partitions,
     layout: { version: layoutVersion, digest },
     step,
-    phase: phase === "stable" ? undefined : phase,
+    phase: phase !== "stable" ? phase : leaving.length > 0 ? "hand-over" : undefined,
     durability: config.durability,
     uptimeMs: Math.round(uptimeMs),
     clockMs,

@@ -179,10 +179,30 @@ test("a leaver that has died is given up by a second remove", async (context) =>
   await run("layout commit");
   while (log.enter({ kind: "next", aboveUs: 0 }));
   log.stores.delete("n3");
-  assert.match(await run("layout status"), /waits for n3, which does not answer/);
-  await run("layout remove n3");
+  assert.match(await run("layout status"), /waits for n3, which does not answer: .*`murmur layout remove n3`/);
+  assert.match(await run("layout remove n3"), /^0 given up as dead: n3/);
   assert.equal((await json("layout status")).settled, true);
   assert.deepEqual(log.state.departures.n3?.isDead, true);
+});
+
+test("a leaver that dies while the data move is given up the same way", async (context) => {
+  const { log, run } = await start(context);
+  await run("layout replace n3 n4");
+  assert.match(await run("layout commit"), /^0 add n4 .*\nremove n3\ncommitted/);
+  assert.match(await run("layout remove n3"), /^1 .*a change is under way/);
+  log.stores.delete("n3");
+  for (let time = 0; time < 2; time++) assert.match(await run("layout remove n3"), /^0 given up as dead: n3/);
+  assert.deepEqual(log.state.topology.dead, ["n3"]);
+  while (log.enter({ kind: "next", aboveUs: 0 }));
+  assert.equal(log.state.departures.n3?.isDead, true);
+});
+
+test("a plan warns of a new datacenter that the replication does not name", async (context) => {
+  const { run } = await start(context);
+  await run("layout add n4 n5 --datacenter dc2");
+  assert.match(await run("layout plan"), /warning: replicas move to dc2/);
+  await run("layout set --replication dc1:3,dc2:2");
+  assert.doesNotMatch(await run("layout plan"), /warning/);
 });
 
 test("a bucket is created once, and what contradicts it or its keys is told", async (context) => {

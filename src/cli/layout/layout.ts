@@ -66,7 +66,10 @@ async function stage(
 ): Promise<ExitCode> {
   const ask = await openLog(options);
   const report = await ask<LayoutReport>("POST", `/v1/layout/${verb}`, query);
+  const isGivenUp = (id: string) => !report.members.some(({ node, role }) => node === id && role !== "leaving");
   if (options.json) printJson(report);
+  else if (report.staged.length === 0 && verb === "remove" && query.node?.split(",").every(isGivenUp))
+    say(`given up as dead: ${query.node}`);
   else if (report.staged.length === 0) say("nothing is staged: the layout is so already");
   else {
     print(report.staged.map((line) => `staged: ${line}`).join("\n"));
@@ -123,6 +126,8 @@ export async function commit(plan: string | undefined, options: WaitOptions): Pr
   const timeoutMs = timeoutMsOf(options);
   const ask = await openLog(options);
   const begun = await ask<LayoutReport>("POST", "/v1/layout/commit", { plan });
+  // Without a number its operator may have seen no plan, and not know who is removed as dead.
+  if (plan === undefined && !options.json) for (const line of begun.change?.changes ?? []) say(line);
   if (!options.wait) {
     if (options.json) printJson(begun);
     else say(`committed; the data move while the cluster serves. To follow it: ${next("status", [], options, true)}`);

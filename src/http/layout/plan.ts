@@ -52,7 +52,12 @@ export function planOf(view: ClusterView): Plan {
     warnings:
       layout === undefined
         ? []
-        : [...rackWarningsOf(layout), ...idleNodes(nodes, layout), ...deadOf(view, layout).map(deadWarning)],
+        : [
+            ...rackWarningsOf(layout),
+            ...unnamedDatacenters(from, layout),
+            ...idleNodes(nodes, layout),
+            ...deadOf(view, layout).map(deadWarning),
+          ],
   };
   return { report, layout };
 }
@@ -116,6 +121,14 @@ function overflowOf({ node, gains, freeBytes }: PlanReport["nodes"][number]): st
   return [
     `the disk of ${node} would overflow: it needs ${bytesText(neededBytes)} and has ${bytesText(freeBytes)}; ${remedy}`,
   ];
+}
+
+/** A plain number spreads the replicas over all members, so a new datacenter takes some from the others. */
+function unnamedDatacenters(from: Layout, { members, placements }: Layout): string[] {
+  const added = members.find(({ datacenter }) => !from.members.some((each) => each.datacenter === datacenter));
+  if (added === undefined || placements.every(({ replication }) => typeof replication !== "number")) return [];
+  const remedy = "give each its own with `murmur layout set --replication`, as in dc1:3,dc2:2";
+  return [`replicas move to ${added.datacenter}, because the replication names no datacenters: ${remedy}`];
 }
 
 function idleNodes(nodes: PlanReport["nodes"], { members }: Layout): string[] {

@@ -2,6 +2,7 @@
  * The status of the layout: who is a member, what is staged, and how far a change has come.
  */
 import { awaited } from "../../cluster-log/next-command.js";
+import { isBeingRemoved } from "../../cluster-log/state.js";
 import type { NodeId } from "../../ports.js";
 import type { Layout } from "../../ring/layout.js";
 import { differencesOf, movesOf } from "../../ring/staging.js";
@@ -37,8 +38,20 @@ export function statusOf(view: ClusterView): LayoutReport {
     placements: old.placements.map(({ replication }, number) => ({ replication, buckets: namesOf(number) })),
     staged: staged === undefined ? [] : differencesOf(coming ?? old, staged, namesOf),
     change: coming && changeOf(view, coming),
-    waitsFor: awaited(state, reports).map(({ node, why }) => ({ node, reason: why })),
+    waitsFor: awaited(state, reports).map(({ node, why }) => ({
+      node,
+      reason: reports.has(node) ? why : `${why}: ${remedyFor(topology, node)}`,
+    })),
   };
+}
+
+/** What an operator can do about a node that is waited for, and down. */
+function remedyFor(topology: Topology, node: NodeId): string {
+  const { phase, new: coming, dead } = topology;
+  const start = "start it, if need be with an empty folder";
+  if (coming === undefined || (isBeingRemoved(topology, node) && !dead?.includes(node)))
+    return `${start}, or give it up with \`murmur layout remove ${node}\``;
+  return PHASES[phase].asked === "old" ? `${start}, or run \`murmur layout cancel\`` : start;
 }
 
 function roleOf(topology: Topology, id: NodeId): LayoutReport["members"][number]["role"] {

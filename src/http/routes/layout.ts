@@ -1,7 +1,7 @@
 /**
  * Changes of the layout. Edits are staged in the cluster's log; the plan shows what they would move; a commit begins it.
  */
-import type { Command } from "../../cluster-log/state.js";
+import { type Command, isBeingRemoved } from "../../cluster-log/state.js";
 import type { NodeId } from "../../ports.js";
 import { differencesOf, type Edit, edited, type Traits, withTraits } from "../../ring/staging.js";
 import type { ClusterView } from "../layout/cluster-view.js";
@@ -65,7 +65,7 @@ export const LAYOUT_ROUTES: readonly Route[] = [
         const view = await decide(call, (view) => {
           if (!hasDiedLeaving(view, node)) return undefined;
           ids.delete(node);
-          return { kind: "left", node, isDead: true };
+          return view.state.topology.dead?.includes(node) ? undefined : { kind: "left", node, isDead: true };
         });
         if (view instanceof Problem) return view;
       }
@@ -205,7 +205,8 @@ function addition({ known, state }: ClusterView, id: NodeId, traits: Traits): Ed
 
 function hasDiedLeaving({ state: { topology }, reports }: ClusterView, node: NodeId): boolean {
   const isMember = [...topology.old.members, ...(topology.new?.members ?? [])].some(({ id }) => id === node);
-  return topology.leaving.includes(node) && !isMember && !reports.has(node);
+  const isLeaving = isBeingRemoved(topology, node) || (topology.leaving.includes(node) && !isMember);
+  return isLeaving && !reports.has(node);
 }
 
 function commitment(view: ClusterView, number: string | undefined): Command | Problem {
