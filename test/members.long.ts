@@ -2,24 +2,31 @@
  * The operator's walk with real processes under load: three nodes grow to five, one is killed for good and replaced,
  * and they shrink to three. No request may fail, and every key is read back at ALL.
  *
- * As a drill: `MURMUR_WALK_KEYS=300000 npm run test:long -- members`
+ * As a drill: `MURMUR_WALK_KEYS=300000 npm run test:long -- members.long`
  */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import { MurmurClient } from "../src/client/client.js";
 import type { LayoutReport, PlanReport } from "../src/http/reports/layout-reports.js";
+import { backupsIn } from "../src/real/storage/backup-folder.js";
 import { startCluster, type TestCluster } from "../src/testing/start-cluster.js";
 import { murmur } from "./cli/harness.js";
-import { eachOf, until } from "./process-cluster.js";
+import { eachOf } from "./process-cluster.js";
 import { createCluster } from "./unstarted-cluster.js";
 
 const KEYS = Number(process.env.MURMUR_WALK_KEYS ?? 3000);
+const IS_DRILL = process.env.MURMUR_WALK_KEYS !== undefined;
+/** A drill measures the load alone for so long before each change. */
+const CALM_MS = 4000;
+const PARTITIONS = 64;
 const BATCH = 500;
 const PATIENT = { consistency: "ALL", timeoutMs: 30_000 } as const;
 const OPTIONS = {
+  partitions: PARTITIONS,
   deadlineMs: 120_000,
   buckets: { visits: { type: "counter" } },
   // On a busy machine a running node is soon silent for a second.
@@ -66,18 +73,22 @@ async function readBack(db: MurmurClient): Promise<void> {
 }
 
 /** Writes, deletes and counts, and reads each change at once. Returns the function that ends it and checks the result. */
-function load(db: MurmurClient): () => Promise<number> {
+function load(db: MurmurClient, timesMs: number[]): () => Promise<number> {
   const [live, visits] = [db.bucket("live"), db.bucket("visits")];
   const failures: string[] = [];
   let [rounds, isOver] = [0, false];
+  const timed = async <Result>(request: Promise<Result>) => {
+    const startedMs = performance.now();
+    return request.finally(() => timesMs.push(performance.now() - startedMs));
+  };
   const work = async () => {
     while (!isOver) {
       const round = rounds++;
       try {
-        await live.put(`l${round}`, { round });
-        if (round % 2 === 0) await live.delete(`l${round}`);
-        assert.deepEqual((await live.get(`l${round}`)).value, round % 2 === 0 ? undefined : { round });
-        await visits.add(`v${round % 16}`, 1, { idempotencyKey: true });
+        await timed(live.put(`l${round}`, { round }));
+        if (round % 2 === 0) await timed(live.delete(`l${round}`));
+        assert.deepEqual((await timed(live.get(`l${round}`))).value, round % 2 === 0 ? undefined : { round });
+        await timed(visits.add(`v${round % 16}`, 1, { idempotencyKey: true }));
       } catch (error) {
         failures.push(`${new Date().toISOString()} round ${round}: ${error}`);
       }
@@ -100,28 +111,38 @@ function load(db: MurmurClient): () => Promise<number> {
   };
 }
 
+/** The times of the load's requests since the last call, as text. */
+function latencyOf(timesMs: number[]): string {
+  const sorted = timesMs.splice(0).sort((a, b) => a - b);
+  const [median, p99, most] = [0.5, 0.99, 1].map((share) => sorted[Math.ceil(share * sorted.length) - 1]?.toFixed(1));
+  return `${sorted.length} requests: median ${median} ms, p99 ${p99} ms, longest ${most} ms`;
+}
+
+/** The sums of metrics over the nodes that run. */
+async function totalsOf(cluster: TestCluster, names: readonly string[]): Promise<number[]> {
+  const running = cluster.nodes.filter(({ state }) => state !== "down");
+  const texts = await Promise.all(running.map(async ({ url }) => (await fetch(`${url}/metrics`)).text()));
+  const valuesOf = (name: string) => [...texts.join("\n").matchAll(new RegExp(`^${name}\\S* (\\S+)$`, "gm"))];
+  return names.map((name) => valuesOf(name).reduce((sum, [, value]) => sum + Number(value), 0));
+}
+
 /** Stages an edit and commits it, as an operator does. Returns the number of partitions that have moved. */
-async function change(context: TestContext, cluster: TestCluster, edit: string): Promise<number> {
-  const startedMs = performance.now();
+async function change(context: TestContext, cluster: TestCluster, edit: string, timesMs: number[]): Promise<number> {
+  const totals = () => totalsOf(cluster, ["murmur_sync_rows_total", "murmur_sent_bytes_total"]);
   await command(cluster, `layout ${edit}`);
   const { number, moved }: PlanReport = JSON.parse(await command(cluster, "layout plan --json"));
-  await command(cluster, `layout commit ${number}`);
-  const status = async (): Promise<LayoutReport> => JSON.parse(await command(cluster, "layout status --json"));
-  let copiedBytes = 0;
-  // A large drill takes longer than `until` waits, so each wait is only for progress.
-  for (;;) {
-    const { change } = await until(
-      status,
-      (report) => (report.change?.copiedBytes ?? Number.POSITIVE_INFINITY) > copiedBytes,
-    );
-    if (change === undefined) break;
-    copiedBytes = change.copiedBytes;
+  if (IS_DRILL) {
+    timesMs.length = 0;
+    await sleep(CALM_MS);
+    context.diagnostic(`before ${edit}: ${latencyOf(timesMs)}`);
   }
-  await command(cluster, "layout status --wait --timeout 10m");
-  const seconds = Math.round((performance.now() - startedMs) / 1000);
-  context.diagnostic(
-    `${edit}: ${moved.partitions} partitions, ${moved.bytes} bytes planned, ${copiedBytes} copied, ${seconds} s`,
-  );
+  const [before, startedMs] = [await totals(), performance.now()];
+  await command(cluster, `layout commit ${number} --wait --timeout 10m`);
+  const seconds = ((performance.now() - startedMs) / 1000).toFixed(1);
+  const [rows, bytes] = (await totals()).map((total, index) => total - (before[index] as number));
+  const least = `${Math.round((KEYS * moved.partitions) / PARTITIONS)} rows of ${moved.bytes} bytes`;
+  context.diagnostic(`${edit}: ${seconds} s; ${least} must move; ${rows} were synced, ${bytes} bytes sent in all`);
+  context.diagnostic(`meanwhile: ${latencyOf(timesMs)}`);
   return moved.partitions;
 }
 
@@ -132,20 +153,25 @@ test("three nodes grow to five, one is replaced, and they shrink to three; a bac
   context.after(() => cluster.stop());
   const db = clientOf(context, cluster);
   await fill(db);
-  const endLoad = load(db);
+  const timesMs: number[] = [];
+  const endLoad = load(db, timesMs);
   context.after(() => endLoad().catch(() => {}));
 
   await cluster.spare();
   await cluster.spare();
-  assert.equal(await change(context, cluster, "add n4 n5"), 76, "two fifths of 192 replicas, rounded down for each");
+  assert.equal(
+    await change(context, cluster, "add n4 n5", timesMs),
+    76,
+    "two fifths of 192 replicas, rounded down for each",
+  );
   await command(cluster, `backup ${backups}`);
   await command(cluster, "bucket create tags --type set");
 
   await cluster.spare();
   await cluster.kill("n2");
   const { members }: LayoutReport = JSON.parse(await command(cluster, "layout status --json"));
-  assert.equal(await change(context, cluster, "replace n2 n6"), members[1]?.partitions);
-  await change(context, cluster, "remove n1 n4");
+  assert.equal(await change(context, cluster, "replace n2 n6", timesMs), members[1]?.partitions);
+  await change(context, cluster, "remove n1 n4", timesMs);
   for (const id of ["n1", "n4"]) if (cluster.node(id).state !== "down") await cluster.drain(id);
 
   context.diagnostic(`${await endLoad()} rounds of load, without a failure`);
@@ -154,6 +180,12 @@ test("three nodes grow to five, one is replaced, and they shrink to three; a bac
   assert.match(await command(cluster, "health"), /^(?!.*n[124])(?=.*n6)/s);
   assert.match(await command(cluster, "log --limit 1000"), /committed: add n4.*n2 is dead.*remove n1; remove n4/s);
   await cluster.stop();
+
+  assert.equal(backupsIn(backups)[0]?.format, 2, "earlier releases refuse it");
+  const { cluster: small } = await createCluster({ ...OPTIONS, nodes: 3 });
+  context.after(() => small.stop());
+  const refusal = await murmur(["restore", backups, "--config", small.file]);
+  assert.match(refusal.stderr, /give n4, n5 a line in the file too/);
 
   const { cluster: restored } = await createCluster({ ...OPTIONS, nodes: 5 });
   context.after(() => restored.stop());

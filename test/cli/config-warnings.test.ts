@@ -5,10 +5,10 @@ import { warningsOf } from "../../src/cli/shared/config-warnings.js";
 import { parseClusterFile } from "../../src/cluster-file/cluster-file.js";
 
 /** The warnings about a cluster of nodes in these racks; an empty rack is left out. */
-function warnings(racks: readonly string[], lines = ""): string[] {
+function warnings(racks: readonly string[], lines = "", hosts: readonly string[] = []): string[] {
   const nodes = racks.map((rack, index) => {
     const place = rack === "" ? "" : `, rack: ${rack}`;
-    return `  - { id: n${index + 1}, host: 127.0.0.1, http: ${100 + index}, peer: ${200 + index}${place} }\n`;
+    return `  - { id: n${index + 1}, host: ${hosts[index] ?? "127.0.0.1"}, bind: 127.0.0.1, http: ${100 + index}, peer: ${200 + index}${place} }\n`;
   });
   const config = parseClusterFile(`cluster: demo\n${lines}\nnodes:\n${nodes.join("")}`, "cluster.yaml");
   assert.ok(!Array.isArray(config), JSON.stringify(config));
@@ -34,4 +34,12 @@ test("racks that all nodes share are told, and a QUORUM that one node can stop",
   assert.match(warnings(["a", "a", "b"]).join("\n"), /^nodes: 3 replicas have only 2 racks \(dc1\/a, dc1\/b\)[^\n]+$/);
   assert.match(warnings(["a", "a", "a"]).join("\n"), /^nodes: n1, n2, n3 are all in the rack dc1\/a, [^\n]+$/);
   assert.match(warnings(["", ""]).join("\n"), /^defaults: QUORUM of 2 replicas is both of them, [^\n]+$/);
+});
+
+test("nodes that share a host are told, unless they share a rack too", () => {
+  const hosts = ["a", "a", "b", "c"].map((name) => `${name}.example`);
+  const about = (racks: string[], lines = "") => warnings(racks, lines, hosts);
+  assert.match(about(["", "", "", ""]).join("\n"), /^nodes: n1, n2 share the host a\.example but not a rack[^\n]+$/);
+  assert.deepEqual(about(["a", "a", "b", "c"]), []);
+  assert.deepEqual(about(["", "", "", ""], "replication: 1"), []);
 });

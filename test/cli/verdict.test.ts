@@ -83,6 +83,7 @@ test("each trouble has a level, a sentence that names the node, and a command", 
     [verdict({ n2: ending(9, 900) }), "warning", /^The certificate of n2 ends on 2027-01-10/, "murmur certs"],
     [verdict({ n2: ending(-1, 900) }), "error", /^The certificate of n2 has expired on 2026-12-31/, "murmur certs"],
     [verdict({ n2: ending(9, 9) }), "warning", /^The authority of n2 ends on 2027-01-10/, "murmur certs --new-ca"],
+    [verdict({ n3: { phase: "copy" } }), "warning", /^The layout is changing \(phase copy\)/, "murmur layout status"],
     [verdict({ n1: hints }), "warning", /^n2 is catching up, and 600 writes wait/, "murmur hints --wait"],
     [
       verdict({ n2: { version: "0.10.0" }, n3: { version: "0.10.0" } }),

@@ -74,6 +74,16 @@ test("there is no log before all members run, and the node says who is missing",
   assert.match(logOf(cluster, "n1").whyNoState, /start or upgrade n3$/);
 });
 
+test("nothing is changed while a member has gone back to an earlier release", () => {
+  const cluster = founded();
+  cluster.network.old.add("n3");
+  const bucket = { kind: "bucket", name: "tags", settings: cluster.config.defaults } as const;
+  const message = "an earlier release runs on n3: upgrade it first";
+  assert.deepEqual(propose(cluster, "n2", bucket), { kind: "refused", message });
+  cluster.network.old.clear();
+  assert.deepEqual(propose(cluster, "n2", bucket), { kind: "done" });
+});
+
 test("a leader is elected though a round trip takes longer than the election timer", () => {
   const place = (index: number) => ({ datacenter: `dc${index}`, rack: "r" });
   const cluster = founded({ place, distanceMs: 250, limits: { pingIntervalMs: 100, peerSilenceMsMax: 5000 } });

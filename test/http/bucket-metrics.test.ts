@@ -61,3 +61,14 @@ test("a file with a thousand buckets makes series for fifty", async () => {
   assert.equal(counted.length, 51);
   assert.equal(counted.at(-1), "bucket=other,operation=read,result=ok 951");
 });
+
+test("a bucket that is created while the node runs gets series of its own", async () => {
+  const meter = new PromMeter();
+  const buckets = new Map<string, BucketConfig>();
+  const metrics = new BucketMetrics(buckets, meter);
+  buckets.set("orders", configOf({}).defaults);
+  metrics.count("orders", "write", "ok", 1);
+  assert.deepEqual(shown(await meter.text(), "murmur_bucket_requests_total"), [
+    "bucket=orders,operation=write,result=ok 1",
+  ]);
+});

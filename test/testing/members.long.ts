@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
 import { startCluster } from "../../src/testing/start-cluster.js";
 import { murmur } from "../cli/harness.js";
+import { until } from "../process-cluster.js";
 
 test("a test cluster adds, replaces and removes nodes, gets more copies, and gains and loses a datacenter", async (context) => {
   const limits = { pingIntervalMs: 500, peerSilenceMsMax: 5000, requestDeadlineMs: 20_000 };
@@ -10,7 +11,10 @@ test("a test cluster adds, replaces and removes nodes, gets more copies, and gai
   context.after(() => cluster.stop());
   const keys = Array.from({ length: 50 }, (_, index) => `k${index}`);
   const command = async (line: string) => {
-    const { code, stdout, stderr } = await murmur([...line.split(" "), "--config", cluster.file]);
+    const { code, stdout, stderr } = await murmur([
+      ...line.split(" "),
+      ...(line.includes("--node") ? [] : ["--config", cluster.file]),
+    ]);
     assert.equal(code, 0, `murmur ${line}: ${stdout}${stderr}`);
     return stdout;
   };
@@ -42,7 +46,21 @@ test("a test cluster adds, replaces and removes nodes, gets more copies, and gai
   await cluster.spare({ id: "far", datacenter: "dc2" });
   await command("layout add far");
   await command("layout set --replication dc1:3,dc2:1");
-  await command("layout commit --wait --timeout 2m");
+  // The newcomer reaches too few old owners, so the change cannot end.
+  await cluster.partition(["far"], ["n3", "n4"]);
+  await command(`layout commit --node ${cluster.node("n2").url}`);
+  await until(
+    () => command("layout status"),
+    (text) => text.includes("waits for far"),
+  );
+  const mayStop = async (...ids: string[]) => (await murmur(["ok-to-stop", ...ids, "--config", cluster.file])).stdout;
+  assert.match(await mayStop("n3"), /QUORUM goes on/);
+  assert.match(await mayStop("n3", "far"), /^no: 3 of 4 replicas are a QUORUM/);
+  await cluster.kill("far");
+  await cluster.wipe("far");
+  await cluster.start();
+  await cluster.heal();
+  await command("layout status --wait --timeout 2m");
   await readsAll("far", "LOCAL_ONE");
   await command("layout set --replication dc1:3");
   await cluster.remove("far");
