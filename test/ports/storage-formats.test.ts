@@ -6,6 +6,7 @@ import { describe, test } from "node:test";
 import { DEFAULT_LIMITS } from "../../src/config/limits.js";
 import { StorageDamage, type Write } from "../../src/ports.js";
 import { copyChanges, copyState } from "../../src/real/storage/backup-rows.js";
+import { bucketSizesIn } from "../../src/real/storage/bucket-sizes.js";
 import { connect } from "../../src/real/storage/open.js";
 import { openStorage, type SqliteStorage } from "../../src/real/storage/storage.js";
 import { upgradeStore } from "../../src/real/storage/upgrade.js";
@@ -171,6 +172,19 @@ describe("large values", () => {
         lost.filter((index) => index !== 100),
       );
     });
+  });
+
+  test("new ones are stored although the last page is unreadable, and buckets are counted after the repair", async () => {
+    const dir = await filled();
+    spoilPage(dir, LARGE_LEAF, ROWS - 1);
+    await using(dir, async (storage) => {
+      await write(
+        storage,
+        [...unsound(storage), ROWS].map((index) => putAt(index)),
+      );
+      assert.deepEqual([unsound(storage), stateOf(storage, ROWS)], [[], "sound"]);
+    });
+    assert.equal(bucketSizesIn(join(dir, "store.db"))[0]?.rows, ROWS + 1);
   });
 });
 

@@ -7,6 +7,7 @@ import { parentPort, workerData } from "node:worker_threads";
 import { assert } from "../../util/assert.js";
 import { copyChanges, copyState } from "./backup-rows.js";
 import { type Job, type JobResult, lowerPriority } from "./backup-threads.js";
+import { cacheFile } from "./cache-file.js";
 import { errorCode, hasNoRoom, isOutOfRoom } from "./errors.js";
 
 const port = parentPort;
@@ -16,6 +17,7 @@ function run(job: Job): JobResult {
   const { store, files, target } = job;
   if (store !== undefined) lowerPriority();
   try {
+    if (store !== undefined) cacheFile(store);
     const copied = store === undefined ? copyState(files, target) : copyChanges(store, files, target);
     return { ...copied, bytes: statSync(target).size };
   } catch (error) {

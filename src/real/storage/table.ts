@@ -23,7 +23,7 @@ import type { Connection } from "./open.js";
 const SMALL_BYTES_MAX = 256;
 
 /** Both tables as one. */
-const JOINED = `(SELECT key, CASE typeof(value)
+export const JOINED = `(SELECT key, CASE typeof(value)
   WHEN 'integer' THEN coalesce((SELECT value FROM large WHERE id = rows.value AND key = rows.key), x'')
   ELSE value END AS value FROM rows)`;
 
@@ -118,34 +118,29 @@ export class Table {
   /** Writes the rows in one transaction. The operating system then has the bytes; the disk only after a sync. */
   apply(rows: Iterable<Write>): StorageError | undefined {
     const writes = [...rows];
-    const damaged: Write[] = [];
-    for (;;) {
-      let last: Write | undefined;
-      const error = this.transact(() => {
-        for (last of writes) {
-          const { key, value, format } = last;
-          if (format !== undefined && format > formatOf(this.connection)) {
-            this.connection.pragma(`user_version = ${format}`);
-          }
-          if (damaged.includes(last)) this.putOver(key, value);
-          else this.put(key, value);
-        }
-      });
-      if (!error?.detail.startsWith("SQLITE_CORRUPT") || last === undefined || damaged.includes(last)) return error;
-      // The repair of a row must not fail because its old value cannot be read.
-      damaged.push(last);
-    }
+    const error = this.transact(() => this.putAll(writes, this.large));
+    if (this.large === undefined || !error?.detail.startsWith("SQLITE_CORRUPT")) return error;
+    // A repair must not fail because the old value cannot be read. So once more, as in format 1: the large values that
+    // these rows had stay in the file until a rebuild.
+    return this.transact(() => this.putAll(writes, undefined));
   }
 
   /** Writes one row, or deletes it, within the caller's transaction. */
   put(key: Uint8Array, value: Uint8Array | undefined): void {
-    if (!this.large?.putOrClear(key, value)) this.putOver(key, value);
+    this.putWith(this.large, key, value);
   }
 
-  /** Writes a row without a look at the old one. A large value that it had stays in the file until a rebuild. */
-  private putOver(key: Uint8Array, value: Uint8Array | undefined): void {
+  private putAll(writes: readonly Write[], large: LargeValues | undefined): void {
+    for (const { key, value, format } of writes) {
+      if (format !== undefined && format > formatOf(this.connection))
+        this.connection.pragma(`user_version = ${format}`);
+      this.putWith(large, key, value);
+    }
+  }
+
+  private putWith(large: LargeValues | undefined, key: Uint8Array, value: Uint8Array | undefined): void {
+    if (large?.take(key, value)) return;
     if (value === undefined) this.remove.run(key);
-    else if (this.large !== undefined && value.length > SMALL_BYTES_MAX) this.large.add(key, value);
     else this.replace.run(key, value);
   }
 
@@ -206,16 +201,16 @@ class LargeValues {
     this.delete = connection.prepare<[Uint8Array, Uint8Array]>(`DELETE FROM large WHERE ${ofKey}`);
   }
 
-  /** Writes the value if that takes one statement, as it mostly does. Otherwise no large value of this key is left. */
-  putOrClear(key: Uint8Array, value: Uint8Array | undefined): boolean {
-    if (value !== undefined && value.length > SMALL_BYTES_MAX) return this.update.run(value, key, key).changes > 0;
+  /** False: the caller has yet to write the row into `rows`, or to delete it. Its large value is gone then. */
+  take(key: Uint8Array, value: Uint8Array | undefined): boolean {
+    if (value !== undefined && value.length > SMALL_BYTES_MAX) {
+      if (this.update.run(value, key, key).changes > 0) return true;
+      this.insert.run(key, value);
+      this.refer.run(key);
+      return true;
+    }
     if (value !== undefined && this.putUnlessLarge.run(key, value).changes > 0) return true;
     this.delete.run(key, key);
     return false;
-  }
-
-  add(key: Uint8Array, value: Uint8Array): void {
-    this.insert.run(key, value);
-    this.refer.run(key);
   }
 }

@@ -6,6 +6,7 @@
  */
 import { existsSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
+import { cacheFile } from "./cache-file.js";
 import { fileSystemOf } from "./disk-room.js";
 import { openErrorOf, StorageOpenError } from "./errors.js";
 import { copyOf, removeCopy, shareName } from "./files.js";
@@ -26,6 +27,7 @@ const MIB = 1024 * 1024;
 export function upgradeStore(dir: string): Upgraded {
   const file = join(resolve(dir), "store.db");
   if (!existsSync(file)) throw new StorageOpenError(`there is no ${file}: name the folder of the data with --data`);
+  cacheFile(file);
   const files = openFiles(dir, 0);
   try {
     const [formatBefore, bytesBefore] = [formatOf(files.writer), statSync(file).size];
