@@ -74,6 +74,7 @@ export const ABILITIES = [
   "log", // rpc/log-messages.ts
   "pubsub", // rpc/pubsub-messages.ts
   "settings", // all buckets in the handshake, unless they do not fit
+  "survey", // rpc/survey-messages.ts
   "tls", // only nodes that have a certificate
   "tokens", // the message `sync-tokens`
 ] as const;

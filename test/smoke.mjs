@@ -28,7 +28,20 @@ async function embed() {
   const url = `${outcome.running.httpUrl}/v1/buckets/b/keys/k`;
   assert.equal((await fetch(url, { method: "PUT", body: "hello" })).status, 204);
   assert.equal(await (await fetch(url)).text(), "hello");
+  await loadDashboard(outcome.running.httpUrl);
   await new Promise((resolve) => outcome.running.stop(resolve));
+}
+
+/** Loads the page and all that it names, as a browser would: files of this package, and of others. */
+async function loadDashboard(url) {
+  const wanted = new Set([`${url}/`]);
+  for (const address of wanted) {
+    const answer = await fetch(address, { headers: { accept: "text/html" } });
+    assert.equal(answer.status, 200, address);
+    const named = (await answer.text()).matchAll(/"((?:web|\.\.?)\/[\w./-]+\.(?:js|css|svg|woff2))"/g);
+    for (const [, path] of named) wanted.add(new URL(path, address).href);
+  }
+  for (const name of ["preact.js", "uplot.js", "geist.woff2"]) assert.ok(wanted.has(`${url}/web/lib/${name}`), name);
 }
 
 /** The CommonJS files, which Node.js itself does not use: they are for test runners that cannot require ES modules. */

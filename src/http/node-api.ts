@@ -15,6 +15,7 @@ import type { FlushOutcome, HintStatus } from "../repair/hint-delivery.js";
 import type { RepairOrder, RepairStatus } from "../repair/repair.js";
 import type { LossSummary } from "../replica/lost-data.js";
 import type * as reports from "./reports/reports.js";
+import type { Missing } from "./reports/survey-reports.js";
 
 export type * from "./reports/reports.js";
 
@@ -29,6 +30,23 @@ export interface SharedTokens {
   revoke(id: string, done: (missing: readonly NodeId[]) => void): void;
   /** Sets the one listener for changes. */
   follow(onChanged: () => void): void;
+}
+
+export interface PeerQuestion {
+  readonly subject: string;
+  readonly bucket: string | undefined;
+  readonly itemsMax: number;
+}
+
+export type PeerAnswer = { readonly json: string } | { readonly missing: Missing["why"] };
+
+/** How nodes ask each other for reports: see survey/survey.ts. */
+export interface PeersApi {
+  /** This node too, if it is a member. */
+  members(): readonly { readonly node: NodeId; readonly isUp: boolean }[];
+  ask(node: NodeId, question: PeerQuestion, timeoutMs: number, done: (answer: PeerAnswer) => void): void;
+  /** Set by the one who answers the questions of peers. It returns JSON. */
+  answer: (question: PeerQuestion) => string;
 }
 
 /** What the HTTP server asks of the node itself: see `Member` in node/node.ts. */
@@ -56,6 +74,7 @@ export interface NodeApi {
   acceptLoss(): LossSummary;
   tokens(): SharedTokens;
   readonly pubsub: PubSubApi;
+  readonly peers: PeersApi;
   describe(): Condition;
   /** The one listener for changes of members. */
   onMemberChange: (node: NodeId, change: MemberChange) => void;
@@ -93,6 +112,8 @@ export interface Reports {
   readiness(): Omit<reports.ReadinessReport, "ready" | "draining">;
   /** Why most requests at a quorum would fail at this node; undefined: they would not. */
   cutOff(): string | undefined;
+  /** By how much the rows of this node may still grow; undefined: not known. */
+  roomBytes(): number | undefined;
   /** The function that stops this node's process in order, as SIGTERM does; undefined: no request may stop it. */
   stopper(): (() => void) | undefined;
 }

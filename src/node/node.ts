@@ -42,6 +42,7 @@ import { unreachable } from "../util/assert.js";
 import { EarlyRequests, type Timed } from "./early-requests.js";
 import { LiveConfig } from "./live-config.js";
 import { apiOf, openLog } from "./log-wiring.js";
+import { PeerSurvey } from "./peer-survey.js";
 import { type ReplicaCopy, type ReplicasRequest, readReplicas } from "./replicas.js";
 import { type MemberOptions, type MemberParts, openParts } from "./wiring.js";
 
@@ -112,6 +113,7 @@ export class Member implements NodeApi {
   /** The cluster file as it was read. */
   readonly file: ClusterConfig;
   readonly log: LogApi | undefined;
+  readonly peers: PeerSurvey;
   /** Called when the state of a member changes for this node, its own included. */
   onMemberChange: (node: NodeId, change: MemberChange) => void = () => {};
   private readonly turn: Turn;
@@ -155,6 +157,7 @@ export class Member implements NodeApi {
     );
     this.parts.network.peers.skew.onCompared = () => this.early.beginAll();
     const { turn, ring, parts } = this;
+    this.peers = new PeerSurvey(turn, ring, parts.network);
     this.clusterLog = live && openLog({ turn, ring, live, parts, progress: () => this.progress() }, options);
     this.log = this.clusterLog && apiOf(this.clusterLog, turn);
   }
@@ -446,20 +449,19 @@ export class Member implements NodeApi {
     const { store, network, background, coordinators, tokens } = this.parts;
     switch (request.kind) {
       case "ping":
-        reply(network.peers.onPing(from, request));
-        return;
+        return reply(network.peers.onPing(from, request));
       case "ping-request":
         network.peers.onPingRequest(from, request, reply);
         return;
       case "push-pull":
-        reply(network.peers.onPushPull(request));
-        return;
+        return reply(network.peers.onPushPull(request));
       case "sync-tokens":
         tokens.exchange.onRequest(request, reply);
         return;
       case "publish":
-        reply(this.parts.pubsub.onRequest(from, request));
-        return;
+        return reply(this.parts.pubsub.onRequest(from, request));
+      case "survey":
+        return reply(this.peers.onRequest(request));
       case "log-tell":
         this.clusterLog?.onTell(request);
         return;
@@ -467,11 +469,9 @@ export class Member implements NodeApi {
         this.clusterLog?.onAsk(request, reply);
         return;
       case "read":
-        reply({ kind: "read-reply", answers: store.replica.read(request.rows) });
-        return;
+        return reply({ kind: "read-reply", answers: store.replica.read(request.rows) });
       case "clock-check":
-        reply({ kind: "clock-check-reply", wereRight: wereClocksRight(coordinators.single, request.sinceUs) });
-        return;
+        return reply({ kind: "clock-check-reply", wereRight: wereClocksRight(coordinators.single, request.sinceUs) });
       case "merge":
         store.replica.merge(request.cause, request.entries, (results) => reply({ kind: "merge-reply", results }));
         return;
@@ -487,14 +487,11 @@ export class Member implements NodeApi {
         background.sync.onRequest(from, request, reply);
         return;
       case "scan":
-        reply({ kind: "scan-reply", pages: store.pages.scan(request) });
-        return;
+        return reply({ kind: "scan-reply", pages: store.pages.scan(request) });
       case "range":
-        reply({ kind: "range-reply", pages: store.ranges.range(request) });
-        return;
+        return reply({ kind: "range-reply", pages: store.ranges.range(request) });
       case "tombstone-vote":
-        reply(store.tombstones.vote(request.rows));
-        return;
+        return reply(store.tombstones.vote(request.rows));
       case "prepare":
         store.acceptor.prepare(request, (answers) => reply({ kind: "agreement-reply", answers }));
         return;

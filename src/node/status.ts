@@ -68,6 +68,7 @@ export function reportsOf(member: Member, config: ClusterConfig, host: Host): Re
       return { sees, rebuilding, refusing, waitsFor: host.waitsFor(), disk: disk === "ok" ? undefined : disk };
     },
     cutOff: () => cutOff(member, config),
+    roomBytes: host.roomBytes,
     stopper: host.stopper,
   };
 }

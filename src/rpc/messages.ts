@@ -41,6 +41,7 @@ import {
 import { LOG_MESSAGES } from "./log-messages.js";
 import { MEMBERSHIP_MESSAGES } from "./membership-messages.js";
 import { PUBSUB_MESSAGES } from "./pubsub-messages.js";
+import { SURVEY_MESSAGES } from "./survey-messages.js";
 
 const rowAnswer = checked(
   struct({
@@ -441,6 +442,7 @@ export const MESSAGES = {
   ...AGREEMENT_MESSAGES,
   ...LOG_MESSAGES,
   ...PUBSUB_MESSAGES,
+  ...SURVEY_MESSAGES,
   ...RPC_MESSAGES,
 };
 

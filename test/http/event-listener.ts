@@ -30,9 +30,9 @@ export class EventListener {
     });
   }
 
-  static open(port: number, query = ""): Promise<EventListener> {
+  static open(port: number, query = "", route = "/v1/events"): Promise<EventListener> {
     return new Promise((resolve, reject) => {
-      const path = `/v1/events${query}`;
+      const path = route + query;
       const sent = request({ port, host: "127.0.0.1", path, agent: false }, (response) => {
         assert.equal(response.statusCode, 200);
         resolve(new EventListener(response));

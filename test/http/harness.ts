@@ -131,6 +131,8 @@ export class FakeStore implements NodeApi, Reports {
   }
 
   clusterLog: Reports["clusterLog"] = () => undefined;
+  roomBytes: Reports["roomBytes"] = () => undefined;
+  readonly peers: NodeApi["peers"] = { members: () => [], ask: () => {}, answer: () => "" };
 
   readiness(): ReturnType<Reports["readiness"]> {
     return { sees: ["n1"], waitsFor: this.waitsFor };

@@ -1,9 +1,11 @@
 /** The promises to users of earlier releases: their nodes work beside ours, their data open, their clients go on. */
 import assert from "node:assert/strict";
 import { describe, type TestContext, test } from "node:test";
+import { isDeepStrictEqual } from "node:util";
 import fc from "fast-check";
 import { MurmurClient } from "../../src/client/client.js";
 import type * as clusterFile from "../../src/cluster-file/cluster-file.js";
+import type { ClusterTop } from "../../src/http/reports/survey-reports.js";
 import * as codec from "../../src/rpc/codec.js";
 import type { Message } from "../../src/rpc/messages.js";
 import type { TestNode } from "../../src/testing/test-node.js";
@@ -62,6 +64,15 @@ async function assertAllUnderstood({ id, url }: TestNode): Promise<void> {
   assert.doesNotMatch(metrics, /^murmur_malformed_frames_total\S* [1-9]/m, `${id} did not understand a message`);
 }
 
+/** The dashboard of an upgraded node names the peers that cannot tell it anything. */
+async function assertOldOnesNamed({ url }: TestNode, nodes: readonly TestNode[]): Promise<void> {
+  const old = nodes.flatMap(({ id, launch }) => (launch === undefined ? [] : { node: id, why: "unable" }));
+  await until(
+    async () => (await (await fetch(`${url}/v1/cluster/top`)).json()) as ClusterTop,
+    ({ missing }) => isDeepStrictEqual(missing, old),
+  );
+}
+
 for (const release of RELEASES) {
   describe(`the release ${release.commit}`, { skip: reasonToSkip(release) ?? false }, () => {
     test("its messages are read, and written again with the same bytes", async () => {
@@ -88,6 +99,7 @@ for (const release of RELEASES) {
         await underLoad(working, () => cluster.start(node.id));
         for (const program of programs) await program.check();
         await single.round();
+        await assertOldOnesNamed(node, nodes);
         await Promise.all(nodes.map(assertAllUnderstood));
       }
       const run = (words: string) => murmur([...words.split(" "), "--node", cluster.urls[2] as string]);

@@ -4,6 +4,7 @@
 import { z } from "zod";
 import { count, number, type TypeOf, text, written } from "./fields.js";
 import { LAYOUT_FIELDS } from "./reports.js";
+import { OVERVIEW } from "./survey-reports.js";
 
 const AT = count("Milliseconds since 1970, by the clock of the node.");
 const NODE = text("Whose stream this is.");
@@ -70,7 +71,7 @@ const stats = z.strictObject({
 const bye = z.strictObject({ at: AT, node: NODE, reason: z.literal("stopping") });
 
 /** Every event by its name. */
-export const EVENTS = { hello, member, stats, bye };
+export const EVENTS = { hello, member, stats, overview: OVERVIEW, bye };
 
 export type EventData = { readonly [Name in keyof typeof EVENTS]: TypeOf<(typeof EVENTS)[Name]> };
 export type MemberEvent = EventData["member"];

@@ -186,7 +186,7 @@ export const LATENCY = report("Latency", {
   peers: z.array(PEER_LATENCY),
 });
 
-const HOT_KEY = report("HotKey", {
+export const HOT_KEY = report("HotKey", {
   bucket: text("Its bucket."),
   key: text("The key."),
   readsPerSecond: number("Reads that this node coordinates."),
@@ -235,7 +235,7 @@ export const REPLICAS = report("Replicas", {
 });
 
 /** Names and times, never a value. */
-const CONFLICT = report("Conflict", {
+export const CONFLICT = report("Conflict", {
   bucket: text("Its bucket."),
   key: text("The key."),
   sort: text("The sort key, in a row bucket.").optional(),

@@ -3,7 +3,6 @@
  * description of the API. Each is one declaration (route.ts), and server/admin-app.ts serves them.
  */
 import { LOG_LEVELS, type Log, type LogLevel } from "../../ports.js";
-import { BUCKET_NAME_EXPECTED, isBucketName } from "../address.js";
 import { DURATION_SCHEMA, NEVER_SCHEMA } from "../openapi/schemas.js";
 import { badRequest, overloaded, Problem } from "../problem.js";
 import { quoted, timeoutMsOf } from "../query.js";
@@ -13,7 +12,8 @@ import { LOG_ROUTES } from "./cluster-log.js";
 import { LAYOUT_ROUTES } from "./layout.js";
 import { OWNER_ROUTES } from "./owners.js";
 import { PUBSUB_ROUTES } from "./pubsub.js";
-import { ANSWERED, flagParameter, LIMIT, type Parameter, type Route, route } from "./route.js";
+import { ANSWERED, bucketParameter, flagParameter, LIMIT, type Route, route } from "./route.js";
+import { SURVEY_ROUTES } from "./survey.js";
 import { TOKEN_ROUTES } from "./tokens.js";
 
 const NOT_STOPPED_HERE = new Problem(
@@ -218,7 +218,7 @@ export const ROUTES: readonly Route[] = [
     },
     problems: ["bad-request", "overloaded"],
     handle: ({ events, request, response, query }) =>
-      events.answer(request, response, query.stats !== "never") ?? ANSWERED,
+      events.answer(request, response, query.stats === "never" ? undefined : "stats") ?? ANSWERED,
   }),
   route({
     method: "POST",
@@ -304,6 +304,7 @@ export const ROUTES: readonly Route[] = [
     answer: { schema: written<object>({ type: "object" }) },
     handle: ({ openApi }) => openApi(),
   }),
+  ...SURVEY_ROUTES,
   ...PUBSUB_ROUTES,
   ...TOKEN_ROUTES,
 ];
@@ -312,14 +313,6 @@ export const ROUTES: readonly Route[] = [
 function links(): string[] {
   const isLink = ({ method, path, role }: Route) => method === "GET" && role !== "admin" && /^\/[^{]+$/.test(path);
   return ROUTES.filter(isLink).map(({ path }) => path);
-}
-
-function bucketParameter(description: string): Parameter<string | undefined> {
-  return {
-    description,
-    schema: { type: "string" },
-    parse: ([name]) => (name === undefined || isBucketName(name) ? name : badRequest(BUCKET_NAME_EXPECTED)),
-  };
 }
 
 function setLevel(log: Log, level: LogLevel): Problem | undefined {

@@ -4,6 +4,7 @@
  *     hello    first: all members
  *     member   when a member changes
  *     stats    each second: rates, times and sizes
+ *     overview in its place on `/v1/cluster/events`: the state of all nodes
  *     bye      last, when the node stops
  *
  * Listeners must not slow down the node. Their number has a limit, slow readers are dropped, and no figures are
@@ -17,6 +18,8 @@ import { overloaded, type Problem } from "../problem.js";
 import type { EventData, Rates, StatsEvent } from "../reports/events.js";
 import { DRAINING } from "../server/connections.js";
 import type { Edge, ReadableMeter } from "../server/edge.js";
+import { SECONDS_KEPT } from "../survey/history.js";
+import type { Survey } from "../survey/survey.js";
 
 export type { EventData, MemberEvent, Rates, StatsEvent } from "../reports/events.js";
 
@@ -144,16 +147,21 @@ function round(value: number): number {
   return Math.round(value * 1000) / 1000;
 }
 
+/** The events that come each second. A listener gets one kind at most. */
+type Periodic = "stats" | "overview";
+
 interface Listener {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
-  readonly wantsStats: boolean;
+  readonly wants: Periodic | undefined;
 }
 
 type Stop = () => undefined;
 
 /** How long a client should wait before it connects again. */
 const RETRY_MS = 1000;
+/** An overview repeats some seconds, so that none is lost with a late answer of a node. */
+const OVERVIEW_SECONDS = 5;
 const HEARTBEAT = ":\n\n";
 const HEADERS = [
   ...["Content-Type", "text/event-stream", "Cache-Control", "no-store", "X-Content-Type-Options", "nosniff"],
@@ -177,12 +185,14 @@ export class Events {
   private readonly listeners = new Set<Listener>();
   private readonly stats: Stats;
   private stopStats: Stop | undefined;
+  private stopOverviews: Stop | undefined;
   private stopHeartbeat: Stop | undefined;
   private lastId = 0;
 
   constructor(
     private readonly edge: Edge,
     meter: ReadableMeter,
+    private readonly survey: Survey,
   ) {
     this.stats = new Stats(edge, meter);
     edge.store.onMemberChange = (node, change) => {
@@ -191,11 +201,11 @@ export class Events {
   }
 
   /** Answers a GET with a stream of events, and a HEAD with its headers. Returns why it does not. */
-  answer(request: IncomingMessage, response: ServerResponse, wantsStats: boolean): Problem | undefined {
+  answer(request: IncomingMessage, response: ServerResponse, wants: Periodic | undefined): Problem | undefined {
     if (response.destroyed) return undefined;
     const refusal = this.refusal();
     if (refusal !== undefined) return refusal;
-    if (beginEvents(request, response)) this.addListener({ request, response, wantsStats });
+    if (beginEvents(request, response)) this.addListener({ request, response, wants });
     return undefined;
   }
 
@@ -226,18 +236,23 @@ export class Events {
       this.onListenersChange();
     });
     this.send(listener, `retry: ${RETRY_MS}\n${this.eventText("hello", this.hello())}`);
+    if (listener.wants !== "overview") return;
+    void this.survey.overview(SECONDS_KEPT).then((past) => this.send(listener, this.eventText("overview", past)));
   }
 
-  /** Starts or stops the heartbeat and the stats, which run only while a listener needs them. */
+  /** Starts or stops the heartbeat and the periodic events, which run only while a listener needs them. */
   private onListenersChange(): void {
     this.edge.meter.gauge("murmur_event_listeners", this.listeners.size);
     const needsHeartbeat = this.listeners.size > 0;
-    const needsStats = [...this.listeners].some(({ wantsStats }) => wantsStats);
+    const needs = (name: Periodic) => [...this.listeners].some(({ wants }) => wants === name);
     if (needsHeartbeat !== (this.stopHeartbeat !== undefined)) {
       this.stopHeartbeat = needsHeartbeat ? this.startHeartbeat() : this.stopHeartbeat?.();
     }
-    if (needsStats !== (this.stopStats !== undefined)) {
-      this.stopStats = needsStats ? this.startStats() : this.stopStats?.();
+    if (needs("stats") !== (this.stopStats !== undefined)) {
+      this.stopStats = needs("stats") ? this.startStats() : this.stopStats?.();
+    }
+    if (needs("overview") !== (this.stopOverviews !== undefined)) {
+      this.stopOverviews = needs("overview") ? this.startOverviews() : this.stopOverviews?.();
     }
   }
 
@@ -264,10 +279,24 @@ export class Events {
     };
   }
 
-  private broadcast<Name extends keyof EventData>(name: Name, data: EventData[Name]): void {
+  /** The peers are asked once for all listeners. */
+  private startOverviews(): Stop {
+    const tell = () =>
+      void this.survey.overview(OVERVIEW_SECONDS).then((overview) => this.broadcast("overview", overview));
+    const timer = setInterval(tell, MS_PER_SECOND);
+    return () => {
+      clearInterval(timer);
+    };
+  }
+
+  private broadcast<Name extends "member" | Periodic>(name: Name, data: EventData[Name]): void {
     this.lastId++;
     const eventText = this.eventText(name, data);
-    for (const listener of this.listeners) if (name !== "stats" || listener.wantsStats) this.send(listener, eventText);
+    for (const listener of this.listeners) {
+      // The first overview of many nodes is large. A listener that still reads it misses later ones, and is not dropped.
+      if (name === "overview" && listener.response.writableNeedDrain) continue;
+      if (name === "member" || name === listener.wants) this.send(listener, eventText);
+    }
   }
 
   private eventText<Name extends keyof EventData>(name: Name, data: EventData[Name]): string {

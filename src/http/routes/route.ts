@@ -13,12 +13,13 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { ZodType } from "zod";
 import type { Limits } from "../../config/limits.js";
 import type { Log } from "../../ports.js";
-import { splitTarget } from "../address.js";
+import { BUCKET_NAME_EXPECTED, isBucketName, splitTarget } from "../address.js";
 import { COUNT_SCHEMA, type Json } from "../openapi/schemas.js";
 import { badRequest, Problem, type ProblemCode } from "../problem.js";
 import { quoted } from "../query.js";
 import type { TypeOf } from "../reports/fields.js";
 import type { Edge } from "../server/edge.js";
+import type { Survey } from "../survey/survey.js";
 import type { Role } from "../tokens.js";
 import type { Events } from "./events.js";
 import type { Subscriptions } from "./subscriptions.js";
@@ -41,6 +42,7 @@ export interface Services {
   readonly edge: Edge;
   readonly events: Events;
   readonly subscriptions: Subscriptions;
+  readonly survey: Survey;
   readonly log: Log;
   /** All metrics in the text format of Prometheus. */
   metrics(): Promise<string>;
@@ -140,6 +142,14 @@ export function flagParameter(name: string, description: string): Parameter<bool
       text === "true" || text === "false"
         ? text === "true"
         : badRequest(`${name} takes true or false, not ${quoted(text)}`),
+  };
+}
+
+export function bucketParameter(description: string): Parameter<string | undefined> {
+  return {
+    description,
+    schema: { type: "string" },
+    parse: ([name]) => (name === undefined || isBucketName(name) ? name : badRequest(BUCKET_NAME_EXPECTED)),
   };
 }
 

@@ -9,6 +9,7 @@ import type { View } from "../../crdt/lattice.js";
 import type { Labels, Log, Meter } from "../../ports.js";
 import { textOf } from "../../util/bytes.js";
 import { OnceAMinute } from "../../util/once-a-minute.js";
+import { Durations } from "../../util/quantile.js";
 import type { NodeApi, ReadinessReport, Reports } from "../node-api.js";
 import { overloaded, Problem } from "../problem.js";
 import { quoted } from "../query.js";
@@ -82,6 +83,8 @@ export class Edge {
   access: Access | undefined;
   /** Called with the duration of each answered request, if it is set. */
   onRecorded: ((durationMs: number) => void) | undefined;
+  /** Of the requests of the present second: see survey/history.ts. */
+  readonly durations = new Durations();
   readonly backPressure: BackPressure;
   readonly answerBatch: AnswerBatch;
   readonly siblingWarnings: SiblingWarnings;
@@ -192,6 +195,7 @@ export class Edge {
   private timeAll(operation: Timed, startedMs: number): number {
     const durationMs = performance.now() - startedMs;
     this.meter.time("murmur_request_seconds", durationMs, OPERATION[operation]);
+    this.durations.record(durationMs);
     this.onRecorded?.(durationMs);
     return durationMs;
   }

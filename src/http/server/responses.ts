@@ -19,7 +19,13 @@ import type { HttpRequest, HttpResponse } from "./http-call.js";
 const PROBLEM_TYPE = "application/problem+json";
 
 /** Sends an answer. `headers` are names and values in turn, with Content-Length if there is a body. */
-function send(edge: Edge, response: HttpResponse, status: number, headers: string[], body?: Uint8Array | string): void {
+export function send(
+  edge: Edge,
+  response: HttpResponse,
+  status: number,
+  headers: string[],
+  body?: Uint8Array | string,
+): void {
   if (!begin(edge, response, status, headers)) return;
   response.end(body);
   edge.backPressure.add(wayOf(response));

@@ -18,12 +18,14 @@ import { listenError } from "../../util/network.js";
 import type { NodeApi, Reports } from "../node-api.js";
 import { badRequest, Problem } from "../problem.js";
 import { handleBatch } from "../routes/batch.js";
+import { dashboardFile, sendDashboardFile } from "../routes/dashboard.js";
 import { Events } from "../routes/events.js";
 import { handleKey } from "../routes/keys.js";
 import { handleList } from "../routes/list.js";
 import { handleRange } from "../routes/range.js";
 import { Subscriptions } from "../routes/subscriptions.js";
 import type { Mergers } from "../sibling-answers.js";
+import { Survey } from "../survey/survey.js";
 import type { Access } from "./access.js";
 import { createAdmin } from "./admin-app.js";
 import { AdminPort } from "./admin-port.js";
@@ -84,9 +86,11 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
   const admissionControl = new AdmissionControl(limits, meter);
   const guard = new Guard(node, config.security, config.cluster);
   const pipelining = new Pipelining(edge);
-  const events = new Events(edge, meter);
+  const survey = new Survey(edge, meter);
+  const events = new Events(edge, meter, survey);
   const subscriptions = new Subscriptions(edge);
-  const serveRest = createAdmin({ edge, events, subscriptions, log, metrics });
+  const metrics = () => scrape(edge, meter, admissionControl.pending, connections.open);
+  const serveRest = createAdmin({ edge, events, subscriptions, survey, log, metrics });
   const serveFramed = (request: FramedRequest, response: FramedAnswer) => {
     if (log.debug !== undefined) logAnswer(log, request, response);
     admit(request, response);
@@ -102,14 +106,6 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
   const add = (socket: Socket) => connections.add(socket);
   const tls = options.certificate && useTls(server, { certificate: options.certificate, edge, log }, add);
   if (tls === undefined) server.on("connection", add);
-
-  /** Sets the gauges that are read at each scrape. The request that reads the metrics is one of those under way. */
-  function metrics(): Promise<string> {
-    edge.gauge();
-    meter.gauge("murmur_requests_admitted", admissionControl.pending);
-    meter.gauge("murmur_connections", connections.open);
-    return meter.text();
-  }
 
   function onRequest(request: IncomingMessage, response: ServerResponse): void {
     toOriginForm(request);
@@ -130,6 +126,8 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
 
   function serve(request: HttpRequest, response: HttpResponse): void {
     if (connections.isSpare(request.socket)) response.shouldKeepAlive = false;
+    const file = dashboardFile(request);
+    if (file !== undefined) return sendDashboardFile(edge, request, response, file);
     const refusal =
       connections.refusal(request) ??
       guard.refusal(request, edge.access?.tokenOf(request) !== undefined) ??
@@ -143,6 +141,7 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
 
   return {
     listen(onListening) {
+      survey.history.start();
       const listenToo = adminPort?.after(limits.connectionsPendingMax, onListening) ?? onListening;
       listen(server, listener, node, limits, log, listenToo);
     },
@@ -158,12 +157,21 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
     drain(onDrained) {
       edge.draining = true;
       admissionControl.close();
+      survey.history.stop();
       events.close();
       subscriptions.close();
       edge.failures.close();
       connections.drain((which) => tls?.close(which), onDrained);
     },
   };
+}
+
+/** Sets the gauges that are read at each scrape. The request that reads the metrics is one of those under way. */
+function scrape(edge: Edge, meter: ReadableMeter, admitted: number, connections: number): Promise<string> {
+  edge.gauge();
+  meter.gauge("murmur_requests_admitted", admitted);
+  meter.gauge("murmur_connections", connections);
+  return meter.text();
 }
 
 /** Handles all that a client may send beside ordinary requests. Called before others listen for connections. */
@@ -209,7 +217,7 @@ function isOver({ socket }: IncomingMessage): boolean {
 /** Whether access control lets a request in. Otherwise it is refused, now or later. */
 function isAllowed(edge: Edge, request: HttpRequest, response: HttpResponse): boolean {
   const { access } = edge;
-  const problem = access?.refusal(request);
+  const problem = access === undefined || dashboardFile(request) !== undefined ? undefined : access.refusal(request);
   if (problem !== undefined) access?.delay(request, problem, () => refuse(edge, request, response, problem));
   return problem === undefined;
 }

@@ -1,0 +1,91 @@
+/**
+ * The reports about all nodes, for which one node asks the others: see survey/survey.ts.
+ */
+import { z } from "zod";
+import { count, number, report, type TypeOf, text, texts } from "./fields.js";
+import { CLUSTER, CONFLICT, HOT_KEY, NODE } from "./reports.js";
+
+export type Second = TypeOf<typeof SECOND>;
+const SECOND = report("Second", {
+  at: count("Its end, in seconds since 1970."),
+  reads: number("Reads that the node coordinated. Each key of a batch counts."),
+  writes: number("The same for writes."),
+  failed: number("Those of both that failed."),
+  readRepairs: number("Replicas that were behind and that a read has repaired."),
+  hedges: number("Reads that asked a spare replica."),
+  hedgesWon: number("Those where the spare was quicker."),
+  p50Ms: number("The median time of requests, at most 9 % too high.").optional(),
+  p99Ms: number("The 99th percentile of the same.").optional(),
+  down: texts("The members that the node did not reach.").optional(),
+});
+
+export type Vitals = TypeOf<typeof VITALS>;
+/** What a node tells of itself: a part of its `/v1/cluster`, and its last seconds. */
+export const VITALS = CLUSTER.pick({
+  self: true,
+  version: true,
+  phase: true,
+  uptimeMs: true,
+  clockMs: true,
+  rows: true,
+  refusing: true,
+  waitsFor: true,
+  dataLoss: true,
+  differences: true,
+  process: true,
+  disk: true,
+  certificateEnds: true,
+  hints: true,
+})
+  .extend({
+    nodes: CLUSTER.shape.nodes.describe("Itself, and the members that it does not reach."),
+    freeBytes: count("By how much its rows may still grow.").optional(),
+    seconds: z.array(SECOND).describe("The oldest first."),
+  })
+  .meta({ title: "Vitals" });
+
+export type Missing = TypeOf<typeof MISSING>[number];
+const MISSING = z
+  .array(
+    report("MissingNode", {
+      node: text("Its id."),
+      why: z
+        .enum(["down", "silent", "unable"])
+        .describe("silent: it has not answered in time. unable: it runs an earlier release, or is not connected."),
+      downMs: count("For how long it is down, at least.").optional(),
+    }),
+  )
+  .describe("The members of which this report has nothing.");
+
+const FINDING = report("Finding", {
+  level: z.enum(["warning", "error"]).describe("error: requests fail, or data are lost."),
+  kind: text("Such as down, disk or clock."),
+  nodes: texts("Whom it concerns."),
+  sentence: text("What is wrong, and what helps. Commands are in backticks."),
+  command: text("The command that helps."),
+});
+
+export type Overview = TypeOf<typeof OVERVIEW>;
+export const OVERVIEW = z.strictObject({
+  at: count("Milliseconds since 1970, by the clock of the node."),
+  cluster: CLUSTER,
+  findings: z.array(FINDING).describe("As in `murmur status`, the worst first. None: all is well."),
+  vitals: z.array(VITALS).describe("The first event has the last 180 seconds, and each later one the last 5."),
+  missing: MISSING,
+});
+
+export type ClusterTop = TypeOf<typeof CLUSTER_TOP>;
+export const CLUSTER_TOP = report("ClusterTop", {
+  node: NODE,
+  keys: z.array(HOT_KEY).describe("The hottest first, with the sums of the nodes' rates."),
+  missing: MISSING,
+});
+
+export type ClusterConflicts = TypeOf<typeof CLUSTER_CONFLICTS>;
+export const CLUSTER_CONFLICTS = report("ClusterConflicts", {
+  node: NODE,
+  conflicts: z
+    .array(CONFLICT.extend({ noticedBy: text("The node that has noticed it.") }).meta({ title: "NoticedConflict" }))
+    .describe("The newest first."),
+  missing: MISSING,
+});

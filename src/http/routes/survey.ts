@@ -1,0 +1,42 @@
+/**
+ * Routes about all nodes at once, for which the node asks its peers. The dashboard uses them.
+ */
+import { CLUSTER_CONFLICTS, CLUSTER_TOP } from "../reports/survey-reports.js";
+import { ANSWERED, bucketParameter, LIMIT, type Route, route } from "./route.js";
+
+export const SURVEY_ROUTES: readonly Route[] = [
+  route({
+    method: "GET",
+    path: "/v1/cluster/events",
+    role: "metrics",
+    name: "getClusterEvents",
+    summary: "A live stream of the state of all nodes, as Server-Sent Events.",
+    description: "As /v1/events, but with OverviewEvent in the place of StatsEvent.",
+    answer: {
+      contentType: "text/event-stream",
+      description: "The events hello, member, overview (at once, then each second), and bye.",
+    },
+    problems: ["overloaded"],
+    handle: ({ events, request, response }) => events.answer(request, response, "overview") ?? ANSWERED,
+  }),
+  route({
+    method: "GET",
+    path: "/v1/cluster/top",
+    role: "read",
+    name: "getClusterTop",
+    summary: "The hot keys of all nodes together.",
+    answer: { schema: CLUSTER_TOP },
+    handle: ({ survey }) => survey.top(),
+  }),
+  route({
+    method: "GET",
+    path: "/v1/cluster/conflicts",
+    role: "read",
+    name: "getClusterConflicts",
+    summary: "The last lost updates through all nodes.",
+    parameters: { bucket: bucketParameter("Only conflicts in this bucket."), limit: LIMIT },
+    answer: { schema: CLUSTER_CONFLICTS },
+    problems: ["bad-request"],
+    handle: ({ survey, query }) => survey.conflicts(query.bucket, query.limit),
+  }),
+];

@@ -1,0 +1,115 @@
+/**
+ * Reports about all nodes through one: a web page may ask only the node that it came from. That node asks its peers
+ * over their own connections, so it needs neither a token nor their ports for clients.
+ */
+import type { ZodType } from "zod";
+import type { PeerAnswer, PeerQuestion } from "../node-api.js";
+import type { TypeOf } from "../reports/fields.js";
+import { CONFLICTS, TOP } from "../reports/reports.js";
+import {
+  type ClusterConflicts,
+  type ClusterTop,
+  type Missing,
+  type Overview,
+  VITALS,
+  type Vitals,
+} from "../reports/survey-reports.js";
+import type { Edge, ReadableMeter } from "../server/edge.js";
+import { verdictOf } from "../verdict.js";
+import { History } from "./history.js";
+
+/** An overview is due each second, and a node that hangs must not hold it up for longer. */
+const PATIENCE_MS = 900;
+const TOP_KEYS = 100;
+const SUBJECTS = { vitals: VITALS, top: TOP, conflicts: CONFLICTS };
+
+type Subject = keyof typeof SUBJECTS;
+type ReportOf<Of extends Subject> = TypeOf<(typeof SUBJECTS)[Of]>;
+
+export class Survey {
+  readonly history: History;
+
+  constructor(
+    private readonly edge: Edge,
+    meter: ReadableMeter,
+  ) {
+    this.history = new History(edge, meter);
+    edge.store.peers.answer = (question) => JSON.stringify(this.own(question)) ?? "";
+  }
+
+  /** All that the first screen of the dashboard shows, with so many seconds of each node. */
+  async overview(secondsMax: number): Promise<Overview> {
+    const { reports: vitals, missing } = await this.askAll("vitals", secondsMax);
+    const { reports, wallMs } = this.edge;
+    const cluster = reports.cluster();
+    const ring = cluster.nodes.some(({ state }) => state === "down") ? reports.ring() : undefined;
+    const placements = ring && [...ring.placements, ...(ring.alsoWritten ?? [])];
+    const { findings } = verdictOf([cluster, ...vitals.filter(({ self }) => self !== cluster.self)], placements);
+    return { at: Math.round(wallMs()), cluster, findings, vitals, missing };
+  }
+
+  async top(): Promise<ClusterTop> {
+    const { reports, missing } = await this.askAll("top", TOP_KEYS);
+    const sums = new Map<string, ClusterTop["keys"][number]>();
+    for (const hot of reports.flatMap(({ keys }) => keys)) {
+      const name = `${hot.bucket}/${hot.key}`;
+      const sum = (rate: `${"reads" | "writes" | "error"}PerSecond`) =>
+        Math.round((hot[rate] + (sums.get(name)?.[rate] ?? 0)) * 1000) / 1000;
+      const rates = { readsPerSecond: sum("readsPerSecond"), writesPerSecond: sum("writesPerSecond") };
+      sums.set(name, { ...hot, ...rates, errorPerSecond: sum("errorPerSecond") });
+    }
+    const heatOf = (hot: ClusterTop["keys"][number]) => hot.readsPerSecond + hot.writesPerSecond;
+    const keys = [...sums.values()].sort((one, other) => heatOf(other) - heatOf(one)).slice(0, TOP_KEYS);
+    return { node: this.edge.store.self, keys, missing };
+  }
+
+  async conflicts(bucket: string | undefined, itemsMax: number): Promise<ClusterConflicts> {
+    const { reports, missing } = await this.askAll("conflicts", itemsMax, bucket);
+    const all = reports.flatMap(({ node, conflicts }) => conflicts.map((each) => ({ ...each, noticedBy: node })));
+    const conflicts = all.sort((one, other) => Date.parse(other.at) - Date.parse(one.at)).slice(0, itemsMax);
+    return { node: this.edge.store.self, conflicts, missing };
+  }
+
+  private async askAll<Of extends Subject>(subject: Of, itemsMax: number, bucket?: string) {
+    const { self, peers } = this.edge.store;
+    const question = { subject, bucket, itemsMax };
+    const others = peers.members().filter(({ node }) => node !== self);
+    const answers = await Promise.all(
+      others.map(({ node }) => new Promise<PeerAnswer>((done) => peers.ask(node, question, PATIENCE_MS, done))),
+    );
+    const reports = [this.own(question) as ReportOf<Of>];
+    const missing: Missing[] = [];
+    for (const [index, { node }] of others.entries()) {
+      const answer = answers[index] as PeerAnswer;
+      const report = "json" in answer ? parsed(SUBJECTS[subject], answer.json) : undefined;
+      if (report !== undefined) reports.push(report as ReportOf<Of>);
+      else missing.push({ node, why: "json" in answer ? "unable" : answer.missing, downMs: this.history.downMs(node) });
+    }
+    return { reports, missing };
+  }
+
+  /** Undefined: a later release has asked for what this one does not have. */
+  private own({ subject, bucket, itemsMax }: PeerQuestion): ReportOf<Subject> | undefined {
+    if (subject === "vitals") return this.vitals(itemsMax);
+    if (subject === "top") return this.edge.reports.top();
+    return subject === "conflicts" ? this.edge.reports.conflicts(bucket, itemsMax) : undefined;
+  }
+
+  /** It names few members, so that the reports of all nodes together do not grow with the square of their number. */
+  private vitals(secondsMax: number): Vitals {
+    const { reports } = this.edge;
+    const cluster = reports.cluster();
+    const picked: object = Object.fromEntries(Object.entries(cluster).filter(([field]) => field in VITALS.shape));
+    const nodes = cluster.nodes.filter(({ node, state }) => node === cluster.self || state === "down");
+    return { ...(picked as Vitals), nodes, freeBytes: reports.roomBytes(), seconds: this.history.last(secondsMax) };
+  }
+}
+
+/** Undefined: the peer has no such report, or one of another form. */
+function parsed(schema: ZodType, json: string): unknown {
+  try {
+    return schema.safeParse(JSON.parse(json)).data;
+  } catch {
+    return undefined;
+  }
+}

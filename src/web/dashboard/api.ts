@@ -1,0 +1,140 @@
+/**
+ * Requests to the node that the page came from, with the token of this tab.
+ */
+import { useEffect, useState } from "../lib/preact.js";
+import { remembered } from "../parts/shell.js";
+
+const TOKEN = "murmur-token";
+/** Above the longest time that a node lets a request of this page take. */
+const PATIENCE_MS = 15_000;
+const LASTING_MS = 60_000;
+let token = remembered("sessionStorage", TOKEN) ?? "";
+
+export const hasToken = (): boolean => token !== "";
+
+/** The token stays in this tab, until it is closed. "": none. */
+export function setToken(text: string): void {
+  token = remembered("sessionStorage", TOKEN, text) ?? text;
+}
+
+/** A request that has failed. Its message is for the user. */
+export class Refusal extends Error {
+  /** `status` is 0 if there was no answer. */
+  constructor(
+    readonly status: number,
+    detail: string,
+  ) {
+    super(detail);
+  }
+}
+
+/** Any answer. `path` is relative, such as `v1/ring`, so that a proxy may put the node below a path. */
+export async function send(path: string, options: RequestInit = {}): Promise<Response> {
+  const headers = { accept: "application/json", ...(hasToken() && { authorization: `Bearer ${token}` }) };
+  const signal = options.signal ?? AbortSignal.timeout(PATIENCE_MS);
+  try {
+    return await fetch(path, { ...options, headers: { ...headers, ...options.headers }, signal, cache: "no-store" });
+  } catch {
+    throw new Refusal(0, "the node does not answer");
+  }
+}
+
+/** Only for routes that every node of this release has: their 404 means an earlier release. */
+export async function refusalOf(answer: Response): Promise<Refusal> {
+  const { status } = answer;
+  if (status === 404) return new Refusal(status, "this node runs an earlier release, which cannot tell this");
+  const problem = await answer.json().catch(() => undefined);
+  return new Refusal(status, String(problem?.detail ?? `the answer has the status ${status}`));
+}
+
+export async function ask<Report>(path: string, options?: RequestInit): Promise<Report> {
+  const answer = await send(path, options);
+  if (!answer.ok) throw await refusalOf(answer);
+  return answer.json();
+}
+
+export interface BatchResult {
+  readonly status: number;
+  readonly detail?: string;
+  readonly value?: string;
+  readonly fence?: number;
+}
+
+export async function batch(body: string): Promise<readonly BatchResult[]> {
+  const options = { method: "POST", headers: { "content-type": "application/json" }, body };
+  return (await ask<{ readonly results: readonly BatchResult[] }>("v1/batch", options)).results;
+}
+
+export interface KeyPage {
+  readonly keys: readonly string[];
+  readonly next: string | null;
+}
+
+/** A page of a listing may be empty though more follow, so several are asked for. */
+const PAGES_MAX = 20;
+
+/** The next keys of a bucket: `keysMax` at most, and fewer if they are far apart. */
+export async function listKeys(bucket: string, after: string | undefined, keysMax: number): Promise<KeyPage> {
+  const keys: string[] = [];
+  let next: string | null | undefined = after;
+  for (let pages = 0; next !== null && keys.length < keysMax && pages < PAGES_MAX; pages++) {
+    const query = queryOf({ limit: String(keysMax - keys.length), after: next });
+    const page: KeyPage = await ask(`v1/buckets/${encodeURIComponent(bucket)}/keys${query}`);
+    keys.push(...page.keys);
+    next = page.next;
+  }
+  return { keys, next: next ?? null };
+}
+
+export function queryOf(parameters: Readonly<Record<string, string | undefined>>): string {
+  const given = Object.entries(parameters).flatMap(([name, value]) => (value === undefined ? [] : [[name, value]]));
+  return given.length === 0 ? "" : `?${new URLSearchParams(given)}`;
+}
+
+export interface Loaded<Value> {
+  /** Both are undefined until the first answer. */
+  readonly value?: Value;
+  readonly error?: Error;
+}
+
+/**
+ * What `load` gives. It is called anew when `name` changes, and every `everyMs` while the tab is seen. A new `round`
+ * calls it again too, and keeps the last value meanwhile.
+ */
+export function useLoaded<Value>(
+  name: string,
+  load: () => Promise<Value>,
+  { everyMs, round }: { readonly everyMs?: number; readonly round?: unknown } = {},
+): Loaded<Value> {
+  const [last, setLast] = useState<Loaded<Value> & { readonly name?: string }>({});
+  useEffect(() => {
+    let isWanted = true;
+    let timer: number | undefined;
+    const tell = (loaded: Loaded<Value>) => {
+      if (!isWanted) return;
+      setLast({ name, ...loaded });
+      // A role or a route that is missing does not come soon.
+      const isLasting = loaded.error instanceof Refusal && [403, 404].includes(loaded.error.status);
+      if (everyMs !== undefined) timer = setTimeout(again, isLasting ? LASTING_MS : everyMs);
+    };
+    const begin = () =>
+      void load().then(
+        (value) => tell({ value }),
+        (error: Error) => tell({ error }),
+      );
+    const again = () => {
+      if (document.hidden) timer = setTimeout(again, everyMs);
+      else begin();
+    };
+    begin();
+    return () => {
+      isWanted = false;
+      clearTimeout(timer);
+    };
+  }, [name, round]);
+  return last.name === name ? last : {};
+}
+
+export function useReport<Report>(path: string, everyMs: number): Loaded<Report> {
+  return useLoaded(path, () => ask<Report>(path), { everyMs });
+}

@@ -1,0 +1,82 @@
+/**
+ * The first words of the dashboard. The node decides what is wrong, as for `murmur status`; here the worst finding gets
+ * a title that can be read from across a room.
+ */
+import type { Overview } from "#built/http/reports/survey-reports.js";
+import { count, duration, list, ms } from "../parts/words.js";
+import type { Live } from "./live.js";
+import { type NodeView, sumOf, typicalMs } from "./node-views.js";
+
+type Finding = Overview["findings"][number];
+
+export interface Headline {
+  readonly level: "ok" | Finding["level"];
+  readonly title: string;
+  /** Commands are in backticks. */
+  readonly text: string;
+  readonly command?: string;
+  readonly why?: string;
+}
+
+const NAMED_MAX = 3;
+const are = (ids: readonly string[]) => `${list(ids, NAMED_MAX)} ${ids.length === 1 ? "is" : "are"}`;
+
+const TITLES: Readonly<Record<string, (finding: Finding) => string>> = {
+  "data-loss": () => "Writes may be lost.",
+  "cut-off": ({ nodes }) => `${are(nodes)} cut off.`,
+  clock: ({ nodes }) => `The time is wrong at ${list(nodes, NAMED_MAX)}.`,
+  disk: ({ nodes, level }) => `${are(nodes)} ${level === "error" ? "out of" : "running out of"} disk.`,
+  certificate: ({ level }) => (level === "error" ? "A certificate has expired." : "A certificate ends soon."),
+  authority: ({ level }) => (level === "error" ? "The authority has expired." : "The authority ends soon."),
+  "not-ready": ({ nodes }) => `${are(nodes)} not ready yet.`,
+  change: () => "The layout is changing.",
+  settings: () => "The nodes have different settings.",
+  hints: ({ nodes }) => `${are(nodes)} catching up.`,
+  versions: () => "The versions are mixed.",
+};
+
+export function headlineOf({ overview, limit }: Live, nodes: readonly NodeView[]): Headline {
+  const [worst] = overview.findings;
+  if (limit !== undefined) return withoutFindings(nodes, limit);
+  if (worst === undefined) return allIsWell(overview, nodes);
+  if (worst.kind === "down") return down(worst, nodes, overview.cluster.self);
+  const title = TITLES[worst.kind]?.(worst) ?? "Something needs a look.";
+  return { level: worst.level, title, text: worst.sentence, command: worst.command };
+}
+
+function down({ level, nodes: ids, sentence, command }: Finding, nodes: readonly NodeView[], self: string): Headline {
+  const gone = nodes.filter(({ id }) => ids.includes(id));
+  const silentMs = Math.min(...gone.map(({ missing }) => missing?.downMs ?? 0));
+  const hints = gone.reduce((sum, node) => sum + node.hints, 0);
+  const them = ids.length === 1 ? "it" : "them";
+  const sentences = [
+    silentMs >= 1000 && `Silent for ${duration(silentMs / 1000)}.`,
+    level === "error"
+      ? sentence.replace(/: [^:]*$/, ".")
+      : "All partitions have a QUORUM; only requests that need more may fail.",
+    level === "warning" && hints > 0 && `${count(hints, "write waits", "writes wait")} for ${them}.`,
+    2 * ids.length > nodes.length && `Perhaps ${self} is the one that is cut off.`,
+  ];
+  const title = `${are(ids)} down. ${level === "error" ? "Some keys may not answer." : "Every key still answers."}`;
+  return { level, title, text: sentences.filter(Boolean).join(" "), command, why: "starts it again, on its own host" };
+}
+
+function allIsWell({ cluster, missing }: Overview, nodes: readonly NodeView[]): Headline {
+  const now = nodes.map((node) => node.now);
+  const rate = Math.round(sumOf(now, ({ reads, writes }) => reads + writes));
+  const failed = Math.round(sumOf(now, (second) => second.failed));
+  const up = `${nodes.length === 1 ? "The node is" : `All ${nodes.length} nodes are`} up and ready.`;
+  const traffic =
+    rate === 0
+      ? "No requests at the moment."
+      : `${count(rate, "request")} a second, typically answered in ${ms(typicalMs(now))}.`;
+  const title = missing.length === 0 ? "All is well." : `All is well, as far as ${cluster.self} knows.`;
+  return { level: "ok", title, text: `${up} ${traffic}${failed > 0 ? ` Of these, ${failed} fail.` : ""}` };
+}
+
+function withoutFindings(nodes: readonly NodeView[], limit: string): Headline {
+  const gone = nodes.filter(({ state }) => state === "down").map(({ id }) => id);
+  const title = gone.length === 0 ? "All nodes are up." : `${are(gone)} down.`;
+  const text = `Requests, times, disks and hints cannot be shown here: ${limit}.`;
+  return { level: gone.length === 0 ? "ok" : "warning", title, text, command: "murmur status", why: "tells more" };
+}

@@ -1,0 +1,181 @@
+/**
+ * One key: its value, what each owner holds, and the way of the read. Looking at it repairs nothing, so that a
+ * difference between the owners stays to be seen.
+ */
+import type { ReplicasReport } from "#built/http/reports/reports.js";
+import type { Overview } from "#built/http/reports/survey-reports.js";
+import { type ComponentChildren, h, html, useState, type VNode } from "../lib/preact.js";
+import { Choice, Command } from "../parts/controls.js";
+import { Section } from "../parts/shell.js";
+import { type Call, callsOf, needOf } from "../parts/trace.js";
+import { Way } from "../parts/way.js";
+import { count, list, shellWord } from "../parts/words.js";
+import { ask, type Loaded, queryOf, refusalOf, send, useLoaded } from "./api.js";
+import { settingsOf } from "./buckets.js";
+import { KeyValue, type Stored } from "./key-value.js";
+import { ago, Failure, type KeyName, whenLoaded } from "./texts.js";
+import { type Content, key64Of, Value } from "./values.js";
+
+type Replica = ReplicasReport["replicas"][number];
+
+interface Look {
+  readonly level: string;
+  readonly replicas: Loaded<readonly Replica[]>;
+  /** Undefined: the read has failed. */
+  readonly stored: Stored | undefined;
+  readonly failure: Error | undefined;
+  readonly calls: readonly Call[];
+  readonly takenMs: number;
+}
+
+const ENVELOPE = "application/vnd.murmur+json";
+const HOLDS: Readonly<Record<Replica["state"], string>> = {
+  same: "has the newest",
+  behind: "is behind",
+  down: "is down",
+  silent: "does not answer",
+  refused: "has refused",
+  damaged: "has a damaged row",
+};
+
+export function Key({ overview, name }: { readonly overview: Overview; readonly name: KeyName }): VNode {
+  const { cluster, at } = overview;
+  const [level, setLevel] = useState("QUORUM");
+  const [round, setRound] = useState(0);
+  const [repairFailure, setRepairFailure] = useState<Error | undefined>(undefined);
+  const again = () => setRound((last) => last + 1);
+  const look = useLoaded("", () => lookAt(name, level), { round: `${level} ${round}` });
+  if (look.value === undefined) return html`${whenLoaded(look, () => null)}`;
+  const { replicas, stored, failure, calls, takenMs } = look.value;
+  const owners = replicas.value ?? [];
+  const reached = owners.filter(({ state }) => state === "same" || state === "behind");
+  const repair = async () => {
+    const answer = await read(name, String(reached.length), undefined).catch((error: Error) => error);
+    setRepairFailure(answer instanceof Error ? answer : isAnswer(answer) ? undefined : await refusalOf(answer));
+    again();
+  };
+  const isBehind = owners.some(({ state }) => state === "behind");
+  const copies = owners.length || calls.length;
+  const down = cluster.nodes.flatMap(({ node, state }) => (state === "down" ? node : []));
+  const trace = {
+    asked: cluster.self,
+    verb: "read",
+    need: needOf(look.value.level, copies),
+    copies,
+    calls,
+    down,
+  } as const;
+  return html`
+    <p class="lead" role="status">${sentenceOf(look.value)}</p>
+    <div class="key-parts">
+      <div class="two">
+        ${
+          stored === undefined
+            ? h(Section, { title: "Value" }, h(Failure, { what: "The read has failed", error: failure as Error }))
+            : h(KeyValue, { name, settings: settingsOf(cluster, name.bucket), stored, nowMs: at, onChanged: again })
+        }
+        ${h(
+          Section,
+          {
+            title: "Copies",
+            note: "what each owner holds",
+            actions: isBehind && html`<button type="button" onClick=${repair}>Repair</button>`,
+          },
+          whenLoaded(replicas, (all) => html`<ul class="holders">${all.map((replica) => holderOf(replica, at))}</ul>`),
+          repairFailure && h(Failure, { what: "The repair has failed", error: repairFailure }),
+        )}
+      </div>
+      ${h(
+        Section,
+        {
+          title: "The way of this read",
+          actions: html`${h(Choice, { name: "How many must answer", of: ["ONE", "QUORUM", "ALL"], value: level, onPick: setLevel })}
+            <button type="button" onClick=${again}>Read again</button>`,
+        },
+        calls.length === 0 ? html`<p class="quiet">No owner was asked.</p>` : h(Way, { key: takenMs, trace }),
+      )}
+      ${h(Command, { text: commandOf(name), why: "draws the same in a terminal" })}
+    </div>
+  `;
+}
+
+function commandOf({ bucket, key, sort }: KeyName): string {
+  const names = [bucket, key].map(shellWord).join(" ");
+  const options = `${sort === undefined ? "" : `--sort ${shellWord(sort)} `}--trace`;
+  // A name that begins with a dash would be taken for an option.
+  const hasDash = bucket.startsWith("-") || key.startsWith("-");
+  return `murmur get ${hasDash ? `${options} -- ${names}` : `${names} ${options}`}`;
+}
+
+function sentenceOf({ replicas: { value: owners = [] }, stored }: Look): ComponentChildren {
+  const idsOf = (fits: (replica: Replica) => boolean) => owners.filter(fits).map(({ node }) => node);
+  const behind = idsOf(({ state }) => state === "behind");
+  const unknown = idsOf(({ state }) => state !== "behind" && state !== "same");
+  const rest = unknown.length > 0 ? `Nothing is known of ${list(unknown)}.` : "";
+  const say = (title: string, text: string) => html`<b>${title}</b> ${text} ${rest}`;
+  const values = stored?.contents.length;
+  if (values === undefined) return say("This key does not answer at this level.", "");
+  if (values > 1) {
+    const text = "No writer had read the others. Keep one, or write a value that joins them.";
+    return say(values === 2 ? "Two values, and both may be right." : `${values} values, and all may be right.`, text);
+  }
+  if (behind.length > 0) {
+    return say(
+      `${list(behind)} ${behind.length === 1 ? "is" : "are"} behind.`,
+      "A read or the next sync will repair that.",
+    );
+  }
+  if (values === 0) return say("There is no such key.", "");
+  if (owners.length === 0) return say("This key has one value.", "");
+  return say("The copies agree.", `${count(owners.length, "node owns", "nodes own")} this key.`);
+}
+
+function holderOf({ node, state, values, written, rebuilding }: Replica, nowMs: number): VNode {
+  const isKnown = state === "same" || state === "behind";
+  const nothing = written === undefined ? "nothing" : "deleted or expired";
+  return html`<li class=${state}>
+    <b class="mono">${node}</b>
+    <div>
+      <p>
+        <span class="holds">${HOLDS[state]}${rebuilding && ", and is still fetching its data"}</span>
+        ${written && html`<span class="quiet small">written ${ago(written.time, nowMs)}${written.node && ` through ${written.node}`}</span>`}
+      </p>
+      ${values.map((content) => h(Value, { content, form: "short" }))}
+      ${isKnown && values.length === 0 && html`<p class="quiet small">${nothing}</p>`}
+    </div>
+  </li>`;
+}
+
+function read({ bucket, key, sort }: KeyName, level: string, readRepair: "never" | undefined): Promise<Response> {
+  const query = queryOf({ r: level, sort, readRepair, merge: "never" });
+  return send(`v1/buckets/${encodeURIComponent(bucket)}/keys64/${key64Of(key)}${query}`, {
+    headers: { accept: ENVELOPE },
+  });
+}
+
+/** A key without a value, or with several, has an envelope too. */
+const isAnswer = (answer: Response) => answer.headers.get("content-type")?.startsWith(ENVELOPE) === true;
+
+async function lookAt(name: KeyName, level: string): Promise<Look> {
+  const path = `v1/replicas64/${encodeURIComponent(name.bucket)}/${key64Of(name.key)}${queryOf({ sort: name.sort })}`;
+  const replicas: Look["replicas"] = await ask<ReplicasReport>(path).then(
+    (report) => ({ value: report.replicas }),
+    (error: Error) => ({ error }),
+  );
+  const answer = await read(name, level, "never");
+  const about = { level, replicas, calls: callsOf(answer.headers.get("server-timing")), takenMs: performance.now() };
+  if (!isAnswer(answer)) {
+    const failure = await refusalOf(answer);
+    // A wrong name or a missing role is no state of the key.
+    if (failure.status < 500) throw failure;
+    return { ...about, stored: undefined, failure };
+  }
+  const envelope: Content & { found: boolean; siblings: Content[]; context: string } = await answer.json();
+  const { found, siblings, context, contentType, value } = envelope;
+  const held = (replicas.value ?? []).flatMap((replica) => (replica.state === "same" ? replica.values : []));
+  const contents = (siblings.length > 0 || !found ? siblings : [{ contentType, value }]).map((content) => ({
+    ...content,
+    expiresAt: held.find((each) => each.value === content.value)?.expiresAt,
+  }));
+  return { ...about, stored: { contents, context }, failure: undefined };
+}

@@ -1,0 +1,113 @@
+/**
+ * The screen of keys: a field to look one up, and what its address names: buckets, keys, the cells of a row, or a key.
+ */
+import type { Overview } from "#built/http/reports/survey-reports.js";
+import { type ComponentChildren, h, html, useEffect, useState, type VNode } from "../lib/preact.js";
+import { linkTo, Section } from "../parts/shell.js";
+import { ask, listKeys, queryOf, useLoaded } from "./api.js";
+import { bucketNames, settingsOf } from "./buckets.js";
+import { Key } from "./key.js";
+import { type Column, table } from "./table.js";
+import { whenLoaded } from "./texts.js";
+import { type Content, key64Of, Value } from "./values.js";
+
+type Cell = Partial<Content> & { readonly sort: string; readonly siblings?: readonly Content[] };
+
+const PAGE_ITEMS = 60;
+
+export function Keys({
+  overview,
+  address,
+}: {
+  readonly overview: Overview;
+  readonly address: readonly string[];
+}): VNode {
+  const [bucket = "", key = "", sort] = address;
+  const place = linkTo(...address);
+  const { cluster } = overview;
+  const content = () => {
+    if (bucket === "") {
+      const links = bucketNames(cluster).map((name) => html`<a href=${linkTo("keys", name)}>${name}</a>`);
+      return html`<div class="stack">
+        <p class="lead">Look up a key to see what each of its owners holds, and how a read finds it.</p>
+        <nav class="chips" aria-label="Buckets">${links}</nav>
+      </div>`;
+    }
+    if (key === "") return h(KeyList, { key: place, bucket });
+    if (settingsOf(cluster, bucket).type === "row" && sort === undefined)
+      return h(Cells, { key: place, bucket, row: key });
+    const cell = html`<p class="quiet key">
+      The cell <bdi class="mono">${sort}</bdi> of <a href=${linkTo("keys", bucket, key)}>this row</a>
+    </p>`;
+    return [sort !== undefined && cell, h(Key, { key: place, overview, name: { bucket, key, sort } })];
+  };
+  return html`<div class="stack"><h1 class="hidden">Keys</h1>${h(Lookup, { bucket, name: key })}${content()}</div>`;
+}
+
+function Lookup({ bucket, name }: { readonly bucket: string; readonly name: string }): VNode {
+  const given = bucket === "" ? "" : `${bucket}/${name}`;
+  const [text, setText] = useState(given);
+  useEffect(() => setText(given), [given]);
+  const submit = (event: SubmitEvent) => {
+    event.preventDefault();
+    // The name of a bucket has no slash. A key may have many.
+    const [first = "", ...rest] = text.split("/");
+    location.hash = linkTo(
+      "keys",
+      ...[first.trim(), rest.join("/")].filter((part, index) => index === 0 || part !== ""),
+    );
+  };
+  const type = (event: InputEvent) => setText((event.target as HTMLInputElement).value);
+  return html`<form class="lookup" role="search" onSubmit=${submit}>
+    <input aria-label="Bucket and key" placeholder="bucket/key" value=${text} onInput=${type} spellcheck=${false}
+      autocomplete="off" autocapitalize="off" />
+    <button type="submit" class="main">Look up</button>
+  </form>`;
+}
+
+/** Pages through a listing. `load` gets the `next` of the page before. */
+function usePages<Page extends { readonly next: string | null }>(
+  load: (start: string | undefined) => Promise<Page>,
+  draw: (page: Page) => ComponentChildren,
+): { readonly actions: ComponentChildren; readonly content: ComponentChildren } {
+  const [starts, setStarts] = useState<readonly string[]>([]);
+  const page = useLoaded(String(starts.length), () => load(starts.at(-1)));
+  const next = page.value?.next ?? null;
+  const actions =
+    (starts.length > 0 || next !== null) &&
+    html`<button type="button" disabled=${starts.length === 0} onClick=${() => setStarts(starts.slice(0, -1))}>Back</button>
+      <button type="button" disabled=${next === null} onClick=${() => setStarts([...starts, next as string])}>Next</button>`;
+  return { actions, content: whenLoaded(page, draw) };
+}
+
+function KeyList({ bucket }: { readonly bucket: string }): VNode {
+  const link = (key: string) =>
+    html`<li><a class="mono" href=${linkTo("keys", bucket, key)}><bdi>${key}</bdi></a></li>`;
+  const { actions, content } = usePages(
+    (after) => listKeys(bucket, after, PAGE_ITEMS),
+    ({ keys }) =>
+      keys.length === 0
+        ? html`<p class="quiet">No keys here. To write one, look it up.</p>`
+        : html`<ul class="key-list">${keys.map(link)}</ul>`,
+  );
+  return h(Section, { title: "Keys", note: "in the order of their hashes", actions }, content);
+}
+
+function Cells({ bucket, row: key }: { readonly bucket: string; readonly row: string }): VNode {
+  const path = `v1/buckets/${encodeURIComponent(bucket)}/partitions64/${key64Of(key)}`;
+  const columns: Column<Cell>[] = [
+    {
+      title: "Cell",
+      cell: ({ sort }) => html`<a class="mono key" href=${linkTo("keys", bucket, key, sort)}><bdi>${sort}</bdi></a>`,
+    },
+    {
+      title: "Value",
+      cell: (cell) => (cell.siblings ?? [cell as Content]).map((content) => h(Value, { content, form: "short" })),
+    },
+  ];
+  const { actions, content } = usePages(
+    (from) => ask<{ cells: Cell[]; next: string | null }>(path + queryOf({ from, limit: String(PAGE_ITEMS) })),
+    ({ cells }) => (cells.length === 0 ? html`<p class="quiet">No cells here.</p>` : table("Cells", cells, columns)),
+  );
+  return h(Section, { title: "Cells", note: "in the order of their sort keys", actions }, content);
+}

@@ -1,0 +1,106 @@
+/**
+ * The state of the cluster, second by second, from the stream of the node that the page came from.
+ */
+import type { ClusterStatus } from "#built/http/reports/reports.js";
+import type { Overview, Second } from "#built/http/reports/survey-reports.js";
+import { useEffect, useState } from "../lib/preact.js";
+import { readEvents } from "../parts/events.js";
+import { ask, Refusal, refusalOf, send } from "./api.js";
+
+export const SECONDS_SHOWN = 180;
+const RETRY_MS = 2000;
+/** A stream without an event for so long is taken as broken: a node that hangs closes no connection. */
+const SILENCE_MS = 6000;
+
+export interface Live {
+  readonly overview: Overview;
+  /** By node, and by the time of each second. The page keeps those of a node that has gone down. */
+  readonly seconds: ReadonlyMap<string, ReadonlyMap<number, Second>>;
+  /** Why the stream is not to be had. The overview then has only what `/v1/cluster` says. */
+  readonly limit?: string;
+}
+
+export interface Connection {
+  /** The last that is known. */
+  readonly live?: Live | undefined;
+  /** Why nothing newer is known. */
+  readonly trouble?: Refusal;
+}
+
+/** Follows the cluster while the tab is seen. A new `round` begins anew, such as with another token. */
+export function useConnection(round: number): Connection {
+  const [connection, setConnection] = useState<Connection>({});
+  useEffect(() => {
+    let controller = new AbortController();
+    let live: Live | undefined;
+    const onOverview = (overview: Overview, limit?: string) => {
+      live = { overview, seconds: merged(live?.seconds, overview), ...(limit === undefined ? {} : { limit }) };
+      setConnection({ live });
+    };
+    const onTrouble = (trouble: Refusal) => setConnection({ live, trouble });
+    // A browser has only six connections to a node, for all its tabs.
+    const restart = () => {
+      controller.abort();
+      controller = new AbortController();
+      if (!document.hidden) void follow(controller.signal, onOverview, onTrouble);
+    };
+    restart();
+    document.addEventListener("visibilitychange", restart);
+    return () => {
+      controller.abort();
+      document.removeEventListener("visibilitychange", restart);
+    };
+  }, [round]);
+  return connection;
+}
+
+type OnOverview = (overview: Overview, limit?: string) => void;
+
+async function follow(signal: AbortSignal, onOverview: OnOverview, onTrouble: (trouble: Refusal) => void) {
+  while (!signal.aborted) {
+    try {
+      await listen(signal, onOverview);
+    } catch (error) {
+      if (signal.aborted) return;
+      const trouble = error instanceof Refusal ? error : new Refusal(0, "the node does not answer");
+      onTrouble(trouble);
+      if (trouble.status === 401) return;
+    }
+    await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+  }
+}
+
+async function listen(stop: AbortSignal, onOverview: OnOverview): Promise<void> {
+  const silence = new AbortController();
+  const signal = AbortSignal.any([stop, silence.signal]);
+  const watch = () => setTimeout(() => silence.abort(), SILENCE_MS);
+  let timer = watch();
+  try {
+    const answer = await send("v1/cluster/events", { signal });
+    if (answer.status === 401) throw await refusalOf(answer);
+    if (!answer.ok) {
+      const { message } = await refusalOf(answer);
+      const cluster = await ask<ClusterStatus>("v1/cluster", { signal });
+      return onOverview({ at: cluster.clockMs ?? Date.now(), cluster, findings: [], vitals: [], missing: [] }, message);
+    }
+    await readEvents(answer, (name, data) => {
+      clearTimeout(timer);
+      timer = watch();
+      if (name === "overview") onOverview(data as Overview);
+      if (name === "bye") throw new Refusal(0, "the node has stopped");
+    });
+  } finally {
+    clearTimeout(timer);
+    silence.abort();
+  }
+}
+
+function merged(known: Live["seconds"] | undefined, { at, cluster, vitals }: Overview): Live["seconds"] {
+  const oldest = at / 1000 - SECONDS_SHOWN - 2;
+  const ids = new Set([cluster.self, ...cluster.nodes.map(({ node }) => node)]);
+  const told = new Map(vitals.map(({ self, seconds }) => [self, seconds]));
+  const secondsOf = (id: string) => [...(known?.get(id)?.values() ?? []), ...(told.get(id) ?? [])];
+  return new Map(
+    [...ids].map((id) => [id, new Map(secondsOf(id).flatMap((each) => (each.at > oldest ? [[each.at, each]] : [])))]),
+  );
+}

@@ -1,0 +1,60 @@
+/**
+ * The screen of lost updates: values of registers that were replaced by a write which had not read them.
+ */
+import type { ClusterConflicts, Overview } from "#built/http/reports/survey-reports.js";
+import { h, html, type VNode } from "../lib/preact.js";
+import { Command } from "../parts/controls.js";
+import { Head, linkTo } from "../parts/shell.js";
+import { queryOf, useReport } from "./api.js";
+import { bucketNames, settingsOf } from "./buckets.js";
+import { type Column, table } from "./table.js";
+import { ago, KeyLink, Lacking, whenLoaded } from "./texts.js";
+
+type Conflict = ClusterConflicts["conflicts"][number];
+
+const EVERY_MS = 3000;
+const HOW: Readonly<Record<Conflict["kind"], string>> = {
+  stale: "replaced by a client that had read an older value",
+  blind: "replaced without a read",
+  beaten: "beaten by a write with a later stamp",
+  apart: "replaced from the other side of a network cut",
+};
+
+export function LostUpdates({
+  overview,
+  bucket,
+}: {
+  readonly overview: Overview;
+  readonly bucket: string | undefined;
+}): VNode {
+  const { cluster, at } = overview;
+  const report = useReport<ClusterConflicts>(`v1/cluster/conflicts${queryOf({ bucket })}`, EVERY_MS);
+  const written = ({ time, node }: Conflict["lost"]) => html`${ago(time, at)}${node && ` through ${node}`}`;
+  const columns: Column<Conflict>[] = [
+    { title: "Key", cell: (name) => h(KeyLink, { name }) },
+    { title: "What happened", cell: ({ kind }) => HOW[kind] },
+    { title: "The lost write", cell: ({ lost }) => written(lost) },
+    { title: "The one that stayed", cell: ({ kept }) => written(kept) },
+  ];
+  const draw = ({ conflicts, missing }: ClusterConflicts) => html`
+    ${conflicts.length === 0 ? html`<p>None since the nodes have started.</p>` : table("Lost updates", conflicts, columns)}
+    ${h(Lacking, { missing })}
+  `;
+  const registers = bucketNames(cluster).filter((name) => {
+    const { type, cells = type, writes } = settingsOf(cluster, name);
+    return cells === "register" && writes === undefined;
+  });
+  const link = (name: string | undefined) =>
+    html`<a href=${linkTo("lost", ...(name === undefined ? [] : [name]))} aria-current=${name === bucket}>${name ?? "all"}</a>`;
+  const lead =
+    "Of two writes to a register at once, one is lost. These are the last that any node has noticed. " +
+    "Where that must not happen, choose another type of bucket.";
+  return html`
+    ${h(Head, { title: "Lost updates" }, lead)}
+    <div class="stack">
+      ${registers.length > 1 && html`<nav class="chips" aria-label="Buckets">${[undefined, ...registers].map(link)}</nav>`}
+      <div>${whenLoaded(report, draw)}</div>
+    </div>
+    ${h(Command, { text: "murmur conflicts", why: "lists them in a terminal" })}
+  `;
+}

@@ -1,0 +1,82 @@
+/**
+ * All that is known of each node, put together from the overview.
+ */
+import type { NodeStatus } from "#built/http/reports/reports.js";
+import type { Missing, Second, Vitals } from "#built/http/reports/survey-reports.js";
+import type { NodeState } from "../parts/marks.js";
+import type { Beat } from "../parts/wave.js";
+import { type Live, SECONDS_SHOWN } from "./live.js";
+
+export interface NodeView {
+  readonly id: string;
+  readonly state: NodeState;
+  /** As the asked node sees it. */
+  readonly member: NodeStatus;
+  /** What it tells of itself, or why it does not. */
+  readonly vitals: Vitals | undefined;
+  readonly missing: Missing | undefined;
+  /** One for each second that is shown, the newest last. */
+  readonly seconds: readonly (Second | undefined)[];
+  readonly beats: readonly Beat[];
+  readonly now: Second | undefined;
+  /** Writes that others keep for it. */
+  readonly hints: number;
+  /** It is not simply up, or an error is about it. */
+  readonly needsLook: boolean;
+}
+
+/** A second that has only just ended may not be recorded by all nodes yet. */
+const SETTLED_MS = 200;
+
+export function nodeViews({ overview, seconds: all }: Live): NodeView[] {
+  const { at, cluster, findings } = overview;
+  // A cluster that has just started gets fewer minutes, so that its waves fill the width.
+  const minutes = Math.ceil(Math.max(1, cluster.uptimeMs, ...overview.vitals.map(({ uptimeMs }) => uptimeMs)) / 60_000);
+  const length = Math.min(SECONDS_SHOWN, 60 * minutes);
+  const first = Math.floor((at - SETTLED_MS) / 1000) - length + 1;
+  const secondsOf = (id: string) => Array.from({ length }, (_, index) => all.get(id)?.get(first + index));
+  const own = secondsOf(cluster.self);
+  const hints = overview.vitals.flatMap((vitals) => vitals.hints ?? []);
+  const cutOff = findings.flatMap(({ kind, nodes }) => (kind === "cut-off" ? nodes : []));
+  return cluster.nodes.map((member) => {
+    const id = member.node;
+    const seconds = secondsOf(id);
+    const vitals = overview.vitals.find(({ self }) => self === id);
+    // A node that is down now has been so since the last second that says so, also in seconds that were not recorded.
+    let wasDown = false;
+    const beats = seconds.map((second, index): Beat => {
+      wasDown = own[index] === undefined ? wasDown : own[index].down?.includes(id) === true;
+      return second ?? (wasDown ? "away" : undefined);
+    });
+    const state = cutOff.includes(id) ? "cut" : stateOf(member);
+    return {
+      id,
+      state,
+      needsLook: state !== "up" || findings.some(({ level, nodes }) => level === "error" && nodes.includes(id)),
+      member,
+      vitals,
+      missing: overview.missing.find(({ node }) => node === id),
+      seconds,
+      beats,
+      now: member.state === "down" ? undefined : seconds.slice(-3).findLast((second) => second !== undefined),
+      hints: hints.reduce((sum, kept) => sum + (kept.node === id ? kept.hints : 0), 0),
+    };
+  });
+}
+
+function stateOf({ state, membership, rebuilding = 0 }: NodeStatus): NodeState {
+  if (state === "down") return "down";
+  if (rebuilding > 0) return "rebuilding";
+  return membership === "suspect" ? "suspect" : "up";
+}
+
+/** The sum of a figure over these seconds. */
+export function sumOf(seconds: readonly (Second | undefined)[], figure: (second: Second) => number): number {
+  return seconds.reduce((sum, second) => sum + (second === undefined ? 0 : figure(second)), 0);
+}
+
+/** The median time at the middle node: medians of several nodes cannot be put together exactly. */
+export function typicalMs(seconds: readonly (Second | undefined)[]): number | undefined {
+  const medians = seconds.flatMap((second) => second?.p50Ms ?? []).sort((one, other) => one - other);
+  return medians[medians.length >> 1];
+}

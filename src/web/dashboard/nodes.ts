@@ -1,0 +1,78 @@
+/**
+ * The screen of nodes: where each one is, and what it tells of itself.
+ */
+import { h, html, type VNode } from "../lib/preact.js";
+import { State } from "../parts/marks.js";
+import { Head, Section } from "../parts/shell.js";
+import { count, duration, list, number } from "../parts/words.js";
+import type { Live } from "./live.js";
+import type { NodeView } from "./node-views.js";
+import { type Column, table } from "./table.js";
+import { bytesText, Lacking, withCode } from "./texts.js";
+
+const shown = <Value>(value: Value | undefined, text: (value: Value) => string) =>
+  value === undefined ? undefined : text(value);
+
+const COLUMNS: readonly Column<NodeView>[] = [
+  {
+    title: "Node",
+    cell: ({ id, member }) =>
+      html`<a class="mono" href=${member.url} title=${`${member.host}:${member.http}`}><b>${id}</b></a>`,
+  },
+  { title: "State", cell: ({ state }) => h(State, { of: state }) },
+  { title: "Datacenter, rack", cell: ({ member }) => `${member.datacenter}, ${member.rack}` },
+  { title: "Version", cell: ({ vitals }) => vitals?.version },
+  { title: "Up for", isNumber: true, cell: ({ vitals }) => shown(vitals?.uptimeMs, (ms) => duration(ms / 1000)) },
+  { title: "Partitions", isNumber: true, cell: ({ member }) => number(member.partitions) },
+  { title: "Rows", isNumber: true, cell: ({ vitals }) => shown(vitals?.rows, number) },
+  {
+    title: "Free disk",
+    isNumber: true,
+    cell: ({ vitals }) => {
+      const free = shown(vitals?.freeBytes, bytesText);
+      return (vitals?.disk ?? "ok") === "ok" ? free : html`<span class="wrong">${free}, ${vitals?.disk}</span>`;
+    },
+  },
+  { title: "Memory", isNumber: true, cell: ({ vitals }) => shown(vitals?.process?.memoryBytes, bytesText) },
+  { title: "Connections", isNumber: true, cell: ({ vitals }) => shown(vitals?.process?.connections, number) },
+  {
+    title: "Clock",
+    isNumber: true,
+    cell: ({ member }) =>
+      shown(member.clockOffsetMs, (ms) => `${Math.round(ms) < 0 ? "−" : "+"}${number(Math.abs(ms))} ms`),
+  },
+];
+
+export function Nodes({
+  live: { overview, limit },
+  nodes,
+}: {
+  readonly live: Live;
+  readonly nodes: readonly NodeView[];
+}): VNode {
+  const up = nodes.filter(({ member }) => member.state === "up").length;
+  const lead =
+    limit === undefined
+      ? `As each node reports it. Clocks are compared with that of ${overview.cluster.self}.`
+      : withCode(`Most figures cannot be shown here: ${limit}.`);
+  const notes = nodes.flatMap(notesOf);
+  return html`
+    ${h(Head, { title: `${up} of ${count(nodes.length, "node")} ${up === 1 ? "is" : "are"} up.` }, lead)}
+    <div>${table("Nodes", nodes, COLUMNS)}${h(Lacking, { missing: overview.missing })}</div>
+    ${notes.length > 0 && h(Section, { title: "What they wait for" }, html`<ul class="findings">${notes}</ul>`)}
+  `;
+}
+
+function notesOf({ id, vitals }: NodeView): VNode[] {
+  if (vitals === undefined) return [];
+  const unreached = vitals.nodes.filter(({ state }) => state === "down").map(({ node }) => node);
+  const hints = (vitals.hints ?? []).filter((kept) => kept.hints > 0);
+  const notes = [
+    vitals.refusing === undefined
+      ? vitals.waitsFor && `is not ready: ${vitals.waitsFor}`
+      : `refuses requests: ${vitals.refusing}`,
+    unreached.length > 0 && `does not reach ${list(unreached, 6)}`,
+    ...hints.map((kept) => `keeps ${count(kept.hints, "write")} (${bytesText(kept.bytes)}) for ${kept.node}`),
+  ].filter((note) => typeof note === "string");
+  return notes.length === 0 ? [] : [html`<li><b class="mono">${id}</b> ${withCode(notes.join("; "))}.</li>`];
+}

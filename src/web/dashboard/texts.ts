@@ -1,0 +1,72 @@
+/**
+ * Texts that several screens show: sentences of nodes, names of keys, and what is not known.
+ */
+import type { Missing } from "#built/http/reports/survey-reports.js";
+import { type ComponentChildren, html, type VNode } from "../lib/preact.js";
+import { linkTo } from "../parts/shell.js";
+import { duration, list } from "../parts/words.js";
+import type { Loaded } from "./api.js";
+
+/** A sentence of a node, where commands are in backticks. */
+export function withCode(text: string): ComponentChildren {
+  return text.split("`").map((part, index) => (index % 2 === 0 ? part : html`<code>${part}</code>`));
+}
+
+export function Failure({ what, error }: { readonly what: string; readonly error: Error }): VNode {
+  return html`<p class="wrong" role="alert">${what}: ${withCode(error.message)}.</p>`;
+}
+
+/** Draws a value once it is there, or says why it is not. */
+export function whenLoaded<Value>(
+  { value, error }: Loaded<Value>,
+  draw: (value: Value) => ComponentChildren,
+): ComponentChildren {
+  if (error !== undefined) return html`<p class="quiet">This cannot be shown: ${withCode(error.message)}.</p>`;
+  return value === undefined ? html`<p class="quiet">Asking…</p>` : draw(value);
+}
+
+export interface KeyName {
+  readonly bucket: string;
+  readonly key: string;
+  readonly sort?: string | undefined;
+}
+
+export function KeyLink({ name: { bucket, key, sort } }: { readonly name: KeyName }): VNode {
+  const href = linkTo("keys", bucket, key, ...(sort === undefined ? [] : [sort]));
+  const cell = sort !== undefined && html` · <bdi>${sort}</bdi>`;
+  return html`<a class="mono key" href=${href}>${bucket}/<bdi>${key}</bdi>${cell}</a>`;
+}
+
+const WHY_MISSING: Readonly<Record<Missing["why"], string>> = {
+  down: "down",
+  silent: "no answer in time",
+  unable: "an earlier release, which cannot tell",
+};
+
+/** Names the nodes that a report lacks. */
+export function Lacking({ missing }: { readonly missing: readonly Missing[] }): VNode | null {
+  const groups = Object.entries(WHY_MISSING).flatMap(([why, words]) => {
+    const ids = missing.filter((each) => each.why === why).map(({ node }) => node);
+    return ids.length === 0 ? [] : `${list(ids, 6)} (${words})`;
+  });
+  return groups.length === 0 ? null : html`<p class="quiet small lacking">Without ${list(groups)}.</p>`;
+}
+
+/** "3 min ago", by the clock of the cluster. */
+export function ago(time: string, nowMs: number): VNode {
+  return html`<time datetime=${time} title=${time}>${duration((nowMs - Date.parse(time)) / 1000)} ago</time>`;
+}
+
+export function bytesText(bytes: number): string {
+  const units = ["B", "KiB", "MiB", "GiB", "TiB"];
+  const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
+  return `${(bytes / 1024 ** power).toFixed(power === 0 ? 0 : 1)} ${units[power]}`;
+}
+
+/** `3`, or `dc1: 3, dc2: 2`. */
+export function replicationText(replication: unknown): string {
+  if (typeof replication !== "object" || replication === null) return String(replication);
+  return Object.entries(replication)
+    .map((entry) => entry.join(": "))
+    .join(", ");
+}

@@ -1,0 +1,366 @@
+/** The dashboard in Chromium, before a real cluster: each screen, and each action. */
+import assert from "node:assert/strict";
+import { type TestContext, test } from "node:test";
+import type { Page } from "playwright-core";
+import { MurmurClient } from "../../src/client/client.js";
+import type { Overview } from "../../src/http/reports/survey-reports.js";
+import { startCluster } from "../../src/testing/start-cluster.js";
+import type { TestCluster } from "../../src/testing/test-cluster.js";
+import { until } from "../process-cluster.js";
+import { openTab, skip, startBrowser, type Tab } from "./browser.js";
+
+const MARKUP = `<img src=x onerror="alert(1)"><script>alert(2)</script>`;
+/** Browsers log each answer with such a status. */
+const status = (...codes: readonly (number | string)[]) => new RegExp(`status of (${codes.join("|")})`);
+
+interface Scene extends Tab {
+  readonly cluster: TestCluster;
+  readonly db: MurmurClient;
+  /** A request of an administrator to n1. */
+  ask(method: string, path: string): Promise<Response>;
+  /** Opens the screen of this address. */
+  go(...address: readonly string[]): Promise<void>;
+  /** Waits until the screen has this text. */
+  sees(text: string | RegExp): Promise<void>;
+  press(button: string): Promise<void>;
+}
+
+async function startScene(context: TestContext): Promise<Scene> {
+  const cluster = await startCluster({
+    buckets: {
+      users: { type: "register" },
+      carts: { type: "siblings" },
+      visits: { type: "counter" },
+      timelines: { type: "row" },
+      locks: { type: "register", writes: "agreed" },
+    },
+    tokens: { admin: ["admin"], viewer: ["read", "metrics"], shop: ["read:users"] },
+    deadlineMs: 60_000,
+  });
+  context.after(() => cluster.stop());
+  const token = cluster.tokens.admin as string;
+  const db = new MurmurClient({ nodes: cluster.urls, token, timeoutMs: 10_000 });
+  context.after(() => db.close());
+  const browser = await startBrowser();
+  context.after(() => browser.close());
+  const url = cluster.urls[0] as string;
+  const tab = await openTab(browser, url, { permissions: ["clipboard-read", "clipboard-write"] });
+  const { page } = tab;
+  return {
+    ...tab,
+    cluster,
+    db,
+    ask: (method, path) => fetch(url + path, { method, headers: { authorization: `Bearer ${token}` } }),
+    go: async (...address) => void (await page.goto(`${url}/#/${address.map(encodeURIComponent).join("/")}`)),
+    sees: (text) => sees(page, text),
+    press: (name) => page.getByRole("button", { name, exact: true }).first().click(),
+  };
+}
+
+async function sees(page: Page, text: string | RegExp): Promise<void> {
+  try {
+    await page.getByRole("main").filter({ hasText: text }).waitFor();
+  } catch {
+    assert.fail(`${text} is not on the screen:\n${await page.locator("body").innerText()}`);
+  }
+}
+
+async function enter({ page }: Tab, token = ""): Promise<void> {
+  await page.getByLabel("Token", { exact: true }).fill(token);
+  await page.keyboard.press("Enter");
+}
+
+async function save({ page, press }: Scene, button: string, text: string): Promise<void> {
+  await press(button);
+  await page.locator("textarea").fill(text);
+  await press("Save");
+}
+
+const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
+  async "it asks for a token, and says what a token with few roles cannot show"(scene) {
+    const { page, cluster, sees, go, press, look, assertQuiet } = scene;
+    await sees("This cluster asks for a token.");
+    assert.doesNotMatch(await page.locator("body").innerText(), /n1|users/);
+    await enter(scene, "murmur_wrong");
+    await sees("there is no such token");
+    await look("token");
+    await enter(scene, cluster.tokens.shop);
+    await sees(/All nodes are up.*lacks the role metrics/);
+    await press("Forget token");
+    await enter(scene, cluster.tokens.viewer);
+    await sees("All is well.");
+    await go("keys", "visits", "home");
+    await save(scene, "Change", '{"add": 1}');
+    await sees(/The change has failed.*lacks the role write:visits/);
+    await press("Forget token");
+    await enter(scene, cluster.tokens.admin);
+    await sees("There is no such key.");
+    assertQuiet(status(401, 403, 404));
+  },
+
+  async "the first screen shows the requests of all nodes"({ page, db, go, sees, press, look, assertQuiet }) {
+    await db.bucket("users").put("ada", { name: "Ada", city: "Lisbon" });
+    await go();
+    let isSeen = false;
+    const waves = page.locator(".wave .reads[d^=M]").nth(2).waitFor({ state: "attached" });
+    const seen = Promise.all([waves, sees(/requests? a second/), sees("users/ada")]).finally(() => (isSeen = true));
+    while (!isSeen) await Promise.all([db.bucket("users").get("ada"), db.bucket("visits").add("about", 1)]);
+    await seen;
+    await sees("64 with all copies");
+    await press("n2");
+    await sees("64 owned by n2");
+    await look("now");
+    await press("Light or dark");
+    await page.reload();
+    await sees("All is well.");
+    assert.equal(await page.locator("html").getAttribute("data-theme"), "dark");
+    await page.evaluate("localStorage.clear(); delete document.documentElement.dataset.theme");
+    assertQuiet();
+  },
+
+  async "the keyboard reaches the nodes and the buckets"({ page, sees, look, assertQuiet }) {
+    for (const key of ["Tab", "Tab", "Tab", "Enter"]) await page.keyboard.press(key);
+    await sees("3 of 3 nodes are up.");
+    assert.match(await page.getByRole("row", { name: /^n3/ }).innerText(), /\d+\.\d+\.\d+.*MiB/s);
+    await look("nodes");
+    await page.getByRole("link", { name: "Buckets" }).click();
+    await sees("both stay until somebody decides");
+    await look("buckets");
+    assertQuiet();
+  },
+
+  async "a key is found, read at each level, edited and deleted"(scene) {
+    const { page, db, sees, press, look, assertQuiet } = scene;
+    await page.getByRole("link", { name: "users" }).click();
+    await page.getByRole("link", { name: "ada" }).click();
+    await sees(/The copies agree.*"city": "Lisbon".*2 of 3 after/s);
+    await page.getByLabel("ALL", { exact: true }).check();
+    await sees("3 of 3 after");
+    await press("Read again");
+    await look("key");
+    await press("Copy the command");
+    await page.getByRole("button", { name: "Copied" }).waitFor();
+    assert.equal(await page.evaluate("navigator.clipboard.readText()"), "murmur get users ada --trace");
+    await save(scene, "Edit", '{"id":12345678901234567890,"city":"Oslo"}');
+    await sees('"id": 12345678901234567890');
+    assert.match(JSON.stringify((await db.bucket("users").get("ada")).value), /Oslo/);
+    assertQuiet();
+    await press("Delete");
+    await press("Yes, delete it");
+    await sees(/There is no such key.*deleted or expired/s);
+    await page.getByLabel("Bucket and key").fill("visits/home");
+    await press("Look up");
+    await save(scene, "Change", '{"add": 5}');
+    await sees("The copies agree.");
+    assert.equal((await db.bucket("visits").count("home")).value, 5);
+    await scene.go("keys", "no such bucket", "key");
+    await sees("a bucket's name is 1 to 64");
+    assertQuiet(status(400, 404));
+  },
+
+  async "keys and values stay text, and an edit keeps the expiry"(scene) {
+    const { page, db, ask, go, sees, look, assertQuiet } = scene;
+    const key = `../${MARKUP} %2F#?${"é".repeat(200)}`;
+    await db.bucket("users").put(key, MARKUP, { contentType: "text/html", ttl: "1h", consistency: "ALL" });
+    await db.bucket("users").put("..", Buffer.of(0, 255, 16), { consistency: "ALL" });
+    await go("keys", "users");
+    await look("key-list");
+    await page.getByRole("link", { name: key }).click();
+    await sees("expires in 60 min");
+    assert.equal(await page.locator(".value.full").innerText(), MARKUP);
+    await look("markup");
+    await save(scene, "Edit", `${MARKUP}!`);
+    await sees(`${MARKUP}!`);
+    assert.match(await (await ask("GET", `/v1/replicas/users/${encodeURIComponent(key)}`)).text(), /expiresAt/);
+    assert.equal(await page.locator("main img, main script").count(), 0);
+    await go("keys", "users", "..");
+    await sees("00 ff 10 (bytes)");
+    assertQuiet();
+  },
+
+  async "siblings are resolved, and the cells of a row are paged"(scene) {
+    const { page, db, go, sees, press, look, assertQuiet } = scene;
+    const carts = db.bucket("carts");
+    for (const key of ["ada", "eve"]) {
+      for (const item of ["lemon", "milk"]) await carts.put(key, ["tea", item], { consistency: "ALL" });
+    }
+    await go("keys", "carts", "ada");
+    await sees("Two values, and both may be right.");
+    await look("siblings");
+    await page.getByRole("listitem").filter({ hasText: "milk" }).getByRole("button").click();
+    await page.getByRole("button", { name: "Edit" }).waitFor();
+    assert.deepEqual((await carts.get("ada")).values, [["tea", "milk"]]);
+    await go("keys", "carts", "eve");
+    await press("Write a value");
+    await page.locator("textarea").fill('["tea", "lemon", "milk"');
+    await sees("This is no JSON");
+    await look("editor");
+    await press("Cancel");
+    await save(scene, "Write a value", '["tea", "lemon", "milk"]');
+    await page.getByRole("button", { name: "Edit" }).waitFor();
+    assert.deepEqual((await carts.get("eve")).values, [["tea", "lemon", "milk"]]);
+    const days = Array.from({ length: 62 }, (_, index) => `day-${100 + index}`);
+    await Promise.all(days.map((sort) => db.bucket("timelines").put("ada", `at ${sort}`, { sort })));
+    await go("keys", "timelines", "ada");
+    await press("Next");
+    await sees("at day-161");
+    await look("cells");
+    await press("Back");
+    await page.getByRole("link", { name: "day-100" }).click();
+    await sees(/at day-100.*--sort day-100/s);
+    assertQuiet();
+  },
+
+  async "lost updates of another node are listed, and locks with their holders"(scene) {
+    const { page, cluster, db, go, sees, press, look, assertQuiet } = scene;
+    const headers = { authorization: `Bearer ${cluster.tokens.admin}` };
+    const put = (body: string, context?: string | null) =>
+      fetch(`${cluster.urls[2]}/v1/buckets/users/keys/ben?w=ALL`, {
+        ...{ method: "PUT", body },
+        headers: { ...headers, ...(context && { "murmur-context": context }) },
+      });
+    const context = (await put("first")).headers.get("murmur-context");
+    await put("second", context);
+    await put("third", context);
+    await go("lost", "users");
+    await sees(/users\/ben.*had read an older value.*through n3/);
+    await look("lost-updates");
+    await db.bucket("locks").put("setting", { is: "no lock" });
+    const lock = await db.bucket("locks").lock("scheduler", { ttl: "10m" });
+    await go("locks");
+    await sees(/locks\/scheduler.*of 10 min/);
+    assert.equal(await page.getByRole("row").count(), 2);
+    await look("locks");
+    await page.getByRole("link", { name: "scheduler" }).click();
+    await sees('"holder"');
+    await lock.renew();
+    await press("Delete");
+    await press("Yes, delete it");
+    await sees("somebody else has changed the key meanwhile");
+    await lock.release();
+    await go("locks");
+    await sees("No lock is held.");
+    assertQuiet();
+  },
+
+  async "a node that is down is named, with the command that helps"(scene) {
+    const { page, cluster, db, go, sees, look, assertQuiet } = scene;
+    await go();
+    await cluster.kill("n3");
+    await sees(/n3 is down\. Every key still answers\..*murmur node n3/);
+    await db.bucket("users").put("eve", "missed by n3");
+    await sees(/waits? for it.*64 without 1 copy/);
+    await look("one-down");
+    await go("keys", "users", "eve");
+    await sees("Nothing is known of n3.");
+    await look("key-one-down");
+    await page.getByLabel("ALL", { exact: true }).check();
+    await sees("The read has failed");
+    await cluster.start("n3");
+    await go();
+    await sees("All is well.");
+    assertQuiet(status(503));
+  },
+
+  async "an owner that is behind is shown with its own value, and repaired by a click"(scene) {
+    const { page, db, go, sees, press, look, assertQuiet } = scene;
+    await db.bucket("users").put("mia", "new", { consistency: "ALL" });
+    // Real owners do not stay behind for long enough.
+    await page.route("**/v1/replicas64/**", async (route) => {
+      const json = await (await route.fetch()).json();
+      Object.assign(json.replicas[2], { state: "behind", values: [{ contentType: "text/plain", value: btoa("old") }] });
+      await route.fulfill({ json });
+    });
+    await go("keys", "users", "mia");
+    await sees(/n\d is behind\..*is behind.*old/s);
+    await look("behind");
+    await page.unrouteAll();
+    const repairing = page.waitForRequest(/keys64.*\?r=3&merge=never$/);
+    await press("Repair");
+    await repairing;
+    await sees("The copies agree.");
+    assertQuiet();
+  },
+
+  async "a change of the layout is shown from its plan to its end"({ cluster, ask, go, sees, look, assertQuiet }) {
+    const post = (path: string) =>
+      until(
+        () => ask("POST", `/v1/layout/${path}`),
+        ({ ok }) => ok,
+      );
+    await cluster.spare();
+    await go("layout");
+    await sees("murmur layout add n4");
+    await post("add?node=n4");
+    await sees(/A change is staged.*murmur layout commit \d+/);
+    await look("layout-staged");
+    await post("commit");
+    await cluster.pause("n4");
+    await sees(/The layout is changing.*% copied.*It waits for n4/);
+    await look("layout-changing");
+    await cluster.resume("n4");
+    await sees(/The layout is settled.*4 members/);
+    assertQuiet();
+  },
+
+  async "a hundred nodes fit, and peers of an earlier release are named"({ page, go, sees, look, assertQuiet }) {
+    await go();
+    const streamed =
+      "fetch('v1/cluster/events', { headers: { authorization: 'Bearer ' + sessionStorage['murmur-token'] } })";
+    const overview = await page.evaluate<Overview>(`Promise.all([import('./web/parts/events.js'), ${streamed}]).then(
+      ([{ readEvents }, answer]) => new Promise((done) => readEvents(answer, (name, data) => name === 'overview' && done(data)).catch(() => {})))`);
+    const body = `event: overview\ndata: ${JSON.stringify(hundredLike(overview))}\n\n`;
+    await page.route("**/v1/cluster/events", (route) => route.fulfill({ body, contentType: "text/event-stream" }));
+    await page.reload();
+    await sees(/n42 is out of disk.*34 of 34 up.*Without n100 \(an earlier release/);
+    await look("hundred");
+    await page.unrouteAll();
+    assertQuiet();
+  },
+
+  async "a node of an earlier release, and one that has gone, leave no false calm"(scene) {
+    const { page, cluster, sees, look, assertQuiet } = scene;
+    await page.route("**/v1/cluster/*", (route) => route.fulfill({ status: 404, json: { detail: "no such path" } }));
+    await page.reload();
+    await sees(/All nodes are up.*this node runs an earlier release/);
+    await look("earlier-release");
+    await page.unrouteAll();
+    await sees("All is well.");
+    await cluster.kill("n1");
+    await sees("n1 does not answer.");
+    assert.equal(await page.locator(".notice a").first().getAttribute("href"), `${cluster.urls[1]}/#/`);
+    await look("gone");
+    assertQuiet(/status of 404|net::ERR_/);
+  },
+};
+
+/** The same cluster with a hundred nodes in three datacenters. The last of them cannot tell anything. */
+function hundredLike(overview: Overview): Overview {
+  const { cluster, vitals } = overview;
+  const ids = Array.from({ length: 100 }, (_, index) => `n${index + 1}`);
+  const nodes = ids.map((node, index) => ({
+    ...(cluster.nodes[0] as (typeof cluster.nodes)[number]),
+    ...{ node, datacenter: `dc${(index % 3) + 1}`, rebuilding: node === "n77" ? 9 : 0 },
+  }));
+  const secondsOf = (index: number) =>
+    Array.from({ length: 180 }, (_, before) => {
+      const swell = 2 + Math.sin(before / 7 + index) + Math.sin(before * index) / 2;
+      const figures = { reads: 200 * swell, writes: 50 * swell, failed: 0, readRepairs: 0, hedges: 0, hedgesWon: 0 };
+      return { at: Math.floor(overview.at / 1000) - before, ...figures, p50Ms: swell / 2, p99Ms: 4 * swell };
+    });
+  const sentence = "The disk of n42 is full: make room, and `murmur buckets n42` on its host shows what takes it.";
+  return {
+    ...overview,
+    cluster: { ...cluster, nodes },
+    findings: [{ level: "error", kind: "disk", nodes: ["n42"], sentence, command: "murmur buckets n42" }],
+    vitals: ids
+      .slice(0, -1)
+      .map((self, index) => ({ ...(vitals[0] as Overview["vitals"][number]), self, seconds: secondsOf(index) })),
+    missing: [{ node: "n100", why: "unable" }],
+  };
+}
+
+test("the dashboard", { skip }, async (context) => {
+  const scene = await startScene(context);
+  for (const [name, step] of Object.entries(STEPS)) await context.test(name, () => step(scene));
+});
