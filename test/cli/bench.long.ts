@@ -230,8 +230,8 @@ test("--fault has a cluster of its own, with the file's settings only, and write
   assert.match(stdout, /^cluster: its own, 1 node on this machine/m);
   assert.deepEqual([node.asked, existsSync(join(folder, "data")), readdirSync(env.TMPDIR)], [[], false, []]);
   const page = readFileSync(html, "utf8");
-  assert.match(page, /<pre>murmur bench --fault stall .*&lt;b&gt;&amp;\.yaml/);
-  assert.ok(!page.includes("<b>") && page.includes(readFileSync(svg, "utf8")));
+  assert.match(page, /<code>murmur bench --fault stall .*&lt;b&gt;&amp;\.yaml/);
+  assert.ok(!page.includes("<b>") && readFileSync(svg, "utf8").startsWith("<svg"));
 });
 
 test("Ctrl-C leaves nothing of its own cluster behind", async (context) => {

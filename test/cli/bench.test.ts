@@ -153,10 +153,10 @@ test("the page has sentence, curves, table, settings and command, fetches nothin
   const odd = '</text><script src="x">\u001b';
   const result = judge([STALLED, HEDGED], { settings: { ...COMPARING, bucket: odd, policies: ["never", odd] } });
   const page = resultHtml(result, `murmur bench ${odd}`);
-  for (const part of [result.verdict.sentence, "<td>20,000</td>", "stands still", "<pre>murmur bench &lt;/text&gt;"]) {
+  for (const part of [result.verdict.sentence, ">20,000</td>", "stands still", "<code>murmur bench &lt;/text&gt;"]) {
     assert.ok(page.includes(part), part);
   }
-  assert.equal(page.match(/<path class="curve/g)?.length, 3);
-  assert.doesNotMatch(page, /<script|<link|<img|url\(|NaN|undefined/);
+  assert.equal(page.match(/<path class="curve \w+" d="M[\d. ]+L/g)?.length, 2 * 3);
+  assert.doesNotMatch(page.replace(/url\("data:font.*?"\)/g, ""), /<script|<link|<img|url\(|NaN|undefined/);
   assert.ok(!`${page}${resultText(result)}`.includes("\u001b"));
 });

@@ -4,9 +4,10 @@
 import { availableParallelism } from "node:os";
 import { SCAN_KEYS_MAX } from "../../load/mix.js";
 import { type Histogram, PERCENTILES } from "../../load/report.js";
+import type { Curve } from "../../web/parts/tail.js";
 import { counted, figure, grouped } from "../shared/terminal.js";
 import { FAULT_TEXTS } from "./own-cluster.js";
-import type { Curve, CurvePanel } from "./svg.js";
+import type { CurvePanel } from "./svg.js";
 import type { Figures, Judged } from "./verdict.js";
 
 /** A curve ends at so many reads: the very slowest would add a power of ten to its axis, and tell nothing. */

@@ -1,30 +1,18 @@
 /**
- * A result for a colleague: one page of HTML that needs no other file, or its picture alone.
+ * A result for a colleague: one page of HTML that needs no other file, or its picture alone. The page has the styles,
+ * the fonts and the chart of the other web pages (src/web).
  */
+import { WEB_PATH, type WebFile, webFile } from "../../http/web-files.js";
+import { type ComponentChildren, h, html, type VNode } from "../../web/lib/preact.js";
+import { Logo } from "../../web/parts/marks.js";
+import { Tail } from "../../web/parts/tail.js";
 import { countLines, FLOOR_TEXT, machineText, panelOf, settingLines, tableRows } from "./describe.js";
+import { markupOf } from "./markup.js";
 import { curveChart, escaped } from "./svg.js";
 import type { Judged } from "./verdict.js";
 
-const STYLE = `
-  body { margin: 0; background: #f3f5f7; color: #1f2933; font: 15px/1.5 system-ui, "Segoe UI", Helvetica, Arial, sans-serif }
-  main { max-width: 880px; margin: 0 auto; padding: 36px 20px 48px; overflow-wrap: anywhere }
-  header p, .note, dt, thead th { color: #616e7c }
-  header p { margin: 0 }
-  h1 { margin: 6px 0 24px; font-size: 27px; line-height: 1.25; font-weight: 650 }
-  h2 { margin: 0 0 10px; font-size: 16px }
-  section { margin-top: 16px; padding: 18px 20px; background: #fff; border: 1px solid #e4e7eb; border-radius: 10px; overflow-x: auto }
-  section.picture { padding: 6px }
-  section.warnings { background: #fff8e6; border-color: #f0d48a }
-  svg { display: block; min-width: 560px }
-  ul { margin: 0; padding-left: 20px }
-  table { width: 100%; border-collapse: collapse; font-variant-numeric: tabular-nums; white-space: pre }
-  th, td { padding: 5px 0 5px 14px; text-align: right; font-weight: 400 }
-  th:first-child { padding-left: 0; text-align: left }
-  tbody tr { border-top: 1px solid #e4e7eb }
-  .note { margin: 12px 0 0; font-size: 13px }
-  dl { display: grid; grid-template-columns: max-content 1fr; gap: 4px 20px; margin: 0 }
-  dd { margin: 0 }
-  pre { margin: 0; white-space: pre-wrap; font: 14px ui-monospace, Menlo, Consolas, monospace }`;
+/** The page has no script that could measure its width. So it has the chart in two sizes, and its styles choose. */
+const CHART_SIZES = { "wide-only": { widthPx: 1036, heightPx: 400 }, "narrow-only": { widthPx: 420, heightPx: 300 } };
 
 const METHOD =
   "Requests are sent when they are due, whatever the answers do, and their time counts from then. " +
@@ -38,44 +26,74 @@ export function resultSvg(result: Judged): string {
 
 /** `command`: the command line that measures it again. */
 export function resultHtml(result: Judged, command: string): string {
-  const { verdict, warnings, ratios } = result;
-  const [head = [], ...rows] = tableRows(result);
-  const cellsOf = ([name = "", ...cells]: readonly string[]) =>
-    `<tr>${tag("th", name)}${head
-      .slice(1)
-      .map((_, column) => tag("td", cells[column] ?? ""))
-      .join("")}</tr>`;
-  const settings = settingLines(result).map(([subject, text]) => tag("dt", subject) + tag("dd", text));
-  const counts = countLines(result).map((lines) => `<li>${lines.map(escaped).join("<br>")}</li>`);
-  const warned = warnings.map((warning) => tag("li", warning)).join("");
   return `<!doctype html>
 <html lang="en">
 <head>
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
-<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">
-${tag("title", `murmur bench: ${verdict.sentence}`)}
-<style>${STYLE}
-</style>
+<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'; font-src data:">
+<title>murmur bench: ${escaped(result.verdict.sentence)}</title>
+<style>${styles()}</style>
 </head>
-<body>
-<main>
-<header>${tag("p", `MurmurDB bench, ${machineText()}`)}${tag("h1", verdict.sentence)}</header>
-${warned === "" ? "" : `<section class="warnings"><h2>Warnings</h2><ul>${warned}</ul></section>`}
-<section class="picture">${resultSvg(result)}</section>
-<section><h2>Latency</h2>
-<table><thead><tr>${head.map((name) => tag("th", name)).join("")}</tr></thead>
-<tbody>${rows.map(cellsOf).join("\n")}</tbody></table>
-<p class="note">${escaped(ratios.size === 0 ? METHOD : `${METHOD} ${SPREAD}`)}</p></section>
-<section><h2>Settings</h2><dl>${settings.join("\n")}</dl></section>
-<section><h2>Requests</h2><ul>${counts.join("\n")}</ul></section>
-<section><h2>To measure it again</h2>${tag("pre", command)}</section>
-</main>
-</body>
+<body>${markupOf(bodyOf(result, command))}</body>
 </html>
 `;
 }
 
-function tag(name: string, text: string): string {
-  return `<${name}>${escaped(text)}</${name}>`;
+function styles(): string {
+  const read = (path: string) => (webFile(WEB_PATH + path) as WebFile).body;
+  const embedded = (_: string, font: string) => `url("data:font/woff2;base64,${read(font).toString("base64")}")`;
+  return `${read("parts/style.css")}${read("bench/style.css")}`.replace(
+    /url\("\.\.\/(lib\/[\w-]+\.woff2)"\)/g,
+    embedded,
+  );
+}
+
+function bodyOf(result: Judged, command: string): VNode {
+  const { verdict, warnings, ratios } = result;
+  const { title, curves } = panelOf(result);
+  const charts = Object.entries(CHART_SIZES).map(
+    ([name, size]) => html`<div class=${name}>${h(Tail, { curves, ...size })}</div>`,
+  );
+  const settings = settingLines(result).map(([subject, text]) => html`<dt>${subject}</dt><dd>${text}</dd>`);
+  const counts = countLines(result).map((lines) => html`<li>${lines.map((line) => html`<p>${line}</p>`)}</li>`);
+  const method = html`<p class="quiet small">${ratios.size === 0 ? METHOD : `${METHOD} ${SPREAD}`}</p>`;
+  const warned = warnings.map((warning) => html`<li>${warning}</li>`);
+  return html`
+    <header class="bar">
+      <span class="brand">${h(Logo, {})}<span>murmur bench</span></span><span class="end">${machineText()}</span>
+    </header>
+    <main>
+      <header class="head">
+        <h1>${verdict.sentence}</h1>
+        <p class="lead">${title}.</p>
+        ${warned.length > 0 && html`<ul class="warnings" aria-label="Warnings">${warned}</ul>`}
+      </header>
+      ${section("How long reads took", charts, "the share that took longer than a time; further left is better")}
+      ${section("Latency", [tableOf(tableRows(result)), method])}
+      <div class="two">
+        ${section("Settings", html`<dl>${settings}</dl>`)}${section("Requests", html`<ul class="requests">${counts}</ul>`)}
+      </div>
+      ${section("To measure it again", html`<span class="command"><code>${command}</code></span>`)}
+    </main>
+  `;
+}
+
+function section(title: string, content: ComponentChildren, note?: string): VNode {
+  return html`<section>
+    <div class="section-head"><h2>${title}</h2>${note && html`<span class="quiet small">${note}</span>`}</div>
+    ${content}
+  </section>`;
+}
+
+function tableOf([head = [], ...rows]: readonly (readonly string[])[]): VNode {
+  const [unit, ...titles] = head;
+  const rowOf = ([name, ...cells]: readonly string[]) =>
+    html`<tr><th scope="row">${name}</th>${titles.map((_, column) => html`<td class="right">${cells[column]}</td>`)}</tr>`;
+  return html`<div class="scrolls" tabindex="0">
+    <table class="table">
+      <thead><tr><th>${unit}</th>${titles.map((name) => html`<th class="right">${name}</th>`)}</tr></thead>
+      <tbody>${rows.map(rowOf)}</tbody>
+    </table>
+  </div>`;
 }

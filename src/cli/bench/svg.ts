@@ -6,15 +6,7 @@
  * has its own colours and a light background, so it looks the same in a browser and in a README.
  */
 
-/** This share took longer than this time. */
-type CurvePoint = readonly [ms: number, shareAbove: number];
-
-export interface Curve {
-  readonly name: string;
-  /** The subject is compared with the reference. The floor is what the machine allows. */
-  readonly kind: "subject" | "reference" | "floor";
-  readonly points: readonly CurvePoint[];
-}
+import type { Curve } from "../../web/parts/tail.js";
 
 export interface CurvePanel {
   readonly title: string;
