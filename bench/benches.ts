@@ -38,6 +38,7 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       load: () => import("./requests/client-frames.js"),
     },
     security: { purpose: "what TLS costs", load: () => import("./requests/tls-cost.js") },
+    dashboard: { purpose: "what an open dashboard costs", load: () => import("./requests/dashboard-cost.js") },
     overload: {
       purpose: "what is still answered at up to ten times the capacity",
       load: () => import("./requests/overload.js"),
