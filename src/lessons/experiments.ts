@@ -15,51 +15,61 @@ export interface Ground {
   readonly bucket: string;
 }
 
+/** A write, and a read of it through another node. */
+interface Pair {
+  readonly level: Level;
+  readonly outcome: "fresh" | "stale" | "failed";
+  readonly tookMs: number;
+}
+
 const LEVELS: readonly Level[] = ["ONE", "QUORUM", "ALL"];
 /** Whatever an experiment writes goes away by itself. */
-export const EXPIRING = "ttl=10m";
+export const TTL_MS = 10 * 60_000;
+export const EXPIRING = `ttl=${TTL_MS}ms`;
 
 const PAIRS = 100;
-const LEVEL_MS_MAX = 4000;
-const RACE_MS_MAX = 10_000;
+const EXPERIMENT_MS_MAX = 8000;
 /** Requests under way at a time. More would measure how they wait for each other. */
 const LANES = 4;
 const RACE_KEYS = 16;
 const HEDGE = "5ms";
 
+/** The levels take turns, so that none of them alone meets nodes that have just started and are still slow. */
 export async function measureFreshness(ground: Ground): Promise<FreshPicture> {
-  const levels: Freshness[] = [];
-  for (const level of LEVELS) levels.push(await freshnessAt(level, ground));
+  const pairs: Pair[] = [];
+  await inLanes(PAIRS * LEVELS.length, EXPERIMENT_MS_MAX, async (turn) => {
+    pairs.push(await writeAndRead(ground, LEVELS[turn % LEVELS.length] as Level, Math.floor(turn / LEVELS.length)));
+  });
+  const levels = LEVELS.map((level): Freshness => {
+    const own = pairs.filter((pair) => pair.level === level);
+    const counted = (outcome: Pair["outcome"]) => own.filter((pair) => pair.outcome === outcome).length;
+    const times = sorted(own.filter(({ outcome }) => outcome !== "failed").map(({ tookMs }) => tookMs));
+    const medianMs = quantile(times, 0.5);
+    return { level, fresh: counted("fresh"), stale: counted("stale"), failed: counted("failed"), medianMs };
+  });
   return { kind: "fresh", levels };
 }
 
-async function freshnessAt(level: Level, { send, urls, bucket }: Ground): Promise<Freshness> {
-  const times: number[] = [];
-  let [stale, failed] = [0, 0];
-  await inLanes(PAIRS, LEVEL_MS_MAX, async (turn) => {
-    const [key, value] = [`${bucket}/pair-${turn}`, randomUUID()];
-    const further = 1 + (Math.floor(turn / urls.length) % Math.max(1, urls.length - 1));
-    const path = pathOf(key, `w=${level}&${EXPIRING}`);
-    const written = await send(urlAt(urls, turn), { method: "PUT", path, body: value });
-    const read = isDone(written)
-      ? await send(urlAt(urls, turn + further), { method: "GET", path: pathOf(key, `r=${level}&hedge=never`) })
-      : undefined;
-    if (read?.status !== 200 && read?.status !== 404) failed++;
-    else times.push(written.elapsedMs + read.elapsedMs);
-    if (read?.status === 404 || (read?.status === 200 && read.body !== value)) stale++;
-  });
-  return { level, fresh: times.length - stale, stale, failed, medianMs: quantile(sorted(times), 0.5) };
+async function writeAndRead({ send, urls, bucket }: Ground, level: Level, turn: number): Promise<Pair> {
+  const [key, value] = [`${bucket}/${level}-${turn}`, randomUUID()];
+  const path = pathOf(key, `w=${level}&${EXPIRING}`);
+  const written = await send(urlAt(urls, turn), { method: "PUT", path, body: value });
+  if (!isDone(written)) return { level, outcome: "failed", tookMs: written.elapsedMs };
+  const other = urlAt(urls, turn + 1 + (Math.floor(turn / urls.length) % Math.max(1, urls.length - 1)));
+  const read = await send(other, { method: "GET", path: pathOf(key, `r=${level}&hedge=never`) });
+  const outcome = read.body === value ? "fresh" : read.status === 200 || read.status === 404 ? "stale" : "failed";
+  return { level, outcome, tookMs: written.elapsedMs + read.elapsedMs };
 }
 
 /** Makes `reads` reads with hedging off and as many with it on. They take turns, so both meet the same faults. */
 export async function raceHedging({ send, urls, bucket }: Ground, reads: number): Promise<TailPicture> {
   const keyOf = (turn: number) => `${bucket}/race-${turn % RACE_KEYS}`;
-  await inLanes(RACE_KEYS, LEVEL_MS_MAX, async (turn) => {
+  await inLanes(RACE_KEYS, EXPERIMENT_MS_MAX, async (turn) => {
     await send(urlAt(urls, turn), { method: "PUT", path: pathOf(keyOf(turn), `w=QUORUM&${EXPIRING}`), body: turn });
   });
   const [off, on]: [number[], number[]] = [[], []];
   let failed = 0;
-  await inLanes(reads, RACE_MS_MAX, async (turn) => {
+  await inLanes(reads, EXPERIMENT_MS_MAX, async (turn) => {
     const sides = [[off, "never"] as const, [on, HEDGE] as const];
     // The first of two reads may teach the node which replica is slow, so neither side is always the first.
     for (const [times, hedge] of turn % 2 === 0 ? sides : sides.reverse()) {

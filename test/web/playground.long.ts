@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type IncomingMessage, request } from "node:http";
+import type { Readable } from "node:stream";
 import { after, before, describe, test } from "node:test";
 import type { Browser, Locator, Page } from "playwright-core";
 import type { Scene } from "../../src/cli/playground/api.js";
@@ -74,7 +75,7 @@ describe("the playground", { skip }, () => {
   before(async () => {
     cluster = await ProcessCluster.create({
       nodes: 3,
-      lines: ["durability: os", "limits: { requestDeadlineMs: 1000 }"],
+      lines: ["durability: os"],
     });
     up = start(["up", "--config", cluster.file, "--playground", "0"]);
     let output = "";
@@ -82,7 +83,9 @@ describe("the playground", { skip }, () => {
       output += text;
     });
     browser = await startBrowser();
-    await until(async () => output.includes("Ctrl-C stops") || up.process.exitCode !== null, Boolean);
+    while (!output.includes("Ctrl-C stops") && up.process.exitCode === null) {
+      await Promise.race([once(up.process.stdout as Readable, "data"), up.ended]);
+    }
     url = /open (http:\/\/127\.0\.0\.1:\d+) in a browser/.exec(output)?.[1] ?? assert.fail(output);
     await until(
       () => cluster.put("n1", "users", "ada", "mine"),
@@ -214,6 +217,7 @@ describe("the playground", { skip }, () => {
     await page.goto(`${url}/#/`);
     await button("Pause n1").click();
     await seen(rowOf("n1"), "paused");
+    assert.equal((await fetch(`${url}/dashboard`, { redirect: "manual" })).headers.get("location"), cluster.url("n2"));
     tab.assertQuiet();
     up.process.kill("SIGINT");
     const { code, stderr } = await up.ended;

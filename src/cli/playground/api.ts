@@ -32,7 +32,6 @@ export interface PlayScene extends Scene {
 
 export interface About {
   readonly cluster: string;
-  readonly dashboard: string;
   readonly lessons: readonly LessonNamed[];
 }
 

@@ -2,7 +2,7 @@
  * The requests that the playground sends to the user's cluster. They stay within one bucket, and their values expire.
  */
 import type { ClusterConfig } from "../../config/cluster.js";
-import { EXPIRING, type Ground, measureFreshness, raceHedging } from "../../lessons/experiments.js";
+import { EXPIRING, type Ground, measureFreshness, raceHedging, TTL_MS } from "../../lessons/experiments.js";
 import { type Answer, isDone, pathOf, problemOf, type Send, wayOf } from "../../lessons/requests.js";
 import type { FreshPicture, Level, TailPicture, WayPicture } from "../../lessons/shown.js";
 import type { Slowness } from "../../testing/fault-transport.js";
@@ -25,7 +25,7 @@ export class Play {
   private owners: readonly string[] = [];
   /** The values are 1, 2, 3, …, so a read can tell whether it is stale. */
   private lastSent = 0;
-  private lastAcknowledged = 0;
+  private acknowledged = { value: 0, expiresMs: 0 };
   private isMeasuring = false;
 
   constructor(
@@ -48,23 +48,26 @@ export class Play {
 
   async write(asked: string, level: Level): Promise<Outcome> {
     const url = await this.urlOf(asked);
-    const value = ++this.lastSent;
+    const written = { value: ++this.lastSent, expiresMs: Date.now() + TTL_MS };
+    const { value } = written;
     const answer = await this.send(url, { method: "PUT", path: pathOf(KEY, `w=${level}&${EXPIRING}`), body: value });
     const picture = this.wayOf(answer, asked, "write", level);
     if (!isDone(answer)) return { words: failureOf(answer), isWrong: true, picture };
-    this.lastAcknowledged = Math.max(this.lastAcknowledged, value);
+    if (value > this.acknowledged.value) this.acknowledged = written;
     return { words: `You have written \`${value}\`.`, isWrong: false, picture };
   }
 
   async read(asked: string, level: Level): Promise<Outcome> {
     const url = await this.urlOf(asked);
-    const newest = this.lastAcknowledged;
+    const { value: newest, expiresMs } = this.acknowledged;
     const answer = await this.send<number>(url, { method: "GET", path: pathOf(KEY, `r=${level}`) });
     const picture = this.wayOf(answer, asked, "read", level);
-    if (answer.status === 404) return { words: "You have read that the key has no value.", isWrong: false, picture };
-    if (!isDone(answer)) return { words: failureOf(answer), isWrong: true, picture };
-    const isWrong = answer.body < newest;
-    const words = `You have read \`${answer.body}\`${isWrong ? `. That is stale: you had written \`${newest}\`` : ""}.`;
+    const isAbsent = answer.status === 404;
+    if (!isAbsent && !isDone(answer)) return { words: failureOf(answer), isWrong: true, picture };
+    // A value that was never sent is from an earlier `murmur up`.
+    const isWrong = Date.now() < expiresMs && (isAbsent || answer.body < newest || answer.body > this.lastSent);
+    const read = isAbsent ? "that the key has no value" : `\`${answer.body}\``;
+    const words = `You have read ${read}${isWrong ? `. That is stale: you had written \`${newest}\`` : ""}.`;
     return { words, isWrong, picture };
   }
 

@@ -78,7 +78,7 @@ function appOf(config: ClusterConfig, stage: Stage, play: Play, classroom: Class
     });
   post("about", NOTHING, (): About => {
     const lessons = LESSONS.map(({ name, title, about }) => ({ name, title, about }));
-    return { cluster: config.cluster, dashboard: stage.nodes[0]?.url as string, lessons };
+    return { cluster: config.cluster, lessons };
   });
   post("look", z.strictObject({ traffic: z.boolean() }), ({ traffic }) => play.look(traffic));
   post("act", FAULT, ({ node, action }) => stage.act(node, action));
@@ -91,6 +91,10 @@ function appOf(config: ClusterConfig, stage: Stage, play: Play, classroom: Class
   post("lesson/begin", z.strictObject({ name: z.string() }), ({ name }) => classroom.begin(name));
   post("lesson/step", STEP, ({ id, index, guess }) => classroom.step(id, index, guess));
   post("lesson/leave", z.strictObject({ id: z.int() }), ({ id }) => classroom.leave(id));
+  app.get("/dashboard", (_request, response) => {
+    const { nodes, running } = stage;
+    response.redirect((running.find(({ state }) => state === "up") ?? running[0] ?? nodes[0])?.url as string);
+  });
   app.use(({ method, path, headers: asked }, response) => {
     const file = path === "/" ? PAGE : webFile(path);
     if (file === undefined || (method !== "GET" && method !== "HEAD")) throw new Refusal(404, "the playground is at /");

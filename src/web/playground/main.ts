@@ -8,7 +8,7 @@ import { post } from "./api.js";
 import { Lesson, LessonList } from "./lessons.js";
 import { Play } from "./play.js";
 
-const { cluster, dashboard, lessons } = await post<About>("about");
+const { cluster, lessons } = await post<About>("about");
 
 function drawLessons([name]: readonly string[]) {
   const index = lessons.findIndex((each) => each.name === name);
@@ -20,5 +20,5 @@ const screens: Screen[] = [
   { path: "", name: "Playground", draw: () => h(Play, {}) },
   { path: "lessons", name: "Lessons", draw: drawLessons },
 ];
-const links = [{ name: "Dashboard", href: dashboard }];
+const links = [{ name: "Dashboard", href: "dashboard" }];
 render(html`${h(Shell, { title: cluster, screens, links })}`, document.body);
