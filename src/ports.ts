@@ -73,6 +73,7 @@ export const ABILITIES = [
   "fetch", // the message `sync-fetch`
   "log", // rpc/log-messages.ts
   "pubsub", // rpc/pubsub-messages.ts
+  "redis", // rows of that type, the operation `edit-redis` and its answers
   "settings", // all buckets in the handshake, unless they do not fit
   "survey", // rpc/survey-messages.ts
   "tls", // only nodes that have a certificate

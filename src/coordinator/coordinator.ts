@@ -10,6 +10,7 @@ import type { Level, Limits } from "../config/limits.js";
 import { type Context, lastStampOf } from "../crdt/causal-context.js";
 import type { View } from "../crdt/lattice.js";
 import { type ChangeId, type Op, withoutTaking } from "../crdt/operation.js";
+import type { Answer } from "../crdt/redis-value.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import { CLIENT, type Stamp, stampAfter } from "../crdt/stamp.js";
 import type { Clock, Meter, NodeId } from "../ports.js";
@@ -76,6 +77,8 @@ export interface CoordinatorParts {
   readonly canAgree: (node: NodeId) => boolean;
   /** Whether a node has never understood them since this one started: it takes agreed buckets for ordinary ones. */
   readonly isBeforeAgreement: (node: NodeId) => boolean;
+  /** Whether a node is connected and knows the type `redis`. Without this, all count as such. */
+  readonly canEditRedis?: (node: NodeId) => boolean;
   /** Runs a step later in this turn; see turn.ts. */
   readonly later: (step: () => void) => void;
 }
@@ -324,6 +327,8 @@ export type WriteOutcome =
       readonly context: Context;
       /** The value after an add or an edit; a put or a delete does not return it. */
       readonly view?: View;
+      /** In place of it, for `edit-redis`: one for each edit. */
+      readonly answers?: readonly Answer[];
       readonly replicas: readonly ReplicaCall[];
     }
   | Failed;

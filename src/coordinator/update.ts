@@ -48,7 +48,7 @@ interface UpdateHost {
 }
 
 /** Why an owner did not make the change. */
-type Reason = Exclude<UpdateResult["status"], "updated" | "refused"> | Refused["reason"];
+type Reason = Exclude<UpdateResult["status"], Updated["status"] | "refused"> | Refused["reason"];
 
 /**
  * Finds one owner that makes the change: this node if it is a ready owner, otherwise the nearest one that is up.
@@ -78,7 +78,8 @@ export class UpdatePath {
     private readonly calls: ReplicaCalls,
     private readonly host: UpdateHost,
   ) {
-    this.candidates = ranked(owners, hereOf(parts)).flatMap(({ node, alive }) => (alive ? [node] : []));
+    const inOrder = request.op.kind === "edit-redis" ? firstOwners(parts, owners) : ranked(owners, hereOf(parts));
+    this.candidates = inOrder.flatMap(({ node, alive }) => (alive ? [node] : []));
   }
 
   /** An owner may have made the change. */
@@ -102,12 +103,15 @@ export class UpdatePath {
   }
 
   private readFirst(lattice: AnyLattice, change: RowChange): void {
-    const { bucket, key, sort } = this.request;
-    const deadlineMs = this.calls.remainingMs;
+    const { bucket, key, sort, op, level } = this.request;
+    // Every edit of the type `redis` reads first. Levels below a majority must stay writable without one.
+    const isOptional = op.kind === "edit-redis" && WITHOUT_MAJORITY.includes(level);
+    const deadlineMs = this.calls.remainingMs * (isOptional ? OPTIONAL_READ_SHARE : 1);
     const read = { bucket, key, sort, level: this.readLevel, deadlineMs, hedge: DEFAULT_HEDGE, readRepair: false };
     readState(this.parts, read, (found) => {
       if (this.calls.isFinished) return;
       if (found.ok) this.askWith(lattice, change, found);
+      else if (isOptional) this.askNext(change);
       else this.host.onNotUpdated(found.failure.kind, `this change must read the key first: ${found.failure.detail}`);
     });
   }
@@ -160,6 +164,16 @@ export class UpdatePath {
       this.onReply(owner, change, reply),
     );
     if (this.isRepeatable) this.calls.after(this.parts.limits.mintRepeatAfterMs, () => this.onSilence(owner, change));
+    if (change.op.kind === "edit-redis") this.watch(owner);
+  }
+
+  /** Gives up on an owner whose connection has ended: replies to Redis' clients keep their order, so one holds up all. */
+  private watch(owner: NodeId): void {
+    this.calls.after(this.parts.limits.mintRepeatAfterMs, () => {
+      if (this.isUpdated || !this.undecided.has(owner)) return;
+      if (this.parts.canEditRedis?.(owner) !== false) this.watch(owner);
+      else this.host.onNotUpdated("timeout", `${owner} went down with this change`);
+    });
   }
 
   /** Whether another owner may be asked while one is silent. */
@@ -178,7 +192,7 @@ export class UpdatePath {
     // No reply: `onDeadline` reports this replica as late.
     if (reply === undefined || this.calls.isFinished || this.isUpdated) return;
     const result = reply.kind === "update-reply" ? reply.results[0] : undefined;
-    if (result?.status === "updated") {
+    if (result?.status === "updated" || result?.status === "answered") {
       this.isUpdated = true;
       return this.host.onUpdated(owner, result);
     }
@@ -212,6 +226,20 @@ export class UpdatePath {
     if (reasons.includes("disk-full")) return "disk-full";
     return reasons.every((reason) => MAY_PASS.has(reason)) ? "unavailable" : "failed";
   }
+}
+
+const WITHOUT_MAJORITY: readonly Level[] = ["ANY", "ONE", "LOCAL_ONE", 1];
+/** A read that a change can do without gets this share of its time. */
+const OPTIONAL_READ_SHARE = 0.25;
+
+/**
+ * The connected owners in preference order, those of this datacenter first. Redis' clients rely on answers such as "this
+ * member is new". These are exact as long as all coordinators ask the same owner.
+ */
+function firstOwners(parts: CoordinatorParts, owners: readonly Owner[]): readonly Owner[] {
+  const here = hereOf(parts);
+  const distance = ({ datacenter }: Owner) => (datacenter === here.datacenter ? 0 : 1);
+  return owners.filter(({ node }) => parts.canEditRedis?.(node) !== false).sort((a, b) => distance(a) - distance(b));
 }
 
 const OUTDATED =

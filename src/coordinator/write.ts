@@ -16,7 +16,6 @@
 
 import { DEFAULT_HEDGE } from "../config/cluster.js";
 import { type Context, contextUpTo, EMPTY_CONTEXT, highestTimeUs, lastStampOf } from "../crdt/causal-context.js";
-import type { View } from "../crdt/lattice.js";
 import { CLIENT, type Stamp } from "../crdt/stamp.js";
 import type { NodeId } from "../ports.js";
 import type { Entry, MergeReply, MergeResult, OnReply, Refused, Updated } from "../rpc/messages.js";
@@ -70,13 +69,18 @@ export function write(parts: CoordinatorParts, request: WriteRequest, done: (out
   const context = request.takesLatest === true && !lattice.blind ? EMPTY_CONTEXT : request.context;
   const isSame = op === request.op && context === request.context;
   const path = new WritePath(parts, isSame ? request : { ...request, op, context }, place, plan, done);
-  // A change with an id needs the state that a quorum has: it contains the ids of all earlier changes.
   const { attempt } = request;
-  if (!lattice.blind || request.id !== undefined) path.updateAtOwner();
+  // Only the stamp of a register tells whether a repeated write was made.
+  const isBlind = lattice.blind || (attempt === undefined && lattice.isBlind?.(op) === true);
+  // A change with an id needs the state that a quorum has: it contains the ids of all earlier changes.
+  if (!isBlind || request.id !== undefined) path.updateAtOwner();
   else if (attempt !== undefined && ownStampOf(request) === undefined && mayBeSecond(parts, request)) {
     path.readAndWrite(attempt);
   } else path.stampAndSend(highestTimeUs(request.context));
 }
+
+/** What an update tells its client. */
+type Result = Pick<Extract<WriteOutcome, { ok: true }>, "view" | "answers">;
 
 class WritePath {
   private readonly calls: ReplicaCalls;
@@ -99,7 +103,7 @@ class WritePath {
   private supersededByUs = 0;
   /** The client's causal context after this write. */
   private newContext: Context | undefined;
-  private view: View | undefined;
+  private result: Result | undefined;
   private update: UpdatePath | undefined;
   private readonly losses: WriteLosses;
   /** Why an owner's answer does not count. */
@@ -270,9 +274,10 @@ class WritePath {
     this.update.begin();
   }
 
-  private onUpdated(owner: NodeId, { state, createdAtUs, seen, isReady }: Updated): void {
+  private onUpdated(owner: NodeId, updated: Updated): void {
+    const { state, createdAtUs, seen, isReady } = updated;
     this.newContext = seen;
-    this.view = this.viewOf(state);
+    this.result = updated.status === "answered" ? { answers: updated.answers } : this.viewOf(state);
     if (isReady) this.tally.onAcknowledged(owner);
     else this.onUncounted(owner, NOT_READY, true);
     const others = this.holders.filter(({ node }) => node !== owner);
@@ -283,11 +288,11 @@ class WritePath {
   }
 
   /** The new value, which an add or an edit returns to its client. */
-  private viewOf(state: Uint8Array): View | undefined {
+  private viewOf(state: Uint8Array): Result | undefined {
     const { op, bucket } = this.request;
     if (op.kind === "put" || op.kind === "delete") return undefined;
     const lattice = this.parts.latticeOf(bucket);
-    return lattice.view(lattice.decode(state), this.parts.hybridClock.nowMs());
+    return { view: lattice.view(lattice.decode(state), this.parts.hybridClock.nowMs()) };
   }
 
   /** The last stamp that the client has read: owners use it to notice lost updates. */
@@ -415,8 +420,7 @@ class WritePath {
     this.finish(true);
     if (this.tally.isWithoutOwner) this.parts.meter.count("murmur_any_by_hints_total");
     assert(this.newContext !== undefined, "an acknowledged write has a stamp");
-    const view = this.view === undefined ? {} : { view: this.view };
-    this.done({ ok: true, context: this.newContext, ...view, replicas: this.calls.report() });
+    this.done({ ok: true, context: this.newContext, ...this.result, replicas: this.calls.report() });
   }
 
   private fail(kind: FailureKind, detail?: string): void {

@@ -205,6 +205,7 @@ export interface LatticeWithIds<State> extends Lattice<State>, Forgetting<State>
 }
 
 export function withIds<State>(inner: Lattice<State>): LatticeWithIds<WithIds<State>> {
+  const { isBlind, supersedes, answersTo } = inner;
   return {
     name: inner.name,
     tag: inner.tag,
@@ -230,6 +231,9 @@ export function withIds<State>(inner: Lattice<State>): LatticeWithIds<WithIds<St
     forget: (state, upToUs) => raised(inner, state, upToUs),
     ...(inner.takeSeen === undefined ? {} : { takeSeen: (state, change) => takeSeen(inner, state, change) }),
     ...(inner.packed === undefined ? {} : { packed: packedWithIds(inner.packed) }),
+    ...(isBlind && { isBlind }),
+    ...(supersedes && { supersedes: (present, incoming) => supersedes(innerOf(present), innerOf(incoming)) }),
+    ...(answersTo && { answersTo: (state, change) => answersTo(innerOf(state), change) }),
   };
 }
 

@@ -13,6 +13,7 @@
 import type { Limits } from "../config/limits.js";
 import type { Context } from "./causal-context.js";
 import type { Change, Op, OpRefusal, Wanted } from "./operation.js";
+import type { Answer } from "./redis-value.js";
 import type { Renaming, Stamp } from "./stamp.js";
 
 /** One value, as clients receive it. */
@@ -109,6 +110,19 @@ export interface Lattice<State> {
   fold?(state: State, upToUs: number): State;
   /** Partial decoding. Absent where decoding a whole state is always cheap. */
   readonly packed?: PackedLattice;
+  /** Where not `blind`: whether this operation needs no present state all the same. */
+  isBlind?(op: Op): boolean;
+  /** Whether `incoming` comes from such an operation, and needs a higher stamp to replace `present`. */
+  supersedes?(present: State, incoming: State): boolean;
+  /** What a change to `state` answers, where the state after it does not tell. */
+  answersTo?(state: State, change: Change): Answered;
+}
+
+export interface Answered {
+  /** One for each edit. */
+  readonly answers: readonly Answer[];
+  /** Whether the change has dropped concurrent writes of another type. */
+  readonly hasLost: boolean;
 }
 
 /**

@@ -2,6 +2,7 @@
  * Operations: the changes that clients make, of all lattices, and the data that a replica needs to apply one.
  */
 import type { Context } from "./causal-context.js";
+import type { Edit } from "./redis-value.js";
 import type { Stamp } from "./stamp.js";
 
 /** Replaces the value. */
@@ -43,8 +44,16 @@ export interface EditMap {
   readonly remove: readonly string[];
 }
 
+/** Changes a key of the type `redis`: one edit after the other, and nothing in between. */
+export interface EditRedis {
+  readonly kind: "edit-redis";
+  /** What expires up to this time is gone. Milliseconds since 1970. */
+  readonly nowMs: number;
+  readonly edits: readonly Edit[];
+}
+
 /** A client's change to one key; each lattice accepts its own kinds. */
-export type Op = Put | Delete | Add | EditSet | EditMap;
+export type Op = Put | Delete | Add | EditSet | EditMap | EditRedis;
 
 /** The identity of a change that has an `Idempotency-Key`: a retry of it does not count again. */
 export interface ChangeId {

@@ -7,6 +7,7 @@ import { counter } from "./counter.js";
 import { type LatticeWithIds, withIds } from "./idempotency.js";
 import type { Lattice } from "./lattice.js";
 import { map } from "./map.js";
+import { redis } from "./redis.js";
 import { register } from "./register.js";
 import { set } from "./set.js";
 import { siblings } from "./siblings.js";
@@ -21,14 +22,19 @@ const BUILT: readonly AnyLattice[] = [register, siblings, counter, set, map].map
 /** The register of buckets with `writes: agreed`. It is no type of its own for users. */
 const AGREED = withIds(agreed as Lattice<unknown>);
 
+/** Redis' clients know no sort keys, so no cell has this type. */
+const REDIS = withIds(redis as Lattice<unknown>);
+
 /** The types that a row's cells may have. */
 export const CELL_TYPES: readonly string[] = BUILT.map((lattice) => lattice.name);
 
 /** A row (row.ts) is the lattice of a whole partition key. Only its cells are stored. */
 export const ROW = "row";
 
-export const BUILT_TYPES: readonly string[] = [...CELL_TYPES, ROW];
+export const BUILT_TYPES: readonly string[] = [...CELL_TYPES, ROW, REDIS.name];
+
+const ALL = new Map([...BUILT, AGREED, REDIS].map((lattice) => [lattice.name, lattice]));
 
 export function latticeNamed(name: string): AnyLattice | undefined {
-  return name === AGREED.name ? AGREED : BUILT.find((lattice) => lattice.name === name);
+  return ALL.get(name);
 }

@@ -27,6 +27,7 @@ import type { Actor } from "../crdt/stamp.js";
 import type { IncarnationStore } from "../membership/peer-incarnations.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
 import { type MemberChange, Peers, type PeersHost } from "../membership/peers.js";
+import { RedisPeers } from "../membership/redis-peers.js";
 import type { NodeId, Storage, World } from "../ports.js";
 import { PubSub } from "../pubsub/pubsub.js";
 import { AgreementJoin } from "../repair/agreement-join.js";
@@ -133,6 +134,10 @@ export function openParts(turn: Turn, ring: Ring, options: MemberOptions, host: 
   const { config, self, newCluster, peerSettings } = options;
   const isAlive = (peer: NodeId) => network.peers.isAlive(peer);
   const ids = options.hasLog ? nodesOf(ring.topology) : [...ring.members, ...config.nodes].map(({ id }) => id);
+  const others = [...new Set(ids)].filter((id) => id !== self);
+  const latticeOf = latticesOf(config);
+  const hasLog = () => Object.keys(ring.topology.stores).length > 0;
+  const redisPeers = new RedisPeers({ transport: turn.world.transport, others, hasLog });
   const node: NodeBase = {
     turn,
     world: turn.world,
@@ -140,12 +145,14 @@ export function openParts(turn: Turn, ring: Ring, options: MemberOptions, host: 
     limits: config.limits,
     ring,
     self,
-    others: [...new Set(ids)].filter((id) => id !== self),
+    others,
     host,
     peers: () => network.peers,
     isAlive,
-    latticeOf: latticesOf(config),
-    bucketRefusal: (bucket) => peerSettings?.refusalOf(bucket, isAlive),
+    latticeOf,
+    bucketRefusal: (bucket) =>
+      peerSettings?.refusalOf(bucket, isAlive) ??
+      (latticeOf(bucket).name === "redis" ? redisPeers.refusal(bucket) : undefined),
     settle: (row) => settle(coordinators.agreedCells, row, config.limits.requestDeadlineMs),
   };
   const incarnation = openIncarnation({
@@ -155,6 +162,7 @@ export function openParts(turn: Turn, ring: Ring, options: MemberOptions, host: 
   });
   const store = openStore({ node, incarnation });
   const onUp = (peer: NodeId) => {
+    redisPeers.check(peer);
     background.sync.wake(peer);
     tokens.exchange.compare(peer);
     pubsub.remind(peer);
@@ -481,6 +489,7 @@ function openCoordinators({ node, incarnation, store, network }: Opened) {
     bucketRefusal,
     canAgree,
     isBeforeAgreement,
+    canEditRedis: (peer) => peer === self || world.transport.can?.(peer, "redis") === true,
   });
   const datacenterOf = (peer: NodeId) => ring.datacenterOf(peer);
   const latencies = new Latencies(limits, datacenterOf);

@@ -55,7 +55,9 @@ export class UpdateApplier {
   apply(changes: readonly RowChange[], onDone: (results: UpdateResult[]) => void): void {
     const applyOne = (change: RowChange, onResult: OnResult) =>
       this.begin(change, (result) => {
-        this.parts.world.meter.count("murmur_updates_total", { status: result.status });
+        this.parts.world.meter.count("murmur_updates_total", {
+          status: result.status === "answered" ? "updated" : result.status,
+        });
         onResult(result);
       });
     each(this.fitting(changes), applyOne, onDone);
@@ -138,8 +140,12 @@ class RowUpdate {
     const { after, seen } = changed;
     // Not bottom: it contains the stamp of this update.
     const state = after.bytes;
+    const answered = lattice.answersTo?.(base.state.state, change);
+    if (answered?.hasLost) this.parts.world.meter.count("murmur_lost_updates_total", { kind: "type" });
     this.commit(base, after === base.storedState ? undefined : state, (isReady) => {
-      this.onResult({ status: "updated", isReady, state, createdAtUs: base.createdAtUs, seen });
+      const { createdAtUs } = base;
+      if (answered === undefined) this.onResult({ status: "updated", isReady, state, createdAtUs, seen });
+      else this.onResult({ status: "answered", isReady, state, createdAtUs, seen, answers: answered.answers });
     });
   }
 

@@ -244,7 +244,7 @@ export class Replica {
     const lattice = this.parts.latticeOf(bucket);
     const stored = { record: before, state: before === undefined ? undefined : stateOfRecord(entry.row, before) };
     if (lattice.blind) this.joinRegister(lattice, cause, entry, stored, onResult);
-    else this.joinPartlyDecoded(lattice, entry, stored, onResult);
+    else this.joinPartlyDecoded(lattice, cause, entry, stored, onResult);
   }
 
   /**
@@ -273,7 +273,13 @@ export class Replica {
   }
 
   /** Merges into any other type. Only the result matters here, so partial decoding is enough. */
-  private joinPartlyDecoded(lattice: AnyLattice, entry: Entry, stored: StoredRow, onResult: OnResult): void {
+  private joinPartlyDecoded(
+    lattice: AnyLattice,
+    cause: Cause,
+    entry: Entry,
+    stored: StoredRow,
+    onResult: OnResult,
+  ): void {
     const before = StateInBytes.of(lattice, stored.state);
     const incoming = StateInBytes.of(lattice, entry.state);
     const isReplaced = this.parts.restoredRows.isReplaced(entry.row, before);
@@ -282,9 +288,11 @@ export class Replica {
     const present = isReplaced ? StateInBytes.of(lattice, undefined) : before;
     const { both, theirLast } = present.merge(incoming);
     this.parts.hybridClock.observe(theirLast);
+    const superseded = cause === "write" && lattice.supersedes?.(present.state, incoming.state) === true;
     this.commit(entry.row, stored, both === present ? undefined : both.bytes, (error) => {
-      if (error === undefined) onResult("ok");
-      else onResult(statusOf(error));
+      if (error !== undefined) onResult(statusOf(error));
+      else if (superseded) onResult("superseded", present.lastStamp);
+      else onResult("ok");
     });
   }
 

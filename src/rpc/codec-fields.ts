@@ -7,12 +7,14 @@
 import { type Context, encodeContext, readContext } from "../crdt/causal-context.js";
 import { MAP_DEPTH_MAX } from "../crdt/map-fields.js";
 import { BODY_BYTES, type EditMap, ID_BYTES, type Op } from "../crdt/operation.js";
+import { ANSWER_STATUSES, bytesOfText, COLLECTIONS, type Edit, EXPIRE_WHEN } from "../crdt/redis-value.js";
 import { readStamp, type Stamp, writeStamp } from "../crdt/stamp.js";
 import { unreachable } from "../util/assert.js";
-import { MalformedBytes, Reader, type Writer } from "../util/bytes.js";
+import { bytesToMapKey, MalformedBytes, Reader, type Writer } from "../util/bytes.js";
 import { DIGEST_BYTES } from "../util/hash.js";
 import {
   bool,
+  byHand,
   bytes,
   checked,
   constant,
@@ -20,6 +22,7 @@ import {
   fixed,
   list,
   longText,
+  oneOf,
   optional,
   pair,
   struct,
@@ -94,9 +97,33 @@ function changesFieldsOnce(edit: Op): boolean {
   return new Set(names).size === names.length;
 }
 
+/** A string with one character for each byte. */
+export const binary: Field<string> = byHand(longText, {
+  write: (writer, value) => writer.long(bytesOfText(value)),
+  read: (reader) => bytesToMapKey(reader.long()),
+});
+
+const redisEdit = variant("kind", {
+  set: { text: binary, expiresAtMs: optional(u53), keepsExpiry: bool, answersOld: bool },
+  delete: {},
+  expire: { atMs: optional(u53), when: oneOf(EXPIRE_WHEN) },
+  put: { type: oneOf(COLLECTIONS), entries: list(pair(binary, binary)) },
+  remove: { type: oneOf(COLLECTIONS), entries: list(pair(binary, optional(binary))) },
+  add: { type: oneOf(["string", "hash", "zset"]), name: binary, by: binary },
+});
+
+export const redisAnswers = list(struct({ status: oneOf(ANSWER_STATUSES), text: optional(binary) }));
+
 /** The operations on a single value. */
 export const VALUE_OPS = { put: { contentType: longText, value: bytes, expiresAtMs: optional(u53) }, delete: {} };
-const OPS = { ...VALUE_OPS, add: { by: signed }, "edit-set": setEdits, "edit-map": mapEdits(MAP_DEPTH_MAX - 1) };
+const OPS = {
+  ...VALUE_OPS,
+  add: { by: signed },
+  "edit-set": setEdits,
+  "edit-map": mapEdits(MAP_DEPTH_MAX - 1),
+  // Needs the ability `redis`.
+  "edit-redis": { nowMs: u53, edits: list(redisEdit) },
+};
 
 export const op = checked<Op>(variant("kind", OPS), TWICE, changesFieldsOnce);
 
@@ -124,9 +151,20 @@ function bytesOfOp(op: Op): number {
       const inner = nested.reduce((sum, [name, each]) => sum + name.length + bytesOfOp(each), 0);
       return op.remove.reduce((sum, name) => sum + name.length, texts + inner);
     }
+    case "edit-redis":
+      return op.edits.reduce((sum, edit) => sum + bytesOfEdit(edit), 0);
     default:
       return unreachable(op);
   }
+}
+
+function bytesOfEdit(edit: Edit): number {
+  if (edit.kind === "set") return SMALL_OP_BYTES + edit.text.length;
+  if (edit.kind === "add") return SMALL_OP_BYTES + edit.name.length;
+  let bytes = SMALL_OP_BYTES;
+  if ("entries" in edit)
+    for (const [name, text = ""] of edit.entries) bytes += SMALL_OP_BYTES + name.length + text.length;
+  return bytes;
 }
 
 const SMALL_OP_BYTES = 8;

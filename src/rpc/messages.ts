@@ -13,7 +13,7 @@
 
 import { NO_BYTES } from "../util/bytes.js";
 import { AGREEMENT_MESSAGES } from "./agreement-messages.js";
-import { changeId, context, digest, op, readyPartitions, serial, stamp } from "./codec-fields.js";
+import { changeId, context, digest, op, readyPartitions, redisAnswers, serial, stamp } from "./codec-fields.js";
 import { message, type Traits } from "./declaration.js";
 import {
   added,
@@ -182,16 +182,18 @@ const rowChange = struct({
   }),
 });
 
+const updated = {
+  /** Whether the replica is still ready, so that it counts towards the consistency level. */
+  isReady: bool,
+  /** The row's whole state, to be merged by all other owners. */
+  ...datedState,
+  /** The client's causal context after the change. */
+  seen: context,
+};
+
 const updateResult = variant("status", {
   /** The change is made and durable. */
-  updated: {
-    /** Whether the replica is still ready, so that it counts towards the consistency level. */
-    isReady: bool,
-    /** The row's whole state, to be merged by all other owners. */
-    ...datedState,
-    /** The client's causal context after the change. */
-    seen: context,
-  },
+  updated,
   /** The row does not allow this operation. Other owners would refuse it too, so none is tried. */
   refused: {
     kind: oneOf(["type-mismatch", "too-many-siblings", "too-large", "out-of-range", "id-reused", "too-many-ids"]),
@@ -213,6 +215,8 @@ const updateResult = variant("status", {
   stale: {},
   /** It could not decode the request. */
   malformed: {},
+  /** As `updated`, for the type `redis`. */
+  answered: { ...updated, answers: redisAnswers },
 });
 
 const WRITES = { lane: "small", work: "write", writes: true } as const;
@@ -519,8 +523,8 @@ export type Update = MessageOf<"update">;
 export type RowChange = TypeOf<typeof rowChange>;
 export type UpdateReply = MessageOf<"update-reply">;
 export type UpdateResult = TypeOf<typeof updateResult>;
-export type Updated = Extract<UpdateResult, { status: "updated" }>;
-export type NotUpdated = Exclude<UpdateResult, { status: "updated" | "refused" }>;
+export type Updated = Extract<UpdateResult, { status: "updated" | "answered" }>;
+export type NotUpdated = Exclude<UpdateResult, Updated | { status: "refused" }>;
 export type SyncShared = MessageOf<"sync-shared">;
 export type SyncSharedReply = MessageOf<"sync-shared-reply">;
 export type DiskNews = TypeOf<typeof diskNews>;

@@ -1,7 +1,7 @@
 /** Random messages, made from their declarations: a new kind of message is tested without a line here. */
 import fc from "fast-check";
 import { type Context, joinContexts } from "../../src/crdt/causal-context.js";
-import { context, signed, stamp } from "../../src/rpc/codec-fields.js";
+import { binary, context, signed, stamp } from "../../src/rpc/codec-fields.js";
 import * as field from "../../src/rpc/fields.js";
 import { MESSAGES, type Message } from "../../src/rpc/messages.js";
 
@@ -39,6 +39,7 @@ const RANDOM = new Map<field.AnyField, Any>([
   [field.longText, text],
   [field.bytes, bytesOf(0, 20)],
   [field.bytesOrNone, fc.option(bytesOf(1, 20), { nil: undefined, freq: 3 })],
+  [binary, bytesOf(0, 20).map((bytes) => bytes.toString("latin1"))],
   [signed, fc.maxSafeInteger().map((by) => by + 0)],
   [stamp, anyStamp],
   [context, contextsOf(anyStamp)],

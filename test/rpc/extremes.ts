@@ -3,7 +3,7 @@
  * passes the receiver's first checks and reaches the code behind them.
  */
 import fc from "fast-check";
-import { context, signed, stamp } from "../../src/rpc/codec-fields.js";
+import { binary, context, signed, stamp } from "../../src/rpc/codec-fields.js";
 import * as field from "../../src/rpc/fields.js";
 import { MESSAGES, type Message } from "../../src/rpc/messages.js";
 import { Writer } from "../../src/util/bytes.js";
@@ -46,6 +46,7 @@ const EXTREMES = new Map<field.AnyField, fc.Arbitrary<unknown>>([
   [field.text, fc.constantFrom(...TEXTS)],
   [field.longText, fc.constantFrom(...TEXTS, "x".repeat(65_536))],
   [field.bytes, fc.constantFrom(Buffer.of(), ...BYTES)],
+  [binary, fc.constantFrom("", "\xff", "1", "-1", "1e+308", "Infinity", "NaN", "9".repeat(65_536))],
   [field.bytesOrNone, fc.constantFrom(undefined, ...BYTES)],
   [signed, fc.constantFrom(0, 2 ** 53 - 1, 1 - 2 ** 53)],
   [stamp, stamps],
