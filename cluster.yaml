@@ -27,6 +27,7 @@ nodes:
 # A bucket is a named set of keys. Its type says what becomes of writes that did not know of each other (docs/types.md):
 # register: the last one wins. siblings: all stay until somebody decides. counter, set, map: all are in effect.
 # writes: agreed: a majority of the replicas agrees on each change, as `murmur lock` needs it (docs/agreement.md).
+# redis: the keys of Redis' clients, which connect to the same port as HTTP (docs/redis.md).
 # A bucket may also set replication, consistency, hedge and ttl (such as 60s: values then expire).
 buckets:
   users: { type: register }
@@ -37,6 +38,7 @@ buckets:
   profiles: { type: map }
   timelines: { type: row }
   locks: { type: register, writes: agreed }
+  redis: { type: redis }
 
 # For buckets that are not named above.
 defaults: { type: register }

@@ -109,7 +109,7 @@ function addBucketCommands(program: Command, onExit: OnExit): void {
     "murmur bucket create sessions --ttl 30m --read ONE --write ONE",
   ])
     .argument("<name>")
-    .option("--type <type>", "register (the default), siblings, counter, set, map or row")
+    .option("--type <type>", "register (the default), siblings, counter, set, map, row or redis")
     .option("--cells <type>", "in a row bucket: the type of its cells")
     .option("--writes <how>", "agreed: a majority agrees on each write, for compare-and-set and locks")
     .option("--replication <replicas>", "a number, or such as dc1:3,dc2:2 (default: that of the defaults)")

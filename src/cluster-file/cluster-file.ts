@@ -25,6 +25,7 @@ import {
   DEFAULT_HEDGE,
   type Hedge,
   type NodeConfig,
+  type RedisConfig,
   type SecurityConfig,
 } from "../config/cluster.js";
 import { parseHedgePolicy } from "../config/hedge-policy.js";
@@ -390,6 +391,14 @@ function filledIn(cluster: ClusterShape, secret: Uint8Array | undefined, path: s
     defaults: bucket(cluster.defaults),
     limits: { ...DEFAULT_LIMITS, ...cluster.limits } as Limits,
     security: securityOf(cluster.security, secret, dirname(path)),
+    ...(cluster.redis ? { redis: redisOf(cluster.redis) } : {}),
+  };
+}
+
+function redisOf({ rules, multi }: NonNullable<ClusterShape["redis"]>): RedisConfig {
+  return {
+    rules: (rules ?? []).map(({ db = 0, keys = "*", bucket }) => ({ db, prefix: keys.slice(0, -1), bucket })),
+    isMultiOrdered: multi === "ordered",
   };
 }
 

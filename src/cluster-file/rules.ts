@@ -6,7 +6,7 @@
  */
 
 import { isIP } from "node:net";
-import type { Replication } from "../config/cluster.js";
+import { REDIS_BUCKET, type Replication } from "../config/cluster.js";
 import { LIMITS } from "../config/limits.js";
 import { latticeNamed, ROW } from "../crdt/registry.js";
 import { PLACEMENTS_MAX } from "../ring/layout.js";
@@ -72,6 +72,7 @@ export function checkRules(cluster: ClusterDraft, refusals: Refusals): void {
     checkCoalesce(bucket, cluster.limits ?? {}, path, refuse);
   }
   checkPlacements(cluster, buckets, refuse);
+  checkRedis(cluster, refuse);
   checkLimits(cluster.limits ?? {}, refuse);
 }
 
@@ -237,8 +238,33 @@ function checkUse(bucket: BucketDraft, path: Path, refuse: Refuse): void {
   if (clientStamps === true && type !== "register") expect("clientStamps", "register");
   if (merge !== undefined && type !== "siblings") expect("merge", "siblings");
   // Counters, sets and maps change in parts, so only registers and siblings can expire.
-  if (ttl !== undefined && latticeNamed(type === ROW ? (cells ?? "register") : type)?.accepts("put") === false)
-    expect("ttl", "register or siblings");
+  const takesPut = latticeNamed(type === ROW ? (cells ?? "register") : type)?.accepts("put") !== false;
+  // Keys of the type redis have their own expiry.
+  if (ttl !== undefined && (!takesPut || type === "redis")) expect("ttl", "register or siblings");
+}
+
+/** A bucket that the file does not name may be made later, by `murmur bucket create`. */
+function checkRedis({ redis, buckets }: ClusterDraft, refuse: Refuse): void {
+  const rules = redis?.rules ?? [];
+  const dbOf = new Map([[REDIS_BUCKET, 0]]);
+  for (const [index, rule] of rules.entries()) {
+    const { db = 0, keys = "*", bucket } = rule ?? {};
+    if (bucket === undefined) continue;
+    const path = ["redis", "rules", index];
+    const { type = "register" } = buckets?.[bucket] ?? {};
+    if (type !== "redis" && type !== "register") {
+      refuse([...path, "bucket"], `expected a bucket of type redis or register, found ${type}`);
+    }
+    if ((dbOf.get(bucket) ?? db) !== db) {
+      const found = `found one of database ${dbOf.get(bucket)}; the two would share their keys`;
+      refuse([...path, "bucket"], `expected a bucket of its own for database ${db}, ${found}`);
+    } else dbOf.set(bucket, db);
+    const covers = (other: typeof rule) =>
+      (other?.db ?? 0) === db && keys.startsWith((other?.keys ?? "*").slice(0, -1));
+    const earlier = rules.slice(0, index).findIndex(covers);
+    if (earlier >= 0)
+      refuse(path, `expected keys that are left, and rules[${earlier}] takes them all; put this one first`);
+  }
 }
 
 /** Agreed registers have no expiry and no stamps of clients. A majority of all owners decides on their writes. */

@@ -4,7 +4,7 @@
  */
 import { isIP } from "node:net";
 import { z } from "zod";
-import type { BucketSettings } from "../config/bucket-settings.js";
+import type { BucketSettings, RedisSettings } from "../config/bucket-settings.js";
 import type { Durability, Replication } from "../config/cluster.js";
 import { HEDGE_EXPECTED, parseHedgePolicy } from "../config/hedge-policy.js";
 import { LEVEL_NAMES, LIMITS, READ_LEVEL_NAMES } from "../config/limits.js";
@@ -227,6 +227,20 @@ const node = section("a map such as { id: n1, host: 127.0.0.1, http: 8101, peer:
   datacenter: name("a datacenter name").optional(),
 });
 
+const redisRule = section('a map such as { keys: "lock:*", bucket: locks }', {
+  keys: leaf<string>(
+    'the beginning of keys and then a star, such as "lock:*"',
+    (value) => typeof value === "string" && /^[^*?[\\]*\*$/.test(value),
+  ).optional(),
+  db: leaf<number>("a database from 0 to 255", integer(0, 255)).optional(),
+  bucket: name("a bucket name"),
+});
+
+const redis = section("a map with rules or multi", {
+  rules: list("a list of rules", redisRule).nullish(),
+  multi: word("ordered (or no such line)", ["ordered"]).optional(),
+} satisfies Record<keyof RedisSettings, unknown>).nullish();
+
 const NODES = "a list of at least one node";
 
 export const clusterShape = section("a map with at least cluster and nodes", {
@@ -244,11 +258,12 @@ export const clusterShape = section("a map with at least cluster and nodes", {
   defaults: bucket,
   limits: section("a map of limits by name", limits).nullish(),
   security,
+  redis,
 });
 
 /** The paths of values that are always texts, even if they look like numbers. */
 export const TEXTS =
-  /^(cluster|data|nodes\n\d+\n(id|rack|datacenter)|(buckets\n[^\n]+|defaults)\nmerge|security\n(secretFile|tokensFile|tls\n(ca|cert|key)|allowedHosts\n\d+))$/;
+  /^(cluster|data|nodes\n\d+\n(id|rack|datacenter)|(buckets\n[^\n]+|defaults)\nmerge|redis\nrules\n\d+\nbucket|security\n(secretFile|tokensFile|tls\n(ca|cert|key)|allowedHosts\n\d+))$/;
 
 /** The content of a valid file. */
 export type ClusterShape = z.infer<typeof clusterShape>;

@@ -24,7 +24,7 @@ type CellType = "register" | "siblings" | "counter" | "set" | "map";
 
 export interface BucketSettings {
   /** Default: `register`. */
-  readonly type?: OneOf<CellType | "row"> | undefined;
+  readonly type?: OneOf<CellType | "row" | "redis"> | undefined;
   /** The type of the cells, in a bucket of type `row`. */
   readonly cells?: OneOf<CellType> | undefined;
   readonly replication?: Replication | undefined;
@@ -40,4 +40,14 @@ export interface BucketSettings {
   readonly coalesce?: string | undefined;
   /** `agreed`: a majority agrees on each write of a register, as compare-and-set and locks need it. */
   readonly writes?: OneOf<"agreed"> | undefined;
+}
+
+/** Where the keys of Redis' clients lie. */
+export interface RedisSettings {
+  /** The first rule that matches counts, such as `{ keys: "lock:*", bucket: "locks" }` or `{ db: 1, bucket: "cache" }`. */
+  readonly rules?:
+    | readonly { readonly keys?: string | undefined; readonly db?: number | undefined; readonly bucket: string }[]
+    | undefined;
+  /** `ordered`: a MULTI over several keys runs as a pipeline, and is not refused. */
+  readonly multi?: OneOf<"ordered"> | undefined;
 }

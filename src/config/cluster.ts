@@ -101,10 +101,28 @@ export interface ClusterConfig {
   readonly defaults: BucketConfig;
   readonly limits: Limits;
   readonly security: SecurityConfig;
+  readonly redis?: RedisConfig;
   /** What is wrong with the path of `data`. The folder is used all the same, because it has the data. */
   readonly dataWarning?: string;
   /** Renamed buckets, with their former names: for the bucket `007`, releases up to 0.1.0 read the number `7`. */
   readonly formerBuckets?: ReadonlyMap<string, string>;
+}
+
+/** The bucket for keys of Redis' clients that no rule places. */
+export const REDIS_BUCKET = "redis";
+
+/** The keys of this database that begin so lie in this bucket. */
+export interface RedisRule {
+  readonly db: number;
+  readonly prefix: string;
+  readonly bucket: string;
+}
+
+export interface RedisConfig {
+  /** The first one that matches counts. */
+  readonly rules: readonly RedisRule[];
+  /** A MULTI over several keys runs as a pipeline, and is not refused. */
+  readonly isMultiOrdered: boolean;
 }
 
 /** Absolute paths of PEM files. `{id}` in a path stands for the node's id. */

@@ -90,10 +90,21 @@ export function sharedSettingsOf(config: ClusterConfig, self?: NodeAddress): Sha
   const isReached = self !== undefined && self.http > 0 && self.peer > 0;
   return {
     address: isReached ? { host: self.host, http: self.http, peer: self.peer } : undefined,
-    node: new Map([["durability", durability], ...shared]),
+    node: new Map([["durability", durability], ...shared, ["redis.rules", rulesText(config)]]),
     defaults: fieldsOf(defaults),
     buckets: new Map([...buckets].map(([name, bucket]) => [name, fieldsOf(bucket)])),
   };
+}
+
+/** Nodes with different rules look for a key in different buckets. Printable and short, as peers demand. */
+function rulesText({ redis }: ClusterConfig): string {
+  const rules = (redis?.rules ?? []).map(({ db, prefix, bucket }) => `${db}/${prefix}* in ${bucket}`);
+  return (
+    rules
+      .join(", ")
+      .replace(/[^ -~]/g, "?")
+      .slice(0, 1000) || NONE
+  );
 }
 
 /**

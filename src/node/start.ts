@@ -25,6 +25,7 @@ import { openStorage, type SqliteStorage } from "../real/storage/storage.js";
 import { type Facts, type Refusal, remedyOf } from "../real/transport/handshake.js";
 import { PeerSecurity } from "../real/transport/peer-security.js";
 import { TcpTransport } from "../real/transport/transport.js";
+import { redisGuest } from "../redis/redis.js";
 import { lastEndOf } from "../replica/hybrid-clock.js";
 import { holdsRows } from "../replica/rows.js";
 import type { Layout } from "../ring/layout.js";
@@ -314,6 +315,7 @@ class Starting {
       mergers: this.mergers,
       access: this.access.access,
       certificate: this.certificate,
+      guest: redisGuest,
       wallMs: () => clock.wallMs(),
     });
     http.listen((error) => {

@@ -10,6 +10,7 @@ import type { Cancel, NodeId } from "../ports.js";
 import type { MessageOf } from "../rpc/messages.js";
 import type { Rpc } from "../rpc/rpc.js";
 import type { Turn } from "../turn.js";
+import { NO_BYTES } from "../util/bytes.js";
 import { matchesGlob } from "../util/glob.js";
 
 export interface Published {
@@ -37,7 +38,7 @@ export interface PublishOutcome {
 }
 
 /** What servers for clients use. They call it outside of turns, and are called back outside of turns. */
-export type PubSubApi = Pick<PubSub, "publish" | "sendToInbox" | "subscribe" | "topics">;
+export type PubSubApi = Pick<PubSub, "publish" | "count" | "sendToInbox" | "subscribe" | "topics">;
 
 interface PubSubParts {
   readonly turn: Turn;
@@ -47,6 +48,9 @@ interface PubSubParts {
   readonly others: readonly NodeId[];
   isAlive(node: NodeId): boolean;
 }
+
+/** A message to an inbox whose name is this and a channel reaches nobody, and counts the subscribers of that channel. */
+const COUNTING = "subscribers of ";
 
 type Publish = MessageOf<"publish">;
 
@@ -87,17 +91,23 @@ export class PubSub {
     this.parts.turn.run(() => this.broadcast([{ channel: name, bytes }], true, onOutcome));
   }
 
+  /** The subscriptions of each channel, without patterns, at all nodes that answer. `done` comes once. */
+  count(channels: readonly string[], done: (counts: readonly number[]) => void): void {
+    const questions = channels.map((name) => ({ channel: COUNTING + name, bytes: NO_BYTES }));
+    this.parts.turn.run(() => this.broadcast(questions, true, ({ receivers }) => done(receivers)));
+  }
+
   /** Returns the function that ends the subscription; undefined if this node has too many. */
   subscribe({ kind, name }: Topic, subscriber: Subscriber): Cancel | undefined {
     if (this.subscriptions >= this.parts.limits.subscribedItemsMax) return undefined;
     const byName = this.subscribers[kind];
     const all = byName.get(name) ?? new Set();
     byName.set(name, all.add(subscriber));
-    this.count(1);
+    this.note(1);
     return () => {
       if (!all.delete(subscriber)) return;
       if (all.size === 0) byName.delete(name);
-      this.count(-1);
+      this.note(-1);
     };
   }
 
@@ -190,6 +200,9 @@ export class PubSub {
   /** Returns how many subscriptions the message matches. They get it after the turn. */
   private deliver(message: Published, isDirect: boolean): number {
     const { channel, pattern, inbox } = this.subscribers;
+    if (isDirect && message.channel.startsWith(COUNTING)) {
+      return channel.get(message.channel.slice(COUNTING.length))?.size ?? 0;
+    }
     const matched = [...((isDirect ? inbox : channel).get(message.channel) ?? [])];
     for (const [glob, all] of isDirect ? [] : pattern) {
       if (matchesGlob(glob, message.channel)) for (const subscriber of all) matched.push(subscriber);
@@ -200,7 +213,7 @@ export class PubSub {
     return matched.length;
   }
 
-  private count(change: number): void {
+  private note(change: number): void {
     this.subscriptions += change;
     this.parts.turn.world.meter.gauge("murmur_subscriptions", this.subscriptions);
   }

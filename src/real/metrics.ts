@@ -73,6 +73,7 @@ const REQUESTS: Metrics = {
       operation: "read, write, batch, list",
     },
   ),
+  murmur_redis_commands_total: counter("Commands of Redis' clients.", { command: "its name" }),
   murmur_requests_refused_total: counter("Requests refused before they reached the store.", {
     code: "the problem's code",
   }),
@@ -135,7 +136,7 @@ const READS_AND_WRITES: Metrics = {
   ),
   murmur_lost_updates_total: renamed(
     counter("Writes to registers that replaced a write, or lost to one, that their client had not read.", {
-      kind: "stale, blind, beaten, apart",
+      kind: "stale, blind, beaten, apart; type: in a bucket of type redis",
     }),
     "murmur_register_overwrites_total",
   ),

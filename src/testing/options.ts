@@ -9,8 +9,8 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { inspect } from "node:util";
 import { loadClusterFile } from "../cluster-file/cluster-file.js";
-import type { BucketSettings, HedgeSettings, LevelSettings } from "../config/bucket-settings.js";
-import type { ClusterConfig, Durability, Replication } from "../config/cluster.js";
+import type { BucketSettings, HedgeSettings, LevelSettings, RedisSettings } from "../config/bucket-settings.js";
+import { type ClusterConfig, type Durability, REDIS_BUCKET, type Replication } from "../config/cluster.js";
 import type { Limits } from "../config/limits.js";
 import { nearestName, TIMER_MS_MAX } from "../util/text.js";
 import type { TokenRoles } from "./tokens.js";
@@ -59,6 +59,7 @@ const OPTIONS: Readonly<Record<keyof ClusterOptions, Rule>> = {
   buckets: ANYTHING,
   defaults: ANYTHING,
   durability: ANYTHING,
+  redis: ANYTHING,
 };
 
 /** Throws a TypeError that names the option and what was expected. */
@@ -133,6 +134,8 @@ export interface ClusterSettings {
   readonly buckets?: Readonly<Record<string, BucketSettings>> | undefined;
   /** The options of all other buckets. */
   readonly defaults?: BucketSettings | undefined;
+  /** For Redis' clients: adds the bucket `redis`, of that type. `true`, or settings such as `{ multi: 'ordered' }`. */
+  readonly redis?: boolean | RedisSettings | undefined;
   /** When a write counts as durable. Default: `os`, which is faster; killing a node loses nothing with either value. */
   readonly durability?: Durability | undefined;
   /**
@@ -171,7 +174,7 @@ export function writeClusterFile(
     partitions: TEST_PARTITIONS,
     durability: "os",
     data: join(folder, "data"),
-    ...defined(settings),
+    ...defined(withRedis(settings)),
     ...(tokensFile === undefined ? {} : { security: { tokensFile } }),
     limits: { ...TEST_LIMITS, ...defined(settings.limits ?? {}) },
     nodes: nodes.map((node, index) => {
@@ -186,6 +189,12 @@ export function writeClusterFile(
   if (!Array.isArray(config)) return { file, config };
   const mistakes = config.map(({ key, sentence }) => `${key}: ${sentence}`);
   throw new TypeError(`the options of startCluster are not valid:\n${mistakes.join("\n")}`);
+}
+
+function withRedis({ redis, ...others }: ClusterSettings): object {
+  if (redis === undefined || redis === false) return others;
+  const buckets = { [REDIS_BUCKET]: { type: "redis" }, ...others.buckets };
+  return { ...others, buckets, redis: redis === true ? undefined : redis };
 }
 
 /** The settings without those that are undefined, which would replace the defaults for tests. */

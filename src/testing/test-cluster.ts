@@ -120,6 +120,12 @@ export class TestCluster implements AsyncDisposable {
     return this.members.map(({ url }) => url);
   }
 
+  /** The address of the first running node for Redis' clients; see the option `redis`. A token is its password. */
+  get redisUrl(): string {
+    const node = this.members.find(({ state }) => state === "running") ?? (this.members[0] as TestNode);
+    return node.redisUrl;
+  }
+
   /** The node with this id. */
   node(id: string): ClusterNode {
     return this.member(id);

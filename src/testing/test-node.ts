@@ -17,6 +17,8 @@ export interface ClusterNode {
   readonly datacenter: string;
   /** Its address for clients, such as `http://127.0.0.1:20123`. */
   readonly url: string;
+  /** The same for Redis' clients, such as `redis://127.0.0.1:20123`. */
+  readonly redisUrl: string;
   /** The folder of its data. */
   readonly folder: string;
   readonly state: "running" | "paused" | "down";
@@ -50,6 +52,7 @@ export class TestNode implements ClusterNode {
   readonly rack: string;
   readonly datacenter: string;
   readonly url: string;
+  readonly redisUrl: string;
   readonly folder: string;
   readonly peerPort: number;
   /** Applies from its next start on. */
@@ -72,6 +75,7 @@ export class TestNode implements ClusterNode {
     this.rack = rack;
     this.datacenter = datacenter;
     this.url = `http://${host}:${http}`;
+    this.redisUrl = `redis://${host}:${http}`;
     this.peerPort = peer;
     this.folder = join(shared.config.data, id);
   }
@@ -87,8 +91,8 @@ export class TestNode implements ClusterNode {
 
   /** JSON and console.log show only the public fields. */
   toJSON(): ClusterNode {
-    const { id, rack, datacenter, url, folder, state, pid } = this;
-    return { id, rack, datacenter, url, folder, state, pid };
+    const { id, rack, datacenter, url, redisUrl, folder, state, pid } = this;
+    return { id, rack, datacenter, url, redisUrl, folder, state, pid };
   }
 
   [inspect.custom](): ClusterNode {

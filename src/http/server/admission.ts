@@ -189,7 +189,7 @@ const PENDING_MANY = PENDING_LEAST / 2;
  * Decides for each request of the HTTP server, and measures the time that requests take and the load of the event loop.
  */
 export class AdmissionControl {
-  private readonly admission: Admission;
+  readonly admission: Admission;
   private readonly refusals: Refusals;
   private readonly timer: NodeJS.Timeout;
   private refused = 0;

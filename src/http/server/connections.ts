@@ -44,7 +44,8 @@ export class Connections {
     private readonly ports: readonly Pick<Listener, "close">[],
     private readonly edge: Edge,
     private readonly log: Log,
-    private readonly frames: Pick<FrameConnections, "has" | "leave" | "destroy">,
+    /** The connections that no longer speak HTTP. */
+    private readonly others: readonly Pick<FrameConnections, "has" | "leave" | "destroy">[],
   ) {
     server.maxConnections = edge.limits.connectionsMax + SPARE_CONNECTIONS;
     server.on("drop", () => this.onRefused());
@@ -88,10 +89,10 @@ export class Connections {
     const { drainMsMax, drainNoticeMs } = this.edge.limits;
     const cut = setTimeout(() => {
       this.server.closeAllConnections();
-      this.frames.destroy();
+      for (const other of this.others) other.destroy();
       closeOpening("all");
     }, drainMsMax);
-    this.frames.leave();
+    for (const other of this.others) other.leave();
     this.refuseIdle();
     const noticeMs = this.sockets.size === 0 ? 0 : Math.min(drainNoticeMs, drainMsMax);
     setTimeout(() => {
@@ -121,7 +122,7 @@ export class Connections {
 
   private refuseIdle(): void {
     for (const socket of this.sockets) {
-      if (this.frames.has(socket)) continue;
+      if (this.others.some((other) => other.has(socket))) continue;
       if (dueAnswer(socket) === undefined && !socket.writableEnded) endRaw(this.edge, socket, DRAINING);
     }
   }

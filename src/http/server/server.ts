@@ -36,6 +36,7 @@ import { Connections } from "./connections.js";
 import { Edge, type ReadableMeter } from "./edge.js";
 import { FrameConnections, ignoreUpgrade } from "./frame-connection.js";
 import { type FramedAnswer, FramedRequest } from "./framed-call.js";
+import { type Gate, type Guest, GuestConnections } from "./guest.js";
 import type { HttpRequest, HttpResponse } from "./http-call.js";
 import { refuse } from "./responses.js";
 import { useTls } from "./tls-connections.js";
@@ -56,6 +57,8 @@ export interface HttpServerOptions {
   readonly mergers?: Mergers;
   /** Undefined: the port speaks plain HTTP. */
   readonly certificate?: Certificate | undefined;
+  /** Another protocol on the same port. */
+  readonly guest?: (gate: Gate) => Guest;
 }
 
 export interface HttpServer {
@@ -96,15 +99,16 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
     admit(request, response);
   };
   const frames = new FrameConnections(edge, serveFramed, (socket) => connections.isSpare(socket));
+  const guests = new GuestConnections(options.guest, edge, admissionControl, () => connections);
 
   const server = createServer(serverOptions(limits), onRequest);
-  listenToClients(server, edge, onRequest, frames);
+  listenToClients(server, edge, onRequest, frames, guests);
   const listener = new Listener(server, true);
   const adminPort = node.admin === undefined ? undefined : new AdminPort(server, node, node.admin);
   const ports = adminPort === undefined ? [listener] : [listener, adminPort];
-  const connections = new Connections(server, ports, edge, log, frames);
+  const connections = new Connections(server, ports, edge, log, [frames, guests]);
   const add = (socket: Socket) => connections.add(socket);
-  const tls = options.certificate && useTls(server, { certificate: options.certificate, edge, log }, add);
+  const tls = options.certificate && useTls(server, { certificate: options.certificate, edge, log, guests }, add);
   if (tls === undefined) server.on("connection", add);
 
   function onRequest(request: IncomingMessage, response: ServerResponse): void {
@@ -180,6 +184,7 @@ function listenToClients(
   edge: Edge,
   onRequest: (request: IncomingMessage, response: ServerResponse) => void,
   frames: FrameConnections,
+  guests: GuestConnections,
 ): void {
   const [speakHttp] = server.listeners("connection");
   // A client may end its side of a connection when it has sent its request, and still read the answer (RFC 9112, 9.6).
@@ -192,7 +197,9 @@ function listenToClients(
   });
   // The guard checks all other expectations.
   server.on("checkExpectation", onRequest);
-  server.on("clientError", (error, socket) => onParseError(edge, error, socket as Socket));
+  server.on("clientError", (error: Error & { rawPacket?: Buffer }, socket) => {
+    if (!guests.takes(socket as Socket, error.rawPacket)) onParseError(edge, error, socket as Socket);
+  });
   // Node.js asks this from version 24.9 on. Before that, it lets go of each connection that asks for another protocol.
   (server as { shouldUpgradeCallback?: FrameConnections["isFor"] }).shouldUpgradeCallback = (request) =>
     frames.isFor(request);

@@ -13,11 +13,13 @@ import { OnceAMinute } from "../../util/once-a-minute.js";
 import { badRequest } from "../problem.js";
 import { endRaw } from "./client-connection.js";
 import type { Edge } from "./edge.js";
+import type { GuestConnections } from "./guest.js";
 
 interface TlsConnectionsOptions {
   readonly certificate: Certificate;
   readonly edge: Edge;
   readonly log: Log;
+  readonly guests: Pick<GuestConnections, "refusesPlain">;
 }
 
 const PLAIN_REFUSED = badRequest("this node speaks https: use an address that begins with https://");
@@ -25,7 +27,7 @@ const PLAIN_REFUSED = badRequest("this node speaks https: use an address that be
 /** Lets the connections of `server` through TLS. `onOpen` gets each one before its first request. */
 export function useTls(
   server: Server,
-  { certificate, edge, log }: TlsConnectionsOptions,
+  { certificate, edge, log, guests }: TlsConnectionsOptions,
   onOpen: (socket: Socket) => void,
 ): TlsPort {
   const serve = server.listeners("connection");
@@ -49,7 +51,7 @@ export function useTls(
     },
     onPlainRefused: (socket) => {
       edge.meter.count("murmur_requests_refused_total", { code: PLAIN_REFUSED.code });
-      endRaw(edge, socket, PLAIN_REFUSED);
+      if (!guests.refusesPlain(socket)) endRaw(edge, socket, PLAIN_REFUSED);
       socket.resume();
     },
     onFailed: (error: NodeJS.ErrnoException, { remoteAddress: address }) => {

@@ -1,0 +1,85 @@
+/**
+ * A guest: another protocol on the port for clients, which shares its TLS, tokens, limits and admission control.
+ *
+ * node:http reports bytes that are no HTTP as an error. If these are a connection's first and the guest recognizes them,
+ * it gets the connection. So HTTP pays nothing for it.
+ */
+import type { Socket } from "node:net";
+import type { Admission } from "./admission.js";
+import type { Connections } from "./connections.js";
+import type { Edge } from "./edge.js";
+
+/** What the server shares with its guest. */
+export interface Gate {
+  readonly edge: Edge;
+  readonly admission: Pick<Admission, "enter" | "leave">;
+}
+
+interface GuestConnection {
+  onData(chunk: Buffer): void;
+  /** Finishes the requests under way, takes no more, and ends. */
+  leave(): void;
+}
+
+export interface Guest {
+  recognizes(first: Buffer): boolean;
+  /** An error in the guest's protocol, for a connection that is not served. */
+  refusal(sentence: string): string;
+  serve(socket: Socket): GuestConnection;
+}
+
+export class GuestConnections {
+  private readonly open = new Map<Socket, GuestConnection | undefined>();
+  private readonly guest: Guest | undefined;
+
+  constructor(
+    invite: ((gate: Gate) => Guest) | undefined,
+    private readonly edge: Edge,
+    { admission }: Pick<Gate, "admission">,
+    private readonly connections: () => Pick<Connections, "refusal">,
+  ) {
+    this.guest = invite?.({ edge, admission });
+  }
+
+  has(socket: Socket): boolean {
+    return this.open.has(socket);
+  }
+
+  /** Whether an error of node:http is about a connection of the guest. Its time limit for a request still runs out. */
+  takes(socket: Socket, packet: Buffer | undefined): boolean {
+    if (this.has(socket)) return true;
+    if (packet === undefined || socket.bytesRead !== packet.length || !socket.writable) return false;
+    if (this.guest?.recognizes(packet) !== true) return false;
+    for (const event of ["data", "end", "timeout"]) socket.removeAllListeners(event);
+    socket.once("close", () => this.open.delete(socket));
+    const reason = this.connections().refusal({ socket })?.detail;
+    const connection = reason === undefined ? this.guest.serve(socket) : this.refuse(socket, reason);
+    this.open.set(socket, connection);
+    if (this.edge.draining) connection?.leave();
+    connection?.onData(packet);
+    return true;
+  }
+
+  /** For a connection without TLS where that is needed. False: it is not the guest's. */
+  refusesPlain(socket: Socket): boolean {
+    const first: Buffer = socket.read();
+    if (this.guest?.recognizes(first) !== true) return false;
+    this.refuse(socket, "this node needs TLS: use an address that begins with rediss://");
+    return true;
+  }
+
+  private refuse(socket: Socket, sentence: string): undefined {
+    socket.on("error", () => {}).on("data", () => {});
+    socket.end(this.guest?.refusal(sentence) ?? "");
+    const timer = setTimeout(() => socket.destroy(), this.edge.limits.lingerMsMax);
+    socket.once("close", () => clearTimeout(timer));
+  }
+
+  leave(): void {
+    for (const connection of this.open.values()) connection?.leave();
+  }
+
+  destroy(): void {
+    for (const socket of this.open.keys()) socket.destroy();
+  }
+}

@@ -1,0 +1,38 @@
+/**
+ * Commands on hashes.
+ */
+import { int64, pairs, wrongCount } from "../arguments.js";
+import { type Commands, DECIDES, EDITS, onKey, reading } from "../command.js";
+import { mapOf, OK, pairsOf, type Reply } from "../reply.js";
+import { randomOf, removeFrom, scanOf, sizeOf } from "./collections.js";
+
+const type = "hash";
+
+const put = (toReply?: () => Reply) =>
+  onKey(-4, EDITS, (args, name) => {
+    const entries = pairs(args, wrongCount(name));
+    return (draft) => draft.edit({ kind: "put", type, entries }, toReply);
+  });
+
+export const HASH_COMMANDS: Commands = {
+  HGET: reading(3, (draft, [field]) => draft.entries(type).get(field) ?? null),
+  HMGET: reading(-3, (draft, fields) => fields.map((field) => draft.entries(type).get(field) ?? null)),
+  HGETALL: reading(2, (draft) => mapOf(draft.entries(type))),
+  HKEYS: reading(2, (draft) => [...draft.entries(type).keys()]),
+  HVALS: reading(2, (draft) => [...draft.entries(type).values()]),
+  HEXISTS: reading(3, (draft, [field]) => Number(draft.entries(type).has(field))),
+  HSTRLEN: reading(3, (draft, [field]) => draft.entries(type).get(field)?.length ?? 0),
+  HLEN: sizeOf(type),
+  HSCAN: scanOf(type, (entry) => entry),
+  HRANDFIELD: randomOf(type, { name: "WITHVALUES", reply: pairsOf }),
+  HSET: put(),
+  HMSET: put(() => OK),
+  HDEL: removeFrom(type),
+  HINCRBY: onKey(4, EDITS, ([name, by]) => {
+    const edit = { kind: "add", type, name, by: int64(by) } as const;
+    return (draft) => draft.edit(edit, (sum) => BigInt(sum as string));
+  }),
+  HSETNX: onKey(4, DECIDES, ([field, text]) => (draft) => {
+    return draft.entries(type).has(field) ? 0 : draft.edit({ kind: "put", type, entries: [[field, text]] });
+  }),
+};

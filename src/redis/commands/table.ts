@@ -1,0 +1,71 @@
+/**
+ * The table of all commands, and of those that are refused by name.
+ */
+import { wrongCount } from "../arguments.js";
+import type { Command } from "../command.js";
+import { quoted, Refusal } from "../reply.js";
+import { CONNECTION_COMMANDS } from "./connection.js";
+import { HASH_COMMANDS } from "./hashes.js";
+import { KEY_COMMANDS } from "./keys.js";
+import { PUBSUB_COMMANDS } from "./pubsub.js";
+import { SCAN } from "./scan.js";
+import { SET_COMMANDS } from "./sets.js";
+import { SORTED_SET_COMMANDS } from "./sorted-sets.js";
+import { STRING_COMMANDS } from "./strings.js";
+import { TRANSACTION_COMMANDS } from "./transactions.js";
+
+export const COMMANDS: ReadonlyMap<string, Command> = new Map(
+  Object.entries({
+    ...STRING_COMMANDS,
+    ...KEY_COMMANDS,
+    SCAN,
+    ...HASH_COMMANDS,
+    ...SET_COMMANDS,
+    ...SORTED_SET_COMMANDS,
+    ...PUBSUB_COMMANDS,
+    ...TRANSACTION_COMMANDS,
+    ...CONNECTION_COMMANDS,
+  }),
+);
+
+/** Names of commands, by the reason why they are refused. */
+const REFUSED: Readonly<Record<string, string>> = {
+  "scripts are not built yet; for locks use SET NX and DELIFEQ in an agreed bucket":
+    "EVAL EVALSHA EVAL_RO EVALSHA_RO SCRIPT FCALL FCALL_RO FUNCTION",
+  "lists are not built yet":
+    "LPUSH RPUSH LPUSHX RPUSHX LRANGE LLEN LINDEX LINSERT LSET LREM LTRIM LPOS LPOP RPOP LMPOP LMOVE RPOPLPUSH SORT SORT_RO",
+  "no command waits for an element, and an element could be taken twice":
+    "BLPOP BRPOP BLMPOP BLMOVE BRPOPLPUSH BZPOPMIN BZPOPMAX BZMPOP",
+  "it changes several keys in one step, and these lie on different nodes":
+    "RENAME RENAMENX COPY MOVE SMOVE MSETNX MSETEX SINTERSTORE SUNIONSTORE SDIFFSTORE ZUNIONSTORE ZINTERSTORE ZDIFFSTORE ZRANGESTORE ZMPOP SWAPDB",
+  "read the keys one by one": "ZUNION ZINTER ZDIFF ZINTERCARD SINTERCARD LCS",
+  "a sum of fractions depends on their order; count in whole units, such as cents": "INCRBYFLOAT HINCRBYFLOAT",
+  "it goes over all keys of all nodes in one step; use SCAN": "KEYS DBSIZE RANDOMKEY FLUSHDB FLUSHALL",
+  "only whole keys expire":
+    "HEXPIRE HPEXPIRE HEXPIREAT HPEXPIREAT HPERSIST HTTL HPTTL HEXPIRETIME HPEXPIRETIME HGETEX HSETEX",
+  "there are no streams":
+    "XADD XREAD XREADGROUP XRANGE XREVRANGE XLEN XDEL XTRIM XACK XGROUP XINFO XPENDING XCLAIM XAUTOCLAIM XSETID",
+  "there are no bitmaps": "SETBIT GETBIT BITCOUNT BITPOS BITOP BITFIELD BITFIELD_RO",
+  "there is no HyperLogLog": "PFADD PFCOUNT PFMERGE",
+  "there are no places": "GEOADD GEODIST GEOHASH GEOPOS GEOSEARCH GEOSEARCHSTORE GEORADIUS GEORADIUSBYMEMBER",
+  "every channel reaches all nodes; use PUBLISH and SUBSCRIBE": "SPUBLISH SSUBSCRIBE SUNSUBSCRIBE",
+  "any node serves any key, so connect as to a single Redis": "CLUSTER ASKING SENTINEL",
+  "values are stored in another form; see `murmur export`": "DUMP RESTORE MIGRATE OBJECT MEMORY",
+  "nodes are run with the command `murmur`":
+    "ACL MONITOR DEBUG SLOWLOG LATENCY MODULE SAVE BGSAVE BGREWRITEAOF LASTSAVE SHUTDOWN REPLICAOF SLAVEOF FAILOVER SYNC PSYNC REPLCONF WAITAOF",
+};
+
+const REASONS = new Map(Object.entries(REFUSED).flatMap(([why, names]) => names.split(" ").map((name) => [name, why])));
+
+/** The row for these words, whose first is `name` in upper case. Throws a refusal if there is none. */
+export function commandOf(name: string, words: readonly string[]): Command {
+  const command = COMMANDS.get(name);
+  if (command !== undefined) {
+    if (command.arity < 0 ? words.length < -command.arity : words.length !== command.arity) throw wrongCount(name);
+    return command;
+  }
+  const reason = REASONS.get(name);
+  if (reason !== undefined) throw new Refusal(`ERR ${name} is not supported: ${reason}`);
+  // Redis goes on with the arguments, which may be secrets.
+  throw new Refusal(`ERR unknown command ${quoted(words[0] as string)}`);
+}

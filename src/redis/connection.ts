@@ -1,0 +1,236 @@
+/**
+ * The connection of one of Redis' clients: takes its commands as they come, and sends the replies in their order.
+ *
+ * Many clients send again what was not answered when a connection ended, and an increment would then count twice. So a
+ * connection is never ended while a command that has begun lacks its reply.
+ */
+import type { Socket } from "node:net";
+import type { Gate } from "../http/server/guest.js";
+import { type Call, type Lane, laneOf } from "./command.js";
+import { Parser } from "./parser.js";
+import { caught, encodeReply, Refusal, type Reply, refusalWith } from "./reply.js";
+import { type RedisNode, Session } from "./session.js";
+
+/** Commands of one connection whose replies have not left yet. Further ones wait in the socket. */
+const DUE_MAX = 256;
+/**
+ * No command begins while the client has more than this to read. It is much, because some clients read nothing before
+ * they have sent their whole pipeline.
+ */
+const UNREAD_BYTES_MAX = 32 * 1024 * 1024;
+/** The socket is not read while so much waits to be begun. */
+const UNBEGUN_BYTES_MAX = 64 * 1024;
+/** The system probes an idle connection after this time, so that those of lost clients end. */
+const KEEP_ALIVE_MS = 60_000;
+const OVERLOADED = new Refusal("TRYAGAIN this node is overloaded and did nothing");
+
+interface Due {
+  /** The encoded reply; undefined while its command is under way. */
+  text: string | undefined;
+}
+
+export class Connection {
+  private readonly parser = new Parser();
+  private readonly session: Session;
+  private readonly due: Due[] = [];
+  /** A command that waits for those before it. */
+  private next: Call | undefined;
+  private underWay = 0;
+  private lane: Lane = "any";
+  private isLeaving = false;
+  /** The client has sent all that it will. */
+  private hasEnded = false;
+  private isScheduled = false;
+  /** The bytes of messages in `due`. */
+  private pushedBytes = 0;
+
+  constructor(
+    readonly socket: Socket,
+    private readonly gate: Gate,
+    node: RedisNode,
+    id: number,
+  ) {
+    this.session = new Session(node, this, id);
+    socket.setNoDelay(true).setTimeout(0).setKeepAlive(true, KEEP_ALIVE_MS);
+    socket.on("data", (chunk: Buffer) => this.onData(chunk));
+    socket.on("error", () => {});
+    socket.on("drain", () => this.schedule());
+    socket.on("end", () => this.onEnd());
+    socket.on("close", () => this.onEnd());
+  }
+
+  /** As `BackPressure` looks at an answer. */
+  get req(): this {
+    return this;
+  }
+
+  get writableLength(): number {
+    return this.socket.destroyed ? 0 : this.socket.writableLength;
+  }
+
+  onData(chunk: Buffer): void {
+    if (this.isLeaving) return;
+    this.parser.push(chunk);
+    this.step();
+  }
+
+  /** What has arrived is still done: a client may leave without waiting for its replies. */
+  private onEnd(): void {
+    this.hasEnded = true;
+    this.schedule();
+  }
+
+  leave(): void {
+    this.isLeaving = true;
+    this.schedule();
+  }
+
+  /** A subscriber that does not read loses its connection, as in Redis, and so learns that it has missed messages. */
+  push(message: Reply): void {
+    const { meter, limits } = this.gate.edge;
+    if (this.isLeaving) return;
+    if (this.writableLength + this.pushedBytes > limits.subscriberBytesPendingMax) {
+      meter.count("murmur_answers_cut_total");
+      this.session.end();
+      return this.leave();
+    }
+    const text = encodeReply(message, this.session.protocol);
+    this.pushedBytes += text.length;
+    this.due.push({ text });
+    this.schedule();
+  }
+
+  /** Replies that become known together leave in one write. */
+  private schedule(): void {
+    if (this.isScheduled) return;
+    this.isScheduled = true;
+    process.nextTick(() => {
+      this.isScheduled = false;
+      this.step();
+    });
+  }
+
+  private step(): void {
+    const { socket } = this;
+    let isStarved = false;
+    do {
+      while (!this.isLeaving && this.due.length < DUE_MAX && this.writableLength <= UNREAD_BYTES_MAX) {
+        const outcome = this.beginNext();
+        isStarved = outcome === "starved";
+        if (outcome !== "begun") break;
+      }
+    } while (this.send() && !isStarved);
+    if (this.due.length === 0 && (this.isLeaving || (this.hasEnded && isStarved))) this.end();
+    else if (!isStarved && this.parser.unreadBytes > UNBEGUN_BYTES_MAX) socket.pause();
+    else if (socket.isPaused()) socket.resume();
+  }
+
+  private beginNext(): "begun" | "waits" | "starved" {
+    // Such a command may change how the next one is understood.
+    if (this.underWay > 0 && this.lane === "alone") return "waits";
+    const call = this.next ?? this.parse();
+    if (call === undefined) return "starved";
+    if (call instanceof Refusal) return this.answer(call);
+    const lane = this.session.queues(call) ? "any" : laneOf(call);
+    this.next = call;
+    if (this.underWay > 0 && lane !== "any" && lane !== this.lane) return "waits";
+    const isWork = lane === "keys" || lane === "messages" || call.name === "SCAN";
+    const refusal = isWork ? this.enter(call) : undefined;
+    // A pipeline is slowed down, not refused in parts.
+    if (refusal !== undefined && this.underWay > 0) return "waits";
+    this.next = undefined;
+    if (refusal !== undefined) {
+      this.gate.edge.meter.count("murmur_shed_total", { work: workOf(call), from: "client" });
+      return this.answer(refusal);
+    }
+    const reply = this.session.run(call);
+    if (reply instanceof Promise) {
+      this.lane = lane;
+      void this.answerLater(reply, isWork ? call : undefined);
+      return "begun";
+    }
+    if (isWork) this.exit(call);
+    return this.answer(reply);
+  }
+
+  private parse(): Call | Refusal | undefined {
+    try {
+      const request = this.parser.next(this.session.requestBytesMax);
+      return request && this.session.prepare(request);
+    } catch (thrown) {
+      this.isLeaving = true;
+      return caught(thrown);
+    }
+  }
+
+  /** Admission control, which all clients of the node share. Unless it refuses, `exit` must follow. */
+  private enter(call: Call): Refusal | undefined {
+    const { edge, admission } = this.gate;
+    const problem = edge.enter(call.bytes);
+    if (problem !== undefined) return refusalWith("TRYAGAIN", problem.detail);
+    if (admission.enter(workOf(call))) return undefined;
+    edge.leave(call.bytes);
+    return OVERLOADED;
+  }
+
+  private exit({ bytes }: Call): void {
+    this.gate.edge.leave(bytes);
+    this.gate.admission.leave();
+  }
+
+  private answer(reply: Reply): "begun" {
+    this.due.push({ text: this.encoded(reply) });
+    return "begun";
+  }
+
+  private async answerLater(reply: Promise<Reply>, admitted: Call | undefined): Promise<void> {
+    const due: Due = { text: undefined };
+    this.due.push(due);
+    this.underWay++;
+    due.text = this.encoded(await reply);
+    this.underWay--;
+    if (admitted !== undefined) this.exit(admitted);
+    this.schedule();
+  }
+
+  private encoded(reply: Reply): string {
+    const { protocol } = this.session;
+    try {
+      return encodeReply(reply, protocol);
+    } catch (thrown) {
+      return encodeReply(caught(thrown), protocol);
+    }
+  }
+
+  /** Writes the first replies, as far as they are known. False: there was none. */
+  private send(): boolean {
+    const { due, socket } = this;
+    let [ready, count] = ["", 0];
+    for (const { text } of due) {
+      if (text === undefined || this.writableLength + ready.length > UNREAD_BYTES_MAX) break;
+      ready += text;
+      count++;
+    }
+    due.splice(0, count);
+    this.pushedBytes = due.length === 0 ? 0 : Math.max(0, this.pushedBytes - ready.length);
+    if (count === 0 || !socket.writable) return count > 0;
+    socket.write(ready, "latin1");
+    this.gate.edge.backPressure.add(this);
+    return true;
+  }
+
+  /** To close at once, with bytes unread, would reset the connection before the client has its last replies. */
+  private end(): void {
+    const { socket } = this;
+    this.isLeaving = true;
+    this.session.end();
+    if (socket.writableEnded || socket.destroyed) return;
+    socket.resume().end();
+    const timer = setTimeout(() => socket.destroy(), this.gate.edge.limits.lingerMsMax);
+    socket.once("close", () => clearTimeout(timer));
+  }
+}
+
+function workOf({ command, name }: Call): "write" | "many" {
+  return "run" in command && name === "SCAN" ? "many" : "write";
+}

@@ -1,0 +1,101 @@
+/**
+ * Reads the requests of Redis' clients. Each is an array of bulk strings:
+ *
+ *     *2\r\n$3\r\nGET\r\n$1\r\nk\r\n
+ *
+ * Redis also takes plain lines of words. Here only `PING` may come so: a web page can make a browser send such lines to
+ * any port.
+ */
+import { Refusal } from "./reply.js";
+
+export interface Request {
+  /** Binary strings. Empty if the request was too large: then it was read and dropped. */
+  readonly words: readonly string[];
+  /** Of all words, and `WORD_BYTES` more for each. */
+  readonly bytes: number;
+}
+
+const WORD_BYTES = 8;
+/** A sign, ten digits and the end of the line. */
+const LINE_BYTES_MAX = 13;
+const LINE = /^[*$](0|[1-9][0-9]{0,9})\r\n$/;
+const PING = "PING\r\n";
+
+/** Whether a connection that begins with these bytes is one of Redis' clients. */
+export function isRedis(first: Buffer): boolean {
+  const text = first.toString("latin1", 0, LINE_BYTES_MAX);
+  return /^\*([0-9]*$|[0-9]+\r)/.test(text) || text.startsWith(PING);
+}
+
+export class Parser {
+  /** What has arrived and is not taken yet, from `at` on. */
+  private text = "";
+  private at = 0;
+  private words: string[] = [];
+  private bytes = 0;
+  /** Words that the present request still lacks. */
+  private wordsLeft = 0;
+  /** The length of the word that is arriving; undefined before its line. */
+  private wordBytes: number | undefined;
+
+  push(chunk: Buffer): void {
+    this.text = (this.at === 0 ? this.text : this.text.slice(this.at)) + chunk.toString("latin1");
+    this.at = 0;
+  }
+
+  get unreadBytes(): number {
+    return this.text.length - this.at;
+  }
+
+  /** The next request, once it is there whole. Throws a refusal for bytes that are none: the connection must end then. */
+  next(bytesMax: number): Request | undefined {
+    while (this.wordsLeft === 0) {
+      if (this.text.startsWith(PING, this.at)) {
+        this.at += PING.length;
+        return { words: ["PING"], bytes: PING.length };
+      }
+      // `redis-cli --pipe` sends an empty line.
+      if (this.text.startsWith("\r\n", this.at)) this.at += 2;
+      else {
+        const count = this.readLine("*");
+        if (count === undefined) return undefined;
+        [this.wordsLeft, this.words, this.bytes] = [count, [], 0];
+      }
+    }
+    for (; this.wordsLeft > 0; this.wordsLeft--) if (!this.readWord(bytesMax)) return undefined;
+    return { words: this.bytes > bytesMax ? [] : this.words, bytes: this.bytes };
+  }
+
+  private readWord(bytesMax: number): boolean {
+    if (this.wordBytes === undefined) {
+      this.wordBytes = this.readLine("$");
+      if (this.wordBytes === undefined) return false;
+      this.bytes += this.wordBytes + WORD_BYTES;
+    }
+    // To close the connection would not do: some clients send their request again on the next one, for ever.
+    if (this.bytes > bytesMax) {
+      const dropped = Math.min(this.wordBytes, this.unreadBytes);
+      this.at += dropped;
+      this.wordBytes -= dropped;
+    }
+    if (this.unreadBytes < this.wordBytes + 2) return false;
+    const end = this.at + this.wordBytes;
+    if (!this.text.startsWith("\r\n", end)) throw new Refusal("ERR Protocol error: invalid bulk length");
+    if (this.bytes <= bytesMax) this.words.push(this.text.slice(this.at, end));
+    [this.at, this.wordBytes] = [end + 2, undefined];
+    return true;
+  }
+
+  private readLine(sign: "*" | "$"): number | undefined {
+    const start = this.text.slice(this.at, this.at + LINE_BYTES_MAX);
+    const line = start.slice(0, start.indexOf("\n") + 1);
+    if (line === "" && start.length < LINE_BYTES_MAX) return undefined;
+    if (!start.startsWith(sign)) {
+      throw new Refusal(`ERR Protocol error: expected '${sign}'; inline commands are not taken, so use redis-cli`);
+    }
+    if (!LINE.test(line))
+      throw new Refusal(`ERR Protocol error: invalid ${sign === "*" ? "multibulk" : "bulk"} length`);
+    this.at += line.length;
+    return Number(line.slice(1));
+  }
+}
