@@ -11,6 +11,8 @@ import type { Turn } from "../turn.js";
 
 export class PeerSurvey implements PeersApi {
   answer: PeersApi["answer"] = () => "";
+  /** A peer that has just ended counts as up for a moment, without its abilities. It must not pass for an old release. */
+  private readonly able = new Set<NodeId>();
 
   constructor(
     private readonly turn: Turn,
@@ -24,8 +26,13 @@ export class PeerSurvey implements PeersApi {
 
   ask(node: NodeId, question: PeerQuestion, timeoutMs: number, done: (answer: PeerAnswer) => void): void {
     const { turn, network } = this;
-    if (!network.peers.isAlive(node)) return done({ missing: "down" });
-    if (turn.world.transport.can?.(node, "survey") !== true) return done({ missing: "unable" });
+    if (!network.peers.isAlive(node)) {
+      this.able.delete(node);
+      return done({ missing: "down" });
+    }
+    if (turn.world.transport.can?.(node, "survey") !== true)
+      return done({ missing: this.able.has(node) ? "silent" : "unable" });
+    this.able.add(node);
     turn.run(() =>
       network.rpc.call(node, { kind: "survey", ...question }, timeoutMs, (reply) =>
         turn.answer(() => done(reply?.kind === "survey-reply" ? { json: reply.json } : { missing: "silent" })),

@@ -156,7 +156,8 @@ test("the page has sentence, curves, table, settings and command, fetches nothin
   for (const part of [result.verdict.sentence, ">20,000</td>", "stands still", "<code>murmur bench &lt;/text&gt;"]) {
     assert.ok(page.includes(part), part);
   }
-  assert.equal(page.match(/<path class="curve \w+" d="M[\d. ]+L/g)?.length, 2 * 3);
+  const curves = [...page.matchAll(/<path class="curve (\w+)" d="M(?!0 )/g)].map(([, kind]) => kind);
+  assert.deepEqual([...new Set(curves)], ["reference", "subject", "floor"]);
   assert.doesNotMatch(page.replace(/url\("data:font.*?"\)/g, ""), /<script|<link|<img|url\(|NaN|undefined/);
   assert.ok(!`${page}${resultText(result)}`.includes("\u001b"));
 });

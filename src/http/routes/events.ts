@@ -237,7 +237,7 @@ export class Events {
     });
     this.send(listener, `retry: ${RETRY_MS}\n${this.eventText("hello", this.hello())}`);
     if (listener.wants !== "overview") return;
-    void this.survey.overview(SECONDS_KEPT).then((past) => this.send(listener, this.eventText("overview", past)));
+    this.withOverview(SECONDS_KEPT, (past) => this.send(listener, this.eventText("overview", past)));
   }
 
   /** Starts or stops the heartbeat and the periodic events, which run only while a listener needs them. */
@@ -281,12 +281,16 @@ export class Events {
 
   /** The peers are asked once for all listeners. */
   private startOverviews(): Stop {
-    const tell = () =>
-      void this.survey.overview(OVERVIEW_SECONDS).then((overview) => this.broadcast("overview", overview));
+    const tell = () => this.withOverview(OVERVIEW_SECONDS, (overview) => this.broadcast("overview", overview));
     const timer = setInterval(tell, MS_PER_SECOND);
     return () => {
       clearInterval(timer);
     };
+  }
+
+  /** An absurd report of a peer must not end this node. The event is then left out, which a page notices and says. */
+  private withOverview(secondsMax: number, use: (overview: EventData["overview"]) => void): void {
+    this.survey.overview(secondsMax).then(use, () => {});
   }
 
   private broadcast<Name extends "member" | Periodic>(name: Name, data: EventData[Name]): void {

@@ -70,8 +70,12 @@ function allIsWell({ cluster, missing }: Overview, nodes: readonly NodeView[]): 
     rate === 0
       ? "No requests at the moment."
       : `${count(rate, "request")} a second, typically answered in ${ms(typicalMs(now))}.`;
-  const title = missing.length === 0 ? "All is well." : `All is well, as far as ${cluster.self} knows.`;
-  return { level: "ok", title, text: `${up} ${traffic}${failed > 0 ? ` Of these, ${failed} fail.` : ""}` };
+  if (missing.length > 0) return { level: "ok", title: `All is well, as far as ${cluster.self} knows.`, text: up };
+  return {
+    level: "ok",
+    title: "All is well.",
+    text: `${up} ${traffic}${failed > 0 ? ` Of these, ${failed} fail.` : ""}`,
+  };
 }
 
 function withoutFindings(nodes: readonly NodeView[], limit: string): Headline {

@@ -55,7 +55,8 @@ export function Key({ overview, name }: { readonly overview: Overview; readonly 
     again();
   };
   const isBehind = owners.some(({ state }) => state === "behind");
-  const copies = owners.length || calls.length;
+  const settings = settingsOf(cluster, name.bucket);
+  const copies = owners.length || copiesOf(settings.replication);
   const down = cluster.nodes.flatMap(({ node, state }) => (state === "down" ? node : []));
   const trace = {
     asked: cluster.self,
@@ -72,7 +73,7 @@ export function Key({ overview, name }: { readonly overview: Overview; readonly 
         ${
           stored === undefined
             ? h(Section, { title: "Value" }, h(Failure, { what: "The read has failed", error: failure as Error }))
-            : h(KeyValue, { name, settings: settingsOf(cluster, name.bucket), stored, nowMs: at, onChanged: again })
+            : h(KeyValue, { name, settings, stored, nowMs: at, onChanged: again })
         }
         ${h(
           Section,
@@ -97,6 +98,13 @@ export function Key({ overview, name }: { readonly overview: Overview; readonly 
       ${h(Command, { text: commandOf(name), why: "draws the same in a terminal" })}
     </div>
   `;
+}
+
+/** A replication is a number, or one for each datacenter. */
+function copiesOf(replication: unknown): number {
+  return typeof replication === "number"
+    ? replication
+    : Object.values(replication ?? {}).reduce((sum: number, each) => sum + Number(each), 0);
 }
 
 function commandOf({ bucket, key, sort }: KeyName): string {

@@ -35,7 +35,8 @@ function Dashboard(): VNode {
   const { cluster, self } = live.overview.cluster;
   const headline = trouble === undefined ? headlineOf(live, nodes) : lostHeadline(self);
   const end = html`
-    <a class="verdict ${headline.level}" href="#/" role="status"><span>${headline.title}</span></a>
+    <span class="hidden" role="status">${headline.title}</span>
+    <a class="verdict ${headline.level}" href="#/">${headline.title}</a>
     <span class="wide-only">as <b class="mono">${self}</b> sees it</span>
     ${hasToken() && html`<button type="button" class="plain" onClick=${() => useToken("")}>Forget token</button>`}
   `;

@@ -67,7 +67,12 @@ function HotKeys(): VNode {
       )}
     </ol>`;
   };
-  return h(Section, { title: "Asked for most" }, whenLoaded(top, draw));
+  return h(
+    Section,
+    { title: "Asked for most" },
+    whenLoaded(top, draw),
+    h(Lacking, { missing: top.value?.missing ?? [] }),
+  );
 }
 
 function Healed({ nodes }: { readonly nodes: readonly NodeView[] }): VNode {
@@ -101,5 +106,10 @@ function Lost(): VNode {
     ];
     return html`<p class="quiet">${sentences.filter(Boolean).join(" ")} <a href=${linkTo("lost")}>Which ones?</a></p>`;
   };
-  return h(Section, { title: "Lost updates" }, whenLoaded(report, draw));
+  return h(
+    Section,
+    { title: "Lost updates" },
+    whenLoaded(report, draw),
+    h(Lacking, { missing: report.value?.missing ?? [] }),
+  );
 }
