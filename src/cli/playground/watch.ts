@@ -14,7 +14,7 @@ import type { Stage } from "./stage.js";
 const SECONDS_KEPT = 60;
 /** A page asks twice a second. After this time without a question it is closed or hidden. */
 const LEFT_MS = 3000;
-const TRAFFIC_EVERY_MS = 40;
+const TRAFFIC_EVERY_MS = 50;
 const TRAFFIC_KEYS = 500;
 const TRAFFIC_PENDING_MAX = 32;
 const HINTS_PATIENCE_MS = 500;
@@ -101,8 +101,12 @@ export class Watch {
     const { url } = running[randomInt(running.length)] as NodeShown;
     const key = `${this.bucket}/traffic-${randomInt(TRAFFIC_KEYS)}`;
     this.pending++;
-    if (randomInt(3) === 0) await this.send(url, { method: "PUT", path: pathOf(key, EXPIRING), body: Date.now() });
-    else await this.send(url, { method: "GET", path: pathOf(key) });
+    const { status, context } = await this.send(url, { method: "GET", path: pathOf(key) });
+    if ((status === 200 || status === 404) && randomInt(2) === 0) {
+      // Without the context of its read, each write would be listed among the cluster's lost updates.
+      const headers = context === "" ? {} : { "Murmur-Context": context };
+      await this.send(url, { method: "PUT", path: pathOf(key, EXPIRING), body: Date.now(), headers });
+    }
     this.pending--;
   }
 }

@@ -16,7 +16,7 @@ export const ELECTION: Lesson = {
   lead: "Your data need no leader. But all nodes must agree on who is a member, and which buckets there are.",
   moral: {
     text: "Elections need nothing from you. Without a majority, changes of the cluster wait, and requests go on.",
-    code: "murmur log      # what was done, when and by whom\nmurmur layout   # members, voters and the leader",
+    code: "murmur log             # what was done, and when\nmurmur layout status   # members, voters, leader",
   },
   async prepare(lab) {
     const { key, owners } = await lab.cast("users/leo");

@@ -17,7 +17,7 @@ export const ONCE: Lesson = {
   lead: "Your request got no answer in time. Was the request lost, or only the answer? You cannot know.",
   moral: {
     text: "Give a name to each change that must be exact. Then it can be sent again, through any node.",
-    code: "await db.bucket('visits').increment('home', 1, {\n  idempotencyKey: 'visit-4711',\n})",
+    code: "await db.bucket('visits').add('home', 1, {\n  idempotencyKey: 'visit-4711',\n})",
   },
   async prepare(lab) {
     const { key, owners } = await lab.cast("visits/home");

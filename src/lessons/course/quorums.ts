@@ -32,7 +32,7 @@ export const QUORUMS: Lesson = {
           async run() {
             const answer = await lab.put(asked, key, "w=QUORUM", "Lisbon");
             return {
-              words: `It went to all three, and you had your answer after ${ms(answer.elapsedMs)}, when two had it on disk. The level says how many to wait for, not how many get it.`,
+              words: `It went to all three, and you had your answer after ${ms(answer.elapsedMs)}, when two had stored it. The level says how many to wait for, not how many get it.`,
               picture: wayOf(answer, { asked, verb: "write", owners }, "QUORUM"),
               marks: await lab.settled(owners, key, "Lisbon"),
             };

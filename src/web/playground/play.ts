@@ -5,6 +5,7 @@ import type { Action, Outcome, PlayScene } from "#built/cli/playground/api.js";
 import type { FreshPicture, NodeShown, TailPicture } from "#built/lessons/shown.js";
 import { type ComponentChildren, h, html, useState, type VNode } from "../lib/preact.js";
 import { Choice } from "../parts/controls.js";
+import { useNarrow } from "../parts/hooks.js";
 import { Icon, type IconName } from "../parts/marks.js";
 import { Head, Section } from "../parts/shell.js";
 import { needOf } from "../parts/trace.js";
@@ -79,6 +80,8 @@ interface NodeRowProps {
 
 function NodeRow({ node, hints, beats, most, refresh }: NodeRowProps): VNode {
   const { isBusy, failure, run } = useWork();
+  const isNarrow = useNarrow();
+  const seconds = isNarrow ? WAVE_SECONDS / 2 : WAVE_SECONDS;
   const offers: readonly Offer[] = node.state === "up" ? FAULTS : [["heal", "start", CURES[node.state]]];
   const button = ([action, icon, word]: Offer) => {
     const act = async ({ currentTarget }: Event) => {
@@ -93,10 +96,10 @@ function NodeRow({ node, hints, beats, most, refresh }: NodeRowProps): VNode {
       ${h(Icon, { of: icon })}<span>${word}</span>
     </button>`;
   };
-  const words = `${count(hints, "write waits", "writes wait")} for it`;
+  const words = `${count(hints, "write waits", "writes wait")}${isNarrow ? "" : " for it"}`;
   return html`<li class="actor">
     ${h(Name, { node })}
-    ${hints > 0 ? h(Notes, { hints, most: 48, words }) : h(Wave, { beats, seconds: WAVE_SECONDS, most, isSmall: true })}
+    ${hints > 0 ? h(Notes, { hints, most: 48, words }) : h(Wave, { beats, seconds, most, isSmall: true })}
     <div class="acts" role="group" aria-label=${node.id} tabindex="-1">${offers.map(button)}</div>
     ${h(Failure, { text: failure })}
   </li>`;
