@@ -97,7 +97,7 @@ export function sharedSettingsOf(config: ClusterConfig, self?: NodeAddress): Sha
 }
 
 /** Nodes with different rules look for a key in different buckets. Printable and short, as peers demand. */
-function rulesText({ redis }: ClusterConfig): string {
+export function rulesText({ redis }: Pick<ClusterConfig, "redis">): string {
   const rules = (redis?.rules ?? []).map(({ db, prefix, bucket }) => `${db}/${prefix}* in ${bucket}`);
   return (
     rules

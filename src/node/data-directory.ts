@@ -5,6 +5,7 @@
 
 import { readStateRecord } from "../cluster-log/records.js";
 import { type ClusterConfig, latticeNameOf } from "../config/cluster.js";
+import { rulesText } from "../membership/shared-settings.js";
 import { type Storage, StorageDamage, type Write } from "../ports.js";
 import { ownKey, ownRecord, readOwnRecord, SPACE } from "../replica/rows.js";
 import { storedBuckets } from "../replica/stored-buckets.js";
@@ -158,6 +159,20 @@ export function changedBucket(
 /** Agreed registers are stored in another way than others, though both have the type `register` in the cluster file. */
 function inWordsOfFile(type: string): string {
   return type.replace(/\bagreed$/, "register, writes: agreed,");
+}
+
+const RULES_KEY = ownKey("redis-rules");
+
+/** Notes the rules for Redis' clients. Returns a warning if they have changed while there are rows, which they may hide. */
+export function noteRedisRules(storage: Storage, config: ClusterConfig): string | undefined {
+  const noted = readOwnRecord(storage, RULES_KEY);
+  const [before, now] = [noted === undefined ? rulesText({}) : Buffer.from(noted).toString(), rulesText(config)];
+  if (before === now) return undefined;
+  storage.commit([ownRecord(RULES_KEY, utf8(now))], () => {});
+  storage.release();
+  if (storedBuckets(storage).length === 0) return undefined;
+  const remedy = "keys stay in their former buckets, where Redis' clients do not find them; export and import them";
+  return `redis.rules were ${before}, and are ${now}: ${remedy}`;
 }
 
 const NAME_KEY = ownKey("cluster");

@@ -30,7 +30,7 @@ import { lastEndOf } from "../replica/hybrid-clock.js";
 import { holdsRows } from "../replica/rows.js";
 import type { Layout } from "../ring/layout.js";
 import { layoutSpecOf, replicationText } from "../ring/ring.js";
-import { asStored, bucketMisfit, noteSpelling, openLayout, otherCluster } from "./data-directory.js";
+import { asStored, bucketMisfit, noteRedisRules, noteSpelling, openLayout, otherCluster } from "./data-directory.js";
 import { askForState } from "./joining.js";
 import { asAnnounced, peersOf, wishOf } from "./live-config.js";
 import { Member } from "./node.js";
@@ -204,6 +204,8 @@ class Starting {
     const { config, log } = this.options;
     this.config = asStored(storage, config);
     if (config.dataWarning !== undefined) log.warn(config.dataWarning);
+    const changedRules = noteRedisRules(storage, config);
+    if (changedRules !== undefined) log.warn(changedRules);
     if (this.config === config) return noteSpelling(storage);
     for (const [name, former] of config.formerBuckets ?? []) {
       const remedy = `write "${former}" to keep it so, or "${name}" for a new bucket of that name`;

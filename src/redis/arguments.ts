@@ -70,7 +70,7 @@ export function expiry(command: string, unit: TimeUnit, text: string, least = 1)
   const amount = integer(text);
   const amountMs = amount * (unit.startsWith("E") ? 1000 : 1);
   const invalid = new Refusal(`ERR invalid expire time in '${command.toLowerCase()}' command`);
-  if (amount < least || amountMs < -(2 ** 63)) throw invalid;
+  if (amount < least || (amountMs !== amount && amountMs <= -(2 ** 63))) throw invalid;
   return (nowMs) => {
     const atMs = amountMs + (unit.endsWith("AT") ? 0 : nowMs);
     if (atMs > EXPIRY_MS_MAX) throw invalid;

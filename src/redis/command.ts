@@ -91,8 +91,13 @@ export interface Call {
   readonly bytes: number;
 }
 
-export function laneOf({ command }: Call): Lane {
-  return "plan" in command ? "keys" : (command.lane ?? "any");
+/** The keys of one command that are under way at once. */
+export const STEPS_MAX = 256;
+
+export function laneOf({ command, args }: Call): Lane {
+  // Later commands would overtake the keys that have not begun.
+  if ("plan" in command) return args.length > STEPS_MAX ? "alone" : "keys";
+  return command.lane ?? "any";
 }
 
 /** The reply of a command from those of its steps. */

@@ -57,6 +57,9 @@ export class Connection {
     socket.on("drain", () => this.schedule());
     socket.on("end", () => this.onEnd());
     socket.on("close", () => this.onEnd());
+    // Connections are limited, and stay however idle they are. So strangers must not keep one.
+    const timer = setTimeout(() => this.session.refusalOf("token") && this.leave(), gate.edge.limits.headersDeadlineMs);
+    socket.once("close", () => clearTimeout(timer));
   }
 
   /** As `BackPressure` looks at an answer. */
@@ -134,7 +137,7 @@ export class Connection {
     const lane = this.session.queues(call) ? "any" : laneOf(call);
     this.next = call;
     if (this.underWay > 0 && lane !== "any" && lane !== this.lane) return "waits";
-    const isWork = lane === "keys" || lane === "messages" || call.name === "SCAN";
+    const isWork = lane !== "any" && ("plan" in call.command || call.name === "PUBLISH" || call.name === "SCAN");
     const refusal = isWork ? this.enter(call) : undefined;
     // A pipeline is slowed down, not refused in parts.
     if (refusal !== undefined && this.underWay > 0) return "waits";
@@ -231,6 +234,6 @@ export class Connection {
   }
 }
 
-function workOf({ command, name }: Call): "write" | "many" {
-  return "run" in command && name === "SCAN" ? "many" : "write";
+function workOf({ name }: Call): "write" | "many" {
+  return name === "SCAN" ? "many" : "write";
 }

@@ -4,7 +4,7 @@
 import type { Level, Limits } from "../config/limits.js";
 import type { Need } from "../http/routes/route.js";
 import type { Edge } from "../http/server/edge.js";
-import { type Call, joined, type Plan, type Step, type Use } from "./command.js";
+import { type Call, joined, type Plan, STEPS_MAX, type Step, type Use } from "./command.js";
 import { commandOf } from "./commands/table.js";
 import { checkLength } from "./draft.js";
 import type { KeyQueue } from "./key-queue.js";
@@ -35,8 +35,6 @@ export type TopicKind = "channel" | "pattern";
 const OPEN_BYTES_MAX = 16 * 1024;
 /** Beside the largest value, the commands on one key have room for names and options. */
 const SPARE_BYTES = 16 * 1024;
-/** The keys of one command that are under way at once. */
-const STEPS_MAX = 256;
 const QUEUED = status("QUEUED");
 const WEAK: readonly Level[] = ["ONE", "LOCAL_ONE", 1];
 

@@ -77,6 +77,8 @@ test("the port of a node of its own", async (context) => {
       1,
       null,
     ]);
+    const many = ["MSET", ...Array.from({ length: 300 }, (_, index) => [`m${index}`, "v"]).flat()];
+    assert.deepEqual(await client.pipeline([many, "GET m299"]), ["+OK", "v"]);
     assert.match(await (await fetch(`${url}/metrics`)).text(), /murmur_redis_commands_total\{command="INCR"\} 602/);
   });
 
@@ -116,6 +118,17 @@ test("the port of a node of its own", async (context) => {
       answered.map((_, index) => index + 1),
     );
   });
+});
+
+test("a connection that shows no token is ended", async (context) => {
+  const { file } = writeTokens(folderFor(context), {});
+  const { open } = await nodeFor(
+    context,
+    `security: { tokensFile: ${JSON.stringify(file)} }\nlimits: { headersDeadlineMs: 100 }`,
+  );
+  const stranger = await open();
+  await stranger.expect(["PING", /^-NOAUTH/]);
+  await stranger.closed;
 });
 
 test("with TLS and tokens, a token is the password and its roles count", async (context) => {

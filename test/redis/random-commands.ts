@@ -47,14 +47,16 @@ const MERGED: Readonly<Record<string, readonly string[]>> = {
     HDEL key name, HDEL key name name name, HINCRBY key name integer, HINCRBY key name integer`),
   set: lines(`
     SADD key name, SADD key name name name, SREM key name, SREM key name name name, SMEMBERS key, SCARD key
-    SISMEMBER key name, SMISMEMBER key name name, SINTER key key, SUNION key key, SDIFF key key, SSCAN key 0 MATCH glob`),
+    SISMEMBER key name, SMISMEMBER key name name, SINTER key key, SUNION key key, SDIFF key key, SSCAN key 0 MATCH glob
+    SINTERCARD 2 key key`),
   zset: lines(`
     ZADD key score name, ZADD key score name score name, ZADD key CH score name score name, ZADD key INCR score name
     ZADD key score name score, ZINCRBY key score name, ZREM key name name, ZSCORE key name, ZMSCORE key name name
     ZCARD key, ZCOUNT key bound bound, ZRANK key name, ZREVRANK key name, ZRANGE key index index WITHSCORES
     ZRANGE key index index REV, ZREVRANGE key index index, ZRANGE key bound bound BYSCORE REV WITHSCORES
     ZRANGEBYSCORE key bound bound LIMIT index index, ZREVRANGEBYSCORE key bound bound WITHSCORES
-    ZREMRANGEBYRANK key index index, ZREMRANGEBYSCORE key bound bound`),
+    ZREMRANGEBYRANK key index index, ZREMRANGEBYSCORE key bound bound, ZUNION 2 key key WITHSCORES
+    ZINTER 2 key key WEIGHTS 2 -1 AGGREGATE MIN WITHSCORES, ZDIFF 2 key key, ZINTERCARD 2 key key LIMIT offset`),
   lexical: lines(`
     ZADD key 0 name 0 name, ZRANGEBYLEX key lex lex, ZREVRANGEBYLEX key lex lex LIMIT index index
     ZRANGE key lex lex BYLEX, ZLEXCOUNT key lex lex, ZREMRANGEBYLEX key lex lex`),

@@ -81,6 +81,27 @@ test("at ONE both sides of a cut count, and the sum has all increments", () => {
   assert.equal(get("n3"), "13");
 });
 
+test("a change whose owner goes down is unknown, and does not wait for its deadline", () => {
+  const { cluster } = clusterOf({ nodes: 4 });
+  cluster.startAll();
+  const outcomes = cluster.ids.map((node) => cluster.write(node, requestOf(INCR)));
+  const owner = outcomes.map((outcome) => (outcome.ok ? outcome.replicas[0]?.node : undefined))[0] as string;
+  const other = cluster.ids.find((node) => node !== owner) as string;
+  let outcome: WriteOutcome | undefined;
+  cluster.network.pause(owner);
+  cluster.member(other).write(requestOf(INCR), (each) => {
+    outcome = each;
+  });
+  cluster.run(300);
+  cluster.network.lacking.set(owner, ["redis"]);
+  cluster.run(300);
+  assert.deepEqual(outcome?.ok === false && [outcome.failure.mayHaveApplied, outcome.failure.detail], [
+    true,
+    `${owner} went down with this change`,
+  ]);
+  assert.equal(answerOf(cluster.write(other, requestOf(INCR))), "5");
+});
+
 test("nothing is written before all members have named the ability, and then one may be down", () => {
   const { cluster, write } = clusterOf();
   cluster.network.lacking.set("n3", ["redis"]);

@@ -1,27 +1,11 @@
 /**
  * Commands on sets.
  */
-import { type Commands, DECIDES, EDITS, onEachKey, onKey, READS, reading } from "../command.js";
+import { type Commands, DECIDES, EDITS, onKey, reading } from "../command.js";
 import { setOf } from "../reply.js";
 import { popCount, randomOf, removeFrom, sample, scanOf, sizeOf } from "./collections.js";
 
 const type = "set";
-
-type Members = readonly string[];
-
-/** Each set is read by itself, and then they are combined from the left. */
-const combining = (combine: (left: Members, right: Members) => Members) =>
-  onEachKey(
-    READS,
-    (draft) => [...draft.entries(type).keys()],
-    (sets) => setOf([...new Set((sets as readonly Members[]).reduce(combine))]),
-  );
-
-const keepingIf = (isInBoth: boolean) =>
-  combining((left, right) => {
-    const others = new Set(right);
-    return left.filter((member) => others.has(member) === isInBoth);
-  });
 
 export const SET_COMMANDS: Commands = {
   SMEMBERS: reading(2, (draft) => setOf([...draft.entries(type).keys()])),
@@ -30,9 +14,6 @@ export const SET_COMMANDS: Commands = {
   SCARD: sizeOf(type),
   SSCAN: scanOf(type, ([member]) => [member]),
   SRANDMEMBER: randomOf(type),
-  SINTER: keepingIf(true),
-  SDIFF: keepingIf(false),
-  SUNION: combining((left, right) => left.concat(right)),
   SADD: onKey(-3, EDITS, (members) => (draft) => {
     return draft.edit({ kind: "put", type, entries: members.map((member) => [member, ""]) });
   }),

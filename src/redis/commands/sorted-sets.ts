@@ -12,15 +12,19 @@ const type = "zset";
 
 type Scored = readonly [member: string, score: number];
 
+export function byScore(a: Scored, b: Scored): number {
+  return a[1] === b[1] ? (a[0] < b[0] ? -1 : 1) : a[1] - b[1];
+}
+
 function sorted(draft: Draft, isReversed = false): Scored[] {
   const all = Array.from(draft.entries(type), ([member, text]): Scored => [member, Number(text)]);
-  all.sort((a, b) => (a[1] === b[1] ? (a[0] < b[0] ? -1 : 1) : a[1] - b[1]));
+  all.sort(byScore);
   return isReversed ? all.reverse() : all;
 }
 
 const scoreOrNull = (text: string | undefined) => (text === undefined ? null : double(Number(text)));
 
-function withScores(entries: readonly (readonly [string, string | number])[]): Reply {
+export function withScores(entries: readonly (readonly [string, string | number])[]): Reply {
   return pairsOf(entries.map(([member, score]) => [member, double(Number(score))]));
 }
 

@@ -4,6 +4,7 @@
 import { wrongCount } from "../arguments.js";
 import type { Command } from "../command.js";
 import { quoted, Refusal } from "../reply.js";
+import { COMBINATIONS } from "./combinations.js";
 import { CONNECTION_COMMANDS } from "./connection.js";
 import { HASH_COMMANDS } from "./hashes.js";
 import { KEY_COMMANDS } from "./keys.js";
@@ -14,7 +15,7 @@ import { SORTED_SET_COMMANDS } from "./sorted-sets.js";
 import { STRING_COMMANDS } from "./strings.js";
 import { TRANSACTION_COMMANDS } from "./transactions.js";
 
-export const COMMANDS: ReadonlyMap<string, Command> = new Map(
+const COMMANDS: ReadonlyMap<string, Command> = new Map(
   Object.entries({
     ...STRING_COMMANDS,
     ...KEY_COMMANDS,
@@ -22,6 +23,7 @@ export const COMMANDS: ReadonlyMap<string, Command> = new Map(
     ...HASH_COMMANDS,
     ...SET_COMMANDS,
     ...SORTED_SET_COMMANDS,
+    ...COMBINATIONS,
     ...PUBSUB_COMMANDS,
     ...TRANSACTION_COMMANDS,
     ...CONNECTION_COMMANDS,
@@ -38,7 +40,7 @@ const REFUSED: Readonly<Record<string, string>> = {
     "BLPOP BRPOP BLMPOP BLMOVE BRPOPLPUSH BZPOPMIN BZPOPMAX BZMPOP",
   "it changes several keys in one step, and these lie on different nodes":
     "RENAME RENAMENX COPY MOVE SMOVE MSETNX MSETEX SINTERSTORE SUNIONSTORE SDIFFSTORE ZUNIONSTORE ZINTERSTORE ZDIFFSTORE ZRANGESTORE ZMPOP SWAPDB",
-  "read the keys one by one": "ZUNION ZINTER ZDIFF ZINTERCARD SINTERCARD LCS",
+  "read both strings, and compare them in your program": "LCS",
   "a sum of fractions depends on their order; count in whole units, such as cents": "INCRBYFLOAT HINCRBYFLOAT",
   "it goes over all keys of all nodes in one step; use SCAN": "KEYS DBSIZE RANDOMKEY FLUSHDB FLUSHALL",
   "only whole keys expire":

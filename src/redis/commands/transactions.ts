@@ -92,7 +92,7 @@ async function inOrder(session: Session, calls: readonly Call[]): Promise<Reply>
   const replies: (Reply | Promise<Reply>)[] = [];
   let [lane, finished]: [Lane, number] = ["any", 0];
   for (const call of calls) {
-    if (laneOf(call) !== lane || replies.length - finished >= session.node.edge.batchItemsMax) {
+    if (lane === "alone" || laneOf(call) !== lane || replies.length - finished >= session.node.edge.batchItemsMax) {
       await Promise.all(replies.slice(finished));
       [lane, finished] = [laneOf(call), replies.length];
     }
