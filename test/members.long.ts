@@ -172,6 +172,7 @@ test("three nodes grow to five, one is replaced, and they shrink to three; a bac
   const { members }: LayoutReport = JSON.parse(await command(cluster, "layout status --json"));
   assert.equal(await change(context, cluster, "replace n2 n6", timesMs), members[1]?.partitions);
   await change(context, cluster, "remove n1 n4", timesMs);
+  await command(cluster, "ok-to-stop n1 n4 --disk");
   for (const id of ["n1", "n4"]) if (cluster.node(id).state !== "down") await cluster.drain(id);
 
   context.diagnostic(`${await endLoad()} rounds of load, without a failure`);

@@ -7,6 +7,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClusterStatus, HintsReport, RingStatus } from "../../http/node-api.js";
+import type { LayoutReport } from "../../http/reports/layout-reports.js";
 import { isLocalUrl } from "../../util/network.js";
 import {
   askJson,
@@ -40,7 +41,8 @@ export async function okToStop(stopped: readonly string[], options: OkToStopOpti
   const cluster = await openCluster(options);
   const { nodes } = await askJson<ClusterStatus>(cluster, "/v1/cluster");
   const ids = nodes.map(({ node }) => node);
-  expectKnown(stopped, ids);
+  const outside = stopped.every((id) => ids.includes(id)) ? [] : await nonMembers(cluster);
+  expectKnown(stopped, [...ids, ...outside.map(({ node }) => node)]);
   const { placements, alsoWritten = [] } = await askJson<RingStatus>(cluster, "/v1/ring");
   const troubles = await Promise.all(nodes.map((node) => notReadyReason(urlOf(node))));
   const isLeft = (node: string) => !stopped.includes(node) && troubles[ids.indexOf(node)] === undefined;
@@ -55,6 +57,10 @@ export async function okToStop(stopped: readonly string[], options: OkToStopOpti
   const hints = isDisk ? await hintsAt(nodes.filter(({ node }) => stopped.includes(node)).map(urlOf)) : 0;
   if (hints > 0)
     reasons.push(`these disks have ${counted(hints, "hint")} for other nodes: murmur hints --wait delivers them`);
+  for (const { node, role } of outside) {
+    if (isDisk && role === "leaving" && stopped.includes(node))
+      reasons.push(`${node} still hands over its rows: murmur layout status --wait returns when it is done`);
+  }
   const ok = reasons.length === 0;
   if (options.json) printJson({ ok, stopped, disk: isDisk, reasons });
   else if (!ok) for (const reason of reasons) print(paint("red", `no: ${reason}`));
@@ -64,6 +70,13 @@ export async function okToStop(stopped: readonly string[], options: OkToStopOpti
     );
   if (ok && isDisk && forQuorum.length > 0) say(`QUORUM does not go on while ${names} are down`);
   return ok ? EXIT.ok : EXIT.failure;
+}
+
+/** The nodes that have left or wait to be added. A cluster without a log has none. */
+async function nonMembers(cluster: Cluster): Promise<LayoutReport["members"]> {
+  const answer = await cluster.ask({ method: "GET", path: "/v1/layout" });
+  const members = answer.status === 200 ? (jsonOf(answer) as LayoutReport).members : [];
+  return members.filter(({ role }) => role === "waiting" || role === "leaving");
 }
 
 /** Why a node is not ready, or undefined when it is. */
