@@ -70,6 +70,10 @@ export function awaited({ topology }: ClusterState, reports: Reports): Awaited[]
   const isHere = (node: NodeId) => reportOf(node) !== undefined;
   const nodes = new Set([...lacking(old, isHere, dead), ...lacking(next, isHere)]);
   if (phase === "copy") for (const { id } of next.members) if (reportOf(id)?.unreadyNew !== 0) nodes.add(id);
+  // Majorities are not enough for ONE and ALL. A write at ONE may be on any old owner, so all are copied from. And one
+  // that still takes itself for asked would answer at ONE without the writes that only the new owners get.
+  if (phase === "copy" || phase === "pause")
+    for (const { id } of old.members) if (!isHere(id) && !dead?.includes(id)) nodes.add(id);
   const isReadyOld = (node: NodeId) => reportOf(node)?.unreadyOld === 0;
   if (phase === "pause") for (const node of lacking(old, isReadyOld, dead)) nodes.add(node);
   const unready = (report: Report) => (phase === "copy" ? report.unreadyNew : report.unreadyOld);

@@ -6,7 +6,8 @@
  * what differs. A partition is copied when N-W+1 ready old owners were met, because one of them has each write at
  * QUORUM. Only owners in this phase answer, and they take no more writes that the new owners are not sent.
  *
- * A write at ONE may be on any old owner, and a read at ALL must find it. So all others that are up are met too.
+ * A write at ONE may be on any old owner, and a read at ALL must find it. So all others are met too, unless
+ * the operator has given them up as dead.
  */
 
 import type { NodeId } from "../ports.js";
@@ -29,8 +30,8 @@ export interface CopyingParts extends SyncParts {
   readonly hasAgreements: () => boolean;
 }
 
-/** One lost message must not leave a source out. But one with a damaged row never completes a session. */
-const BROKEN_MAX = 3;
+/** A source may have a damaged row that nobody can repair. So after this many sessions, what they lack is left out. */
+const FLAWED_MAX = 3;
 
 /** The moving partitions of which this node is a new owner, also if it is an old one. */
 export function partitionsToCopy(ring: Ring): Shared {
@@ -50,9 +51,9 @@ export class Copying {
   private readonly wanted: Shared;
   /** The other old owners, with the next to be met first. */
   private readonly sources: NodeId[];
-  /** Those with which a session was complete, or `BROKEN_MAX` have broken off. */
+  /** Those with which a session was complete, or `FLAWED_MAX` have compared all but some rows. */
   private readonly tried = new Set<NodeId>();
-  private readonly broken = new Map<NodeId, number>();
+  private readonly flawed = new Map<NodeId, number>();
   /** The sources whose records are here, with the incarnations in which they came. */
   private readonly recorded = new Map<NodeId, string>();
   /** By placement and partition. */
@@ -71,9 +72,10 @@ export class Copying {
     this.sources = shuffled(random, [...owners]);
   }
 
-  /** Whether an old owner that is up has not been met yet. */
+  /** Whether an old owner that is not dead has not been met yet. */
   get hasUntried(): boolean {
-    return this.sources.some((source) => !this.tried.has(source) && this.parts.isAlive(source));
+    const { dead } = this.parts.ring.topology;
+    return this.sources.some((source) => !this.tried.has(source) && !dead?.includes(source));
   }
 
   /** Meets one old owner, if any is needed. `onDone` says whether it is worth going on at once. */
@@ -93,8 +95,8 @@ export class Copying {
     if (source === undefined) return onDone(false);
     this.sources.push(...this.sources.splice(this.sources.indexOf(source), 1));
     this.meet(source, (end) => {
-      if (end === "broken") this.broken.set(source, (this.broken.get(source) ?? 0) + 1);
-      if (end === "complete" || this.broken.get(source) === BROKEN_MAX) this.tried.add(source);
+      if (end === "flawed") this.flawed.set(source, (this.flawed.get(source) ?? 0) + 1);
+      if (end === "complete" || this.flawed.get(source) === FLAWED_MAX) this.tried.add(source);
       onDone(end === "complete" && untried.length > 1);
     });
   }
@@ -108,7 +110,7 @@ export class Copying {
     return !readiness.hasCopied(placement, partition) && !this.metIn(placement, partition).ready.has(source);
   }
 
-  private meet(source: NodeId, onEnd: (end: SessionEnd) => void): void {
+  private meet(source: NodeId, onEnd: (end: SessionEnd | "flawed") => void): void {
     const { ring, sync, hasAgreements, incarnationsWith } = this.parts;
     const partitions = partitionsWhere(ring, (placement, partition) => this.needs(source, placement, partition));
     const incarnations = incarnationsWith(source);
@@ -121,7 +123,9 @@ export class Copying {
         this.check(placement, partition);
       };
       const move: Move = { kind: "copy", step: this.step, partitions, onSynced, onPulled: this.onPulled };
-      sync.run({ peer: source, isCheck: false, bucket: undefined, isWhole: true, move }, onEnd);
+      sync.run({ peer: source, isCheck: false, bucket: undefined, isWhole: true, move }, (end, report) =>
+        onEnd(end === "broken" && report.partitions === partitions.all.length ? "flawed" : end),
+      );
     };
     if (!hasAgreements() || this.recorded.get(source) === incarnations) return syncRows(true);
     this.isAtStep(source, (isAtStep) => {

@@ -31,7 +31,7 @@ import { Operator } from "./operator.js";
 import { probesOf } from "./probes.js";
 import { SimRandom } from "./random.js";
 import { LOSING_KINDS, ROTTEN_KEYS } from "./script/draw-faults.js";
-import { keepsSpread } from "./script/draw-layouts.js";
+import { hasOtherReplications } from "./script/draw-layouts.js";
 import { scrubsSoon } from "./script/draw-rot.js";
 import { faultText, type Script, type Step, UPDATED_TYPES } from "./script/script.js";
 import { collectsWithinSeconds, forgetMsMax } from "./script/short-limits.js";
@@ -99,9 +99,12 @@ class Simulation {
     this.trace = new Trace(say);
     this.cluster = clusterOf(script, (node, sentence) => this.say(`${node} says: ${sentence}`));
     const losesCopies = script.swarm.some((kind) => LOSING_KINDS.includes(kind));
-    const spreadOf = keepsSpread(script) ? (key: number) => datacentersOf(this.cluster, key) : undefined;
+    const isNumberOpen = hasOtherReplications(script);
+    // If the replication names no datacenters, a key that moves may get another number of owners in each.
+    const isSpreadKnown = shape.spares === undefined || (typeof shape.replication !== "number" && !isNumberOpen);
+    const spreadOf = isSpreadKnown ? (key: number) => datacentersOf(this.cluster, key) : undefined;
     this.owners = new Owners(shape.replication, losesCopies, spreadOf);
-    this.owners.areMoving = shape.spares !== undefined;
+    this.owners.isNumberOpen = isNumberOpen;
     // An owner that lost a key to a flipped bit answers "absent" and does not know better.
     this.owners.blind = script.swarm.includes(ROTTEN_KEYS) ? 1 : 0;
     const nowMs = () => this.cluster.clock.wallMs();
@@ -266,7 +269,7 @@ class Simulation {
   /** Reads and writes every key. Returns the first wrong answer, if any. */
   private wrongAnswer(): string | undefined {
     this.owners.blind = 0;
-    this.owners.areMoving = false;
+    this.owners.isNumberOpen = false;
     if (keptAllHints(this.cluster, this.script)) {
       this.checker.onHintsDelivered();
       this.owners.areHintsDelivered = true;

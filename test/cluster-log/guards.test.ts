@@ -38,9 +38,9 @@ class Story {
     return this.state.topology.phase;
   }
 
-  plan(): void {
+  plan(dead: readonly NodeId[] = []): void {
     const layout = layoutFor(this.cluster.config, this.state.topology.old, { members: NEW });
-    this.enter({ kind: "plan", layout, dead: [] });
+    this.enter({ kind: "plan", layout, dead });
   }
 
   enter(command: Command, after = this.state.revision): void {
@@ -65,7 +65,7 @@ class Story {
     const reportOf = (id: NodeId): Report => {
       return { ...cluster.member(id).progress(), ...rest, store: `${id}/${cluster.startsOf(id)}` };
     };
-    return new Map(cluster.ids.map((id) => [id, reportOf(id)]));
+    return new Map(cluster.ids.filter((id) => cluster.runs(id)).map((id) => [id, reportOf(id)]));
   }
 
   teach(learners: readonly NodeId[]): void {
@@ -78,27 +78,54 @@ class Story {
     this.cluster.network.heal();
     this.teach(this.cluster.ids);
     assert.equal(this.lead("stable", 30_000), "stable");
-    return readOf(this.cluster, "n4", "key", "QUORUM");
+    return readOf(this.cluster, "n4", "key", this.cluster.config.defaults.isAgreed ? "QUORUM" : "ALL");
   }
 }
 
-test("new owners that reach only the old owner which has missed a write are not asked", () => {
+test("new owners are not asked while the only ready old owner has missed a write", () => {
   const story = new Story();
-  story.cluster.network.partition([["n1", ...NEW], OLD.slice(1)]);
-  assert.ok(write(story.cluster, "n2", "key", putOf("value")).ok);
+  const { cluster } = story;
+  cluster.network.partition([["n1"], OLD.slice(1)]);
+  assert.ok(write(cluster, "n2", "key", putOf("value")).ok);
+  for (const id of OLD.slice(1)) cluster.crash(id);
+  cluster.network.heal();
+  cluster.wipe("n2");
+  cluster.start("n2");
+  story.plan(["n3"]);
+  assert.equal(story.lead("read-new", 8000), "copy");
+  cluster.start("n3");
+  assert.equal(story.finish(), "value");
+});
+
+test("new owners are not asked while they cannot reach the only owner of a write at ONE", () => {
+  const story = new Story();
+  story.cluster.network.partition([["n3"], ["n1", "n2", ...NEW]]);
+  assert.ok(write(story.cluster, "n3", "key", putOf("value"), "ONE").ok);
   story.plan();
   assert.equal(story.lead("read-new", 8000), "copy");
   assert.equal(story.finish(), "value");
 });
 
+test("writes at ALL include an old owner as long as it may answer at ONE", () => {
+  const story = new Story();
+  story.plan();
+  story.lead("copy");
+  story.learners = ["n2", "n3", ...NEW];
+  assert.equal(story.lead("read-new"), "read-new");
+  story.lead("write-new", 1000);
+  const { ok } = write(story.cluster, "n4", "key", putOf("value"), "ALL");
+  assert.ok(!ok || readOf(story.cluster, "n1", "key", "ONE") === "value");
+});
+
 test("a write by the old layout that is acknowledged after the copying has begun is copied", () => {
   const story = new Story();
   story.teach(["n2", "n3", ...NEW]);
-  story.plan();
+  story.plan(["n1"]);
   story.learners = NEW;
   assert.equal(story.lead("copy"), "copy");
   story.cluster.run(3000);
   assert.ok(write(story.cluster, "n1", "key", putOf("value")).ok);
+  story.cluster.crash("n1");
   assert.equal(story.finish(), "value");
 });
 

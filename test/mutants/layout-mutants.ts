@@ -63,6 +63,18 @@ export const LAYOUT_MUTANTS: readonly LayoutMutant[] = [
     killedBy: [GUARDS, "has missed a write"],
   },
   {
+    name: "copies-from-a-majority",
+    defect: "a new owner does without an old one that is out of reach, and may be the only one with a write at ONE",
+    edits: [{ file: COPYING, find: "!dead?.includes(source)", replace: "this.parts.isAlive(source)" }],
+    killedBy: [GUARDS, "the only owner of a write at ONE"],
+  },
+  {
+    name: "leaves-a-reader-behind",
+    defect: "writes leave an old owner out that still takes itself for asked",
+    edits: [{ file: LEADER, find: 'phase === "copy" || phase === "pause"', replace: "false" }],
+    killedBy: [GUARDS, "as long as it may answer at ONE"],
+  },
+  {
     name: "copies-early",
     defect: "a new owner copies from an old one that still takes writes which the new owners do not get",
     edits: [{ file: "repair/sync-scope.js", find: "(scope?.step ?? FIRST_STEP) === ring.step", replace: "true" }],

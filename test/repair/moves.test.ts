@@ -38,8 +38,10 @@ class Changing {
     return this.cluster.ids.filter((id) => this.cluster.runs(id));
   }
 
+  /** It does not wait for the nodes that are down now. */
   plan(wanted: Wanted): this {
-    this.coming = topologiesOfChange(this.cluster.config, this.topology, wanted);
+    const dead = this.cluster.ids.filter((id) => !this.cluster.runs(id));
+    this.coming = topologiesOfChange(this.cluster.config, { ...this.topology, dead }, wanted);
     return this;
   }
 
@@ -157,7 +159,7 @@ test("one old owner of three is too few to copy from", () => {
   for (const id of ["n2", "n3"]) it.cluster.crash(id);
   it.goTo("copy").cluster.run(5000);
   for (const id of ["n1", "n4"]) assert.equal(it.cluster.member(id).progress().unreadyNew, 8);
-  it.cluster.start("n2");
+  it.cluster.startAll();
   it.finish().assertComplete();
 });
 
@@ -247,7 +249,17 @@ test("an old owner whose first session broke off is met again, though the others
   assert.equal(rowsOf(cluster, "n4"), 1);
 });
 
-test("a leaver that was down hands over what only it has, however old, and no tombstone is forgotten before", () => {
+test("a row that no owner can read does not hold a change up for ever", () => {
+  const it = new Changing({ nodes: 4, spares: 1, limits: { settleMs: 60_000 } }, []);
+  it.writeOnlyAt("n3", "lone");
+  const disk = it.cluster.disk("n3");
+  for (const key of disk.keys(ALL_ROWS.from, ALL_ROWS.to, 1)) disk.damage(key);
+  it.cluster.startAll(2000);
+  it.plan({ members: ["n4"], replication: 1 }).goTo("read-new");
+  assert.equal(it.cluster.member("n4").progress().unreadyNew, 0);
+});
+
+test("a leaver that was not copied from hands over what only it has, however old, and no tombstone is forgotten before", () => {
   const it = new Changing({});
   const [gone, ...kept] = KEYS as [string, ...string[]];
   it.writeOnlyAt("n3", "lone");

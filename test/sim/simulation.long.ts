@@ -50,7 +50,8 @@ for (const [seed, why] of PINNED) {
 }
 
 test("runs that change the layout pass, with the real log and with one that lags", () => {
-  const scripts = [4, 7, 8, 9, 10].map((index) => drawScript(LAYOUT_SEEDS_FROM + index));
+  // In 20 a member is removed as dead, and in 31 a datacenter.
+  const scripts = [4, 7, 8, 20, 31].map((index) => drawScript(LAYOUT_SEEDS_FROM + index));
   assert.equal(new Set(scripts.map(({ shape }) => shape.hasLog)).size, 2);
   for (const script of scripts) assert.equal(simulate(script).failure, undefined, `seed ${script.seed}`);
 });

@@ -29,11 +29,8 @@ export class Owners {
    * many fewer owners that still have a row.
    */
   blind = 0;
-  /**
-   * Partitions move. New owners copy from enough old ones to meet every majority, and a node that is behind may answer
-   * alone. So only majorities must meet, until all who left have handed over their rows.
-   */
-  areMoving = false;
+  /** The replication changes, and `number` is only the first. So only majorities must meet, until the run is over. */
+  isNumberOpen = false;
   /** N: how many owners a key has. */
   readonly number: number;
   private readonly groups = new Map<number, ReadonlyMap<string, number>>();
@@ -84,9 +81,9 @@ export class Owners {
     const number = this.groupsOf(key).get(among) as number;
     // A datacenter's only owner may lose what no other owner had to store.
     if (this.losesCopies && number === 1 && among !== ALL) return undefined;
-    if (this.areMoving && count < majorityOf(number)) return undefined;
+    if (this.isNumberOpen && count < majorityOf(number)) return undefined;
     const least = number - count + 1 + this.blind;
-    return this.losesCopies || this.areMoving ? Math.max(least, majorityOf(number)) : least;
+    return this.losesCopies || this.isNumberOpen ? Math.max(least, majorityOf(number)) : least;
   }
 
   /** Whether a read of `asked` must meet a write that `held` acknowledged. */

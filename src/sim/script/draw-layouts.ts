@@ -58,13 +58,11 @@ function drawReplication(random: Random, { nodes, replication }: Shape): Replica
   return Object.values(chosen).some((replicas) => replicas > 1) ? chosen : replication;
 }
 
-/** Whether each key keeps its number of owners in each datacenter throughout a run. */
-export function keepsSpread({ shape, steps }: Script): boolean {
-  if (shape.spares === undefined) return true;
+export function hasOtherReplications({ shape, steps }: Script): boolean {
   const first = replicationText(shape.replication);
-  const isOther = ({ deed }: Step) =>
-    "layout" in deed && deed.layout.kind === "plan" && replicationText(deed.layout.replication) !== first;
-  return typeof shape.replication !== "number" && !steps.some(isOther);
+  return steps.some(
+    ({ deed }) => "layout" in deed && deed.layout.kind === "plan" && replicationText(deed.layout.replication) !== first,
+  );
 }
 
 /** The first of these nodes: often just enough for the replication, so that all owners of a partition may change. */
