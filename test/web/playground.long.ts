@@ -119,7 +119,6 @@ describe("the playground", { skip }, () => {
 
   test("a write and a read show their way, and a slow node is in it", async () => {
     await button("Write").waitFor();
-    await tab.look("playground");
     await send("Write", "ALL", /You have written/);
     await seen(section("One request"), /^3 of 3 after/);
     await send("Read", "ONE", /You have read \d+\.$/);
@@ -138,7 +137,6 @@ describe("the playground", { skip }, () => {
     await send("Write", "QUORUM", /You have written/);
     await page.getByLabel("through").selectOption("n3");
     await send("Read", "ONE", /That is stale/);
-    await tab.look("playground-cut");
     await button("Connect n3").click();
     await page.getByLabel("through").selectOption("n1");
   });
@@ -192,7 +190,7 @@ describe("the playground", { skip }, () => {
       await page.getByRole("heading", { name: title, level: 1 }).waitFor();
       for (const [index, answer] of (ANSWERS[name] ?? assert.fail("it has no answers here")).entries()) {
         await page.getByRole("radio", { name: answer }).check();
-        if (index === 1 && ["cart", "repair"].includes(name)) await tab.look(`lesson-${name}`);
+        if (index === 1 && name === "repair") await tab.look(`lesson-${name}`);
         await page.locator(".steps .next > div > button").click();
         const found = page.locator(".found").nth(index);
         const outcome = await found.or(page.locator(".failure:not(:empty)")).innerText();
@@ -200,13 +198,17 @@ describe("the playground", { skip }, () => {
         assert.match(outcome, /and so it was|a busy node does not hedge/);
       }
       await page.locator(".steps .value").waitFor();
-      if (["quorums", "cart", "hedging", "agreement"].includes(name)) await tab.look(`lesson-${name}-end`);
-      await button("Show step 1 again").click();
-      await seen(section("What was seen"), "The nodes after step 1");
+      if (["quorums", "cart", "hedging"].includes(name)) await tab.look(`lesson-${name}-end`);
       assert.deepEqual(await lessonStates(), ["up", "up", "up", "up", "up"]);
       tab.assertQuiet();
     });
   }
+
+  test("an earlier step can be shown again", async () => {
+    await button("Show step 2 again").click();
+    await seen(section("What was seen"), "The nodes after step 2");
+    await seen(section("What was seen"), /^down$/);
+  });
 
   test("the user's keys are as they were, and Ctrl-C also stops a paused node", async () => {
     await page.goto(`${url}/#/lessons`);

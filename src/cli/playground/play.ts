@@ -13,7 +13,7 @@ import { hintsKept, Watch } from "./watch.js";
 
 const BUCKET = "murmur-playground";
 const KEY = `${BUCKET}/note`;
-const RACE_READS = 1000;
+const RACE_READS = 500;
 /** On one machine a message takes no time, and hardly ever hangs. The experiments get a network that does both. */
 const DISTANCE: Slowness = { percent: 100, delayMs: 5 };
 const HICCUPS: Slowness = { percent: 2, delayMs: 60 };

@@ -9,7 +9,7 @@ import { list, ms } from "../words.js";
 
 const STALL_MS = 200;
 const LATE = { percent: 2, delayMs: 60 };
-const READS = 400;
+const READS = 250;
 
 export const HEDGING: Lesson = {
   name: "hedging",

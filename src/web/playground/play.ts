@@ -183,7 +183,7 @@ function Freshness(): ComponentChildren {
 function Hedging(): ComponentChildren {
   const { result, actions, failure } = useExperiment<TailPicture>("race", "Race");
   const words =
-    "1,000 reads without hedging, and 1,000 that ask a spare replica when one is late. Meanwhile 2 % of all messages are 60 ms late.";
+    "500 reads without hedging, and 500 that ask a spare replica when one is late. Meanwhile 2 % of all messages are 60 ms late.";
   const picture = h(Race, { picture: result });
   return h(
     Section,
