@@ -12,7 +12,6 @@ import { pathToFileURL } from "node:url";
 import type { Durability } from "../../src/config/cluster.js";
 import { DEFAULT_LIMITS, type Limits } from "../../src/config/limits.js";
 import { register } from "../../src/crdt/register.js";
-import { formatOf } from "../../src/real/storage/format.js";
 import { connect, writeStore } from "../../src/real/storage/open.js";
 import { Table } from "../../src/real/storage/table.js";
 import { encodeRecord, encodeRow, orderedToken } from "../../src/replica/rows.js";
@@ -38,6 +37,8 @@ export interface GrowingStore {
   pids(): readonly (number | undefined)[];
   /** Starts the nodes anew, with the first `keys` keys. Undefined: the store is filled by requests alone. */
   readonly fill?: (keys: number) => Promise<void>;
+  /** Has this process write now what the nodes would write later. Undefined: they do it soon by themselves. */
+  readonly flush?: () => void;
 }
 
 export interface Shape {
@@ -67,7 +68,7 @@ export async function growingMurmur(keep: Keep, checkout: string, shape: Shape):
   const cluster = await startCluster({ nodes, durability, limits, deadlineMs: START_MS_MAX });
   keep({ close: () => cluster.stop() });
   const folders = cluster.nodes.map(({ folder }) => folder);
-  const format = formatIn(folders[0] as string);
+  const format = Number(pragmaIn(folders[0] as string, "user_version"));
   const file = join(keep(temporaryFolder()).path, "store.db");
   writeStore(file, "WAL", () => {}, format);
   let filled = 0;
@@ -75,7 +76,7 @@ export async function growingMurmur(keep: Keep, checkout: string, shape: Shape):
     about: `storage format ${format}, \`durability: ${durability}\`.`,
     access: { client: "murmurdb", folder: "", addresses: cluster.urls },
     folders,
-    warmUpMs: 8_000,
+    warmUpMs: 6_000,
     pids: () => pidsOf(cluster),
     fill: async (keys) => {
       await Promise.all(cluster.nodes.map(({ id }) => cluster.kill(id)));
@@ -88,14 +89,17 @@ export async function growingMurmur(keep: Keep, checkout: string, shape: Shape):
       }
       await cluster.start();
     },
+    flush: () => {
+      for (const folder of folders) pragmaIn(folder, "wal_checkpoint(PASSIVE)");
+    },
   };
 }
 
-function formatIn(folder: string): number {
+function pragmaIn(folder: string, pragma: string): unknown {
   const store = connect(join(folder, "store.db"));
-  const format = formatOf(store);
+  const result = store.pragma(pragma, { simple: true });
   store.close();
-  return format;
+  return result;
 }
 
 /** Adds the keys from `from` to `to` - 1, in one transaction and without a log. */

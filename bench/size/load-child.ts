@@ -5,10 +5,10 @@ import type { LoadReport } from "../other-stores/load.js";
 import type { Access } from "../other-stores/store.js";
 import { anyValue, keyOf } from "./values.js";
 
-/** Random keys for a time, or each of the new keys from `from` on once. */
+/** Random keys for a time, or `count` keys: random ones that are overwritten, or the last ones, which are new. */
 export type Work =
   | { readonly request: "read" | "write"; readonly lastingMs: number }
-  | { readonly request: "insert"; readonly from: number };
+  | { readonly request: "insert" | "overwrite"; readonly count: number };
 
 export interface Order {
   readonly access: Access;
@@ -46,14 +46,14 @@ async function load({ access, keys, valueBytes, inFlight, work }: Order): Promis
   };
   const cpuBefore = process.cpuUsage();
   const beginMs = performance.now();
-  let next = work.request === "insert" ? work.from : keys;
+  let sent = 0;
+  const goesOn = () => ("count" in work ? sent < work.count : performance.now() < beginMs + work.lastingMs);
   const loop = async () => {
-    if (work.request !== "insert") {
-      do await send(Math.floor(Math.random() * keys));
-      while (performance.now() < beginMs + work.lastingMs);
-    }
-    for (let index = next++; index < keys; index = next++) {
-      for (let left = INSERT_ATTEMPTS; left > 0 && !(await send(index)); left--);
+    while (goesOn()) {
+      sent++;
+      const isNew = work.request === "insert";
+      const index = isNew ? keys - sent : Math.floor(Math.random() * keys);
+      for (let left = isNew ? INSERT_ATTEMPTS : 1; left > 0 && !(await send(index)); left--);
     }
   };
   await Promise.all(Array.from({ length: inFlight }, loop));

@@ -18,8 +18,8 @@ import { bytesIn, canEvict, evict, warm } from "./page-cache.js";
 
 interface Plan extends Shape {
   readonly steps: readonly number[];
-  /** The last keys of each step are written by requests: enough for several checkpoints. */
-  readonly insertsMax: number;
+  /** The last keys of each step are written by requests: so many at most. */
+  readonly countedMax: number;
   readonly rounds: number;
   readonly roundMs: number;
   /** How much of the time that a store needs to warm up or to come to rest it gets. */
@@ -42,7 +42,7 @@ interface Turn extends LoadReport {
 interface Step {
   readonly store: Running;
   readonly keys: number;
-  readonly turns: Record<"insert" | `${Cache} ${"read" | "write"}`, Turn[]>;
+  readonly turns: Record<"insert" | "overwrite" | `${Cache} ${"read" | "write"}`, Turn[]>;
   fileBytes?: number;
   residentMib?: number | undefined;
 }
@@ -96,10 +96,10 @@ function planOf({ quick, tiny, size = {} }: BenchOptions): Plan {
     valueBytes: bytes,
     durability: size.synced ? "group" : "os",
   } as const;
-  if (tiny) return { ...shape, insertsMax: 50, rounds: 1, roundMs: 30, patience: 0, inFlight: 4 };
+  if (tiny) return { ...shape, countedMax: 50, rounds: 1, roundMs: 30, patience: 0, inFlight: 4 };
   return quick
-    ? { ...shape, insertsMax: 2_000, rounds: 1, roundMs: 300, patience: 0.02, inFlight: 64 }
-    : { ...shape, insertsMax: 30_000, rounds: 3, roundMs: 2_000, patience: 1, inFlight: 64 };
+    ? { ...shape, countedMax: 2_000, rounds: 1, roundMs: 300, patience: 0.02, inFlight: 64 }
+    : { ...shape, countedMax: 10_000, rounds: 3, roundMs: 1_500, patience: 1, inFlight: 64 };
 }
 
 async function startAll(keep: Keep, options: BenchOptions, plan: Plan, notes: string[]): Promise<Running[]> {
@@ -120,17 +120,34 @@ async function startAll(keep: Keep, options: BenchOptions, plan: Plan, notes: st
 }
 
 function stepOf(store: Running, keys: number): Step {
-  const turns = { insert: [], "warm read": [], "warm write": [], "emptied read": [], "emptied write": [] };
+  const turns = {
+    insert: [],
+    overwrite: [],
+    "warm read": [],
+    "warm write": [],
+    "emptied read": [],
+    "emptied write": [],
+  };
   return { store, keys, turns };
 }
 
+/** Fills a store, and counts the bytes that its last new keys and as many overwritten ones cost. */
 async function fill(step: Step, keysBefore: number, plan: Plan, say: Say): Promise<void> {
   const { store, keys } = step;
+  const count = Math.min(keys - keysBefore, keys >> 1, plan.countedMax);
   say(`filling ${store.name} to ${keys} keys`);
-  const from = store.fill === undefined ? keysBefore : Math.max(keysBefore, keys >> 1, keys - plan.insertsMax);
-  await store.fill?.(from);
-  // Cassandra writes the most when it merges its files, later.
-  step.turns.insert.push(await turn(step, plan, { request: "insert", from }, () => rest([store], plan)));
+  await store.fill?.(keys - count);
+  say(`counting the bytes that ${store.name} writes`);
+  const counted = async (request: "insert" | "overwrite", count: number) => {
+    store.flush?.();
+    // Linux caches a copied file in large pieces, and counts a whole piece as written when one page of it changes.
+    if (canEvict()) evict(store.folders);
+    const settle = store.flush ?? (() => rest([store], plan));
+    step.turns[request].push(await turn(step, plan, { request, count }, settle));
+  };
+  // Cassandra writes when it merges its files, long after a request. So it is counted over all its keys alone.
+  if (store.fill === undefined) await counted("insert", keys - keysBefore);
+  else for (const request of ["insert", "overwrite"] as const) await counted(request, count);
   step.fileBytes = bytesIn(store.folders[0] as string);
 }
 
@@ -146,16 +163,15 @@ async function rest(stores: readonly Running[], { patience }: Plan): Promise<voi
 async function measure(steps: readonly Step[], plan: Plan, isFirst: boolean): Promise<void> {
   const requests = ["read", "write"] as const;
   for (const step of steps) {
-    const { fill, folders, warmUpMs } = step.store;
+    const { fill, warmUpMs } = step.store;
     const lastingMs = isFirst || fill !== undefined ? (plan.patience * warmUpMs) / 2 : plan.roundMs;
-    warm(folders);
     for (const request of requests) await turn(step, plan, { request, lastingMs });
   }
   for (const cache of canEvict() ? (["warm", "emptied"] as const) : (["warm"] as const)) {
     for (let round = 0; round < plan.rounds; round++) {
       for (const request of requests) {
         for (const step of round % 2 === 0 ? steps : [...steps].reverse()) {
-          if (cache === "emptied") evict(step.store.folders);
+          (cache === "warm" ? warm : evict)(step.store.folders);
           step.turns[`${cache} ${request}`].push(await turn(step, plan, { request, lastingMs: plan.roundMs }));
         }
       }
@@ -168,13 +184,13 @@ async function measure(steps: readonly Step[], plan: Plan, isFirst: boolean): Pr
 }
 
 /** `settle`: what the nodes use until it ends is counted too. */
-async function turn({ store, keys }: Step, plan: Plan, work: Work, settle?: () => Promise<void>): Promise<Turn> {
+async function turn({ store, keys }: Step, plan: Plan, work: Work, settle?: () => unknown): Promise<Turn> {
   const pids = store.pids();
-  const since = (read: typeof cpuMicros) => {
-    const before = read(pids);
-    return () => (before === undefined ? undefined : (read(pids) ?? before) - before);
+  const since = (read: typeof cpuMicros, of: typeof pids) => {
+    const before = read(of);
+    return () => (before === undefined ? undefined : (read(of) ?? before) - before);
   };
-  const [cpu, written] = [since(cpuMicros), since(writtenBytes)];
+  const [cpu, written] = [since(cpuMicros, pids), since(writtenBytes, [...pids, process.pid])];
   const { valueBytes, inFlight } = plan;
   const report = await store.generator.run({ access: store.access, keys, valueBytes, inFlight, work });
   await settle?.();
@@ -223,12 +239,10 @@ function ratesOf({ turns }: Step, cache: Cache): Row {
   return { ...cellsOf("read"), ...cellsOf("write") };
 }
 
-function spaceOf({ store, turns, fileBytes = 0, residentMib }: Step, { nodes, valueBytes }: Plan): Row {
-  // Turns are too short for Cassandra's merges.
-  const overwrites = store.fill === undefined ? [] : [...turns["warm write"], ...turns["emptied write"]];
+function spaceOf({ turns, fileBytes = 0, residentMib }: Step, { nodes, valueBytes }: Plan): Row {
   return {
     "written, new": perAnswer(turns.insert, "writtenBytes", nodes * valueBytes),
-    "written, overwritten": perAnswer(overwrites, "writtenBytes", nodes * valueBytes),
+    "written, overwritten": perAnswer(turns.overwrite, "writtenBytes", nodes * valueBytes),
     "files MB": fileBytes / 1e6,
     "memory MiB": residentMib,
   };
