@@ -1,49 +1,61 @@
 /** Clusters whose stores are filled beforehand, with the keys of the load generator, and the load that goes with them. */
-import { spawnSync } from "node:child_process";
+
+import { copyFileSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as rest } from "node:timers/promises";
 import { loadClusterFile } from "../../src/cluster-file/cluster-file.js";
 import type { ClusterConfig } from "../../src/config/cluster.js";
 import { DEFAULT_LIMITS, type Limits } from "../../src/config/limits.js";
 import { keyName, type LoadPlan } from "../../src/load/plan.js";
 import { type LoadReport, merged } from "../../src/load/report.js";
+import { writeStore } from "../../src/real/storage/open.js";
 import type { TestCluster } from "../../src/testing/start-cluster.js";
 import type { TestNode } from "../../src/testing/test-node.js";
-import { fillFolder, rowsOf } from "../data/filled-stores.js";
-import type { Keep } from "../shared/closing.js";
+import { type Keep, temporaryFolder } from "../shared/closing.js";
 import { benchCluster } from "../shared/cluster.js";
+import { addRows } from "../size/growing-store.js";
 
 export const VALUE_BYTES = 1000;
+export const LOOK_EVERY_MS = 50;
 const DEADLINE_MS = 600_000;
 
 /** A cluster whose nodes are down, and have all keys, written in random order. */
 export async function filledCluster(keep: Keep, nodes: number, keys: number): Promise<TestCluster> {
   const cluster = await benchCluster(keep, { nodes, deadlineMs: DEADLINE_MS });
   await Promise.all(cluster.nodes.map(({ id }) => cluster.kill(id)));
-  const wallMs = Date.now();
-  for (const { folder } of cluster.nodes) await fillFolder(folder, rowsOf(keys, wallMs, VALUE_BYTES, keyName));
+  const file = join(keep(temporaryFolder()).path, "store.db");
+  writeStore(file, "WAL", () => {});
+  await addRows(file, 0, keys, VALUE_BYTES, keyName);
+  for (const { id, folder } of cluster.nodes) {
+    await cluster.wipe(id);
+    mkdirSync(folder, { recursive: true });
+    copyFileSync(file, storeOf(cluster, id));
+  }
   return cluster;
 }
 
-/** Starts a node with other limits than its cluster has. */
-export function startWith(cluster: TestCluster, id: string, limits: Partial<Limits>, env = {}): Promise<void> {
+/** Starts a node with other limits than its cluster has, and waits until it is ready. */
+export async function startWith(cluster: TestCluster, id: string, limits: Partial<Limits>, env = {}): Promise<void> {
   const config = loadClusterFile(cluster.file) as ClusterConfig;
-  (cluster.node(id) as TestNode).launch = { config: { ...config, limits: { ...DEFAULT_LIMITS, ...limits } }, env };
-  return cluster.start(id);
+  const node = cluster.node(id) as TestNode;
+  node.launch = { config: { ...config, limits: { ...DEFAULT_LIMITS, ...limits } }, env };
+  await node.start();
+  // The cluster's own wait asks all nodes so often that it would slow them down.
+  while (!(await isReady(node.url))) await rest(LOOK_EVERY_MS);
+}
+
+async function isReady(url: string): Promise<boolean> {
+  return ((await (await fetch(`${url}/health/ready`)).json()) as { ready: boolean }).ready;
 }
 
 export function storeOf(cluster: TestCluster, id: string): string {
   return join(cluster.node(id).folder, "store.db");
 }
 
-/** Removes a file from the page cache, where GNU's dd is installed. */
-export function uncache(file: string): void {
-  spawnSync("dd", [`of=${file}`, "oflag=nocache", "conv=notrunc,nocreat,fdatasync", "count=0"]);
-}
-
 /** Reads of the first `keys` keys, each as often as the others. Without `perSecond`: 64 in flight. */
 export function readsOf(cluster: TestCluster, keys: number, lastingMs: number, perSecond?: number): LoadPlan {
   return {
-    ...{ urls: cluster.urls, via: "client", bucket: "b", keys, distribution: "uniform", valueBytes: VALUE_BYTES },
+    ...{ urls: cluster.urls, via: "client", bucket: "values", keys, distribution: "uniform", valueBytes: VALUE_BYTES },
     ...{ readShare: 1, lastingMs, timeoutMs: 10_000, seed: performance.now() },
     arrivals: perSecond === undefined ? { kind: "closed" } : { kind: "poisson", perSecond },
     underWayMax: perSecond === undefined ? 64 : 4096,

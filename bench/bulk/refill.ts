@@ -18,12 +18,12 @@ import { MAIN_FILE } from "../../test/process-cluster.js";
 import { closingAfter } from "../shared/closing.js";
 import type { BenchOptions, Result, Row, Table } from "../shared/report.js";
 import { ratioSpread, spreadOf } from "../shared/spread.js";
-import { filledCluster, p99Ms, readsOf, startWith, storeOf, uncache, VALUE_BYTES } from "./large-stores.js";
+import { evict } from "../size/page-cache.js";
+import { filledCluster, LOOK_EVERY_MS, p99Ms, readsOf, startWith, storeOf, VALUE_BYTES } from "./large-stores.js";
 
 const WIPED = "n3";
 const ROW_BY_ROW = "row by row";
 const WAYS = { [ROW_BY_ROW]: { syncFetchRowsMin: LIMITS.syncFetchRowsMin.most }, fetched: {} };
-const LOOK_EVERY_MS = 50;
 const FOR_EVER_MS = 3_600_000;
 
 export async function run({ quick, tiny, onProgress = () => {} }: BenchOptions): Promise<Result> {
@@ -37,11 +37,11 @@ export async function run({ quick, tiny, onProgress = () => {} }: BenchOptions):
     const mixed = (lastingMs: number, perSecond?: number): LoadPlan => {
       return { ...readsOf(cluster, keys, lastingMs, perSecond), readShare: 0.5 };
     };
-    if (!tiny) await load.run(mixed(2 * usualMs));
+    if (!tiny) await load.run(mixed(1.5 * usualMs));
     const rows: Row[] = [];
     for (const isBusy of tiny ? [true] : [false, true]) {
       const arms = Object.entries(WAYS)
-        .slice(tiny ? 1 : 0)
+        .slice(isBusy ? 1 : 0)
         .map(([way, limits]) => ({ way, limits, rates: [] as number[], p99s: [] as number[], failed: 0 }));
       const usualP99s: number[] = [];
       for (let round = 1; round <= rounds; round++) {
@@ -64,7 +64,7 @@ export async function run({ quick, tiny, onProgress = () => {} }: BenchOptions):
         const clients = isBusy && { "p99 ms": spreadOf(p99s), "of the usual": ratioSpread(p99s, usualP99s), failed };
         const speed = {
           "MB a second": spreadOf(rates),
-          [`of ${ROW_BY_ROW}`]: ratioSpread(rates, arms[0]?.rates ?? []),
+          [`of ${ROW_BY_ROW}`]: isBusy ? undefined : ratioSpread(rates, arms[0]?.rates ?? []),
         };
         rows.push({ cluster: isBusy ? "busy" : "idle", rows: way, ...speed, ...clients });
       }
@@ -94,7 +94,7 @@ export async function run({ quick, tiny, onProgress = () => {} }: BenchOptions):
 async function readingOf(cluster: TestCluster, id: string, keys: number): Promise<Table> {
   const file = storeOf(cluster, id);
   const uncached = (work: () => Promise<unknown>) => {
-    uncache(file);
+    evict([cluster.node(id).folder]);
     return secondsOf(work);
   };
   await cluster.kill(id);

@@ -18,17 +18,12 @@ const BATCH_ROWS = 512;
 /**
  * Rows as if a client had written them through one node, a minute before `wallMs`. The same time gives the same rows.
  */
-export function* rowsOf(
-  keys: number,
-  wallMs: number,
-  valueBytes = VALUE_BYTES,
-  nameOf = (index: number) => `key ${index}`,
-): Generator<Row> {
-  const value = new Uint8Array(valueBytes).fill(118);
+export function* rowsOf(keys: number, wallMs: number): Generator<Row> {
+  const value = new Uint8Array(VALUE_BYTES).fill(118);
   for (let index = 0; index < keys; index++) {
     const stamp = { timeUs: (wallMs - AGE_MS) * 1000 + index, actor: 1n };
     const state = { stamp, tombstone: false, contentType: "", value, expiresAtMs: undefined };
-    const key = Buffer.from(nameOf(index));
+    const key = Buffer.from(`key ${index}`);
     const token = orderedToken(tokenOf(key));
     const row = encodeRow({ placement: 0, token, bucket: "b", key, sort: new Uint8Array(0) });
     yield { key: row, value: encodeRecord(row, register.encode(state)) };

@@ -103,14 +103,20 @@ function pragmaIn(folder: string, pragma: string): unknown {
 }
 
 /** Adds the keys from `from` to `to` - 1, in one transaction and without a log. */
-export async function addRows(file: string, from: number, to: number, valueBytes: number): Promise<void> {
+export async function addRows(
+  file: string,
+  from: number,
+  to: number,
+  valueBytes: number,
+  nameOf = keyOf,
+): Promise<void> {
   const store = connect(file);
   try {
     store.unsafeMode().exec(`PRAGMA journal_mode = OFF; PRAGMA cache_size = -${FILL_CACHE_KIB}; BEGIN`);
     const table = new Table(store);
     const stamp = { timeUs: (Date.now() - AGE_MS) * 1000, actor: 1n };
     for (let index = from; index < to; index++) {
-      const [key, value] = [Buffer.from(keyOf(index)), Buffer.from(anyValue(valueBytes))];
+      const [key, value] = [Buffer.from(nameOf(index)), Buffer.from(anyValue(valueBytes))];
       const row = encodeRow({ placement: 0, token: orderedToken(tokenOf(key)), bucket: "values", key, sort: NO_BYTES });
       const state = { stamp, tombstone: false, contentType: TEXT_TYPE, value, expiresAtMs: undefined };
       table.put(row, encodeRecord(row, register.encode(state)));
