@@ -68,6 +68,10 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       purpose: "how soon an empty disk is filled, idle and under load; a start after a kill; murmur buckets",
       load: () => import("./bulk/refill.js"),
     },
+    "slow-disk": {
+      purpose: "reads from a disk that takes 1 ms, and what they do to reads of cached keys",
+      load: () => import("./bulk/slow-disk.js"),
+    },
     lattices: { purpose: "size and CPU time of each type of value", load: () => import("./data/type-costs.js") },
     detection: {
       purpose: "how soon a crash is noticed, and how often a live node is taken for dead (simulated)",

@@ -100,6 +100,11 @@ export interface Row {
   readonly value: Uint8Array;
 }
 
+/** A read to come: of one key, or a scan with these arguments. */
+export type Read =
+  | Uint8Array
+  | { readonly from: Uint8Array; readonly to: Uint8Array; readonly rowsMax: number; readonly bytesMax: number };
+
 /**
  * An ordered map from bytes to bytes, with two views. Reads of both return at once.
  *
@@ -126,6 +131,13 @@ export interface Storage {
    * order throw `StorageDamage`.
    */
   scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax?: number): Row[];
+  /** Whether this read would probably wait for the disk; without one, whether any may. */
+  isSlow?(read?: Read): boolean;
+  /**
+   * Has the slow ones of these reads made in the background, so that they find their rows cached. False: none is slow, and
+   * `onCached` is not called. It changes only how long reads take, never what they return.
+   */
+  readAhead?(reads: readonly Read[], onCached: () => void): boolean;
   /**
    * Commits a batch. `onDone` comes exactly once, in a later input, in the order of the calls. An empty batch is a
    * barrier: it is done when all earlier ones are, and fails if the last pending one failed.

@@ -82,6 +82,8 @@ export class Turn {
       durable: (key: Uint8Array) => storage.durable(key),
       scan: (from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax?: number) =>
         storage.scan(from, to, rowsMax, bytesMax),
+      isSlow: (read) => storage.isSlow?.(read) === true,
+      readAhead: (reads, onCached) => storage.readAhead?.(reads, () => this.run(onCached)) === true,
       commit: (batch: readonly Write[], onDone: (error?: StorageError) => void) =>
         storage.commit(batch, (error) => this.run(() => onDone(error))),
       rebuild: (onDone) => storage.rebuild((rows) => this.run(() => onDone(rows))),

@@ -188,6 +188,18 @@ const CORE_LIMITS = {
     1024 * 1024 * MIB,
     "free room that is kept for deletes, at most a twentieth of the disk",
   ),
+  readThreadsMax: limit(
+    8,
+    0,
+    64,
+    "threads that wait for a slow disk in place of the event loop, at about 10 MB each while they are needed; 0: none",
+  ),
+  diskReadsPendingMax: limit(
+    2048,
+    1,
+    1_000_000,
+    "rows that requests wait for from a slow disk; further ones are refused",
+  ),
   scanRowsMax: limit(1024, 16, 100_000, "rows read in one turn, so that a scan does not hold up requests"),
   scanBytesMax: limit(4 * MIB, 64 * KIB, 256 * MIB, "the same in bytes of values"),
 

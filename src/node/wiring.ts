@@ -54,6 +54,7 @@ import { HintStore } from "../replica/hints.js";
 import { HybridClock } from "../replica/hybrid-clock.js";
 import { LostData } from "../replica/lost-data.js";
 import { Merkle } from "../replica/merkle/tree.js";
+import { DiskQueue } from "../replica/read-ahead.js";
 import { Bootstrap, Readiness } from "../replica/readiness.js";
 import { Replica } from "../replica/replica.js";
 import { ownKey, ownRecord, readOwnRecord } from "../replica/rows.js";
@@ -310,7 +311,9 @@ function openNetwork({
   const { hybridClock, readiness, bootstrap, emptyDisk, lostData } = incarnation;
   const lag = new Lag(world.clock);
   const shedder = new LoadShedder(lag, limits, world.meter);
+  const diskQueue = new DiskQueue(world.storage, limits);
   const rpc = new Rpc(self, turn, ring, {
+    waitForDisk: (request, onDone) => diskQueue.wait(request, onDone),
     refusal: (request, remainingMs) => shedder.refusal(request, remainingMs),
     onRequest: (from, request, reply) => host.onRequest(from, request, reply),
     onLaterStep: (from, step) => host.onLaterStep(from, step),
@@ -498,7 +501,8 @@ function openCoordinators({ node, incarnation, store, network }: Opened) {
   const lists = partsWith(new Latencies(limits, datacenterOf, latencies));
 
   const hotKeys = new HotKeys(clock);
-  const ownAnswer: OwnAnswer = (row) => (replica.isOwnAndReady(row) ? replica.read([row])[0] : undefined);
+  const ownAnswer: OwnAnswer = (row) =>
+    replica.isOwnAndReady(row) && !world.storage.isSlow?.(row) ? replica.read([row])[0] : undefined;
   const readOwners: CoalescedReadsHost["read"] = (request, done) => read(single, request, done, ownAnswer);
   const coalescedReads = new CoalescedReads({ clock, meter, limits, hotKeys, read: readOwners });
   const windowMsOf = (bucket: string) => (config.buckets.get(bucket) ?? config.defaults).coalesceMs;

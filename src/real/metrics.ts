@@ -195,6 +195,7 @@ const REPAIR: Metrics = {
   murmur_sync_rows_total: counter("Rows that were transferred by syncs.", { direction: "pulled, pushed" }),
   murmur_scrubbed_rows_total: counter("Rows that the scrubber checked against their checksums."),
   murmur_scrub_found_total: counter("Damage found by the scrubber.", { kind: "row, stray, leaf, gap, order" }),
+  murmur_reads_ahead_total: counter("Reads that a thread made first, because the disk was slow."),
   murmur_damaged_rows_total: counter("Damaged rows met while reading the store."),
   murmur_repaired_rows_total: renamed(
     counter("Damaged rows that were replaced with the copies of other replicas."),

@@ -190,7 +190,8 @@ export class Blocks {
     );
   }
 
-  private walk(walk: Walk, from: Uint8Array): void {
+  /** `isCached`: the slice has been read ahead. */
+  private walk(walk: Walk, from: Uint8Array, isCached = false): void {
     const { limits, throttle, storage, onDisorder } = this.parts;
     const { allowance } = this;
     if (allowance.rows <= 0 || allowance.bytes <= 0) {
@@ -201,6 +202,8 @@ export class Blocks {
       return;
     }
     const size = { rowsMax: allowance.rows, bytesMax: allowance.bytes };
+    const onCached = () => void throttle.soon(() => this.walk(walk, from, true));
+    if (!isCached && storage.readAhead?.([{ from, to: walk.to, ...size }], onCached) === true) return;
     const slice = readSlice(storage, from, walk.to, size);
     if (slice.gapFrom !== undefined || slice.hasDisorder) walk.isDamaged = true;
     // Rebuilt at once: until then nothing here can be compared, and the scrubber may take days to find this.

@@ -4,6 +4,7 @@
  * Rows that cannot be read are left out without a word: the comparison that follows each fetch finds them.
  */
 
+import { whenCached } from "../replica/read-ahead.js";
 import { ownsAt } from "../replica/readiness.js";
 import { ALL_ROWS, isRow, isSoundRecord } from "../replica/rows.js";
 import { readSlice } from "../replica/slice.js";
@@ -22,7 +23,7 @@ export function answerFetch(
     compareBytes(ALL_ROWS.from, from) <= 0 && compareBytes(from, to) < 0 && compareBytes(to, ALL_ROWS.to) <= 0;
   if (!isAmongRows) return reply({ kind: "refused", reason: "malformed" });
   const size = { rowsMax: limits.syncBatchRowsMax, bytesMax: limits.syncBatchBytesMax };
-  throttle.soon(() => {
+  const answer = () => {
     const slice = readSlice(storage, from, to, size);
     const rows = slice.rows
       .filter(({ key, value }) => isRow(key) && ownsAt(ring, key) && isSoundRecord(key, value))
@@ -32,5 +33,6 @@ export function answerFetch(
         isReady: replica.isOwnAndReady(key),
       }));
     reply({ kind: "sync-fetch-reply", rows, next: slice.next });
-  });
+  };
+  whenCached(storage, { from, to, ...size }, () => throttle.soon(answer));
 }

@@ -21,6 +21,7 @@
 import { type Cancel, type Row, StorageDamage, type StorageError } from "../ports.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import { hasLeaf, LeafCheck } from "../replica/merkle/check.js";
+import { whenCached } from "../replica/read-ahead.js";
 import {
   ALL_ROWS,
   bucketOfRow,
@@ -31,7 +32,7 @@ import {
   positionAfter,
   tokenOfRow,
 } from "../replica/rows.js";
-import { readSlice, type Slice } from "../replica/slice.js";
+import { readSlice, type Slice, type SliceSize } from "../replica/slice.js";
 import { bytesToMapKey, compareBytes, equalBytes } from "../util/bytes.js";
 import { tokenOf } from "../util/hash.js";
 import type { SyncParts } from "./blocks.js";
@@ -165,20 +166,24 @@ export class Scrub {
 
   /** Schedules the next turn. `leaves`: how many the last turn has checked; the slow walk pauses accordingly. */
   private next(leaves: number): void {
-    const { clock, limits, throttle } = this.parts;
+    const { clock, limits, throttle, storage } = this.parts;
     const soon = () => {
-      this.cancel = throttle.soon(() => this.turn());
+      const read = { from: this.position, to: ALL_ROWS.to, ...this.sliceSize };
+      this.cancel = whenCached(storage, read, () => throttle.soon(() => this.turn()));
     };
     if (this.pass.onEnd !== undefined) soon();
     else this.cancel = clock.after((limits.scrubIntervalMs * leaves) / this.leaves.total, soon);
   }
 
+  private get sliceSize(): SliceSize {
+    return { rowsMax: this.parts.limits.scanRowsMax, bytesMax: this.parts.limits.scrubBytesMax };
+  }
+
   private turn(): void {
-    const { limits, storage, meter, hybridClock } = this.parts;
+    const { storage, meter, hybridClock } = this.parts;
     if (this.pass.onEnd === undefined) this.hasRenewed = false;
     const first = this.leaves.numberOf(this.position);
-    const size = { rowsMax: limits.scanRowsMax, bytesMax: limits.scrubBytesMax };
-    const slice = readSlice(storage, this.position, ALL_ROWS.to, size);
+    const slice = readSlice(storage, this.position, ALL_ROWS.to, this.sliceSize);
     const rows = this.checkSlice(slice, first);
     this.pass.rows += rows.length;
     meter.count("murmur_scrubbed_rows_total", {}, rows.length);

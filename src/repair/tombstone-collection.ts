@@ -6,8 +6,9 @@
  */
 
 import type { Actor } from "../crdt/stamp.js";
-import { type Cancel, type NodeId, type Row, StorageDamage } from "../ports.js";
+import { type Cancel, type NodeId, type Row, type Storage, StorageDamage } from "../ports.js";
 import { entriesGoneAfterMs } from "../replica/entry-age.js";
+import { whenCached } from "../replica/read-ahead.js";
 import { ALL_ROWS, partitionOfRow, partitionTokens, placementOfRow, rowBounds } from "../replica/rows.js";
 import { readSlice, type SliceSize } from "../replica/slice.js";
 import { isAtRest, type Tombstones } from "../replica/tombstones.js";
@@ -122,7 +123,7 @@ type TombstoneCollectionParts = Pick<
   SyncParts,
   "rpc" | "ring" | "limits" | "meter" | "clock" | "random" | "isAlive"
 > & {
-  readonly storage: { scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax: number): Row[] };
+  readonly storage: Pick<Storage, "scan" | "readAhead">;
   readonly tombstones: Tombstones;
 };
 
@@ -195,7 +196,14 @@ export class TombstoneCollection {
     const rowsMax = left.rowsMax - rows.length;
     const bytesMax = rows.reduce((bytes, { value }) => bytes - value.length, left.bytesMax);
     if (rows.length < PIECE_ROWS || rowsMax === 0 || bytesMax <= 0) return this.vote(candidates);
-    this.cancelTick = this.parts.clock.after(PIECE_REST_MS, () => this.readPiece({ rowsMax, bytesMax }, candidates));
+    this.cancelTick = this.beforePiece(PIECE_REST_MS, () => this.readPiece({ rowsMax, bytesMax }, candidates));
+  }
+
+  /** Runs a step that reads the next piece, after a rest. */
+  private beforePiece(restMs: number, step: () => void): Cancel {
+    const { storage, clock, limits } = this.parts;
+    const read = { from: this.cursor, to: ALL_ROWS.to, rowsMax: PIECE_ROWS, bytesMax: limits.scanBytesMax };
+    return whenCached(storage, read, () => clock.after(restMs, step));
   }
 
   private vote(candidates: readonly Candidate[]): void {
@@ -208,10 +216,10 @@ export class TombstoneCollection {
   }
 
   private scheduleNext(): void {
-    const { clock, random, limits } = this.parts;
+    const { random, limits } = this.parts;
     const share = this.agreedRows / Math.max(1, this.ledRows);
     const restMs = limits.reapIntervalMs * Math.max(LEAST_REST, 1 - share);
-    this.cancelTick = clock.after(jitter(random, restMs, COLLECT_INTERVAL_SPREAD), () => this.tick());
+    this.cancelTick = this.beforePiece(jitter(random, restMs, COLLECT_INTERVAL_SPREAD), () => this.tick());
   }
 
   stop(): void {

@@ -37,7 +37,7 @@ export interface TransferHost {
 }
 
 /** Fetched pages that may wait for the disk: one is synced while the next ones come. */
-const PAGES_PENDING_MAX = 4;
+const PAGES_PENDING_MAX = 3;
 
 export class Transfer {
   private readonly toPull: Uint8Array[] = [];
@@ -65,6 +65,13 @@ export class Transfer {
 
   /** Moves all waiting rows, then calls `onMoved`. */
   run(onMoved: () => void): void {
+    const { storage, limits, throttle } = this.parts;
+    const rows = (this.toPull.length > 0 ? this.toPull : this.toPush).slice(0, limits.syncBatchRowsMax);
+    const onCached = () => void throttle.soon(() => this.moveSome(onMoved));
+    if (storage.readAhead?.(rows, onCached) !== true) this.moveSome(onMoved);
+  }
+
+  private moveSome(onMoved: () => void): void {
     if (this.toPull.length > 0) this.pullSome(onMoved);
     else if (this.toPush.length === 0) onMoved();
     else if (this.host.move?.kind === "hand-over") this.handOverSome(onMoved);
@@ -95,7 +102,7 @@ export class Transfer {
     goOn();
   }
 
-  /** `onPage` runs in a throttled turn. */
+  /** The peer reads each page in a throttled turn, which sets the pace here too. */
   private fetchPage(
     request: RequestOf<"sync-fetch">,
     onPage: (entries: readonly Entry[], next: Uint8Array | undefined) => void,
@@ -112,7 +119,7 @@ export class Transfer {
       this.onPulled(entries);
       const { next } = page;
       const goesOn = next !== undefined && isAsked(next) && !equalBytes(next, request.from);
-      this.parts.throttle.soon(() => onPage(entries, goesOn ? next : undefined));
+      onPage(entries, goesOn ? next : undefined);
     });
   }
 

@@ -41,6 +41,8 @@ import {
 export interface RpcHost {
   /** The reason to refuse a request whose caller waits for `remainingMs` more; undefined: execute it. */
   refusal(request: Request, remainingMs: number): Refused["reason"] | undefined;
+  /** Lets a request wait until its rows are cached, or refuses it. False: it need not wait, and `onDone` is not called. */
+  waitForDisk?(request: Request, onDone: (refusal?: Refused["reason"]) => void): boolean;
   /** Executes a request, and replies at most once, now or later. */
   onRequest(from: NodeId, request: Request, reply: (reply: Reply) => void): void;
   /** A peer has replied: it is alive, and the path works in both directions. */
@@ -87,6 +89,7 @@ export type Call = Rpc["call"];
 export class Rpc {
   private readonly calls = new TransientMap<number, PendingCall>();
   private nextId: number;
+  private isClosed = false;
   /** Shared by all messages, one after the other, so that no frame takes more memory than its bytes. */
   private readonly writer = new Writer(SMALL_FRAME_BYTES);
   private readonly world: World;
@@ -188,13 +191,14 @@ export class Rpc {
 
   /** Drops all pending calls, without their callbacks: the node stops. */
   close(): void {
+    this.isClosed = true;
     for (const { cancel } of this.calls.values()) cancel();
     this.calls.clear();
   }
 
   private callSelf(id: number, request: Request): void {
     this.turn.later(() =>
-      this.host.onRequest(this.self, request, (reply) => this.turn.later(() => this.complete(id, reply))),
+      this.execute(this.self, this.topology.step, request, (reply) => this.turn.later(() => this.complete(id, reply))),
     );
   }
 
@@ -257,22 +261,34 @@ export class Rpc {
     const send = (reply: Reply): void => {
       if (remainingMs !== NO_DEADLINE_MS) this.send(from, id, 0, reply);
     };
-    // Nodes whose steps are far apart exchange membership, but no data.
-    if (step !== this.topology.step && !this.isNear(step, request) && !traitsOf(request).isForAnyLayout) {
-      send({ kind: "refused", reason: "wrong-layout" });
-      return false;
-    }
-    const reason = this.host.refusal(request, remainingMs);
+    const reason = this.stepRefusal(step, request) ?? this.host.refusal(request, remainingMs);
     if (reason !== undefined) {
       send({ kind: "refused", reason });
       return false;
     }
     const deadlineMs = this.world.clock.nowMs() + remainingMs;
-    this.host.onRequest(from, request, (reply) => {
+    this.execute(from, step, request, (reply) => {
       // After the deadline the caller has given up, and would drop the reply.
       if (this.world.clock.nowMs() <= deadlineMs) send(reply);
     });
     return true;
+  }
+
+  /** A request that has waited for the disk is like one that the network has delayed: its step is checked again. */
+  private execute(from: NodeId, step: number, request: Request, reply: (reply: Reply) => void): void {
+    const isWaiting = this.host.waitForDisk?.(request, (refusal) => {
+      if (this.isClosed) return;
+      const reason = refusal ?? this.stepRefusal(step, request);
+      if (reason === undefined) this.host.onRequest(from, request, reply);
+      else reply({ kind: "refused", reason });
+    });
+    if (isWaiting !== true) this.host.onRequest(from, request, reply);
+  }
+
+  /** Nodes whose steps are far apart exchange membership, but no data. */
+  private stepRefusal(step: number, request: Request): "wrong-layout" | undefined {
+    const isFar = step !== this.topology.step && !this.isNear(step, request);
+    return isFar && !traitsOf(request).isForAnyLayout ? "wrong-layout" : undefined;
   }
 
   /**

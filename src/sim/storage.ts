@@ -5,7 +5,7 @@
  * random: the simulation orders all faults.
  */
 
-import type { Clock, Row, Storage, StorageError, Write } from "../ports.js";
+import type { Clock, Read, Row, Storage, StorageError, Write } from "../ports.js";
 import { assert } from "../util/assert.js";
 import { bytesToMapKey } from "../util/bytes.js";
 import type { SimDisk, Tail } from "./disk.js";
@@ -28,6 +28,8 @@ export class SimStorage implements Storage {
   private readonly disk: SimDisk;
   /** How long it takes to write a group. May be changed at any time. */
   commitMs: number;
+  /** How long it takes to read a row ahead; undefined: it is cached. May be changed at any time. */
+  readMs: ((key: Uint8Array) => number | undefined) | undefined;
 
   constructor(options: { clock: Pick<Clock, "after">; disk: SimDisk; commitMs: number }) {
     this.clock = options.clock;
@@ -53,6 +55,16 @@ export class SimStorage implements Storage {
   scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax = Number.POSITIVE_INFINITY): Row[] {
     assert(Number.isSafeInteger(rowsMax) && rowsMax >= 0, "a scan has a limit");
     return this.disk.scan(from, to, rowsMax, bytesMax);
+  }
+
+  isSlow(read?: Read): boolean {
+    return read === undefined ? this.readMs !== undefined : this.delayOf(read) !== undefined;
+  }
+
+  readAhead(reads: readonly Read[], onCached: () => void): boolean {
+    const delays = this.isSlow() ? reads.flatMap((read) => this.delayOf(read) ?? []) : [];
+    if (delays.length > 0) this.clock.after(Math.max(...delays), () => this.isCrashed || onCached());
+    return delays.length > 0;
   }
 
   commit(batch: readonly Write[], onDone: (error?: StorageError) => void): void {
@@ -96,6 +108,10 @@ export class SimStorage implements Storage {
     this.isCrashed = true;
     this.groups = [];
     this.disk.isOpen = false;
+  }
+
+  private delayOf(read: Read): number | undefined {
+    return this.readMs?.(read instanceof Uint8Array ? read : read.from);
   }
 
   private groupFor(batch: readonly Write[]): Group {

@@ -16,6 +16,9 @@ function nodesOf(refusal?: Refused["reason"]) {
   const time = new SimClock();
   const network = new SimNetwork(time, new SimRandom("network"));
   const served: string[] = [];
+  const topology = { step: 1 };
+  /** Requests wait here while `disk.isSlow`. */
+  const disk = { isSlow: false, waiting: [] as (() => void)[] };
   const open = (self: NodeId) => {
     const clock = time.nodeClock({});
     const world: World = {
@@ -23,20 +26,16 @@ function nodesOf(refusal?: Refused["reason"]) {
       ...{ storage: new SimStorage({ clock, disk: new SimDisk(false), commitMs: 1 }), log: { info() {}, warn() {} } },
     };
     const turn = new Turn(world);
-    const rpc = new Rpc(
-      self,
-      turn,
-      { step: 1 },
-      {
-        refusal: () => refusal,
-        onRequest(from, { kind }, reply) {
-          served.push(`${from} to ${self}: ${kind}`);
-          reply({ kind: "read-reply", answers: [] });
-        },
-        onAnswered() {},
-        onUnanswered: (to) => assert.fail(`${self} has waited for ${to}`),
+    const rpc = new Rpc(self, turn, topology, {
+      refusal: () => refusal,
+      waitForDisk: (_request, onDone) => disk.isSlow && disk.waiting.push(() => turn.run(onDone)) > 0,
+      onRequest(from, { kind }, reply) {
+        served.push(`${from} to ${self}: ${kind}`);
+        reply({ kind: "read-reply", answers: [] });
       },
-    );
+      onAnswered() {},
+      onUnanswered: (to) => assert.fail(`${self} has waited for ${to}`),
+    });
     return { turn, rpc };
   };
   const { turn, rpc } = open("n1");
@@ -48,6 +47,8 @@ function nodesOf(refusal?: Refused["reason"]) {
   return {
     tell,
     served,
+    topology,
+    disk,
     network,
     can: (to: NodeId) => [turn.world.transport.can?.(to, "tokens"), turn.world.transport.can?.(to, "agreement")],
   };
@@ -65,6 +66,19 @@ test("an overloaded node drops a request that is told, without a refusal", () =>
   const { tell, served, network } = nodesOf("overloaded");
   tell("n2");
   assert.deepEqual([served, network.statistics.sent], [[], 1]);
+});
+
+test("a request that has waited for the disk is served, unless the topology has gone on too far meanwhile", () => {
+  const { tell, served, topology, disk } = nodesOf();
+  disk.isSlow = true;
+  for (const steps of [1, 2]) {
+    tell("n2");
+    tell("n1");
+    assert.deepEqual(served, []);
+    topology.step += steps;
+    for (const goOn of disk.waiting.splice(0)) goOn();
+    assert.equal(served.splice(0).length, steps === 1 ? 2 : 0);
+  }
 });
 
 test("a simulated peer can lack one ability and have the others", () => {

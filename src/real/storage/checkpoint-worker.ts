@@ -6,6 +6,7 @@
  */
 import { parentPort, workerData } from "node:worker_threads";
 import { assert } from "../../util/assert.js";
+import { withoutReaders } from "../read-ahead/gate.js";
 import { errorCode } from "./errors.js";
 import { connect } from "./open.js";
 
@@ -21,7 +22,8 @@ export interface PassResult {
 
 const port = parentPort;
 assert(port !== null, "this file runs as a worker thread of the storage");
-const connection = connect(workerData as string);
+const { file, gate } = workerData as { file: string; gate: Int32Array };
+const connection = connect(file);
 const pass = connection.prepare<[], [number, number, number]>("PRAGMA wal_checkpoint(PASSIVE)").raw();
 
 function runPass(): PassResult {
@@ -34,8 +36,9 @@ function runPass(): PassResult {
   }
 }
 
-port.on("message", (order: "pass" | "end") => {
-  if (order === "pass") port.postMessage(runPass());
+port.on("message", (order: "passing" | "held" | "end") => {
+  if (order === "passing") port.postMessage(runPass());
+  else if (order === "held") port.postMessage(withoutReaders(gate, runPass));
   else {
     connection.close();
     port.close();

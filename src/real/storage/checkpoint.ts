@@ -39,6 +39,7 @@ export class Folding {
   constructor(
     private readonly files: StoreFiles,
     private readonly logBytesMax: number,
+    private readonly gate: Int32Array,
   ) {
     this.startAtBytes = logBytesMax;
   }
@@ -95,11 +96,12 @@ export class Folding {
     this.worker ??= this.startWorker();
     // Keeps the process alive: a group may wait for this pass.
     this.worker.ref();
-    this.worker.postMessage("pass");
+    this.worker.postMessage(phase);
   }
 
   private startWorker(): Worker {
-    const worker = new Worker(new URL("./checkpoint-worker.js", import.meta.url), { workerData: this.files.file });
+    const workerData = { file: this.files.file, gate: this.gate };
+    const worker = new Worker(new URL("./checkpoint-worker.js", import.meta.url), { workerData });
     worker.on("message", (result: PassResult) => {
       // A full disk and a reader in another process are temporary. Any other error is not.
       const isTemporary = result.error === "" || hasNoRoom(result.error) || /BUSY|LOCKED/.test(result.error);

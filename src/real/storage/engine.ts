@@ -74,6 +74,8 @@ export class SyncedLogEngine implements StorageEngine {
     dir: string,
     private readonly durability: Durability,
     limits: Limits,
+    /** See read-ahead/gate.ts. */
+    gate: Int32Array,
     log?: Log,
   ) {
     this.logFileBytes = HELD_AT_LIMITS * limits.walBytesMax;
@@ -83,7 +85,7 @@ export class SyncedLogEngine implements StorageEngine {
     const reader = connect(this.files.file);
     reader.pragma(`cache_size = -${BEFORE_CACHE_KIB}`);
     this.before = new Table(reader);
-    this.checkpoints = new Folding(this.files, limits.walBytesMax);
+    this.checkpoints = new Folding(this.files, limits.walBytesMax, gate);
     // A killed process may have left a long log; it was synced at opening.
     this.checkpoints.afterGroup(this.written.logFrames());
     this.written.open();

@@ -12,9 +12,12 @@
 import { join } from "node:path";
 import type { Durability } from "../../config/cluster.js";
 import type { Limits } from "../../config/limits.js";
-import type { Log, Meter, Row, Storage, StorageError, Write } from "../../ports.js";
+import type { Log, Meter, Read, Row, Storage, StorageError, Write } from "../../ports.js";
 import { assert } from "../../util/assert.js";
 import { bytesToMapKey } from "../../util/bytes.js";
+import { newGate } from "../read-ahead/gate.js";
+import { ReadAhead } from "../read-ahead/read-ahead.js";
+import { diskWaitMs } from "../read-ahead/slow-reads.js";
 import { HELD_AT_LIMITS } from "./checkpoint.js";
 import { DiskRoom, type DiskState, limitsOnDisk, type Space } from "./disk-room.js";
 import { type StorageEngine, SyncedLogEngine } from "./engine.js";
@@ -45,9 +48,11 @@ interface OpenOptions {
 export function openStorage(options: OpenOptions): SqliteStorage {
   const { dir, durability, log, meter, stores = 1 } = options;
   const limits = limitsOnDisk(dir, options.limits, stores);
-  const open = () => new SyncedLogEngine(dir, durability, limits, log);
+  const [file, gate] = [join(dir, "store.db"), newGate()];
+  const open = () => new SyncedLogEngine(dir, durability, limits, gate, log);
+  const ahead = new ReadAhead({ file, gate, threadsMax: limits.readThreadsMax, log, meter });
   const room = new DiskRoom(dir, limits, (stores - 1) * HELD_AT_LIMITS * limits.walBytesMax, log, meter);
-  return new SqliteStorage(open(), limits, { file: join(dir, "store.db"), open, room, log });
+  return new SqliteStorage(open(), ahead, limits, { file, open, room, log });
 }
 
 /** The file of the engine, the way to open it again, and the free room on its disk. */
@@ -90,6 +95,8 @@ export class SqliteStorage implements Storage {
   /** Without a `store`, a rebuild does nothing, and the free room is not measured. */
   constructor(
     private engine: StorageEngine,
+    /** Public for tests, which tell it of slow reads. */
+    readonly ahead: ReadAhead,
     private readonly limits: Limits,
     private readonly store?: Store,
   ) {
@@ -104,17 +111,29 @@ export class SqliteStorage implements Storage {
         if (write !== undefined) return write.value;
       }
     }
-    return this.engine.read(key, false);
+    return this.read(key, false);
   }
 
   durable(key: Uint8Array): Uint8Array | undefined {
     const isPending = this.phase === "writing" && this.groups[0]?.rows.has(bytesToMapKey(key));
-    return this.engine.read(key, isPending === true);
+    return this.read(key, isPending === true);
   }
 
   scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax = Number.POSITIVE_INFINITY): Row[] {
     assert(Number.isSafeInteger(rowsMax) && rowsMax >= 0, "a scan needs a limit of rows");
-    return this.engine.scan(from, to, rowsMax, bytesMax);
+    const startedMs = performance.now();
+    const rows = this.engine.scan(from, to, rowsMax, bytesMax);
+    const bytes = rows.reduce((sum, { value }) => sum + value.length, 0);
+    this.ahead.onScan(from, diskWaitMs(performance.now() - startedMs, rows.length, bytes));
+    return rows;
+  }
+
+  isSlow(read?: Read): boolean {
+    return this.ahead.isSlow(read) && this.phase !== "closed";
+  }
+
+  readAhead(reads: readonly Read[], onCached: () => void): boolean {
+    return this.isSlow() && this.ahead.read(reads, () => this.phase === "closed" || onCached());
   }
 
   commit(batch: readonly Write[], onDone: (error?: StorageError) => void): void {
@@ -185,6 +204,23 @@ export class SqliteStorage implements Storage {
     this.store?.room.look(this.measure());
   }
 
+  private read(key: Uint8Array, isPending: boolean): Uint8Array | undefined {
+    const startedMs = performance.now();
+    const value = this.engine.read(key, isPending);
+    this.ahead.onGet(key, diskWaitMs(performance.now() - startedMs, 1, value?.length ?? 0));
+    return value;
+  }
+
+  /** The threads that read ahead end first: only the last connection to a store removes its log. */
+  private closeEngine(onClosed: () => void): void {
+    this.ahead.pause((resume) =>
+      this.engine.close(() => {
+        onClosed();
+        resume();
+      }),
+    );
+  }
+
   private groupFor(batch: readonly Write[]): Group {
     const last = this.groups.at(-1);
     // A barrier has no rows: it may even join the group that is being written.
@@ -224,7 +260,7 @@ export class SqliteStorage implements Storage {
     if (this.phase !== "idle" || this.onClosed === undefined) return;
     this.phase = "closed";
     clearTimeout(this.nextLook);
-    this.engine.close(this.onClosed);
+    this.closeEngine(this.onClosed);
   }
 
   /** Measures the free room from time to time, and gives free pages back between the groups. */
@@ -267,7 +303,7 @@ export class SqliteStorage implements Storage {
         store.log?.warn("the rows could not be copied into a new file", { file: store.file, error: copied.error });
         return finish(undefined);
       }
-      this.engine.close(() => {
+      this.closeEngine(() => {
         const isReplaced = takeCopy(store.file);
         if (!isReplaced)
           store.log?.warn("the new file is not used: another process, such as a backup, reads the old one");

@@ -9,6 +9,7 @@
 import type { Limits } from "../../config/limits.js";
 import type { Cancel, Row, World } from "../../ports.js";
 import { compareBytes } from "../../util/bytes.js";
+import { whenCached } from "../read-ahead.js";
 import { placementOfRow, rowBounds, TOKEN_BITS } from "../rows.js";
 import { readSlice, SCAN_COST_ROWS, type Slice, type SliceSize } from "../slice.js";
 import type { Leaves, Stretch } from "./leaves.js";
@@ -142,12 +143,20 @@ export class TreeRebuild {
       rowsMax -= SCAN_COST_ROWS + rows.length;
       for (const { value } of rows) bytesMax -= value.length;
     }
-    if (!this.isIdle) this.cancel = this.world.clock.after(0, () => this.turn());
+    if (!this.isIdle) this.cancel = this.nextTurn();
     else {
       const { onIdle } = this;
       this.onIdle = () => {};
       onIdle();
     }
+  }
+
+  private nextTurn(): Cancel {
+    const { present, world, limits } = this;
+    const soon = () => world.clock.after(0, () => this.turn());
+    if (present === undefined) return soon();
+    const read = { from: present.cursor, to: present.to, rowsMax: limits.scanRowsMax, bytesMax: limits.scanBytesMax };
+    return whenCached(world.storage, read, soon);
   }
 
   /** Reads one slice; returns its rows. */
