@@ -12,7 +12,10 @@ export type CurvePoint = readonly [ms: number, shareAbove: number];
 
 export interface Curve {
   readonly name: string;
-  /** The subject is compared with the reference: the area between is yellow. The floor is what the machine allows. */
+  /**
+   * The subject is compared with the reference: where it is quicker, the area between is yellow.
+   * The floor is what the machine allows.
+   */
   readonly kind: "subject" | "reference" | "floor";
   readonly points: readonly CurvePoint[];
 }
@@ -44,10 +47,16 @@ export function Tail({ curves, widthPx, heightPx }: TailProps): VNode {
   const [subject = [], reference = []] = ["subject", "reference"].map((kind) =>
     shown(curves.find((curve) => curve.kind === kind)),
   );
-  const area = subject.length > 0 && reference.length > 0 && `${line([...reference, ...subject.toReversed()])}Z`;
+  // All to the left of the reference is yellow, and all to the left of the subject is painted over.
+  const gain =
+    subject.length > 0 &&
+    reference.length > 0 &&
+    html`<path class="gain" d="${line(reference)}H${LEFT_PX}V${TOP_PX}Z" />
+      <path class="no-gain" d="${line(subject)}V${bottom}H${LEFT_PX - 1}V${TOP_PX - 1}Z" />`;
   const label = "The share of requests that took longer than a time";
   return html`<figure class="tail">
     <svg viewBox="0 0 ${widthPx} ${heightPx}" role="img" aria-label=${label}>
+      ${gain}
       ${shares.map(
         (share) => html`<path class="grid" d="M${LEFT_PX} ${y(share)}H${right}" />
           <text x="0" y=${y(share)} dy="4">${share === 1 ? "all" : `1 in ${number(1 / share)}`}</text>`,
@@ -56,7 +65,6 @@ export function Tail({ curves, widthPx, heightPx }: TailProps): VNode {
         (time) => html`<path class="grid" d="M${x(time)} ${TOP_PX}V${bottom}" />
           <text x=${x(time)} y=${bottom + 20} text-anchor="middle">${time < 1 ? time : number(time)} ms</text>`,
       )}
-      ${area && html`<path class="gain" d=${area} />`}
       ${curves.map((curve) => shown(curve).length > 0 && html`<path class="curve ${curve.kind}" d=${line(shown(curve))} />`)}
     </svg>
     <figcaption class="legend">
