@@ -35,6 +35,7 @@ async function startScene(context: TestContext): Promise<Scene> {
       locks: { type: "register", writes: "agreed" },
     },
     tokens: { admin: ["admin"], viewer: ["read", "metrics"], shop: ["read:users"] },
+    limits: { requestDeadlineMs: 10_000 },
     deadlineMs: 60_000,
   });
   context.after(() => cluster.stop());

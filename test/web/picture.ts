@@ -1,14 +1,14 @@
 /**
- * `npm run picture` takes the README's picture of the dashboard anew, in light and dark. It needs Chromium, and two
- * minutes: five real nodes get requests, and one of them is killed on the way.
+ * `npm run picture` takes the README's picture of the dashboard anew, in light and dark. It needs Chromium, and one
+ * minute: five real nodes get requests, and one of them is killed on the way.
  */
 import { fileURLToPath } from "node:url";
 import { MurmurClient } from "../../src/client/client.js";
 import { startCluster } from "../../src/testing/start-cluster.js";
 import { openTab, startBrowser } from "./browser.js";
 
-/** From the start of this process. The page shows two minutes until a node has run for longer. */
-const [KILL_MS, END_MS, TICK_MS] = [88_000, 117_000, 50];
+/** From the start of this process. The page shows one minute until a node has run for longer. */
+const [KILL_MS, END_MS, TICK_MS] = [43_000, 58_000, 50];
 const USERS = 2000;
 const VIEWPORT = { width: 1200, height: 700 };
 
@@ -38,7 +38,7 @@ try {
 
 /** Traffic that swells and ebbs, as that of people does. */
 function send(second: number): void {
-  const requests = 6 * (1.1 + 0.6 * Math.sin(second / 8) + 0.35 * Math.sin(second / 2.7)) * (0.5 + Math.random());
+  const requests = 6 * (1.1 + 0.6 * Math.sin(second / 5) + 0.35 * Math.sin(second / 1.7)) * (0.5 + Math.random());
   for (let request = 0; request < requests; request++) {
     const user = `user-${Math.floor(Math.random() * USERS)}`;
     const sent = Math.random() < 0.25 ? db.bucket("visits").add(user, 1) : db.bucket("visits").count(user);

@@ -17,6 +17,7 @@ const TWO_WRITES: Readonly<Record<string, string>> = {
   counter: "both count",
   set: "both count",
   map: "both count, field by field",
+  redis: "they are merged by the kind of value",
 };
 
 export function settingsOf({ buckets, defaults }: ClusterStatus, name: string): Bucket {
