@@ -70,9 +70,11 @@ export class CoalescedReads {
     const shared = sameCell?.find((each) => isIdentical(each.request, request));
     if (shared !== undefined) return this.wait(name, shared, done);
     const first = { request, running: 0, waiting: [], waitingSinceMs: 0 };
+    this.start(name, first, request, [done]);
+    // A read that this node could answer alone has ended already.
+    if (first.running === 0) return;
     if (sameCell === undefined) this.shared.set(name, [first]);
     else sameCell.push(first);
-    this.start(name, first, request, [done]);
   }
 
   private wait(name: string, shared: Shared, done: OnOutcome): void {
@@ -105,7 +107,8 @@ export class CoalescedReads {
   }
 
   private forget(name: string, shared: Shared): void {
-    const left = (this.shared.get(name) ?? []).filter((each) => each !== shared);
+    const left = this.shared.get(name)?.filter((each) => each !== shared);
+    if (left === undefined) return;
     if (left.length > 0) this.shared.set(name, left);
     else this.shared.delete(name);
   }
