@@ -80,6 +80,7 @@ export class FaultTransport implements Transport {
 
   release(): void {
     this.inner.release();
+    if (this.delayed.size === 0) return;
     for (const [delayMs, frames] of this.delayed) this.clock.after(delayMs, () => this.sendDelayed(frames));
     this.delayed.clear();
   }
