@@ -22,7 +22,7 @@ export function startMurmur(durability: "group" | "os"): Start {
     const cluster = await benchCluster(keep, { nodes: NODES, durability });
     return {
       about: ABOUT[durability],
-      warmUpMs: 12_000,
+      warmUpMs: 20_000,
       pids: pidsOf(cluster),
       access: { client: "murmurdb", folder: "", addresses: cluster.urls },
     };
