@@ -48,6 +48,10 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       purpose: "compare-and-set, beside ordinary writes and etcd",
       load: () => import("./compare-and-set/compare-and-set.js"),
     },
+    documents: {
+      purpose: "a Yjs document of 100,000 keystrokes: size stored, time to open, updates a second",
+      load: () => import("./data/documents.js"),
+    },
     counter: {
       purpose: "increments a second in three datacenters, and whether the totals are exact",
       load: () => import("./counters/increments.js"),

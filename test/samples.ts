@@ -1,7 +1,7 @@
 /**
  * Finds the code in README.md and docs/ that is run as a test: each code block below a line `<!-- sample: NAME -->`.
  *
- * `node dist/test/samples.js FOLDER` writes each sample to a file with its name.
+ * `node dist/test/samples.js FOLDER [PAGE]` writes each sample to a file with its name.
  */
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -15,9 +15,12 @@ const FENCE = /^```\w*\n(.*?)^```$/gms;
 /** Code that readers can run: it imports the package. */
 const IMPORT = /from ['"]murmurdb/;
 
+/** Its samples need the optional peers, and buckets of their own: .ci/peers runs them. */
+const OF_PEERS = join("docs", "documents.md");
+const PAGES = ["README.md", ...readdirSync(join(ROOT, "docs")).map((name) => join("docs", name))];
+
 /** The samples by name. Throws if code that imports the package is not marked as a sample. */
-export function samples(): Map<string, string> {
-  const pages = ["README.md", ...readdirSync(join(ROOT, "docs")).map((name) => join("docs", name))];
+export function samples(pages = PAGES.filter((page) => page !== OF_PEERS)): Map<string, string> {
   const found = new Map<string, string>();
   for (const page of pages.filter((name) => name.endsWith(".md"))) {
     const text = readFileSync(join(ROOT, page), "utf8");
@@ -36,6 +39,6 @@ export function samples(): Map<string, string> {
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
-  const [folder] = process.argv.slice(2) as [string];
-  for (const [name, code] of samples()) writeFileSync(join(folder, name), code);
+  const [folder, page] = process.argv.slice(2) as [string, string?];
+  for (const [name, code] of samples(page === undefined ? undefined : [page])) writeFileSync(join(folder, name), code);
 }

@@ -18,6 +18,7 @@ import {
   type Authorize,
   authorizeWith,
   checkBatch,
+  checkBucket,
   checkedTimeout,
   checkedTimer,
   checkOptions,
@@ -25,6 +26,7 @@ import {
 } from "./arguments.js";
 import { runBatch } from "./batch.js";
 import { ClientBucket } from "./bucket.js";
+import { learnNow } from "./cluster-call.js";
 import { ClusterClock } from "./cluster-clock.js";
 import { Contexts } from "./contexts.js";
 import { badRequest, closedError, OverloadedError } from "./errors.js";
@@ -41,8 +43,17 @@ import type {
 } from "./messaging/types.js";
 import { NodeLimits } from "./node-limits.js";
 import { KnownNodes } from "./nodes.js";
-import type { BatchOptions, BatchResult, Bucket, BucketOptions, ClientStats, MurmurClientOptions } from "./options.js";
+import type {
+  BatchOptions,
+  BatchResult,
+  Bucket,
+  BucketOptions,
+  CallOptions,
+  ClientStats,
+  MurmurClientOptions,
+} from "./options.js";
 import { RingLearner } from "./ring-learner.js";
+import type { BucketDescription } from "./ring-view.js";
 import type { Admission, ClientParts, Closing } from "./shared.js";
 import { type ClientWorld, REAL_WORLD } from "./world.js";
 
@@ -112,6 +123,7 @@ export type {
   UpdateOptions,
   WriteResult,
 } from "./options.js";
+export type { BucketDescription } from "./ring-view.js";
 
 /** A call also checks whether to refresh the ring or to probe a node, but at most once in this time. */
 const CHECK_INTERVAL_MS = 20;
@@ -178,6 +190,17 @@ export class MurmurClient {
     const bucket = new ClientBucket(this.shared, name, coalesceMs);
     if (this.buckets.size < BUCKETS_CACHED_MAX) this.buckets.set(id, bucket);
     return bucket;
+  }
+
+  /** Asks the cluster what a bucket stores. One that it does not name has the defaults. */
+  async describeBucket(
+    name: string,
+    options: Pick<CallOptions, "timeoutMs" | "signal"> = {},
+  ): Promise<BucketDescription> {
+    checkBucket(name);
+    const { buckets, defaults } = await learnNow(this.shared, options);
+    const { type, cells, writes, ttlMs } = buckets.find(({ bucket }) => bucket === name) ?? defaults;
+    return { type, cells, writes, ttlMs };
   }
 
   /**

@@ -29,11 +29,20 @@ export interface NodeFacts {
   readonly datacenter?: string;
 }
 
-interface BucketFacts {
-  readonly bucket: string;
+/** What a bucket stores. */
+export interface BucketDescription {
+  /** As in cluster.yaml, such as `register`, `siblings` or `row`. */
   readonly type: string;
-  readonly cells?: string;
-  readonly writes?: string;
+  /** The type of the cells, in a bucket of type `row`. */
+  readonly cells?: string | undefined;
+  /** `agreed`, or undefined. */
+  readonly writes?: string | undefined;
+  /** How long its values live. Nodes before release 0.2.0 do not say it. */
+  readonly ttlMs?: number | undefined;
+}
+
+interface BucketFacts extends BucketDescription {
+  readonly bucket: string;
   readonly replication: unknown;
   /** Its index in the ring. Nodes before release 0.2.0 do not say it: there the replication decides. */
   readonly placement?: number;

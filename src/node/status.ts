@@ -160,11 +160,11 @@ function nodesOf({ ring }: Member, config: ClusterConfig): NodeConfig[] {
 }
 
 function bucketStatus({ ring }: Member, bucket: string, settings: BucketConfig): ClusterStatus["defaults"] {
-  const { type, cells, isAgreed, consistency, hedge } = settings;
+  const { type, cells, isAgreed, ttlMs, consistency, hedge } = settings;
   const placement = ring.placementOf(bucket);
   const replication = ring.layout.placements[placement]?.replication;
   const writes = isAgreed ? "agreed" : undefined;
-  return { type, cells, writes, replication, placement, consistency, hedge: hedgePolicyText(hedge.after) };
+  return { type, cells, writes, ttlMs, replication, placement, consistency, hedge: hedgePolicyText(hedge.after) };
 }
 
 function nodeStatus(member: Member, node: NodeConfig, security: SecurityConfig): NodeStatus {

@@ -32,6 +32,7 @@ export const BUCKET_FIELDS = {
   type: text("As in cluster.yaml."),
   cells: text("The type of the cells, in a row bucket.").optional(),
   writes: z.enum(["agreed"]).describe("In buckets on whose writes the owners agree.").optional(),
+  ttlMs: count("How long its values live, if that is limited.").optional(),
   replication: REPLICATION,
   placement: count("Its index among the placements of /v1/ring.").optional(),
   consistency: report("Levels", { read: LEVEL, write: LEVEL }).optional(),

@@ -1,0 +1,142 @@
+/**
+ * The extension for Hocuspocus 3 and 4: `murmurdb/hocuspocus`. Any server may have any document open, and acknowledges an
+ * update only when it is stored.
+ *
+ *     new Server({ port: 1234, extensions: [new Murmur({ client })] }).listen()
+ */
+import type {
+  beforeBroadcastStatelessPayload,
+  beforeHandleMessagePayload,
+  beforeSyncPayload,
+  Connection,
+  Document,
+  Extension,
+  onConfigurePayload,
+  onLoadDocumentPayload,
+} from "@hocuspocus/server";
+import type * as Y from "yjs";
+import { checkClient } from "./buckets.js";
+import { channelOf } from "./channels.js";
+import { Presence } from "./hocuspocus-presence.js";
+import { patiently, warner } from "./retry.js";
+import { type Binding, YjsStore, type YjsStoreOptions } from "./yjs.js";
+
+export interface MurmurOptions extends YjsStoreOptions {
+  /** Fills the empty document that it is given, if nothing is stored yet. Of several servers, one's content is taken. */
+  readonly initial?: ((doc: Y.Doc, name: string) => void | Promise<void>) | undefined;
+}
+
+/** In an outage, a socket is closed when its document has more than this to store. Its client keeps the rest. */
+const UNSTORED_BYTES_MAX = 16 * 1024 * 1024;
+/** The code of WebSocket for "try again later". */
+const TRY_AGAIN = 1013;
+
+/** Of Hocuspocus' messages: sync, and the reply to one. */
+const SYNC_MESSAGES = [0, 4];
+/** Of the messages of a sync: step 2, and an update. */
+const WITH_UPDATE = [1, 2];
+
+/** The origins for which Hocuspocus does not call `onStoreDocument`: the server that took an update has done that. */
+const FROM_STORE_3 = "__hocuspocus__redis__origin__";
+const FROM_STORE_4 = { source: "local", skipStoreHooks: true };
+
+export class Murmur implements Extension {
+  readonly extensionName = "Murmur";
+  /** For reading, writing and deleting documents beside the server. */
+  readonly store: YjsStore;
+  /** Not by name: a name may be loaded again while it is still being unloaded. */
+  private readonly open = new WeakMap<Document, { readonly binding: Binding; readonly presence: Presence }>();
+  private readonly onError: (error: Error, name: string) => void;
+  private isVersion3 = true;
+
+  constructor(private readonly options: MurmurOptions) {
+    checkClient("Murmur", options);
+    this.onError = options.onError ?? warner();
+    this.store = new YjsStore({ ...options, onError: this.onError });
+  }
+
+  /**
+   * Adds the hook that stores. It is the last that is awaited before the acknowledgement, after those of the server's own
+   * options: what they refuse must not be stored.
+   */
+  async onConfigure({ configuration, version }: onConfigurePayload): Promise<void> {
+    const major = Number.parseInt(version, 10);
+    if (major < 3) throw new Error(`murmurdb/hocuspocus needs @hocuspocus/server 3 or later, not ${version}`);
+    this.isVersion3 = major === 3;
+    const beforeHandleMessage = async ({ document, connection, update }: beforeHandleMessagePayload) => {
+      const sync = syncOf(update);
+      if (sync !== undefined) await this.onSync({ document, connection, ...sync });
+    };
+    configuration.extensions.push(
+      this.isVersion3 ? { beforeHandleMessage } : { beforeSync: (sync) => this.onSync(sync) },
+    );
+  }
+
+  /** Waits for an outage to end, because a client whose document fails to load does not try again. */
+  async onLoadDocument({ document, documentName: name, instance }: onLoadDocumentPayload): Promise<void> {
+    const { client, initial, buckets } = this.options;
+    // Hocuspocus does not destroy a document whose loading fails, here or in a later hook.
+    instance.loadingDocuments.get(name)?.catch(() => document.destroy());
+    const origin = this.isVersion3 ? FROM_STORE_3 : FROM_STORE_4;
+    const onError = (error: Error) => this.onError(error, name);
+    const goesOn = (error: Error) => {
+      onError(error);
+      return true;
+    };
+    const options = { origin, initial: initial && ((doc: Y.Doc) => initial(doc, name)) };
+    const binding = await patiently(() => this.store.open(name, document, options), goesOn);
+    const channel = channelOf(buckets?.recent ?? "recent", "presence", name);
+    const presence = new Presence({ client, channel, document, origin, onError });
+    await patiently(() => presence.start(), goesOn);
+    this.open.set(document, { binding, presence });
+  }
+
+  /** Everything is being stored already. Direct connections wait for this hook. */
+  async onStoreDocument({ document }: { readonly document: Document }): Promise<void> {
+    await this.open.get(document)?.binding.stored();
+  }
+
+  async beforeUnloadDocument({ document }: { readonly document: Document }): Promise<void> {
+    await this.open.get(document)?.binding.stored();
+  }
+
+  async beforeBroadcastStateless({ document, payload }: beforeBroadcastStatelessPayload): Promise<void> {
+    this.open.get(document)?.presence.publishStateless(payload);
+  }
+
+  private async onSync(sync: Pick<beforeSyncPayload, "document" | "connection" | "type" | "payload">): Promise<void> {
+    const { document, connection, type, payload } = sync;
+    if (!WITH_UPDATE.includes(type) || connection.readOnly) return;
+    const binding = this.open.get(document)?.binding;
+    if (binding === undefined) throw new Error("this document was not loaded by the extension Murmur");
+    if (binding.unstoredBytes > UNSTORED_BYTES_MAX) refuse(connection);
+    await binding.apply(payload, this.isVersion3 ? connection : { source: "connection", connection });
+  }
+}
+
+/** Closes the socket, so that its client connects again later. An error alone would close only the document, for good. */
+function refuse(connection: Connection): never {
+  connection.webSocket.close(TRY_AGAIN, "the store is not reachable");
+  throw new Error("too many updates of this document wait for the store");
+}
+
+/** The step and the content of a message of a sync. It has the document's name, its kind, and then these. */
+function syncOf(message: Uint8Array): { readonly type: number; readonly payload: Uint8Array } | undefined {
+  let at = 0;
+  // Seven bits a byte, the lowest first.
+  const number = () => {
+    let value = 0;
+    for (let factor = 1, byte = 0x80; byte >= 0x80; factor *= 0x80) {
+      byte = message[at++] ?? 0;
+      value += (byte & 0x7f) * factor;
+    }
+    return value;
+  };
+  const bytes = () => {
+    const length = number();
+    at += length;
+    return message.subarray(at - length, at);
+  };
+  bytes();
+  return SYNC_MESSAGES.includes(number()) ? { type: number(), payload: bytes() } : undefined;
+}

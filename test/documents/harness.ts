@@ -1,0 +1,120 @@
+/** The buckets of all adapters, a server of Hocuspocus, and a client of its protocol that counts acknowledgements. */
+import type { EventEmitter } from "node:events";
+import { once } from "node:events";
+import { createRequire } from "node:module";
+import type { AddressInfo } from "node:net";
+import { Server, type ServerConfiguration } from "@hocuspocus/server";
+import * as decoding from "lib0/decoding";
+import * as encoding from "lib0/encoding";
+import * as Y from "yjs";
+
+export const BUCKETS = {
+  recent: { type: "siblings" },
+  folded: { type: "row", writes: "agreed" },
+  heads: { type: "register", writes: "agreed" },
+  ops: { type: "row" },
+};
+
+interface Socket extends EventEmitter {
+  send(bytes: Uint8Array): void;
+  terminate(): void;
+}
+
+/** That of Hocuspocus. Node.js 20 has none. */
+export const WebSocket: new (url: string) => Socket = createRequire(import.meta.url)("ws");
+
+export async function listening(configuration: Partial<ServerConfiguration>): Promise<{ server: Server; url: string }> {
+  const server = new Server({ quiet: true, stopOnSignals: false, ...configuration });
+  await once(server.httpServer.listen(0, "127.0.0.1"), "listening");
+  return { server, url: `ws://127.0.0.1:${(server.httpServer.address() as AddressInfo).port}` };
+}
+
+const MESSAGE = { sync: 0, auth: 2, close: 7, status: 8 } as const;
+const STEP = { one: 0, two: 1, update: 2 } as const;
+
+/** Hocuspocus' own provider only estimates what is acknowledged, once it has connected again. */
+export class Typist {
+  readonly doc = new Y.Doc();
+  readonly text = this.doc.getText("text");
+  /** The clock of its own client up to which a server has acknowledged, and the number of acknowledgements. */
+  acknowledged = 0;
+  acks = 0;
+  state: "away" | "connecting" | "synced" | "refused" = "away";
+  url = "";
+  private socket: Socket | undefined;
+  /** The own clock at each update that is not acknowledged yet. */
+  private sent: number[] = [];
+
+  constructor(private readonly name: string) {
+    this.doc.on("update", (update: Uint8Array, origin: unknown) => {
+      if (origin !== this && this.state === "synced") this.sendUpdate(update);
+    });
+  }
+
+  get isIdle(): boolean {
+    return this.state === "synced" && this.sent.length === 0;
+  }
+
+  connect(url: string): this {
+    const socket = new WebSocket(url);
+    [this.socket, this.url, this.state, this.sent] = [socket, url, "connecting", []];
+    socket.on("open", () => {
+      this.send(MESSAGE.auth, 0, new Uint8Array());
+      this.send(MESSAGE.sync, STEP.one, Y.encodeStateVector(this.doc));
+    });
+    socket.on("message", (message: Uint8Array) => this.onMessage(message));
+    socket.on("error", () => {});
+    socket.on("close", () => {
+      this.state = "away";
+    });
+    return this;
+  }
+
+  sendUpdate(update: Uint8Array, step: number = STEP.update): void {
+    this.sent.push(Y.getState(this.doc.store, this.doc.clientID));
+    this.send(MESSAGE.sync, step, update);
+  }
+
+  leave(): void {
+    this.socket?.terminate();
+  }
+
+  private onMessage(message: Uint8Array): void {
+    const decoder = decoding.createDecoder(message);
+    decoding.readVarString(decoder);
+    const [kind, step] = [decoding.readVarUint(decoder), decoding.readVarUint(decoder)];
+    if (kind === MESSAGE.close || (kind === MESSAGE.auth && step === 1)) this.state = "refused";
+    if (kind === MESSAGE.status) {
+      const clock = this.sent.shift() as number;
+      if (step === 1) [this.acknowledged, this.acks] = [clock, this.acks + 1];
+    }
+    if (kind !== MESSAGE.sync) return;
+    const bytes = decoding.readVarUint8Array(decoder);
+    if (step !== STEP.one) return Y.applyUpdate(this.doc, bytes, this);
+    this.state = "synced";
+    this.sendUpdate(Y.encodeStateAsUpdate(this.doc, bytes), STEP.two);
+  }
+
+  private send(kind: number, step: number, bytes: Uint8Array): void {
+    const encoder = encoding.createEncoder();
+    encoding.writeVarString(encoder, this.name);
+    encoding.writeVarUint(encoder, kind);
+    encoding.writeVarUint(encoder, step);
+    encoding.writeVarUint8Array(encoder, bytes);
+    this.socket?.send(encoding.toUint8Array(encoder));
+  }
+}
+
+/** The updates of typing these texts, one after the other. */
+export function updatesOf(texts: Iterable<string>, doc = new Y.Doc()): Uint8Array[] {
+  const updates: Uint8Array[] = [];
+  const onUpdate = (update: Uint8Array) => updates.push(update);
+  doc.on("update", onUpdate);
+  for (const each of texts) doc.getText("text").insert(doc.getText("text").length, each);
+  doc.off("update", onUpdate);
+  return updates;
+}
+
+export function textOf(doc: Y.Doc): string {
+  return doc.getText("text").toString();
+}
