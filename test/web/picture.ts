@@ -1,26 +1,29 @@
 /**
- * `npm run picture` takes the README's picture of the dashboard anew, in light and dark. It needs Chromium, and one
- * minute: five real nodes get requests, and one of them is killed on the way.
+ * `npm run picture` takes the README's picture of the dashboard anew, in light and dark. It needs Chromium, and two
+ * minutes: five real nodes get requests, and one of them is killed on the way.
  */
 import { fileURLToPath } from "node:url";
 import { MurmurClient } from "../../src/client/client.js";
 import { startCluster } from "../../src/testing/start-cluster.js";
 import { openTab, startBrowser } from "./browser.js";
 
-/** From the start of this process. The page shows one minute until a node has run for longer. */
-const [KILL_MS, END_MS, TICK_MS] = [43_000, 58_000, 50];
+/** From the start of the nodes. The page shows two minutes until a node has run for longer. */
+const [KILL_MS, END_MS, TICK_MS] = [86_000, 117_000, 50];
 const USERS = 2000;
-const VIEWPORT = { width: 1200, height: 700 };
+const VIEWPORT = { width: 1200, height: 720 };
 
-const cluster = await startCluster({ nodes: 5, partitions: 1024, buckets: { visits: { type: "counter" } } });
 const browser = await startBrowser();
-const db = new MurmurClient({ nodes: cluster.urls });
-try {
-  const tab = await openTab(browser, cluster.urls[0] as string, { viewport: VIEWPORT, deviceScaleFactor: 1.5 });
+const startedMs = performance.now();
+const sinceStartMs = () => performance.now() - startedMs;
+const cluster = await startCluster({ nodes: 5, partitions: 1024, buckets: { visits: { type: "counter" } } });
 
-  const traffic = setInterval(() => send(performance.now() / 1000), TICK_MS);
-  setTimeout(() => void cluster.kill("n2"), KILL_MS - performance.now());
-  await new Promise((done) => setTimeout(done, END_MS - performance.now()));
+const db = new MurmurClient({ nodes: cluster.urls });
+const traffic = setInterval(() => send(sinceStartMs() / 1000), TICK_MS);
+try {
+  const tab = await openTab(browser, cluster.urls[0] as string, { viewport: VIEWPORT, deviceScaleFactor: 1.25 });
+
+  setTimeout(() => void cluster.kill("n2"), KILL_MS - sinceStartMs());
+  await new Promise((done) => setTimeout(done, END_MS - sinceStartMs()));
   await tab.page.getByRole("heading", { name: "n2 is down" }).waitFor();
   for (const colorScheme of ["light", "dark"] as const) {
     await tab.page.emulateMedia({ colorScheme });
@@ -28,9 +31,9 @@ try {
       path: fileURLToPath(new URL(`../../../docs/dashboard-${colorScheme}.png`, import.meta.url)),
     });
   }
-  clearInterval(traffic);
   tab.assertQuiet();
 } finally {
+  clearInterval(traffic);
   await db.close();
   await browser.close();
   await cluster.stop();
@@ -38,7 +41,7 @@ try {
 
 /** Traffic that swells and ebbs, as that of people does. */
 function send(second: number): void {
-  const requests = 6 * (1.1 + 0.6 * Math.sin(second / 5) + 0.35 * Math.sin(second / 1.7)) * (0.5 + Math.random());
+  const requests = 6 * (1.1 + 0.6 * Math.sin(second / 8) + 0.35 * Math.sin(second / 2.7)) * (0.5 + Math.random());
   for (let request = 0; request < requests; request++) {
     const user = `user-${Math.floor(Math.random() * USERS)}`;
     const sent = Math.random() < 0.25 ? db.bucket("visits").add(user, 1) : db.bucket("visits").count(user);

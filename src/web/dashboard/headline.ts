@@ -51,10 +51,8 @@ function down({ level, nodes: ids, sentence, command }: Finding, nodes: readonly
   const them = ids.length === 1 ? "it" : "them";
   const sentences = [
     silentMs >= 1000 && `Silent for ${duration(silentMs / 1000)}.`,
-    level === "error"
-      ? sentence.replace(/: [^:]*$/, ".")
-      : "All partitions have a QUORUM; only requests that need more may fail.",
     level === "warning" && hints > 0 && `${count(hints, "write waits", "writes wait")} for ${them}.`,
+    level === "error" ? sentence.replace(/: [^:]*$/, ".") : "Only levels above QUORUM may fail.",
     2 * ids.length > nodes.length && `Perhaps ${self} is the one that is cut off.`,
   ];
   const title = `${are(ids)} down. ${level === "error" ? "Some keys may not answer." : "Every key still answers."}`;
