@@ -56,7 +56,7 @@ const MERGED: Readonly<Record<string, readonly string[]>> = {
     ZRANGE key index index REV, ZREVRANGE key index index, ZRANGE key bound bound BYSCORE REV WITHSCORES
     ZRANGEBYSCORE key bound bound LIMIT index index, ZREVRANGEBYSCORE key bound bound WITHSCORES
     ZREMRANGEBYRANK key index index, ZREMRANGEBYSCORE key bound bound, ZUNION 2 key key WITHSCORES
-    ZINTER 2 key key WEIGHTS 2 -1 AGGREGATE MIN WITHSCORES, ZDIFF 2 key key, ZINTERCARD 2 key key LIMIT offset`),
+    ZINTER 2 key key WEIGHTS 2 -1 AGGREGATE MIN WITHSCORES, ZDIFF 2 key key, ZINTERCARD 2 key key LIMIT 2`),
   lexical: lines(`
     ZADD key 0 name 0 name, ZRANGEBYLEX key lex lex, ZREVRANGEBYLEX key lex lex LIMIT index index
     ZRANGE key lex lex BYLEX, ZLEXCOUNT key lex lex, ZREMRANGEBYLEX key lex lex`),
