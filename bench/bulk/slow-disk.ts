@@ -35,7 +35,7 @@ const WAYS = { [ON_THE_LOOP]: { readThreadsMax: 0 }, "by threads": {} };
 const HOT_KEYS = 200;
 const HOT_PER_SECOND = 600;
 /** As many as the event loop can still wait for by itself. */
-const COLD_PER_SECOND = 300;
+const COLD_PER_SECOND = 150;
 const MEASURES = {
   cachedRate: "reads a second, all cached",
   coldRate: "reads a second, not cached",
@@ -46,7 +46,7 @@ const MEASURES = {
 type Round = Record<keyof typeof MEASURES, number>;
 
 export async function run({ quick, tiny, onProgress = () => {} }: BenchOptions): Promise<Result> {
-  const [rounds, keys, turnMs] = tiny ? [1, 300, 100] : quick ? [1, 100_000, 2000] : [3, 300_000, 2000];
+  const [rounds, keys, turnMs] = tiny ? [1, 300, 100] : quick ? [1, 100_000, 2000] : [3, 200_000, 2000];
   return closingAfter(async (keep) => {
     const env = delayIn(keep(temporaryFolder()).path);
     const loads = { hot: keep(new LoadProcess()), cold: keep(new LoadProcess()) };
@@ -55,7 +55,7 @@ export async function run({ quick, tiny, onProgress = () => {} }: BenchOptions):
       onProgress(`filling a store with ${keys} keys`);
       const cluster = await filledCluster(keep, 1, keys);
       await startWith(cluster, "n1", limits, env);
-      await loads.hot.run(readsOf(cluster, HOT_KEYS, turnMs));
+      await Promise.all([loads.hot, loads.cold].map((load) => load.run(readsOf(cluster, HOT_KEYS, turnMs))));
       arms.push({ way, cluster, rounds: [] });
     }
     for (let round = 1; round <= rounds; round++) {
@@ -108,8 +108,9 @@ async function measure(
   const cachedRate = rateOf(await hot.run(readsOf(cluster, HOT_KEYS, turnMs)));
   const usual = await hotP99();
   evict([cluster.node("n1").folder]);
-  // The cached keys come back, and the node notices that its disk is slow.
-  await Promise.all([hot.run(readsOf(cluster, HOT_KEYS, turnMs / 2)), cold.run(readsOf(cluster, keys, turnMs / 2))]);
+  // The node notices that its disk is slow and starts its threads, and the cached keys come back.
+  await cold.run(readsOf(cluster, keys, turnMs));
+  await hot.run(readsOf(cluster, HOT_KEYS, turnMs / 4));
   const [besideSome] = await Promise.all([hotP99(), cold.run(readsOf(cluster, keys, turnMs, COLD_PER_SECOND))]);
   const [besideMost, most] = await Promise.all([hotP99(), cold.run(readsOf(cluster, keys, turnMs))]);
   return { cachedRate, coldRate: rateOf(most), usual, besideSome, besideMost };

@@ -192,7 +192,7 @@ const CORE_LIMITS = {
     8,
     0,
     64,
-    "threads that wait for a slow disk in place of the event loop, at about 10 MB each while they are needed; 0: none",
+    "threads that wait for a slow disk in place of the event loop, at about 15 MB each while they are needed; 0: none",
   ),
   diskReadsPendingMax: limit(
     2048,
