@@ -373,3 +373,12 @@ test("the bytes of partitions are estimated from their rows", () => {
     .reduce((sum, bytes) => sum + bytes, 0);
   assert.ok(Math.abs(estimated - stored) <= 8, `${estimated} for ${stored}`);
 });
+
+test("a new owner fetches its partitions whole, each row once, and none of other partitions", () => {
+  const changing = new Changing({ limits: { ...PATIENT.limits, syncFetchRowsMin: 1 } });
+  changing.plan({ members: FIVE }).goTo("copy").awaitCopies();
+  const gained = rowsOf(changing.cluster, "n4") + rowsOf(changing.cluster, "n5");
+  assert.ok(gained > 0 && gained < 2 * KEYS.length);
+  assert.equal(changing.sumOf("murmur_sync_rows_total", { direction: "pulled" }), gained);
+  changing.finish().assertComplete();
+});
