@@ -56,7 +56,7 @@ test("after stop, no process and no folder is left, and further commands are ref
   const left = leftBy(cluster);
   assert.ok(left.pids.every(isAlive) && existsSync(left.folder));
   const [shown] = JSON.parse(JSON.stringify(cluster.nodes));
-  assert.deepEqual(Object.keys(shown), ["id", "rack", "datacenter", "url", "folder", "state", "pid"]);
+  assert.deepEqual(Object.keys(shown), ["id", "rack", "datacenter", "url", "redisUrl", "folder", "state", "pid"]);
   assert.equal(inspect(cluster.node("n1")), inspect(shown));
   await cluster.stop();
   assert.ok(!left.pids.some(isAlive) && !existsSync(left.folder));
