@@ -15,7 +15,7 @@ import { Driver, type Envelope } from "./driver.js";
 import { decode, encode } from "./encoding.js";
 import { firstState, recoveredState } from "./founding.js";
 import type { Outcome } from "./log-api.js";
-import { nextCommand, nodesOf, type Report, type Reports } from "./next-command.js";
+import { highestOldBallotUs, nextCommand, nodesOf, type Report, type Reports } from "./next-command.js";
 import { type Answer, ask, type Question } from "./questions.js";
 import { nodeOfStore, type StoreId } from "./raft-types.js";
 import type { StateRecord } from "./records.js";
@@ -272,8 +272,8 @@ export class ClusterLog {
   /** Records that were copied must not look as if a majority had accepted them. So new ballots begin above all. */
   private cancel(after: number, by: string, done: (outcome: Outcome) => void): void {
     this.survey(false, (reports) => {
-      const ballots = [...reports.values()].map(({ highestBallotUs }) => highestBallotUs);
-      this.propose({ kind: "cancel", aboveUs: Math.max(this.signed(by).atMs * 1000, ...ballots) }, after, by, done);
+      const aboveUs = this.state === undefined ? 0 : highestOldBallotUs(this.state.topology, reports);
+      this.propose({ kind: "cancel", aboveUs }, after, by, done);
     });
   }
 

@@ -52,8 +52,24 @@ export function nextCommand(state: ClusterState, reports: Reports): Command | un
   }
   if (awaited(state, reports).length > 0) return undefined;
   // Ballots that only old owners know must never win later. So the new ones begin above all of them.
-  const ballots = nodesOf(topology).map((node) => presentReport(topology, reports, node)?.highestBallotUs ?? 0);
-  return { kind: "next", aboveUs: topology.phase === "pause" ? Math.max(...ballots) : 0 };
+  return { kind: "next", aboveUs: topology.phase === "pause" ? highestOldBallotUs(topology, reports) : 0 };
+}
+
+/**
+ * A time that no ballot exceeds which a majority of old owners has promised. It is the lowest that is sure: one node
+ * whose clock is hours ahead must not lift it, because all others would refuse such ballots for those hours.
+ */
+export function highestOldBallotUs(topology: Topology, reports: Reports): number {
+  const timesUs = [...reports.values()].map(({ highestBallotUs }) => highestBallotUs).sort((a, b) => a - b);
+  const isSure = (timeUs: number) => {
+    const isBelow = (node: NodeId) => {
+      const report = presentReport(topology, reports, node);
+      return report?.unreadyOld === 0 && report.highestBallotUs <= timeUs;
+    };
+    // Agreements count no datacenters, so these may do without any node.
+    return lacking(topology.old, isBelow, nodesOf(topology)).size === 0;
+  };
+  return timesUs.find(isSure) ?? timesUs.at(-1) ?? 0;
 }
 
 /** The nodes that keep the change from going on. After a change: those that have not handed over all rows. */

@@ -3,7 +3,7 @@
  *
  * The real log reaches a node within a round trip, so nodes at different steps seldom meet there. Here they often do.
  */
-import { nextCommand, type Report } from "../cluster-log/next-command.js";
+import { highestOldBallotUs, nextCommand, type Report } from "../cluster-log/next-command.js";
 import type { StoreId } from "../cluster-log/raft-types.js";
 import { apply, type ClusterState, type Command, positionOf } from "../cluster-log/state.js";
 import type { NodeId } from "../ports.js";
@@ -37,7 +37,7 @@ export class LaggingLog {
 
   propose(command: Command): void {
     const { cluster, random, state } = this;
-    const aboveUs = Math.max(0, ...[...this.reports().values()].map(({ highestBallotUs }) => highestBallotUs));
+    const aboveUs = highestOldBallotUs(state.topology, this.reports());
     const completed = command.kind === "cancel" ? { ...command, aboveUs } : command;
     this.state = apply(state, { ...completed, after: state.revision, by: "", atMs: cluster.clock.wallMs() }) ?? state;
     if (this.state === state) return;

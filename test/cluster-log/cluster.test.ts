@@ -160,7 +160,8 @@ for (const [what, before, members, after] of [
 }
 
 test("a change that waits for a dead newcomer can be cancelled", () => {
-  const cluster = founded({ nodes: 4, spares: 1 });
+  const cluster = founded({ nodes: 4, spares: 1, bucket: { isAgreed: true } });
+  assert.ok(write(cluster, "n1", "key", putOf("value")).ok);
   cluster.crash("n4");
   propose(cluster, "n2", planOf(cluster, "n2", [...cluster.ids]));
   cluster.run(10_000);

@@ -182,6 +182,18 @@ test("ballots after a change are above one from a fast clock, which only old own
   assert.ok(highestOf(NEW) > promisedUs);
 });
 
+test("one old owner whose clock is far ahead does not lift the ballots of all", () => {
+  const story = new Story();
+  story.plan();
+  story.lead("pause");
+  story.cluster.run(100);
+  const highest: Record<NodeId, number> = { n1: 5, n2: 1e15, n3: 7 };
+  const reports = [...story.reports()].map(
+    ([id, each]) => [id, { ...each, highestBallotUs: highest[id] ?? 0 }] as const,
+  );
+  assert.deepEqual(nextCommand(story.state, new Map(reports)), { kind: "next", aboveUs: 7 });
+});
+
 test("a voter that is killed as its vote leaves does not vote again in that term", () => {
   const [clock, disk] = [new SimClock(), new SimDisk()];
   const votes: Envelope[] = [];

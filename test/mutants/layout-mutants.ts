@@ -133,7 +133,9 @@ export const LAYOUT_MUTANTS: readonly LayoutMutant[] = [
   {
     name: "begins-below-old-ballots",
     defect: "after a change, ballots may be lower than those that only former owners know",
-    edits: [{ file: LEADER, find: 'topology.phase === "pause" ? Math.max(...ballots) : 0', replace: "0" }],
+    edits: [
+      { file: LEADER, find: 'topology.phase === "pause" ? highestOldBallotUs(topology, reports) : 0', replace: "0" },
+    ],
     killedBy: [GUARDS, "from a fast clock"],
   },
   {
