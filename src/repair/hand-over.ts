@@ -11,7 +11,7 @@ import { type NodeId, type Storage, StorageDamage } from "../ports.js";
 import { keyOf } from "../replica/acceptor.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import { countOf } from "../replica/merkle/leaves.js";
-import { partitionBounds } from "../replica/rows.js";
+import { isSoundRecord, partitionBounds } from "../replica/rows.js";
 import { readSlice } from "../replica/slice.js";
 import type { Shared } from "../ring/ring.js";
 import { each } from "../util/each.js";
@@ -121,8 +121,13 @@ export class HandOver {
       });
       each(
         rows,
-        ({ key, value }, onDeleted: (isDeleted: boolean) => void) =>
-          merkle.commit(key, latestOr(storage, key, value), undefined, (error) => onDeleted(error === undefined)),
+        ({ key, value }, onDeleted: (isDeleted: boolean) => void) => {
+          const record = latestOr(storage, key, value);
+          const onCommitted = (error: unknown) => onDeleted(error === undefined);
+          // The digest in a damaged record may not be the one that the tree has.
+          if (record === undefined || isSoundRecord(key, record)) merkle.commit(key, record, undefined, onCommitted);
+          else merkle.replace(key, undefined, onCommitted);
+        },
         (deleted) => {
           if (deleted.includes(false)) onDone(false);
           else if (next === undefined) onDone(true);
