@@ -5,11 +5,11 @@
  * As a drill: `MURMUR_WALK_KEYS=300000 npm run test:long -- members.long`
  */
 import assert from "node:assert/strict";
+import { EventEmitter, once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
 import { MurmurClient } from "../src/client/client.js";
 import type { LayoutReport, PlanReport } from "../src/http/reports/layout-reports.js";
 import { backupsIn } from "../src/real/storage/backup-folder.js";
@@ -20,8 +20,9 @@ import { createCluster } from "./unstarted-cluster.js";
 
 const KEYS = Number(process.env.MURMUR_WALK_KEYS ?? 3000);
 const IS_DRILL = process.env.MURMUR_WALK_KEYS !== undefined;
-/** A drill measures the load alone for so long before each change. */
-const CALM_MS = 4000;
+/** A drill measures the load alone for so many requests before each change. */
+const CALM_REQUESTS = 4000;
+const requests = new EventEmitter();
 const PARTITIONS = 64;
 const BATCH = 500;
 const PATIENT = { consistency: "ALL", timeoutMs: 30_000 } as const;
@@ -79,7 +80,10 @@ function load(db: MurmurClient, timesMs: number[]): () => Promise<number> {
   let [rounds, isOver] = [0, false];
   const timed = async <Result>(request: Promise<Result>) => {
     const startedMs = performance.now();
-    return request.finally(() => timesMs.push(performance.now() - startedMs));
+    return request.finally(() => {
+      timesMs.push(performance.now() - startedMs);
+      requests.emit("answered");
+    });
   };
   const work = async () => {
     while (!isOver) {
@@ -133,7 +137,7 @@ async function change(context: TestContext, cluster: TestCluster, edit: string, 
   const { number, moved }: PlanReport = JSON.parse(await command(cluster, "layout plan --json"));
   if (IS_DRILL) {
     timesMs.length = 0;
-    await sleep(CALM_MS);
+    while (timesMs.length < CALM_REQUESTS) await once(requests, "answered");
     context.diagnostic(`before ${edit}: ${latencyOf(timesMs)}`);
   }
   const [before, startedMs] = [await totals(), performance.now()];
