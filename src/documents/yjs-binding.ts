@@ -38,6 +38,8 @@ export class DocBinding implements Binding {
   readonly catchUp = oneAtATime(() => this.read());
   private allStored: Promise<void> = Promise.resolve();
   private isClosed = false;
+  /** What was read may release updates from elsewhere that have waited for it, and that nobody has stored. */
+  private mayRelease = false;
   /** The updates of a put fail with the same error. They share one report and one wait, and so the next put. */
   private readonly waits = new WeakMap<object, Promise<void>>();
   private readonly timer: NodeJS.Timeout;
@@ -63,7 +65,7 @@ export class DocBinding implements Binding {
     Y.decodeUpdate(update);
     Y.applyUpdate(doc, update, origin);
     // What waits for an earlier update makes no event.
-    if (doc.store.pendingStructs !== null || doc.store.pendingDs !== null) this.store(update);
+    if (hasPending(doc)) this.store(update);
     return this.allStored;
   }
 
@@ -78,8 +80,19 @@ export class DocBinding implements Binding {
     this.allStored.catch(() => {});
   }
 
+  /** Applies updates that come from the store. */
+  applyRead(updates: readonly Uint8Array[]): void {
+    const { doc, origin } = this.parts;
+    this.mayRelease = hasPending(doc);
+    try {
+      applyAll(doc, updates, origin);
+    } finally {
+      this.mayRelease = false;
+    }
+  }
+
   private readonly onUpdate = (update: Uint8Array, origin: unknown): void => {
-    if (origin !== this.parts.origin) this.store(update);
+    if (origin !== this.parts.origin || this.mayRelease) this.store(update);
   };
 
   private readonly stop = (): void => {
@@ -114,15 +127,19 @@ export class DocBinding implements Binding {
   }
 
   private async read(): Promise<void> {
-    const { doc, log, origin, onError } = this.parts;
+    const { log, onError } = this.parts;
     try {
       const { marker, updates } = await log.read(this.marker);
       if (this.isClosed) return;
-      applyAll(doc, updates, origin);
+      this.applyRead(updates);
       this.marker = marker;
     } catch (error) {
       if ((error as MurmurError).code === "closed") clearInterval(this.timer);
       else if (!this.isClosed) onError(error as Error);
     }
   }
+}
+
+function hasPending({ store }: Y.Doc): boolean {
+  return store.pendingStructs !== null || store.pendingDs !== null;
 }

@@ -35,7 +35,7 @@ export interface YjsStoreOptions {
 export interface OpenOptions {
   /** Fills the empty document that it is given, if nothing is stored yet. Of several servers, one's content is taken. */
   readonly initial?: ((doc: Y.Doc) => void | Promise<void>) | undefined;
-  /** The origin of the transactions that apply stored updates. Default: the store. */
+  /** The origin of the transactions that apply stored updates. Default: one of this binding alone. */
   readonly origin?: unknown;
 }
 
@@ -82,7 +82,11 @@ export class YjsStore {
   }
 
   /** Loads a document into `doc`, and keeps both equal from then on. What `doc` has already is stored too. */
-  async open(name: string, doc: Y.Doc, { initial, origin = this }: OpenOptions = {}): Promise<Binding> {
+  async open(
+    name: string,
+    doc: Y.Doc,
+    { initial, origin = { store: this, name } }: OpenOptions = {},
+  ): Promise<Binding> {
     checkDoc(doc);
     const id = randomUUID();
     const log = this.newLog(name, id);
@@ -106,7 +110,7 @@ export class YjsStore {
         marker,
       );
       if (own !== undefined) binding.store(own);
-      applyAll(doc, updates, origin);
+      binding.applyRead(updates);
       if (doc.isDestroyed) await binding.close();
       else if (hasMissed) binding.catchUp();
       return binding;

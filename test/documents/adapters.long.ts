@@ -46,6 +46,24 @@ const cellsOf = async (name: string) =>
   (await client.bucket("folded").range(name, { consistency: "ALL" })).cells.map(({ sort }) => sort);
 
 describe("Yjs", () => {
+  test("another document that is loaded into an open one is stored with it", async () => {
+    for (const update of updatesOf("form")) await store.append("template", update);
+    const doc = new Y.Doc();
+    const binding = await store.open("from template", doc);
+    await store.load("template", doc);
+    await binding.close();
+    assert.equal(await stored("from template"), "form");
+  });
+
+  test("an update from elsewhere that has waited for a stored one is stored too", async () => {
+    const [first, second] = updatesOf("ab") as [Uint8Array, Uint8Array];
+    await store.append("released", first);
+    const doc = new Y.Doc();
+    Y.applyUpdate(doc, second);
+    await (await store.open("released", doc)).close();
+    assert.equal(await stored("released"), "ab");
+  });
+
   test("wrong buckets and arguments are refused, with the remedy", async () => {
     const [update] = updatesOf("a") as [Uint8Array];
     const lacking = new YjsStore({ client, buckets: { recent: "brief", folded: "mine" } });
