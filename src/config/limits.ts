@@ -524,6 +524,12 @@ const PUBSUB_LIMITS = {
     10_000_000,
     "subscriptions to channels and patterns at one node, and their streams",
   ),
+  patternBytesMax: limit(
+    32 * KIB,
+    0,
+    MIB,
+    "all different patterns that are subscribed to at one node; each message is compared with each",
+  ),
   subscriberBytesPendingMax: limit(
     4 * MIB,
     64 * KIB,

@@ -10,7 +10,7 @@ import type { Cancel, NodeId } from "../ports.js";
 import type { MessageOf } from "../rpc/messages.js";
 import type { Rpc } from "../rpc/rpc.js";
 import type { Turn } from "../turn.js";
-import { NO_BYTES } from "../util/bytes.js";
+import { NO_BYTES, utf8 } from "../util/bytes.js";
 import { matchesGlob } from "../util/glob.js";
 
 export interface Published {
@@ -43,7 +43,10 @@ export type PubSubApi = Pick<PubSub, "publish" | "count" | "sendToInbox" | "subs
 interface PubSubParts {
   readonly turn: Turn;
   readonly rpc: Pick<Rpc, "call">;
-  readonly limits: Pick<Limits, "publishWaitMs" | "subscribedItemsMax" | "requestDeadlineMs" | "pingIntervalMs">;
+  readonly limits: Pick<
+    Limits,
+    "publishWaitMs" | "subscribedItemsMax" | "patternBytesMax" | "requestDeadlineMs" | "pingIntervalMs"
+  >;
   /** The list changes with the members. */
   readonly others: readonly NodeId[];
   isAlive(node: NodeId): boolean;
@@ -66,6 +69,7 @@ export class PubSub {
     inbox: new Map(),
   };
   private subscriptions = 0;
+  private patternBytes = 0;
   private readonly session: number;
   private sequence = 0;
   /** The last request of each peer. */
@@ -101,13 +105,20 @@ export class PubSub {
   subscribe({ kind, name }: Topic, subscriber: Subscriber): Cancel | undefined {
     if (this.subscriptions >= this.parts.limits.subscribedItemsMax) return undefined;
     const byName = this.subscribers[kind];
+    const bytes = kind === "pattern" ? utf8(name).length : 0;
+    if (!byName.has(name)) {
+      if (this.patternBytes + bytes > this.parts.limits.patternBytesMax) return undefined;
+      this.patternBytes += bytes;
+    }
     const all = byName.get(name) ?? new Set();
     byName.set(name, all.add(subscriber));
     this.note(1);
     return () => {
       if (!all.delete(subscriber)) return;
-      if (all.size === 0) byName.delete(name);
       this.note(-1);
+      if (all.size > 0) return;
+      byName.delete(name);
+      this.patternBytes -= bytes;
     };
   }
 

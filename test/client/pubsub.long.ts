@@ -1,14 +1,21 @@
 /** Publish and subscribe with real nodes: the client, plain HTTP, tokens, and nodes that die, stall or are cut off. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { readFileSync, writeFileSync } from "node:fs";
 import { get, type IncomingMessage } from "node:http";
+import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
 import { startCluster } from "../../src/testing/start-cluster.js";
 import { eventually } from "../eventually.js";
 
 test("publish and subscribe", async (context) => {
-  const tokens = { metrics: ["metrics"], all: ["read", "write"], carts: ["read:carts", "write:carts"] };
+  const tokens = {
+    metrics: ["metrics"],
+    all: ["read", "write"],
+    carts: ["read:carts", "write:carts"],
+    losing: ["read:carts"],
+  };
   const limits = { subscriberHeartbeatMs: 300, subscriberBytesPendingMax: 65_536, publishWaitMs: 5000 };
   const cluster = await startCluster({ tokens, limits, durability: "os" });
   const clients: MurmurClient[] = [];
@@ -81,6 +88,15 @@ test("publish and subscribe", async (context) => {
     await db.publish("large", "again");
     await eventually(() => text.includes('data: {"channel":"large","text":"again"}'));
     stream.destroy();
+  });
+
+  await context.test("a stream ends when its token loses the role for a channel", async () => {
+    const asLosing = { headers: { authorization: `Bearer ${cluster.tokens.losing}` } };
+    const stream = await fetch(`${first}/v1/subscribe?channel=carts:1`, asLosing);
+    assert.equal(stream.status, 200);
+    const file = join(dirname(cluster.file), "tokens");
+    writeFileSync(file, readFileSync(file, "utf8").replace(/^(losing .*) read:carts/m, "$1 read:users"));
+    assert.match(await stream.text(), /event: bye\ndata: \{"code":"forbidden"/);
   });
 
   await context.test("subscriptions leave a node that is cut off, stalls or dies, and each is told", async () => {

@@ -109,6 +109,18 @@ test("a full node refuses a subscription, until another one ends", () => {
   assert.equal(listen(cluster, "n1", "c").end, undefined);
 });
 
+test("different patterns are limited in bytes, since each message is compared with each", () => {
+  const { pubsub } = started({ patternBytesMax: 5 }).member("n1");
+  const subscribe = (name: string) => pubsub.subscribe({ kind: "pattern", name }, { onMessage: () => {} });
+  const ends = [subscribe("ab*"), subscribe("ab*")];
+  for (const end of ends) {
+    assert.equal(subscribe("cd*"), undefined);
+    assert.ok(end);
+    end();
+  }
+  assert.ok(subscribe("cd*"));
+});
+
 test("only a plain name before the first colon limits the role that a pattern needs", () => {
   const scopes = ["carts:7", "carts:*", "carts", "car*:7", "*", "\\carts:7", ":"].map(scopeOf);
   assert.deepEqual(scopes, ["carts", "carts", undefined, undefined, undefined, undefined, undefined]);

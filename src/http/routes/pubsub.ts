@@ -50,7 +50,11 @@ function changeRoute(method: "PUT" | "DELETE", name: string, summary: string): R
     name,
     summary,
     parameters: TOPICS,
-    answer: { schema: CHANGED, description: "The change is effective." },
+    answer: {
+      schema: CHANGED,
+      description:
+        "The change is effective. If the stream is at another node, which refuses it, the stream ends with `bye`.",
+    },
     problems: ["bad-request", "forbidden", "not-found", "overloaded"],
     async handle({ edge, subscriptions, request, path, query }) {
       const [stream, topics] = [path.slice(path.lastIndexOf("/") + 1), topicsOf(query)];

@@ -19,7 +19,7 @@ export interface Change {
   readonly topics: readonly Topic[];
 }
 
-const FULL = overloaded("this node has as many subscriptions as it may have (subscribedItemsMax)");
+const FULL = overloaded("this node has as many subscriptions as it may have (subscribedItemsMax, patternBytesMax)");
 const NO_SUCH_STREAM = new Problem("not-found", "no node that was reached has this stream; open a new one");
 
 /** Why the token of a request may not subscribe to these topics. */
@@ -58,7 +58,7 @@ export class Subscriptions {
     return undefined;
   }
 
-  /** Changes a stream of any node. Resolves when that is effective, or with the reason why it is not. */
+  /** Changes a stream of any node. Resolves when that is effective, or has ended the stream, or with a refusal. */
   async change(id: string, change: Change): Promise<Problem | undefined> {
     const own = this.streams.get(id);
     if (own !== undefined) return own.change(change);
@@ -96,6 +96,8 @@ class Stream {
   readonly id = randomUUID();
   /** By kind and name. */
   private readonly subscribed = new Map<string, Cancel>();
+  /** The bucket whose role each topic needs, by kind and name. */
+  private readonly scopes = new Map<string, string | undefined>();
   /** The client reads too slowly, and gets nothing until it has read all. */
   private isDropping = false;
 
@@ -126,9 +128,11 @@ class Stream {
         const cancel = this.subscribe(topic);
         if (cancel === undefined) return FULL;
         this.subscribed.set(key, cancel);
+        this.scopes.set(key, scopeOf(topic.name));
       } else if (!isAdded) {
         this.subscribed.get(key)?.();
         this.subscribed.delete(key);
+        this.scopes.delete(key);
       }
     }
     return undefined;
@@ -139,8 +143,10 @@ class Stream {
   }
 
   beat(cutOff: boolean): void {
-    // The token may have been revoked, or has expired.
-    const refusal = this.edge.access?.refusal(this.request);
+    // The token may have been revoked, has expired, or has lost a role.
+    const { access } = this.edge;
+    const needs = () => [...new Set(this.scopes.values())].map((bucket) => ({ role: "read" as const, bucket }));
+    const refusal = access?.refusal(this.request) ?? access?.rolesRefusal(this.request, needs());
     if (refusal === undefined) this.send("heartbeat", { cutOff });
     else this.end(refusal);
   }

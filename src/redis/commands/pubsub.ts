@@ -52,7 +52,7 @@ const subscribe = (kind: TopicKind, word: string): SessionCommand => ({
     const ends = fresh.map((name, index) => listen(session, kind, name, texts[index] as string));
     if (ends.includes(undefined)) {
       for (const end of ends) end?.();
-      throw new Refusal("TRYAGAIN this node has too many subscriptions (subscribedItemsMax)");
+      throw new Refusal("TRYAGAIN this node has too many subscriptions (subscribedItemsMax, patternBytesMax)");
     }
     // In the order of `fresh`.
     let taken = 0;
