@@ -28,7 +28,7 @@ const FOR_EVER_MS = 3_600_000;
 
 export async function run({ quick, tiny, onProgress = () => {} }: BenchOptions): Promise<Result> {
   const [rounds, keys] = tiny ? [1, 300] : quick ? [1, 50_000] : [3, 150_000];
-  const [usualMs, rate] = tiny ? [400, 20] : [4000, 400];
+  const [usualMs, rate] = tiny ? [500, 40] : [4000, 400];
   return closingAfter(async (keep) => {
     onProgress(`filling three stores with ${keys} keys`);
     const cluster = await filledCluster(keep, 3, keys);

@@ -5,6 +5,7 @@
 
 import type { Limits } from "../config/limits.js";
 import type { Cancel, Read, Storage } from "../ports.js";
+import { bytesOfRowChange } from "../rpc/codec-fields.js";
 import type { Refused, Request } from "../rpc/messages.js";
 import { keyOf } from "./acceptor.js";
 import { ALL_ROWS, isRow } from "./rows.js";
@@ -26,6 +27,8 @@ export function whenCached(storage: Pick<Storage, "readAhead">, read: Read, sche
 /** The requests that wait for a slow disk. */
 export class DiskQueue {
   private pendingReads = 0;
+  /** The values of writes, which stay in memory while they wait. */
+  private pendingBytes = 0;
 
   constructor(
     private readonly storage: Storage,
@@ -37,17 +40,30 @@ export class DiskQueue {
     const { storage, limits } = this;
     if (storage.isSlow?.() !== true) return false;
     const reads = readsOf(request, limits);
-    if (this.pendingReads >= limits.diskReadsPendingMax && reads.some((read) => storage.isSlow?.(read))) {
+    const bytes = bytesOf(request);
+    const isFull =
+      this.pendingReads >= limits.diskReadsPendingMax ||
+      (bytes > 0 && this.pendingBytes >= limits.pendingCommitBytesMax);
+    if (isFull && reads.some((read) => storage.isSlow?.(read))) {
       onDone("overloaded");
       return true;
     }
     const isWaiting = storage.readAhead?.(reads, () => {
       this.pendingReads -= reads.length;
+      this.pendingBytes -= bytes;
       onDone();
     });
-    if (isWaiting) this.pendingReads += reads.length;
-    return isWaiting === true;
+    if (isWaiting !== true) return false;
+    this.pendingReads += reads.length;
+    this.pendingBytes += bytes;
+    return true;
   }
+}
+
+function bytesOf(request: Request): number {
+  if (request.kind === "update") return request.changes.reduce((sum, change) => sum + bytesOfRowChange(change), 0);
+  const items = request.kind === "merge" ? request.entries : request.kind === "accept" ? request.proposals : [];
+  return items.reduce((sum, { state }) => sum + state.length, 0);
 }
 
 /** What a request will read, more or less. A write reads the row that it replaces. */

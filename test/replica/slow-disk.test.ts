@@ -14,8 +14,8 @@ function slowForColdKeys(limits: Partial<Limits> = {}) {
   const cluster = new SimCluster({ seed: "slow disk", limits });
   cluster.startAll();
   const ended: string[] = [];
-  const put = (key: string, level: Level = "ALL") => {
-    const op = { kind: "put", contentType: "", value: utf8("v"), expiresAtMs: undefined } as const;
+  const put = (key: string, level: Level = "ALL", value = utf8("v")) => {
+    const op = { kind: "put", contentType: "", value, expiresAtMs: undefined } as const;
     const request = { bucket: "b", key: utf8(key), op, context: EMPTY_CONTEXT, level, deadlineMs: 1000 };
     cluster.member("n1").write(request, (outcome) => ended.push(`${key} ${outcome.ok || outcome.failure.kind}`));
   };
@@ -45,6 +45,19 @@ test("only requests for keys that are not cached wait for a slow disk, and they 
   assert.deepEqual(ended.splice(0).sort(), ["hot 1", "hot 2 true"]);
   cluster.run(100);
   assert.deepEqual(ended.sort(), ["cold 1", "cold 2 0", "cold 3 true"]);
+});
+
+test("when the writes that wait for the disk are too large together, further ones are refused", () => {
+  const { cluster, ended, put } = slowForColdKeys({ pendingCommitBytesMax: 1500 });
+  for (const key of ["cold 1", "cold 2", "cold 3"]) {
+    put(key, "ALL", new Uint8Array(1000));
+    cluster.run(50);
+  }
+  assert.deepEqual(ended.splice(0), ["cold 3 failed"]);
+  cluster.run(3 * DISK_MS);
+  put("cold 4", "ALL", new Uint8Array(1000));
+  cluster.run(DISK_MS + 100);
+  assert.deepEqual(ended, ["cold 1 true", "cold 2 true", "cold 4 true"]);
 });
 
 test("when too many rows are waited for, further ones are refused, and cached keys are still served", () => {
