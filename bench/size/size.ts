@@ -53,8 +53,8 @@ type Say = (text: string) => void;
 const GENERATOR = fileURLToPath(new URL("./load-child.js", import.meta.url));
 const THIS_CHECKOUT = fileURLToPath(new URL("../../../", import.meta.url));
 const FIRST_STEP = 10_000;
-/** Stores are at rest when they use less than this share of a core: then merges and checks have ended. */
-const REST_SHARE = 0.15;
+/** Stores are at rest when their nodes use less than this share of a core each: then merges and checks have ended. */
+const REST_SHARE = 0.1;
 const REST_MS = { look: 1000, most: 600_000 };
 
 export async function run(options: BenchOptions): Promise<Result> {
@@ -152,7 +152,8 @@ async function fill(step: Step, keysBefore: number, plan: Plan, say: Say): Promi
 }
 
 async function rest(stores: readonly Running[], { patience }: Plan): Promise<void> {
-  const used = () => cpuMicros(stores.flatMap((store) => store.pids())) ?? 0;
+  const pids = stores.flatMap((store) => store.pids());
+  const used = () => (cpuMicros(pids) ?? 0) / pids.length;
   for (let leftMs = patience * REST_MS.most; leftMs > 0; leftMs -= REST_MS.look) {
     const before = used();
     await sleep(REST_MS.look);
