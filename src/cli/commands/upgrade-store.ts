@@ -1,4 +1,6 @@
-/** `murmur upgrade-store`: copies the stores of stopped nodes into the newest format, one after the other. */
+/**
+ * `murmur upgrade-store`: copies the stores of stopped nodes into the newest format, one after the other.
+ */
 import { join } from "node:path";
 import { DiskBroken, StorageOpenError } from "../../real/storage/errors.js";
 import { NEWEST_FORMAT } from "../../real/storage/format.js";

@@ -1,4 +1,6 @@
-/** Prepares a walk through a whole store, by a command that has a process of its own. */
+/**
+ * Prepares a walk through a whole store, by a command that has a process of its own.
+ */
 import { closeSync, openSync, readSync, statSync } from "node:fs";
 import { freemem } from "node:os";
 
