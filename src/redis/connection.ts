@@ -22,6 +22,7 @@ const UNREAD_BYTES_MAX = 32 * 1024 * 1024;
 const UNBEGUN_BYTES_MAX = 64 * 1024;
 /** The system probes an idle connection after this time, so that those of lost clients end. */
 const KEEP_ALIVE_MS = 60_000;
+const RETRY_MS = 10;
 const OVERLOADED = new Refusal("TRYAGAIN this node is overloaded and did nothing");
 
 interface Due {
@@ -41,6 +42,8 @@ export class Connection {
   /** The client has sent all that it will. */
   private hasEnded = false;
   private isScheduled = false;
+  private refusedSinceMs: number | undefined;
+  private retry: NodeJS.Timeout | undefined;
   /** The bytes of messages in `due`. */
   private pushedBytes = 0;
 
@@ -140,8 +143,8 @@ export class Connection {
     const isWork = lane !== "any" && ("plan" in call.command || call.name === "PUBLISH" || call.name === "SCAN");
     const refusal = isWork ? this.enter(call) : undefined;
     // A pipeline is slowed down, not refused in parts.
-    if (refusal !== undefined && this.underWay > 0) return "waits";
-    this.next = undefined;
+    if (refusal !== undefined && (this.underWay > 0 || this.triesAgain())) return "waits";
+    [this.next, this.refusedSinceMs] = [undefined, undefined];
     if (refusal !== undefined) {
       this.gate.edge.meter.count("murmur_shed_total", { work: workOf(call), from: "client" });
       return this.answer(refusal);
@@ -174,6 +177,15 @@ export class Connection {
     if (admission.enter(workOf(call))) return undefined;
     edge.leave(call.bytes);
     return OVERLOADED;
+  }
+
+  /** Few clients repeat a refused command, so it waits for room as long as a request may take. */
+  private triesAgain(): boolean {
+    this.refusedSinceMs ??= performance.now();
+    if (performance.now() - this.refusedSinceMs > this.gate.edge.limits.requestDeadlineMs) return false;
+    clearTimeout(this.retry);
+    this.retry = setTimeout(() => this.step(), RETRY_MS);
+    return true;
   }
 
   private exit({ bytes }: Call): void {
