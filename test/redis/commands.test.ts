@@ -5,6 +5,7 @@ import { parseClusterFile } from "../../src/cluster-file/cluster-file.js";
 import { EMPTY_CONTEXT } from "../../src/crdt/causal-context.js";
 import { noteRedisRules } from "../../src/node/data-directory.js";
 import { SimCluster } from "../../src/sim/sim-cluster.js";
+import { eventually } from "../eventually.js";
 import { nodeFor, type RawClient, type Shown } from "./harness.js";
 
 async function scanned(client: RawClient, options: string): Promise<string[]> {
@@ -110,6 +111,8 @@ test("commands on a node of its own", async (context) => {
     await client.expect([["MSET", ...keys.flatMap((key) => [key, "v"])], "+OK"], ["SADD scans a", 1]);
     await client.expect(["SET x:scan-gone v PX 1", "+OK"]);
     while ((await client.ask("GET x:scan-gone")) !== null);
+    // A change of an agreed bucket is listed only when its owner has heard that it is decided.
+    await eventually(async () => (await scanned(client, "MATCH x:scan*")).length === 120);
     assert.deepEqual(await scanned(client, "MATCH *scan* TYPE string"), keys);
     assert.deepEqual(await scanned(client, "MATCH x:scan*"), keys.slice(240));
     assert.deepEqual(await scanned(client, "TYPE set"), ["scans"]);
