@@ -34,7 +34,19 @@ const SLOW_FOLDERS = ["coordinator", "cli", "crdt", "http", "repair", "replica",
  * Long tests whose names begin so run alone: they use all cores, or count the requests that fail under load. All others
  * mostly wait, and pass on a busy machine, so two run at a time.
  */
-const ALONE = ["client/faults", "client/rolling", "fuzz", "hosts/", "mutants/mutants", "sim/", "torture", "upgrade/"];
+const ALONE = [
+  "client/faults",
+  "client/rolling",
+  "drill",
+  "extremes/settings",
+  "fuzz",
+  "hosts/",
+  "https",
+  "mutants/mutants",
+  "sim/",
+  "torture",
+  "upgrade/",
+];
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
 const isLong = process.argv.includes("--long");
