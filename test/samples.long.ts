@@ -11,7 +11,7 @@ import type { ClusterConfig } from "../src/config/cluster.js";
 import { freePorts } from "../src/testing/processes.js";
 import { startCluster, type TestCluster } from "../src/testing/start-cluster.js";
 import { MAIN_FILE as MAIN } from "./process-cluster.js";
-import { samples } from "./samples.js";
+import { OF_PEERS, samples } from "./samples.js";
 
 /** Inside the package, so that `murmurdb/…` is this checkout. */
 const folder = fileURLToPath(new URL("./samples/", import.meta.url));
@@ -77,7 +77,7 @@ for (const [name, code] of [...samples()].filter(([name]) => isShort(name))) {
 
 test("each export of the package has a sample", () => {
   const { exports } = JSON.parse(readFileSync(new URL("../../package.json", import.meta.url), "utf8"));
-  const all = [...samples().values()].join("\n");
+  const all = [...samples().values(), ...samples([OF_PEERS]).values()].join("\n");
   const lacking = Object.keys(exports).filter((way) => !all.includes(`from 'murmurdb${way.slice(1)}'`));
   assert.deepEqual(lacking, []);
 });

@@ -16,7 +16,7 @@ const FENCE = /^```\w*\n(.*?)^```$/gms;
 const IMPORT = /from ['"]murmurdb/;
 
 /** Its samples need the optional peers, and buckets of their own: .ci/peers runs them. */
-const OF_PEERS = join("docs", "documents.md");
+export const OF_PEERS = join("docs", "documents.md");
 const PAGES = ["README.md", ...readdirSync(join(ROOT, "docs")).map((name) => join("docs", name))];
 
 /** The samples by name. Throws if code that imports the package is not marked as a sample. */

@@ -184,7 +184,9 @@ test("the reports of a node have the fields that /openapi.json describes, and no
   const described = new Described(JSON.parse(String((await cluster.call("GET", "n1", "/openapi.json")).body)));
   await cluster.put("n1", "b", "ada", "blind");
   await cluster.put("n2", "b", "ada", "blind too");
-  const reports = described.operations.filter((operation) => !/buckets|batch|drain|events|head /.test(operation));
+  const reports = described.operations.filter(
+    (operation) => !/buckets|batch|drain|events|subscribe|head /.test(operation),
+  );
   for (const operation of reports) {
     const [method, template] = operation.split(" ") as [string, string];
     const path = template.replace("{bucket}/{key}", "b/YWRh");
