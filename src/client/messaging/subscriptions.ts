@@ -18,6 +18,8 @@ interface Listening {
 
 /** Changes of the stream that are under way at once. They leave connections for batches. */
 const CHANGES_MAX = 16;
+/** After so many failed moves a refused subscription is tried again alone, so that the others get their messages. */
+const MOVES_MAX = 3;
 
 function queryOf(name: string, isPattern: boolean): string {
   return `${isPattern ? "pattern" : "channel"}=${encodeURIComponent(name)}`;
@@ -106,17 +108,29 @@ export class Subscriptions {
     const all = [...(this.wanted.get(query) ?? [])];
     const isMoving = all.some(({ settle }) => settle === undefined);
     // What one node refuses to a subscription that was effective, another may allow.
-    if (error !== undefined && (isMoving || !isAdded)) return this.onEnd(error);
+    if (error !== undefined && (!isAdded || (isMoving && this.failures < MOVES_MAX))) return this.onEnd(error);
     this.changing.delete(query);
-    if (isAdded && error === undefined) {
-      this.effective.add(query);
-      if (this.due.size === 0) [this.tried, this.failures, this.lastError] = [[], 0, undefined];
-    }
+    if (error !== undefined && isMoving) this.tryLater();
+    if (isAdded && error === undefined) this.effective.add(query);
     for (const { settle, options } of isAdded ? all : []) {
       if (settle !== undefined) settle(error);
-      else callSafely(() => options.onGap?.());
+      else callSafely(() => (error === undefined ? options.onGap?.() : options.onError?.(error)));
     }
     this.advance();
+    if (this.effective.size >= this.wanted.size) [this.tried, this.failures, this.lastError] = [[], 0, undefined];
+  }
+
+  /** Asks again for all that is wanted and not effective, after a wait that grows with the failures. */
+  private tryLater(): void {
+    const { fleet, limits, world, learner } = this.parts;
+    this.cancelWait ??= world.after(backoffMs(this.failures++, limits, world.random), () => {
+      this.cancelWait = undefined;
+      // A client that only listens makes no calls, which would look for nodes that are new or back.
+      learner.tick(world.nowMs());
+      fleet.probe(world.nowMs());
+      for (const query of this.wanted.keys()) this.due.add(query);
+      this.advance();
+    });
   }
 
   private open(endpoint = this.parts.fleet.choose([], this.tried)): void {
@@ -143,20 +157,13 @@ export class Subscriptions {
   }
 
   private onEnd(error: MurmurError): void {
-    const { fleet, limits, world, learner } = this.parts;
     const endpoint = this.stream?.endpoint;
     const wasEffective = this.failures === 0 && this.effective.size > 0;
     this.leave();
     this.lastError = error;
     this.tried = endpoint === undefined || this.tried.includes(endpoint) ? [] : [...this.tried, endpoint];
-    learner.hurry();
-    this.cancelWait = world.after(backoffMs(this.failures++, limits, world.random), () => {
-      this.cancelWait = undefined;
-      // A client that only listens makes no calls, which would look for nodes that are new or back.
-      learner.tick(world.nowMs());
-      fleet.probe(world.nowMs());
-      this.advance();
-    });
+    this.parts.learner.hurry();
+    this.tryLater();
     const isLasting = error.code === "unauthorized" || error.code === "bad-request";
     for (const { settle, options } of this.all()) {
       if (settle !== undefined && isLasting) settle(error);
@@ -175,8 +182,11 @@ export class Subscriptions {
   }
 
   private onMessage({ channel, pattern, text, base64 = "" }: Received): void {
-    for (const { listener } of this.wanted.get(queryOf(pattern ?? channel, pattern !== undefined)) ?? []) {
-      callSafely(() => listener(text === undefined ? Buffer.from(base64, "base64") : Buffer.from(text), channel));
+    const all = this.wanted.get(queryOf(pattern ?? channel, pattern !== undefined));
+    // A listener may add another one, which is for later messages.
+    for (const listening of [...(all ?? [])]) {
+      const message = text === undefined ? Buffer.from(base64, "base64") : Buffer.from(text);
+      if (all?.has(listening)) callSafely(() => listening.listener(message, channel));
     }
   }
 

@@ -1,0 +1,53 @@
+/** Subscriptions before a node that refuses them, and listeners that subscribe. See pubsub.long.ts for real nodes. */
+import assert from "node:assert/strict";
+import type { ServerResponse } from "node:http";
+import { type TestContext, test } from "node:test";
+import { MurmurClient } from "../../src/client/client.js";
+import { eventually } from "../eventually.js";
+import { FakeCluster, problem, reply } from "./fake-cluster.js";
+
+async function startScene(context: TestContext) {
+  const cluster = await FakeCluster.start(1);
+  const db = new MurmurClient({ nodes: cluster.urls });
+  context.after(() => db.close().then(() => cluster.stop()));
+  const streams: ServerResponse[] = [];
+  const forbidden = new Set<unknown>();
+  const send = (event: string, data: object) =>
+    streams.at(-1)?.write(`event: ${event}\ndata: ${JSON.stringify(data)}\n\n`);
+  cluster.node("n1").instead = ({ method, query }, response) => {
+    if (forbidden.has(query.get("channel"))) return problem(response, 403, "forbidden");
+    if (method !== "GET") return reply(response, 200, {});
+    streams.push(response.writeHead(200));
+    send("hello", { stream: "s", heartbeatMs: 60_000 });
+    return true;
+  };
+  return { db, streams, forbidden, publish: (channel: string) => send("message", { channel, text: "hi" }) };
+}
+
+test("a channel that is refused after a move is reported, and the others go on", async (context) => {
+  const { db, streams, forbidden, publish } = await startScene(context);
+  const told: string[] = [];
+  for (const name of ["a", "b"]) {
+    const tell = (what: string) => () => void told.push(`${name} ${what}`);
+    await db.subscribe(name, tell("message"), { onGap: tell("gap"), onError: tell("error") });
+  }
+  const times = (text: string) => told.filter((each) => each === text).length;
+  forbidden.add("b");
+  streams[0]?.destroy();
+  await eventually(() => times("b error") > times("a error") + 1);
+  publish("a");
+  await eventually(() => times("a message") === 1);
+  forbidden.clear();
+  await eventually(() => times("b gap") === 1);
+  assert.equal(streams.length, 4);
+});
+
+test("a listener that is added by a listener gets only later messages", async (context) => {
+  const { db, publish } = await startScene(context);
+  let calls = 0;
+  const listener = () => void (++calls < 10 && db.subscribe("a", listener));
+  await db.subscribe("a", listener);
+  publish("a");
+  await eventually(() => calls > 0);
+  assert.equal(calls, 1);
+});
