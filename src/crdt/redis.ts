@@ -3,7 +3,8 @@
  *
  * A state has two parts. The *base* is a register with the last SET or DEL. *Items* are what edits have written: fields,
  * members, the expiry, and increments. They merge as an observed-remove set (set.ts), so an edit removes only what its
- * owner has seen. Each owner keeps its own sum in an item, so increments all count, and go when their item goes.
+ * owner has seen; only expiries merge otherwise, see `isLastOfLife`. Each owner keeps its own sum in an item, so increments
+ * all count, and go when their item goes.
  *
  * Each item belongs to a *life* of the key. An edit that finds a value joins its life, and one that finds none begins a
  * life with its own stamp. The base ends all lives that began before it. So a SET or DEL wins over concurrent edits of the
@@ -58,9 +59,14 @@ function merge(a: RedisState, b: RedisState): RedisState {
   if (a === b || b === BOTTOM) return a;
   if (a === BOTTOM) return b;
   const base = register.merge(a.base, b.base);
+  const isOver = ({ life }: Item) => base !== undefined && compareStamps(life, base.stamp) < 0;
+  const joinExpiry = (ours: Item | undefined, theirs: Item | undefined) => {
+    const item = (ours ?? theirs) as Item;
+    return !isOver(item) && isLastOfLife(item, expiriesOf(a)) && isLastOfLife(item, expiriesOf(b)) ? item : undefined;
+  };
   const joinItem = (ours: Item | undefined, theirs: Item | undefined) => {
     const item = (ours ?? theirs) as Item;
-    if (base !== undefined && compareStamps(item.life, base.stamp) < 0) return undefined;
+    if (isOver(item)) return undefined;
     if (ours === undefined || theirs === undefined) {
       return covers(ours === undefined ? a.context : b.context, item.dot) ? undefined : item;
     }
@@ -68,12 +74,25 @@ function merge(a: RedisState, b: RedisState): RedisState {
     return sums === ours.sums ? ours : { ...ours, sums };
   };
   const entries = joinSorted(a.entries, b.entries, byName, (ours, theirs) => {
-    const items = joinSorted(ours?.items ?? [], theirs?.items ?? [], byDot, joinItem);
+    const { name } = (ours ?? theirs) as Entry;
+    const items = joinSorted(ours?.items ?? [], theirs?.items ?? [], byDot, name === EXPIRY ? joinExpiry : joinItem);
     if (items.length === 0) return undefined;
-    return items === ours?.items ? ours : { name: ((ours ?? theirs) as Entry).name, items };
+    return items === ours?.items ? ours : { name, items };
   });
   const context = joinContexts(a.context, b.context);
   return base === a.base && context === a.context && entries === a.entries ? a : { base, context, entries };
+}
+
+function expiriesOf({ entries: [first] }: RedisState): readonly Item[] {
+  return first?.name === EXPIRY ? first.items : [];
+}
+
+/**
+ * Each life keeps its last expiry, and no context removes that. An owner that has collected an expired key covers its old
+ * items with its next edit, and without its expiry the copy that another owner still has would live again.
+ */
+function isLastOfLife(item: Item, others: readonly Item[]): boolean {
+  return !others.some((other) => compareStamps(other.life, item.life) === 0 && byDot(other, item) > 0);
 }
 
 function joinSums(a: readonly Sum[], b: readonly Sum[]): readonly Sum[] {
@@ -99,10 +118,9 @@ function livesOf({ base, entries }: RedisState): Stamp[] {
 }
 
 /** The expiry that was written last; with `upTo`, in the lives up to that one. */
-function expiryOf({ base, entries: [first] }: RedisState, upTo?: Stamp): number | undefined {
-  const items = first?.name === EXPIRY ? first.items : [];
-  const last = items.findLast(({ life }) => upTo === undefined || compareStamps(life, upTo) <= 0);
-  if (last === undefined) return base?.expiresAtMs;
+function expiryOf(state: RedisState, upTo?: Stamp): number | undefined {
+  const last = expiriesOf(state).findLast(({ life }) => upTo === undefined || compareStamps(life, upTo) <= 0);
+  if (last === undefined) return state.base?.expiresAtMs;
   return last.text === undefined ? undefined : Number(last.text);
 }
 
@@ -178,11 +196,12 @@ class Editing implements Editable {
     const state = withoutExpired(before, nowMs);
     this.base = state.base;
     this.value = valueOfState(state);
-    this.life = (this.value && livesOf(state).at(-1)) ?? stamp;
+    this.life = livesOf(state).at(-1) ?? stamp;
     const type = this.value?.type;
-    const kept = type === undefined ? [] : state.entries.filter(({ name }) => (typeOfEntry(name) ?? type) === type);
+    const kept = state.entries.filter(({ name }) => (typeOfEntry(name) ?? type) === type);
     for (const { name, items } of kept) this.items.set(name, items);
-    this.hasLost = type !== undefined && kept.length < state.entries.length;
+    this.hasLost = kept.length < state.entries.length;
+    if (type === undefined) this.beginAnew();
   }
 
   get state(): RedisState {
@@ -196,9 +215,11 @@ class Editing implements Editable {
     const { value, stamp } = this;
     if (value === undefined || edit.kind === "set") {
       // A collection that loses its last entry keeps its life, so that concurrent additions stay.
-      if (!("type" in edit)) this.base = value === undefined ? tombstone(stamp) : baseOf(contentOf(value), stamp);
-      this.items.clear();
-      this.life = stamp;
+      if (!("type" in edit)) {
+        this.base = value === undefined ? tombstone(stamp) : baseOf(contentOf(value), stamp);
+        this.items.delete(EXPIRY);
+      }
+      this.beginAnew();
     } else if (edit.kind === "expire") this.write(EXPIRY, value.expiresAtMs?.toString());
     else if (edit.kind === "add") this.add(edit, answer.text as string);
     else if (edit.kind !== "delete") {
@@ -210,8 +231,17 @@ class Editing implements Editable {
     return answer;
   }
 
+  /** A life that has an expiry goes on without it, since a key would otherwise gather an item for each life. */
+  private beginAnew(): void {
+    for (const name of this.items.keys()) if (name !== EXPIRY) this.items.delete(name);
+    if (this.items.has(EXPIRY)) this.write(EXPIRY, undefined);
+    else this.life = this.stamp;
+  }
+
   private write(name: string, text: string | undefined): void {
-    this.items.set(name, [{ dot: this.stamp, life: this.life, text, sums: NO_SUMS }]);
+    const { stamp: dot, life } = this;
+    const kept = name === EXPIRY ? this.items.get(name)?.filter((item) => compareStamps(item.life, life) !== 0) : [];
+    this.items.set(name, [...(kept ?? []), { dot, life, text, sums: NO_SUMS }]);
   }
 
   private add({ type, name: ownName, by }: Extract<Edit, { kind: "add" }>, total: string): void {

@@ -165,6 +165,19 @@ test("a write to a collected key outlives the tombstone or the expired value tha
   assert.deepEqual(shown(60, fresh, edit(bottom, 1, 1, sadd("a"), DEL)), ["1"]);
   assert.deepEqual(shown(60, fresh, edit(bottom, 1, 1, set("5", 10))), ["1"]);
   assert.deepEqual(shown(60, fresh, edit(bottom, 1, 1, sadd("a"), expire(10))), ["1"]);
+  // The owner that has collected the key is the one that made it expire.
+  const expired = edit(edit(bottom, 1, 1, set("500")), 2, 2, expire(10));
+  assert.deepEqual(shown(60, fresh, expired), ["1"]);
+  assert.deepEqual(shown(60, edit(bottom, 50, 2, hset("f", "v"), expire(99)), expired), [{ f: "v" }, 99]);
+  assert.deepEqual(shown(60, edit(bottom, 50, 2, srem("a")), expired), []);
+});
+
+test("a collection that is emptied loses its expiry, and gathers nothing however often that happens", () => {
+  let state = bottom;
+  for (let nowMs = 1; nowMs < 20; nowMs += 2)
+    state = edit(edit(state, nowMs, 1, sadd("a"), expire(50)), nowMs + 1, 2, srem("a"));
+  assert.equal(state.entries.flatMap(({ items }) => items).length, 1);
+  assert.deepEqual(shown(60, state, edit(state, 30, 1, sadd("b"))), [{ b: "" }]);
 });
 
 test("an add wins over a concurrent remove, and fields merge one by one", () => {
