@@ -6,7 +6,7 @@
  */
 import type { Draft, Later } from "./draft.js";
 import type { Levels } from "./levels.js";
-import { Refusal, type Reply } from "./reply.js";
+import { checkReplyBytes, Refusal, type Reply, sizeOf } from "./reply.js";
 import type { Session } from "./session.js";
 import { StoreRefusal } from "./store.js";
 
@@ -98,6 +98,21 @@ export function laneOf({ command, args }: Call): Lane {
   // Later commands would overtake the keys that have not begun.
   if ("plan" in command) return args.length > STEPS_MAX ? "alone" : "keys";
   return command.lane ?? "any";
+}
+
+/** The same steps, but reads are refused once the replies are too large together: all are in memory until the last. */
+export function bounded(steps: readonly Step[]): readonly Step[] {
+  if (steps.length === 1) return steps;
+  let bytes = 0;
+  return steps.map((step) => ({
+    ...step,
+    work(draft) {
+      if (!step.use.writes) checkReplyBytes(bytes);
+      const reply = step.work(draft);
+      if (typeof reply !== "function") bytes += sizeOf(reply);
+      return reply;
+    },
+  }));
 }
 
 /** The reply of a command from those of its steps. */

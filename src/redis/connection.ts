@@ -2,7 +2,7 @@
  * The connection of one of Redis' clients: takes its commands as they come, and sends the replies in their order.
  *
  * Many clients send again what was not answered when a connection ended, and an increment would then count twice. So a
- * connection is never ended while a command that has begun lacks its reply.
+ * connection is not ended while a command that has begun lacks its reply, unless its client reads too slowly.
  */
 import type { Socket } from "node:net";
 import type { Gate } from "../http/server/guest.js";
@@ -23,6 +23,8 @@ const UNBEGUN_BYTES_MAX = 64 * 1024;
 /** The system probes an idle connection after this time, so that those of lost clients end. */
 const KEEP_ALIVE_MS = 60_000;
 const RETRY_MS = 10;
+/** These commands are admitted, as those on keys are. */
+const OTHER_WORK: ReadonlySet<string> = new Set(["PUBLISH", "SCAN", "EXEC"]);
 const OVERLOADED = new Refusal("TRYAGAIN this node is overloaded and did nothing");
 
 interface Due {
@@ -44,6 +46,8 @@ export class Connection {
   private isScheduled = false;
   private refusedSinceMs: number | undefined;
   private retry: NodeJS.Timeout | undefined;
+  private readonly line: RedisNode["line"];
+  private readonly wake = (): void => this.schedule();
   /** The bytes of messages in `due`. */
   private pushedBytes = 0;
 
@@ -54,12 +58,14 @@ export class Connection {
     id: number,
   ) {
     this.session = new Session(node, this, id);
+    this.line = node.line;
     socket.setNoDelay(true).setTimeout(0).setKeepAlive(true, KEEP_ALIVE_MS);
     socket.on("data", (chunk: Buffer) => this.onData(chunk));
     socket.on("error", () => {});
     socket.on("drain", () => this.schedule());
     socket.on("end", () => this.onEnd());
-    socket.on("close", () => this.onEnd());
+    // Without an end or an error it was this node that cut the connection, and the client will send the rest again.
+    socket.on("close", (hadError) => (hadError || this.hasEnded ? this.onEnd() : this.leave()));
     // Connections are limited, and stay however idle they are. So strangers must not keep one.
     const timer = setTimeout(() => this.session.refusalOf("token") && this.leave(), gate.edge.limits.headersDeadlineMs);
     socket.once("close", () => clearTimeout(timer));
@@ -120,15 +126,21 @@ export class Connection {
     const { socket } = this;
     let isStarved = false;
     do {
-      while (!this.isLeaving && this.due.length < DUE_MAX && this.writableLength <= UNREAD_BYTES_MAX) {
+      while (this.mayBegin()) {
         const outcome = this.beginNext();
         isStarved = outcome === "starved";
         if (outcome !== "begun") break;
       }
     } while (this.send() && !isStarved);
+    // A connection that may not begin a command must not hold up those behind it.
+    if (!this.mayBegin()) this.leaveLine();
     if (this.due.length === 0 && (this.isLeaving || (this.hasEnded && isStarved))) this.end();
     else if (!isStarved && this.parser.unreadBytes > UNBEGUN_BYTES_MAX) socket.pause();
     else if (socket.isPaused()) socket.resume();
+  }
+
+  private mayBegin(): boolean {
+    return !this.isLeaving && this.due.length < DUE_MAX && this.writableLength <= UNREAD_BYTES_MAX;
   }
 
   private beginNext(): "begun" | "waits" | "starved" {
@@ -140,13 +152,15 @@ export class Connection {
     const lane = this.session.queues(call) ? "any" : laneOf(call);
     this.next = call;
     if (this.underWay > 0 && lane !== "any" && lane !== this.lane) return "waits";
-    const isWork = lane !== "any" && ("plan" in call.command || call.name === "PUBLISH" || call.name === "SCAN");
+    const isWork = lane !== "any" && ("plan" in call.command || OTHER_WORK.has(call.name));
     const refusal = isWork ? this.enter(call) : undefined;
     // A pipeline is slowed down, not refused in parts.
     if (refusal !== undefined && (this.underWay > 0 || this.triesAgain())) return "waits";
-    [this.next, this.refusedSinceMs] = [undefined, undefined];
+    this.next = undefined;
+    this.leaveLine();
     if (refusal !== undefined) {
       this.gate.edge.meter.count("murmur_shed_total", { work: workOf(call), from: "client" });
+      if (call.name === "EXEC") this.session.forgetTransaction();
       return this.answer(refusal);
     }
     const reply = this.session.run(call);
@@ -172,6 +186,8 @@ export class Connection {
   /** Admission control, which all clients of the node share. Unless it refuses, `exit` must follow. */
   private enter(call: Call): Refusal | undefined {
     const { edge, admission } = this.gate;
+    // Without a line, a pipeline would take again all room that it frees, and other connections would get none.
+    if ((this.firstInLine() ?? this.wake) !== this.wake) return OVERLOADED;
     const problem = edge.enter(call.bytes);
     if (problem !== undefined) return refusalWith("TRYAGAIN", problem.detail);
     if (admission.enter(workOf(call))) return undefined;
@@ -183,14 +199,26 @@ export class Connection {
   private triesAgain(): boolean {
     this.refusedSinceMs ??= performance.now();
     if (performance.now() - this.refusedSinceMs > this.gate.edge.limits.requestDeadlineMs) return false;
+    this.line.add(this.wake);
+    // Room that requests over HTTP free wakes nobody.
     clearTimeout(this.retry);
-    this.retry = setTimeout(() => this.step(), RETRY_MS);
+    this.retry = setTimeout(this.wake, RETRY_MS);
     return true;
+  }
+
+  private firstInLine(): (() => void) | undefined {
+    return this.line.size === 0 ? undefined : this.line.values().next().value;
+  }
+
+  private leaveLine(): void {
+    this.refusedSinceMs = undefined;
+    if (this.line.delete(this.wake)) this.firstInLine()?.();
   }
 
   private exit({ bytes }: Call): void {
     this.gate.edge.leave(bytes);
     this.gate.admission.leave();
+    this.firstInLine()?.();
   }
 
   private answer(reply: Reply): "begun" {

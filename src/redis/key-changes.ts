@@ -81,7 +81,9 @@ export class KeyChanges {
   private save(target: Target, level: Level, draft: Draft, view: View): Promise<unknown> | undefined {
     if (target.kind === "redis") return this.saveEdits(target, level, draft);
     if (target.kind === "register") return this.saveRegister(target, level, draft, view);
-    return draft.changes.length === 0 ? undefined : this.saveAgreed(target, level, draft, view);
+    // Nothing else frees the room of an agreed key that has expired.
+    const hasExpired = draft.value === undefined && view.contents.length > 0;
+    return draft.changes.length === 0 && !hasExpired ? undefined : this.saveAgreed(target, level, draft, view);
   }
 
   private async saveEdits(target: Target, level: Level, draft: Draft): Promise<void> {

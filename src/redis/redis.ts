@@ -24,6 +24,7 @@ export function redisGuest(gate: Gate): Guest {
     store,
     keyspace: new Keyspace(edge),
     queue: new KeyQueue(new KeyChanges(store, edge), edge.limits),
+    line: new Set<() => void>(),
   };
   let lastId = 0;
   return {

@@ -18,7 +18,10 @@ export class Refusal {
 
 /** A reply whose form depends on the protocol. */
 class Shaped {
-  constructor(readonly textIn: (protocol: Protocol) => string) {}
+  constructor(
+    readonly textIn: (protocol: Protocol) => string,
+    readonly items: readonly Reply[] = [],
+  ) {}
 }
 
 /** A command may name one large value many times. */
@@ -29,6 +32,16 @@ export function checkReplyBytes(bytes: number): void {
   throw new Refusal(
     `ERR the reply has more than ${REPLY_BYTES_MAX} bytes: ask for less at once; any changes were made`,
   );
+}
+
+/** The fewest bytes around a bulk string. */
+const FRAME_BYTES = 6;
+
+/** About the bytes of a reply, without encoding it. */
+export function sizeOf(reply: Reply): number {
+  if (typeof reply === "string") return reply.length + FRAME_BYTES;
+  const items: readonly Reply[] = reply instanceof Shaped ? reply.items : Array.isArray(reply) ? reply : [];
+  return items.reduce<number>((bytes, item) => bytes + sizeOf(item), 0);
 }
 
 /** Throws a refusal if the reply is too large. */
@@ -64,6 +77,7 @@ export const NO_ARRAY: Reply = new Shaped((protocol) => (protocol === 2 ? "*-1\r
 function aggregate(sign: string, count: number, items: readonly Reply[]): Reply {
   return new Shaped(
     (protocol) => `${protocol === 2 ? `*${items.length}` : sign + count}\r\n${encodeAll(items, protocol)}`,
+    items,
   );
 }
 
@@ -91,7 +105,7 @@ export function push(items: readonly Reply[]): Reply {
 
 /** An array of pairs in RESP3, and a flat one in RESP2. */
 export function pairsOf(pairs: readonly Pair[]): Reply {
-  return new Shaped((protocol) => encodeReply(protocol === 2 ? flat(pairs) : pairs, protocol));
+  return new Shaped((protocol) => encodeReply(protocol === 2 ? flat(pairs) : pairs, protocol), pairs);
 }
 
 /** Several replies to one command. */

@@ -4,14 +4,14 @@
 import type { Level, Limits } from "../config/limits.js";
 import type { Need } from "../http/routes/route.js";
 import type { Edge } from "../http/server/edge.js";
-import { type Call, joined, type Plan, STEPS_MAX, type Step, type Use } from "./command.js";
+import { bounded, type Call, joined, type Plan, STEPS_MAX, type Step, type Use } from "./command.js";
 import { commandOf } from "./commands/table.js";
 import { checkLength } from "./draft.js";
 import type { KeyQueue } from "./key-queue.js";
 import type { Keyspace, Target } from "./keyspace.js";
 import { BUCKETS_LEVELS, copiesAt, type Levels, levelsIn } from "./levels.js";
 import type { Request } from "./parser.js";
-import { caught, checkReplyBytes, type Protocol, Refusal, type Reply, refusalWith, status } from "./reply.js";
+import { caught, checkReplyBytes, type Protocol, Refusal, type Reply, refusalWith, sizeOf, status } from "./reply.js";
 import type { Store } from "./store.js";
 
 /** What all sessions of a node share. */
@@ -20,6 +20,8 @@ export interface RedisNode {
   readonly keyspace: Keyspace;
   readonly store: Store;
   readonly queue: KeyQueue;
+  /** The connections that wait for room, the oldest first. Each is called to try again. */
+  readonly line: Set<() => void>;
 }
 
 /** The connection, as commands use it. */
@@ -55,8 +57,8 @@ export class Session {
     channel: new Map(),
     pattern: new Map(),
   };
-  /** The fewest nodes that have this connection's last write. */
-  copies: number | undefined;
+  /** The fewest nodes that have any of the writes that WAIT asks about. The first write after a WAIT begins anew. */
+  written: { readonly copies: number; wasAsked: boolean } | undefined;
   /** The password, as the header that has a token in HTTP. */
   private headers: { authorization?: string } = {};
 
@@ -109,7 +111,8 @@ export class Session {
     if (command === undefined || (isWith && ("run" in command || this.transaction !== undefined))) {
       throw new Refusal("ERR MURMUR.WITH takes levels and a command on keys, outside MULTI; see MURMUR.LEVEL");
     }
-    return { name, command, args: words.slice(1) as never, levels, bytes };
+    const queuedBytes = name === "EXEC" ? (this.transaction?.bytes ?? 0) : 0;
+    return { name, command, args: words.slice(1) as never, levels, bytes: bytes + queuedBytes };
   }
 
   /** A refusal before the command has run or was queued. */
@@ -152,7 +155,7 @@ export class Session {
 
   /** Takes the steps of one command, key by key. None is taken if any is not allowed. */
   async perform(plan: Plan, { name, levels, bytes }: Pick<Call, "name" | "levels" | "bytes">): Promise<Reply> {
-    const { steps } = plan;
+    const steps = bounded(plan.steps);
     const targets = steps.map(({ key, use }) => this.target(key, use, plan.name ?? name));
     for (const step of steps) checkLength(step.bytes ?? 0, this.node.edge.limits.valueBytesMax);
     const take = (step: Step, index: number) =>
@@ -165,7 +168,7 @@ export class Session {
       const some = steps.slice(from, from + STEPS_MAX);
       const outcomes = await Promise.all(some.map((step, index) => take(step, from + index).catch(caught)));
       for (const outcome of outcomes) replies.push(outcome instanceof Refusal ? outcome : (outcome?.[0] as Reply));
-      for (const reply of replies.slice(from)) replyBytes += typeof reply === "string" ? reply.length : 0;
+      for (const reply of replies.slice(from)) replyBytes += sizeOf(reply);
       checkReplyBytes(replyBytes);
     }
     return joined(plan, replies);
@@ -195,8 +198,18 @@ export class Session {
     // A write must not rest on a read that is weaker than itself.
     if (kind === "agreed" && (write ?? watched) !== undefined) read = "QUORUM";
     else if (read !== undefined && WEAK.includes(read) && write !== undefined && write !== "ANY") read = write;
-    if (write !== undefined) this.copies = copiesAt(write, settings);
-    return this.node.queue.add(target, { steps, read, write, watched, session: this.id, bytes });
+    const replies = this.node.queue.add(target, { steps, read, write, watched, session: this.id, bytes });
+    if (write !== undefined) {
+      this.noteCopies(copiesAt(write, settings));
+      replies.catch(() => this.noteCopies(1));
+    }
+    return replies;
+  }
+
+  private noteCopies(copies: number): void {
+    const { written } = this;
+    if (written === undefined || written.wasAsked || copies < written.copies)
+      this.written = { copies, wasAsked: false };
   }
 
   /** Why the token does not allow this; undefined: it does. `bucket` undefined: for all buckets. */
@@ -229,13 +242,18 @@ export class Session {
     this.headers = request.headers;
   }
 
+  forgetTransaction(): void {
+    [this.transaction, this.watch] = [undefined, undefined];
+  }
+
   /** Gives up the token, the transaction and all subscriptions. */
   end(): void {
     for (const own of Object.values(this.subscriptions)) {
       for (const unsubscribe of own.values()) unsubscribe();
       own.clear();
     }
-    [this.transaction, this.watch, this.headers] = [undefined, undefined, {}];
+    this.forgetTransaction();
+    this.headers = {};
   }
 }
 

@@ -37,6 +37,8 @@ test("commands on a node of its own", async (context) => {
         [`PEXPIRE ${key} 1`, 1],
       );
       while ((await client.ask(`GET ${key}`)) !== null);
+      await client.expect([`DEL ${key}`, 0]);
+      assert.equal((await fetch(`${url}/v1/buckets/exact/keys/${key}`)).status, 404);
       await client.expect([`EXPIRE ${key} 5`, 0], [`DEL ${key}`, 0], [`SET ${key} c`, "+OK"], [`DEL ${key} ${key}`, 1]);
     }
   });
@@ -88,7 +90,9 @@ test("commands on a node of its own", async (context) => {
     ]);
     assert.match(String(await exec("SET a 1", "SET b 1")), /^-CROSSSLOT .*multi: ordered/);
     assert.match(String(await exec("SET a 1", "GET")), /^-EXECABORT/);
-    await client.expect(["EXISTS a b", 0], ["WATCH x:w", "+OK"]);
+    assert.match(String(await exec("GET n", "DEL n")), /^-ERR MULTI with a read before a write needs an agreed bucket/);
+    assert.deepEqual(await exec("GET x:n", "DEL x:n"), [null, 0]);
+    await client.expect(["EXISTS a b n", 1], ["WATCH x:w", "+OK"]);
     await other.expect(["SET x:w 5", "+OK"], ["DEL x:w", 1]);
     assert.equal(await exec("INCR x:w"), null);
     await client.expect(["WATCH x:w", "+OK"]);
@@ -104,6 +108,13 @@ test("commands on a node of its own", async (context) => {
     assert.match(String(replies[taken]), /^-ERR the key would have \d+ bytes.*stateBytesMax/);
     await client.expect(["HLEN full", 71], ["HDEL full f0", 1]);
     assert.equal(taken, 71);
+  });
+
+  await context.test("reads of one command or transaction end when their replies are too large", async () => {
+    const long = (index: number) => String(index).padEnd(2000, "m");
+    await client.pipeline(Array.from({ length: 30 }, (_, index) => ["SADD", "wide", long(index)]));
+    const wide = Array.from({ length: 1200 }, () => "wide");
+    await client.expect([["SUNION", ...wide], /^-ERR the reply has more than/], ["SCARD wide", 30], ["DEL wide", 1]);
   });
 
   await context.test("SCAN has each key once, from all buckets of its database", async () => {

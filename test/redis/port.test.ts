@@ -82,6 +82,14 @@ test("the port of a node of its own", async (context) => {
     assert.match(await (await fetch(`${url}/metrics`)).text(), /murmur_redis_commands_total\{command="INCR"\} 602/);
   });
 
+  await context.test("a long pipeline leaves room for the command of another connection", async () => {
+    const other = await open();
+    const replies = client.pipeline(Array.from({ length: 1000 }, () => "INCR turns"));
+    while ((await other.ask("GET turns")) === null);
+    assert.ok(Number(await other.ask("GET turns")) < 1000);
+    assert.equal((await replies).at(-1), 1000);
+  });
+
   await context.test("a command that is too large is refused, and the connection goes on", async () => {
     const [refusal, pong] = await client.pipeline([["SET", "k", "v".repeat(5_000_000)], "PING"]);
     assert.deepEqual([refusal, pong], ["-ERR a command has at most 4194304 bytes (batchBytesMax)", "+PONG"]);

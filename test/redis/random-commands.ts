@@ -66,6 +66,8 @@ const OF_ALL = lines(`
   DEL key, UNLINK key any, EXISTS key any, TYPE key, EXPIREAT key second, EXPIREAT key second when
   PEXPIREAT key millisecond when when, PERSIST key, EXPIRETIME key, PEXPIRETIME key`);
 
+const WRITES = /^\w*(SET|GETEX|INCR|DECR|DEL|EXPIREAT|PERSIST|ADD|REM)/;
+
 const AGREED: Readonly<Record<string, readonly string[]>> = {
   string: lines(`
     SET key text NX, SET key text XX GET, SET key text NX GET, SET key text NX XX, SETNX key text, GETDEL key
@@ -97,6 +99,8 @@ export function* randomCommands(seed: number, suffix: string): Generator<string[
     else {
       const key = keyOf();
       const queued = [line(), line(), line()].filter((each) => !each.includes("any"));
+      // Only agreed keys take a read before a write.
+      if (prefix === "") queued.sort((one, other) => Number(WRITES.test(other)) - Number(WRITES.test(one)));
       yield [["MULTI"], ...queued.map((each) => fill(each, () => key)), ["EXEC"]];
     }
   }

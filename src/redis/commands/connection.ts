@@ -107,12 +107,13 @@ function level(session: Session, args: readonly string[]): Reply {
 }
 
 /** Writes are answered when their level is met, so there is nothing to wait for. No more copies are known later. */
-function wait({ copies, node }: Session, [wanted, timeout]: Args): Reply {
+function wait({ written, node }: Session, [wanted, timeout]: Args): Reply {
   integer(timeout);
-  const replicas = (copies ?? ownersCount(node.edge.config.defaults.replication)) - 1;
+  if (written !== undefined) written.wasAsked = true;
+  const replicas = (written?.copies ?? ownersCount(node.edge.config.defaults.replication)) - 1;
   if (integer(wanted) <= replicas) return replicas;
   throw new Refusal(
-    `ERR the level of these writes has waited for ${replicas} replicas; for more use MURMUR.LEVEL w=ALL`,
+    `ERR a write has failed, or its level has waited for ${replicas} replicas; for more use MURMUR.LEVEL w=ALL`,
   );
 }
 

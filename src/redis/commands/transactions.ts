@@ -2,7 +2,17 @@
  * MULTI, EXEC and WATCH. The commands of one key are one change. Different keys lie on different nodes, and nothing
  * changes them in one step.
  */
-import { type Args, type Call, type Commands, joined, type Lane, laneOf, type Plan } from "../command.js";
+import {
+  type Args,
+  bounded,
+  type Call,
+  type Commands,
+  DECIDES,
+  joined,
+  type Lane,
+  laneOf,
+  type Plan,
+} from "../command.js";
 import { isSameTarget, type Target } from "../keyspace.js";
 import { caught, NO_ARRAY, OK, Refusal, type Reply } from "../reply.js";
 import type { Session } from "../session.js";
@@ -23,7 +33,7 @@ function multi(session: Session): Reply {
 function take(session: Session, name: string) {
   const { transaction, watch } = session;
   if (transaction === undefined) throw new Refusal(`ERR ${name} without MULTI`);
-  [session.transaction, session.watch] = [undefined, undefined];
+  session.forgetTransaction();
   return { ...transaction, watch };
 }
 
@@ -74,7 +84,10 @@ async function exec(session: Session): Promise<Reply> {
     if (watch !== undefined || !session.node.keyspace.isMultiOrdered) throw watch ? ONE_KEY : SEVERAL_KEYS;
     return inOrder(session, calls);
   }
-  const steps = planned.flatMap((plan) => plan.steps);
+  const steps = bounded(planned.flatMap((plan) => plan.steps));
+  // Without agreement another write may come between the read and the change: GET and DEL would delete it unseen.
+  const read = steps.slice(0, steps.findLastIndex(({ use }) => use.writes) + 1).find(({ use }) => !use.writes);
+  if (read !== undefined) session.target(read.key, DECIDES, "MULTI with a read before a write");
   const replies = target ? await session.submit(target, steps, { levels: session.levels, bytes }, watch?.version) : [];
   if (replies === undefined) return NO_ARRAY;
   let taken = 0;
