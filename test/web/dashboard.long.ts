@@ -99,14 +99,20 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     assertQuiet(status(401, 403, 404));
   },
 
-  async "the first screen shows the requests of all nodes"({ page, db, go, sees, press, look, assertQuiet }) {
+  async "the first screen shows the requests of all nodes"(scene) {
+    const { page, cluster, db, go, sees, press, look, assertQuiet } = scene;
     await db.bucket("users").put("ada", { name: "Ada", city: "Lisbon" });
     await go();
     let isSeen = false;
     const waves = page.locator(".wave .reads[d^=M]").nth(2).waitFor({ state: "attached" });
     const seen = Promise.all([waves, sees(/requests? a second/), sees("users/ada")]).finally(() => (isSeen = true));
-    while (!isSeen) await Promise.all([db.bucket("users").get("ada"), db.bucket("visits").add("about", 1)]);
-    await seen;
+    // The client library sends a key's reads to the nodes that it likes best, and one may get none.
+    const headers = { authorization: `Bearer ${cluster.tokens.admin}` };
+    const readAt = async (url: string) => (await fetch(`${url}/v1/buckets/users/keys/ada`, { headers })).text();
+    const load = async () => {
+      while (!isSeen) await Promise.all([...cluster.urls.map(readAt), db.bucket("visits").add("about", 1)]);
+    };
+    await Promise.all([seen, load()]);
     await sees("64 with all copies");
     await press("n2");
     await sees("64 owned by n2");
@@ -152,7 +158,7 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await page.getByLabel("Bucket and key").fill("visits/home");
     await press("Look up");
     await save(scene, "Change", '{"add": 5}');
-    await sees("The copies agree.");
+    await sees(/The copies agree|is behind/);
     assert.equal((await db.bucket("visits").count("home")).value, 5);
     await scene.go("keys", "no such bucket", "key");
     await sees("a bucket's name is 1 to 64");
@@ -176,6 +182,8 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     assert.equal(await page.locator("main img, main script").count(), 0);
     await go("keys", "users", "..");
     await sees("00 ff 10 (bytes)");
+    await go("keys", "users", "it's\x1b[201~\n");
+    await sees(String.raw`murmur get users $'it\047s\033[201~\012'`);
     assertQuiet();
   },
 
@@ -210,6 +218,25 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await page.getByRole("link", { name: "day-100" }).click();
     await sees(/at day-100.*--sort day-100/s);
     assertQuiet();
+  },
+
+  async "a value that joins siblings lasts as the longest, and a change without an answer is not called failed"(scene) {
+    const { page, db, go, sees, press, assertQuiet } = scene;
+    const carts = db.bucket("carts");
+    for (const [key, ttls] of Object.entries({ mia: ["1h", "3h", "2h"], ben: ["1h", undefined, "2h"] })) {
+      for (const [index, ttl] of ttls.entries()) await carts.put(key, [index], { ttl, consistency: "ALL" });
+      await go("keys", "carts", key);
+      await sees(/3 values.*expires in 60 min/s);
+      await save(scene, "Write a value", "[0, 1, 2]");
+      await sees(key === "mia" ? /json, \d+ \w+, expires in 3 h/ : /json, \d+ \w+(?![\w,])/);
+    }
+    await go("keys", "visits", "home");
+    await press("Change");
+    await page.route("**/v1/batch", (route) => route.abort());
+    await press("Save");
+    await sees("The change may have been made");
+    await page.unrouteAll();
+    assertQuiet(/net::ERR_/);
   },
 
   async "lost updates of another node are listed, and locks with their holders"(scene) {

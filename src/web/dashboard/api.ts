@@ -23,6 +23,8 @@ export class Refusal extends Error {
   constructor(
     readonly status: number,
     detail: string,
+    /** If the request was a write. */
+    readonly mayHaveApplied = status === 0,
   ) {
     super(detail);
   }
@@ -44,7 +46,8 @@ export async function refusalOf(answer: Response): Promise<Refusal> {
   const { status } = answer;
   if (status === 404) return new Refusal(status, "this node runs an earlier release, which cannot tell this");
   const problem = await answer.json().catch(() => undefined);
-  return new Refusal(status, String(problem?.detail ?? `the answer has the status ${status}`));
+  const detail = String(problem?.detail ?? `the answer has the status ${status}`);
+  return new Refusal(status, detail, problem?.mayHaveApplied ?? status >= 500);
 }
 
 export async function ask<Report>(path: string, options?: RequestInit): Promise<Report> {
@@ -56,13 +59,14 @@ export async function ask<Report>(path: string, options?: RequestInit): Promise<
 export interface BatchResult {
   readonly status: number;
   readonly detail?: string;
+  readonly mayHaveApplied?: boolean;
   readonly value?: string;
   readonly fence?: number;
 }
 
-export async function batch(body: string): Promise<readonly BatchResult[]> {
+export async function batch<More = object>(body: string): Promise<readonly (BatchResult & More)[]> {
   const options = { method: "POST", headers: { "content-type": "application/json" }, body };
-  return (await ask<{ readonly results: readonly BatchResult[] }>("v1/batch", options)).results;
+  return (await ask<{ readonly results: readonly (BatchResult & More)[] }>("v1/batch", options)).results;
 }
 
 export interface KeyPage {

@@ -9,11 +9,11 @@ import { h, html, useEffect, useRef, useState, type VNode } from "../lib/preact.
 import { Fork } from "../parts/fork.js";
 import { Section } from "../parts/shell.js";
 import { duration } from "../parts/words.js";
-import { batch } from "./api.js";
+import { batch, Refusal } from "./api.js";
 import { Failure, type KeyName } from "./texts.js";
 import { base64Of, type Content, sizeOf, textOf, Value } from "./values.js";
 
-type Expiring = Content & { readonly expiresAt: string | undefined };
+export type Expiring = Content & { readonly expiresAt?: string | undefined };
 
 export interface Stored {
   /** None, one, or siblings. */
@@ -77,14 +77,20 @@ export function KeyValue(props: KeyValueProps): VNode {
   }[mode];
   const save = (edited: string, contentType: string) =>
     example === undefined
-      ? put({ contentType, value: base64Of(edited), expiresAt: first?.expiresAt })
+      ? put({ contentType, value: base64Of(edited), expiresAt: lastExpiry(contents) })
       : change({}, edited);
   const contentType = example === undefined ? (first?.contentType ?? "application/json") : undefined;
+  const expiryOf = (expiresAt: string) => `expires in ${duration((Date.parse(expiresAt) - nowMs) / 1000)}`;
   const branch = (content: Expiring) => [
     h(Value, { content, form: "full" }),
+    content.expiresAt && html`<p class="quiet small">${expiryOf(content.expiresAt)}</p>`,
     button("Keep this one", () => put(content)),
   ];
-  const expiry = first?.expiresAt && `, expires in ${duration((Date.parse(first.expiresAt) - nowMs) / 1000)}`;
+  const expiry = first?.expiresAt && `, ${expiryOf(first.expiresAt)}`;
+  const isUnsure = error instanceof Refusal && error.mayHaveApplied;
+  const failed = isUnsure
+    ? "The change may have been made, so read again before you repeat it"
+    : "The change has failed";
   const note = contents.length === 1 && first && `${first.contentType}, ${sizeOf(first)}${expiry ?? ""}`;
   return h(
     Section,
@@ -94,9 +100,18 @@ export function KeyValue(props: KeyValueProps): VNode {
       ${contents.length === 1 && first && h(Value, { content: first, form: "full" })}
       ${first === undefined && mode === "shown" && html`<p class="quiet">Nothing is stored here.</p>`}
       ${mode === "edited" && h(Editor, { text: example ?? text ?? "", contentType, isBusy, cancel, onSave: save })}
-      ${error && h(Failure, { what: "The change has failed", error })}
+      ${error && h(Failure, { what: failed, error })}
     </div>`,
   );
+}
+
+/** A value that joins siblings lasts as long as the one that would have lasted longest. */
+function lastExpiry(contents: readonly Expiring[]): string | undefined {
+  // Sorting puts undefined last.
+  return contents
+    .map(({ expiresAt }) => expiresAt)
+    .sort()
+    .at(-1);
 }
 
 /** Undefined: a text field would not give it back as it is. It changes the ends of lines, for one. */
@@ -155,5 +170,6 @@ async function write({ name, settings, stored }: KeyValueProps, what: object, op
     `{"writes":[${operation === undefined ? item : `{"op":${operation},${item.slice(1)}`}]}`,
   );
   if (result?.status === 412) throw new Error("somebody else has changed the key meanwhile; read it again");
-  if (result === undefined || result.status >= 400) throw new Error(result?.detail ?? "the node has not said why");
+  if (result !== undefined && result.status < 400) return;
+  throw new Refusal(result?.status ?? 0, result?.detail ?? "the node has not said why", result?.mayHaveApplied);
 }

@@ -10,11 +10,11 @@ import { Section } from "../parts/shell.js";
 import { type Call, callsOf, needOf } from "../parts/trace.js";
 import { Way } from "../parts/way.js";
 import { count, list, shellWord } from "../parts/words.js";
-import { ask, type Loaded, queryOf, refusalOf, send, useLoaded } from "./api.js";
+import { ask, batch, type Loaded, queryOf, refusalOf, send, useLoaded } from "./api.js";
 import { settingsOf } from "./buckets.js";
-import { KeyValue, type Stored } from "./key-value.js";
+import { type Expiring, KeyValue, type Stored } from "./key-value.js";
 import { ago, Failure, type KeyName, whenLoaded } from "./texts.js";
-import { type Content, key64Of, Value } from "./values.js";
+import { key64Of, Value } from "./values.js";
 
 type Replica = ReplicasReport["replicas"][number];
 
@@ -178,12 +178,11 @@ async function lookAt(name: KeyName, level: string): Promise<Look> {
     if (failure.status < 500) throw failure;
     return { ...about, stored: undefined, failure };
   }
-  const envelope: Content & { found: boolean; siblings: Content[]; context: string } = await answer.json();
-  const { found, siblings, context, contentType, value } = envelope;
-  const held = (replicas.value ?? []).flatMap((replica) => (replica.state === "same" ? replica.values : []));
-  const contents = (siblings.length > 0 || !found ? siblings : [{ contentType, value }]).map((content) => ({
-    ...content,
-    expiresAt: held.find((each) => each.value === content.value)?.expiresAt,
-  }));
-  return { ...about, stored: { contents, context }, failure: undefined };
+  void answer.body?.cancel();
+  // Only a batch tells when values expire, and a change must keep that.
+  const request = { reads: [name], r: level, readRepair: "never", merge: "never", details: true };
+  const [result] = await batch<Expiring & { siblings?: Expiring[]; context?: string }>(JSON.stringify(request));
+  if (result?.context === undefined) return { ...about, stored: undefined, failure: new Error(result?.detail) };
+  const contents = result.status === 200 ? [result] : (result.siblings ?? []);
+  return { ...about, stored: { contents, context: result.context }, failure: undefined };
 }

@@ -60,8 +60,8 @@ export function Layout({ nowMs }: { readonly nowMs: number }): VNode {
 function headOf({ change, settled, staged, version, members }: LayoutReport): VNode {
   if (change !== undefined) return h(Head, { title: "The layout is changing." }, sentenceOf(change.changes));
   const idsOf = (wanted: string) => members.flatMap(({ node, role }) => (role === wanted ? node : []));
-  if (!settled)
-    return h(Head, { title: "The last data are handed over." }, `Keep ${list(idsOf("leaving"), 6)} running.`);
+  const needed = list(idsOf("leaving"), 6) || "all nodes";
+  if (!settled) return h(Head, { title: "The last data are handed over." }, `Keep ${needed} running.`);
   if (staged.length > 0) return h(Head, { title: "A change is staged." }, sentenceOf(staged));
   const [waiting] = idsOf("waiting");
   const lead = `Version ${version}, with ${count(idsOf("member").length, "member")}. No data are moving.`;

@@ -29,7 +29,13 @@ export function duration(seconds: number): string {
   return seconds < 48 * 3600 ? `${Math.round(seconds / 3600)} h` : count(seconds / 86_400, "day");
 }
 
-/** A word of a command line, quoted where a shell would read it in another way. */
+/**
+ * A word of a command line, quoted where a shell would read it in another way. Invisible characters are escaped, because
+ * a terminal obeys them even between quotes.
+ */
 export function shellWord(word: string): string {
-  return /^[\w@%+:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+  if (/^[\w@%+:,./-]+$/.test(word)) return word;
+  if (!/\p{C}/u.test(word)) return `'${word.replaceAll("'", "'\\''")}'`;
+  const octal = (byte: number) => `\\${byte.toString(8).padStart(3, "0")}`;
+  return `$'${word.replace(/[\p{C}'!\\]/gu, (each) => Array.from(new TextEncoder().encode(each), octal).join(""))}'`;
 }
