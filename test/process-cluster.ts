@@ -13,6 +13,7 @@ import { agentFor } from "../src/client/connection/pool.js";
 import { Forked } from "../src/testing/processes.js";
 import type { TestCluster } from "../src/testing/test-cluster.js";
 import type { TestNode } from "../src/testing/test-node.js";
+import { eventually } from "./eventually.js";
 import { createCluster } from "./unstarted-cluster.js";
 
 export const MAIN_FILE: string = fileURLToPath(new URL("../src/cli/main.js", import.meta.url));
@@ -243,10 +244,12 @@ export async function eachOf<Item>(
 /** Repeats a request until its answer is accepted. After two minutes it fails and shows the last answer. */
 export async function until<Result>(ask: () => Promise<Result>, isDone: (result: Result) => boolean): Promise<Result> {
   const endsAt = Date.now() + UNTIL_MS;
-  for (;;) {
-    const result = await ask();
-    if (isDone(result)) return result;
+  let result = await ask();
+  if (isDone(result)) return result;
+  await eventually(async () => {
     if (Date.now() > endsAt) throw new Error(`still not as expected: ${inspect(result)}`);
-    await new Promise((resume) => setImmediate(resume));
-  }
+    result = await ask();
+    return isDone(result);
+  }, Number.POSITIVE_INFINITY);
+  return result;
 }

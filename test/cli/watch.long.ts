@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import type { ServerResponse } from "node:http";
 import { after, before, beforeEach, describe, test } from "node:test";
 import type { StatsEvent } from "../../src/http/routes/events.js";
-import { until } from "../ports/until.js";
+import { eventually } from "../eventually.js";
 import { ProcessCluster } from "../process-cluster.js";
 import { clusterFile, FakeNode, murmur, problem, type Running, start, temporaryFolder } from "./harness.js";
 
@@ -73,7 +73,7 @@ describe("murmur watch with fake nodes", () => {
   });
   after(() => Promise.all(nodes.map((node) => node.stop())));
 
-  const opened = () => until(() => eventNodes.every(({ opened }) => opened === 1));
+  const opened = () => eventually(() => eventNodes.every(({ opened }) => opened === 1));
 
   test("prints the sum of all nodes, a mark for each node, and changes of nodes with the node that saw them", async () => {
     const running = start(["watch", "--config", file, "--count", "1"]);
@@ -139,10 +139,10 @@ describe("murmur watch with fake nodes", () => {
     await opened();
     const [one, two] = eventNodes as [EventNode, EventNode];
     one.stream?.destroy();
-    await until(() => one.opened === 2 && connections().length === 2);
+    await eventually(() => one.opened === 2 && connections().length === 2);
     two.send("bye", { at: 1, node: "n2", reason: "stopping" });
     two.stream?.end();
-    await until(() => two.opened === 2 && connections().length === 4);
+    await eventually(() => two.opened === 2 && connections().length === 4);
     running.process.kill("SIGINT");
     assert.equal((await running.ended).code, 0);
     assert.deepEqual(connections(), [
@@ -161,10 +161,10 @@ describe("murmur watch with fake nodes", () => {
     two.send("stats", statsOf("n2", { refusing: "its clock is off" }));
     const ticking = setInterval(() => two.send("stats", statsOf("n2", { refusing: "its clock is off" })), 100);
     one.send("stats", statsOf("n1"));
-    await until(() => lines.some((line) => line.endsWith("  n1: silent")));
-    await until(() => lines.some((line) => line.endsWith("n1? n2!")));
+    await eventually(() => lines.some((line) => line.endsWith("  n1: silent")));
+    await eventually(() => lines.some((line) => line.endsWith("n1? n2!")));
     one.send("stats", statsOf("n1"));
-    await until(() => lines.some((line) => line.endsWith("  n1: sends figures again")));
+    await eventually(() => lines.some((line) => line.endsWith("  n1: sends figures again")));
     clearInterval(ticking);
     running.process.kill("SIGTERM");
     assert.equal((await running.ended).code, 0);
@@ -174,7 +174,7 @@ describe("murmur watch with fake nodes", () => {
   test("--node follows one node, and prints its id instead of the URL", async () => {
     const [one] = eventNodes as [EventNode];
     const running = start(["watch", "--node", nodes[0]?.url as string, "--count", "1"]);
-    await until(() => one.opened === 1);
+    await eventually(() => one.opened === 1);
     one.send("stats", statsOf("n1"));
     const { code, stdout } = await running.ended;
     assert.equal(code, 0);
@@ -212,15 +212,15 @@ test("watch reports a node of a real cluster that dies, comes back and stops, an
         const event = JSON.parse(line) as Line;
         return Object.entries(wanted).every(([name, value]) => event[name] === value);
       });
-    await until(() => has({ event: "stats" }));
+    await eventually(() => has({ event: "stats" }));
     await cluster.kill("n3");
-    for (const by of ["n1", "n2"]) await until(() => has({ event: "member", by, node: "n3", change: "down" }));
+    for (const by of ["n1", "n2"]) await eventually(() => has({ event: "member", by, node: "n3", change: "down" }));
     assert.ok(has({ event: "connection", node: "n3", state: "lost" }));
     await cluster.start("n3");
-    for (const by of ["n1", "n2"]) await until(() => has({ event: "member", by, node: "n3", change: "up" }));
-    await until(() => has({ event: "connection", node: "n3", state: "connected" }));
+    for (const by of ["n1", "n2"]) await eventually(() => has({ event: "member", by, node: "n3", change: "up" }));
+    await eventually(() => has({ event: "connection", node: "n3", state: "connected" }));
     assert.equal(await cluster.kill("n2", "SIGTERM"), 0);
-    await until(() => has({ event: "connection", node: "n2", state: "stopping" }));
+    await eventually(() => has({ event: "connection", node: "n2", state: "stopping" }));
     running.process.kill("SIGINT");
     assert.equal((await running.ended).code, 0);
   } finally {
