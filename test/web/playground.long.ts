@@ -71,6 +71,12 @@ async function send(verb: "Write" | "Read", level: string, outcome: RegExp): Pro
   await until(attempt, (text) => outcome.test(text));
 }
 
+/** Clicks a fault, and waits until it is in effect: only then its cure can be clicked. */
+async function disturb(fault: string, cure: string): Promise<void> {
+  await button(fault).click();
+  await button(cure).and(page.locator('[aria-disabled="false"]')).waitFor();
+}
+
 describe("the playground", { skip }, () => {
   before(async () => {
     cluster = await ProcessCluster.create({
@@ -123,7 +129,7 @@ describe("the playground", { skip }, () => {
     await seen(section("One request"), /^3 of 3 after/);
     await send("Read", "ONE", /You have read \d+\.$/);
     await seen(section("One request"), "3 + 1 is more than 3");
-    await button("Slow n3").click();
+    await disturb("Slow n3", "Speed up n3");
     await seen(rowOf("n3"), "slow");
     await send("Write", "ALL", /You have written/);
     await seen(page.locator(".way li", { hasText: "n3" }), /^\d{3} ms$/);
@@ -132,7 +138,7 @@ describe("the playground", { skip }, () => {
   });
 
   test("a node that is cut off answers with a stale value", async () => {
-    await button("Cut off n3").click();
+    await disturb("Cut off n3", "Connect n3");
     await seen(rowOf("n3"), "cut off");
     await send("Write", "QUORUM", /You have written/);
     await page.getByLabel("through").selectOption("n3");
