@@ -39,7 +39,7 @@ async function valuesOf(id: string): Promise<Record<string, string>> {
   await eachOf(keys, 8, async (key) => {
     const { status, body } = await until(
       () => cluster.get(id, "jobs", key),
-      (answer) => answer.status !== 503,
+      (answer) => answer.status !== 503 && answer.status !== 504,
     );
     found[key] = status === 200 ? String(body) : String(status);
   });
@@ -60,7 +60,12 @@ test("records are imported into agreed buckets, and an export gives them back", 
       .sort();
     writeFileSync(file, `${written.join("\n")}\n`);
     await done(["import", file, "--bucket", bucket as string]);
-    assert.deepEqual((await done(["export", bucket as string])).trimEnd().split("\n").sort(), written);
+    // A change of an agreed bucket is listed only when its owners have heard that it is decided.
+    const exported = await until(
+      async () => (await done(["export", bucket as string])).trimEnd().split("\n"),
+      (found) => found.length >= KEYS,
+    );
+    assert.deepEqual(exported.sort(), written);
   }
   assert.deepEqual(await valuesOf("n2"), all("one"));
   const refused = await cluster.command(["put", "jobs", "key-0", "x", "--if-absent"]);

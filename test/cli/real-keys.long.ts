@@ -160,5 +160,9 @@ test("an owner that is down is named, and so is the node that keeps its hint", a
     (ran) => ran.stderr.includes("is down"),
   );
   assert.deepEqual([code, stderr], [4, "visits/ada: n3 is down; the others hold the same\n"]);
-  assert.match((await run("put users ada x --trace")).stderr, /keeps? it for n3/);
+  // The write may go through another node, which notices the loss later.
+  await until(
+    () => run("put users ada x --trace"),
+    (ran) => /keeps? it for n3/.test(ran.stderr),
+  );
 });

@@ -71,6 +71,8 @@ test("when a node is paused, no read fails, and no write once the pause was noti
     () => coordinatorOf("key 0"),
     (node) => node === paused,
   );
+  // The next test stops another node, which the others can spare only when they see this one again.
+  await cluster.allSeeAll();
 });
 
 test("when a node is restarted under load, no QUORUM request fails, not even a put", async () => {

@@ -8,6 +8,7 @@ import { test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
 import { startCluster } from "../../src/testing/start-cluster.js";
 import { eventually } from "../eventually.js";
+import { until } from "../process-cluster.js";
 
 test("publish and subscribe", async (context) => {
   const tokens = {
@@ -116,8 +117,7 @@ test("publish and subscribe", async (context) => {
       return "";
     };
     for (const fault of ["cut", "pause", "kill"] as const) {
-      await eventually(async () => (await holder()) !== "");
-      const id = await holder();
+      const id = await until(holder, (found) => found !== "");
       const others = cluster.nodes.filter((node) => node.id !== id);
       gaps.clear();
       heard.clear();

@@ -75,9 +75,15 @@ test("one node grows to three whose files lack each other, and old files undo no
   await stop(1);
   assert.equal(headerOf(dirOf(1)).format, 1, "earlier releases can open it until the first change");
   for (const [at, file] of files.entries()) await start(at + 1, file, "defaults: { replication: 1 }\n");
-  assert.match(running.get(2)?.waitsFor() ?? "", /murmur layout add n2/);
+  await succeeds(async () => assert.match(running.get(2)?.waitsFor() ?? "", /murmur layout add n2/));
   await change(1, "add n2", "add n3", "set --replication 3");
   await run(2, "bucket create visits --type counter");
+  // Only the node that was asked is sure to know the bucket by now.
+  for (const { httpUrl } of running.values()) {
+    await succeeds(async () =>
+      assert.match(await (await fetch(`${httpUrl}/v1/cluster`)).text(), /"bucket": ?"visits"/),
+    );
+  }
   await run(3, "add visits ada 42");
   for (const n of [1, 2, 3]) await stop(n);
   assert.equal(headerOf(dirOf(1)).format, 2);

@@ -86,7 +86,8 @@ describe("Yjs", () => {
       }),
     );
     assert.equal(new Set((await stored("many")).match(/<.*?>/g)).size, 120);
-    assert.ok((await client.bucket("recent").get("many")).values.length <= 36);
+    // Joins and folds go on after the last update is acknowledged.
+    await eventually(async () => (await client.bucket("recent").get("many")).values.length <= 36);
     await eventually(async () => (await cellsOf("many")).join() === "head");
   });
 

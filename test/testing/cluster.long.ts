@@ -78,7 +78,11 @@ test("a cut in one direction does not affect the other direction", async () => {
   await cluster.kill("n3");
   await cluster.cut("n1", "n2");
   await fails("n2", "TWO", "k", "second");
-  assert.equal(await get("n1", "ONE"), "second", "what n2 sent has arrived");
+  // What n2 has sent arrives, on a busy machine after the timeout.
+  await until(
+    () => get("n1", "ONE"),
+    (value) => value === "second",
+  );
   await cluster.heal();
   assert.equal(await get("n2", "TWO"), "second");
   await cluster.cut("n2", "n1");

@@ -54,7 +54,11 @@ test("a test cluster adds, replaces and removes nodes, gets more copies, and gai
     (text) => text.includes("waits for far"),
   );
   const mayStop = async (...ids: string[]) => (await murmur(["ok-to-stop", ...ids, "--config", cluster.file])).stdout;
-  assert.match(await mayStop("n3"), /QUORUM goes on/);
+  // It is also waited for before it has heard of the change, and until then it is not ready.
+  await until(
+    () => mayStop("n3"),
+    (text) => text.includes("QUORUM goes on"),
+  );
   assert.match(await mayStop("n3", "far"), /^no: 3 of 4 replicas are a QUORUM/);
   await cluster.kill("far");
   await cluster.wipe("far");
