@@ -11,6 +11,7 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { freePorts } from "../../src/testing/processes.js";
+import { eventually } from "../eventually.js";
 
 const checkout = fileURLToPath(new URL("../../../", import.meta.url));
 const folder = realpathSync(mkdtempSync(join(tmpdir(), "murmur-fresh-")));
@@ -44,6 +45,11 @@ function install(...words: string[]): void {
   assert.equal(next, ports.length);
 }
 
+async function seesAllReady(url: string): Promise<boolean> {
+  const { nodes } = (await (await fetch(`${url}/v1/cluster`)).json()) as { nodes: Record<string, unknown>[] };
+  return nodes.every(({ state, rebuilding }) => state === "up" && rebuilding === 0);
+}
+
 /** Runs `murmur up` for as long as `work` takes, and returns its output up to then. */
 async function whileUp(work: () => void): Promise<string> {
   const up = spawn(process.execPath, [join(modules, ".bin", "murmur"), "up"], { cwd: project, env });
@@ -57,6 +63,10 @@ async function whileUp(work: () => void): Promise<string> {
   try {
     while (!output.includes("Ctrl-C stops all")) {
       await Promise.race([once(up.stdout, "data"), ended.then(() => assert.fail(`murmur up has ended:\n${output}`))]);
+    }
+    // On a busy machine a node may report its start before it is ready (startSettleMs).
+    for (const [url] of output.matchAll(/http:\S+(?= +peer )/g)) {
+      await eventually(() => seesAllReady(url).catch(() => false));
     }
     work();
   } finally {

@@ -29,7 +29,7 @@ test("each line is JSON with no field twice, from the first one with the version
     assert.equal(first.at(-1), "stopped");
     assert.equal((await run("n1", "ready at"))[1], "the last run was stopped in order");
     await cluster.start("n1");
-    assert.match((await run("n1", "-")).at(-1) as string, /^n1 cannot start: /);
+    assert.match((await run("n1", "ready at")).at(-1) as string, /^n1 cannot start: /);
   } finally {
     await cluster.close();
   }

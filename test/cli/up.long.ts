@@ -19,8 +19,15 @@ before(async () => {
 after(() => cluster.close());
 
 const begun: Running[] = [];
-afterEach(() => {
+const nodePids: number[] = [];
+afterEach(async () => {
   for (const { process } of begun.splice(0)) process.kill("SIGKILL");
+  // Its nodes stop in order, and have their ports and folders until then.
+  const pids = nodePids.splice(0);
+  await until(
+    async () => pids.filter(isAlive),
+    (alive) => alive.length === 0,
+  );
 });
 
 interface Ready {
@@ -45,6 +52,7 @@ async function up(...words: string[]): Promise<{ running: Running; ready: Ready[
   if (running.process.exitCode !== null) assert.fail((await running.ended).stderr);
   const ready = lines().map((line) => JSON.parse(line) as Ready);
   const playground = expected > 3 ? ready.shift()?.http : undefined;
+  nodePids.push(...ready.map(({ pid }) => pid));
   // On a busy machine the nodes are reported in the order in which they get ready.
   return { running, playground, ready: ready.sort((one, other) => one.node.localeCompare(other.node)) };
 }

@@ -150,6 +150,7 @@ test("murmur up starts all nodes, says what to try, and stops them all on Ctrl-C
       });
     });
     // On a busy machine a node may report its start before it is ready (startSettleMs).
+    for (const id of other.ids) await other.seesAll(id, other.ids);
     await until(
       () => other.put("n1", "b", "k", "v"),
       ({ status }) => status === 204,
