@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { RealRandom } from "../../src/real/random.js";
 import { startCluster, type TestCluster } from "../../src/testing/start-cluster.js";
 import { below, shuffled } from "../../src/util/seeded-random.js";
-import { eachOf } from "../process-cluster.js";
+import { eachOf, until } from "../process-cluster.js";
 
 const ROUNDS = 40;
 const WRITERS = 8;
@@ -58,14 +58,19 @@ test("under any combination of faults, no write that was acknowledged at QUORUM 
   const kept = new Set<string>();
   let isOver = false;
   const writers = Array.from({ length: WRITERS }, (_, index) => write(cluster, `w${index}`, kept, () => isOver));
-  for (let round = 0; round < ROUNDS; round++) await disturb(cluster);
+  // Most faults take no time, and a slow machine may acknowledge few writes meanwhile. Then there are more rounds.
+  for (let round = 0; round < (kept.size > ROUNDS ? ROUNDS : 10 * ROUNDS); round++) await disturb(cluster);
   await cluster.heal();
   await cluster.start();
   isOver = true;
   await Promise.all(writers);
   assert.ok(kept.size > ROUNDS, `only ${kept.size} writes were acknowledged`);
   await eachOf([...kept], WRITERS, async (key) => {
-    const answer = await fetch(keyUrl(cluster, key, "r=ALL&timeout=20s"));
-    assert.deepEqual([answer.status, await answer.text()], [200, key]);
+    const read = async () => {
+      const answer = await fetch(keyUrl(cluster, key, "r=ALL&timeout=20s"));
+      return [answer.status, await answer.text()] as const;
+    };
+    // ALL is refused while a busy node counts as down.
+    assert.deepEqual(await until(read, ([, text]) => !text.includes('"unavailable"')), [200, key]);
   });
 });
