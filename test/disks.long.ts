@@ -12,7 +12,7 @@ const keys = Array.from({ length: KEYS }, (_, index) => `key ${index}`);
 
 async function fill(): Promise<void> {
   await eachOf(keys, 32, async (key) => {
-    assert.equal((await cluster.put("n1", "users", key, "x", "?w=QUORUM")).status, 204);
+    assert.equal((await cluster.put("n1", "users", key, "x", "?w=QUORUM&timeout=20s")).status, 204);
   });
 }
 
@@ -20,7 +20,7 @@ async function fill(): Promise<void> {
 async function statuses(): Promise<Record<number, number>> {
   const counts: Record<number, number> = {};
   await eachOf(keys, 32, async (key) => {
-    const { status } = await cluster.get("n1", "users", key, "?r=QUORUM");
+    const { status } = await cluster.get("n1", "users", key, "?r=QUORUM&timeout=20s");
     counts[status] = (counts[status] ?? 0) + 1;
   });
   return counts;

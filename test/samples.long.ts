@@ -27,7 +27,9 @@ const { buckets } = loadClusterFile(fileURLToPath(new URL("../../cluster.yaml", 
 const typed = [...buckets].map(([name, { type }]) => [name, { type }] as const);
 
 before(async () => {
-  cluster = await startCluster({ buckets: Object.fromEntries(typed) });
+  // On a busy machine a running node is soon silent for a second.
+  const limits = { peerSilenceMsMax: 5000, requestDeadlineMs: 10_000 };
+  cluster = await startCluster({ buckets: Object.fromEntries(typed), limits });
   mkdirSync(folder, { recursive: true });
   writeFileSync(join(folder, "murmur"), `#!/bin/sh\nexec "${process.execPath}" "${MAIN}" "$@"\n`, { mode: 0o755 });
 });

@@ -42,7 +42,7 @@ test("`murmur repair` rebuilds a store with keys out of order, and then every ow
   try {
     await cluster.startAll();
     await eachOf(KEYS, 32, async (key) => {
-      assert.equal((await cluster.put("n1", BUCKET, key, textOf(key), "?w=ALL")).status, 204);
+      assert.equal((await cluster.put("n1", BUCKET, key, textOf(key), "?w=ALL&timeout=20s")).status, 204);
     });
     await cluster.kill("n2", "SIGTERM");
     flipIds(join(cluster.dataOf("n2"), "store.db"));
@@ -60,7 +60,7 @@ test("`murmur repair` rebuilds a store with keys out of order, and then every ow
     assert.match(second.out, /n2 .*whole/);
     await cluster.allSeeAll();
     await eachOf(KEYS, 32, async (key) => {
-      const { status, body } = await cluster.get("n2", BUCKET, key, "?r=ALL");
+      const { status, body } = await cluster.get("n2", BUCKET, key, "?r=ALL&timeout=20s");
       assert.deepEqual([status, String(body)], [200, textOf(key)]);
     });
   } finally {

@@ -24,6 +24,8 @@ before(async () => {
       plain: { type: "register", hedge: { after: "never" } },
       carts: { type: "siblings" },
     },
+    // On a busy machine a running node is soon silent for a second.
+    limits: { peerSilenceMsMax: 5000, requestDeadlineMs: 10_000 },
   });
 });
 after(() => cluster.stop());

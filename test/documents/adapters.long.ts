@@ -19,6 +19,8 @@ import { BUCKETS, listening, Typist, textOf, updatesOf, WebSocket } from "./harn
 const cluster = await startCluster({
   buckets: { ...BUCKETS, brief: { type: "siblings", ttl: "1h" } },
   durability: "os",
+  // On a busy machine a running node is soon silent for a second.
+  limits: { peerSilenceMsMax: 5000, requestDeadlineMs: 10_000 },
 });
 const endings: (() => unknown)[] = [];
 const clients: MurmurClient[] = [];

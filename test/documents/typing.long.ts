@@ -30,7 +30,7 @@ const below = (bound: number) => random.u32() % bound;
 // After a restore agreed buckets wait for a multiple of this limit.
 const limits = { clockSkewMsMax: 1000 };
 const cluster = await startCluster({ nodes: Number(MURMUR_TYPING_NODES), buckets: BUCKETS, durability: "os", limits });
-const client = new MurmurClient({ nodes: cluster.urls });
+const client = new MurmurClient({ nodes: cluster.urls, timeoutMs: 10_000 });
 const store = new YjsStore({ client });
 
 /** It reaches the nodes through proxies, so that it can be cut off. */

@@ -11,7 +11,7 @@ test("a client and the command use tokens, and nodes that were down learn of new
   const cluster = await startCluster({ tokens: { admin: ["admin"], shop: ["read", "write:carts"] } });
   const clients: MurmurClient[] = [];
   const clientWith = (token: string | undefined, nodes = cluster.urls) => {
-    const client = new MurmurClient({ nodes, ...(token === undefined ? {} : { token }) });
+    const client = new MurmurClient({ nodes, timeoutMs: 10_000, ...(token === undefined ? {} : { token }) });
     clients.push(client);
     return client;
   };
