@@ -110,6 +110,8 @@ test("a cluster is secured without downtime, and then serves https alone", async
       "50",
       "--seconds",
       "1",
+      "--warm-up",
+      "0",
       "--keys",
       "10",
       "--bucket",

@@ -103,10 +103,11 @@ test("a node that was replaced is refused with its old folder or a copy, and wel
   await change(1, "replace n3 n4");
   cpSync(dirOf(3), dirOf(5), { recursive: true });
   const refusal = /removed.*move its data directory away/;
-  assert.match(await tryStart(3, [1, 2, 3]), refusal);
+  const impatient = "limits: { handshakeVerdictMs: 500 }\n";
+  assert.match(await tryStart(3, [1, 2, 3], impatient), refusal);
   rmSync(dirOf(3), { recursive: true });
   cpSync(dirOf(5), dirOf(3), { recursive: true });
-  assert.match(await tryStart(3, [1, 2, 3]), refusal);
+  assert.match(await tryStart(3, [1, 2, 3], impatient), refusal);
   rmSync(dirOf(3), { recursive: true });
   await start(3, [1, 2, 3]);
   await change(1, "add n3");
