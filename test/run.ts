@@ -48,6 +48,15 @@ const ALONE = [
   "upgrade/",
 ];
 
+/**
+ * All cores are busy with tests, so V8's helper threads only compete with them. And most code of tests has ended before
+ * optimising it pays. Node.js 22 has no flag for the budget any more.
+ */
+const V8_FLAGS = [
+  ...["--single-threaded-gc", "--min-semi-space-size=16"],
+  ...(process.version.startsWith("v20.") ? ["--interrupt-budget=600000"] : []),
+];
+
 const root = fileURLToPath(new URL("../../", import.meta.url));
 const isLong = process.argv.includes("--long");
 const only = process.argv.slice(2).filter((word) => !word.startsWith("--"));
@@ -128,7 +137,7 @@ async function run(
 ): Promise<number> {
   // By default Node leaves one core free, which is half of two.
   const concurrency = `--test-concurrency=${availableParallelism()}`;
-  const runner = spawn(process.execPath, ["--test", concurrency, ...files], {
+  const runner = spawn(process.execPath, [...V8_FLAGS, "--test", concurrency, ...files], {
     cwd: root,
     stdio: ["inherit", output, output],
     detached: true,

@@ -14,7 +14,7 @@ import { below } from "../../src/util/seeded-random.js";
 /** All rows of a node, as one text. */
 function dumpOf(cluster: SimCluster, node: string): string {
   const rows = cluster.storage(node).scan(Uint8Array.of(1), Uint8Array.of(2), 1_000_000);
-  return rows.map(({ key, value }) => Buffer.concat([key, value]).toString("hex")).join("\n");
+  return Buffer.concat(rows.flatMap(({ key, value }) => [key, value])).toString("latin1");
 }
 
 /** All nodes have the same rows, and every hash tree is the sum of them. */
