@@ -12,7 +12,7 @@ import type { TestCluster } from "../../src/testing/start-cluster.js";
 import { closingAfter, temporaryFolder } from "../shared/closing.js";
 import type { BenchOptions, Result } from "../shared/report.js";
 import { ratioSpread, spreadOf } from "../shared/spread.js";
-import { evict } from "../size/page-cache.js";
+import { evict, warm } from "../size/page-cache.js";
 import { filledCluster, p99Ms, readsOf, startWith, VALUE_BYTES } from "./large-stores.js";
 
 const DELAY_SOURCE = `
@@ -105,6 +105,7 @@ async function measure(
 ): Promise<Round> {
   const rateOf = ({ answered, seconds }: LoadReport) => answered / seconds;
   const hotP99 = async () => p99Ms(await hot.run(readsOf(cluster, HOT_KEYS, turnMs, HOT_PER_SECOND)));
+  warm([cluster.node("n1").folder]);
   const cachedRate = rateOf(await hot.run(readsOf(cluster, HOT_KEYS, turnMs)));
   const usual = await hotP99();
   evict([cluster.node("n1").folder]);

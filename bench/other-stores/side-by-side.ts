@@ -10,7 +10,7 @@ import { fileURLToPath } from "node:url";
 import { merged } from "../../src/load/report.js";
 import { ClientProcess } from "../shared/client-process.js";
 import { closingAfter, type Keep } from "../shared/closing.js";
-import { cpuMicros, residentMib } from "../shared/process-usage.js";
+import { BETWEEN_TURNS, cpuMicros, residentMib, rest } from "../shared/process-usage.js";
 import type { BenchOptions, Result, Row } from "../shared/report.js";
 import { ratioSpread, spreadOf } from "../shared/spread.js";
 import type { Level, LoadOrder, LoadReport, Request } from "./load.js";
@@ -85,9 +85,13 @@ export async function run(options: BenchOptions): Promise<Result> {
       const roundMs = (plan.warmth * store.warmUpMs) / own.length;
       for (const arm of own) await measure(arm, { ...plan, roundMs });
     }
+    const pids = stores.flatMap((store) => store.pids);
     for (let round = 0; round < plan.rounds; round++) {
       say(`round ${round + 1} of ${plan.rounds}`);
-      for (const arm of round % 2 === 0 ? arms : [...arms].reverse()) arm.rounds.push(await measure(arm, plan));
+      for (const arm of round % 2 === 0 ? arms : [...arms].reverse()) {
+        await rest(pids, { ...BETWEEN_TURNS, mostMs: plan.warmth * BETWEEN_TURNS.mostMs });
+        arm.rounds.push(await measure(arm, plan));
+      }
     }
     return resultOf(arms, stores, missing, plan);
   });

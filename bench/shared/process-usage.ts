@@ -1,5 +1,6 @@
 /** CPU time, written bytes and resident memory of other processes, from /proc; undefined where there is no /proc. */
 import { readdirSync, readFileSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
 
 /** Linux reports CPU time in hundredths of a second. */
 const MICROS_PER_TICK = 10_000;
@@ -20,6 +21,21 @@ export function cpuMicros(pids: readonly (number | undefined)[]): number | undef
     ticks += Number(fields[USER_TICKS]) + Number(fields[SYSTEM_TICKS]);
   }
   return ticks * MICROS_PER_TICK;
+}
+
+/** A store goes on working after its turn, as a JVM does with compiling. That must not count against the next one. */
+export const BETWEEN_TURNS = { cores: 0.35, lookMs: 200, mostMs: 4000 } as const;
+
+/** Waits until these processes together use less than `cores` for `lookMs`, but no longer than `mostMs`. */
+export async function rest(
+  pids: readonly (number | undefined)[],
+  { cores, lookMs, mostMs }: Readonly<Record<"cores" | "lookMs" | "mostMs", number>>,
+): Promise<void> {
+  for (let leftMs = mostMs; leftMs > 0; leftMs -= lookMs) {
+    const before = cpuMicros(pids) ?? 0;
+    await sleep(lookMs);
+    if ((cpuMicros(pids) ?? 0) - before < cores * lookMs * 1000) return;
+  }
 }
 
 /** The bytes that these processes have sent to disks; undefined if one cannot be read. */

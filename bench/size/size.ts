@@ -2,14 +2,13 @@
  * How cost grows with the data: stores are filled step by step, and at each step they take turns at reads and writes of
  * random keys, first with their files in the page cache and then without.
  */
-import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { merged } from "../../src/load/report.js";
 import type { LoadReport } from "../other-stores/load.js";
 import { Missing, NODES } from "../other-stores/store.js";
 import { ClientProcess } from "../shared/client-process.js";
 import { closingAfter, type Keep } from "../shared/closing.js";
-import { cpuMicros, residentMib, writtenBytes } from "../shared/process-usage.js";
+import { BETWEEN_TURNS, cpuMicros, residentMib, rest, writtenBytes } from "../shared/process-usage.js";
 import type { BenchOptions, Cell, Result, Row } from "../shared/report.js";
 import { spreadOf } from "../shared/spread.js";
 import { type GrowingStore, growingCassandra, growingMurmur, type Shape } from "./growing-store.js";
@@ -68,7 +67,7 @@ export async function run(options: BenchOptions): Promise<Result> {
       const present = stores.map((store) => stepOf(store, keys));
       for (const step of present) await fill(step, plan.steps[index - 1] ?? 0, plan, say);
       say("waiting until the stores are at rest");
-      await rest(stores, plan);
+      await allAtRest(stores, plan);
       say(`measuring with ${keys} keys`);
       await measure(present, plan, index === 0);
       steps.push(...present);
@@ -142,7 +141,7 @@ async function fill(step: Step, keysBefore: number, plan: Plan, say: Say): Promi
     store.flush?.();
     // Linux caches a copied file in large pieces, and counts a whole piece as written when one page of it changes.
     if (canEvict()) evict(store.folders);
-    const settle = store.flush ?? (() => rest([store], plan));
+    const settle = store.flush ?? (() => allAtRest([store], plan));
     step.turns[request].push(await turn(step, plan, { request, count }, settle));
   };
   // Cassandra writes when it merges its files, long after a request. So it is counted over all its keys alone.
@@ -151,14 +150,9 @@ async function fill(step: Step, keysBefore: number, plan: Plan, say: Say): Promi
   step.fileBytes = bytesIn(store.folders[0] as string);
 }
 
-async function rest(stores: readonly Running[], { patience }: Plan): Promise<void> {
+function allAtRest(stores: readonly Running[], { patience }: Plan): Promise<void> {
   const pids = stores.flatMap((store) => store.pids());
-  const used = () => (cpuMicros(pids) ?? 0) / pids.length;
-  for (let leftMs = patience * REST_MS.most; leftMs > 0; leftMs -= REST_MS.look) {
-    const before = used();
-    await sleep(REST_MS.look);
-    if (used() - before < REST_SHARE * REST_MS.look * 1000) return;
-  }
+  return rest(pids, { cores: REST_SHARE * pids.length, lookMs: REST_MS.look, mostMs: patience * REST_MS.most });
 }
 
 async function measure(steps: readonly Step[], plan: Plan, isFirst: boolean): Promise<void> {
@@ -168,10 +162,12 @@ async function measure(steps: readonly Step[], plan: Plan, isFirst: boolean): Pr
     const lastingMs = isFirst || fill !== undefined ? (plan.patience * warmUpMs) / 2 : plan.roundMs;
     for (const request of requests) await turn(step, plan, { request, lastingMs });
   }
+  const pids = steps.flatMap(({ store }) => store.pids());
   for (const cache of canEvict() ? (["warm", "emptied"] as const) : (["warm"] as const)) {
     for (let round = 0; round < plan.rounds; round++) {
       for (const request of requests) {
         for (const step of round % 2 === 0 ? steps : [...steps].reverse()) {
+          await rest(pids, { ...BETWEEN_TURNS, mostMs: plan.patience * BETWEEN_TURNS.mostMs });
           (cache === "warm" ? warm : evict)(step.store.folders);
           step.turns[`${cache} ${request}`].push(await turn(step, plan, { request, lastingMs: plan.roundMs }));
         }
