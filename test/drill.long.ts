@@ -1,7 +1,7 @@
-/** The drill (drill.ts) with more records than `npm test` has time for. */
+/** The drill (drill.ts) with a few thousand records; `npm run drill` has all. */
 import { test } from "node:test";
 import { drill } from "./drill.js";
 
-test("20,000 records: kill -9 of one node half-way through an import, then of all nodes", async () => {
-  await drill({ records: 20_000, say: () => {} });
+test("6,000 records: kill -9 of one node half-way through an import, then of all nodes", async () => {
+  await drill({ records: 6000, say: () => {} });
 });

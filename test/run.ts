@@ -17,7 +17,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { availableParallelism, tmpdir } from "node:os";
-import { basename, dirname, join } from "node:path";
+import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 /**
@@ -28,8 +28,18 @@ const SHORT_MINUTES_MAX = 15;
 const LONG_FILE_MINUTES_MAX = 8;
 const LONG_MINUTES_MAX = 40;
 const MS_PER_MINUTE = 60_000;
-/** The folders that take longest start first, so that no core is idle at the end. */
-const SLOW_FOLDERS = ["coordinator", "cli", "crdt", "http", "repair", "replica", "ports"];
+/**
+ * The folders that share a process, because they run much the same code. Any other folder has its own. Those that take
+ * longest start first, so that no core is idle at the end.
+ */
+const TOGETHER = [
+  ["coordinator", "repair", "replica", "sim"],
+  ["http", "redis", "node", "extremes", "client"],
+  ["cli", "merge-function", "cluster-file", "testing"],
+  ["ports", "real", "util", "torture", "mutants"],
+  ["membership", "cluster-log", "rpc", "ring"],
+  ["crdt"],
+];
 /**
  * Long tests whose names begin so run alone: they use all cores, or count the requests that fail under load. All others
  * mostly wait, and pass on a busy machine, so two run at a time.
@@ -79,15 +89,17 @@ function compiled(source: string): string {
   return join(root, "dist", "test", source.replace(/\.ts$/, ".js"));
 }
 
-/** One process runs a whole folder: see run-files.ts. */
+/** One process runs whole folders: see run-files.ts. */
 function runShort(): Promise<number> {
-  const rank = (folder: string) => [...SLOW_FOLDERS, folder].indexOf(folder);
-  const folders = [...new Set(sources.map((name) => dirname(name)))].sort((one, other) => rank(one) - rank(other));
+  const others = [...new Set(sources.map((name) => dirname(name)))].filter((each) => !TOGETHER.flat().includes(each));
+  const groups = [...TOGETHER, ...others.map((folder) => [folder])]
+    .map((folders) => sources.filter((name) => folders.includes(dirname(name))))
+    .filter((names) => names.length > 0);
   const library = JSON.stringify(new URL("run-files.js", import.meta.url));
-  const entries = folders.map((folder, index) => {
+  const entries = groups.map((names, index) => {
     // Node's test runner starts files in the order of their names.
-    const entry = join(scratch, `${String(index).padStart(2, "0")}-${basename(join("test", folder))}.mjs`);
-    const argv = JSON.stringify([sources.filter((name) => dirname(name) === folder), `${entry}.note`]);
+    const entry = join(scratch, `${String(index).padStart(2, "0")}.mjs`);
+    const argv = JSON.stringify([names, `${entry}.note`]);
     writeFileSync(entry, `import { runFiles } from ${library};\nawait runFiles(...${argv});\n`);
     return entry;
   });

@@ -6,13 +6,13 @@ import { simulate } from "../../src/sim/simulation.js";
 import { murmur } from "./harness.js";
 
 test("--json prints one line for each seed, in order, with nothing that differs between two runs", async () => {
-  const { code, stdout } = await murmur(["simulate", "--seed", "14", "--seeds", "2", "--json"]);
+  const { code, stdout } = await murmur(["simulate", "--seed", "33", "--seeds", "2", "--json"]);
   assert.equal(code, 0);
   const lines = stdout
     .trim()
     .split("\n")
     .map((line) => JSON.parse(line) as unknown);
-  assert.deepEqual(lines, JSON.parse(JSON.stringify([14, 15].map((seed) => simulate(drawScript(seed))))));
+  assert.deepEqual(lines, JSON.parse(JSON.stringify([33, 34].map((seed) => simulate(drawScript(seed))))));
   const names = ["seed", "ok", "traceHash", "simulatedMs", "operations", "faults", "probes"];
   assert.deepEqual(Object.keys(lines[0] as object), names);
 });

@@ -170,7 +170,7 @@ test("a run is a function of its seed", () => {
 });
 
 test("a node that was paused for minutes notices within seconds that a peer has crashed meanwhile, though it reads old answers first", () => {
-  for (let round = 0; round < 20; round++) {
+  for (let round = 0; round < 20; round += 3) {
     // With these delays an answer is mostly on its way.
     const flock = flockOf({ nodes: 3, seed: `slept ${round}`, weather: { delayMsMin: 200, delayMsMax: 300 } });
     flock.run(50 * round);

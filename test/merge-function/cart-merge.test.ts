@@ -11,6 +11,7 @@ import type { View } from "../../src/crdt/lattice.js";
 import { type MergeFunction, siblingsOf } from "../../src/merge-function/contract.js";
 import { SimCluster } from "../../src/sim/sim-cluster.js";
 import { utf8 } from "../../src/util/bytes.js";
+import { murmur } from "../cli/harness.js";
 import { ProcessCluster } from "../process-cluster.js";
 
 interface Cart {
@@ -182,10 +183,10 @@ test("with real nodes, concurrent carts are merged, a put with the context repla
     const got = await cluster.get("n2", "carts", "ada");
     const found = JSON.parse(String(got.body)) as Cart;
     assert.deepEqual([got.status, Object.keys(found.lines)], [200, ["line of n1", "line of n2", "line of n3"]]);
-    const command = await cluster.command(["get", "carts", "ada"]);
-    assert.deepEqual([command.code, JSON.parse(command.out)], [0, found]);
-    assert.match(command.err, /^carts\/ada: merged from siblings; a put with --context \S+ settles them\n$/);
-    assert.equal((await cluster.command(["resolve", "carts", "ada"])).code, 6);
+    const command = await murmur(["get", "carts", "ada", "--config", cluster.file]);
+    assert.deepEqual([command.code, JSON.parse(command.stdout)], [0, found]);
+    assert.match(command.stderr, /^carts\/ada: merged from siblings; a put with --context \S+ settles them\n$/);
+    assert.equal((await murmur(["resolve", "carts", "ada", "--config", cluster.file])).code, 6);
     await put("n3", JSON.stringify(withoutLine(found, "line of n1")), String(got.headers["murmur-context"]));
     const settled = await cluster.get("n1", "carts", "ada", "?merge=never");
     assert.deepEqual(JSON.parse(String(settled.body)), withoutLine(found, "line of n1"));

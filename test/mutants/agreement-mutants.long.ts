@@ -25,8 +25,7 @@ for (const mutant of AGREEMENT_MUTANTS) {
 }
 
 test("thousands of walks show no violation", () => {
-  const endMs = performance.now() + 15_000;
-  for (let seed = 1; performance.now() < endMs; seed++) {
+  for (let seed = 1; seed <= 1000; seed++) {
     for (const nodes of [3, 5]) assert.equal(walkAgreement(seed, { nodes }), undefined, `seed ${seed}, ${nodes} nodes`);
   }
 });
