@@ -109,6 +109,8 @@ export function* randomCommands(seed: number, suffix: string): Generator<string[
 /** The reply in one of the orders that Redis may choose. */
 export function ordered([name]: readonly string[], reply: Shown): Shown {
   if (!Array.isArray(reply)) return reply;
+  // A weight of -1 makes -0 in Redis. Here a score has no such sign.
+  if (name === "ZINTER") return JSON.parse(JSON.stringify(reply).replace(/"(,?)-0"/g, (_, sign) => `"${sign}0"`));
   if (name === "SSCAN") return [reply[0] as Shown, ordered(["SMEMBERS"], reply[1] as Shown)];
   const texts = reply.map((item) => JSON.stringify(item));
   // Counted from the end, because RESP3 has its sign first.
