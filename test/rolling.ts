@@ -2,6 +2,7 @@
  * A rolling restart under load: nodes are stopped as an operator stops them, and started again, one after the other.
  */
 import type { MurmurClient } from "../src/client/client.js";
+import { PENDING_LEAST } from "../src/http/server/admission.js";
 import type { ProcessCluster } from "./process-cluster.js";
 
 export interface Rolled {
@@ -12,6 +13,8 @@ export interface Rolled {
 
 const KEYS = 200;
 const SCHEDULE_INTERVAL_MS = 2;
+/** No node refuses so few as an overload. Without a limit, requests would pile up whenever the machine stalls. */
+const PENDING_MAX = PENDING_LEAST / 2;
 
 /** Restarts these nodes one after the other, during an open loop of QUORUM requests, half reads and half puts. */
 export async function roll(
@@ -31,12 +34,14 @@ export async function roll(
     pending.add(asked);
     void asked.then(() => pending.delete(asked));
   };
-  for (let count = 0; count < KEYS; count++) start();
-  await Promise.all(pending);
+  while (operations < KEYS) {
+    while (operations < KEYS && pending.size < PENDING_MAX) start();
+    await Promise.all(pending);
+  }
   const startedMs = performance.now();
   const timer = setInterval(() => {
     const due = KEYS + ((performance.now() - startedMs) * requestsPerSecond) / 1000;
-    while (operations < due) start();
+    while (operations < due && pending.size < PENDING_MAX) start();
   }, SCHEDULE_INTERVAL_MS);
   try {
     for (const id of ids) {

@@ -184,7 +184,7 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await sees("00 ff 10 (bytes)");
     await go("keys", "users", "it's\x1b[201~\n");
     await sees(String.raw`murmur get users $'it\047s\033[201~\012'`);
-    assertQuiet();
+    assertQuiet(status(404));
   },
 
   async "siblings are resolved, and the cells of a row are paged"(scene) {
