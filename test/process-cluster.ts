@@ -2,8 +2,6 @@
  * A cluster of `murmurdb/testing` whose nodes run the command `murmur node`: with the limits of production, and with a
  * cluster file that the test writes and may change.
  */
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { type IncomingHttpHeaders, type IncomingMessage, request } from "node:http";
 import { dirname, join } from "node:path";
@@ -193,20 +191,13 @@ export class ProcessCluster {
     return this.call("GET", id, `${keyPath(bucket, key)}${query}`);
   }
 
-  /** Runs a command of the CLI against this cluster. */
+  /** Runs a command of the CLI against this cluster, in this process. */
   async command(argv: readonly string[], input?: string): Promise<{ code: number | null; out: string; err: string }> {
-    const env = this.token === undefined ? process.env : { ...process.env, MURMUR_TOKEN: this.token };
-    const child = spawn(process.execPath, [MAIN_FILE, ...argv, "--config", this.file], { env });
-    const text = { out: "", err: "" };
-    child.stdout.on("data", (chunk) => {
-      text.out += chunk;
-    });
-    child.stderr.on("data", (chunk) => {
-      text.err += chunk;
-    });
-    child.stdin.end(input);
-    await once(child, "close");
-    return { code: child.exitCode, ...text };
+    // Loaded only now: the benches use this file too, and need no commands.
+    const { murmur } = await import("./cli/harness.js");
+    const env = this.token === undefined ? {} : { MURMUR_TOKEN: this.token };
+    const { code, stdout, stderr } = await murmur([...argv, "--config", this.file], input, env);
+    return { code, out: stdout, err: stderr };
   }
 
   async close(): Promise<void> {

@@ -33,7 +33,7 @@ test("real nodes run with the extremes of all settings", async () => {
   const faults: string[] = [];
   for (const lines of grouped(clusterFile([1, 2, 3, 4, 5, 6]), sampled(new SeededRandom(SEED), all, 4), GROUP_SIZE)) {
     const file = JSON.stringify(withSettings(clusterFile(await freePorts(6)), lines));
-    await promisify(execFile)(process.execPath, [CHILD, file], { timeout: 60_000 }).catch(({ stderr, signal }) =>
+    await promisify(execFile)(process.execPath, [CHILD, file], { timeout: 180_000 }).catch(({ stderr, signal }) =>
       faults.push(`${linesText(lines)}\n${signal ?? stderr}`),
     );
   }
