@@ -1,7 +1,7 @@
 /**
  * The state of a key of the type `redis`, and its bytes. redis.ts says what the parts mean.
  *
- *   state  | tag | length and bytes of the base, a register | if the key was ever edited: table of stamps, context, entries
+ *   state  | tag | length and bytes of the base, a register | if the key was ever edited: table of stamps, context, sinceUs, entries
  *   entry  | name | number of items | items
  *   item   | dot | life | text, or none | number of sums | for each sum: its stamp, its text
  *
@@ -41,6 +41,8 @@ export interface RedisState {
   readonly base: Register;
   /** The dots of all edits. */
   readonly context: Context;
+  /** The time of the first edit that this state knows; infinite without one. Its context says nothing of earlier ones. */
+  readonly sinceUs: number;
   /** In ascending order of names. */
   readonly entries: readonly Entry[];
 }
@@ -57,8 +59,14 @@ export function typeOfEntry(name: string): ValueType | undefined {
 }
 
 export const TAG = 9;
+export const BOTTOM: RedisState = {
+  base: undefined,
+  context: EMPTY_CONTEXT,
+  sinceUs: Number.POSITIVE_INFINITY,
+  entries: [],
+};
 
-export function encode({ base, context, entries }: RedisState): Uint8Array {
+export function encode({ base, context, sinceUs, entries }: RedisState): Uint8Array {
   if (base === undefined && isEmptyContext(context)) throw new TypeError("bottom is not encoded");
   const baseBytes = base === undefined ? NO_BYTES : register.encode(base);
   const writer = new Writer(64 + baseBytes.length).u8(TAG).varint(baseBytes.length).raw(baseBytes);
@@ -70,6 +78,7 @@ export function encode({ base, context, entries }: RedisState): Uint8Array {
   }
   stamps.writeTable(writer);
   stamps.writeContext(writer, context);
+  writer.varint(sinceUs);
   for (const { name, items } of entries) {
     writeText(writer, name);
     writer.varint(items.length);
@@ -109,10 +118,11 @@ export function decode(bytes: Uint8Array): RedisState {
   expect(reader.u8() === TAG, "not a key of the type redis");
   const baseLength = reader.varint();
   const base = baseLength === 0 ? undefined : register.decode(reader.raw(baseLength));
-  if (base !== undefined && reader.remaining === 0) return { base, context: EMPTY_CONTEXT, entries: [] };
+  if (base !== undefined && reader.remaining === 0) return { ...BOTTOM, base };
   const stamps = new StampUnpacker(reader);
   const context = stamps.readContext();
   expect(context.vector.length > 0 && context.dots.length === 0, "edits without a version vector");
+  const sinceUs = reader.varint();
   const entries: Entry[] = [];
   while (reader.remaining > 0) {
     const name = readText(reader) ?? "";
@@ -123,6 +133,7 @@ export function decode(bytes: Uint8Array): RedisState {
       const last = items.at(-1);
       expect(last === undefined || compareStamps(last.dot, item.dot) < 0, "dots out of order");
       expect(base === undefined || compareStamps(item.life, base.stamp) >= 0, "an item of a life that is over");
+      expect(item.dot.timeUs >= sinceUs, "an item from before the first edit");
       expect(fits(name, item), "an item that does not fit its entry");
       items.push(item);
     }
@@ -130,7 +141,7 @@ export function decode(bytes: Uint8Array): RedisState {
     entries.push({ name, items });
   }
   stamps.end();
-  return { base, context, entries };
+  return { base, context, sinceUs, entries };
 }
 
 export const NO_SUMS: readonly Sum[] = [];

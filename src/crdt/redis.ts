@@ -3,8 +3,7 @@
  *
  * A state has two parts. The *base* is a register with the last SET or DEL. *Items* are what edits have written: fields,
  * members, the expiry, and increments. They merge as an observed-remove set (set.ts), so an edit removes only what its
- * owner has seen; only expiries merge otherwise, see `isLastOfLife`. Each owner keeps its own sum in an item, so increments
- * all count, and go when their item goes.
+ * owner has seen. Each owner keeps its own sum in an item, so increments all count, and go when their item goes.
  *
  * Each item belongs to a *life* of the key. An edit that finds a value joins its life, and one that finds none begins a
  * life with its own stamp. The base ends all lives that began before it. So a SET or DEL wins over concurrent edits of the
@@ -19,6 +18,7 @@ import { contextUpTo, covers, EMPTY_CONTEXT, isEmptyContext, joinContexts, lastS
 import type { Answered, Content, GrowthLimits, Lattice, View } from "./lattice.js";
 import type { Change, EditRedis, Op, OpRefusal } from "./operation.js";
 import {
+  BOTTOM,
   decode,
   type Entry,
   EXPIRY,
@@ -49,8 +49,6 @@ import {
 import { register, type Written } from "./register.js";
 import { compareStamps, type Stamp, stampAfter } from "./stamp.js";
 
-const BOTTOM: RedisState = { base: undefined, context: EMPTY_CONTEXT, entries: [] };
-
 const byName = (a: Entry, b: Entry) => (a.name < b.name ? -1 : a.name > b.name ? 1 : 0);
 const byDot = (a: Item, b: Item) => compareStamps(a.dot, b.dot);
 const byActor = (a: Stamp, b: Stamp) => (a.actor < b.actor ? -1 : a.actor > b.actor ? 1 : 0);
@@ -59,40 +57,30 @@ function merge(a: RedisState, b: RedisState): RedisState {
   if (a === b || b === BOTTOM) return a;
   if (a === BOTTOM) return b;
   const base = register.merge(a.base, b.base);
-  const isOver = ({ life }: Item) => base !== undefined && compareStamps(life, base.stamp) < 0;
-  const joinExpiry = (ours: Item | undefined, theirs: Item | undefined) => {
-    const item = (ours ?? theirs) as Item;
-    return !isOver(item) && isLastOfLife(item, expiriesOf(a)) && isLastOfLife(item, expiriesOf(b)) ? item : undefined;
-  };
   const joinItem = (ours: Item | undefined, theirs: Item | undefined) => {
     const item = (ours ?? theirs) as Item;
-    if (isOver(item)) return undefined;
-    if (ours === undefined || theirs === undefined) {
-      return covers(ours === undefined ? a.context : b.context, item.dot) ? undefined : item;
-    }
+    if (base !== undefined && compareStamps(item.life, base.stamp) < 0) return undefined;
+    if (ours === undefined || theirs === undefined) return hasSeen(ours === undefined ? a : b, item) ? undefined : item;
     const sums = joinSums(ours.sums, theirs.sums);
     return sums === ours.sums ? ours : { ...ours, sums };
   };
   const entries = joinSorted(a.entries, b.entries, byName, (ours, theirs) => {
-    const { name } = (ours ?? theirs) as Entry;
-    const items = joinSorted(ours?.items ?? [], theirs?.items ?? [], byDot, name === EXPIRY ? joinExpiry : joinItem);
+    const items = joinSorted(ours?.items ?? [], theirs?.items ?? [], byDot, joinItem);
     if (items.length === 0) return undefined;
-    return items === ours?.items ? ours : { name, items };
+    return items === ours?.items ? ours : { name: ((ours ?? theirs) as Entry).name, items };
   });
   const context = joinContexts(a.context, b.context);
-  return base === a.base && context === a.context && entries === a.entries ? a : { base, context, entries };
-}
-
-function expiriesOf({ entries: [first] }: RedisState): readonly Item[] {
-  return first?.name === EXPIRY ? first.items : [];
+  const sinceUs = Math.min(a.sinceUs, b.sinceUs);
+  const isSame = base === a.base && context === a.context && sinceUs === a.sinceUs && entries === a.entries;
+  return isSame ? a : { base, context, sinceUs, entries };
 }
 
 /**
- * Each life keeps its last expiry, and no context removes that. An owner that has collected an expired key covers its old
- * items with its next edit, and without its expiry the copy that another owner still has would live again.
+ * A state that lacks an item that it has seen has removed it. The context alone does not tell: an owner that has collected
+ * an expired key covers its own old edits with its next one. That would take the expiry from the copy of another owner.
  */
-function isLastOfLife(item: Item, others: readonly Item[]): boolean {
-  return !others.some((other) => compareStamps(other.life, item.life) === 0 && byDot(other, item) > 0);
+function hasSeen({ context, sinceUs }: RedisState, { dot }: Item): boolean {
+  return dot.timeUs >= sinceUs && covers(context, dot);
 }
 
 function joinSums(a: readonly Sum[], b: readonly Sum[]): readonly Sum[] {
@@ -118,9 +106,10 @@ function livesOf({ base, entries }: RedisState): Stamp[] {
 }
 
 /** The expiry that was written last; with `upTo`, in the lives up to that one. */
-function expiryOf(state: RedisState, upTo?: Stamp): number | undefined {
-  const last = expiriesOf(state).findLast(({ life }) => upTo === undefined || compareStamps(life, upTo) <= 0);
-  if (last === undefined) return state.base?.expiresAtMs;
+function expiryOf({ base, entries: [first] }: RedisState, upTo?: Stamp): number | undefined {
+  const items = first?.name === EXPIRY ? first.items : [];
+  const last = items.findLast(({ life }) => upTo === undefined || compareStamps(life, upTo) <= 0);
+  if (last === undefined) return base?.expiresAtMs;
   return last.text === undefined ? undefined : Number(last.text);
 }
 
@@ -196,17 +185,18 @@ class Editing implements Editable {
     const state = withoutExpired(before, nowMs);
     this.base = state.base;
     this.value = valueOfState(state);
-    this.life = livesOf(state).at(-1) ?? stamp;
+    this.life = (this.value && livesOf(state).at(-1)) ?? stamp;
     const type = this.value?.type;
-    const kept = state.entries.filter(({ name }) => (typeOfEntry(name) ?? type) === type);
+    const kept = type === undefined ? [] : state.entries.filter(({ name }) => (typeOfEntry(name) ?? type) === type);
     for (const { name, items } of kept) this.items.set(name, items);
-    this.hasLost = kept.length < state.entries.length;
-    if (type === undefined) this.beginAnew();
+    this.hasLost = type !== undefined && kept.length < state.entries.length;
   }
 
   get state(): RedisState {
     const entries = Array.from(this.items, ([name, items]) => ({ name, items })).sort(byName);
-    return { base: this.base, context: joinContexts(this.before.context, contextUpTo(this.stamp)), entries };
+    const { base, before, stamp } = this;
+    const context = joinContexts(before.context, contextUpTo(stamp));
+    return { base, context, sinceUs: Math.min(before.sinceUs, stamp.timeUs), entries };
   }
 
   apply(edit: Edit): Answer {
@@ -215,11 +205,9 @@ class Editing implements Editable {
     const { value, stamp } = this;
     if (value === undefined || edit.kind === "set") {
       // A collection that loses its last entry keeps its life, so that concurrent additions stay.
-      if (!("type" in edit)) {
-        this.base = value === undefined ? tombstone(stamp) : baseOf(contentOf(value), stamp);
-        this.items.delete(EXPIRY);
-      }
-      this.beginAnew();
+      if (!("type" in edit)) this.base = value === undefined ? tombstone(stamp) : baseOf(contentOf(value), stamp);
+      this.items.clear();
+      this.life = stamp;
     } else if (edit.kind === "expire") this.write(EXPIRY, value.expiresAtMs?.toString());
     else if (edit.kind === "add") this.add(edit, answer.text as string);
     else if (edit.kind !== "delete") {
@@ -231,17 +219,8 @@ class Editing implements Editable {
     return answer;
   }
 
-  /** A life that has an expiry goes on without it, since a key would otherwise gather an item for each life. */
-  private beginAnew(): void {
-    for (const name of this.items.keys()) if (name !== EXPIRY) this.items.delete(name);
-    if (this.items.has(EXPIRY)) this.write(EXPIRY, undefined);
-    else this.life = this.stamp;
-  }
-
   private write(name: string, text: string | undefined): void {
-    const { stamp: dot, life } = this;
-    const kept = name === EXPIRY ? this.items.get(name)?.filter((item) => compareStamps(item.life, life) !== 0) : [];
-    this.items.set(name, [...(kept ?? []), { dot, life, text, sums: NO_SUMS }]);
+    this.items.set(name, [{ dot: this.stamp, life: this.life, text, sums: NO_SUMS }]);
   }
 
   private add({ type, name: ownName, by }: Extract<Edit, { kind: "add" }>, total: string): void {

@@ -172,12 +172,16 @@ test("a write to a collected key outlives the tombstone or the expired value tha
   assert.deepEqual(shown(60, edit(bottom, 50, 2, srem("a")), expired), []);
 });
 
-test("a collection that is emptied loses its expiry, and gathers nothing however often that happens", () => {
-  let state = bottom;
-  for (let nowMs = 1; nowMs < 20; nowMs += 2)
-    state = edit(edit(state, nowMs, 1, sadd("a"), expire(50)), nowMs + 1, 2, srem("a"));
-  assert.equal(state.entries.flatMap(({ items }) => items).length, 1);
-  assert.deepEqual(shown(60, state, edit(state, 30, 1, sadd("b"))), [{ b: "" }]);
+test("the expiry of a collection that was emptied has no hold on later writes", () => {
+  const expiring = edit(bottom, 1, 1, sadd("a"), expire(4));
+  const emptied = edit(expiring, 2, 1, srem("a"));
+  const refilled = edit(emptied, 3, 1, sadd("b"));
+  assert.deepEqual(shown(9, refilled, edit(expiring, 5, 2, srem("other"))), [{ b: "" }]);
+  assert.deepEqual(shown(9, edit(emptied, 3, 2, DEL), edit(emptied, 8, 1, sadd("b"))), [{ b: "" }]);
+  assert.deepEqual(shown(9, edit(emptied, 3, 2, sadd("b"), expire(50)), edit(emptied, 4, 1, srem("c"))), [
+    { b: "" },
+    50,
+  ]);
 });
 
 test("an add wins over a concurrent remove, and fields merge one by one", () => {
@@ -252,17 +256,20 @@ test("the stored form never changes", () => {
     ],
     [
       edit(edit(bottom, 1, 1, set("5")), 2, 2, incr(-7), expire(5000)),
-      "091e010000000000000003e800000000000000010a746578742f706c61696e35020000000000000001000000000000000200000000000003e802000001e8070002650101e8070000053530303000026e0101e8070000000101e807032d37",
+      "091e010000000000000003e800000000000000010a746578742f706c61696e35020000000000000001000000000000000200000000000003e802000001e80700e80702650101e8070000053530303000026e0101e8070000000101e807032d37",
     ],
     [
       edit(edit(bottom, 1, 1, hset("f", "\xff")), 2, 2, hincr("n", 1)),
-      "0900020000000000000001000000000000000200000000000003e802000001e80700036866010000000002ff0003686e0101e8070000000101e8070231",
+      "0900020000000000000001000000000000000200000000000003e802000001e80700e807036866010000000002ff0003686e0101e8070000000101e8070231",
     ],
     [
       edit(bottom, 1, 1, DEL, sadd("a")),
-      "0913010100000000000003e800000000000000010001000000000000000100000000000003e80100000003736101000000000100",
+      "0913010100000000000003e800000000000000010001000000000000000100000000000003e801000000e80703736101000000000100",
     ],
-    [edit(bottom, 1, 1, zincr(0.5)), "090001000000000000000100000000000003e801000000037a6d01000000000001000004302e35"],
+    [
+      edit(bottom, 1, 1, zincr(0.5)),
+      "090001000000000000000100000000000003e801000000e807037a6d01000000000001000004302e35",
+    ],
   ];
   for (const [state, hex] of stored) {
     assert.equal(Buffer.from(redis.encode(state)).toString("hex"), hex);
