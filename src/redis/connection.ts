@@ -155,7 +155,7 @@ export class Connection {
     const isWork = lane !== "any" && ("plan" in call.command || OTHER_WORK.has(call.name));
     const refusal = isWork ? this.enter(call) : undefined;
     // A pipeline is slowed down, not refused in parts.
-    if (refusal !== undefined && (this.underWay > 0 || this.triesAgain())) return "waits";
+    if (refusal !== undefined && (this.underWay > 0 || this.triesAgain(call))) return "waits";
     this.next = undefined;
     this.leaveLine();
     if (refusal !== undefined) {
@@ -196,10 +196,11 @@ export class Connection {
   }
 
   /** Few clients repeat a refused command, so it waits for room as long as a request may take. */
-  private triesAgain(): boolean {
+  private triesAgain(call: Call): boolean {
     this.refusedSinceMs ??= performance.now();
     if (performance.now() - this.refusedSinceMs > this.gate.edge.limits.requestDeadlineMs) return false;
-    this.line.add(this.wake);
+    // A listing needs more room than others, and would hold up those behind it.
+    if (workOf(call) !== "many") this.line.add(this.wake);
     // Room that requests over HTTP free wakes nobody.
     clearTimeout(this.retry);
     this.retry = setTimeout(this.wake, RETRY_MS);

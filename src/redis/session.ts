@@ -111,7 +111,7 @@ export class Session {
     if (command === undefined || (isWith && ("run" in command || this.transaction !== undefined))) {
       throw new Refusal("ERR MURMUR.WITH takes levels and a command on keys, outside MULTI; see MURMUR.LEVEL");
     }
-    const queuedBytes = name === "EXEC" ? (this.transaction?.bytes ?? 0) : 0;
+    const queuedBytes = name === "EXEC" && this.transaction?.isSpoiled === false ? this.transaction.bytes : 0;
     return { name, command, args: words.slice(1) as never, levels, bytes: bytes + queuedBytes };
   }
 
