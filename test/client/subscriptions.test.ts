@@ -39,7 +39,7 @@ test("a channel that is refused after a move is reported, and the others go on",
   await eventually(() => times("a message") === 1);
   forbidden.clear();
   await eventually(() => times("b gap") === 1);
-  assert.equal(streams.length, 4);
+  assert.equal(streams.length, 5, "the first, its successor, and three moves");
 });
 
 test("a listener that is added by a listener gets only later messages", async (context) => {

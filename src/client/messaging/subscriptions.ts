@@ -18,7 +18,7 @@ interface Listening {
 
 /** Changes of the stream that are under way at once. They leave connections for batches. */
 const CHANGES_MAX = 16;
-/** After so many failed moves a refused subscription is tried again alone, so that the others get their messages. */
+/** After so many moves for refusals, a refused subscription is tried again alone, so that the others get their messages. */
 const MOVES_MAX = 3;
 
 function queryOf(name: string, isPattern: boolean): string {
@@ -36,6 +36,7 @@ export class Subscriptions {
   /** The nodes that have failed since a subscription last became effective. */
   private tried: Endpoint[] = [];
   private failures = 0;
+  private refusals = 0;
   private lastError: MurmurError | undefined;
   private cancelWait: (() => void) | undefined;
 
@@ -102,13 +103,18 @@ export class Subscriptions {
       changing.add(query);
       stream.change(isAdded ? "PUT" : "DELETE", query, (error) => this.onChanged(query, isAdded, error));
     }
+    if (effective.size >= wanted.size) this.forgetFailures();
+  }
+
+  private forgetFailures(): void {
+    [this.tried, this.failures, this.refusals, this.lastError] = [[], 0, 0, undefined];
   }
 
   private onChanged(query: string, isAdded: boolean, error: MurmurError | undefined): void {
     const all = [...(this.wanted.get(query) ?? [])];
     const isMoving = all.some(({ settle }) => settle === undefined);
     // What one node refuses to a subscription that was effective, another may allow.
-    if (error !== undefined && (!isAdded || (isMoving && this.failures < MOVES_MAX))) return this.onEnd(error);
+    if (error !== undefined && (!isAdded || (isMoving && this.refusals++ < MOVES_MAX))) return this.onEnd(error);
     this.changing.delete(query);
     if (error !== undefined && isMoving) this.tryLater();
     if (isAdded && error === undefined) this.effective.add(query);
@@ -117,7 +123,6 @@ export class Subscriptions {
       else callSafely(() => (error === undefined ? options.onGap?.() : options.onError?.(error)));
     }
     this.advance();
-    if (this.effective.size >= this.wanted.size) [this.tried, this.failures, this.lastError] = [[], 0, undefined];
   }
 
   /** Asks again for all that is wanted and not effective, after a wait that grows with the failures. */
@@ -153,7 +158,7 @@ export class Subscriptions {
     [this.stream, this.cancelWait] = [undefined, undefined];
     for (const set of [this.effective, this.changing, this.due]) set.clear();
     for (const query of this.wanted.keys()) this.due.add(query);
-    if (this.wanted.size === 0) [this.tried, this.failures, this.lastError] = [[], 0, undefined];
+    if (this.wanted.size === 0) this.forgetFailures();
   }
 
   private onEnd(error: MurmurError): void {
