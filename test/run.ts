@@ -16,7 +16,7 @@ import {
   rmSync,
   writeFileSync,
 } from "node:fs";
-import { availableParallelism, constants, setPriority, tmpdir } from "node:os";
+import { availableParallelism, tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
@@ -41,12 +41,22 @@ const TOGETHER = [
   ["crdt"],
 ];
 /**
- * Long tests whose names begin so run alone: they count the requests that fail under load. All others mostly wait, and
- * pass on a busy machine, so two run at a time.
+ * Long tests whose names begin so run alone: they use all cores, or count the requests that fail under load. All others
+ * mostly wait, and pass on a busy machine, so two run at a time.
  */
-const ALONE = ["client/faults", "client/rolling", "fuzz", "hosts/", "torture", "upgrade/"];
-/** These only compute, in virtual time. They run beside all others, and get the time that those leave. */
-const COMPUTING = ["mutants/", "rpc/extremes", "sim/"];
+const ALONE = [
+  "client/faults",
+  "client/rolling",
+  "drill",
+  "extremes/settings",
+  "fuzz",
+  "hosts/",
+  "https",
+  "mutants/mutants",
+  "sim/",
+  "torture",
+  "upgrade/",
+];
 
 /**
  * All cores are busy with tests, so V8's helper threads only compete with them. And most code of tests has ended before
@@ -100,43 +110,31 @@ function runShort(): Promise<number> {
 async function runLong(): Promise<number> {
   const failed: string[] = [];
   const endMs = performance.now() + LONG_MINUTES_MAX * MS_PER_MINUTE;
-  const runInTurn = async (queue: string[], runner: typeof runAndShow, fileMinutesMax = LONG_FILE_MINUTES_MAX) => {
+  const runInTurn = async (queue: string[], runner: typeof run) => {
     while (queue.length > 0 && !isInterrupted) {
       const name = queue.shift() as string;
       const startedMs = performance.now();
-      const minutesMax = Math.min(fileMinutesMax, (endMs - startedMs) / MS_PER_MINUTE);
+      const minutesMax = Math.min(LONG_FILE_MINUTES_MAX, (endMs - startedMs) / MS_PER_MINUTE);
       const code = minutesMax > 0 ? await runner([compiled(name)], minutesMax, () => [name]) : 1;
       const seconds = Math.round((performance.now() - startedMs) / 1000);
       if (code !== 0) failed.push(name);
       process.stderr.write(`${code === 0 ? "ok" : "FAILED"} ${name} (${seconds} s)\n`);
     }
   };
-  const named = (starts: readonly string[]) => sources.filter((name) => starts.some((start) => name.startsWith(start)));
-  const [alone, computing] = [named(ALONE), named(COMPUTING)];
-  const patient = sources.filter((name) => !alone.includes(name) && !computing.includes(name));
-  const computed = runInTurn(
-    computing,
-    (files, minutesMax, running) => runAndShow(files, minutesMax, running, true),
-    LONG_MINUTES_MAX,
-  );
-  if (sources.length === 1) await runInTurn(patient, run);
+  const alone = sources.filter((name) => ALONE.some((start) => name.startsWith(start)));
+  const patient = sources.filter((name) => !alone.includes(name));
+  if (patient.length === 1) await runInTurn(patient, run);
   else await Promise.all([runInTurn(patient, runAndShow), runInTurn(patient, runAndShow)]);
-  await runInTurn(alone, sources.length === 1 ? run : runAndShow);
-  await computed;
+  await runInTurn(alone, run);
   if (failed.length > 0) process.stderr.write(`failed: ${failed.join(", ")}\n`);
   return failed.length === 0 && !isInterrupted ? 0 : 1;
 }
 
 /** Shows the output only at the end, so that it is not mixed with that of another run. */
-async function runAndShow(
-  files: readonly string[],
-  minutesMax: number,
-  running: () => string[],
-  isLowPriority = false,
-): Promise<number> {
+async function runAndShow(files: readonly string[], minutesMax: number, running: () => string[]): Promise<number> {
   const file = join(mkdtempSync(join(scratch, "run-")), "output");
   const output = openSync(file, "w");
-  const code = await run(files, minutesMax, running, isLowPriority, output);
+  const code = await run(files, minutesMax, running, output);
   closeSync(output);
   process.stdout.write(readFileSync(file));
   return code;
@@ -147,7 +145,6 @@ async function run(
   files: readonly string[],
   minutesMax: number,
   running: () => string[],
-  isLowPriority = false,
   output: number | "inherit" = "inherit",
 ): Promise<number> {
   // By default Node leaves one core free, which is half of two.
@@ -157,7 +154,6 @@ async function run(
     stdio: ["inherit", output, output],
     detached: true,
   });
-  if (isLowPriority && runner.pid !== undefined) lowerPriority(runner.pid);
   const forward = (signal: NodeJS.Signals) => {
     isInterrupted = true;
     kill(runner, signal);
@@ -171,17 +167,6 @@ async function run(
   clearTimeout(timer);
   process.off("SIGINT", forward).off("SIGTERM", forward);
   return code ?? 1;
-}
-
-/** The processes that it starts inherit this. Linux shares the cores among sessions first, so its session is lowered too. */
-function lowerPriority(pid: number): void {
-  const { PRIORITY_LOW } = constants.priority;
-  setPriority(pid, PRIORITY_LOW);
-  try {
-    writeFileSync(`/proc/${pid}/autogroup`, String(PRIORITY_LOW));
-  } catch {
-    // Other systems have no such file, and need none.
-  }
 }
 
 /** Ends the test runner and all processes that it and its tests have started. */

@@ -12,7 +12,7 @@ import { hunt, SEEDS_MAX, SoundBuild } from "./hunt.js";
 import { MUTANTS } from "./mutants.js";
 import { readKills } from "./record.js";
 
-const HUNT_MS_MAX = 25 * 60_000;
+const HUNT_MS_MAX = 5 * 60_000;
 const KILLED_LEAST = 15;
 
 test(`mutants are killed within ${SEEDS_MAX} seeds that pass without a defect`, async () => {

@@ -11,7 +11,7 @@ const SEEDS = 100;
 /** Probes that these seeds need not hit. */
 const RARE: readonly string[] = ["less important work was shed"];
 
-test(`${SEEDS} seeds pass and hit every probe`, async () => {
+test(`${SEEDS} seeds pass and hit every probe`, { timeout: 600_000 }, async () => {
   const { code, stdout, stderr } = await murmur(["simulate", "--seeds", String(SEEDS), "--json"]);
   assert.equal(code, 0, stderr);
   const runs = stdout
@@ -26,7 +26,7 @@ test(`${SEEDS} seeds pass and hit every probe`, async () => {
   );
 });
 
-test("a cluster without clients for hours collects its tombstones, and no other rows", () => {
+test("a cluster without clients for hours collects its tombstones, and no other rows", { timeout: 600_000 }, () => {
   const { ok, failure, simulatedMs } = simulate(drawScript(412));
   assert.ok(ok, failure);
   assert.ok(simulatedMs > 3 * 3_600_000);
