@@ -60,6 +60,7 @@ async function onLossyDisk(
   context: TestContext,
   body: (trial: Trial) => Promise<void>,
   lines: readonly string[] = [],
+  disksLeft = 3,
 ): Promise<void> {
   const cluster = await ProcessCluster.create({ nodes: 1, partitions: 16, lines: [...LINES, ...lines] });
   const disk = LossyDisk.mount(cluster.dataOf("n1"));
@@ -70,12 +71,16 @@ async function onLossyDisk(
     }
     createStore(cluster.dataOf("n1"), FORMAT);
     await cluster.start("n1");
-    await body(new Trial(cluster, disk));
+    return await body(new Trial(cluster, disk));
+  } catch (error) {
+    if (typeof disk === "string" || disksLeft === 0 || !disk.hasGivenUp) throw error;
+    context.diagnostic("the file system has given up, which shows nothing of the node: once more on a new one");
   } finally {
     await cluster.killAll();
     if (typeof disk !== "string") disk.close();
     await cluster.close();
   }
+  return onLossyDisk(context, body, lines, disksLeft - 1);
 }
 
 test("no write is lost when a sync of the log fails", (context) =>

@@ -6,7 +6,17 @@
  */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { closeSync, mkdirSync, mkdtempSync, openSync, readSync, rmSync, statfsSync, writeSync } from "node:fs";
+import {
+  closeSync,
+  mkdirSync,
+  mkdtempSync,
+  openSync,
+  readSync,
+  rmSync,
+  statfsSync,
+  writeFileSync,
+  writeSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
@@ -49,6 +59,16 @@ export class LossyDisk {
 
   heal(): void {
     rmSync(this.filler);
+  }
+
+  /** Whether ext4 has given up. It does if a new block of its own was among the lost ones, which is up to chance. */
+  get hasGivenUp(): boolean {
+    try {
+      writeFileSync(join(this.mountedAt, "probe"), "");
+      return false;
+    } catch (error) {
+      return (error as NodeJS.ErrnoException).code === "EROFS";
+    }
   }
 
   /**
