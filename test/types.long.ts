@@ -4,7 +4,6 @@ import { statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { MurmurClient, SiblingsError } from "../src/client/client.js";
-import { murmur } from "./cli/harness.js";
 import { ProcessCluster, TYPED_BUCKETS } from "./process-cluster.js";
 
 let cluster: ProcessCluster;
@@ -20,7 +19,6 @@ after(async () => {
   await cluster.close();
 });
 
-const command = (words: readonly string[]) => murmur([...words, "--config", cluster.file]);
 const contextOf = (answer: { headers: Record<string, unknown> }) => String(answer.headers["murmur-context"]);
 
 test("concurrent writes are siblings at every node until a client resolves them", async () => {
@@ -48,13 +46,13 @@ test("concurrent writes are siblings at every node until a client resolves them"
 test("the command get shows siblings, and resolve replaces them by one", async () => {
   await cluster.put("n1", "carts", "eve", "book");
   await cluster.put("n3", "carts", "eve", "pen");
-  const shown = await command(["get", "carts", "eve"]);
-  assert.equal(shown.code, 6, shown.stderr);
-  assert.match(shown.stdout, /^#.*value\n1 .* book\n2 .* pen\n$/);
-  const context = /--pick N --context (\S+)/.exec(shown.stderr)?.[1] as string;
-  const resolved = await command(["resolve", "carts", "eve", "--pick", "2", "--context", context, "--trace"]);
-  assert.equal(resolved.code, 0, resolved.stderr);
-  assert.match(resolved.stderr, /^resolve carts\/eve through .*\n( {2}n\d .*\n)+/m);
+  const shown = await cluster.command(["get", "carts", "eve"]);
+  assert.equal(shown.code, 6, shown.err);
+  assert.match(shown.out, /^#.*value\n1 .* book\n2 .* pen\n$/);
+  const context = /--pick N --context (\S+)/.exec(shown.err)?.[1] as string;
+  const resolved = await cluster.command(["resolve", "carts", "eve", "--pick", "2", "--context", context, "--trace"]);
+  assert.equal(resolved.code, 0, resolved.err);
+  assert.match(resolved.err, /^resolve carts\/eve through .*\n( {2}n\d .*\n)+/m);
   assert.deepEqual([String((await cluster.get("n2", "carts", "eve")).body)], ["pen"]);
 });
 
@@ -62,7 +60,7 @@ test("a counter is exact, through all nodes", async () => {
   const visits = db.bucket("visits");
   await Promise.all(Array.from({ length: 60 }, (_, index) => visits.add("home", index % 3 === 0 ? -1 : 2)));
   assert.equal((await visits.count("home")).value, 60);
-  assert.equal((await command(["add", "visits", "home", "-5"])).stdout, "55\n");
+  assert.equal((await cluster.command(["add", "visits", "home", "-5"])).out, "55\n");
   for (const id of cluster.ids) {
     assert.equal(String((await cluster.get(id, "visits", "home")).body), '{"value":55}');
   }
@@ -93,7 +91,7 @@ test("many increments in one call all count, and count once if the call is repea
 test("a set adds and removes elements, and a map changes several fields in one edit", async () => {
   const tags = db.bucket("tags");
   assert.deepEqual((await tags.addTo("ada", ["red", "blue", "blue"])).value, ["blue", "red"]);
-  assert.equal((await command(["set", "add", "tags", "ada", "green"])).code, 0);
+  assert.equal((await cluster.command(["set", "add", "tags", "ada", "green"])).code, 0);
   const { context } = await tags.elements("ada");
   await tags.addTo("ada", "red");
   // The context covers the first "red" but not the second: the add wins.
@@ -108,8 +106,8 @@ test("a set adds and removes elements, and a map changes several fields in one e
     ...fields,
     home: { city: "London" },
   });
-  assert.equal((await command(["map", "add", "profiles", "ada", "logins=3"])).code, 0);
-  assert.equal((await command(["map", "remove", "profiles", "ada", "tags", "home"])).code, 0);
+  assert.equal((await cluster.command(["map", "add", "profiles", "ada", "logins=3"])).code, 0);
+  assert.equal((await cluster.command(["map", "remove", "profiles", "ada", "tags", "home"])).code, 0);
   assert.deepEqual((await profiles.fields("ada")).value, { name: { first: "Ada" }, logins: 5 });
   await assert.rejects(profiles.editMap("ada", { counters: { name: 1 } }), { code: "type-mismatch" });
 });
@@ -186,19 +184,19 @@ test("cells may be counters, and the commands read and change them", async () =>
     ["a", "5"],
     ["b", "1"],
   ] as const) {
-    assert.equal((await command(["add", "scores", "game", by, "--sort", sort])).code, 0);
+    assert.equal((await cluster.command(["add", "scores", "game", by, "--sort", sort])).code, 0);
   }
-  const listed = await command(["range", "scores", "game"]);
-  assert.deepEqual([listed.code, listed.stdout, listed.stderr], [0, 'a\t{"value":5}\nb\t{"value":3}\n', ""]);
-  const first = await command(["range", "scores", "game", "--limit", "1", "--json"]);
-  assert.equal((JSON.parse(first.stdout) as { sort: string }).sort, "a");
-  assert.equal(first.stderr, "there may be more: go on with --after a\n");
-  assert.equal((await command(["range", "scores", "game", "--after", "a"])).stdout, 'b\t{"value":3}\n');
-  assert.equal((await command(["get", "scores", "game", "--sort", "a"])).stdout, '{"value":5}');
-  assert.equal((await command(["delete", "scores", "game", "--sort", "a"])).code, 0);
-  assert.equal((await command(["get", "scores", "game", "--sort", "a"])).code, 3);
-  assert.equal((await command(["get", "scores", "game", "other", "--sort", "a"])).code, 2);
-  assert.equal((await command(["range", "scores", "game", "--to", "b"])).stdout, "");
+  const listed = await cluster.command(["range", "scores", "game"]);
+  assert.deepEqual([listed.code, listed.out, listed.err], [0, 'a\t{"value":5}\nb\t{"value":3}\n', ""]);
+  const first = await cluster.command(["range", "scores", "game", "--limit", "1", "--json"]);
+  assert.equal((JSON.parse(first.out) as { sort: string }).sort, "a");
+  assert.equal(first.err, "there may be more: go on with --after a\n");
+  assert.equal((await cluster.command(["range", "scores", "game", "--after", "a"])).out, 'b\t{"value":3}\n');
+  assert.equal((await cluster.command(["get", "scores", "game", "--sort", "a"])).out, '{"value":5}');
+  assert.equal((await cluster.command(["delete", "scores", "game", "--sort", "a"])).code, 0);
+  assert.equal((await cluster.command(["get", "scores", "game", "--sort", "a"])).code, 3);
+  assert.equal((await cluster.command(["get", "scores", "game", "other", "--sort", "a"])).code, 2);
+  assert.equal((await cluster.command(["range", "scores", "game", "--to", "b"])).out, "");
 });
 
 test("a resumed import may repeat puts without making siblings", async () => {
@@ -209,10 +207,10 @@ test("a resumed import may repeat puts without making siblings", async () => {
   const begun = { ...identity, place: { offset: 0, line: 1 }, records: 0, failed: 0, name: "import-1" };
   for (let run = 0; run < 2; run++) {
     writeFileSync(`${file}.murmur-import`, JSON.stringify(begun));
-    const { code, stdout } = await command(["import", file, "--bucket", "carts", "--key", "id", "--resume"]);
+    const { code, out } = await cluster.command(["import", file, "--bucket", "carts", "--key", "id", "--resume"]);
     assert.equal(code, 0);
-    assert.match(stdout, /^2 records, 0 failed/);
+    assert.match(out, /^2 records, 0 failed/);
   }
-  const got = await command(["get", "carts", "imported-1"]);
-  assert.deepEqual([got.code, got.stdout], [0, '{"id":"imported-1"}']);
+  const got = await cluster.command(["get", "carts", "imported-1"]);
+  assert.deepEqual([got.code, got.out], [0, '{"id":"imported-1"}']);
 });
