@@ -21,17 +21,21 @@ export function diskWaitMs(tookMs: number, rows: number, bytes: number): number 
   return blocksRead === before ? 0 : tookMs;
 }
 
-const WINDOW_MS = 1000;
-/** Shorter waits within a window are not worth a thread. */
+/** Reads and their waits count half as much after this time. */
+const HALF_LIFE_MS = 250;
+/** Shorter waits, all together, are not worth a thread. */
 const WAITED_MS_MIN = 10;
-/** The CPU time of the way through a thread. Reads must wait for longer on average. */
-const DETOUR_MS = 0.05;
+/**
+ * Reads must wait for so long on average. The way through a thread takes 0.3 ms of CPU, and its start 80 ms: on a busy
+ * machine with a local SSD, threads would halve the reads a second.
+ */
+const AVERAGE_MS_MIN = 1;
 /** Waits count as long for this time, so that threads do not come and go. */
 const HOLD_MS = 10_000;
 
 /** Whether one kind of read waits for the disk so long that reading ahead pays. */
 export class DiskWaits {
-  private sinceMs = 0;
+  private lastMs = 0;
   private reads = 0;
   private waitedMs = 0;
   private hold: NodeJS.Timeout | undefined;
@@ -44,12 +48,12 @@ export class DiskWaits {
   }
 
   add(reads: number, waitedMs: number): void {
-    this.reads += reads;
-    if (waitedMs === 0) return;
     const nowMs = performance.now();
-    if (nowMs - this.sinceMs > WINDOW_MS) [this.sinceMs, this.reads, this.waitedMs] = [nowMs, reads, 0];
-    this.waitedMs += waitedMs;
-    if (this.waitedMs < Math.max(WAITED_MS_MIN, this.reads * DETOUR_MS)) return;
+    const kept = 2 ** ((this.lastMs - nowMs) / HALF_LIFE_MS);
+    this.lastMs = nowMs;
+    this.reads = this.reads * kept + reads;
+    this.waitedMs = this.waitedMs * kept + waitedMs;
+    if (waitedMs === 0 || this.waitedMs < Math.max(WAITED_MS_MIN, this.reads * AVERAGE_MS_MIN)) return;
     this.hold?.refresh();
     this.hold ??= setTimeout(() => {
       this.hold = undefined;
