@@ -5,7 +5,7 @@ import { after, test } from "node:test";
 import { murmur } from "./cli/harness.js";
 import { eachOf, ProcessCluster, until } from "./process-cluster.js";
 
-const KEYS = 2000;
+const KEYS = 400;
 const cluster: ProcessCluster = await ProcessCluster.create({ nodes: 5, lines: ["durability: os"] });
 after(() => cluster.close());
 

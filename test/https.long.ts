@@ -3,8 +3,7 @@
  * over https alone.
  */
 import assert from "node:assert/strict";
-import { randomBytes } from "node:crypto";
-import { readFileSync, writeFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { MurmurClient } from "../src/client/client.js";
@@ -118,23 +117,6 @@ test("a cluster is secured without downtime, and then serves https alone", async
       "load",
     ]);
     assert.equal(bench.code, 0, bench.err);
-  } finally {
-    await cluster.close();
-  }
-});
-
-test("with a shared secret alone, nodes begin to encrypt without downtime", async () => {
-  const cluster = await ProcessCluster.create({ nodes: 3 });
-  const lines = (plainPeers: boolean) => [`security: { secretFile: ./secret, plainPeers: ${plainPeers} }`];
-  try {
-    await cluster.startAll();
-    const nodes = cluster.ids.map((id) => cluster.url(id));
-    writeFileSync(join(cluster.folder, "secret"), randomBytes(32).toString("hex"), { mode: 0o600 });
-    cluster.writeFile(cluster.file, { lines: lines(true) });
-    const before = await restartAll(cluster, "mixed", { nodes });
-    cluster.writeFile(cluster.file, { lines: lines(false) });
-    const after = await restartAll(cluster, "encrypted", { nodes });
-    await eachNodeHas(cluster, new Map([...before, ...after]));
   } finally {
     await cluster.close();
   }

@@ -53,7 +53,7 @@ const ALONE = [
   "hosts/",
   "https",
   "mutants/mutants",
-  "sim/",
+  "sim/simulation",
   "torture",
   "upgrade/",
 ];

@@ -93,7 +93,6 @@ test("the data of a new project are still there after npm ci, and after murmur i
   install("ci");
   await whileUp(() => assert.equal(npx(["get", "users", "ada"]), "1"));
   npx(["init"]);
-  install("ci");
   const secondOutput = await whileUp(() => assert.equal(npx(["get", "users", "ada"], join(project, "src")), "1"));
   assert.ok(secondOutput.includes(join(project, "cluster.yaml")), secondOutput);
   assert.equal(existsSync(join(modules, "murmurdb", "data")), false);

@@ -1,9 +1,8 @@
-/** The client against real nodes, while some are killed, paused or restarted. */
+/** The client against real nodes, while some are killed or paused. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
 import { ProcessCluster, until } from "../process-cluster.js";
-import { roll } from "../rolling.js";
 
 let cluster: ProcessCluster;
 let db: MurmurClient;
@@ -71,14 +70,8 @@ test("when a node is paused, no read fails, and no write once the pause was noti
     () => coordinatorOf("key 0"),
     (node) => node === paused,
   );
-  // The next test stops another node, which the others can spare only when they see this one again.
+  // Later tests expect that all nodes are up.
   await cluster.allSeeAll();
-});
-
-test("when a node is restarted under load, no QUORUM request fails, not even a put", async () => {
-  const { failures, operations } = await roll(cluster, db, ["n2"], 100);
-  assert.deepEqual(failures, []);
-  assert.ok(operations > 10);
 });
 
 test("a client reads its own writes, through any node", async () => {

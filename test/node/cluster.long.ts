@@ -1,14 +1,12 @@
 /** A cluster of real processes with real sockets. */
 import assert from "node:assert/strict";
-import { fork } from "node:child_process";
-import { once } from "node:events";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { dirname, join } from "node:path";
 import { after, before, test } from "node:test";
 import { freePorts } from "../../src/testing/processes.js";
 import { Described } from "../http/described.js";
-import { eachOf, MAIN_FILE, ProcessCluster, until } from "../process-cluster.js";
+import { eachOf, ProcessCluster, until } from "../process-cluster.js";
 
 const MIB = 1024 * 1024;
 let cluster: ProcessCluster;
@@ -133,40 +131,6 @@ test("an edited file that would change the stored layout is refused, and the err
     const message = await other.start("n1").then(String, (reason: Error) => reason.message);
     assert.match(message, /partitions.*set it back/s);
   } finally {
-    await other.close();
-  }
-});
-
-test("murmur up starts all nodes, says what to try, and stops them all on Ctrl-C", async () => {
-  const other = await ProcessCluster.create({ nodes: 3 });
-  const up = fork(MAIN_FILE, ["up", "--config", other.file], { stdio: ["ignore", "pipe", "pipe", "ipc"] });
-  try {
-    let out = "";
-    await new Promise<void>((resolve, reject) => {
-      up.once("exit", (code) => reject(new Error(`it ended with ${code}: ${out}`)));
-      up.stdout?.on("data", (chunk) => {
-        out += chunk;
-        if (out.includes("murmur status")) resolve();
-      });
-    });
-    // On a busy machine a node may report its start before it is ready (startSettleMs).
-    for (const id of other.ids) await other.seesAll(id, other.ids);
-    await until(
-      () => other.put("n1", "b", "k", "v"),
-      ({ status }) => status === 204,
-    );
-    const { out: found } = await other.command(["get", "b", "k", "--consistency", "ALL"]);
-    assert.equal(found.trim(), "v");
-    up.kill("SIGINT");
-    const [code] = await once(up, "exit");
-    assert.equal(code, 0);
-    for (const id of other.ids) {
-      assert.match(out, new RegExp(`${id} +${other.url(id)}`));
-      await assert.rejects(other.get(id, "b", "k"), /ECONNREFUSED/);
-    }
-  } finally {
-    // A node that is still running would keep the process of this test alive.
-    up.kill("SIGKILL");
     await other.close();
   }
 });

@@ -19,6 +19,7 @@ import { counted, grouped, ProgressLine, print, printJson, say, sayFailure, span
 interface SimulateOptions {
   readonly seed?: string;
   readonly seeds?: string;
+  readonly once?: boolean;
   readonly trace?: boolean;
   readonly shrink?: boolean;
   readonly json?: boolean;
@@ -44,7 +45,7 @@ export async function simulate(options: SimulateOptions): Promise<ExitCode> {
 
 function runOne(seed: number, options: SimulateOptions): ExitCode {
   const script = drawScript(seed);
-  const result = replayTwice(script);
+  const result = options.once ? runScript(script) : replayTwice(script);
   const smallest = options.shrink && !result.ok ? shrunk(script) : script;
   if (options.trace || (options.shrink && !result.ok)) runScript(smallest, options.json ? say : print);
   return report(result, options);
@@ -67,7 +68,7 @@ function report(result: RunResult, { json }: SimulateOptions): ExitCode {
 }
 
 /** Each worker takes the next seed when it has finished one. Results are reported in the order of seeds. */
-async function runMany(first: number, count: number, { json }: SimulateOptions): Promise<ExitCode> {
+async function runMany(first: number, count: number, { json, once = false }: SimulateOptions): Promise<ExitCode> {
   const summary = new SimulationSummary();
   const progress = new ProgressLine(() => ({
     share: summary.runs / count,
@@ -84,19 +85,27 @@ async function runMany(first: number, count: number, { json }: SimulateOptions):
       if (!next.ok) progress.interject(failureText(next));
     }
   };
-  await inWorkers(first, count, onResult).finally(() => progress.end());
+  await inWorkers(first, count, once, onResult).finally(() => progress.end());
   const speed = summary.speed(progress.elapsedMs, Math.min(count, availableParallelism()));
   if (json) say(speed);
   else print(`${summary.text()}\n${speed}`);
   return summary.failures === 0 ? EXIT.ok : EXIT.failure;
 }
 
-async function inWorkers(first: number, count: number, onResult: (result: RunResult) => void): Promise<void> {
+async function inWorkers(
+  first: number,
+  count: number,
+  once: boolean,
+  onResult: (result: RunResult) => void,
+): Promise<void> {
   setFlagsFromString(`--max-inlined-bytecode-size-cumulative=${INLINED_BYTES_MAX}`);
   let next = first;
   const work = () =>
     new Promise<void>((resolve, reject) => {
-      const worker = new Worker(new URL("./simulate-worker.js", import.meta.url), { resourceLimits: MEMORY_LIMITS });
+      const worker = new Worker(new URL("./simulate-worker.js", import.meta.url), {
+        resourceLimits: MEMORY_LIMITS,
+        workerData: { once },
+      });
       const assignNext = () => (next < first + count ? worker.postMessage(next++) : worker.terminate());
       worker.on("message", (result: RunResult) => {
         onResult(result);

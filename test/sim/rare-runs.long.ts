@@ -1,0 +1,19 @@
+/** Kinds of runs that the first hundred seeds lack. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { drawScript } from "../../src/sim/script/draw.js";
+import { LAYOUT_SEEDS_FROM } from "../../src/sim/script/draw-layouts.js";
+import { simulate } from "../../src/sim/simulation.js";
+
+test("a cluster without clients for hours collects its tombstones, and no other rows", () => {
+  const { ok, failure, simulatedMs } = simulate(drawScript(412));
+  assert.ok(ok, failure);
+  assert.ok(simulatedMs > 3 * 3_600_000);
+});
+
+test("runs that change the layout pass, with the real log and with one that lags", () => {
+  // In 20 a member is removed as dead, and in 31 a datacenter.
+  const scripts = [4, 7, 8, 20, 31].map((index) => drawScript(LAYOUT_SEEDS_FROM + index));
+  assert.equal(new Set(scripts.map(({ shape }) => shape.hasLog)).size, 2);
+  for (const script of scripts) assert.equal(simulate(script).failure, undefined, `seed ${script.seed}`);
+});
