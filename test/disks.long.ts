@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { after, test } from "node:test";
-import { murmur } from "./cli/harness.js";
 import { eachOf, ProcessCluster, until } from "./process-cluster.js";
 
 const KEYS = 400;
@@ -27,7 +26,6 @@ async function statuses(): Promise<Record<number, number>> {
   return counts;
 }
 
-const command = (words: readonly string[]) => murmur([...words, "--config", cluster.file]);
 const ready = async (id: string) => (await cluster.call("GET", id, "/health/ready")).status === 200;
 const wipe = (id: string) => rmSync(cluster.dataOf(id), { recursive: true });
 
@@ -36,13 +34,13 @@ test("no key is lost when five disks are replaced one after the other, each afte
   await fill();
   for (const id of cluster.ids) {
     await until(
-      () => command(["ok-to-stop", id, "--disk"]),
+      () => cluster.command(["ok-to-stop", id, "--disk"]),
       ({ code }) => code === 0,
     );
     await cluster.kill(id);
     wipe(id);
     const other = id === "n1" ? "n2" : "n1";
-    assert.equal((await command(["ok-to-stop", other, "--disk"])).code, 1);
+    assert.equal((await cluster.command(["ok-to-stop", other, "--disk"])).code, 1);
     // Resolves when the node is ready.
     await cluster.start(id);
     assert.ok(await ready(id));
@@ -51,13 +49,13 @@ test("no key is lost when five disks are replaced one after the other, each afte
 });
 
 test("ok-to-stop gives the reason why nodes may not be stopped", async () => {
-  const { code, stdout } = await command(["ok-to-stop", "n1"]);
-  assert.deepEqual([code, stdout], [0, "QUORUM goes on without n1\n"]);
-  const two = await command(["ok-to-stop", "n1", "n2", "--json"]);
+  const { code, out } = await cluster.command(["ok-to-stop", "n1"]);
+  assert.deepEqual([code, out], [0, "QUORUM goes on without n1\n"]);
+  const two = await cluster.command(["ok-to-stop", "n1", "n2", "--json"]);
   assert.equal(two.code, 1);
-  const [reason] = JSON.parse(two.stdout).reasons;
+  const [reason] = JSON.parse(two.out).reasons;
   assert.match(reason, /^2 of 3 replicas are a QUORUM, and \d+ partitions would have fewer without n1, n2$/);
-  assert.match((await command(["ok-to-stop", "nn1"])).stderr, /did you mean n1\?/);
+  assert.match((await cluster.command(["ok-to-stop", "nn1"])).err, /did you mean n1\?/);
 });
 
 test("when too many disks are replaced at once, the loss is reported until it is accepted", async () => {
@@ -77,10 +75,10 @@ test("when too many disks are replaced at once, the loss is reported until it is
     ({ status }) => status === 503,
   );
   assert.equal(JSON.parse(String(body)).code, "data-lost");
-  assert.equal((await command(["accept-data-loss"])).code, 0);
+  assert.equal((await cluster.command(["accept-data-loss"])).code, 0);
   const { 200: found, 404: gone } = await statuses();
   assert.deepEqual([found, gone], [before[200], before[503]]);
-  assert.doesNotMatch((await command(["status"])).stdout, /lost/);
+  assert.doesNotMatch((await cluster.command(["status"])).out, /lost/);
 });
 
 test("a cluster whose disks are all empty starts as a new one and reports no loss", async () => {
@@ -88,5 +86,5 @@ test("a cluster whose disks are all empty starts as a new one and reports no los
   for (const id of cluster.ids) wipe(id);
   await cluster.startAll();
   assert.deepEqual(await statuses(), { 404: KEYS });
-  assert.doesNotMatch((await command(["status"])).stdout, /lost/);
+  assert.doesNotMatch((await cluster.command(["status"])).out, /lost/);
 });

@@ -40,7 +40,8 @@ export async function run({ quick, tiny, onProgress: say = () => {} }: BenchOpti
     const cluster = await benchCluster(keep, settingsOf(plan));
     const clients = DATACENTERS.map((datacenter) => [datacenter, keep(new CounterProcess())] as const);
     const all: Measured[] = [];
-    for (const arm of ARMS) {
+    const isFirstOfKind = (arm: Arm) => ARMS.find(({ kind }) => kind === arm.kind) === arm;
+    for (const arm of tiny ? ARMS.filter(isFirstOfKind) : ARMS) {
       say(arm.name);
       all.push(await measure(plan, cluster, clients, arm));
     }

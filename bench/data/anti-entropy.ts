@@ -22,6 +22,7 @@ const QUIET_ROUNDS = 20;
 /** A wiped node is ready only when it has all rows again. */
 const DEADLINE_MS = 600_000;
 const LOOK_EVERY_MS = 50;
+const CASES = ["1 % apart", "one node wiped"] as const;
 
 export async function run({ quick, tiny, onProgress }: BenchOptions): Promise<Result> {
   const say = onProgress ?? (() => {});
@@ -35,10 +36,11 @@ export async function run({ quick, tiny, onProgress }: BenchOptions): Promise<Re
       return compared(keys, differing);
     }),
   );
-  say(`${NODES} nodes, ${moved} keys, 1 % apart`);
-  const apart = await equalized(moved, "1 % apart");
-  say(`${NODES} nodes, ${moved} keys, one wiped`);
-  const wiped = await equalized(moved, "one node wiped");
+  const timed: Row[] = [];
+  for (const name of CASES.slice(0, tiny ? 1 : undefined)) {
+    say(`${NODES} nodes, ${moved} keys, ${name}`);
+    timed.push(await equalized(moved, name));
+  }
   say(`a node with ${stored} rows starts`);
   const starts = await started(stored);
   return {
@@ -55,7 +57,7 @@ export async function run({ quick, tiny, onProgress }: BenchOptions): Promise<Re
     ],
     rows,
     more: [
-      { title: "From the start of the nodes to equal replicas", columns: TIMED, rows: [apart, wiped] },
+      { title: "From the start of the nodes to equal replicas", columns: TIMED, rows: timed },
       { title: "From the start of a node to ready", columns: STARTS, rows: starts },
     ],
     notes: [
@@ -115,7 +117,7 @@ async function folders(keep: Keep, nodes: number): Promise<TestCluster> {
 }
 
 /** The time counts from the start of the nodes, because they begin to sync while they start. */
-function equalized(keys: number, name: "1 % apart" | "one node wiped"): Promise<Row> {
+function equalized(keys: number, name: (typeof CASES)[number]): Promise<Row> {
   return closingAfter(async (keep) => {
     const cluster = await folders(keep, NODES);
     const wallMs = Date.now();

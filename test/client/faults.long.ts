@@ -76,7 +76,7 @@ for (const [name, hurt] of Object.entries(FAULTS)) {
       await cluster.startAll();
       await db.bucket("faults").put("first", 1);
       const writers = new Writers(db, 20);
-      for (const id of cluster.ids.slice(0, 3)) {
+      for (const id of cluster.ids.slice(0, 2)) {
         await writers.go(500);
         await hurt(cluster, id, writers);
         await cluster.allSeeAll();

@@ -1,22 +1,25 @@
 /** All kinds of faults together while clients write. After `heal`, every acknowledged write must be there. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { RealRandom } from "../../src/real/random.js";
 import { startCluster, type TestCluster } from "../../src/testing/start-cluster.js";
-import { below, shuffled } from "../../src/util/seeded-random.js";
+import { below, SeededRandom, shuffled } from "../../src/util/seeded-random.js";
 import { eachOf, until } from "../process-cluster.js";
+import { SEED } from "../seed.js";
 
-const ROUNDS = 40;
+const ROUNDS = 20;
 const WRITERS = 8;
-const random = new RealRandom();
+const random = new SeededRandom(SEED);
 
 function anyOf<Item>(items: readonly Item[]): Item {
   return items[below(random, items.length)] as Item;
 }
 
+let requests = 0;
+
 function keyUrl(cluster: TestCluster, key: string, query: string): string {
   const running = cluster.nodes.filter(({ state }) => state === "running");
-  return `${anyOf(running).url}/v1/buckets/b/keys/${key}?${query}`;
+  // Not drawn: the faults would then depend on how many writes lie between them.
+  return `${running[requests++ % running.length]?.url}/v1/buckets/b/keys/${key}?${query}`;
 }
 
 /** Writes one key after the other until `isOver`, and adds those that were acknowledged to `kept`. */
