@@ -9,6 +9,7 @@
 import { fdatasync } from "node:fs";
 import { Worker } from "node:worker_threads";
 import { assert } from "../../util/assert.js";
+import { LogAhead } from "../read-ahead/log-ahead.js";
 import type { PassResult } from "./checkpoint-worker.js";
 import { diskBroken, hasNoRoom } from "./errors.js";
 import type { StoreFiles } from "./open.js";
@@ -35,6 +36,7 @@ export class Folding {
   private startAtBytes: number;
   private bytes = 0;
   private worker: Worker | undefined;
+  private readonly ahead: LogAhead;
 
   constructor(
     private readonly files: StoreFiles,
@@ -42,6 +44,7 @@ export class Folding {
     private readonly gate: Int32Array,
   ) {
     this.startAtBytes = logBytesMax;
+    this.ahead = new LogAhead(files.logFile);
   }
 
   /** The used bytes of the log. */
@@ -65,6 +68,7 @@ export class Folding {
   afterGroup(frames: number): void {
     this.groupUnderWay = false;
     this.bytes = this.bytesOf(frames);
+    this.ahead.moveTo(this.bytes);
     if (this.phase === "idle" && this.bytes > this.startAtBytes) {
       this.passes = 0;
       this.pass("passing");

@@ -1,0 +1,27 @@
+/**
+ * Reading ahead in the write-ahead log, which is written over again and again.
+ *
+ * Its frames do not begin where the blocks of the file system do. So the kernel must have a block's old bytes before it
+ * can write a frame, and if the page cache has lost them, each commit waits for the disk on the event loop. One large
+ * read in the thread pool gets them in time.
+ */
+import { read } from "node:fs";
+
+const PIECE_BYTES = 512 * 1024;
+/** For all logs and all reads at once: nobody looks at the bytes. */
+const SCRATCH = Buffer.allocUnsafeSlow(2 * PIECE_BYTES);
+
+export class LogAhead {
+  private piece = -1;
+
+  constructor(private readonly logFile: number) {}
+
+  /** The next frame goes here. */
+  moveTo(offset: number): void {
+    const piece = Math.floor(offset / PIECE_BYTES);
+    if (piece === this.piece) return;
+    this.piece = piece;
+    // An error only costs time: the write meets it too, and reports it.
+    read(this.logFile, SCRATCH, 0, SCRATCH.length, offset, () => {});
+  }
+}

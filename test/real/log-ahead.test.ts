@@ -1,0 +1,39 @@
+/** The log is read before it is written over, so that no commit waits for blocks that the page cache has lost. */
+import assert from "node:assert/strict";
+import fs, { mkdtempSync, rmSync } from "node:fs";
+import { syncBuiltinESMExports } from "node:module";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { DEFAULT_LIMITS, MIB } from "../../src/config/limits.js";
+import { openStorage } from "../../src/real/storage/storage.js";
+import { utf8 } from "../../src/util/bytes.js";
+
+test("a few large reads are ahead of all commits, also when the log has begun anew", async (context) => {
+  const reads = context.mock.method(fs, "read").mock;
+  syncBuiltinESMExports();
+  const dir = mkdtempSync(join(tmpdir(), "murmur-log-ahead-"));
+  context.after(() => {
+    reads.restore();
+    syncBuiltinESMExports();
+    rmSync(dir, { recursive: true });
+  });
+  const storage = openStorage({ dir, durability: "os", limits: { ...DEFAULT_LIMITS, walBytesMax: 2 * MIB } });
+  const unread: number[] = [];
+  let commits = 0;
+  for (let restarts = 0, before = 0; restarts < 2; commits++) {
+    await new Promise((resolve) => {
+      storage.commit([{ key: utf8(`${commits}`), value: Buffer.alloc(20_000) }], resolve);
+      storage.release();
+    });
+    const end = storage.walBytes();
+    const [, , , length = 0, from = 0] = (reads.calls.at(-1)?.arguments ?? []) as number[];
+    if (end < from || end + MIB / 4 > from + length) unread.push(end);
+    if (end < before) restarts++;
+    before = end;
+  }
+  const count = reads.callCount();
+  await new Promise<void>((resolve) => storage.close(resolve));
+  assert.deepEqual(unread, []);
+  assert.ok(count < commits / 5, `${count} reads for ${commits} commits`);
+});
