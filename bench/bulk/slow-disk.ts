@@ -46,21 +46,32 @@ const MEASURES = {
 type Round = Record<keyof typeof MEASURES, number>;
 
 export async function run({ quick, tiny, onProgress = () => {} }: BenchOptions): Promise<Result> {
-  const [rounds, keys, turnMs] = tiny ? [1, 300, 100] : quick ? [1, 100_000, 2000] : [3, 200_000, 2000];
+  const [rounds, keys, turnMs] = tiny ? [1, 300, 100] : quick ? [1, 100_000, 2000] : [5, 200_000, 2000];
   return closingAfter(async (keep) => {
     const env = delayIn(keep(temporaryFolder()).path);
     const loads = { hot: keep(new LoadProcess()), cold: keep(new LoadProcess()) };
-    const arms: { way: string; cluster: TestCluster; rounds: Round[] }[] = [];
+    const arms: { way: string; cluster: TestCluster; cachedRates: number[]; rounds: Round[] }[] = [];
     for (const [way, limits] of Object.entries(WAYS).slice(tiny ? 1 : 0)) {
       onProgress(`filling a store with ${keys} keys`);
       const cluster = await filledCluster(keep, 1, keys);
       await startWith(cluster, "n1", limits, env);
       await Promise.all([loads.hot, loads.cold].map((load) => load.run(readsOf(cluster, HOT_KEYS, turnMs))));
-      arms.push({ way, cluster, rounds: [] });
+      arms.push({ way, cluster, cachedRates: [], rounds: [] });
     }
-    for (let round = 1; round <= rounds; round++) {
-      onProgress(`round ${round} of ${rounds}`);
-      for (const arm of arms) arm.rounds.push(await measure(arm.cluster, loads, keys, turnMs));
+    // These turns come first: later, threads of the round before would end during them.
+    onProgress("all keys are cached");
+    for (let round = 0; round < rounds; round++) {
+      for (const { cluster, cachedRates } of round % 2 === 0 ? arms : arms.toReversed()) {
+        warm([cluster.node("n1").folder]);
+        cachedRates.push(rateOf(await loads.cold.run(readsOf(cluster, keys, turnMs))));
+      }
+    }
+    for (let round = 0; round < rounds; round++) {
+      onProgress(`round ${round + 1} of ${rounds}`);
+      for (const arm of arms) {
+        const cachedRate = arm.cachedRates[round] as number;
+        arm.rounds.push({ cachedRate, ...(await measure(arm.cluster, loads, keys, turnMs)) });
+      }
     }
     const rows = (Object.keys(MEASURES) as (keyof Round)[]).flatMap((name) =>
       arms.map(({ way, rounds }) => {
@@ -97,16 +108,18 @@ function delayIn(folder: string): { LD_PRELOAD: string } | undefined {
   return status === 0 ? { LD_PRELOAD: library } : undefined;
 }
 
+function rateOf({ answered, seconds }: LoadReport): number {
+  return answered / seconds;
+}
+
 async function measure(
   cluster: TestCluster,
   { hot, cold }: Record<"hot" | "cold", LoadProcess>,
   keys: number,
   turnMs: number,
-): Promise<Round> {
-  const rateOf = ({ answered, seconds }: LoadReport) => answered / seconds;
+): Promise<Omit<Round, "cachedRate">> {
   const hotP99 = async () => p99Ms(await hot.run(readsOf(cluster, HOT_KEYS, turnMs, HOT_PER_SECOND)));
   warm([cluster.node("n1").folder]);
-  const cachedRate = rateOf(await hot.run(readsOf(cluster, HOT_KEYS, turnMs)));
   const usual = await hotP99();
   evict([cluster.node("n1").folder]);
   // The node notices that its disk is slow and starts its threads, and the cached keys come back.
@@ -114,5 +127,5 @@ async function measure(
   await hot.run(readsOf(cluster, HOT_KEYS, turnMs / 4));
   const [besideSome] = await Promise.all([hotP99(), cold.run(readsOf(cluster, keys, turnMs, COLD_PER_SECOND))]);
   const [besideMost, most] = await Promise.all([hotP99(), cold.run(readsOf(cluster, keys, turnMs))]);
-  return { cachedRate, coldRate: rateOf(most), usual, besideSome, besideMost };
+  return { coldRate: rateOf(most), usual, besideSome, besideMost };
 }
