@@ -27,8 +27,9 @@ test("a few large reads are ahead of all commits, also when the log has begun an
       storage.release();
     });
     const end = storage.walBytes();
-    const [, , , length = 0, from = 0] = (reads.calls.at(-1)?.arguments ?? []) as number[];
-    if (end < from || end + MIB / 4 > from + length) unread.push(end);
+    const start = end < before ? 0 : before;
+    const covers = ([, , , length = 0, from = 0]: number[]) => from <= start && end <= from + length;
+    if (commits > 0 && !reads.calls.slice(-3).some((call) => covers(call.arguments as number[]))) unread.push(start);
     if (end < before) restarts++;
     before = end;
   }

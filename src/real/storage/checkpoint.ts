@@ -97,6 +97,7 @@ export class Folding {
   private pass(phase: "passing" | "held"): void {
     this.phase = phase;
     this.passes += 1;
+    if (phase === "held") this.ahead.moveTo(0);
     this.worker ??= this.startWorker();
     // Keeps the process alive: a group may wait for this pass.
     this.worker.ref();

@@ -53,7 +53,7 @@ export interface StoreFiles {
   readonly lock: Connection;
   /** The only connection that writes. */
   readonly writer: Connection;
-  /** A file descriptor of the log, to sync it. The log stays the same file as long as a connection is open. */
+  /** A file descriptor of the log, to sync it and read ahead. The log stays the same file while a connection is open. */
   readonly logFile: number;
   /**
    * A file descriptor of store.db, to sync it. It is closed after all connections: closing any descriptor of a file
