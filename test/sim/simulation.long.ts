@@ -19,6 +19,7 @@ const RARE: readonly string[] = ["less important work was shed"];
 async function runsOf(seeds: number): Promise<RunResult[]> {
   const { code, stdout, stderr } = await murmur(["simulate", "--seeds", String(seeds), "--once", "--json"]);
   assert.equal(code, 0, stderr);
+  assert.match(stderr, /each seed run once/);
   const lines = stdout.trim().split("\n");
   assert.equal(lines.length, seeds);
   return lines.map((line) => JSON.parse(line));

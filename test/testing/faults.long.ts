@@ -6,7 +6,8 @@ import { below, SeededRandom, shuffled } from "../../src/util/seeded-random.js";
 import { eachOf, until } from "../process-cluster.js";
 import { SEED } from "../seed.js";
 
-const ROUNDS = 20;
+/** With the fixed seed these have every kind of fault. */
+const ROUNDS = 25;
 const WRITERS = 8;
 const random = new SeededRandom(SEED);
 

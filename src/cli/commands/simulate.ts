@@ -86,7 +86,7 @@ async function runMany(first: number, count: number, { json, once = false }: Sim
     }
   };
   await inWorkers(first, count, once, onResult).finally(() => progress.end());
-  const speed = summary.speed(progress.elapsedMs, Math.min(count, availableParallelism()));
+  const speed = summary.speed(progress.elapsedMs, Math.min(count, availableParallelism()), once);
   if (json) say(speed);
   else print(`${summary.text()}\n${speed}`);
   return summary.failures === 0 ? EXIT.ok : EXIT.failure;
@@ -157,10 +157,10 @@ class SimulationSummary {
     return `${counted(this.runs, "seed")}, ${span(this.simulatedMs)} of virtual time, ${counted(this.failures, "failure")}`;
   }
 
-  /** How many times faster than real time the runs were. Each seed is run twice. */
-  speed(elapsedMs: number, threads: number): string {
-    const times = (2 * this.simulatedMs) / elapsedMs / threads;
-    return `${grouped(times)} times real time per thread (${threads}), each seed run twice, in ${(elapsedMs / 1000).toFixed(0)} s`;
+  /** How many times faster than real time the runs were. */
+  speed(elapsedMs: number, threads: number, once: boolean): string {
+    const times = ((once ? 1 : 2) * this.simulatedMs) / elapsedMs / threads;
+    return `${grouped(times)} times real time per thread (${threads}), each seed run ${once ? "once" : "twice"}, in ${(elapsedMs / 1000).toFixed(0)} s`;
   }
 
   text(): string {
