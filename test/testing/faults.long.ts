@@ -19,7 +19,7 @@ let requests = 0;
 
 function keyUrl(cluster: TestCluster, key: string, query: string): string {
   const running = cluster.nodes.filter(({ state }) => state === "running");
-  // Not drawn: the faults would then depend on how many writes lie between them.
+  // The nodes take turns. With a random choice, the faults would depend on how many writes lie between them.
   return `${running[requests++ % running.length]?.url}/v1/buckets/b/keys/${key}?${query}`;
 }
 

@@ -8,7 +8,7 @@
 import { read } from "node:fs";
 
 const PIECE_BYTES = 512 * 1024;
-/** For all logs and all reads at once: nobody looks at the bytes. */
+/** One buffer serves all logs and all reads at once, because nobody looks at the bytes. */
 const SCRATCH = Buffer.allocUnsafeSlow(2 * PIECE_BYTES);
 
 export class LogAhead {
