@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import type { TestContext } from "node:test";
 import { freePorts } from "../../src/testing/processes.js";
 import { happens, pick, SeededRandom, shuffled } from "../../src/util/seeded-random.js";
+import { eventually } from "../eventually.js";
 import { SEED } from "../seed.js";
 import { clusterFile, Nodes } from "./cluster.js";
 import { bucketsOf, type Input, inputsOf, isHuge, type Operation, operations, requestOf } from "./requests.js";
@@ -15,6 +16,11 @@ const PAIRS_SHARE = 0.3;
 /** How often a value goes to a bucket that has accepted its parameter before. Many are for one kind of bucket only. */
 const FITTING_SHARE = 0.7;
 const AT_ONCE = 16;
+/** These statuses ask a client to try again. Nodes shed load for a moment after heavy requests, on a busy machine. */
+const TRY_AGAIN = [503, 504];
+
+/** Undefined: the request could not be sent. */
+type Status = number | undefined;
 
 export async function withNodes(context: TestContext, use: (sender: Sender) => Promise<void>): Promise<void> {
   const ports = await freePorts(6);
@@ -29,9 +35,28 @@ export async function withNodes(context: TestContext, use: (sender: Sender) => P
   await sender.openFrames();
   await use(sender);
   for (const { httpUrl } of nodes.running.values()) {
-    const answer = await fetch(`${httpUrl}/v1/buckets/b/keys/after?w=ALL&timeout=30s`, { method: "PUT", body: "all" });
-    assert.equal(answer.status, 204, await answer.text());
+    const url = `${httpUrl}/v1/buckets/b/keys/after?w=ALL&timeout=30s`;
+    assert.equal(await settled(url, async () => (await fetch(url, { method: "PUT", body: "all" })).status), 204, url);
   }
+}
+
+/** The first status that does not ask for another try. Throws if the nodes stay busy. */
+async function settled(name: string, send: () => Promise<Status>): Promise<Status> {
+  let status = await send();
+  const isSettled = () => !TRY_AGAIN.includes(status ?? 0);
+  if (isSettled()) return status;
+  await eventually(async () => {
+    status = await send();
+    return isSettled();
+  }).catch((cause) => {
+    throw new Error(`${name} was last answered with ${status}`, { cause });
+  });
+  return status;
+}
+
+/** Whether the request got past the checks. */
+function isTaken(status: Status): boolean {
+  return status !== undefined && (status < 400 || status === 404);
 }
 
 /** `times`: how often each extreme is sent. Below 1 it is a chance, and the huge values are left out. */
@@ -45,32 +70,37 @@ export async function sweep(context: TestContext, sender: Sender, times: number)
   process.on("uncaughtExceptionMonitor", tell);
   context.after(() => process.off("uncaughtExceptionMonitor", tell));
 
-  /** Whether the request got past the checks. */
-  const isTaken = async (operation: Operation, bucket: string, inputs: readonly Input[]) => {
+  const send: Send = async (operation, bucket, inputs) => {
     const values = inputs.map(({ name, text }) => `${JSON.stringify(name)}=${JSON.stringify(text.slice(0, 60))}`);
     const label = `${operation.method} ${operation.path} in ${bucket}: ${values.join(" ")}`;
     underWay.add(label);
     const status = await sender.send(requestOf(operation, bucket, inputs), happens(random, FRAMES_SHARE));
     underWay.delete(label);
     if (status === 500 || status === NO_ANSWER) faults.push(`${label}: ${status}`);
-    const isPast = status !== undefined && (status < 400 || status === 404);
-    [sent, accepted] = [sent + 1, accepted + Number(isPast)];
-    return isPast;
+    [sent, accepted] = [sent + 1, accepted + Number(isTaken(status))];
+    return status;
   };
 
-  for (const operation of operations()) await sweepOne(operation, times, random, isTaken);
+  for (const operation of operations()) await sweepOne(operation, times, random, send);
   assert.deepEqual(faults, [], `seed ${SEED}`);
   assert.ok(accepted > sent / 5, `only ${accepted} of ${sent} requests got past the checks`);
   context.diagnostic(`${sent} requests, ${accepted} got past the checks`);
 }
 
-type IsTaken = (operation: Operation, bucket: string, inputs: readonly Input[]) => Promise<boolean>;
+type Send = (operation: Operation, bucket: string, inputs: readonly Input[]) => Promise<Status>;
 
-async function sweepOne(operation: Operation, times: number, random: SeededRandom, isTaken: IsTaken): Promise<void> {
+async function sweepOne(operation: Operation, times: number, random: SeededRandom, send: Send): Promise<void> {
   const all = bucketsOf(operation);
-  const usual = await Promise.all(all.map((bucket) => isTaken(operation, bucket, [])));
-  const buckets = all.filter((_, index) => usual[index] || all.length === 1);
-  assert.ok(buckets.length > 0, `${operation.method} ${operation.path} took no ordinary request`);
+  const title = `${operation.method} ${operation.path}`;
+  const usual = await Promise.all(
+    all.map((bucket) => {
+      const ask = () => send(operation, bucket, []);
+      // A route without buckets is swept whatever it answers, so it needs no second try.
+      return all.length === 1 ? ask() : settled(`${title} in ${bucket}`, ask);
+    }),
+  );
+  const buckets = all.filter((_, index) => isTaken(usual[index]) || all.length === 1);
+  assert.ok(buckets.length > 0, `${title} took no ordinary request: ${usual}`);
   const inputs = new Map(buckets.map((bucket) => [bucket, inputsOf(operation, bucket, times >= 1)]));
   const [first = []] = inputs.values();
   // These differ from their twins only in the path or in the answer.
@@ -88,10 +118,10 @@ async function sweepOne(operation: Operation, times: number, random: SeededRando
       const known = fitting.get(name) ?? [];
       const bucket = pick(random, known.length > 0 && happens(random, FITTING_SHARE) ? known : buckets);
       const input = inputs.get(bucket)?.[index] as Input;
-      if (!(await isTaken(operation, bucket, [input])) || isHuge(input)) continue;
+      if (!isTaken(await send(operation, bucket, [input])) || isHuge(input)) continue;
       fitting.set(name, [...new Set(fitting.get(name)).add(bucket)]);
       const other = happens(random, PAIRS_SHARE) && taken.findLast((each) => each.bucket === bucket);
-      if (other) await isTaken(operation, bucket, [other.input, input]);
+      if (other) await send(operation, bucket, [other.input, input]);
       taken.push({ bucket, input });
     }
   };
