@@ -8,6 +8,7 @@ import fc from "fast-check";
 import { Parser, type Request } from "../../src/redis/parser.js";
 import { writeTokens } from "../../src/testing/tokens.js";
 import { makeAuthority, makeCertificate } from "../certificates.js";
+import { eventually } from "../eventually.js";
 import { SEED } from "../seed.js";
 import { encoded, folderFor, nodeFor, RawClient } from "./harness.js";
 
@@ -126,6 +127,19 @@ test("the port of a node of its own", async (context) => {
       answered.map((_, index) => index + 1),
     );
   });
+});
+
+test("EXEC needs room as other commands do, and one that is refused ends its transaction", async (context) => {
+  const { open, url } = await nodeFor(context, "limits: { requestsPendingMax: 1, requestDeadlineMs: 20 }");
+  const [client, upload] = [await open(), await open()];
+  // An upload takes the only room until its body has come.
+  upload.socket.write("PUT /v1/buckets/plain/keys/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\n");
+  await eventually(async () => /requestsPendingMax/.test(String(await client.ask("GET k"))));
+  await client.expect(["MULTI", "+OK"], ["INCR k", "+QUEUED"], ["EXEC", /^-TRYAGAIN .*requestsPendingMax/]);
+  upload.socket.write("v");
+  await upload.next();
+  await client.expect(["EXEC", "-ERR EXEC without MULTI"]);
+  assert.equal((await fetch(`${url}/v1/buckets/redis/keys/k?timeout=30s`)).status, 404);
 });
 
 test("a connection that shows no token is ended", async (context) => {
