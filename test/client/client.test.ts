@@ -14,7 +14,7 @@ import {
 import { REAL_WORLD } from "../../src/client/world.js";
 import { contextUpTo, encodeContextToken } from "../../src/crdt/causal-context.js";
 import { until } from "../ports/until.js";
-import { type Asked, CONTEXT, FakeCluster, IMPATIENT, LONG_MS, problem, reply } from "./fake-cluster.js";
+import { type Asked, CONTEXT, FakeCluster, hedgedByHand, IMPATIENT, LONG_MS, problem, reply } from "./fake-cluster.js";
 import { OVER_HTTP } from "./frame-gateway.js";
 
 let cluster: FakeCluster;
@@ -52,6 +52,18 @@ async function asksUntil(isSo: () => boolean): Promise<void> {
 const who = (asked: readonly Asked[]) => asked.map(({ node, method }) => `${node} ${method}`);
 /** Only requests for this key, because earlier ones, from before the ring was learned, may still arrive. */
 const whoFor = (key: string) => who(cluster.asked.filter(({ path }) => path.endsWith(`/${key}`)));
+
+/** Reads a key, and lets the client's patience end each time that one of the `silent` nodes has got the request. */
+async function hedgedRead(hedge: () => void, ...silent: readonly string[]): Promise<void> {
+  const read = db.bucket("b").get("k");
+  for (const node of silent) {
+    await until(() => whoFor("k").includes(`${node} GET`));
+    // One round trip later the client has read what the node has answered, if anything.
+    await (await fetch(`${cluster.urls[0]}/v1/cluster`)).arrayBuffer();
+    hedge();
+  }
+  assert.equal((await read).found, false);
+}
 
 test("put, get and delete send and return values, content types, contexts and replicas", async () => {
   const users = db.bucket("users");
@@ -232,10 +244,11 @@ test("retries end when their budget is used up, and after Retry-After they go to
 });
 
 test("a read of a silent node is hedged; then other nodes are preferred, for writes too, until the node answers", async () => {
-  await learned({ limits: { hedgeUnmeasuredMs: 5 } });
+  const { options, world, hedge } = hedgedByHand();
+  await learned(options, cluster.urls, world);
   const held: (() => void)[] = [];
   cluster.node("n1").instead = (_asked, response) => held.push(() => problem(response, 503, "unavailable")) > 0;
-  assert.equal((await db.bucket("b").get("k")).found, false);
+  await hedgedRead(hedge, "n1");
   assert.deepEqual(who(cluster.asked), ["n1 GET", "n2 GET"]);
   await db.bucket("b").put("k", 1);
   await db.bucket("b").get("k", { hedge: "p95" });
@@ -250,11 +263,11 @@ test("if the second node of a read is silent or refuses as well, a third one get
     () => true,
     (_asked: Asked, response: ServerResponse) => problem(response, 503, "overloaded"),
   ]) {
-    await learned({ limits: { hedgeUnmeasuredMs: 5 } });
+    const { options, world, hedge } = hedgedByHand();
+    await learned(options, cluster.urls, world);
     cluster.node("n1").instead = () => true;
     cluster.node("n2").instead = second;
-    assert.equal((await db.bucket("b").get("k")).found, false);
-    await until(() => whoFor("k").length === 3);
+    await hedgedRead(hedge, "n1", "n2");
     assert.deepEqual(whoFor("k"), ["n1 GET", "n2 GET", "n3 GET"]);
     for (const node of cluster.nodes) node.instead = () => false;
   }
@@ -273,9 +286,10 @@ test("a read that has no token for a second request gets one later, when other r
 
 test("after a hedged read, other nodes are preferred to the silent one, even if the clock has not moved", async () => {
   // Timers may fire early, and the latency of this node may be usual for it, even if others are faster.
-  await learned({}, cluster.urls, { ...REAL_WORLD, nowMs: () => 1 });
+  const { options, world, hedge } = hedgedByHand();
+  await learned(options, cluster.urls, { ...world, nowMs: () => 1 });
   cluster.node("n1").instead = () => true;
-  await db.bucket("b").get("k");
+  await hedgedRead(hedge, "n1");
   await db.bucket("b").put("k", 1);
   assert.deepEqual(who(cluster.asked), ["n1 GET", "n2 GET", "n2 PUT"]);
 });
@@ -290,7 +304,8 @@ test("writes are not hedged, and neither are reads when hedging is off", async (
     await learned({ ...options, limits: { hedgeUnmeasuredMs: 1, hedgeMsMin: 1, ...options.limits } });
     cluster.node("n1").instead = () => true;
     await assert.rejects(call(), { name: "TimeoutError", code: "timeout" });
-    assert.equal(cluster.asked.filter(({ path }) => path.endsWith("/silent")).length, 1);
+    await until(() => whoFor("silent").length > 0);
+    assert.equal(whoFor("silent").length, 1);
     cluster.node("n1").instead = () => false;
   }
 });
@@ -304,7 +319,7 @@ test("a node that got its request shortly before the deadline is not taken to be
     return true;
   };
   cluster.node("n2").instead = () => true;
-  await assert.rejects(db.bucket("b").get("k", { timeoutMs: 400 }), { name: "TimeoutError" });
+  await assert.rejects(db.bucket("b").get("k", { timeoutMs: 1500 }), { name: "TimeoutError" });
   assert.deepEqual(whoFor("k"), ["n1 GET", "n2 GET"]);
   cluster.node("n1").instead = (_asked, response) => problem(response, 503, "draining");
   cluster.node("n2").instead = () => false;
@@ -314,10 +329,10 @@ test("a node that got its request shortly before the deadline is not taken to be
 
 test("a write that counts once is sent to another node when the first one seems lost", async () => {
   for (const options of [{ idempotencyKey: "once" }, { stamp: 1_700_000_000_000_000 }]) {
-    await learned();
+    await learned({}, cluster.urls, IMPATIENT);
     cluster.node("n1").instead = () => true;
-    await db.bucket("b").put("k", 1, { ...options, timeoutMs: 400 });
-    assert.deepEqual(whoFor("k"), ["n1 PUT", "n2 PUT"]);
+    await db.bucket("b").put("k", 1, { ...options, timeoutMs: LONG_MS });
+    await until(() => ["n1 PUT", "n2 PUT"].every((each) => whoFor("k").includes(each)));
     cluster.node("n1").instead = () => false;
   }
 });

@@ -191,3 +191,21 @@ export const IMPATIENT: ClientWorld = {
   ...REAL_WORLD,
   after: (delayMs, fn) => REAL_WORLD.after(delayMs > LONG_MS / 8 && delayMs <= LONG_MS / 2 ? 10 : delayMs, fn),
 };
+
+/** No other timer of a client takes this time, or twice as long. */
+const HEDGE_MS = 7001;
+
+/** Options and a world in which a read is hedged only when the test says so, however busy the machine is. */
+export function hedgedByHand() {
+  const due = new Set<() => void>();
+  const after: ClientWorld["after"] = (delayMs, fn) => {
+    if (delayMs !== HEDGE_MS && delayMs !== 2 * HEDGE_MS) return REAL_WORLD.after(delayMs, fn);
+    due.add(fn);
+    return () => void due.delete(fn);
+  };
+  const hedge = () => {
+    for (const fn of [...due]) if (due.delete(fn)) fn();
+  };
+  const limits = { hedgeMsMin: HEDGE_MS, hedgeMsMax: HEDGE_MS };
+  return { options: { timeoutMs: LONG_MS, limits }, world: { ...REAL_WORLD, after }, hedge };
+}
