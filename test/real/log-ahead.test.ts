@@ -9,6 +9,9 @@ import { DEFAULT_LIMITS, MIB } from "../../src/config/limits.js";
 import { openStorage } from "../../src/real/storage/storage.js";
 import { utf8 } from "../../src/util/bytes.js";
 
+/** Enough to fill the log more than ten times. */
+const COMMITS_MAX = 2000;
+
 test("a few large reads are ahead of all commits, also when the log has begun anew", async (context) => {
   const reads = context.mock.method(fs, "read").mock;
   syncBuiltinESMExports();
@@ -22,6 +25,7 @@ test("a few large reads are ahead of all commits, also when the log has begun an
   const unread: number[] = [];
   let commits = 0;
   for (let restarts = 0, before = 0; restarts < 2; commits++) {
+    assert.ok(commits < COMMITS_MAX, `the start of the log was read ahead only ${restarts} times`);
     await new Promise((resolve) => {
       storage.commit([{ key: utf8(`${commits}`), value: Buffer.alloc(20_000) }], resolve);
       storage.release();
@@ -29,8 +33,10 @@ test("a few large reads are ahead of all commits, also when the log has begun an
     const end = storage.walBytes();
     const start = end < before ? 0 : before;
     const covers = ([, , , length = 0, from = 0]: number[]) => from <= start && end <= from + length;
-    if (commits > 0 && !reads.calls.slice(-3).some((call) => covers(call.arguments as number[]))) unread.push(start);
-    if (end < before) restarts++;
+    const isRead = reads.calls.slice(-3).some((call) => covers(call.arguments as number[]));
+    // SQLite may also begin anew unforeseen, when a checkpoint catches up during a pause between two commits.
+    if (start > 0 && !isRead) unread.push(start);
+    if (end < before && isRead) restarts++;
     before = end;
   }
   const count = reads.callCount();
