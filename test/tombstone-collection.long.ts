@@ -7,7 +7,7 @@ import { after, before, test } from "node:test";
 import { eachOf, ProcessCluster, until } from "./process-cluster.js";
 
 const KEYS = Array.from({ length: 40 }, (_, index) => `key ${index}`);
-const LIMITS = { carrierAgeMaxMs: 1000, hintAgeMsMax: 1000, clockSkewMsMax: 200, reapIntervalMs: 50 };
+const LIMITS = { carrierAgeMaxMs: 1000, hintAgeMsMax: 1000, clockSkewMsMax: 300, reapIntervalMs: 50 };
 const LIVING = "living";
 
 let cluster: ProcessCluster;

@@ -55,7 +55,8 @@ test("a real cluster finds its hottest key", async () => {
   try {
     await cluster.startAll();
     const keys = Array.from({ length: 60 }, (_, index) => (index % 3 === 0 ? `key ${index}` : "hot key"));
-    await Promise.all(keys.map((key, index) => cluster.get(`n${1 + (index % 3)}`, "b", key)));
+    // Each node gets both kinds of keys, because its rates depend on how long it has been running.
+    await Promise.all(keys.map((key, index) => cluster.get(`n${1 + (Math.floor(index / 3) % 3)}`, "b", key)));
     const { code, out } = await cluster.command(["top", "--once", "--json"]);
     assert.equal(code, 0);
     const [first, ...others] = JSON.parse(out).keys;

@@ -77,8 +77,9 @@ test("a cut in one direction does not affect the other direction", async () => {
   await accepts("n1", "ALL", "k", "first");
   await cluster.kill("n3");
   await cluster.cut("n1", "n2");
-  await fails("n2", "TWO", "k", "second");
-  // What n2 has sent arrives, on a busy machine after the timeout.
+  // The timeout is not brief, because a busy n1 would refuse a write whose sender has given up.
+  assert.notEqual((await put("n2", "TWO", "k", "second", "2s")).status, 204);
+  // What n2 has sent arrives.
   await until(
     () => get("n1", "ONE"),
     (value) => value === "second",

@@ -322,11 +322,12 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await post("add?node=n4");
     await sees(/A change is staged.*murmur layout commit \d+/);
     await look("layout-staged");
+    // The newcomer reaches too few old owners, so the change cannot end before it is seen.
+    await cluster.partition(["n4"], ["n2", "n3"]);
     await post("commit");
-    await cluster.pause("n4");
     await sees(/The layout is changing.*% copied.*It waits for n4/);
     await look("layout-changing");
-    await cluster.resume("n4");
+    await cluster.heal();
     await sees(/The layout is settled.*4 members/);
     assertQuiet();
   },
