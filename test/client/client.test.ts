@@ -329,10 +329,14 @@ test("a node that got its request shortly before the deadline is not taken to be
 
 test("a write that counts once is sent to another node when the first one seems lost", async () => {
   for (const options of [{ idempotencyKey: "once" }, { stamp: 1_700_000_000_000_000 }]) {
-    await learned({}, cluster.urls, IMPATIENT);
+    const byHand = hedgedByHand();
+    await learned(byHand.options, cluster.urls, byHand.world);
     cluster.node("n1").instead = () => true;
-    await db.bucket("b").put("k", 1, { ...options, timeoutMs: LONG_MS });
-    await until(() => ["n1 PUT", "n2 PUT"].every((each) => whoFor("k").includes(each)));
+    const written = db.bucket("b").put("k", 1, options);
+    await until(() => whoFor("k").length > 0);
+    byHand.hedge();
+    await written;
+    assert.deepEqual(whoFor("k"), ["n1 PUT", "n2 PUT"]);
     cluster.node("n1").instead = () => false;
   }
 });

@@ -6,6 +6,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { createServer as createTlsServer } from "node:https";
 import type { AddressInfo, Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
+import { LOST_SHARE } from "../../src/client/retry.js";
 import { type ClientWorld, REAL_WORLD } from "../../src/client/world.js";
 import { takeFrames } from "./frame-gateway.js";
 
@@ -195,7 +196,7 @@ export const IMPATIENT: ClientWorld = {
 /** No other timer of a client takes this time, or twice as long. */
 const HEDGE_MS = 7001;
 
-/** Options and a world in which a read is hedged only when the test says so, however busy the machine is. */
+/** Options and a world in which a second node is asked only when the test says so, however busy the machine is. */
 export function hedgedByHand() {
   const due = new Set<() => void>();
   const after: ClientWorld["after"] = (delayMs, fn) => {
@@ -207,5 +208,6 @@ export function hedgedByHand() {
     for (const fn of [...due]) if (due.delete(fn)) fn();
   };
   const limits = { hedgeMsMin: HEDGE_MS, hedgeMsMax: HEDGE_MS };
-  return { options: { timeoutMs: LONG_MS, limits }, world: { ...REAL_WORLD, after }, hedge };
+  // A write goes to a second node after a share of its timeout.
+  return { options: { timeoutMs: HEDGE_MS / LOST_SHARE, limits }, world: { ...REAL_WORLD, after }, hedge };
 }

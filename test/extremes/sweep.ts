@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import type { TestContext } from "node:test";
 import { freePorts } from "../../src/testing/processes.js";
 import { happens, pick, SeededRandom, shuffled } from "../../src/util/seeded-random.js";
-import { eventually } from "../eventually.js";
+import { until } from "../process-cluster.js";
 import { SEED } from "../seed.js";
 import { clusterFile, Nodes } from "./cluster.js";
 import { bucketsOf, type Input, inputsOf, isHuge, type Operation, operations, requestOf } from "./requests.js";
@@ -35,23 +35,9 @@ export async function withNodes(context: TestContext, use: (sender: Sender) => P
   await sender.openFrames();
   await use(sender);
   for (const { httpUrl } of nodes.running.values()) {
-    const url = `${httpUrl}/v1/buckets/b/keys/after?w=ALL&timeout=30s`;
-    assert.equal(await settled(url, async () => (await fetch(url, { method: "PUT", body: "all" })).status), 204, url);
+    const answer = await fetch(`${httpUrl}/v1/buckets/b/keys/after?w=ALL&timeout=30s`, { method: "PUT", body: "all" });
+    assert.equal(answer.status, 204, await answer.text());
   }
-}
-
-/** The first status that does not ask for another try. Throws if the nodes stay busy. */
-async function settled(name: string, send: () => Promise<Status>): Promise<Status> {
-  let status = await send();
-  const isSettled = () => !TRY_AGAIN.includes(status ?? 0);
-  if (isSettled()) return status;
-  await eventually(async () => {
-    status = await send();
-    return isSettled();
-  }).catch((cause) => {
-    throw new Error(`${name} was last answered with ${status}`, { cause });
-  });
-  return status;
 }
 
 /** Whether the request got past the checks. */
@@ -91,16 +77,11 @@ type Send = (operation: Operation, bucket: string, inputs: readonly Input[]) => 
 
 async function sweepOne(operation: Operation, times: number, random: SeededRandom, send: Send): Promise<void> {
   const all = bucketsOf(operation);
-  const title = `${operation.method} ${operation.path}`;
-  const usual = await Promise.all(
-    all.map((bucket) => {
-      const ask = () => send(operation, bucket, []);
-      // A route without buckets is swept whatever it answers, so it needs no second try.
-      return all.length === 1 ? ask() : settled(`${title} in ${bucket}`, ask);
-    }),
-  );
+  // A route without buckets is swept whatever it answers, so it needs no second try.
+  const isFinal = (status: Status) => all.length === 1 || !TRY_AGAIN.includes(status ?? 0);
+  const usual = await Promise.all(all.map((bucket) => until(() => send(operation, bucket, []), isFinal)));
   const buckets = all.filter((_, index) => isTaken(usual[index]) || all.length === 1);
-  assert.ok(buckets.length > 0, `${title} took no ordinary request: ${usual}`);
+  assert.ok(buckets.length > 0, `${operation.method} ${operation.path} took no ordinary request: ${usual}`);
   const inputs = new Map(buckets.map((bucket) => [bucket, inputsOf(operation, bucket, times >= 1)]));
   const [first = []] = inputs.values();
   // These differ from their twins only in the path or in the answer.

@@ -20,12 +20,6 @@ before(async () => {
 });
 after(() => cluster.close());
 
-/** Writes at ALL, which is refused for a moment when a busy node counts as down. */
-async function putAtAll(id: string, bucket: string, key: string, value: string | Buffer): Promise<void> {
-  const put = () => cluster.put(id, bucket, key, value, "?w=ALL&timeout=20s");
-  assert.equal((await until(put, ({ status }) => status !== 503)).status, 204);
-}
-
 /** The error of a second n1 that must not start. */
 function refusalOf(file: string, data = join(cluster.folder, `newcomer-${Math.random()}`)): Promise<string> {
   return cluster.refusalOf("n1", file, ["--data", data]);
@@ -58,7 +52,7 @@ test("any key is stored byte for byte, and can be read at any node", async () =>
 });
 
 test("a node tells which buckets it stores, named in the cluster file or not", async () => {
-  await putAtAll("n1", "unnamed", "key", "value");
+  assert.equal((await cluster.put("n1", "unnamed", "key", "value", "?w=ALL")).status, 204);
   for (const id of cluster.ids) {
     const { storedBuckets } = JSON.parse(String((await cluster.call("GET", id, "/v1/cluster")).body));
     assert.ok(storedBuckets.includes("unnamed"), `${id}: ${storedBuckets}`);
@@ -67,7 +61,7 @@ test("a node tells which buckets it stores, named in the cluster file or not", a
 
 test("a value of 1 MiB comes back byte for byte; one byte more is refused", async () => {
   const value = Buffer.alloc(MIB, "0123456789abcdef");
-  await putAtAll("n1", "large", "key", value);
+  assert.equal((await cluster.put("n1", "large", "key", value, "?w=ALL&timeout=20s")).status, 204);
   for (const reader of cluster.ids) assert.ok((await cluster.get(reader, "large", "key", "?r=ONE")).body.equals(value));
   assert.equal((await cluster.put("n1", "large", "more", Buffer.alloc(MIB + 1))).status, 413);
   assert.equal((await cluster.get("n1", "large", "more")).status, 404);
@@ -102,7 +96,7 @@ test("malformed bytes on the peer port close only that connection", async () => 
     socket.resume().end(garbage);
     await closed;
   }
-  await putAtAll("n2", "b", "after garbage", "x");
+  assert.equal((await cluster.put("n2", "b", "after garbage", "x", "?w=ALL")).status, 204);
 });
 
 test("a node with another configuration is refused, and the error names the field", async () => {
@@ -116,7 +110,7 @@ test("a node with another configuration is refused, and the error names the fiel
   assert.match(await refusalOf(secured), /secret is a secret here and no secret there/);
   const twin = await fileWithNewPorts((text) => text);
   assert.match(await refusalOf(twin), /node id/);
-  await putAtAll("n1", "b", "unmoved", "x");
+  assert.equal((await cluster.put("n1", "b", "unmoved", "x", "?w=ALL")).status, 204);
 });
 
 test("errors about a port in use, a data directory in use and an unusable one name it, with a remedy", async () => {
@@ -145,7 +139,10 @@ test("the data directory of a stopped node can be opened again at once", async (
   assert.equal(await cluster.kill("n3", "SIGTERM"), 0);
   mkdirSync(cluster.dataOf("n3"), { recursive: true });
   await cluster.start("n3");
-  await putAtAll("n3", "b", "back", "x");
+  await until(
+    () => cluster.put("n3", "b", "back", "x", "?w=ALL"),
+    ({ status }) => status === 204,
+  );
 });
 
 test("the reports of a node have the fields that /openapi.json describes, and no others", async () => {

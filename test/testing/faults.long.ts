@@ -74,7 +74,7 @@ test("under any combination of faults, no write that was acknowledged at QUORUM 
       const answer = await fetch(keyUrl(cluster, key, "r=ALL&timeout=20s"));
       return [answer.status, await answer.text()] as const;
     };
-    // ALL is refused while a busy node counts as down, or sheds load.
-    assert.deepEqual(await until(read, ([status]) => status !== 503 && status !== 504), [200, key]);
+    // ALL is refused while a busy node counts as down.
+    assert.deepEqual(await until(read, ([, text]) => !text.includes('"unavailable"')), [200, key]);
   });
 });
