@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { newAuthority, newNodeCertificate } from "../src/cli/setup/certificates.js";
-import type { TlsFiles } from "../src/config/cluster.js";
+import type { TlsFiles } from "../src/core/config/cluster.js";
 
 /** Makes the authority of a cluster. Returns the path of its certificate. */
 export async function makeAuthority(folder: string): Promise<string> {

@@ -11,9 +11,9 @@ import { fileURLToPath } from "node:url";
 import { parse, parseAllDocuments } from "yaml";
 import { buildProgram } from "../src/cli/program.js";
 import { EXIT } from "../src/cli/shared/exit.js";
-import { parseClusterFile } from "../src/cluster-file/cluster-file.js";
-import type { ClusterConfig } from "../src/config/cluster.js";
-import { DEFAULT_LIMITS } from "../src/config/limits.js";
+import type { ClusterConfig } from "../src/core/config/cluster.js";
+import { DEFAULT_LIMITS } from "../src/core/config/limits.js";
+import { parseClusterFile } from "../src/server/cluster-file/cluster-file.js";
 import { murmur, temporaryFolder } from "./cli/harness.js";
 import { pageText, ROOT } from "./pages.js";
 

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { test } from "node:test";
-import { PROBLEMS } from "../src/http/problem.js";
-import { PromMeter } from "../src/real/meter.js";
-import { METRICS } from "../src/real/metrics.js";
+import { PROBLEMS } from "../src/server/http/problem.js";
+import { PromMeter } from "../src/server/system/meter.js";
+import { METRICS } from "../src/server/system/metrics.js";
 import { pageText, ROOT } from "./pages.js";
 
 test("every metric named in monitoring/ exists, and none by its former name", async () => {

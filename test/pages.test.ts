@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { test } from "node:test";
 import { z } from "zod";
-import { clusterShape } from "../src/cluster-file/schema.js";
-import { PROBLEMS } from "../src/http/problem.js";
-import { METRICS, type Metric } from "../src/real/metrics.js";
+import { clusterShape } from "../src/server/cluster-file/schema.js";
+import { PROBLEMS } from "../src/server/http/problem.js";
+import { METRICS, type Metric } from "../src/server/system/metrics.js";
 import { pageText, ROOT, renewed, TABLES } from "./pages.js";
 import { keysOf } from "./released-names.js";
 

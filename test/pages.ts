@@ -5,8 +5,8 @@
  */
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath, pathToFileURL } from "node:url";
-import { HOUR_MS, KIB, LIMITS, MIB, MINUTE_MS, SECOND_MS, YEAR_MS } from "../src/config/limits.js";
-import { METRIC_GROUPS } from "../src/real/metrics.js";
+import { HOUR_MS, KIB, LIMITS, MIB, MINUTE_MS, SECOND_MS, YEAR_MS } from "../src/core/config/limits.js";
+import { METRIC_GROUPS } from "../src/server/system/metrics.js";
 
 export const ROOT = new URL("../../", import.meta.url);
 

@@ -33,12 +33,12 @@ const MS_PER_MINUTE = 60_000;
  * longest start first, so that no core is idle at the end.
  */
 const TOGETHER = [
-  ["coordinator", "repair", "replica", "sim"],
-  ["http", "redis", "node", "extremes", "client"],
-  ["cli", "merge-function", "cluster-file", "testing"],
-  ["ports", "real", "util", "torture", "mutants"],
-  ["membership", "cluster-log", "rpc", "ring"],
-  ["crdt"],
+  ["core/coordinator", "core/repair", "core/rebalance", "core/replica", "sim"],
+  ["server/http", "server/redis", "server", "cluster/extremes", "client"],
+  ["cli", "server/merge-function", "server/cluster-file", "testing"],
+  ["server/storage", "server/system", "server/transport", "util", "cluster/torture", "sim/mutants"],
+  ["core", "core/membership", "core/cluster-log", "core/node", "core/rpc", "core/ring"],
+  ["core/crdt"],
 ];
 /**
  * Long tests whose names begin so run alone: they use all cores, or count the requests that fail under load. All others
@@ -47,15 +47,15 @@ const TOGETHER = [
 const ALONE = [
   "client/faults",
   "client/rolling",
-  "drill",
-  "extremes/settings",
-  "fuzz",
-  "hosts/",
-  "https",
-  "mutants/mutants",
+  "cluster/drill",
+  "cluster/extremes/settings",
+  "cluster/fuzz",
+  "cluster/hosts/",
+  "cluster/https",
+  "sim/mutants/mutants",
   "sim/simulation",
-  "torture",
-  "upgrade/",
+  "cluster/torture",
+  "cluster/upgrade/",
 ];
 
 /**

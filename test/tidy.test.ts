@@ -5,14 +5,13 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { LIMITS } from "../src/config/limits.js";
+import { LIMITS } from "../src/core/config/limits.js";
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
 /** A longer file has two subjects, and so has a fuller folder. */
 const FILE_LINES_MAX = 600;
 const FOLDER_FILES_MAX = 24;
-const CORE =
-  /^src\/(util|config|crdt|ring|rpc|membership|replica|coordinator|repair|sim)\/|^src\/(node\/(node|wiring)|turn|ports)\.ts$/;
+const CORE = /^src\/(util|core|sim)\//;
 
 function filesBelow(folder: string): string[] {
   return readdirSync(join(root, folder), { recursive: true, encoding: "utf8" })
@@ -45,8 +44,8 @@ test("files and folders are not too large", () => {
   const folders = sources.map((file) => dirname(file));
   const full = folders.filter((folder) => folders.filter((other) => other === folder).length > FOLDER_FILES_MAX);
   assert.deepEqual([...new Set(full)], [], `more than ${FOLDER_FILES_MAX} files`);
-  const deep = sources.filter((file) => file.split("/").length > 4);
-  assert.deepEqual(deep, [], "folders are two deep");
+  const deep = sources.filter((file) => file.split("/").length > 5);
+  assert.deepEqual(deep, [], "folders are three deep");
 });
 
 test("the core uses the outside world only through ports.ts", () => {
@@ -55,10 +54,10 @@ test("the core uses the outside world only through ports.ts", () => {
   assert.deepEqual(offendersOf(core, /Math\.random|new Date|Date\.now|\.localeCompare|\basync\b|\bawait\b/), []);
 });
 
-test("real/ and sim/ implement the same ports", () => {
+test("server/ and sim/ implement the same ports", () => {
   for (const port of ["clock", "random", "transport", "storage", "meter"]) {
-    for (const body of ["real", "sim"]) {
-      const file = new RegExp(`^src/${body}/(${port}/)?${port}\\.ts$`);
+    for (const body of ["server", "sim"]) {
+      const file = new RegExp(`^src/${body}/(${port}/|system/)?${port}\\.ts$`);
       assert.notEqual(
         sources.find((each) => file.test(each)),
         undefined,
@@ -70,7 +69,7 @@ test("real/ and sim/ implement the same ports", () => {
 
 test("every limit has a unit, a reason, a default within its range, and code that applies it", () => {
   const users = sources
-    .filter((file) => file !== "src/config/limits.ts")
+    .filter((file) => file !== "src/core/config/limits.ts")
     .map(textOf)
     .join("\n");
   for (const [name, { value, least, most, reason }] of Object.entries(LIMITS)) {
@@ -92,15 +91,15 @@ test("nothing is left for later, and nothing is switched off", () => {
 
 test("no test sleeps", () => {
   // The torture runs by the clock: its faults last for a time.
-  const tests = everything.filter((file) => file.startsWith("test/") && !file.startsWith("test/torture/"));
+  const tests = everything.filter((file) => file.startsWith("test/") && !file.startsWith("test/cluster/torture/"));
   assert.deepEqual(offendersOf(tests, /setTimeout[^;]*from "node:timers\/promises"|setTimeout\(\s*resolve/), []);
 });
 
 test("each wrapped library is imported by one module", () => {
   const wrapped = {
     murmurhash3js: "src/util/hash.ts",
-    "prom-client": "src/real/meter.ts",
-    pino: "src/real/log.ts",
+    "prom-client": "src/server/system/meter.ts",
+    pino: "src/server/system/log.ts",
     "@peculiar/x509": "src/cli/setup/certificates.ts",
   };
   for (const [library, home] of Object.entries(wrapped)) {

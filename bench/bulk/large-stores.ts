@@ -3,12 +3,12 @@
 import { copyFileSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as rest } from "node:timers/promises";
-import { loadClusterFile } from "../../src/cluster-file/cluster-file.js";
-import type { ClusterConfig } from "../../src/config/cluster.js";
-import { DEFAULT_LIMITS, type Limits } from "../../src/config/limits.js";
-import { keyName, type LoadPlan } from "../../src/load/plan.js";
-import { type LoadReport, merged } from "../../src/load/report.js";
-import { writeStore } from "../../src/real/storage/open.js";
+import type { ClusterConfig } from "../../src/core/config/cluster.js";
+import { DEFAULT_LIMITS, type Limits } from "../../src/core/config/limits.js";
+import { loadClusterFile } from "../../src/server/cluster-file/cluster-file.js";
+import { writeStore } from "../../src/server/storage/open.js";
+import { keyName, type LoadPlan } from "../../src/testing/load/plan.js";
+import { type LoadReport, merged } from "../../src/testing/load/report.js";
 import type { TestCluster } from "../../src/testing/start-cluster.js";
 import type { TestNode } from "../../src/testing/test-node.js";
 import { type Keep, temporaryFolder } from "../shared/closing.js";

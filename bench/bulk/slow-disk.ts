@@ -6,8 +6,8 @@
  */
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
-import { LoadProcess } from "../../src/load/process.js";
-import type { LoadReport } from "../../src/load/report.js";
+import { LoadProcess } from "../../src/testing/load/process.js";
+import type { LoadReport } from "../../src/testing/load/report.js";
 import type { TestCluster } from "../../src/testing/start-cluster.js";
 import { closingAfter, temporaryFolder } from "../shared/closing.js";
 import type { BenchOptions, Result } from "../shared/report.js";

@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { subscribe } from "node:diagnostics_channel";
 import type { Socket } from "node:net";
 import { type AddResult, type BatchWriteResult, MurmurClient, MurmurError } from "../../src/client/client.js";
-import { Histogram } from "../../src/load/report.js";
+import { Histogram } from "../../src/testing/load/report.js";
 import { type CounterOrder, type CounterReport, counterName } from "./client-process.js";
 import type { CallKind } from "./variants.js";
 

@@ -1,6 +1,6 @@
 /** Starts the processes that increment counters. */
 import { fileURLToPath } from "node:url";
-import type { Counts } from "../../src/load/report.js";
+import type { Counts } from "../../src/testing/load/report.js";
 import { ClientProcess } from "../shared/client-process.js";
 import type { Arm } from "./variants.js";
 

@@ -3,7 +3,7 @@
  * of them count.
  */
 import { availableParallelism } from "node:os";
-import { Histogram } from "../../src/load/report.js";
+import { Histogram } from "../../src/testing/load/report.js";
 import type { Result, Row } from "../shared/report.js";
 import type { CounterReport } from "./client-process.js";
 import { ARMS, type Arm } from "./variants.js";

@@ -4,9 +4,9 @@
 import assert from "node:assert/strict";
 import * as Y from "yjs";
 import { MurmurClient } from "../../src/client/client.js";
-import { YjsStore } from "../../src/documents/yjs.js";
+import { YjsStore } from "../../src/client/documents/yjs.js";
 import { SeededRandom } from "../../src/util/seeded-random.js";
-import { BUCKETS, textOf } from "../../test/documents/harness.js";
+import { BUCKETS, textOf } from "../../test/client/documents/harness.js";
 import { closingAfter } from "../shared/closing.js";
 import { benchCluster } from "../shared/cluster.js";
 import type { BenchOptions, Result, Row } from "../shared/report.js";

@@ -1,11 +1,11 @@
 /** Stores that are filled without a client, and the traffic of anti-entropy between them. */
 
-import { DEFAULT_LIMITS } from "../../src/config/limits.js";
-import { register } from "../../src/crdt/register.js";
-import type { NodeId, Row, Transport } from "../../src/ports.js";
-import { openStorage } from "../../src/real/storage/storage.js";
-import { encodeRecord, encodeRow, orderedToken } from "../../src/replica/rows.js";
-import { kindByte } from "../../src/rpc/codec.js";
+import { DEFAULT_LIMITS } from "../../src/core/config/limits.js";
+import { register } from "../../src/core/crdt/register.js";
+import type { NodeId, Row, Transport } from "../../src/core/ports.js";
+import { encodeRecord, encodeRow, orderedToken } from "../../src/core/replica/rows.js";
+import { kindByte } from "../../src/core/rpc/codec.js";
+import { openStorage } from "../../src/server/storage/storage.js";
 import { SimCluster } from "../../src/sim/sim-cluster.js";
 import { bytesToMapKey } from "../../src/util/bytes.js";
 import { tokenOf } from "../../src/util/hash.js";
@@ -64,7 +64,7 @@ export function simulated(nodes: number, keys: number, differing: number, meter:
 
 const COMPARING = ["sync-shared", "sync-shared-reply", "sync-blocks", "sync-blocks-reply"] as const;
 const MOVING = ["read", "read-reply", "merge", "merge-reply"] as const;
-/** Before the kind a message has its request id, the layout's version and the remaining time; see rpc/rpc.ts. */
+/** Before the kind a message has its request id, the layout's version and the remaining time; see core/rpc/rpc.ts. */
 const KIND_OFFSET = 12;
 
 interface Traffic {

@@ -7,15 +7,15 @@
  * the machine has other things to do; it includes garbage collection.
  */
 
-import { DEFAULT_LIMITS } from "../../src/config/limits.js";
-import { counter } from "../../src/crdt/counter.js";
-import { withIds } from "../../src/crdt/idempotency.js";
-import type { Lattice } from "../../src/crdt/lattice.js";
-import { map } from "../../src/crdt/map.js";
-import { BODY_BYTES, type ChangeId, type Op } from "../../src/crdt/operation.js";
-import { StateInBytes } from "../../src/crdt/partial-decoding.js";
-import { set } from "../../src/crdt/set.js";
-import { siblings } from "../../src/crdt/siblings.js";
+import { DEFAULT_LIMITS } from "../../src/core/config/limits.js";
+import { counter } from "../../src/core/crdt/counter.js";
+import { withIds } from "../../src/core/crdt/idempotency.js";
+import type { Lattice } from "../../src/core/crdt/lattice.js";
+import { map } from "../../src/core/crdt/map.js";
+import { BODY_BYTES, type ChangeId, type Op } from "../../src/core/crdt/operation.js";
+import { StateInBytes } from "../../src/core/crdt/partial-decoding.js";
+import { set } from "../../src/core/crdt/set.js";
+import { siblings } from "../../src/core/crdt/siblings.js";
 import { assert } from "../../src/util/assert.js";
 import { utf8 } from "../../src/util/bytes.js";
 import { hash128 } from "../../src/util/hash.js";

@@ -5,8 +5,8 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import type { LineQuality, LongLine } from "../../test/hosts/long-line.js";
-import { HostNetwork } from "../../test/hosts/network.js";
+import type { LineQuality, LongLine } from "../../test/cluster/hosts/long-line.js";
+import { HostNetwork } from "../../test/cluster/hosts/network.js";
 import { MAIN_FILE } from "../../test/process-cluster.js";
 import type { ClientQuestion } from "./client-child.js";
 

@@ -6,8 +6,8 @@
  */
 import type { SimCluster } from "../../src/sim/sim-cluster.js";
 import { fraction, SeededRandom } from "../../src/util/seeded-random.js";
-import { datacenters, read, write } from "../../test/coordinator/datacenter-cluster.js";
-import type { LineQuality } from "../../test/hosts/long-line.js";
+import type { LineQuality } from "../../test/cluster/hosts/long-line.js";
+import { datacenters, read, write } from "../../test/core/coordinator/datacenter-cluster.js";
 import type { Measured } from "./client-child.js";
 
 /** The least time until TCP sends a packet again, beside a round trip. */

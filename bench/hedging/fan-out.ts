@@ -5,13 +5,13 @@
  * The paper says how slow its reads were, not how slow its servers. So the servers are as slow here as its figures
  * without hedging require, and what hedging changes is the result.
  */
-import type { HedgePolicy } from "../../src/config/cluster.js";
-import { parseHedgePolicy } from "../../src/config/hedge-policy.js";
-import type { ReadRequest } from "../../src/coordinator/coordinator.js";
-import { Histogram, PERCENTILES } from "../../src/load/report.js";
-import type { NodeId } from "../../src/ports.js";
-import { partitionOf } from "../../src/ring/layout.js";
+import type { HedgePolicy } from "../../src/core/config/cluster.js";
+import { parseHedgePolicy } from "../../src/core/config/hedge-policy.js";
+import type { ReadRequest } from "../../src/core/coordinator/coordinator.js";
+import type { NodeId } from "../../src/core/ports.js";
+import { partitionOf } from "../../src/core/ring/layout.js";
 import { SimCluster } from "../../src/sim/sim-cluster.js";
+import { Histogram, PERCENTILES } from "../../src/testing/load/report.js";
 import { utf8 } from "../../src/util/bytes.js";
 import { tokenOf } from "../../src/util/hash.js";
 import { fraction, SeededRandom } from "../../src/util/seeded-random.js";

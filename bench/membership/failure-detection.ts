@@ -5,8 +5,8 @@
  * Everything except the speed of the bench depends on the seeds only, so the figures are the same on every machine.
  */
 
-import type { Limits } from "../../src/config/limits.js";
-import type { NodeId } from "../../src/ports.js";
+import type { Limits } from "../../src/core/config/limits.js";
+import type { NodeId } from "../../src/core/ports.js";
 import { between, SeededRandom } from "../../src/util/seeded-random.js";
 import type { BenchOptions, Result, Row, Table } from "../shared/report.js";
 import { type Spread, spreadOf } from "../shared/spread.js";

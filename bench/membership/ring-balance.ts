@@ -5,7 +5,13 @@
  *
  * Balance and moves are the same on every machine. Times are those of several runs.
  */
-import { computeLayout, isRefusal, type Layout, type LayoutMember, type LayoutSpec } from "../../src/ring/layout.js";
+import {
+  computeLayout,
+  isRefusal,
+  type Layout,
+  type LayoutMember,
+  type LayoutSpec,
+} from "../../src/core/ring/layout.js";
 import type { BenchOptions, Result, Row } from "../shared/report.js";
 import { type Spread, spreadOf } from "../shared/spread.js";
 

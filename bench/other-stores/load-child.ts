@@ -1,6 +1,6 @@
 /** The load generator of one store: a closed loop of requests to random keys, through the store's usual client. */
 import { performance } from "node:perf_hooks";
-import { Histogram } from "../../src/load/report.js";
+import { Histogram } from "../../src/testing/load/report.js";
 import { eachOf } from "../../test/process-cluster.js";
 import { clientOf, type StoreClient } from "./clients.js";
 import type { LoadOrder, LoadReport } from "./load.js";

@@ -1,5 +1,5 @@
 /** What the bench and its load generators, one process for each store, say to each other. */
-import type { Counts } from "../../src/load/report.js";
+import type { Counts } from "../../src/testing/load/report.js";
 import type { Access } from "./store.js";
 
 export type Level = "ONE" | "QUORUM";

@@ -7,7 +7,7 @@
  * as MurmurDB does by default.
  */
 import { fileURLToPath } from "node:url";
-import { merged } from "../../src/load/report.js";
+import { merged } from "../../src/testing/load/report.js";
 import { ClientProcess } from "../shared/client-process.js";
 import { closingAfter, type Keep } from "../shared/closing.js";
 import { BETWEEN_TURNS, cpuMicros, residentMib, rest } from "../shared/process-usage.js";

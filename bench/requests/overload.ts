@@ -9,11 +9,11 @@
  * nodes. So the results also have the CPU time of both sides, and the most that the generator can send to a server
  * that does nothing.
  */
-import { DEFAULT_LIMITS, type Limits } from "../../src/config/limits.js";
-import type { LoadPlan } from "../../src/load/plan.js";
-import { LoadProcess } from "../../src/load/process.js";
-import { type LoadReport, merged } from "../../src/load/report.js";
-import { NEVER_SENT, NO_ROOM } from "../../src/load/sender.js";
+import { DEFAULT_LIMITS, type Limits } from "../../src/core/config/limits.js";
+import type { LoadPlan } from "../../src/testing/load/plan.js";
+import { LoadProcess } from "../../src/testing/load/process.js";
+import { type LoadReport, merged } from "../../src/testing/load/report.js";
+import { NEVER_SENT, NO_ROOM } from "../../src/testing/load/sender.js";
 import type { TestCluster } from "../../src/testing/test-cluster.js";
 import { closingAfter } from "../shared/closing.js";
 import { benchCluster, pidsOf } from "../shared/cluster.js";

@@ -7,10 +7,10 @@
  */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
-import { DEFAULT_LIMITS } from "../../src/config/limits.js";
-import { RealClock } from "../../src/real/clock.js";
-import { RealRandom } from "../../src/real/random.js";
-import { TcpTransport } from "../../src/real/transport/transport.js";
+import { DEFAULT_LIMITS } from "../../src/core/config/limits.js";
+import { RealClock } from "../../src/server/system/clock.js";
+import { RealRandom } from "../../src/server/system/random.js";
+import { TcpTransport } from "../../src/server/transport/transport.js";
 import { SimMeter } from "../../src/sim/meter.js";
 import { FRAME_HEADER_BYTES } from "../../src/util/frames.js";
 import type { BenchOptions, Result, Row } from "../shared/report.js";

@@ -1,5 +1,5 @@
 /** The clusters of the benches: those of `murmurdb/testing`, but with the limits and the durability of production. */
-import { DEFAULT_LIMITS } from "../../src/config/limits.js";
+import { DEFAULT_LIMITS } from "../../src/core/config/limits.js";
 import { type ClusterOptions, startCluster, type TestCluster } from "../../src/testing/start-cluster.js";
 import type { Keep } from "./closing.js";
 

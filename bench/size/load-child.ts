@@ -1,5 +1,5 @@
 /** The load generator of one store: a closed loop of requests at QUORUM, through the store's usual client. */
-import { Histogram } from "../../src/load/report.js";
+import { Histogram } from "../../src/testing/load/report.js";
 import { clientOf, type StoreClient } from "../other-stores/clients.js";
 import type { LoadReport } from "../other-stores/load.js";
 import type { Access } from "../other-stores/store.js";

@@ -1,7 +1,7 @@
 /** The options of `npm run bench -- size`. */
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { DEFAULT_LIMITS } from "../../src/config/limits.js";
+import { DEFAULT_LIMITS } from "../../src/core/config/limits.js";
 
 export interface SizeOptions {
   readonly keys?: number | undefined;

@@ -3,7 +3,7 @@
  * random keys, first with their files in the page cache and then without.
  */
 import { fileURLToPath } from "node:url";
-import { merged } from "../../src/load/report.js";
+import { merged } from "../../src/testing/load/report.js";
 import type { LoadReport } from "../other-stores/load.js";
 import { Missing, NODES } from "../other-stores/store.js";
 import { ClientProcess } from "../shared/client-process.js";

@@ -3,7 +3,7 @@
  */
 
 import { Argument, type Command } from "commander";
-import { LOG_LEVELS } from "../ports.js";
+import { LOG_LEVELS } from "../core/ports.js";
 import { CONFIG, DATA, declare, JSON_OUT, KEY, NODE, type OnExit } from "./options.js";
 
 export function addHealthCommands(program: Command, onExit: OnExit): void {

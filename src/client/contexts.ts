@@ -6,7 +6,7 @@
  * bucket of siblings, a context says which values a write replaces, and only the caller can decide that.
  */
 
-import { decodeContextToken, highestTimeUs } from "../crdt/causal-context.js";
+import { decodeContextToken, highestTimeUs } from "../core/crdt/causal-context.js";
 import { TransientMap } from "../util/transient-map.js";
 import { badRequest } from "./errors.js";
 

@@ -2,7 +2,7 @@
  * The ring as the client has learned it: which nodes own a key, and the type of each bucket.
  */
 
-import { partitionOf } from "../ring/layout.js";
+import { partitionOf } from "../core/ring/layout.js";
 import { utf8 } from "../util/bytes.js";
 import { tokenOf } from "../util/hash.js";
 

@@ -3,10 +3,10 @@
  * the condition that the cell is unchanged. So the value is the cell's history, and every answer must continue all
  * answers that were given before its request began.
  */
-import { DEFAULT_HEDGE } from "../config/cluster.js";
-import { EMPTY_CONTEXT, lastStampOf } from "../crdt/causal-context.js";
-import type { View } from "../crdt/lattice.js";
-import type { NodeId } from "../ports.js";
+import { DEFAULT_HEDGE } from "../core/config/cluster.js";
+import { EMPTY_CONTEXT, lastStampOf } from "../core/crdt/causal-context.js";
+import type { View } from "../core/crdt/lattice.js";
+import type { NodeId } from "../core/ports.js";
 import { textOf, utf8 } from "../util/bytes.js";
 import { between, pick, type Random } from "../util/seeded-random.js";
 import { AGREED_BUCKET } from "./cells.js";

@@ -3,10 +3,10 @@
  * agreement-walk.ts.
  */
 
-import { type Agreed, agreed } from "../crdt/agreed.js";
-import { type Context, EMPTY_CONTEXT, highestTimeUs } from "../crdt/causal-context.js";
-import { compareStamps, type Stamp } from "../crdt/stamp.js";
-import type { NodeId } from "../ports.js";
+import { type Agreed, agreed } from "../core/crdt/agreed.js";
+import { type Context, EMPTY_CONTEXT, highestTimeUs } from "../core/crdt/causal-context.js";
+import { compareStamps, type Stamp } from "../core/crdt/stamp.js";
+import type { NodeId } from "../core/ports.js";
 import { compareBytes } from "../util/bytes.js";
 
 interface Operation {

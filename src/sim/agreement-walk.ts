@@ -11,22 +11,22 @@
  * decided states, the earlier one's ids are the beginning of the other's.
  */
 
-import { DEFAULT_HEDGE } from "../config/cluster.js";
-import { DEFAULT_LIMITS, type Limits } from "../config/limits.js";
-import { AgreedCells } from "../coordinator/agreed-cells.js";
-import { AgreedRead, settle, writeAgreed } from "../coordinator/agreement.js";
-import type { CoordinatorParts } from "../coordinator/coordinator.js";
-import { hereOf, locate } from "../coordinator/coordinator.js";
-import { planFor, quorumOf } from "../coordinator/quorum.js";
-import { EMPTY_CONTEXT } from "../crdt/causal-context.js";
-import { type AnyLattice, latticeNamed } from "../crdt/registry.js";
-import type { Stamp } from "../crdt/stamp.js";
-import type { Cancel, NodeId, Row, Storage, StorageError, World, Write } from "../ports.js";
-import { AgreementJoin } from "../repair/agreement-join.js";
-import { Acceptor, ALL_AGREEMENTS } from "../replica/acceptor.js";
-import { AgreementMember } from "../replica/agreement-member.js";
-import { encodeRecord, stateOfRecord } from "../replica/rows.js";
-import type { Merge, Reply, Request } from "../rpc/messages.js";
+import { DEFAULT_HEDGE } from "../core/config/cluster.js";
+import { DEFAULT_LIMITS, type Limits } from "../core/config/limits.js";
+import { AgreedCells } from "../core/coordinator/agreed-cells.js";
+import { AgreedRead, settle, writeAgreed } from "../core/coordinator/agreement.js";
+import type { CoordinatorParts } from "../core/coordinator/coordinator.js";
+import { hereOf, locate } from "../core/coordinator/coordinator.js";
+import { planFor, quorumOf } from "../core/coordinator/quorum.js";
+import { EMPTY_CONTEXT } from "../core/crdt/causal-context.js";
+import { type AnyLattice, latticeNamed } from "../core/crdt/registry.js";
+import type { Stamp } from "../core/crdt/stamp.js";
+import type { Cancel, NodeId, Row, Storage, StorageError, World, Write } from "../core/ports.js";
+import { AgreementJoin } from "../core/repair/agreement-join.js";
+import { Acceptor, ALL_AGREEMENTS } from "../core/replica/acceptor.js";
+import { AgreementMember } from "../core/replica/agreement-member.js";
+import { encodeRecord, stateOfRecord } from "../core/replica/rows.js";
+import type { Merge, Reply, Request } from "../core/rpc/messages.js";
 import { assert } from "../util/assert.js";
 import { bytesToMapKey, compareBytes, utf8 } from "../util/bytes.js";
 import { below, happens, pick, type Random, SeededRandom, shuffled } from "../util/seeded-random.js";
@@ -262,7 +262,7 @@ class WalkNode {
     }
   }
 
-  /** As repair/agreement-upkeep.ts does, but sooner. */
+  /** As core/repair/agreement-upkeep.ts does, but sooner. */
   keepUp(): void {
     const { acceptor, storage, cells } = this;
     acceptor.raiseFloor(Math.floor((this.wallMs - 2 * SKEW_MS - FLOOR_AGE_MS) * 1000), () => {});

@@ -5,7 +5,7 @@
  * it like any other key. Example: 2000103 is the cell with sort key "3" in row 1.
  */
 
-import { ROW } from "../crdt/registry.js";
+import { ROW } from "../core/crdt/registry.js";
 import { utf8 } from "../util/bytes.js";
 
 /** Cells have numbers above those of all other keys. */

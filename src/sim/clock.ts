@@ -8,7 +8,7 @@
  * Each node has its own clocks: a monotonic one that may drift, and a wall clock that may be wrong and may jump.
  */
 
-import type { Cancel, Clock } from "../ports.js";
+import type { Cancel, Clock } from "../core/ports.js";
 import { assert } from "../util/assert.js";
 import { Heap } from "../util/heap.js";
 
@@ -143,7 +143,7 @@ export class NodeClock implements Clock {
 
   /**
    * Lets the process go on: timers that came due meanwhile run in a later event. Resume the network first, as
-   * real/clock.ts does.
+   * server/system/clock.ts does.
    */
   resume(): void {
     const overdue = this.overdue ?? [];

@@ -7,7 +7,7 @@
  * last groups replaced.
  */
 
-import { type Row, StorageDamage, type StorageError, type Write } from "../ports.js";
+import { type Row, StorageDamage, type StorageError, type Write } from "../core/ports.js";
 import { assert } from "../util/assert.js";
 import { bytesToMapKey } from "../util/bytes.js";
 import { happens, type Random } from "../util/seeded-random.js";

@@ -13,10 +13,10 @@
  *   running until then, because only such a peer can tell.
  */
 
-import { DEFAULT_LIMITS } from "../config/limits.js";
-import { latticesOf } from "../node/wiring.js";
-import type { NodeId } from "../ports.js";
-import { ALL_ROWS, bucketOfRow } from "../replica/rows.js";
+import { DEFAULT_LIMITS } from "../core/config/limits.js";
+import { latticesOf } from "../core/node/wiring.js";
+import type { NodeId } from "../core/ports.js";
+import { ALL_ROWS, bucketOfRow } from "../core/replica/rows.js";
 import { unreachable } from "../util/assert.js";
 import type { Random } from "../util/seeded-random.js";
 import type { CopyKind, Tail } from "./disk.js";
@@ -319,7 +319,7 @@ function isHarmless(fault: Fault): boolean {
  * A disk that was restored from an old snapshot, as long as it can do harm.
  *
  * Its node is ready as if it had lost nothing, until a peer tells it that it remembers more
- * (replica/hybrid-clock.ts). A peer that has started since, or was cut off before, remembers nothing and cannot tell.
+ * (core/replica/hybrid-clock.ts). A peer that has started since, or was cut off before, remembers nothing and cannot tell.
  * Writes that this node acknowledged after the copy was made are then on one disk less than the cluster believes.
  */
 class OldCopy {

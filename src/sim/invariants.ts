@@ -3,10 +3,10 @@
  * that all replicas are equal (`apart`) within the time that the script allows (`convergeMsMax`).
  */
 
-import { latticesOf } from "../node/wiring.js";
-import { type NodeId, type Row, StorageDamage } from "../ports.js";
-import { ALL_ROWS, partitionOfRow, placementOfRow } from "../replica/rows.js";
-import { type Layout, ownersIn } from "../ring/layout.js";
+import { latticesOf } from "../core/node/wiring.js";
+import { type NodeId, type Row, StorageDamage } from "../core/ports.js";
+import { ALL_ROWS, partitionOfRow, placementOfRow } from "../core/replica/rows.js";
+import { type Layout, ownersIn } from "../core/ring/layout.js";
 import { bytesToMapKey, equalBytes } from "../util/bytes.js";
 import { LOSING_KINDS } from "./script/draw-faults.js";
 import type { Script, Shape } from "./script/script.js";

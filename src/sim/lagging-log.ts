@@ -3,11 +3,11 @@
  *
  * The real log reaches a node within a round trip, so nodes at different steps seldom meet there. Here they often do.
  */
-import { highestOldBallotUs, nextCommand, type Report } from "../cluster-log/next-command.js";
-import type { StoreId } from "../cluster-log/raft-types.js";
-import { apply, type ClusterState, type Command, positionOf } from "../cluster-log/state.js";
-import type { NodeId } from "../ports.js";
-import { firstTopology } from "../ring/topology.js";
+import { highestOldBallotUs, nextCommand, type Report } from "../core/cluster-log/next-command.js";
+import type { StoreId } from "../core/cluster-log/raft-types.js";
+import { apply, type ClusterState, type Command, positionOf } from "../core/cluster-log/state.js";
+import type { NodeId } from "../core/ports.js";
+import { firstTopology } from "../core/ring/topology.js";
 import { between, happens, type Random } from "../util/seeded-random.js";
 import type { SimCluster } from "./sim-cluster.js";
 

@@ -1,7 +1,7 @@
 /**
  * The port Meter as a table in memory, for tests and probes to read.
  */
-import type { Labels, Meter } from "../ports.js";
+import type { Labels, Meter } from "../core/ports.js";
 
 export class SimMeter implements Meter {
   /** By metric name, then by labels. */

@@ -1,9 +1,9 @@
 /**
  * The operator of a simulated cluster, who changes its layout. An order that does not fit the moment has no effect.
  */
-import { nodesOf } from "../cluster-log/next-command.js";
-import type { ClusterState, Command } from "../cluster-log/state.js";
-import type { NodeId } from "../ports.js";
+import { nodesOf } from "../core/cluster-log/next-command.js";
+import type { ClusterState, Command } from "../core/cluster-log/state.js";
+import type { NodeId } from "../core/ports.js";
 import { pick, type Random } from "../util/seeded-random.js";
 import type { Faults } from "./faults.js";
 import { LaggingLog } from "./lagging-log.js";

@@ -4,7 +4,7 @@
  * A checker that finds nothing says little if the dangerous paths were never taken. Probes are read from the metrics
  * that operators see, so the store has no code for the simulator.
  */
-import type { Failure } from "../coordinator/coordinator.js";
+import type { Failure } from "../core/coordinator/coordinator.js";
 import { BESIDE_DELETE } from "./checkers/counter-model.js";
 import { ADD_WON, FIELD_HIDDEN } from "./checkers/map-model.js";
 import { RANGE_CUT, RANGE_GAP } from "./checkers/row-checker.js";

@@ -9,19 +9,19 @@ import {
   DEFAULT_HEDGE,
   type NodeConfig,
   type Replication,
-} from "../config/cluster.js";
-import { DEFAULT_LIMITS, type Limits } from "../config/limits.js";
-import type { BatchOutcome, BatchRequest } from "../coordinator/batch.js";
-import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../coordinator/coordinator.js";
-import type { ListOutcome, ListRequest } from "../coordinator/list.js";
-import type { RangeOutcome, RangeRequest } from "../coordinator/range.js";
-import { ROW } from "../crdt/registry.js";
-import type { PeerSettings } from "../membership/peer-settings.js";
-import { Member } from "../node/node.js";
-import type { Log, NodeId } from "../ports.js";
-import { computeLayout, isRefusal, type Layout, partitionOf } from "../ring/layout.js";
-import { layoutSpecOf } from "../ring/ring.js";
-import { firstTopology, type Topology } from "../ring/topology.js";
+} from "../core/config/cluster.js";
+import { DEFAULT_LIMITS, type Limits } from "../core/config/limits.js";
+import type { BatchOutcome, BatchRequest } from "../core/coordinator/batch.js";
+import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../core/coordinator/coordinator.js";
+import type { ListOutcome, ListRequest } from "../core/coordinator/list.js";
+import type { RangeOutcome, RangeRequest } from "../core/coordinator/range.js";
+import { ROW } from "../core/crdt/registry.js";
+import type { PeerSettings } from "../core/membership/peer-settings.js";
+import { Member } from "../core/node/node.js";
+import type { Log, NodeId } from "../core/ports.js";
+import { computeLayout, isRefusal, type Layout, partitionOf } from "../core/ring/layout.js";
+import { layoutSpecOf } from "../core/ring/ring.js";
+import { firstTopology, type Topology } from "../core/ring/topology.js";
 import { assert } from "../util/assert.js";
 import { tokenOf } from "../util/hash.js";
 import { AGREED_BUCKET, keyOf } from "./cells.js";

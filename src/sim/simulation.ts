@@ -6,8 +6,8 @@
  * phases are TigerBeetle's.)
  */
 
-import { EMPTY_CONTEXT, highestTimeUs } from "../crdt/causal-context.js";
-import type { NodeId } from "../ports.js";
+import { EMPTY_CONTEXT, highestTimeUs } from "../core/crdt/causal-context.js";
+import type { NodeId } from "../core/ports.js";
 import { utf8 } from "../util/bytes.js";
 import { AgreedClients } from "./agreed-clients.js";
 import { AGREED_BUCKET, addressOf, COUNTER_ROW_BUCKET, isCell, ROW_BUCKET } from "./cells.js";

@@ -5,7 +5,7 @@
  * random: the simulation orders all faults.
  */
 
-import type { Clock, Read, Row, Storage, StorageError, Write } from "../ports.js";
+import type { Clock, Read, Row, Storage, StorageError, Write } from "../core/ports.js";
 import { assert } from "../util/assert.js";
 import { bytesToMapKey } from "../util/bytes.js";
 import type { SimDisk, Tail } from "./disk.js";

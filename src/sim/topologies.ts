@@ -2,11 +2,11 @@
  * The topologies of a change of the layout, for tests that hand them to nodes in place of the cluster's log.
  */
 
-import type { ClusterConfig, Replication } from "../config/cluster.js";
-import type { NodeId } from "../ports.js";
-import { changeLayout, isRefusal, type Layout } from "../ring/layout.js";
-import { layoutSpecOf } from "../ring/ring.js";
-import { PHASES, type Phase, type Topology } from "../ring/topology.js";
+import type { ClusterConfig, Replication } from "../core/config/cluster.js";
+import type { NodeId } from "../core/ports.js";
+import { changeLayout, isRefusal, type Layout } from "../core/ring/layout.js";
+import { layoutSpecOf } from "../core/ring/ring.js";
+import { PHASES, type Phase, type Topology } from "../core/ring/topology.js";
 import { assert } from "../util/assert.js";
 
 /** What a change leads to. `replication` is that of the first placement. */

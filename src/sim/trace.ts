@@ -4,9 +4,9 @@
  * Two runs of a seed must have the same hash. So running each seed twice finds everything that depends on more than
  * the seed.
  */
-import type { ReadOutcome, WriteOutcome } from "../coordinator/coordinator.js";
-import type { RangeOutcome } from "../coordinator/range.js";
-import { lastStampOf } from "../crdt/causal-context.js";
+import type { ReadOutcome, WriteOutcome } from "../core/coordinator/coordinator.js";
+import type { RangeOutcome } from "../core/coordinator/range.js";
+import { lastStampOf } from "../core/crdt/causal-context.js";
 import { SIM_EPOCH_MS } from "./clock.js";
 
 const FNV_OFFSET = 0x811c9dc5;

@@ -12,9 +12,9 @@
  * share no memory, and a sender that changes bytes after sending them is found out.
  */
 
-import { DEFAULT_LIMITS } from "../config/limits.js";
-import type { Ability, Lane, NodeId, Transport } from "../ports.js";
-import { LaneQueue, laneBytes } from "../rpc/lanes.js";
+import { DEFAULT_LIMITS } from "../core/config/limits.js";
+import type { Ability, Lane, NodeId, Transport } from "../core/ports.js";
+import { LaneQueue, laneBytes } from "../core/rpc/lanes.js";
 import { assert } from "../util/assert.js";
 import { copyOf } from "../util/bytes.js";
 import { fraction, type Random } from "../util/seeded-random.js";

@@ -3,15 +3,15 @@
  * Every answer goes to the checkers.
  */
 
-import type { Hedge } from "../config/cluster.js";
-import type { Limits } from "../config/limits.js";
-import type { Failure, WriteRequest } from "../coordinator/coordinator.js";
-import { changeIdOf } from "../coordinator/update.js";
-import { type Context, contextUpTo, EMPTY_CONTEXT, lastStampOf } from "../crdt/causal-context.js";
-import type { Op } from "../crdt/operation.js";
-import { latticeNamed } from "../crdt/registry.js";
-import { compareStamps, type Stamp } from "../crdt/stamp.js";
-import type { NodeId } from "../ports.js";
+import type { Hedge } from "../core/config/cluster.js";
+import type { Limits } from "../core/config/limits.js";
+import type { Failure, WriteRequest } from "../core/coordinator/coordinator.js";
+import { changeIdOf } from "../core/coordinator/update.js";
+import { type Context, contextUpTo, EMPTY_CONTEXT, lastStampOf } from "../core/crdt/causal-context.js";
+import type { Op } from "../core/crdt/operation.js";
+import { latticeNamed } from "../core/crdt/registry.js";
+import { compareStamps, type Stamp } from "../core/crdt/stamp.js";
+import type { NodeId } from "../core/ports.js";
 import { utf8 } from "../util/bytes.js";
 import { addressOf } from "./cells.js";
 import type { Asked, Model } from "./checkers/model.js";

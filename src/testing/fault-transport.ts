@@ -8,7 +8,7 @@
  * Invariant: delayed frames take at most `heldBytesMax`. More are dropped, which the port `Transport` permits.
  */
 
-import type { Ability, Clock, Lane, NodeId, Transport } from "../ports.js";
+import type { Ability, Clock, Lane, NodeId, Transport } from "../core/ports.js";
 import { fraction, type Random } from "../util/seeded-random.js";
 
 /** How slow a node is: this share of the messages that it sends to other nodes leaves late. */

@@ -1,7 +1,7 @@
 /**
  * Changes the members of a test cluster, by the routes that `murmur layout` uses.
  */
-import type { LayoutReport } from "../http/reports/layout-reports.js";
+import type { LayoutReport } from "../server/http/reports/layout-reports.js";
 import { untilNone } from "./processes.js";
 
 export interface Operator {

@@ -2,8 +2,8 @@
  * The messages between a test cluster and the processes of its nodes, over IPC. A node confirms each command by its
  * number when the command is in effect.
  */
-import type { ClusterConfig } from "../config/cluster.js";
-import type { NodeId } from "../ports.js";
+import type { ClusterConfig } from "../core/config/cluster.js";
+import type { NodeId } from "../core/ports.js";
 import type { Faults } from "./fault-transport.js";
 
 /** The first message to a node's process. */
@@ -14,7 +14,7 @@ export interface StartMessage {
   readonly id: NodeId;
   readonly dataDir: string;
   readonly faults: Faults;
-  /** See `StartOptions` of node/start.ts. */
+  /** See `StartOptions` of server/start.ts. */
   readonly wallOffsetMs?: number;
   readonly bootId?: string;
 }

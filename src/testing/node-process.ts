@@ -2,9 +2,9 @@
  * The process of one node of a test cluster. It runs a node as in production, with a transport that can fail on
  * command. It ends together with the process of the test.
  */
-import "../real/v8-flags.js";
+import "../server/system/v8-flags.js";
 import { get } from "node:http";
-import type { RunningNode } from "../node/start.js";
+import type { RunningNode } from "../server/start.js";
 import { FaultTransport } from "./fault-transport.js";
 import type { NodeMessage, Numbered, StartMessage, View } from "./node-messages.js";
 
@@ -15,8 +15,8 @@ function send(message: NodeMessage): void {
 
 async function begin({ faults, token, ...start }: StartMessage): Promise<void> {
   // Imported only now, because static imports are all loaded before V8 has its flags.
-  const { startNode } = await import("../node/start.js");
-  const { openLog } = await import("../real/log.js");
+  const { startNode } = await import("../server/start.js");
+  const { openLog } = await import("../server/system/log.js");
   const { config, id } = start;
   const log = openLog(id, "line");
   let transport: FaultTransport | undefined;

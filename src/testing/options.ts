@@ -8,10 +8,10 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { inspect } from "node:util";
-import { loadClusterFile } from "../cluster-file/cluster-file.js";
-import type { BucketSettings, HedgeSettings, LevelSettings, RedisSettings } from "../config/bucket-settings.js";
-import { type ClusterConfig, type Durability, REDIS_BUCKET, type Replication } from "../config/cluster.js";
-import type { Limits } from "../config/limits.js";
+import type { BucketSettings, HedgeSettings, LevelSettings, RedisSettings } from "../core/config/bucket-settings.js";
+import { type ClusterConfig, type Durability, REDIS_BUCKET, type Replication } from "../core/config/cluster.js";
+import type { Limits } from "../core/config/limits.js";
+import { loadClusterFile } from "../server/cluster-file/cluster-file.js";
 import { nearestName, TIMER_MS_MAX } from "../util/text.js";
 import type { TokenRoles } from "./tokens.js";
 

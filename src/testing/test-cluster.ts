@@ -7,9 +7,9 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { defaultReplication } from "../cluster-file/rules.js";
-import type { NodeConfig } from "../config/cluster.js";
-import type { NodeId } from "../ports.js";
+import type { NodeConfig } from "../core/config/cluster.js";
+import type { NodeId } from "../core/ports.js";
+import { defaultReplication } from "../server/cluster-file/rules.js";
 import { CleanupProcess } from "./cleanup.js";
 import { NO_FAULTS, type Slowness } from "./fault-transport.js";
 import { changeMembers, type Operator, strangersTo } from "./layout-changes.js";

@@ -4,8 +4,8 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { inspect } from "node:util";
-import type { NodeConfig } from "../config/cluster.js";
-import type { NodeId } from "../ports.js";
+import type { NodeConfig } from "../core/config/cluster.js";
+import type { NodeId } from "../core/ports.js";
 import { type Faults, NO_FAULTS, type Slowness } from "./fault-transport.js";
 import type { Command, NodeMessage, StartMessage, View } from "./node-messages.js";
 import { Forked, processFiles, within } from "./processes.js";

@@ -6,12 +6,12 @@ import { PassThrough } from "node:stream";
 import { test } from "node:test";
 import { keepOutputPrivate } from "../../src/cli/setup/private-files.js";
 import { within } from "../../src/cli/shared/invocation.js";
-import { hashOfToken, tokenLine } from "../../src/http/tokens.js";
-import { backupsIn, NewBackup } from "../../src/real/storage/backup-folder.js";
-import { withBackup } from "../../src/real/storage/backup-rows.js";
-import { writeStore } from "../../src/real/storage/open.js";
-import { ownKey, ownRecord } from "../../src/replica/rows.js";
-import { idOf, storedTokens, tokensRecord } from "../../src/replica/token-table.js";
+import { ownKey, ownRecord } from "../../src/core/replica/rows.js";
+import { idOf, storedTokens, tokensRecord } from "../../src/core/replica/token-table.js";
+import { hashOfToken, tokenLine } from "../../src/server/http/tokens.js";
+import { backupsIn, NewBackup } from "../../src/server/storage/backup-folder.js";
+import { withBackup } from "../../src/server/storage/backup-rows.js";
+import { writeStore } from "../../src/server/storage/open.js";
 import { FakeNode, murmur, type Ran, reply, temporaryFolder } from "./harness.js";
 
 const lineOf = (id: string) =>

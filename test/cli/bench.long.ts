@@ -8,7 +8,7 @@ import type { ServerResponse } from "node:http";
 import { join } from "node:path";
 import { after, before, type TestContext, test } from "node:test";
 import { disturb } from "../../src/cli/bench/own-cluster.js";
-import { scanStart } from "../../src/load/mix.js";
+import { scanStart } from "../../src/testing/load/mix.js";
 import { startCluster, type TestCluster } from "../../src/testing/start-cluster.js";
 import { until } from "../process-cluster.js";
 import { type Asked, FakeNode, murmur, problem, reply, start, temporaryFolder } from "./harness.js";

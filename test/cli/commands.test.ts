@@ -12,7 +12,7 @@ import { afterEach, beforeEach, describe, test } from "node:test";
 import { configCheck } from "../../src/cli/commands/cluster-file.js";
 import { buildProgram } from "../../src/cli/program.js";
 import { openCluster } from "../../src/cli/shared/cluster.js";
-import { LIMITS } from "../../src/config/limits.js";
+import { LIMITS } from "../../src/core/config/limits.js";
 import { clusterFile, FakeNode, MAIN, murmur, problem, reply, temporaryFolder } from "./harness.js";
 
 const folder = temporaryFolder();

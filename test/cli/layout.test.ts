@@ -1,14 +1,14 @@
 /** `murmur layout`, `log` and `bucket` against the real routes, on a log whose entries are applied at once. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import { firstState } from "../../src/cluster-log/founding.js";
-import type { LogApi } from "../../src/cluster-log/log-api.js";
-import type { Report } from "../../src/cluster-log/next-command.js";
-import { apply, type ClusterState, type Command, positionOf } from "../../src/cluster-log/state.js";
-import type { StoreFacts } from "../../src/http/layout/cluster-view.js";
-import { computeLayout, type Layout } from "../../src/ring/layout.js";
-import { firstTopology } from "../../src/ring/topology.js";
-import { configOf, startEdge } from "../http/harness.js";
+import { firstState } from "../../src/core/cluster-log/founding.js";
+import type { LogApi } from "../../src/core/cluster-log/log-api.js";
+import type { Report } from "../../src/core/cluster-log/next-command.js";
+import { apply, type ClusterState, type Command, positionOf } from "../../src/core/cluster-log/state.js";
+import { computeLayout, type Layout } from "../../src/core/ring/layout.js";
+import { firstTopology } from "../../src/core/ring/topology.js";
+import type { StoreFacts } from "../../src/server/http/layout/cluster-view.js";
+import { configOf, startEdge } from "../server/http/harness.js";
 import { murmur } from "./harness.js";
 
 const MIB = 1024 * 1024;

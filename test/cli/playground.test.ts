@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { playgroundPort } from "../../src/cli/playground/open.js";
-import type { ClusterConfig } from "../../src/config/cluster.js";
+import type { ClusterConfig } from "../../src/core/config/cluster.js";
 
 const OPEN = { security: {} } as ClusterConfig;
 const WITH_TOKENS = { security: { tokensFile: "tokens" } } as ClusterConfig;

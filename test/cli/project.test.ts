@@ -4,8 +4,8 @@ import { mkdirSync, readFileSync, realpathSync, symlinkSync, writeFileSync } fro
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { defaultFile, expectNoneLeft, projectAt } from "../../src/cli/shared/project.js";
-import { parseClusterFile } from "../../src/cluster-file/cluster-file.js";
-import type { ClusterConfig } from "../../src/config/cluster.js";
+import type { ClusterConfig } from "../../src/core/config/cluster.js";
+import { parseClusterFile } from "../../src/server/cluster-file/cluster-file.js";
 import { murmurIn, temporaryFolder } from "./harness.js";
 
 /** The search for a project ends below the home folder, so other files on this machine do not matter. */

@@ -1,8 +1,8 @@
 /** `murmur get --replicas`: what a node finds at the owners of a key, and what the command prints of it. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { EMPTY_CONTEXT } from "../../src/crdt/causal-context.js";
-import type { ReplicaCopy } from "../../src/node/replicas.js";
+import { EMPTY_CONTEXT } from "../../src/core/crdt/causal-context.js";
+import type { ReplicaCopy } from "../../src/core/node/replicas.js";
 import { SimCluster } from "../../src/sim/sim-cluster.js";
 import { textOf, utf8 } from "../../src/util/bytes.js";
 import { FakeNode, murmur, problem, reply } from "./harness.js";

@@ -1,7 +1,7 @@
 /** The sentence with which `murmur status` begins, for each thing that can be wrong. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type NodeReport, type Verdict, verdictOf } from "../../src/http/verdict.js";
+import { type NodeReport, type Verdict, verdictOf } from "../../src/server/http/verdict.js";
 
 const NOW_MS = Date.UTC(2027, 0, 1);
 const IDS = ["n1", "n2", "n3", "n4"];

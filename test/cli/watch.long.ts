@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import type { ServerResponse } from "node:http";
 import { after, before, beforeEach, describe, test } from "node:test";
-import type { StatsEvent } from "../../src/http/routes/events.js";
+import type { StatsEvent } from "../../src/server/http/routes/events.js";
 import { eventually } from "../eventually.js";
 import { ProcessCluster } from "../process-cluster.js";
 import { clusterFile, FakeNode, murmur, problem, type Running, start, temporaryFolder } from "./harness.js";

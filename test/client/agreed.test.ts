@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { afterEach, beforeEach, test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
 import { REAL_WORLD } from "../../src/client/world.js";
-import { contextUpTo, encodeContextToken } from "../../src/crdt/causal-context.js";
+import { contextUpTo, encodeContextToken } from "../../src/core/crdt/causal-context.js";
 import { type Asked, FakeCluster, type FakeNode, problem, reply } from "./fake-cluster.js";
 
 let cluster: FakeCluster;

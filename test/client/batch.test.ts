@@ -4,7 +4,7 @@ import { afterEach, beforeEach, test } from "node:test";
 import { MurmurClient, type MurmurError } from "../../src/client/client.js";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
 import { REAL_WORLD } from "../../src/client/world.js";
-import { until } from "../ports/until.js";
+import { until } from "../server/system/until.js";
 import { CONTEXT, FakeCluster, type FakeNode, problem, reply } from "./fake-cluster.js";
 
 let cluster: FakeCluster;

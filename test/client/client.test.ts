@@ -12,8 +12,8 @@ import {
   SiblingsError,
 } from "../../src/client/client.js";
 import { REAL_WORLD } from "../../src/client/world.js";
-import { contextUpTo, encodeContextToken } from "../../src/crdt/causal-context.js";
-import { until } from "../ports/until.js";
+import { contextUpTo, encodeContextToken } from "../../src/core/crdt/causal-context.js";
+import { until } from "../server/system/until.js";
 import { type Asked, CONTEXT, FakeCluster, hedgedByHand, IMPATIENT, LONG_MS, problem, reply } from "./fake-cluster.js";
 import { OVER_HTTP } from "./frame-gateway.js";
 

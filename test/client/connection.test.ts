@@ -6,8 +6,8 @@ import type { HttpOutcome, HttpRequest, Sent } from "../../src/client/connection
 import { PendingRequest, Pool } from "../../src/client/connection/pool.js";
 import { CLIENT_LIMITS, type ClientLimits } from "../../src/client/limits.js";
 import { REAL_WORLD } from "../../src/client/world.js";
-import { startEdge, type TestEdge } from "../http/harness.js";
-import { until } from "../ports/until.js";
+import { startEdge, type TestEdge } from "../server/http/harness.js";
+import { until } from "../server/system/until.js";
 
 const GET: HttpRequest = { method: "GET", path: "/v1/buckets/b/keys/k", headers: [], body: undefined };
 const ROUNDS_MAX = 100;

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { afterEach, beforeEach, test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
 import { type ClientWorld, REAL_WORLD } from "../../src/client/world.js";
-import { until } from "../ports/until.js";
+import { until } from "../server/system/until.js";
 import { FakeCluster, problem } from "./fake-cluster.js";
 
 let cluster: FakeCluster;

@@ -9,8 +9,8 @@ import { CLIENT_LIMITS } from "../../src/client/limits.js";
 import { failureOf } from "../../src/client/retry.js";
 import { RingView } from "../../src/client/ring-view.js";
 import { decodeValue, encodeValue, parseServerTiming } from "../../src/client/values.js";
-import { contextUpTo, encodeContextToken } from "../../src/crdt/causal-context.js";
-import { partitionOf } from "../../src/ring/layout.js";
+import { contextUpTo, encodeContextToken } from "../../src/core/crdt/causal-context.js";
+import { partitionOf } from "../../src/core/ring/layout.js";
 import { tokenOf } from "../../src/util/hash.js";
 import { OVER_HTTP } from "./frame-gateway.js";
 

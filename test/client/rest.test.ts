@@ -5,7 +5,7 @@ import type { ServerResponse } from "node:http";
 import { afterEach, beforeEach, test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
 import { type ClientWorld, REAL_WORLD } from "../../src/client/world.js";
-import { until } from "../ports/until.js";
+import { until } from "../server/system/until.js";
 import { CONTEXT, FakeCluster, type FakeNode, IMPATIENT, LONG_MS, problem, reply } from "./fake-cluster.js";
 
 let cluster: FakeCluster;

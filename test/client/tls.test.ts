@@ -9,7 +9,7 @@ import { ConnectionError, MurmurClient } from "../../src/client/client.js";
 import { Pool } from "../../src/client/connection/pool.js";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
 import { makeAuthority, makeCertificate } from "../certificates.js";
-import { until } from "../ports/until.js";
+import { until } from "../server/system/until.js";
 import { FakeCluster } from "./fake-cluster.js";
 import { OVER_HTTP } from "./frame-gateway.js";
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import type * as Client from "../../src/client/client.js";
-import type { LEVEL_NAMES } from "../../src/config/limits.js";
+import type { LEVEL_NAMES } from "../../src/core/config/limits.js";
 import type { ClusterOptions } from "../../src/testing/start-cluster.js";
 
 /** The names of the optional fields that refuse undefined with `exactOptionalPropertyTypes`. */

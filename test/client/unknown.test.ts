@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { afterEach, beforeEach, test } from "node:test";
 import { MurmurClient, type MurmurError } from "../../src/client/client.js";
 import { type ClientWorld, REAL_WORLD } from "../../src/client/world.js";
-import { until } from "../ports/until.js";
+import { until } from "../server/system/until.js";
 import { type Asked, CONTEXT, FakeCluster, problem, reply } from "./fake-cluster.js";
 import { OVER_HTTP } from "./frame-gateway.js";
 

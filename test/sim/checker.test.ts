@@ -1,8 +1,8 @@
 /** The checker of registers: which writes a read must see, in several datacenters (R + W > N in each, and over all). */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Level } from "../../src/config/limits.js";
-import { contextUpTo, EMPTY_CONTEXT } from "../../src/crdt/causal-context.js";
+import type { Level } from "../../src/core/config/limits.js";
+import { contextUpTo, EMPTY_CONTEXT } from "../../src/core/crdt/causal-context.js";
 import { Owners } from "../../src/sim/checkers/owners.js";
 import { Checker } from "../../src/sim/checkers/registers.js";
 import { utf8 } from "../../src/util/bytes.js";

@@ -1,10 +1,10 @@
 /** Faults that are skipped because no store could survive them. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { DEFAULT_HEDGE } from "../../src/config/cluster.js";
-import type { Level } from "../../src/config/limits.js";
-import { EMPTY_CONTEXT } from "../../src/crdt/causal-context.js";
-import type { NodeId } from "../../src/ports.js";
+import { DEFAULT_HEDGE } from "../../src/core/config/cluster.js";
+import type { Level } from "../../src/core/config/limits.js";
+import { EMPTY_CONTEXT } from "../../src/core/crdt/causal-context.js";
+import type { NodeId } from "../../src/core/ports.js";
 import type { CopyKind } from "../../src/sim/disk.js";
 import { Faults } from "../../src/sim/faults.js";
 import type { Fault } from "../../src/sim/script/script.js";

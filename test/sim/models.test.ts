@@ -1,8 +1,8 @@
 /** The models of siblings, counters, sets, maps and rows: what a read must, may and must not return. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Level } from "../../src/config/limits.js";
-import { type Context, contextUpTo, EMPTY_CONTEXT } from "../../src/crdt/causal-context.js";
+import type { Level } from "../../src/core/config/limits.js";
+import { type Context, contextUpTo, EMPTY_CONTEXT } from "../../src/core/crdt/causal-context.js";
 import { cellOf, counterCellOf } from "../../src/sim/cells.js";
 import { type Models, modelsOf } from "../../src/sim/checkers/all-models.js";
 import { CounterModel } from "../../src/sim/checkers/counter-model.js";

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import type { NodeId } from "../../src/ports.js";
+import type { NodeId } from "../../src/core/ports.js";
 import { SimClock } from "../../src/sim/clock.js";
 import { SimRandom } from "../../src/sim/random.js";
 import { CALM, SimNetwork } from "../../src/sim/transport.js";
 import { type Faults, FaultTransport, NO_FAULTS } from "../../src/testing/fault-transport.js";
-import { simulatedFleet } from "../ports/sim-fleet.js";
-import { transportSuite } from "../ports/transport.suite.js";
+import { simulatedFleet } from "../server/transport/sim-fleet.js";
+import { transportSuite } from "../server/transport/transport.suite.js";
 
 const HELD_BYTES_MAX = 1000;
 

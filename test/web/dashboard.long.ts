@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import type { Page } from "playwright-core";
 import { MurmurClient } from "../../src/client/client.js";
-import type { Overview } from "../../src/http/reports/survey-reports.js";
+import type { Overview } from "../../src/server/http/reports/survey-reports.js";
 import { startCluster } from "../../src/testing/start-cluster.js";
 import type { TestCluster } from "../../src/testing/test-cluster.js";
 import { until } from "../process-cluster.js";

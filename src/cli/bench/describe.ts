@@ -2,8 +2,8 @@
  * The parts of a result that the terminal and the page have in common: settings, table, counts and curves.
  */
 import { availableParallelism } from "node:os";
-import { SCAN_KEYS_MAX } from "../../load/mix.js";
-import { type Histogram, PERCENTILES } from "../../load/report.js";
+import { SCAN_KEYS_MAX } from "../../testing/load/mix.js";
+import { type Histogram, PERCENTILES } from "../../testing/load/report.js";
 import type { Curve } from "../../web/parts/tail.js";
 import { counted, figure, grouped } from "../shared/terminal.js";
 import { FAULT_TEXTS } from "./own-cluster.js";

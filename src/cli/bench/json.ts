@@ -1,8 +1,8 @@
 /**
  * A result for programs: what `murmur bench --json` prints.
  */
-import { type Histogram, PERCENTILES } from "../../load/report.js";
-import { extraReadsPercent, type HedgeCounts } from "../../load/scrape.js";
+import { type Histogram, PERCENTILES } from "../../testing/load/report.js";
+import { extraReadsPercent, type HedgeCounts } from "../../testing/load/scrape.js";
 import { coresOf, levelsOf, sideNames } from "./describe.js";
 import type { Figures, Judged } from "./verdict.js";
 

@@ -2,10 +2,10 @@
  * One run of the bench: finds or starts the cluster, writes the keys, warms up, and measures all sides on one schedule.
  */
 import { randomInt } from "node:crypto";
-import { type LoadPlan, type Side, TURN_MS, type Turn } from "../../load/plan.js";
-import { LoadProcess } from "../../load/process.js";
-import { allErrors, type LoadProgress, type LoadReport } from "../../load/report.js";
-import { between, type HedgeCounts, scrape } from "../../load/scrape.js";
+import { type LoadPlan, type Side, TURN_MS, type Turn } from "../../testing/load/plan.js";
+import { LoadProcess } from "../../testing/load/process.js";
+import { allErrors, type LoadProgress, type LoadReport } from "../../testing/load/report.js";
+import { between, type HedgeCounts, scrape } from "../../testing/load/scrape.js";
 import { SeededRandom } from "../../util/seeded-random.js";
 import type { ClusterOptions } from "../shared/cluster.js";
 import { CommandFailure, EXIT } from "../shared/exit.js";

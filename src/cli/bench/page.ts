@@ -2,7 +2,7 @@
  * A result for a colleague: one page of HTML that needs no other file, or its picture alone. The page has the styles,
  * the fonts and the chart of the other web pages (src/web).
  */
-import { WEB_PATH, type WebFile, webFile } from "../../http/web-files.js";
+import { WEB_PATH, type WebFile, webFile } from "../../server/http/web-files.js";
 import { type ComponentChildren, h, html, type VNode } from "../../web/lib/preact.js";
 import { Logo } from "../../web/parts/marks.js";
 import { Tail } from "../../web/parts/tail.js";

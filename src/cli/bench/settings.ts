@@ -1,9 +1,9 @@
 /**
  * The options of `murmur bench`, checked, and the order of the turns that follows from them.
  */
-import { MIXES } from "../../load/mix.js";
-import { type Distribution, KEYS_MAX, type Mix, type Turn } from "../../load/plan.js";
-import { samplesFor } from "../../load/report.js";
+import { MIXES } from "../../testing/load/mix.js";
+import { type Distribution, KEYS_MAX, type Mix, type Turn } from "../../testing/load/plan.js";
+import { samplesFor } from "../../testing/load/report.js";
 import { type Random, shuffled } from "../../util/seeded-random.js";
 import { checkBucket, countOf } from "../shared/arguments.js";
 import type { ClusterOptions } from "../shared/cluster.js";

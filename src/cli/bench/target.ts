@@ -2,10 +2,10 @@
  * The cluster that is measured: the running one, or one of the command's own. Everything that can refuse a run is asked
  * here, before the first write.
  */
-import type { ClusterConfig, Consistency } from "../../config/cluster.js";
-import { hedgePolicyText } from "../../config/hedge-policy.js";
-import type { ClusterStatus } from "../../http/node-api.js";
-import { keyName, type LoadPlan } from "../../load/plan.js";
+import type { ClusterConfig, Consistency } from "../../core/config/cluster.js";
+import { hedgePolicyText } from "../../core/config/hedge-policy.js";
+import type { ClusterStatus } from "../../server/http/node-api.js";
+import { keyName, type LoadPlan } from "../../testing/load/plan.js";
 import type { TestCluster } from "../../testing/start-cluster.js";
 import { keyPath } from "../../util/network.js";
 import {

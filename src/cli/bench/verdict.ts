@@ -2,8 +2,15 @@
  * What a measurement allows to say: its figures, what was wrong with the run, and one sentence. The sentence claims a
  * difference only if the run was sound and the spread of the ratio does not include 1.
  */
-import { type Ratio, ROUNDS_MIN, ratioOf } from "../../load/ratio.js";
-import { allErrors, type Histogram, type LoadReport, merged, PERCENTILES, samplesFor } from "../../load/report.js";
+import { type Ratio, ROUNDS_MIN, ratioOf } from "../../testing/load/ratio.js";
+import {
+  allErrors,
+  type Histogram,
+  type LoadReport,
+  merged,
+  PERCENTILES,
+  samplesFor,
+} from "../../testing/load/report.js";
 import { counted, figure, grouped } from "../shared/terminal.js";
 import type { Measurement } from "./measure.js";
 import { NEVER, secondsFor } from "./settings.js";

@@ -2,7 +2,7 @@
  * `murmur accept-data-loss`: accepts that data are lost with replaced disks. Until then a
  * read of a key that no replica has may fail, because the key may have existed.
  */
-import type { LossSummary } from "../../replica/lost-data.js";
+import type { LossSummary } from "../../core/replica/lost-data.js";
 import { askJson, type ClusterOptions } from "../shared/cluster.js";
 import { eachNode, reportOf, sayFailures } from "../shared/each-node.js";
 import { EXIT, type ExitCode } from "../shared/exit.js";

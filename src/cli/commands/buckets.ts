@@ -3,9 +3,9 @@
  * backup` does, and sends the nodes no requests.
  */
 import { join } from "node:path";
-import { readStateRecord } from "../../cluster-log/records.js";
-import { withBackup } from "../../real/storage/backup-rows.js";
-import { type BucketSize, bucketSizesIn } from "../../real/storage/bucket-sizes.js";
+import { readStateRecord } from "../../core/cluster-log/records.js";
+import { withBackup } from "../../server/storage/backup-rows.js";
+import { type BucketSize, bucketSizesIn } from "../../server/storage/bucket-sizes.js";
 import { EXIT, type ExitCode } from "../shared/exit.js";
 import { grouped, print, printJson, say, sayFailure, table } from "../shared/terminal.js";
 import { nodesHere } from "./backup.js";

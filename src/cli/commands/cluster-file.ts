@@ -3,9 +3,14 @@
  * `murmur config check` reads it and loads its merge functions, without a running cluster.
  */
 import { writeFileSync } from "node:fs";
-import { type ConfigMistake, loadClusterFile, mergeMistakes, mistakeLine } from "../../cluster-file/cluster-file.js";
-import type { ClusterConfig } from "../../config/cluster.js";
-import { type MergeRefusal, Mergers } from "../../merge-function/runner.js";
+import type { ClusterConfig } from "../../core/config/cluster.js";
+import {
+  type ConfigMistake,
+  loadClusterFile,
+  mergeMistakes,
+  mistakeLine,
+} from "../../server/cluster-file/cluster-file.js";
+import { type MergeRefusal, Mergers } from "../../server/merge-function/runner.js";
 import { fileMistakes, fileWarnings } from "../setup/check.js";
 import { configPath, loadConfig, sourceOf } from "../shared/cluster.js";
 import { warningsOf } from "../shared/config-warnings.js";

@@ -1,8 +1,9 @@
 /**
  * `murmur config limits`: each limit with its value in the cluster file, its default, its range and its reason.
  */
-import { LIMIT_PAIRS } from "../../cluster-file/rules.js";
-import { LIMITS } from "../../config/limits.js";
+
+import { LIMITS } from "../../core/config/limits.js";
+import { LIMIT_PAIRS } from "../../server/cluster-file/rules.js";
 import { nearestName } from "../../util/text.js";
 import { type ClusterOptions, configPath, loadConfig } from "../shared/cluster.js";
 import { CommandFailure, EXIT, type ExitCode } from "../shared/exit.js";

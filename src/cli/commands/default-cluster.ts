@@ -4,8 +4,8 @@
  */
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { withBackup } from "../../real/storage/backup-rows.js";
-import { storedBuckets } from "../../replica/stored-buckets.js";
+import { storedBuckets } from "../../core/replica/stored-buckets.js";
+import { withBackup } from "../../server/storage/backup-rows.js";
 import { configPath, loadConfig } from "../shared/cluster.js";
 import { defaultFile, projectAt } from "../shared/project.js";
 import { say, shown } from "../shared/terminal.js";

@@ -4,8 +4,9 @@
  *
  * `murmur status` differs: it shows what one node knows of the others, which may be seconds old.
  */
-import type { ClusterStatus, LogLevelReport } from "../../http/node-api.js";
-import type { LogLevel } from "../../ports.js";
+
+import type { LogLevel } from "../../core/ports.js";
+import type { ClusterStatus, LogLevelReport } from "../../server/http/node-api.js";
 import { askJson, type ClusterOptions, type ClusterRequest, targetsOf } from "../shared/cluster.js";
 import {
   askTargets,

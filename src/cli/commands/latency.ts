@@ -3,7 +3,7 @@
  * and after how long it hedges. A slow replica shows as a slow column; a slow coordinator,
  * or a bad network link of it, as a slow row.
  */
-import type { LatencyReport } from "../../http/node-api.js";
+import type { LatencyReport } from "../../server/http/node-api.js";
 import type { ClusterOptions } from "../shared/cluster.js";
 import { askEach, exitCodeOfAll, type NodeAnswer, reportOf, sayFailures } from "../shared/each-node.js";
 import type { ExitCode } from "../shared/exit.js";

@@ -5,10 +5,10 @@
 
 import { createRequire } from "node:module";
 import { join, resolve } from "node:path";
-import type { ClusterConfig } from "../../config/cluster.js";
-import { type RunningNode, type StartOptions, type StartOutcome, startNode } from "../../node/start.js";
-import type { Log } from "../../ports.js";
-import { type LogFormat, openLog } from "../../real/log.js";
+import type { ClusterConfig } from "../../core/config/cluster.js";
+import type { Log } from "../../core/ports.js";
+import { type RunningNode, type StartOptions, type StartOutcome, startNode } from "../../server/start.js";
+import { type LogFormat, openLog } from "../../server/system/log.js";
 import { FaultTransport } from "../../testing/fault-transport.js";
 import type { NodeMessage, Numbered } from "../../testing/node-messages.js";
 import { nearestName } from "../../util/text.js";

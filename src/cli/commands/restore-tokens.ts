@@ -7,14 +7,14 @@
  */
 import { existsSync, readdirSync } from "node:fs";
 import { join, resolve } from "node:path";
-import type { ClusterConfig } from "../../config/cluster.js";
-import { grantText, parseToken, type TokenRecord } from "../../http/tokens.js";
-import { clusterOf } from "../../node/data-directory.js";
-import { readTokens } from "../../node/tokens-file.js";
-import { type Backup, filesOf } from "../../real/storage/backup-folder.js";
-import { withBackup } from "../../real/storage/backup-rows.js";
-import type { RestoredStore } from "../../real/storage/restored-store.js";
-import { idOf, storedTokens, type Tokens, tokensRecord } from "../../replica/token-table.js";
+import type { ClusterConfig } from "../../core/config/cluster.js";
+import { idOf, storedTokens, type Tokens, tokensRecord } from "../../core/replica/token-table.js";
+import { clusterOf } from "../../server/data-directory.js";
+import { grantText, parseToken, type TokenRecord } from "../../server/http/tokens.js";
+import { type Backup, filesOf } from "../../server/storage/backup-folder.js";
+import { withBackup } from "../../server/storage/backup-rows.js";
+import type { RestoredStore } from "../../server/storage/restored-store.js";
+import { readTokens } from "../../server/tokens-file.js";
 import { visible } from "../shared/one-line.js";
 import { print, say, shown } from "../shared/terminal.js";
 import { LOCKED_OUT } from "./token.js";

@@ -6,16 +6,16 @@
  */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
-import { nodesOf } from "../../cluster-log/next-command.js";
-import { readStateRecord } from "../../cluster-log/records.js";
-import type { ClusterConfig } from "../../config/cluster.js";
-import { misfit } from "../../node/data-directory.js";
-import type { Storage } from "../../ports.js";
-import { type Backup, backupAt, backupsIn, filesOf, type NodeBackup } from "../../real/storage/backup-folder.js";
-import { type Copied, withBackup } from "../../real/storage/backup-rows.js";
-import { runJobs } from "../../real/storage/backup-threads.js";
-import { StorageOpenError } from "../../real/storage/errors.js";
-import { RestoredStore } from "../../real/storage/restored-store.js";
+import { nodesOf } from "../../core/cluster-log/next-command.js";
+import { readStateRecord } from "../../core/cluster-log/records.js";
+import type { ClusterConfig } from "../../core/config/cluster.js";
+import type { Storage } from "../../core/ports.js";
+import { misfit } from "../../server/data-directory.js";
+import { type Backup, backupAt, backupsIn, filesOf, type NodeBackup } from "../../server/storage/backup-folder.js";
+import { type Copied, withBackup } from "../../server/storage/backup-rows.js";
+import { runJobs } from "../../server/storage/backup-threads.js";
+import { StorageOpenError } from "../../server/storage/errors.js";
+import { RestoredStore } from "../../server/storage/restored-store.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../shared/exit.js";
 import { commandLine, grouped, print, printJson, say, table } from "../shared/terminal.js";
 import { nodesNamed, sayDamage, withRemedy } from "./backup.js";

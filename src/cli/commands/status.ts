@@ -3,8 +3,8 @@
  * `murmur status` also asks the others what only they know: their versions, disks, certificates and hints.
  */
 
-import type { ClusterStatus, NodeStatus, OwnersStatus, RingStatus } from "../../http/node-api.js";
-import { type Finding, type NodeReport, type Verdict, verdictOf } from "../../http/verdict.js";
+import type { ClusterStatus, NodeStatus, OwnersStatus, RingStatus } from "../../server/http/node-api.js";
+import { type Finding, type NodeReport, type Verdict, verdictOf } from "../../server/http/verdict.js";
 import { authority, ownersPath } from "../../util/network.js";
 import { checkBucket, checkKey } from "../shared/arguments.js";
 import { askJson, Cluster, type ClusterOptions, openCluster, PATIENCE_MS, urlOf } from "../shared/cluster.js";

@@ -3,7 +3,7 @@
  * tokens file, which needs no running cluster.
  */
 import { appendFileSync, existsSync } from "node:fs";
-import type { TokensReport } from "../../http/node-api.js";
+import type { TokensReport } from "../../server/http/node-api.js";
 import {
   type Grant,
   hashOfToken,
@@ -13,8 +13,8 @@ import {
   parseTokens,
   ROLES,
   tokenLine,
-} from "../../http/tokens.js";
-import { readSecret } from "../../real/secret-files.js";
+} from "../../server/http/tokens.js";
+import { readSecret } from "../../server/system/secret-files.js";
 import { parseDurationMs } from "../../util/text.js";
 import { keepOutputPrivate } from "../setup/private-files.js";
 import { askJson, type ClusterOptions, openCluster } from "../shared/cluster.js";

@@ -5,7 +5,7 @@
  */
 
 import { resolve } from "node:path";
-import type { ClusterConfig, NodeConfig } from "../../config/cluster.js";
+import type { ClusterConfig, NodeConfig } from "../../core/config/cluster.js";
 import { NodeProcess } from "../playground/node-process.js";
 import { openPlayground, playgroundPort } from "../playground/open.js";
 import { configPath, expectedOf, loadConfig, sourceOf, urlOf } from "../shared/cluster.js";

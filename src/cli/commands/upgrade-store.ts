@@ -2,9 +2,9 @@
  * `murmur upgrade-store`: copies the stores of stopped nodes into the newest format, one after the other.
  */
 import { join } from "node:path";
-import { DiskBroken, StorageOpenError } from "../../real/storage/errors.js";
-import { NEWEST_FORMAT } from "../../real/storage/format.js";
-import { type Upgraded, upgradeStore } from "../../real/storage/upgrade.js";
+import { DiskBroken, StorageOpenError } from "../../server/storage/errors.js";
+import { NEWEST_FORMAT } from "../../server/storage/format.js";
+import { type Upgraded, upgradeStore } from "../../server/storage/upgrade.js";
 import { EXIT, type ExitCode } from "../shared/exit.js";
 import { grouped, print, printJson, sayFailure } from "../shared/terminal.js";
 import { nodesHere } from "./backup.js";

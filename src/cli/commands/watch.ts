@@ -6,7 +6,7 @@
  * if no node answers at the beginning: then the address is probably wrong.
  */
 
-import type { MemberEvent, Rates, StatsEvent } from "../../http/routes/events.js";
+import type { MemberEvent, Rates, StatsEvent } from "../../server/http/routes/events.js";
 import { countOf } from "../shared/arguments.js";
 import { type ClusterOptions, type Target, targetsOf } from "../shared/cluster.js";
 import { EventFollower, type Loss } from "../shared/event-stream.js";

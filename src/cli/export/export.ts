@@ -5,7 +5,7 @@
  * each key is read when its page comes, and a key that is deleted before that is missing.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { ClusterStatus } from "../../http/node-api.js";
+import type { ClusterStatus } from "../../server/http/node-api.js";
 import { utf8 } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
 import { partitionPath } from "../../util/network.js";

@@ -8,7 +8,7 @@
  */
 import { isUtf8 } from "node:buffer";
 import { type CsvError, type Options, parse } from "csv-parse/sync";
-import { LIMITS } from "../../config/limits.js";
+import { LIMITS } from "../../core/config/limits.js";
 import type { Chunks } from "./source.js";
 
 export interface Row {

@@ -2,7 +2,7 @@
  * Reads JSON records: one per line (NDJSON), the elements of one array, or objects that follow each other over many
  * lines. Each record keeps its bytes.
  */
-import { LIMITS } from "../../config/limits.js";
+import { LIMITS } from "../../core/config/limits.js";
 import type { Chunks } from "./source.js";
 
 export interface JsonText {

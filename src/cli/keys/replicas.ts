@@ -2,7 +2,7 @@
  * `murmur get --replicas`: what each owner of a key holds, with the stamp and the writer of its last write. It repairs
  * nothing, so it shows replicas that differ for as long as they do.
  */
-import type { ReplicasReport, StampReport } from "../../http/node-api.js";
+import type { ReplicasReport, StampReport } from "../../server/http/node-api.js";
 import { jsonOf, problemFailure } from "../shared/cluster.js";
 import { CommandFailure, EXIT, type ExitCode } from "../shared/exit.js";
 import { contentLine } from "../shared/siblings.js";

@@ -1,7 +1,7 @@
 /**
  * `murmur log`, `murmur log recover` and `murmur bucket create`.
  */
-import type { CreatedBucket, LogReport } from "../../http/reports/layout-reports.js";
+import type { CreatedBucket, LogReport } from "../../server/http/reports/layout-reports.js";
 import { checkBucket } from "../shared/arguments.js";
 import { openLog } from "../shared/changes.js";
 import type { ClusterOptions } from "../shared/cluster.js";

@@ -2,9 +2,9 @@
  * The cluster file as a wish: the edits that make the layout what the file describes. Weights are not in the file, so
  * they stay.
  */
-import type { ClusterConfig, Replication } from "../../config/cluster.js";
-import type { LayoutReport } from "../../http/reports/layout-reports.js";
-import { replicationText } from "../../ring/ring.js";
+import type { ClusterConfig, Replication } from "../../core/config/cluster.js";
+import { replicationText } from "../../core/ring/ring.js";
+import type { LayoutReport } from "../../server/http/reports/layout-reports.js";
 import { usage } from "../shared/exit.js";
 
 interface Edit {

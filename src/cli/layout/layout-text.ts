@@ -1,9 +1,9 @@
 /**
  * The status of the layout, for people.
  */
-import type { Replication } from "../../config/cluster.js";
-import type { LayoutReport } from "../../http/reports/layout-reports.js";
-import { replicationText } from "../../ring/ring.js";
+import type { Replication } from "../../core/config/cluster.js";
+import { replicationText } from "../../core/ring/ring.js";
+import type { LayoutReport } from "../../server/http/reports/layout-reports.js";
 import { bytesText } from "../../util/text.js";
 import { visible } from "../shared/one-line.js";
 import { grouped, paint, span, table } from "../shared/terminal.js";

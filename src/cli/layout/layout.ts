@@ -3,7 +3,7 @@
  * What is staged lies in the cluster's log, so all operators see the same.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { LayoutReport, PlanReport } from "../../http/reports/layout-reports.js";
+import type { LayoutReport, PlanReport } from "../../server/http/reports/layout-reports.js";
 import { bytesText, parseDurationMs } from "../../util/text.js";
 import { type AskLog, openLog } from "../shared/changes.js";
 import { type ClusterOptions, configPath, loadConfig, Unanswered } from "../shared/cluster.js";

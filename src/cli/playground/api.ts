@@ -1,7 +1,7 @@
 /**
  * What the playground's server answers to its page.
  */
-import type { LessonNamed, LessonShown, NodeShown, WayPicture } from "../../lessons/shown.js";
+import type { LessonNamed, LessonShown, NodeShown, WayPicture } from "../lessons/shown.js";
 
 export type Action = "stop" | "pause" | "slow" | "cut" | "heal";
 

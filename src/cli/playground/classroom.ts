@@ -2,9 +2,9 @@
  * The lessons of the playground's page. Their cluster starts with the first lesson, and stops when nobody has looked at
  * one for a while. One lesson runs at a time, and one of its steps.
  */
-import { LESSONS } from "../../lessons/course/all.js";
-import { Lab } from "../../lessons/lab.js";
-import { LessonRun } from "../../lessons/lesson.js";
+import { LESSONS } from "../lessons/course/all.js";
+import { Lab } from "../lessons/lab.js";
+import { LessonRun } from "../lessons/lesson.js";
 import type { Scene, Walk } from "./api.js";
 import { Refusal } from "./refusal.js";
 import { hintsKept } from "./watch.js";

@@ -2,13 +2,13 @@
  * `murmur lesson`: the lessons of the playground in a terminal. It starts a cluster for the lesson, and removes it.
  */
 import { createInterface } from "node:readline";
-import { LESSONS } from "../../lessons/course/all.js";
-import { quantile } from "../../lessons/experiments.js";
-import { Lab } from "../../lessons/lab.js";
-import { type Lesson, LessonRun } from "../../lessons/lesson.js";
-import type { Picture, Seen, StepShown } from "../../lessons/shown.js";
-import { ms } from "../../lessons/words.js";
 import { nearestName } from "../../util/text.js";
+import { LESSONS } from "../lessons/course/all.js";
+import { quantile } from "../lessons/experiments.js";
+import { Lab } from "../lessons/lab.js";
+import { type Lesson, LessonRun } from "../lessons/lesson.js";
+import type { Picture, Seen, StepShown } from "../lessons/shown.js";
+import { ms } from "../lessons/words.js";
 import { EXIT, type ExitCode, usage } from "../shared/exit.js";
 import { invocation } from "../shared/invocation.js";
 import { drawTrace, serverTimingLines } from "../shared/request-trace.js";

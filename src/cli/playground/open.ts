@@ -1,7 +1,7 @@
 /**
  * Whether `murmur up` has a playground, and on which port.
  */
-import type { ClusterConfig } from "../../config/cluster.js";
+import type { ClusterConfig } from "../../core/config/cluster.js";
 import { usage } from "../shared/exit.js";
 import { say } from "../shared/terminal.js";
 import type { NodeProcess } from "./node-process.js";

@@ -1,11 +1,11 @@
 /**
  * The requests that the playground sends to the user's cluster. They stay within one bucket, and their values expire.
  */
-import type { ClusterConfig } from "../../config/cluster.js";
-import { EXPIRING, type Ground, measureFreshness, raceHedging, TTL_MS } from "../../lessons/experiments.js";
-import { type Answer, isDone, pathOf, problemOf, type Send, wayOf } from "../../lessons/requests.js";
-import type { FreshPicture, Level, TailPicture, WayPicture } from "../../lessons/shown.js";
+import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { Slowness } from "../../testing/fault-transport.js";
+import { EXPIRING, type Ground, measureFreshness, raceHedging, TTL_MS } from "../lessons/experiments.js";
+import { type Answer, isDone, pathOf, problemOf, type Send, wayOf } from "../lessons/requests.js";
+import type { FreshPicture, Level, TailPicture, WayPicture } from "../lessons/shown.js";
 import type { Outcome, PlayScene } from "./api.js";
 import { Refusal } from "./refusal.js";
 import type { Stage } from "./stage.js";

@@ -1,8 +1,9 @@
 /**
  * The nodes of `murmur up`, and what the playground does to them. A node has one fault at a time.
  */
-import type { NodeShown } from "../../lessons/shown.js";
+
 import { CleanupProcess } from "../../testing/cleanup.js";
+import type { NodeShown } from "../lessons/shown.js";
 // This import tells the harness where the files of its processes are.
 import "../../testing/start-cluster.js";
 import { type Faults, NO_FAULTS, type Slowness } from "../../testing/fault-transport.js";

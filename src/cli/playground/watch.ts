@@ -2,11 +2,11 @@
  * What the nodes do, second by second, and a little traffic for them. Both run only while a page is looking.
  */
 import { randomInt } from "node:crypto";
-import type { Rates, StatsEvent } from "../../http/reports/events.js";
-import type { HintsReport } from "../../http/reports/reports.js";
-import { EXPIRING } from "../../lessons/experiments.js";
-import { pathOf, type Send } from "../../lessons/requests.js";
-import type { NodeShown } from "../../lessons/shown.js";
+import type { Rates, StatsEvent } from "../../server/http/reports/events.js";
+import type { HintsReport } from "../../server/http/reports/reports.js";
+import { EXPIRING } from "../lessons/experiments.js";
+import { pathOf, type Send } from "../lessons/requests.js";
+import type { NodeShown } from "../lessons/shown.js";
 import { EventFollower } from "../shared/event-stream.js";
 import type { Kept, Second } from "./api.js";
 import type { Stage } from "./stage.js";

@@ -4,8 +4,16 @@
 import type { X509Certificate } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
 import { isIP } from "node:net";
-import { nodeUri, type TlsFiles } from "../../config/cluster.js";
-import { certificatesOf, dayOf, endOf, isIssuer, issuersEndOf, NEW_AUTHORITY, readTlsFiles } from "../../real/tls.js";
+import { nodeUri, type TlsFiles } from "../../core/config/cluster.js";
+import {
+  certificatesOf,
+  dayOf,
+  endOf,
+  isIssuer,
+  issuersEndOf,
+  NEW_AUTHORITY,
+  readTlsFiles,
+} from "../../server/system/tls.js";
 import { shown } from "../shared/terminal.js";
 
 /** The node of a certificate, and the names and addresses that others dial. */

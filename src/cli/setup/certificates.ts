@@ -23,7 +23,7 @@ import {
   X509Certificate,
   X509CertificateGenerator,
 } from "@peculiar/x509";
-import { nodeUri } from "../../config/cluster.js";
+import { nodeUri } from "../../core/config/cluster.js";
 import { CommandFailure, EXIT } from "../shared/exit.js";
 import type { NodeNames } from "./certificate-facts.js";
 

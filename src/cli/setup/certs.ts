@@ -4,7 +4,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { basename, relative, sep } from "node:path";
 import { parseDocument } from "yaml";
-import type { TlsFiles } from "../../config/cluster.js";
+import type { TlsFiles } from "../../core/config/cluster.js";
 import { isLoopback } from "../../util/network.js";
 import { configPath, loadConfig } from "../shared/cluster.js";
 import { EXIT, type ExitCode, usage } from "../shared/exit.js";

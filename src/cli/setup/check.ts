@@ -4,11 +4,11 @@
 import type { X509Certificate } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
 import { basename, dirname, join, relative } from "node:path";
-import { type ConfigMistake, mistakesAt, type Path } from "../../cluster-file/cluster-file.js";
-import { type ClusterConfig, nodeUri, tlsFilesOf } from "../../config/cluster.js";
-import { parseTokens } from "../../http/tokens.js";
-import { readSecret } from "../../real/secret-files.js";
-import { dayOf, endsOf, isIssuer, readTlsFiles } from "../../real/tls.js";
+import { type ClusterConfig, nodeUri, tlsFilesOf } from "../../core/config/cluster.js";
+import { type ConfigMistake, mistakesAt, type Path } from "../../server/cluster-file/cluster-file.js";
+import { parseTokens } from "../../server/http/tokens.js";
+import { readSecret } from "../../server/system/secret-files.js";
+import { dayOf, endsOf, isIssuer, readTlsFiles } from "../../server/system/tls.js";
 import type { ConfigWarning } from "../shared/config-warnings.js";
 import { shown } from "../shared/terminal.js";
 import { authorityEnding, authorityEndOf, certificatesIn, endsSoon, troubleOf, urisOf } from "./certificate-facts.js";

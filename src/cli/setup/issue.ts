@@ -5,10 +5,10 @@
 import { createPrivateKey, type KeyObject, type X509Certificate } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { basename, dirname, join, relative, resolve, sep } from "node:path";
-import type { ClusterConfig, TlsFiles } from "../../config/cluster.js";
-import { hashOfToken, newToken, tokenLine } from "../../http/tokens.js";
-import { readSecret } from "../../real/secret-files.js";
-import { dayOf, endOf, isIssuer, NEW_AUTHORITY } from "../../real/tls.js";
+import type { ClusterConfig, TlsFiles } from "../../core/config/cluster.js";
+import { hashOfToken, newToken, tokenLine } from "../../server/http/tokens.js";
+import { readSecret } from "../../server/system/secret-files.js";
+import { dayOf, endOf, isIssuer, NEW_AUTHORITY } from "../../server/system/tls.js";
 import { CommandFailure, EXIT } from "../shared/exit.js";
 import {
   authorityEnding,

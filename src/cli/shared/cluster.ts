@@ -7,9 +7,14 @@ import type { Agent } from "node:http";
 import { createRequire } from "node:module";
 import { relative } from "node:path";
 import type { AxiosResponse, AxiosStatic } from "axios";
-import { type ConfigMistake, loadClusterFile, mistakeLine, parseClusterFile } from "../../cluster-file/cluster-file.js";
-import type { ClusterConfig, NodeConfig } from "../../config/cluster.js";
-import type { MembersReport } from "../../http/reports/layout-reports.js";
+import type { ClusterConfig, NodeConfig } from "../../core/config/cluster.js";
+import {
+  type ConfigMistake,
+  loadClusterFile,
+  mistakeLine,
+  parseClusterFile,
+} from "../../server/cluster-file/cluster-file.js";
+import type { MembersReport } from "../../server/http/reports/layout-reports.js";
 import { authority, isLocalUrl } from "../../util/network.js";
 import { TIMER_MS_MAX } from "../../util/text.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "./exit.js";
@@ -120,7 +125,7 @@ export class Cluster {
   private async sendOnce(axios: AxiosStatic, url: string, question: ClusterRequest): Promise<AxiosResponse<Buffer>> {
     const adminUrl = adminUrls().get(url);
     // The routes take time to load, and most nodes have no port of their own for administration.
-    const rules = adminUrl === undefined ? undefined : await import("../../http/access-rules.js");
+    const rules = adminUrl === undefined ? undefined : await import("../../server/http/access-rules.js");
     return axios.request<Buffer>({
       baseURL: rules?.neededFor(question.method, question.path)?.role === "admin" ? (adminUrl as string) : url,
       url: question.path,

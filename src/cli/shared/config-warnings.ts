@@ -1,11 +1,11 @@
 /**
  * The warnings of `murmur config check`, about settings that are valid but rarely intended.
  */
-import type { BucketConfig, ClusterConfig, Replication } from "../../config/cluster.js";
-import type { Level } from "../../config/limits.js";
-import { quorumOf } from "../../coordinator/quorum.js";
-import { rackWarningsOf, replicaGroupsOf } from "../../ring/racks.js";
-import { layoutSpecOf } from "../../ring/ring.js";
+import type { BucketConfig, ClusterConfig, Replication } from "../../core/config/cluster.js";
+import type { Level } from "../../core/config/limits.js";
+import { quorumOf } from "../../core/coordinator/quorum.js";
+import { rackWarningsOf, replicaGroupsOf } from "../../core/ring/racks.js";
+import { layoutSpecOf } from "../../core/ring/ring.js";
 import { isLoopback } from "../../util/network.js";
 
 export interface ConfigWarning {

@@ -2,7 +2,7 @@
  * Sends one request to every node, for facts that each node knows only of itself. A
  * node that does not answer is reported; if no node answers, the command fails.
  */
-import type { ClusterStatus } from "../../http/node-api.js";
+import type { ClusterStatus } from "../../server/http/node-api.js";
 import { nearestName } from "../../util/text.js";
 import {
   askJson,

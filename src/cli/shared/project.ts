@@ -11,7 +11,7 @@ import { homedir } from "node:os";
 import { basename, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { stringify } from "yaml";
-import { homeOf } from "../../cluster-file/data-home.js";
+import { homeOf } from "../../server/cluster-file/data-home.js";
 import { CommandFailure, EXIT } from "./exit.js";
 import { shellWord } from "./terminal.js";
 

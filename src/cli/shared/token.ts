@@ -3,7 +3,7 @@
  * itself, because every user of a machine can see the words of a command.
  */
 
-import { readSecret } from "../../real/secret-files.js";
+import { readSecret } from "../../server/system/secret-files.js";
 import { isLocalUrl } from "../../util/network.js";
 import { CommandFailure, EXIT, usage } from "./exit.js";
 import { invocation, perInvocation } from "./invocation.js";

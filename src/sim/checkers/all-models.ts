@@ -2,8 +2,8 @@
  * The models of all updated types, and the final check of their keys: one client reads each key at ALL, compares it
  * with its model, and changes it once more.
  */
-import type { Hedge } from "../../config/cluster.js";
-import type { Failure } from "../../coordinator/coordinator.js";
+import type { Hedge } from "../../core/config/cluster.js";
+import type { Failure } from "../../core/coordinator/coordinator.js";
 import { addressOf } from "../cells.js";
 import type { Change, Script, UpdatedType } from "../script/script.js";
 import type { SimCluster } from "../sim-cluster.js";

@@ -11,8 +11,8 @@
  * lost additions that only a minority stored. A delete with an unknown outcome may still happen later.
  */
 
-import { type Context, EMPTY_CONTEXT, isEmptyContext } from "../../crdt/causal-context.js";
-import type { View } from "../../crdt/lattice.js";
+import { type Context, EMPTY_CONTEXT, isEmptyContext } from "../../core/crdt/causal-context.js";
+import type { View } from "../../core/crdt/lattice.js";
 import type { Change } from "../script/script.js";
 import type { Asked, Attempt, Fact, Model, ModelWorld } from "./model.js";
 import { jsonValueOf, mustSee, Turns } from "./model.js";

@@ -7,9 +7,9 @@
  * together: a read of one without the other has read half an edit.
  */
 
-import { isEmptyContext } from "../../crdt/causal-context.js";
-import type { View } from "../../crdt/lattice.js";
-import type { Add, EditMap, EditSet } from "../../crdt/operation.js";
+import { isEmptyContext } from "../../core/crdt/causal-context.js";
+import type { View } from "../../core/crdt/lattice.js";
+import type { Add, EditMap, EditSet } from "../../core/crdt/operation.js";
 import { utf8 } from "../../util/bytes.js";
 import type { Change, FieldEdit } from "../script/script.js";
 import { CounterModel } from "./counter-model.js";

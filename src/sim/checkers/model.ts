@@ -7,9 +7,9 @@
  *
  * `Observed` is the common half of the models of sets and maps.
  */
-import { type Context, EMPTY_CONTEXT, isEmptyContext } from "../../crdt/causal-context.js";
-import type { View } from "../../crdt/lattice.js";
-import type { Op } from "../../crdt/operation.js";
+import { type Context, EMPTY_CONTEXT, isEmptyContext } from "../../core/crdt/causal-context.js";
+import type { View } from "../../core/crdt/lattice.js";
+import type { Op } from "../../core/crdt/operation.js";
 import type { Change } from "../script/script.js";
 import { heldByMore, ONE_OWNER, type Owners, type Part } from "./owners.js";
 

@@ -4,8 +4,8 @@
  *
  * The store's own arithmetic is not used here, because a mistake in it would then go unnoticed.
  */
-import type { Replication } from "../../config/cluster.js";
-import type { Level } from "../../config/limits.js";
+import type { Replication } from "../../core/config/cluster.js";
+import type { Level } from "../../core/config/limits.js";
 
 /** A number of owners, in one datacenter or among all. */
 export interface Part {

@@ -8,11 +8,11 @@
  * one write of one key, and a value that is read was written by a client.
  */
 
-import type { Level } from "../../config/limits.js";
-import { type Context, lastStampOf } from "../../crdt/causal-context.js";
-import type { View } from "../../crdt/lattice.js";
-import { CLIENT, compareStamps, type Stamp, stampAfter } from "../../crdt/stamp.js";
-import { CLOCKS_DIFFER_MS } from "../../replica/hybrid-clock.js";
+import type { Level } from "../../core/config/limits.js";
+import { type Context, lastStampOf } from "../../core/crdt/causal-context.js";
+import type { View } from "../../core/crdt/lattice.js";
+import { CLIENT, compareStamps, type Stamp, stampAfter } from "../../core/crdt/stamp.js";
+import { CLOCKS_DIFFER_MS } from "../../core/replica/hybrid-clock.js";
 import type { ModelWorld } from "./model.js";
 import { ALL, type Owners, type Part } from "./owners.js";
 

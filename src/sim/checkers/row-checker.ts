@@ -6,10 +6,10 @@
  * counters.
  */
 
-import type { Hedge } from "../../config/cluster.js";
-import type { RangeOutcome, RangeRequest } from "../../coordinator/range.js";
-import { EMPTY_CONTEXT } from "../../crdt/causal-context.js";
-import type { View } from "../../crdt/lattice.js";
+import type { Hedge } from "../../core/config/cluster.js";
+import type { RangeOutcome, RangeRequest } from "../../core/coordinator/range.js";
+import { EMPTY_CONTEXT } from "../../core/crdt/causal-context.js";
+import type { View } from "../../core/crdt/lattice.js";
 import { compareBytes } from "../../util/bytes.js";
 import { isCell, isCounterCell, keyOf, rowBucketOf, rowOfCell, sortOfCell } from "../cells.js";
 import type { RangeReading, Script } from "../script/script.js";

@@ -2,7 +2,7 @@
  * The model of sets. An element is there after an acknowledged add that no removal may have seen. It is gone after a
  * removal that had to see all adds of it. In all other cases both are allowed.
  */
-import type { View } from "../../crdt/lattice.js";
+import type { View } from "../../core/crdt/lattice.js";
 import type { Change } from "../script/script.js";
 import type { Asked, Attempt, Model, ModelWorld } from "./model.js";
 import { type Adding, jsonValueOf, Observed } from "./model.js";

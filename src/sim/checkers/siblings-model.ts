@@ -7,8 +7,8 @@
  * meets both its replacement and the owners that knew the value by the stamp under which it was read.
  */
 
-import { type Context, EMPTY_CONTEXT, isEmptyContext } from "../../crdt/causal-context.js";
-import type { View } from "../../crdt/lattice.js";
+import { type Context, EMPTY_CONTEXT, isEmptyContext } from "../../core/crdt/causal-context.js";
+import type { View } from "../../core/crdt/lattice.js";
 import { utf8 } from "../../util/bytes.js";
 import type { Change } from "../script/script.js";
 import type { Asked, Attempt, Fact, Known, Model, ModelWorld } from "./model.js";

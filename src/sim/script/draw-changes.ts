@@ -6,7 +6,7 @@
  * steps of a seed are the same with and without them.
  */
 
-import type { Level } from "../../config/limits.js";
+import type { Level } from "../../core/config/limits.js";
 import { below, between, fraction, happens, pick, type Random } from "../../util/seeded-random.js";
 import { COUNTERS, PAIR, REGISTERS, REMOVABLE, SETS } from "../checkers/map-model.js";
 import type { Change, FieldEdit, Shape, Step, UpdatedType } from "./script.js";

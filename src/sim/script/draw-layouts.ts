@@ -4,9 +4,9 @@
  *
  * Only the seeds from `LAYOUT_SEEDS_FROM` on have such steps, so the runs of lower seeds do not depend on this file.
  */
-import type { Replication } from "../../config/cluster.js";
-import type { Level } from "../../config/limits.js";
-import { replicationText } from "../../ring/ring.js";
+import type { Replication } from "../../core/config/cluster.js";
+import type { Level } from "../../core/config/limits.js";
+import { replicationText } from "../../core/ring/ring.js";
 import { between, happens, pick, type Random, shuffled } from "../../util/seeded-random.js";
 import { DEAD_MEMBER, nodesOf, ROTTEN_KEYS, SECOND_MS } from "./draw-faults.js";
 import type { Script, Shape, Step } from "./script.js";

@@ -1,7 +1,7 @@
 /**
  * Draws damage that only the scrubber finds: flipped bits in stored keys.
  *
- * After the flip, the row is missing under its own key, and no client reads the changed key (repair/scrub.ts). So the
+ * After the flip, the row is missing under its own key, and no client reads the changed key (core/repair/scrub.ts). So the
  * scrubber runs every second here, and not once a week. Some runs with other damage have it too.
  */
 import { below, happens, type Random } from "../../util/seeded-random.js";

@@ -5,8 +5,8 @@
  * With all of them at once, one kind would hide what another could find.
  */
 
-import type { HedgePolicy } from "../../config/cluster.js";
-import type { Level, Limits } from "../../config/limits.js";
+import type { HedgePolicy } from "../../core/config/cluster.js";
+import type { Level, Limits } from "../../core/config/limits.js";
 import { below, between, fraction, happens, pick, type Random } from "../../util/seeded-random.js";
 import { cellOf, counterCellOf } from "../cells.js";
 import { SimRandom } from "../random.js";

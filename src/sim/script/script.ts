@@ -5,9 +5,9 @@
  * and made smaller by leaving steps out (shrink.ts). A step that is impossible when its time comes, such as the start
  * of a running node, is skipped: so a script stays valid without some of its steps.
  */
-import type { Durability, HedgePolicy, Replication } from "../../config/cluster.js";
-import type { Level, Limits } from "../../config/limits.js";
-import type { StorageError } from "../../ports.js";
+import type { Durability, HedgePolicy, Replication } from "../../core/config/cluster.js";
+import type { Level, Limits } from "../../core/config/limits.js";
+import type { StorageError } from "../../core/ports.js";
 import type { CopyKind, Tail } from "../disk.js";
 import type { Weather } from "../transport.js";
 

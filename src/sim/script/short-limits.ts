@@ -1,16 +1,16 @@
 /**
  * Limits with which a cluster collects tombstones within seconds and not hours, so that one run has many of the races
- * of tombstone collection (replica/tombstones.ts).
+ * of tombstone collection (core/replica/tombstones.ts).
  *
  * Collection depends on clocks. So the clocks of these runs are right within the limit, and do not jump.
  */
 
-import type { Limits } from "../../config/limits.js";
-import type { AnyLattice } from "../../crdt/registry.js";
-import type { NodeId, Row } from "../../ports.js";
-import { COLLECT_INTERVAL_SPREAD } from "../../repair/tombstone-collection.js";
-import { entriesGoneAfterMs, skewMsMax } from "../../replica/entry-age.js";
-import { bucketOfRow, stateOfRecord } from "../../replica/rows.js";
+import type { Limits } from "../../core/config/limits.js";
+import type { AnyLattice } from "../../core/crdt/registry.js";
+import type { NodeId, Row } from "../../core/ports.js";
+import { COLLECT_INTERVAL_SPREAD } from "../../core/repair/tombstone-collection.js";
+import { entriesGoneAfterMs, skewMsMax } from "../../core/replica/entry-age.js";
+import { bucketOfRow, stateOfRecord } from "../../core/replica/rows.js";
 import { pick, type Random } from "../../util/seeded-random.js";
 import type { Shape } from "./script.js";
 

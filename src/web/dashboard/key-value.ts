@@ -4,7 +4,7 @@
  * Each change carries the context of the read that is on the screen. So it replaces only what its user has seen, as far
  * as the type of the bucket allows.
  */
-import type { ClusterStatus } from "#built/http/reports/reports.js";
+import type { ClusterStatus } from "#built/server/http/reports/reports.js";
 import { h, html, useEffect, useRef, useState, type VNode } from "../lib/preact.js";
 import { Fork } from "../parts/fork.js";
 import { Section } from "../parts/shell.js";

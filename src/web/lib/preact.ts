@@ -1,5 +1,5 @@
 /**
- * Preact with htm's templates. A browser gets the package's own file in place of this one (http/web-files.ts): it could
+ * Preact with htm's templates. A browser gets the package's own file in place of this one (server/http/web-files.ts): it could
  * find a package by its name only with an import map, which is an inline script. The types are in standalone.d.ts.
  */
 export {

@@ -1,8 +1,17 @@
 /**
  * The list of lessons, and the screen of one: its steps at the left, and what they have shown at the right.
  */
+
+import type {
+  Exchange,
+  LessonNamed,
+  LessonShown,
+  Mark,
+  NodeShown,
+  Picture,
+  StepShown,
+} from "#built/cli/lessons/shown.js";
 import type { Scene, Walk } from "#built/cli/playground/api.js";
-import type { Exchange, LessonNamed, LessonShown, Mark, NodeShown, Picture, StepShown } from "#built/lessons/shown.js";
 import { type ComponentChildren, h, html, useEffect, useRef, useState, type VNode } from "../lib/preact.js";
 import { useMedia } from "../parts/hooks.js";
 import { Icon } from "../parts/marks.js";

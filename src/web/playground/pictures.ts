@@ -1,7 +1,7 @@
 /**
  * The pictures that playground and lessons share.
  */
-import type { ForkPicture, Freshness, NodeShown, Picture, TailPicture, WayPicture } from "#built/lessons/shown.js";
+import type { ForkPicture, Freshness, NodeShown, Picture, TailPicture, WayPicture } from "#built/cli/lessons/shown.js";
 import { type ComponentChildren, h, html, type VNode } from "../lib/preact.js";
 import { useWidth } from "../parts/hooks.js";
 import { State } from "../parts/marks.js";

@@ -1,8 +1,9 @@
 /**
  * The screen on which nodes are broken by a click, and requests show what comes of it.
  */
+
+import type { FreshPicture, NodeShown, TailPicture } from "#built/cli/lessons/shown.js";
 import type { Action, Outcome, PlayScene } from "#built/cli/playground/api.js";
-import type { FreshPicture, NodeShown, TailPicture } from "#built/lessons/shown.js";
 import { type ComponentChildren, h, html, useState, type VNode } from "../lib/preact.js";
 import { Choice } from "../parts/controls.js";
 import { useNarrow } from "../parts/hooks.js";

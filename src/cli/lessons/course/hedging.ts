@@ -1,0 +1,104 @@
+/**
+ * The lesson about hedged reads.
+ */
+import { parseServerTiming } from "../../../client/values.js";
+import { quantile, raceHedging } from "../experiments.js";
+import type { Lesson } from "../lesson.js";
+import { type Answer, isDone, pathOf, wayOf } from "../requests.js";
+import { list, ms } from "../words.js";
+
+const STALL_MS = 200;
+const LATE = { percent: 2, delayMs: 60 };
+const READS = 250;
+
+export const HEDGING: Lesson = {
+  name: "hedging",
+  title: "Do not wait for the slow one",
+  about: "Hedged reads",
+  lead: "Each node is slow now and then: a pause of its garbage collector, a busy disk. Your slowest requests are made of these moments.",
+  moral: {
+    text: "Hedging is on by default. A budget bounds the spare questions, because they would make it worse when all nodes are slow.",
+    code: '# cluster.yaml\nhedge: { after: "max(p95,2ms)", budgetPercent: 10 }',
+  },
+  async prepare(lab) {
+    const { key, owners, others } = await lab.cast("users/eve");
+    const [asked] = others;
+
+    /** Nodes learn who is slow and ask others first. So this slows one that was just asked, until a read meets it. */
+    const readPastStall = (hedge: string, isShown: (answer: Answer, slow: string) => boolean) =>
+      lab.until("a read meets the slow owner", async () => {
+        await lab.heal();
+        const usual = await lab.insist(asked, { method: "GET", path: pathOf(key, "hedge=never") });
+        const slow = parseServerTiming(usual.timing)[0]?.node as string;
+        await lab.slow(slow, { percent: 100, delayMs: STALL_MS });
+        const request = { method: "GET", path: pathOf(key, `r=QUORUM&hedge=${hedge}`) } as const;
+        const answer = await lab.once(asked, request);
+        if (!isDone(answer) || !isShown(answer, slow)) return undefined;
+        lab.show(asked, request, answer);
+        return { answer, slow, picture: wayOf(answer, { asked, verb: "read", owners }, "QUORUM") };
+      });
+    const roleOf = ({ timing }: Answer, id: string) => parseServerTiming(timing).find(({ node }) => node === id)?.role;
+
+    return {
+      owners,
+      steps: [
+        {
+          title: "Read while an owner stalls",
+          text: `\`${key}\` belongs to ${list(owners)}. A read at \`QUORUM\` asks two of them, and one of these two now answers ${STALL_MS} ms late. Hedging is off.`,
+          question: "How long does the read take?",
+          options: ["a few milliseconds: two owners are quick", `${STALL_MS / 2} ms, the mean`, `${STALL_MS} ms`],
+          answer: 2,
+          action: "Read without hedging",
+          async run() {
+            await lab.insist(asked, { method: "PUT", path: pathOf(key, "w=ALL"), body: "Lisbon" });
+            const { answer, slow, picture } = await readPastStall("never", (got, id) => roleOf(got, id) === "first");
+            return {
+              words: `${ms(answer.elapsedMs)}. A read is as slow as the slowest owner that it has asked, here ${slow}. The third one had the value, and was idle.`,
+              picture,
+            };
+          },
+        },
+        {
+          title: "Ask a spare",
+          text: "The same again, but now the third owner is asked too if an answer is missing after 10 ms.",
+          question: "How long does it take now?",
+          options: ["a little more than 10 ms", `still ${STALL_MS} ms`, `${STALL_MS + 10} ms`],
+          answer: 0,
+          action: "Read with hedging",
+          async run() {
+            const { answer, slow, picture } = await readPastStall("10ms", (got, id) => roleOf(got, id) === "late");
+            return {
+              words: `${ms(answer.elapsedMs)}. The spare has answered first, and the question to ${slow} was cancelled. That is a hedged read.`,
+              picture,
+            };
+          },
+        },
+        {
+          title: "Race them",
+          text: `Now each node sends ${LATE.percent} % of its messages ${LATE.delayMs} ms late. You make ${READS} reads without hedging and ${READS} with it, in turns.`,
+          question: "Which reads gain from hedging?",
+          options: ["all of them", "the slowest few", "none"],
+          answer: 1,
+          action: "Race",
+          async run() {
+            await lab.heal();
+            for (const id of lab.ids) await lab.slow(id, LATE);
+            const picture = await raceHedging(lab.ground, READS);
+            const [off = 0, on = 0] = [picture.off, picture.on].map(
+              (all) => all.filter((t) => t >= LATE.delayMs).length,
+            );
+            const counts = `${off} took ${LATE.delayMs} ms or more without hedging, and ${on} with it`;
+            const medians = `${ms(quantile(picture.off, 0.5))} and ${ms(quantile(picture.on, 0.5))}`;
+            if (on < off)
+              return { words: `The slowest few: ${counts}. The usual read hardly changes: ${medians}.`, picture };
+            return {
+              words: `None this time: ${counts}. This machine is busy, and a busy node does not hedge.`,
+              picture,
+              answer: 2,
+            };
+          },
+        },
+      ],
+    };
+  },
+};

@@ -1,0 +1,255 @@
+/**
+ * The cluster on which lessons run, and the tools that they use on it.
+ *
+ * It is five real nodes of `murmurdb/testing` in a temporary folder. So each lesson finds the buckets and the number of
+ * nodes that it needs, whatever the user's cluster file says, and cannot reach a user's keys or disturb their programs.
+ */
+import { Agent } from "node:http";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { ClusterStatus, HintsReport } from "../../server/http/reports/reports.js";
+import type { Slowness } from "../../testing/fault-transport.js";
+import { startCluster, type TestCluster } from "../../testing/start-cluster.js";
+import type { Ground } from "./experiments.js";
+import { type Answer, isDone, pathOf, problemOf, type Request, type Send, senderWith } from "./requests.js";
+import type { Exchange, Mark, NodeShown } from "./shown.js";
+
+/** A node that is silent for so long counts as down. */
+export const SILENCE_MS = 1000;
+
+const BUCKETS = {
+  users: { type: "register" },
+  guests: { type: "register" },
+  trials: { type: "register" },
+  prices: { type: "register", clientStamps: true },
+  carts: { type: "siblings" },
+  visits: { type: "counter" },
+  locks: { type: "register", writes: "agreed" },
+  plans: { type: "register", writes: "agreed" },
+  seats: { type: "register", writes: "agreed" },
+} as const;
+
+/** The deadline is long, so that a busy machine does not turn an answer into a timeout. */
+const LIMITS = { peerSilenceMsMax: SILENCE_MS, requestDeadlineMs: 10_000, hintRetryMs: 200 };
+const WAIT_MS_MAX = 30_000;
+const REPEAT_MS = 20;
+
+/** A key, its three owners and the two other nodes. */
+export interface Cast {
+  readonly key: string;
+  readonly owners: readonly [string, string, string];
+  readonly others: readonly [string, string];
+}
+
+interface RequestOptions {
+  readonly headers?: Readonly<Record<string, string>>;
+  /** The status that the lesson is about. Default: success. */
+  readonly expected?: number | readonly number[];
+}
+
+export class Lab {
+  readonly send: Send;
+  /** The requests that the present step shows. */
+  exchanges: Exchange[] = [];
+  private readonly agent = new Agent({ keepAlive: true });
+  private readonly uses = new Map<string, number>();
+  private readonly slowed = new Set<string>();
+  private cuts: (readonly [string, string])[] = [];
+
+  private constructor(private readonly cluster: TestCluster) {
+    this.send = senderWith(this.agent);
+  }
+
+  static async start(): Promise<Lab> {
+    return new Lab(await startCluster({ nodes: 5, buckets: BUCKETS, limits: LIMITS }));
+  }
+
+  /** Ends the nodes, and deletes their data. */
+  async close(): Promise<void> {
+    await this.cluster.stop();
+    this.agent.destroy();
+  }
+
+  get ids(): string[] {
+    return this.cluster.nodes.map(({ id }) => id);
+  }
+
+  get nodes(): NodeShown[] {
+    return this.cluster.nodes.map(({ id, url, state }) => {
+      const apart = this.ids.filter((other) => this.cuts.some((cut) => cut.includes(id) && cut.includes(other)));
+      const others = apart.filter((other) => other !== id);
+      const running = others.length === this.ids.length - 1 ? "cut" : this.slowed.has(id) ? "slow" : "up";
+      return { id, url, state: state === "running" ? running : state, apart: others };
+    });
+  }
+
+  get ground(): Ground {
+    return { send: this.send, urls: this.cluster.urls, bucket: "trials" };
+  }
+
+  /** A name that no lesson has used yet: `ada`, then `ada-2`. */
+  unused(name: string): string {
+    const uses = (this.uses.get(name) ?? 0) + 1;
+    this.uses.set(name, uses);
+    return uses === 1 ? name : `${name}-${uses}`;
+  }
+
+  /** An unused key like this one, such as `users/ada`, with its owners. */
+  async cast(like: string): Promise<Cast> {
+    const key = this.unused(like);
+    const report = await this.look<{ owners: { node: string }[] }>("n1", `/v1/owners/${key}`);
+    const owners = report.owners.map(({ node }) => node).sort();
+    return { key, owners, others: this.besides(...owners) } as unknown as Cast;
+  }
+
+  besides(...ids: readonly string[]): string[] {
+    return this.ids.filter((id) => !ids.includes(id));
+  }
+
+  get<Body>(at: string, key: string, query: string, options?: RequestOptions): Promise<Answer<Body>> {
+    return this.ask(at, { method: "GET", path: pathOf(key, query) }, options);
+  }
+
+  put(at: string, key: string, query: string, body: unknown, options?: RequestOptions): Promise<Answer> {
+    return this.ask(at, { method: "PUT", path: pathOf(key, query), body }, options);
+  }
+
+  /** Sends a request that the step shows. */
+  async ask<Body>(
+    at: string,
+    request: Request,
+    { headers = {}, expected }: RequestOptions = {},
+  ): Promise<Answer<Body>> {
+    const answer = await this.insist<Body>(at, { ...request, headers }, expected);
+    this.show(at, { ...request, headers }, answer);
+    return answer;
+  }
+
+  /** Sends a request until it has the expected status. Nodes of a busy machine may miss each other for a moment. */
+  insist<Body>(at: string, request: Request, expected?: RequestOptions["expected"]): Promise<Answer<Body>> {
+    return this.until(`${at} answers ${request.method} ${request.path}`, async () => {
+      const answer = await this.once<Body>(at, request);
+      if (expected === undefined ? isDone(answer) : [expected].flat().includes(answer.status)) return answer;
+      if (answer.status === 0 || answer.status >= 500) return undefined;
+      const { detail } = problemOf(answer);
+      throw new Error(`${at} has answered ${request.method} ${request.path} with ${answer.status} ${detail}`.trimEnd());
+    });
+  }
+
+  once<Body>(at: string, request: Request): Promise<Answer<Body>> {
+    return this.send(this.cluster.node(at).url, request);
+  }
+
+  /** Reads something without showing the request. */
+  async look<Body>(at: string, path: string): Promise<Body> {
+    return (await this.insist<Body>(at, { method: "GET", path })).body;
+  }
+
+  show(at: string, { method, path, body, headers = {} }: Request, answer: Answer): void {
+    const named = Object.entries(headers).map(([name, value]) => `${name}: ${name === "Murmur-Context" ? "…" : value}`);
+    const request = [`${method} ${path}`, ...named, ...(body === undefined ? [] : [JSON.stringify(body)])].join("\n");
+    const said = answer.status >= 400 ? problemOf(answer).code : briefly(answer.body);
+    this.exchanges.push({ at, request, answer: `${answer.status} ${said}`.trimEnd(), isRefused: !isDone(answer) });
+  }
+
+  /** What an owner has on its own disk. */
+  async copyAt(owner: string, key: string): Promise<unknown> {
+    const path = pathOf(key, "r=ONE&hedge=never&readRepair=never");
+    const answer = await this.insist(owner, { method: "GET", path }, [200, 404]);
+    return answer.status === 200 ? answer.body : undefined;
+  }
+
+  /** Marks these owners with their own copies: filled if it is `newest`. */
+  async copies(owners: readonly string[], key: string, newest: unknown): Promise<Record<string, Mark>> {
+    const marks = owners.map(async (owner) => {
+      const copy = JSON.stringify(await this.copyAt(owner, key));
+      const mark = { fill: copy === JSON.stringify(newest) ? "full" : "hollow", text: `has \`${copy ?? "nothing"}\`` };
+      return [owner, mark] as const;
+    });
+    return Object.fromEntries(await Promise.all(marks)) as Record<string, Mark>;
+  }
+
+  /** As `copies`, once all of them are `newest`. */
+  settled(owners: readonly string[], key: string, newest: unknown): Promise<Record<string, Mark>> {
+    return this.until(`${owners.join(", ")} have the newest value`, async () => {
+      const marks = await this.copies(owners, key, newest);
+      return Object.values(marks).every(({ fill }) => fill === "full") ? marks : undefined;
+    });
+  }
+
+  /** How many hints the other nodes keep for this one. */
+  async hintsFor(owner: string): Promise<number> {
+    const reports = await Promise.all(this.besides(owner).map((id) => this.look<HintsReport>(id, "/v1/hints")));
+    const targets = reports.flatMap((report) => report.targets).filter(({ node }) => node === owner);
+    return targets.reduce((sum, { hints }) => sum + hints, 0);
+  }
+
+  /** What one node thinks of another. */
+  async opinion(by: string, of: string): Promise<"up" | "down"> {
+    const { nodes } = await this.look<ClusterStatus>(by, "/v1/cluster");
+    return nodes.find(({ node }) => node === of)?.state ?? "down";
+  }
+
+  /** Waits until each of `by` has this opinion of each of `of`. */
+  async untilSeen(by: readonly string[], of: readonly string[], state: "up" | "down"): Promise<void> {
+    for (const one of by) {
+      for (const other of of) {
+        await this.until(`${one} sees ${other} as ${state}`, async () => (await this.opinion(one, other)) === state);
+      }
+    }
+  }
+
+  /** Tries until there is a result other than undefined or false. `goal`: what the error says was not reached. */
+  async until<Result>(goal: string, attempt: () => Promise<Result | undefined | false>): Promise<Result> {
+    for (const endMs = performance.now() + WAIT_MS_MAX; performance.now() < endMs; await sleep(REPEAT_MS)) {
+      const result = await attempt();
+      if (result !== undefined && result !== false) return result;
+    }
+    throw new Error(`the lesson has waited in vain until ${goal}; is this machine very busy?`);
+  }
+
+  kill(id: string): Promise<void> {
+    return this.cluster.kill(id);
+  }
+
+  pause(id: string): Promise<void> {
+    return this.cluster.pause(id);
+  }
+
+  resume(id: string): Promise<void> {
+    return this.cluster.resume(id);
+  }
+
+  async slow(id: string, slowness: Slowness): Promise<void> {
+    this.slowed.add(id);
+    await this.cluster.slow(id, slowness);
+  }
+
+  /** Cuts the network between the two groups of each pair, and waits until all of them have noticed. */
+  async cut(...pairs: readonly (readonly [readonly string[], readonly string[]])[]): Promise<void> {
+    for (const [some, others] of pairs) {
+      this.cuts.push(...some.flatMap((one) => others.map((other) => [one, other] as const)));
+      await this.cluster.partition(some, others);
+    }
+    for (const [some, others] of pairs) {
+      await this.untilSeen(some, others, "down");
+      await this.untilSeen(others, some, "down");
+    }
+  }
+
+  /** Ends all faults, starts killed nodes, and waits until all see each other. */
+  async heal(): Promise<void> {
+    this.cuts = [];
+    this.slowed.clear();
+    await this.cluster.heal();
+    await this.cluster.start();
+  }
+}
+
+const BRIEF_CHARACTERS_MAX = 60;
+
+/** A value as JSON. Reports and lists of siblings are too long for one line: the words of the step tell them. */
+function briefly(body: unknown): string {
+  const { context, ...rest } = Object(body) as Record<string, unknown>;
+  const json = JSON.stringify(context === undefined ? body : rest) ?? "";
+  return json.length > BRIEF_CHARACTERS_MAX ? "" : json;
+}

@@ -1,0 +1,145 @@
+/**
+ * A `Y.Doc` that is bound to the store: its changes are stored, and it gets those of other servers.
+ *
+ * The store is the only source. A message only says that there is something to read, and one that is lost is made up for by
+ * reading at intervals.
+ */
+import * as Y from "yjs";
+import type { MurmurError } from "../errors.js";
+import { oneAtATime } from "./channels.js";
+import { backOff } from "./retry.js";
+import { applyAll, type UpdateLog } from "./yjs-log.js";
+
+/** An open document. */
+export interface Binding {
+  /** Resolves when all changes so far are stored. It sits out outages, and rejects only if the client is closed. */
+  stored(): Promise<void>;
+  /** Applies an update from elsewhere, and resolves when it is stored, even if it still lacks earlier updates. */
+  apply(update: Uint8Array, origin?: unknown): Promise<void>;
+  /** The size of the changes that are not stored yet. */
+  readonly unstoredBytes: number;
+  /** Stops following the document, and resolves when its changes are stored. `doc.destroy()` does this too. */
+  close(): Promise<void>;
+}
+
+interface BindingParts {
+  readonly doc: Y.Doc;
+  readonly log: UpdateLog;
+  /** Of the transactions that apply what was read. */
+  readonly origin: unknown;
+  readonly pollMs: number;
+  onError(error: Error): void;
+  onClosed(): void;
+}
+
+export class DocBinding implements Binding {
+  unstoredBytes = 0;
+  /** Reads the store, after the read that is under way. */
+  readonly catchUp = oneAtATime(() => this.read());
+  private allStored: Promise<void> = Promise.resolve();
+  private isClosed = false;
+  /** What was read may release updates from elsewhere that have waited for it, and that nobody has stored. */
+  private mayRelease = false;
+  /** The updates of a put fail with the same error. They share one report and one wait, and so the next put. */
+  private readonly waits = new WeakMap<object, Promise<void>>();
+  private readonly timer: NodeJS.Timeout;
+
+  /** `marker`: that of the read whose updates the document has. */
+  constructor(
+    private readonly parts: BindingParts,
+    private marker: number,
+  ) {
+    parts.doc.on("update", this.onUpdate);
+    parts.doc.on("destroy", this.stop);
+    this.timer = setInterval(this.catchUp, parts.pollMs).unref();
+  }
+
+  stored(): Promise<void> {
+    return this.allStored;
+  }
+
+  async apply(update: Uint8Array, origin?: unknown): Promise<void> {
+    const { doc } = this.parts;
+    if (this.isClosed) throw new Error("this document is closed, so the update would not be stored");
+    // An update that breaks off half-way would be applied in part.
+    Y.decodeUpdate(update);
+    Y.applyUpdate(doc, update, origin);
+    // What waits for an earlier update makes no event.
+    if (hasPending(doc)) this.store(update);
+    return this.allStored;
+  }
+
+  async close(): Promise<void> {
+    this.stop();
+    await this.allStored;
+    await this.parts.log.settled();
+  }
+
+  store(update: Uint8Array): void {
+    this.allStored = Promise.all([this.allStored, this.keepTrying(update)]).then(() => {});
+    this.allStored.catch(() => {});
+  }
+
+  /** Applies updates that come from the store. */
+  applyRead(updates: readonly Uint8Array[]): void {
+    const { doc, origin } = this.parts;
+    this.mayRelease = hasPending(doc);
+    try {
+      applyAll(doc, updates, origin);
+    } finally {
+      this.mayRelease = false;
+    }
+  }
+
+  private readonly onUpdate = (update: Uint8Array, origin: unknown): void => {
+    if (origin !== this.parts.origin || this.mayRelease) this.store(update);
+  };
+
+  private readonly stop = (): void => {
+    if (this.isClosed) return;
+    this.isClosed = true;
+    clearInterval(this.timer);
+    this.parts.doc.off("update", this.onUpdate);
+    this.parts.doc.off("destroy", this.stop);
+    this.parts.onClosed();
+  };
+
+  /** No error ends it but a closed client: later changes build on this one, and would be of no use without it. */
+  private async keepTrying(update: Uint8Array): Promise<void> {
+    this.unstoredBytes += update.length;
+    for (let failures = 0; ; failures++) {
+      try {
+        await this.parts.log.append(update);
+        this.unstoredBytes -= update.length;
+        return;
+      } catch (error) {
+        const wait = this.waits.get(error as Error) ?? this.onFailed(error as MurmurError, failures);
+        this.waits.set(error as Error, wait);
+        await wait;
+      }
+    }
+  }
+
+  private async onFailed(error: MurmurError, failures: number): Promise<void> {
+    this.parts.onError(error);
+    if (error.code === "closed") throw error;
+    await backOff(failures);
+  }
+
+  private async read(): Promise<void> {
+    const { log, onError } = this.parts;
+    try {
+      const { marker, updates } = await log.read(this.marker);
+      if (this.isClosed) return;
+      this.applyRead(updates);
+      this.marker = marker;
+    } catch (error) {
+      if ((error as MurmurError).code === "closed") clearInterval(this.timer);
+      else if (!this.isClosed) onError(error as Error);
+    }
+  }
+}
+
+function hasPending({ store }: Y.Doc): boolean {
+  return store.pendingStructs !== null || store.pendingDs !== null;
+}

@@ -1,0 +1,178 @@
+/**
+ * The configuration of a cluster: the checked content of `cluster.yaml`, with all defaults filled in.
+ */
+import { authority, isLoopback } from "../../util/network.js";
+import type { Level, Limits } from "./limits.js";
+
+/** When a hedged read is also sent to another replica. */
+export type HedgePolicy =
+  /** `always`: at once. `never`: only when the first replica refuses or fails. */
+  | { readonly kind: "always" | "never" }
+  /** After the time of a quick answer and as much again: a replica that has not answered by then has a queue. */
+  | { readonly kind: "tied" }
+  | { readonly kind: "after"; readonly ms: number }
+  /** After the time in which this share of a replica's answers usually arrives: 0.95 hedges the slowest 5 %. */
+  | { readonly kind: "quantile"; readonly share: number }
+  /** The shortest or the longest of several delays. */
+  | { readonly kind: "min" | "max"; readonly of: readonly HedgePolicy[] };
+
+export interface Hedge {
+  readonly after: HedgePolicy;
+  /** The additional requests, in percent of all reads, in the long run. */
+  readonly budgetPercent: number;
+}
+
+/** A hedge waits for at least 2 ms, because most pauses of the garbage collector are shorter. */
+export const DEFAULT_HEDGE: Hedge = {
+  after: {
+    kind: "max",
+    of: [
+      { kind: "quantile", share: 0.95 },
+      { kind: "after", ms: 2 },
+    ],
+  },
+  budgetPercent: 10,
+};
+
+/** The number of replicas: in all, or in each datacenter. */
+export type Replication = number | Readonly<Record<string, number>>;
+
+/**
+ * `group`: writes are acknowledged after an fsync, which many writes share. `os`: without fsync; an acknowledged write
+ * survives a crash of the process, but not a power cut.
+ */
+export type Durability = "group" | "os";
+
+export interface Consistency {
+  readonly read: Level;
+  readonly write: Level;
+}
+
+export interface NodeConfig {
+  readonly id: string;
+  /** The address that others connect to. */
+  readonly host: string;
+  /** The address that this node listens on. */
+  readonly bind: string;
+  readonly http: number;
+  readonly peer: number;
+  /** A port of its own for administration; undefined: the port for clients has these routes too. */
+  readonly admin?: number | undefined;
+  readonly rack: string;
+  readonly datacenter: string;
+}
+
+export interface BucketConfig {
+  /** As in the file: the name of its lattice, or `row`. */
+  readonly type: string;
+  /** For type `row`: the lattice of the cells, each of which has a sort key. Otherwise undefined. */
+  readonly cells: string | undefined;
+  readonly replication: Replication;
+  readonly consistency: Consistency;
+  readonly hedge: Hedge;
+  /** The lifetime of a value whose write has none; undefined: for ever. */
+  readonly ttlMs: number | undefined;
+  /** For registers: clients may set the timestamps of their writes. */
+  readonly clientStamps: boolean;
+  /** For siblings: the absolute path of the user's merge function; undefined: clients resolve conflicts. */
+  readonly mergeFile: string | undefined;
+  /** For counters: how long an increment waits for others, to be written together; undefined: not at all. */
+  readonly coalesceMs: number | undefined;
+  /** For registers: a majority of the owners agrees on each write, one after the other. */
+  readonly isAgreed?: boolean;
+}
+
+/** The lattice of the stored rows: of a key, or of a cell. */
+export function latticeNameOf({ type, cells, isAgreed }: Pick<BucketConfig, "type" | "cells" | "isAgreed">): string {
+  return isAgreed ? AGREED_NAME : (cells ?? type);
+}
+
+/** The name of the lattice of agreed registers. Stored rows are noted under it, so no other setting can open them. */
+const AGREED_NAME = "agreed";
+
+export interface ClusterConfig {
+  readonly cluster: string;
+  readonly partitions: number;
+  readonly data: string;
+  readonly durability: Durability;
+  readonly nodes: readonly NodeConfig[];
+  /** Buckets by name. All others have the settings in `defaults`. */
+  readonly buckets: ReadonlyMap<string, BucketConfig>;
+  readonly defaults: BucketConfig;
+  readonly limits: Limits;
+  readonly security: SecurityConfig;
+  readonly redis?: RedisConfig;
+  /** What is wrong with the path of `data`. The folder is used all the same, because it has the data. */
+  readonly dataWarning?: string;
+  /** Renamed buckets, with their former names: for the bucket `007`, releases up to 0.1.0 read the number `7`. */
+  readonly formerBuckets?: ReadonlyMap<string, string>;
+}
+
+/** The bucket for keys of Redis' clients that no rule places. */
+export const REDIS_BUCKET = "redis";
+
+/** The keys of this database that begin so lie in this bucket. */
+export interface RedisRule {
+  readonly db: number;
+  readonly prefix: string;
+  readonly bucket: string;
+}
+
+export interface RedisConfig {
+  /** The first one that matches counts. */
+  readonly rules: readonly RedisRule[];
+  /** A MULTI over several keys runs as a pipeline, and is not refused. */
+  readonly isMultiOrdered: boolean;
+}
+
+/** Absolute paths of PEM files. `{id}` in a path stands for the node's id. */
+export interface TlsFiles {
+  /** The authorities that are trusted. More than one, while they are changed. */
+  readonly ca: string;
+  readonly cert: string;
+  readonly key: string;
+}
+
+/** Whether all nodes of a cluster are on one machine, and nobody else can reach them. */
+export function isLocal({ nodes }: Pick<ClusterConfig, "nodes">): boolean {
+  return nodes.every(({ host, bind }) => isLoopback(host) && isLoopback(bind));
+}
+
+/** The name by which the nodes of a cluster let each other in. */
+export function nodeUri(cluster: string, id: string): string {
+  return `murmur://${cluster}/${id}`;
+}
+
+/** The files of one node. */
+export function tlsFilesOf(files: TlsFiles, id: string): TlsFiles {
+  const own = (path: string) => path.replaceAll("{id}", id);
+  return { ca: own(files.ca), cert: own(files.cert), key: own(files.key) };
+}
+
+/** The address of a node for clients. */
+export function clientUrl(
+  { tls }: Pick<SecurityConfig, "tls">,
+  { host, http }: Pick<NodeConfig, "host" | "http">,
+): string {
+  return `${tls === undefined ? "http" : "https"}://${authority(host, http)}`;
+}
+
+export interface SecurityConfig {
+  /** The shared secret of the nodes, if there is one. */
+  readonly secret: Uint8Array | undefined;
+  /** The file of the secret, to read it again when it changes. */
+  readonly secretFile?: string | undefined;
+  /** The file with the first tokens. Undefined: requests need no token. */
+  readonly tokensFile?: string | undefined;
+  readonly tls?: TlsFiles | undefined;
+  /** Clients may use plain HTTP although there is TLS, or because a proxy has it. */
+  readonly plainHttp?: boolean;
+  /** Nodes may connect without TLS and without the secret too, while a running cluster is being secured. */
+  readonly plainPeers?: boolean | undefined;
+  /** Requests without a token are served although there are tokens. */
+  readonly anonymous?: boolean;
+  /** Host names that clients may use besides the node's own. */
+  readonly allowedHosts: readonly string[];
+  /** Origins of web pages that may change data. */
+  readonly allowedOrigins: readonly string[];
+}

@@ -1,0 +1,77 @@
+/**
+ * The text form of hedge policies, in cluster files and requests: `p95`, `10ms`, `min(p99,50ms)`, `max(p95,5ms)`,
+ * `tied`, `always`, `never`.
+ */
+import { unreachable } from "../../util/assert.js";
+import { parseDurationMs } from "../../util/text.js";
+import type { HedgePolicy } from "./cluster.js";
+
+export const HEDGE_EXPECTED =
+  "p50 to p999, a duration such as 10ms, min(p99,50ms), max(p95,5ms), tied, always or never";
+
+/** The quickest answers found no queue, so their time is that of the network. */
+const QUICK_SHARE = 0.01;
+/** A replica has a queue if it takes this many times as long as for a quick answer. */
+const QUEUED_FACTOR = 2;
+/** Terms of a `min` or `max`. Each read computes all of them, and a batch has room for a million. */
+const TERMS_MAX = 64;
+
+/** Undefined: `text` is not a policy. */
+export function parseHedgePolicy(text: string): HedgePolicy | undefined {
+  if (text === "tied" || text === "always" || text === "never") return { kind: text };
+  const [, kind, list] = /^(min|max)\(([^()]*)\)$/.exec(text) ?? [];
+  if (list === undefined) return parseTerm(text);
+  const of = list.split(",", TERMS_MAX + 1).map((term) => parseTerm(term.trim()));
+  if (of.length < 2 || of.length > TERMS_MAX || of.includes(undefined)) return undefined;
+  return { kind: kind as "min" | "max", of: of as HedgePolicy[] };
+}
+
+/** The inverse of `parseHedgePolicy`. */
+export function hedgePolicyText(policy: HedgePolicy): string {
+  switch (policy.kind) {
+    case "tied":
+    case "always":
+    case "never":
+      return policy.kind;
+    case "after":
+      return `${policy.ms}ms`;
+    case "quantile":
+      return `p${String(policy.share).slice(2).padEnd(2, "0")}`;
+    case "min":
+    case "max":
+      return `${policy.kind}(${policy.of.map(hedgePolicyText).join(",")})`;
+    default:
+      return unreachable(policy);
+  }
+}
+
+/**
+ * How long a read waits before it is also sent to another replica, in milliseconds; undefined: for ever. `quantileMs`
+ * estimates the latency of the first replica.
+ */
+export function hedgeAfterMs(policy: HedgePolicy, quantileMs: (share: number) => number): number | undefined {
+  switch (policy.kind) {
+    case "never":
+      return undefined;
+    case "always":
+      return 0;
+    case "tied":
+      return QUEUED_FACTOR * quantileMs(QUICK_SHARE);
+    case "after":
+      return policy.ms;
+    case "quantile":
+      return quantileMs(policy.share);
+    case "min":
+    case "max":
+      return Math[policy.kind](...policy.of.map((term) => hedgeAfterMs(term, quantileMs) as number));
+    default:
+      return unreachable(policy);
+  }
+}
+
+/** Parses a duration, or a quantile from `p50` to `p999`: `p95` is the share 0.95, and `p999` is 0.999. */
+function parseTerm(term: string): HedgePolicy | undefined {
+  if (/^p[5-9]\d{1,2}$/.test(term)) return { kind: "quantile", share: Number(`0.${term.slice(1)}`) };
+  const ms = parseDurationMs(term);
+  return ms === undefined || ms === 0 ? undefined : { kind: "after", ms };
+}

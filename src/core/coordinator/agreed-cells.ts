@@ -1,0 +1,121 @@
+/**
+ * The changes of agreed cells that this node was asked to make, as one of their owners.
+ *
+ * Any node could propose a change at any time. But two proposers of one cell outbid one another, and both start again. So
+ * coordinators hand the changes of a cell to the same owner. Here they wait until those before them are decided, and are then
+ * decided together. That is no leader: when the owner is down, another one does the same.
+ */
+
+import { bytesToMapKey } from "../../util/bytes.js";
+import type { Propose, ProposeReply } from "../rpc/agreement-messages.js";
+import type { Waiting } from "./agreed-change.js";
+import { type Promised, type ProposalParts, ProposedStep } from "./proposer.js";
+
+/** Requests that may wait, of all cells together. */
+const OPEN_MAX = 10_000;
+/** Requests that are decided in one step. */
+const STEP_MAX = 1000;
+/** Cells whose next ballot is promised already, and the bytes of their states. */
+const PROMISED_MAX = 10_000;
+const PROMISED_BYTES_MAX = 16 * 1024 * 1024;
+/** An older promise is below the floor of its owners soon. */
+const PROMISED_MS_MAX = 30_000;
+
+export interface AgreedCellsParts extends ProposalParts {
+  /** Runs a step later in this turn; see turn.ts. */
+  readonly later: (step: () => void) => void;
+}
+
+export class AgreedCells {
+  /** By row: the requests that wait while others of their cell are being decided. */
+  private readonly queues = new Map<string, Waiting[]>();
+  private readonly promised = new Map<string, Promised & { readonly atMs: number }>();
+  private promisedBytes = 0;
+  /** Requests without an answer, and the bytes of their values. */
+  private open = 0;
+  private openBytes = 0;
+  private readonly running = new Set<ProposedStep>();
+  private isStopped = false;
+
+  constructor(private readonly parts: AgreedCellsParts) {}
+
+  /** Makes a change once those before it are done. `reply` is called exactly once. */
+  propose(request: Omit<Propose, "kind">, reply: (reply: ProposeReply) => void): void {
+    if (this.isStopped) return reply(notMade("failed", "this node is stopping"));
+    const { limits, clock } = this.parts;
+    if (this.open >= OPEN_MAX || this.openBytes > limits.pendingCommitBytesMax)
+      return reply(notMade("failed", "too many changes wait here"));
+    const name = bytesToMapKey(request.row);
+    const bytes = request.op?.kind === "put" ? request.op.value.length : 0;
+    this.open++;
+    this.openBytes += bytes;
+    const waiting = {
+      request,
+      reply: (answer: ProposeReply) => {
+        this.open--;
+        this.openBytes -= bytes;
+        reply(answer);
+      },
+      untilMs: clock.nowMs() + request.timeoutMs,
+      isSent: request.isRepeated,
+    };
+    const queue = this.queues.get(name);
+    if (queue !== undefined) queue.push(waiting);
+    else {
+      this.queues.set(name, [waiting]);
+      this.parts.later(() => this.next(name, request.row));
+    }
+  }
+
+  /** Makes no changes any more, so that the store can be closed. */
+  stop(): void {
+    this.isStopped = true;
+    for (const step of this.running) step.stop();
+    this.queues.clear();
+  }
+
+  /** Decides all requests of a cell that wait, in one step. */
+  private next(name: string, row: Uint8Array): void {
+    const nowMs = this.parts.clock.nowMs();
+    const queue = this.queues.get(name) ?? [];
+    const inTime = queue.filter(({ untilMs }) => untilMs > nowMs);
+    const together = inTime.splice(0, STEP_MAX);
+    if (together.length === 0) this.queues.delete(name);
+    else this.queues.set(name, inTime);
+    for (const { untilMs, reply } of queue) {
+      if (untilMs <= nowMs) reply(notMade("timeout", "earlier changes of this key took too long"));
+    }
+    if (together.length === 0) return;
+    const step: ProposedStep = new ProposedStep(this.parts, row, together, (promised) => {
+      this.running.delete(step);
+      if (promised !== undefined) this.keep(name, promised);
+      // Later, so that many steps do not become a deep stack.
+      this.parts.later(() => this.next(name, row));
+    });
+    this.running.add(step);
+    step.begin(this.takePromised(name));
+  }
+
+  private keep(name: string, promised: Promised): void {
+    const { length } = promised.state;
+    if (this.promised.size >= PROMISED_MAX || this.promisedBytes + length > PROMISED_BYTES_MAX) {
+      this.promised.clear();
+      this.promisedBytes = 0;
+    }
+    this.promisedBytes += length;
+    this.promised.set(name, { ...promised, atMs: this.parts.clock.nowMs() });
+  }
+
+  /** A promised ballot is used at most once: under one ballot there must not be two states. */
+  private takePromised(name: string): Promised | undefined {
+    const promised = this.promised.get(name);
+    this.promised.delete(name);
+    this.promisedBytes -= promised?.state.length ?? 0;
+    if (promised === undefined || this.parts.clock.nowMs() - promised.atMs > PROMISED_MS_MAX) return undefined;
+    return promised;
+  }
+}
+
+function notMade(status: "timeout" | "failed", detail: string): ProposeReply {
+  return { kind: "propose-reply", status, state: undefined, version: undefined, mayHaveApplied: false, detail };
+}

@@ -1,0 +1,133 @@
+/**
+ * What a request makes of an agreed register: the next state, or the reason why nothing changes. Pure.
+ *
+ * The versions of a cell rise strictly. So the present version tells whether an earlier attempt of the same change was
+ * made: if it is the version of the change, it was; if it is lower, it was not. If it is higher, the change may have been
+ * made and replaced, and only its id can tell.
+ */
+
+import { unreachable } from "../../util/assert.js";
+import type { Limits } from "../config/limits.js";
+import { type Agreed, NO_VERSION, NOTHING } from "../crdt/agreed.js";
+import { NO_CHANGES } from "../crdt/known-changes.js";
+import { compareStamps, type Stamp } from "../crdt/stamp.js";
+import type { Condition, Propose, ProposeReply } from "../rpc/agreement-messages.js";
+
+type Verdict =
+  | { readonly kind: "next"; readonly state: Agreed }
+  | { readonly kind: "same"; readonly status: ProposeReply["status"]; readonly version: Stamp };
+
+interface Moment {
+  /** The stamp of the next state. */
+  readonly ballot: Stamp;
+  /** Milliseconds since 1970, to forget ids. */
+  readonly nowMs: number;
+  readonly limits: Pick<Limits, "idKeptMs" | "keptIdsMax" | "requestDeadlineMsMax">;
+}
+
+/**
+ * Each change writes all known ids again. The client gives one to each write, so a busy key would soon consist of them.
+ * This many are kept for as long as `idKeptMs`, and all while their request may still be repeated.
+ */
+const OLD_IDS_MAX = 100;
+
+/** A request that waits for its outcome. */
+export interface Waiting {
+  readonly request: Omit<Propose, "kind">;
+  readonly reply: (reply: ProposeReply) => void;
+  /** Its sender has given up then. */
+  readonly untilMs: number;
+  /** A state with this change may be at an owner. */
+  isSent: boolean;
+}
+
+export interface Answer {
+  readonly status: ProposeReply["status"];
+  readonly version: Stamp;
+  /** The state after this request. Others of the same step may have changed it further. */
+  readonly state: Agreed | undefined;
+}
+
+export interface Step {
+  readonly state: Agreed | undefined;
+  readonly answers: ReadonlyMap<Waiting, Answer>;
+}
+
+/**
+ * What several requests make of a cell together: each is judged on the state that the one before it made. Only the last
+ * state is decided, and with it all of them. The lowest version has to come first, because versions rise.
+ */
+export function judgeAll(current: Agreed | undefined, sorted: readonly Waiting[], moment: Moment): Step {
+  const answers = new Map<Waiting, Answer>();
+  let state = current;
+  for (const waiting of sorted) {
+    const { request, isSent } = waiting;
+    const verdict = judge(state, request, moment);
+    if (verdict.kind === "next") {
+      state = verdict.state;
+      answers.set(waiting, { status: "done", version: request.version, state });
+      continue;
+    }
+    const isReplaced = compareStamps(current?.version ?? NO_VERSION, request.version) > 0;
+    // Without an id, nobody can tell whether the change was made and replaced since.
+    const status = isSent && request.id === undefined && isReplaced ? "unknown" : verdict.status;
+    answers.set(waiting, { status, version: verdict.version, state });
+  }
+  return { state, answers };
+}
+
+function judge(current: Agreed | undefined, request: Omit<Propose, "kind">, moment: Moment): Verdict {
+  const { version, op, upTo, condition, id } = request;
+  const present = current?.version ?? NO_VERSION;
+  const same = (status: ProposeReply["status"], made = present): Verdict => ({ kind: "same", status, version: made });
+  if (op !== undefined && compareStamps(present, version) === 0) return same("done");
+  const known = id === undefined ? undefined : current?.known.find(id);
+  if (known !== undefined) return known === "other-body" ? same("id-reused") : same("done", known.version);
+  const fence = request.fence ?? 0;
+  if (request.fence !== undefined && fence < (current?.fence ?? 0)) return same("fenced");
+  if (!holds(condition, current)) return same("unmet");
+  if (op === undefined) return same("done");
+  const isKept = current !== undefined && upTo !== undefined && compareStamps(present, upTo) > 0;
+  const isGone = current?.tombstone !== false;
+  const changesNothing = fence <= (current?.fence ?? 0) && id === undefined;
+  if (op.kind === "delete" && (isKept || (isGone && changesNothing))) return same("done");
+  // The time alone is the fencing token, so two versions never share it.
+  if (version.timeUs <= present.timeUs) return same("overtaken");
+  const content = op.kind === "put" ? { tombstone: false, contentType: op.contentType, value: op.value } : NOTHING;
+  const state = { ...content, stamp: moment.ballot, version, fence: Math.max(fence, current?.fence ?? 0) };
+  return { kind: "next", state: { ...state, known: knownAfter(current, request, moment) } };
+}
+
+function holds(condition: Condition, current: Agreed | undefined): boolean {
+  const hasValue = current?.tombstone === false;
+  switch (condition.kind) {
+    case "always":
+      return true;
+    case "absent":
+      return !hasValue;
+    case "present":
+      return hasValue;
+    case "versions":
+      return hasValue && condition.versions.some((each) => compareStamps(each, current.version) === 0);
+    default:
+      return unreachable(condition);
+  }
+}
+
+function knownAfter(current: Agreed | undefined, { id, version }: Omit<Propose, "kind">, moment: Moment) {
+  const { idKeptMs, keptIdsMax, requestDeadlineMsMax } = moment.limits;
+  const known = current?.known ?? NO_CHANGES;
+  const isYoung = (untilMs: number) => untilMs - idKeptMs > moment.nowMs - requestDeadlineMsMax;
+  const kept = known.without(
+    (untilMs, index) => untilMs <= moment.nowMs || (index < known.count - OLD_IDS_MAX && !isYoung(untilMs)),
+  );
+  if (id === undefined) return kept;
+  return kept.with({ ...id, version, untilMs: Math.floor(moment.nowMs + idKeptMs) }, keptIdsMax);
+}
+
+/** The state without a change, under a new ballot. */
+export function confirmed(current: Agreed | undefined, ballot: Stamp): Agreed {
+  return current === undefined
+    ? { ...NOTHING, stamp: ballot, version: NO_VERSION, fence: 0, known: NO_CHANGES }
+    : { ...current, stamp: ballot };
+}

@@ -1,0 +1,241 @@
+/**
+ * Batch: many reads and writes in one request, each with its own outcome.
+ *
+ * Every item takes the ordinary path of its key (read.ts, write.ts), with the same guarantees. Only messages and timers are
+ * shared (message-batching.ts). All items have one deadline: those that miss it fail, and the others have their outcome.
+ *
+ * The items run side by side, so a read may or may not see a write of the same batch. A large batch begins over several
+ * turns, so that other requests are served in between. Increments of one counter are one write; if their sum is refused as too
+ * large, each is written by itself.
+ */
+
+import { assert } from "../../util/assert.js";
+import { bytesToMapKey } from "../../util/bytes.js";
+import { ExactSum } from "../../util/exact-sum.js";
+import { timeLeftMs } from "../../util/request-time.js";
+import { isEmptyContext } from "../crdt/causal-context.js";
+import {
+  type CoordinatorParts,
+  failureBeforeSending,
+  type ReadOutcome,
+  type ReadRequest,
+  type WriteOutcome,
+  type WriteRequest,
+} from "./coordinator.js";
+import { GroupingClock, MessageBatcher } from "./message-batching.js";
+import { read } from "./read.js";
+import { write } from "./write.js";
+
+/** One write for one or more items of the batch. Several items are increments, and the write is their sum. */
+export interface BatchWrite {
+  readonly request: WriteRequest;
+  readonly items: readonly number[];
+}
+
+interface Sum {
+  readonly first: WriteRequest;
+  readonly items: number[];
+  readonly amount: ExactSum;
+}
+
+/**
+ * The writes of a batch, with one write for all increments of a counter, in the order of their first items. An increment
+ * that would take the sum beyond the safe integers begins another one.
+ */
+export function batchWrites(writes: readonly WriteRequest[]): BatchWrite[] {
+  const all: Sum[] = [];
+  const sums = new OpenSums();
+  for (const [index, request] of writes.entries()) {
+    const by = amountToSum(request);
+    let sum = by === undefined ? undefined : sums.of(request);
+    if (by === undefined || !sum?.amount.fits(by)) {
+      sum = { first: request, items: [], amount: new ExactSum() };
+      all.push(sum);
+      if (by !== undefined) sums.open(sum);
+    }
+    sum.items.push(index);
+    sum.amount.add(by ?? 0);
+  }
+  return all.map(({ first, items, amount }) => {
+    return { request: items.length === 1 ? first : { ...first, op: { kind: "add", by: amount.total } }, items };
+  });
+}
+
+/**
+ * The amount of an increment that may be summed with others; undefined for any other write. An owner keeps the id of an
+ * increment and stamps it above its context, so those are never summed. Nor are those of a row's cells.
+ */
+export function amountToSum({ op, id, sort, context }: WriteRequest): number | undefined {
+  return op.kind === "add" && id === undefined && sort === undefined && isEmptyContext(context) ? op.by : undefined;
+}
+
+/** The sums to which increments can still be added, by counter. */
+class OpenSums {
+  private readonly byName = new Map<string, Sum>();
+  /** A shortcut: many items of a large batch have the same object as their key, and then need no name. */
+  private readonly byKey = new Map<Uint8Array, Sum>();
+
+  of(request: WriteRequest): Sum | undefined {
+    const known = this.byKey.get(request.key);
+    if (known !== undefined && isAlike(known.first, request)) return known;
+    const named = this.byName.get(nameOf(request));
+    if (named !== undefined) this.byKey.set(request.key, named);
+    return named;
+  }
+
+  open(sum: Sum): void {
+    this.byName.set(nameOf(sum.first), sum);
+    this.byKey.set(sum.first.key, sum);
+  }
+}
+
+/** Whether two increments of the same key can be summed. */
+function isAlike(a: WriteRequest, b: WriteRequest): boolean {
+  return a === b || (a.bucket === b.bucket && a.level === b.level && a.deadlineMs === b.deadlineMs);
+}
+
+/** The name is unique, because names of buckets and levels have no slash. */
+function nameOf({ bucket, key, level, deadlineMs }: WriteRequest): string {
+  return `${bucket}/${level}/${deadlineMs}/${bytesToMapKey(key)}`;
+}
+
+export interface BatchRequest {
+  readonly reads: readonly ReadRequest[];
+  /**
+   * Only increments, which have no order, may name a key twice. Two other writes of one key would each be stamped again when
+   * superseded, and the earlier one might win.
+   */
+  readonly writes: readonly WriteRequest[];
+}
+
+/** In the order of the request. */
+export interface BatchOutcome {
+  readonly reads: readonly ReadOutcome[];
+  readonly writes: readonly WriteOutcome[];
+}
+
+/** Sums increments of several clients; see coalesced-increments.ts. */
+interface Merging {
+  /** False: this write cannot be summed. Otherwise `done` is called exactly once. */
+  take(request: WriteRequest, done: (outcome: WriteOutcome) => void): boolean;
+}
+
+/** The parts of a coordinator that shares messages and timers between its requests. */
+export interface TogetherParts extends CoordinatorParts {
+  readonly messages: MessageBatcher;
+}
+
+export function together(parts: CoordinatorParts): TogetherParts {
+  const clock = new GroupingClock(parts.clock, parts.later);
+  const { call, limits, later } = parts;
+  const messages = new MessageBatcher({ call, clock, limits, later });
+  return { ...parts, clock, messages, call: messages.call };
+}
+
+/** Runs all items; `done` is called exactly once, when the last of them has its outcome. */
+export function batch(
+  parts: CoordinatorParts,
+  request: BatchRequest,
+  done: (outcome: BatchOutcome) => void,
+  increments?: Merging,
+): void {
+  if (request.reads.length + request.writes.length === 0) done({ reads: [], writes: [] });
+  else new BatchRun(together(parts), increments, request, done).startSlice(0);
+}
+
+class BatchRun {
+  private readonly startedMs: number;
+  private readonly reads: (ReadOutcome | undefined)[];
+  private readonly writes: (WriteOutcome | undefined)[];
+  private readonly uniqueWrites: readonly BatchWrite[];
+  private left: number;
+  private valueBytes = 0;
+
+  constructor(
+    private readonly parts: TogetherParts,
+    private readonly increments: Merging | undefined,
+    private readonly request: BatchRequest,
+    private readonly done: (outcome: BatchOutcome) => void,
+  ) {
+    this.startedMs = parts.clock.nowMs();
+    this.reads = new Array(request.reads.length);
+    this.writes = new Array(request.writes.length);
+    this.uniqueWrites = batchWrites(request.writes);
+    this.left = this.reads.length + this.writes.length;
+    parts.messages.onFull = () => this.refuseReads();
+  }
+
+  /** Begins some items from `first` on, reads before writes, and the others in later turns. */
+  startSlice(first: number): void {
+    const { reads } = this.request;
+    const count = reads.length + this.uniqueWrites.length;
+    const end = Math.min(first + this.parts.limits.batchTurnItemsMax, count);
+    for (let index = first; index < end; index++) {
+      if (index < reads.length) this.startRead(index);
+      else this.startWrite(this.uniqueWrites[index - reads.length] as BatchWrite);
+    }
+    if (end < count) this.parts.clock.after(0, () => this.startSlice(end));
+  }
+
+  private startRead(index: number): void {
+    const request = this.request.reads[index] as ReadRequest;
+    if (this.reads[index] !== undefined) return;
+    read(this.parts, this.withTimeLeft(request), (outcome) => this.onRead(index, outcome));
+  }
+
+  private startWrite({ request: original, items }: BatchWrite): void {
+    const request = this.withTimeLeft(original);
+    const onWritten = (outcome: WriteOutcome) => {
+      const isTooLarge = !outcome.ok && outcome.failure.kind === "out-of-range" && items.length > 1;
+      if (isTooLarge) this.writeEach(items);
+      else this.onWritten(items, outcome);
+    };
+    if (items.length > 1) this.parts.meter.count("murmur_increments_coalesced_total", {}, items.length - 1);
+    if (this.increments?.take(request, onWritten) !== true) write(this.parts, request, onWritten);
+  }
+
+  /** Writes each increment by itself, so that none fails because of the others. */
+  private writeEach(items: readonly number[]): void {
+    for (const index of items) {
+      const request = this.withTimeLeft(this.request.writes[index] as WriteRequest);
+      write(this.parts, request, (outcome) => this.onWritten([index], outcome));
+    }
+  }
+
+  private onWritten(items: readonly number[], outcome: WriteOutcome): void {
+    for (const index of items) this.writes[index] = outcome;
+    this.countDone(items.length);
+  }
+
+  private onRead(index: number, outcome: ReadOutcome): void {
+    if (this.reads[index] !== undefined) return;
+    this.valueBytes += outcome.ok ? outcome.view.contents.reduce((sum, { value }) => sum + value.length, 0) : 0;
+    if (this.valueBytes > this.parts.limits.batchAnswerBytesMax) return this.refuseReads();
+    this.reads[index] = outcome;
+    this.countDone();
+  }
+
+  /** There is no room for more values: all reads without an outcome fail, and nothing more is fetched for them. */
+  private refuseReads(): void {
+    const { batchAnswerBytesMax } = this.parts.limits;
+    const detail = `the values of this batch are larger than ${batchAnswerBytesMax} bytes together (batchAnswerBytesMax); read this key by itself`;
+    this.parts.messages.stop();
+    for (const [index, { level }] of this.request.reads.entries()) {
+      if (this.reads[index] !== undefined) continue;
+      this.reads[index] = { ok: false, failure: failureBeforeSending("too-large", level, detail) };
+      this.countDone();
+    }
+  }
+
+  private countDone(items = 1): void {
+    this.left -= items;
+    assert(this.left >= 0, "an item has one outcome");
+    if (this.left > 0) return;
+    this.done({ reads: this.reads as ReadOutcome[], writes: this.writes as WriteOutcome[] });
+  }
+
+  private withTimeLeft<Item extends ReadRequest | WriteRequest>(item: Item): Item {
+    const deadlineMs = timeLeftMs(item.deadlineMs, this.parts.clock.nowMs() - this.startedMs);
+    return deadlineMs === item.deadlineMs ? item : { ...item, deadlineMs };
+  }
+}

@@ -1,0 +1,334 @@
+/**
+ * The coordinator's shared types: its parts, the requests it takes, their outcomes, and where a key lies.
+ *
+ * An outcome has three values: it happened, it did not happen, or nobody can know yet. A timeout is the third: "not applied"
+ * is answered only if nothing was sent. Failures are values with counts; nothing is thrown.
+ */
+
+import { NO_BYTES } from "../../util/bytes.js";
+import { tokenOf } from "../../util/hash.js";
+import type { TokenBucket } from "../../util/token-bucket.js";
+import type { Hedge } from "../config/cluster.js";
+import type { Level, Limits } from "../config/limits.js";
+import { type Context, lastStampOf } from "../crdt/causal-context.js";
+import type { View } from "../crdt/lattice.js";
+import { type ChangeId, type Op, withoutTaking } from "../crdt/operation.js";
+import type { Answer } from "../crdt/redis-value.js";
+import type { AnyLattice } from "../crdt/registry.js";
+import { CLIENT, type Stamp, stampAfter } from "../crdt/stamp.js";
+import type { Clock, Meter, NodeId } from "../ports.js";
+import type { EntryAges } from "../replica/entry-age.js";
+import type { HybridClock } from "../replica/hybrid-clock.js";
+import type { LostData } from "../replica/lost-data.js";
+import type { Owners } from "../replica/readiness.js";
+import { encodeRow, orderedToken, partitionOfRow, placementOfRow } from "../replica/rows.js";
+import type { Topology } from "../ring/topology.js";
+import type { Condition } from "../rpc/agreement-messages.js";
+import type { Call } from "../rpc/rpc.js";
+import type { LostUpdates } from "./lost-updates.js";
+import type { Here, NoPlan, Owner, Plan } from "./quorum.js";
+import type { Attempt } from "./repeated-write.js";
+import type { Latencies } from "./replica-latency.js";
+
+/** The owners of each partition, and the placement of each bucket; see core/ring/ring.ts. */
+interface Ring extends Owners {
+  readonly step: number;
+  readonly topology: Pick<Topology, "aboveUs">;
+  /** The sets of owners that must hold a write; the first is the one that reads ask. */
+  heldOf(placement: number, partition: number): readonly (readonly NodeId[])[];
+  placementOf(bucket: string): number;
+  /** Nodes that can keep hints for an owner that is down, the next on the ring first. */
+  hintCandidates(placement: number, partition: number): Iterable<NodeId>;
+}
+
+export interface CoordinatorParts {
+  readonly self: NodeId;
+  readonly clock: Clock;
+  /** Sends a request to a replica. */
+  readonly call: Call;
+  /** The step of the topology at which a node has last replied. */
+  readonly stepOf: (node: NodeId) => number;
+  readonly meter: Meter;
+  readonly limits: Limits;
+  readonly hybridClock: HybridClock;
+  readonly entryAges: EntryAges;
+  readonly latencies: Latencies;
+  /** Pays for hedged requests: it keeps the extra load to a few percent (Dean and Barroso 2013). */
+  readonly budget: TokenBucket;
+  /** See hinted-handoff.ts. */
+  readonly pendingHintBytes: { enter(bytes: number): boolean; leave(bytes: number): void };
+  readonly lostUpdates: LostUpdates;
+  readonly ring: Ring;
+  readonly latticeOf: (bucket: string) => AnyLattice;
+  readonly isAlive: (node: NodeId) => boolean;
+  /** Partitions whose owners all had their disks replaced at once: a missing key may have existed there. */
+  readonly lostData: Pick<LostData, "covers">;
+  /** Why this node must not coordinate now; undefined when it may. */
+  readonly refusal: () => string | undefined;
+  /** The same for writes, which this node would have to stamp. */
+  readonly stampRefusal: () => string | undefined;
+  /** By how much the clocks of this node and its peers differ at most. */
+  readonly clockSpreadMs: () => number;
+  /** Whether a node is a connected peer that understands `clock-check`. */
+  readonly canCheckClock: (node: NodeId) => boolean;
+  /** Why a bucket cannot be used now: a node that is up does not know it yet. Undefined when all nodes know it. */
+  readonly bucketRefusal: (bucket: string) => string | undefined;
+  /** Whether a node is connected and understands the messages of core/rpc/agreement-messages.ts. */
+  readonly canAgree: (node: NodeId) => boolean;
+  /** Whether a node has never understood them since this one started: it takes agreed buckets for ordinary ones. */
+  readonly isBeforeAgreement: (node: NodeId) => boolean;
+  /** Whether a node is connected and knows the type `redis`. Without this, all count as such. */
+  readonly canEditRedis?: (node: NodeId) => boolean;
+  /** Runs a step later in this turn; see turn.ts. */
+  readonly later: (step: () => void) => void;
+}
+
+/** A row or a position, and its owners in preference order. */
+export interface Place {
+  readonly row: Uint8Array;
+  /** Those whom reads ask. */
+  readonly owners: readonly Owner[];
+  /** While the row moves: its owners in the other layout, where a write must meet its level too. */
+  readonly alsoHeldBy: readonly Owner[] | undefined;
+}
+
+/** The row of a key or cell, and its owners in preference order. The key is hashed here, once for each request. */
+export function locate(
+  parts: CoordinatorParts,
+  { bucket, key, sort = NO_BYTES }: Pick<ReadRequest, "bucket" | "key" | "sort">,
+): Place {
+  const { ring } = parts;
+  const placement = ring.placementOf(bucket);
+  const row = encodeRow({ placement, token: orderedToken(tokenOf(key)), bucket, key, sort });
+  return placeOf(parts, row);
+}
+
+/** The owners of a row, or of a position. */
+export function placeOf(parts: CoordinatorParts, row: Uint8Array): Place {
+  const { ring } = parts;
+  const nowMs = parts.clock.nowMs();
+  const canHedge = parts.budget.canSpend;
+  const ownerOf = (node: NodeId) => ({
+    node,
+    datacenter: ring.datacenterOf(node),
+    alive: parts.isAlive(node),
+    avoided: node !== parts.self && parts.latencies.isAvoided(node, nowMs, canHedge),
+  });
+  const [asked = [], other] = ring.heldOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
+  return { row, owners: asked.map(ownerOf), alsoHeldBy: other?.map(ownerOf) };
+}
+
+/** This node and its datacenter, for `planFor`. */
+export function hereOf({ self, ring }: CoordinatorParts): Here {
+  return { self, datacenter: ring.datacenterOf(self) };
+}
+
+type Counts = Pick<Plan | NoPlan, "required" | "alive">;
+
+/** The detail of `data-lost`. */
+export const LOST: string =
+  "no replica has this key, but all their disks were replaced at the same time, so it may be lost: write it again from a backup, or run `murmur accept-data-loss`, and missing keys are answered as not found";
+
+/** A failure before anything was sent. */
+export function failureBeforeSending(
+  kind: FailureKind,
+  level: Failure["level"],
+  detail: string,
+  counts?: Counts,
+): Failure {
+  const { required, alive } = counts ?? { required: 0, alive: 0 };
+  return { kind, detail, level, required, alive, received: 0, mayHaveApplied: false, replicas: [] };
+}
+
+/** Why this request must not begin; undefined when it may. `skew` is why this node's clock does not allow it. */
+export function refusalOf(
+  parts: CoordinatorParts,
+  { bucket, level }: Pick<ReadRequest, "bucket" | "level">,
+  skew: string | undefined,
+): Failure | undefined {
+  if (skew !== undefined) return failureBeforeSending("clock-skew", level, skew);
+  const unknown = parts.bucketRefusal(bucket);
+  return unknown === undefined ? undefined : failureBeforeSending("unavailable", level, unknown);
+}
+
+export interface ReadRequest {
+  readonly bucket: string;
+  /** The partition key's bytes (UTF-8). */
+  readonly key: Uint8Array;
+  /** The sort key of a cell (UTF-8); a plain key has none. */
+  readonly sort?: Uint8Array | undefined;
+  readonly level: Level;
+  /** Milliseconds from now. */
+  readonly deadlineMs: number;
+  readonly hedge: Hedge;
+  /** False: take the first answers that the level needs, and repair nothing. */
+  readonly readRepair: boolean;
+  /** How often it has waited to begin again; see `Restarts` in quorum-request.ts. */
+  readonly restarts?: number;
+}
+
+/** What differs when a read begins again. */
+export type Again = Pick<ReadRequest, "deadlineMs" | "restarts">;
+
+/** The merged state that a read has found. */
+export interface Found {
+  readonly state: unknown;
+  /** The encoded state. Not for bottom, which has no encoding. */
+  encoded(): Uint8Array;
+  /** See `Entry`. */
+  readonly createdAtUs: number;
+}
+
+export interface WriteRequest {
+  readonly bucket: string;
+  readonly key: Uint8Array;
+  readonly sort?: Uint8Array | undefined;
+  readonly op: Op;
+  /**
+   * What the client has read. The write is stamped above it, and a delete removes that and no more. Empty: the client sent no
+   * context.
+   */
+  readonly context: Context;
+  /** The client sent a context that covers nothing, so there is nothing for this write to remove. */
+  readonly sawNothing?: boolean | undefined;
+  /** For a delete: removes whatever is there. The context then only says which writes it comes after. */
+  readonly takesLatest?: boolean | undefined;
+  /** The state, if it was read just now: a change that reads first need not read it again. */
+  readonly found?: Found;
+  /** The client's own timestamp, in microseconds since 1970, for registers whose bucket allows it. It is never raised. */
+  readonly stampUs?: number | undefined;
+  /** A change that is sent again with the same id counts once. */
+  readonly id?: ChangeId | undefined;
+  /** Only in agreed buckets: when the change is made. */
+  readonly condition?: Condition | undefined;
+  /** Only in agreed buckets: the change is refused if the cell has seen a higher fencing token. */
+  readonly fence?: number | undefined;
+  /** For a put or delete of a register: the client repeats it if it gets no answer; see repeated-write.ts. */
+  readonly attempt?: Attempt | undefined;
+  readonly level: Level;
+  readonly deadlineMs: number;
+}
+
+/** The operation that is left to do; undefined if there is none, because the client has seen nothing that it could remove. */
+export function remainingOp({ op, sawNothing, takesLatest, stampUs }: WriteRequest): Op | undefined {
+  const takesSeen = takesLatest !== true && stampUs === undefined;
+  return sawNothing === true && takesSeen ? withoutTaking(op) : op;
+}
+
+/**
+ * The stamp that a write to a register brings along and keeps, even if a newer write is there; undefined: the coordinator
+ * stamps it.
+ *
+ * A delete of what its client has read is stamped right after that value. So it removes that value, and every later write
+ * wins over it, as with a delete in Cassandra that has its own timestamp.
+ */
+export function ownStampOf({ op, context, takesLatest, stampUs }: WriteRequest): Stamp | undefined {
+  if (stampUs !== undefined) return { timeUs: stampUs, actor: CLIENT };
+  const seen = op.kind === "delete" && takesLatest !== true ? lastStampOf(context) : undefined;
+  return seen === undefined ? undefined : stampAfter(seen);
+}
+
+/** One call to a replica, for Server-Timing, the envelope and `--trace`. */
+export interface ReplicaCall {
+  readonly node: NodeId;
+  /** Milliseconds since the request began; `answeredMs` is undefined while there is no answer. */
+  readonly askedMs: number;
+  readonly answeredMs: number | undefined;
+  /**
+   * - `first`: asked at once.
+   * - `hedge`: a spare.
+   * - `self`: the coordinator's own replica.
+   * - `late`: no answer yet when the client got its own.
+   * - `hint`: a node that keeps the write for a replica that did not store it.
+   */
+  readonly role: "first" | "hedge" | "self" | "late" | "hint";
+  /**
+   * - `same`: has what the client was answered.
+   * - `behind`: had less, and is repaired.
+   * - `failed`: refused or damaged.
+   * - `pending`: no answer yet.
+   */
+  readonly state: "same" | "behind" | "failed" | "pending";
+  /** The owner for which this node was asked to keep a hint. */
+  readonly hintFor?: NodeId;
+}
+
+export type FailureKind =
+  /** Too few owners reachable; nothing was sent. */
+  | "unavailable"
+  /** Some answered, not enough before the deadline. */
+  | "timeout"
+  /** So many refused (a full disk, a damaged row) that the level cannot be met any more. */
+  | "failed"
+  /** No owner has the key, but the disks of all of them were replaced at the same time: it may have existed. */
+  | "data-lost"
+  /** Refused before any work: come back later. */
+  | "overloaded"
+  /** This node's clock is too far from its peers' to stamp anything. */
+  | "clock-skew"
+  /** The level cannot be met, and a disk is full: that of an owner, or that of this node, which then cannot stamp. */
+  | "disk-full"
+  /** The bucket cannot meet this level: it has too few replicas, or none in this datacenter. */
+  | "bad-level"
+  /** The bucket's type does not know this operation. */
+  | "type-mismatch"
+  /** The key has the largest allowed number of concurrent values, and this write replaces none of them. */
+  | "too-many-siblings"
+  /** The key would grow beyond the largest state. Or, in a batch: the value has no room beside the others. */
+  | "too-large"
+  /** A sum would leave the safe integers. */
+  | "out-of-range"
+  /** The counter has changed: what this context covers can no longer be separated from newer increments. */
+  | "outdated-context"
+  /** This Idempotency-Key was used for another operation. */
+  | "id-reused"
+  /** The condition of a change does not hold. */
+  | "unmet"
+  /** The cell has seen a higher fencing token. */
+  | "fenced"
+  /** The key has the largest allowed number of Idempotency-Keys. */
+  | "too-many-ids";
+
+export interface Failure {
+  readonly kind: FailureKind;
+  readonly detail: string;
+  readonly level: Level;
+  /** Answers that the level needs. */
+  readonly required: number;
+  /** Answers that came, and count. */
+  readonly received: number;
+  /** Owners that seem alive. */
+  readonly alive: number;
+  /** False only when it is certain that no replica has or will have this write. Always false for reads. */
+  readonly mayHaveApplied: boolean;
+  readonly replicas: readonly ReplicaCall[];
+  /** For `unmet` and `fenced`: that of the present value. */
+  readonly context?: Context | undefined;
+}
+
+export interface Failed {
+  readonly ok: false;
+  readonly failure: Failure;
+}
+
+export type ReadOutcome =
+  | {
+      readonly ok: true;
+      readonly view: View;
+      readonly replicas: readonly ReplicaCall[];
+      /** Owners that were sent the merged state because they were behind. */
+      readonly repaired: readonly NodeId[];
+    }
+  | Failed;
+
+export type WriteOutcome =
+  | {
+      readonly ok: true;
+      readonly context: Context;
+      /** The value after an add or an edit; a put or a delete does not return it. */
+      readonly view?: View;
+      /** In place of it, for `edit-redis`: one for each edit. */
+      readonly answers?: readonly Answer[];
+      readonly replicas: readonly ReplicaCall[];
+    }
+  | Failed;

@@ -1,0 +1,345 @@
+/**
+ * Lists the keys of a bucket, a page at a time, in the order of their tokens.
+ *
+ * One partition after the other is scanned (`scan`), and several at once where keys are sparse. Keys on which the owners
+ * differ are read at the same level, which also repairs them. So a key that exists the whole time is listed exactly once, and
+ * a key whose delete was acknowledged before is not listed, as with single reads.
+ *
+ * The work for one page is bounded: after `listRowsMax` rows, or half of the deadline, the page ends and says where to go on.
+ * So a bucket with few keys among many of other buckets does not time out. The scans of one wave share their messages, as in
+ * a batch.
+ */
+
+import { bytesToMapKey, compareBytes, equalBytes, NO_BYTES } from "../../util/bytes.js";
+import { each } from "../../util/each.js";
+import { RequestTime } from "../../util/request-time.js";
+import type { Hedge } from "../config/cluster.js";
+import type { Level } from "../config/limits.js";
+import type { NodeId } from "../ports.js";
+import {
+  encodeRow,
+  isPosition,
+  isRow,
+  keyOfRow,
+  partitionOfRow,
+  partitionTokens,
+  positionAfter,
+  positionAt,
+  positionBehindKey,
+  sortOfRow,
+  tokenOfRow,
+} from "../replica/rows.js";
+import type { Refused, ScanPage, ScanReply } from "../rpc/messages.js";
+import { batch, type TogetherParts, together } from "./batch.js";
+import {
+  type Again,
+  type CoordinatorParts,
+  type Failed,
+  type Failure,
+  failureBeforeSending,
+  hereOf,
+  placeOf,
+  type ReadOutcome,
+  refusalOf,
+} from "./coordinator.js";
+import { countedAnswers, planFor } from "./quorum.js";
+import { QuorumRequest } from "./quorum-request.js";
+
+interface ScanRequest {
+  readonly bucket: string;
+  /** Where the page begins. It ends at the end of this partition at the latest. */
+  readonly position: Uint8Array;
+  readonly keysMax: number;
+  readonly level: Level;
+  readonly deadlineMs: number;
+  readonly hedge: Hedge;
+}
+
+interface Candidate {
+  readonly row: Uint8Array;
+  /** All owners that count have the row with the same digest, so it exists. Otherwise only a read can tell. */
+  readonly isAgreed: boolean;
+}
+
+interface JoinedPage {
+  /** In the order of rows. */
+  readonly candidates: readonly Candidate[];
+  /** Where the page ends; undefined: at the end of the partition. */
+  readonly next: Uint8Array | undefined;
+  /** The largest number of rows that one owner has looked at. */
+  readonly rowsSeen: number;
+}
+
+interface Scanned {
+  readonly ok: true;
+  readonly page: JoinedPage;
+}
+
+type ScanOutcome = Scanned | Failed;
+
+/**
+ * Scans one page of a bucket's keys in one partition, at a level; `done` is called exactly once.
+ *
+ * The path is that of a read: plan, ask, answer or fail. If all owners have the same digest of a row, a read of that key
+ * would find the same.
+ */
+function scan(parts: CoordinatorParts, request: ScanRequest, done: (outcome: ScanOutcome) => void): void {
+  const { bucket, keysMax, position } = request;
+  const plan = planFor(request.level, placeOf(parts, position).owners, hereOf(parts));
+  if (plan.ok)
+    new ScanPath(parts, request, plan, { kind: "scan", bucket, keysMax, positions: [position] }, done).begin();
+  else done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
+}
+
+class ScanPath extends QuorumRequest<"scan", Scanned> {
+  declare protected readonly request: ScanRequest;
+  private readonly pages = new Map<NodeId, ScanPage>();
+
+  protected beginAgain(again: Again): void {
+    scan(this.parts, { ...this.request, ...again }, this.done);
+  }
+
+  protected onReply(node: NodeId, reply: ScanReply | Refused): void {
+    const page = reply.kind === "scan-reply" ? reply.pages[0] : undefined;
+    if (page?.isReady && isWellFormed(page)) this.pages.set(node, page);
+    else this.onUncounted(node, reply);
+  }
+
+  protected received(): number {
+    return countedAnswers(this.plan.groups, ({ owners }) => owners.filter(({ node }) => this.pages.has(node)).length);
+  }
+
+  protected answer(): void {
+    this.done({ ok: true, page: joinPages([...this.pages.values()]) });
+  }
+}
+
+function isWellFormed({ keys, next }: ScanPage): boolean {
+  return keys.every(({ row }) => isRow(row)) && (next === undefined || isPosition(next));
+}
+
+/** Joins the pages of several owners. The result ends where the shortest page ends: behind it one owner has not looked. */
+export function joinPages(pages: readonly ScanPage[]): JoinedPage {
+  const next = pages
+    .map((page) => page.next)
+    .reduce((least, end) => (least === undefined || (end && compareBytes(end, least) < 0) ? end : least), undefined);
+  const answers = new Map<string, { row: Uint8Array; digest: Uint8Array | undefined; count: number }>();
+  for (const { row, digest } of pages.flatMap((page) => page.keys)) {
+    if (next !== undefined && compareBytes(row, next) >= 0) continue;
+    const mapKey = bytesToMapKey(row);
+    const known = answers.get(mapKey);
+    if (known === undefined) answers.set(mapKey, { row, digest, count: digest === undefined ? 0 : 1 });
+    else if (digest !== undefined && known.digest !== undefined && equalBytes(digest, known.digest)) known.count++;
+  }
+  const candidates = [...answers.values()]
+    .map(({ row, count }) => ({ row, isAgreed: count === pages.length }))
+    .sort((a, b) => compareBytes(a.row, b.row));
+  return { candidates, next, rowsSeen: Math.max(...pages.map((page) => page.rowsSeen)) };
+}
+
+/** Where a page begins: after the cells of `key` up to `sort`, or at the first key of `token` if `key` is empty. */
+export interface ListPosition {
+  /** In row order. */
+  readonly token: bigint;
+  readonly key: Uint8Array;
+  /** Not a sort key itself, but a position after one. After a listed key it is behind all cells of the key. */
+  readonly sort: Uint8Array;
+}
+
+export interface ListRequest {
+  readonly bucket: string;
+  readonly after: ListPosition | undefined;
+  readonly keysMax: number;
+  readonly level: Level;
+  readonly deadlineMs: number;
+  readonly hedge: Hedge;
+}
+
+export type ListOutcome =
+  /** A page may have fewer keys than asked for, even none. Only a page without `next` is the last one. */
+  { readonly ok: true; readonly keys: readonly Uint8Array[]; readonly next: ListPosition | undefined } | Failed;
+
+/** Lists one page; `done` is called exactly once. */
+export function list(parts: CoordinatorParts, request: ListRequest, done: (outcome: ListOutcome) => void): void {
+  const refusal = refusalOf(parts, request, parts.refusal());
+  if (refusal === undefined) new ListPath(parts, request, done).nextWave();
+  else done({ ok: false, failure: refusal });
+}
+
+/** The number of partitions in a wave grows by this factor at most. */
+const WAVE_GROWTH = 4;
+/** The page of one partition has at most twice its share of the keys, and this number more. */
+const SPARE_KEYS = 16;
+
+class ListPath {
+  private readonly parts: TogetherParts;
+  private readonly placement: number;
+  private readonly time: RequestTime;
+  private readonly keys: Uint8Array[] = [];
+  /** Everything before it is listed; undefined at the end. */
+  private cursor: Uint8Array | undefined;
+  private hasAdvanced = false;
+  private rowsSeen = 0;
+  private width = 1;
+  /** How many keys on which the owners differ are read at once. */
+  private disputedMax = Number.POSITIVE_INFINITY;
+
+  constructor(
+    private readonly alone: CoordinatorParts,
+    private readonly request: ListRequest,
+    private readonly done: (outcome: ListOutcome) => void,
+  ) {
+    const { bucket, after } = request;
+    const parts = together(alone);
+    this.parts = parts;
+    this.placement = parts.ring.placementOf(bucket);
+    this.time = new RequestTime(parts.clock, request.deadlineMs);
+    this.cursor =
+      after === undefined || after.key.length === 0
+        ? positionAt(this.placement, after?.token ?? 0n, bucket)
+        : encodeRow({ placement: this.placement, bucket, ...after });
+  }
+
+  nextWave(): void {
+    const { cursor } = this;
+    if (cursor === undefined || this.wanted === 0 || this.hasWorkedEnough()) return this.answer();
+    const positions = this.positionsFrom(cursor);
+    const share = Math.ceil((2 * this.wanted) / positions.length) + SPARE_KEYS;
+    const keysMax = Math.min(this.wanted, share);
+    const { bucket, level, hedge } = this.request;
+    const scanFrom = (position: Uint8Array, done: (outcome: ScanOutcome) => void) =>
+      scan(this.parts, { bucket, level, hedge, position, keysMax, deadlineMs: this.time.remainingMs }, done);
+    each(positions, scanFrom, (outcomes) => this.onWave(positions, outcomes));
+  }
+
+  /** Takes the pages in order, up to the first one that is cut or has failed. */
+  private onWave(positions: readonly Uint8Array[], outcomes: readonly ScanOutcome[]): void {
+    const candidates: Candidate[] = [];
+    let cursor = this.cursor;
+    let failure: Failure | undefined;
+    let taken = 0;
+    for (const [index, outcome] of outcomes.entries()) {
+      if (!outcome.ok) failure = outcome.failure;
+      if (!outcome.ok) break;
+      const { page } = outcome;
+      candidates.push(...page.candidates);
+      this.rowsSeen += page.rowsSeen;
+      cursor = page.next ?? this.nextPartitionStart(positions[index] as Uint8Array);
+      taken++;
+      if (page.next !== undefined) break;
+    }
+    this.adjustWidth(candidates.length, taken);
+    const last = candidates[this.wanted - 1];
+    if (last === undefined) this.resolve(candidates, cursor, failure);
+    else this.resolve(candidates.slice(0, this.wanted), positionAfter(last.row), undefined);
+  }
+
+  /** The next wave has as many partitions as are needed for the missing keys, if they are as full as these. */
+  private adjustWidth(found: number, partitions: number): void {
+    const needed = found === 0 ? Number.POSITIVE_INFINITY : Math.ceil((this.wanted * partitions) / found);
+    this.width = Math.max(1, Math.min(needed, this.width * WAVE_GROWTH, this.parts.limits.listRangesMax));
+  }
+
+  /** Reads the keys on which the owners differ, in one batch, and no more of them than have room in it. */
+  private resolve(candidates: readonly Candidate[], cursor: Uint8Array | undefined, failure?: Failure): void {
+    const { bucket, level, hedge } = this.request;
+    const disputed = candidates.filter(({ isAgreed }) => !isAgreed);
+    const over = candidates.indexOf(disputed[this.disputedMax] as Candidate);
+    if (over > 0) {
+      const last = candidates[over - 1] as Candidate;
+      return this.resolve(candidates.slice(0, over), positionAfter(last.row));
+    }
+    const rest = { bucket, level, hedge, deadlineMs: this.time.remainingMs, readRepair: true };
+    const reads = disputed.map(({ row }) => ({ ...rest, key: keyOfRow(row), sort: sortOfRow(row) }));
+    batch(this.alone, { reads, writes: [] }, (outcome) => {
+      const outcomes = new Map(disputed.map((candidate, index) => [candidate, outcome.reads[index] as ReadOutcome]));
+      this.take(candidates, outcomes, cursor, failure);
+    });
+  }
+
+  private take(
+    candidates: readonly Candidate[],
+    outcomes: ReadonlyMap<Candidate, ReadOutcome>,
+    cursor: Uint8Array | undefined,
+    failure?: Failure,
+  ): void {
+    for (const candidate of candidates) {
+      const outcome = outcomes.get(candidate);
+      if (outcome?.ok === false) return this.goOn(this.mayReadFewer(outcome.failure) ? undefined : outcome.failure);
+      const isAlive = outcome === undefined || outcome.view.contents.length > 0;
+      if (isAlive) this.list(keyOfRow(candidate.row));
+      this.moveTo(isAlive ? positionBehindKey(candidate.row) : positionAfter(candidate.row));
+    }
+    this.moveTo(cursor);
+    this.goOn(failure);
+  }
+
+  /**
+   * The values did not fit into one batch, perhaps those of the first keys. So the next try reads only as many keys as
+   * fit even with the largest values.
+   */
+  private mayReadFewer({ kind }: Failure): boolean {
+    const { batchAnswerBytesMax, valueBytesMax } = this.parts.limits;
+    const fitting = Math.max(1, Math.floor(batchAnswerBytesMax / valueBytesMax));
+    const mayRead = kind === "too-large" && this.disputedMax > fitting;
+    if (mayRead) this.disputedMax = fitting;
+    return mayRead;
+  }
+
+  /** A page that has advanced ends before the failure, and succeeds. If the problem remains, the next page fails. */
+  private goOn(failure: Failure | undefined): void {
+    // In a later turn: if this node owns everything, the whole listing would be one long turn.
+    if (failure === undefined) this.parts.clock.after(0, () => this.nextWave());
+    else if (this.hasAdvanced) this.answer();
+    else this.done({ ok: false, failure });
+  }
+
+  /** A key exists if one of its cells does, and is listed once. */
+  private list(key: Uint8Array): void {
+    const last = this.keys.at(-1);
+    if (last === undefined || !equalBytes(last, key)) this.keys.push(key);
+  }
+
+  /** Moves forward only: after a listed key, its other cells are skipped. */
+  private moveTo(cursor: Uint8Array | undefined): void {
+    if (this.cursor === undefined || (cursor !== undefined && compareBytes(cursor, this.cursor) < 0)) return;
+    this.hasAdvanced ||= cursor !== this.cursor;
+    this.cursor = cursor;
+  }
+
+  private answer(): void {
+    const { cursor } = this;
+    const next = cursor === undefined ? undefined : listPositionOf(cursor);
+    this.done({ ok: true, keys: this.keys, next });
+  }
+
+  private positionsFrom(cursor: Uint8Array): Uint8Array[] {
+    const positions = [cursor];
+    for (let next = this.nextPartitionStart(cursor); next !== undefined && positions.length < this.width; ) {
+      positions.push(next);
+      next = this.nextPartitionStart(next);
+    }
+    return positions;
+  }
+
+  /** Where the partition after that of `position` begins; undefined after the last one. */
+  private nextPartitionStart(position: Uint8Array): Uint8Array | undefined {
+    const { partitions } = this.parts.ring;
+    const partition = partitionOfRow(position, partitions) + 1;
+    if (partition === partitions) return undefined;
+    return positionAt(this.placement, partitionTokens(partitions, partition).from, this.request.bucket);
+  }
+
+  private get wanted(): number {
+    return this.request.keysMax - this.keys.length;
+  }
+
+  private hasWorkedEnough(): boolean {
+    return this.hasAdvanced && (this.time.isMostlyOver || this.rowsSeen >= this.parts.limits.listRowsMax);
+  }
+}
+
+function listPositionOf(position: Uint8Array): ListPosition {
+  const key = keyOfRow(position);
+  return { token: tokenOfRow(position), key, sort: key.length === 0 ? NO_BYTES : sortOfRow(position) };
+}

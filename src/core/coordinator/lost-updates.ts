@@ -1,0 +1,215 @@
+/**
+ * Lost updates: register writes that replaced a value which their writer had not read.
+ *
+ * Last-writer-wins loses one of two concurrent writes. Each loss is counted, and the last ones can be listed, so that users
+ * know about it. `WriteLosses` finds them in the answers to a write. `LostUpdates` keeps the list, and finds those that two
+ * sides of a network partition have written.
+ */
+import type { Limits } from "../config/limits.js";
+import { type Context, lastStampOf } from "../crdt/causal-context.js";
+import { type Actor, compareStamps, type Stamp } from "../crdt/stamp.js";
+import type { Meter, NodeId } from "../ports.js";
+import type { HybridClock } from "../replica/hybrid-clock.js";
+import { bucketOfRow, keyOfRow, partitionOfRow, placementOfRow, sortOfRow } from "../replica/rows.js";
+import type { Ring } from "../ring/ring.js";
+import type { MergeResult } from "../rpc/messages.js";
+
+/**
+ * - `stale`: the writer had read an older value than the one it replaced.
+ * - `blind`: the writer sent no context.
+ * - `beaten`: the acknowledged write was itself superseded by a higher stamp.
+ * - `apart`: two concurrent writes, on two sides of a network partition.
+ */
+export type LostUpdateKind = "stale" | "blind" | "beaten" | "apart";
+
+/** When a value was written, and through which node: undefined if that node has a new incarnation since. */
+interface Written {
+  readonly stamp: Stamp;
+  readonly node: NodeId | undefined;
+}
+
+export interface LostUpdate {
+  readonly bucket: string;
+  readonly key: Uint8Array;
+  /** The sort key of a cell; empty for plain keys. */
+  readonly sort: Uint8Array;
+  readonly kind: LostUpdateKind;
+  readonly lost: Written;
+  /** The value that replaced it. */
+  readonly kept: Written;
+  /** When it was noticed, in milliseconds since 1970. */
+  readonly atMs: number;
+}
+
+interface Noted extends Pick<LostUpdate, "kind" | "atMs"> {
+  readonly row: Uint8Array;
+  readonly lost: Stamp;
+  readonly kept: Stamp;
+}
+
+interface LostUpdatesHost {
+  readonly meter: Meter;
+  readonly limits: Pick<Limits, "overwriteItemsMax">;
+  readonly wallMs: () => number;
+  /** The node whose store has this actor now. */
+  readonly nodeOf: (actor: Actor) => NodeId | undefined;
+  readonly self: NodeId;
+  readonly ring: Pick<Ring, "ownersOf" | "partitions">;
+  /** Whether a node was cut off from this one all the time between these moments; see core/membership/peers.ts. */
+  readonly wasCutOff: (node: NodeId, fromMs: number, untilMs: number) => boolean;
+}
+
+const US_PER_MS = 1000;
+
+/** Counts lost updates and lists the last ones. It keeps no values: it says which key to look at, and who wrote when. */
+export class LostUpdates {
+  private readonly withContext = new LastItems();
+  /** A list of its own: a cache that never reads what it writes would push all others out. */
+  private readonly blind = new LastItems();
+
+  constructor(private readonly host: LostUpdatesHost) {}
+
+  note(row: Uint8Array, kind: LostUpdateKind, lost: Stamp, kept: Stamp): void {
+    const { meter, limits, wallMs } = this.host;
+    meter.count("murmur_lost_updates_total", { kind });
+    const list = kind === "blind" ? this.blind : this.withContext;
+    // A row is often a view of a whole frame: the copy does not keep the frame in memory.
+    list.add({ row: new Uint8Array(row), kind, lost, kept, atMs: wallMs() }, limits.overwriteItemsMax);
+  }
+
+  /**
+   * `kept` has replaced `lost` at this owner, and came by a hint, a read repair or a sync, so no coordinator notices.
+   *
+   * Usually its writer had read `lost`, and this owner had missed the write. The two are concurrent if the writer of `kept`
+   * was cut off from this node while both were made, and that of `lost` was not.
+   */
+  onReplaced(row: Uint8Array, lost: Stamp, kept: Stamp): void {
+    const { self, ring, nodeOf, wasCutOff } = this.host;
+    const [fromMs, untilMs] = [lost.timeUs / US_PER_MS, kept.timeUs / US_PER_MS];
+    const isFar = (node: NodeId | undefined) => node !== undefined && wasCutOff(node, fromMs, untilMs);
+    if (!isFar(nodeOf(kept.actor)) || isFar(nodeOf(lost.actor))) return;
+    const owners = ring.ownersOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
+    // All owners on this side find out, so only the first of them notes it.
+    if (owners.find((owner) => !isFar(owner)) === self) this.note(row, "apart", lost, kept);
+  }
+
+  /** The last lost updates of one bucket, or of all buckets, the newest first. */
+  last(bucket: string | undefined, itemsMax: number): LostUpdate[] {
+    const all = [...this.withContext.items, ...this.blind.items];
+    const found = bucket === undefined ? all : all.filter(({ row }) => bucketOfRow(row) === bucket);
+    found.sort((a, b) => b.atMs - a.atMs);
+    return found.slice(0, itemsMax).map(({ row, lost, kept, ...noted }) => ({
+      bucket: bucketOfRow(row),
+      key: keyOfRow(row),
+      sort: sortOfRow(row),
+      ...noted,
+      lost: this.writtenBy(lost),
+      kept: this.writtenBy(kept),
+    }));
+  }
+
+  private writtenBy(stamp: Stamp): Written {
+    return { stamp, node: this.host.nodeOf(stamp.actor) };
+  }
+}
+
+/** A ring buffer of the last items. */
+class LastItems {
+  readonly items: Noted[] = [];
+  private next = 0;
+
+  add(item: Noted, itemsMax: number): void {
+    if (itemsMax === 0) return;
+    this.items[this.next] = item;
+    this.next = (this.next + 1) % itemsMax;
+  }
+}
+
+interface WriteLossesHost {
+  readonly lostUpdates: Pick<LostUpdates, "note">;
+  readonly hybridClock: Pick<HybridClock, "last">;
+}
+
+/**
+ * Finds the lost update of one write: the value that it replaced unread, or its own value. It is noted once, however
+ * many owners report it: when the client gets its answer, or later if a late owner is the first to report it.
+ *
+ * A write may be superseded by a newer one:
+ *
+ * - In its first round nothing is lost, because the write is stamped again.
+ * - If no further round follows, its acknowledged value will disappear: that is a loss.
+ * - If this node stamped the newer write after the client got its answer, nothing is noted here. The newer write has
+ *   overtaken this one on the way, and notes by itself what it replaced.
+ */
+export class WriteLosses {
+  /** The last stamp that the writer had read; undefined if it sent no context. */
+  readonly seen: Stamp | undefined;
+  private stamp: Stamp | undefined;
+  /** The stamp of this write's earlier round: to replace that is no loss. */
+  private formerStamp: Stamp | undefined;
+  private replaced: Stamp | undefined;
+  private supersededBy: Stamp | undefined;
+  private isAcknowledged = false;
+  private isOver = false;
+  /** The last stamp of this node when the client was answered. */
+  private answeredAt: Stamp | undefined;
+  private isNoted = false;
+
+  /** `isValue`: the write has a value to lose; a delete has none. */
+  constructor(
+    private readonly host: WriteLossesHost,
+    private readonly row: Uint8Array,
+    context: Context,
+    private readonly isValue: boolean,
+  ) {
+    this.seen = lastStampOf(context);
+  }
+
+  /** A round begins under this stamp. */
+  begin(stamp: Stamp): void {
+    this.formerStamp = this.stamp;
+    this.stamp = stamp;
+    this.supersededBy = undefined;
+  }
+
+  /** An owner has answered in this round. */
+  onResult({ status, stamp }: MergeResult): void {
+    if (stamp === undefined || this.isLater(stamp)) return;
+    if (status === "superseded") this.supersededBy = later(this.supersededBy, stamp);
+    else if (!isSame(stamp, this.formerStamp)) this.replaced = later(this.replaced, stamp);
+    if (this.isOver) this.noteOnce();
+  }
+
+  /** The client gets its answer. After a failure its value is not a loss, because it was never acknowledged. */
+  finish(isAcknowledged: boolean): void {
+    this.isOver = true;
+    this.isAcknowledged = isAcknowledged;
+    this.answeredAt = this.host.hybridClock.last;
+    this.noteOnce();
+  }
+
+  /** Whether this node made the stamp after the client got its answer. */
+  private isLater({ timeUs, actor }: Stamp): boolean {
+    return this.answeredAt?.actor === actor && timeUs > this.answeredAt.timeUs;
+  }
+
+  private noteOnce(): void {
+    const { stamp, replaced, supersededBy } = this;
+    if (this.isNoted || stamp === undefined) return;
+    if (supersededBy !== undefined && this.isValue && this.isAcknowledged) this.note("beaten", stamp, supersededBy);
+    else if (replaced !== undefined) this.note(this.seen === undefined ? "blind" : "stale", replaced, stamp);
+  }
+
+  private note(kind: LostUpdateKind, lost: Stamp, kept: Stamp): void {
+    this.isNoted = true;
+    this.host.lostUpdates.note(this.row, kind, lost, kept);
+  }
+}
+
+function later(a: Stamp | undefined, b: Stamp): Stamp {
+  return a === undefined || compareStamps(a, b) < 0 ? b : a;
+}
+
+function isSame(a: Stamp, b: Stamp | undefined): boolean {
+  return b !== undefined && compareStamps(a, b) === 0;
+}

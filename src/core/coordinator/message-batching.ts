@@ -1,0 +1,334 @@
+/**
+ * Message batching: many requests about one item each leave as few messages about many items.
+ *
+ * A batch runs the ordinary path of each of its keys, and each path asks for its own row:
+ *
+ *   read k1 from n2, read k2 from n2, read k3 from n3   ->   n2: read k1, k2    n3: read k3
+ *
+ * So a batch costs messages per node, not per key, and still keeps every rule of a single request. `GroupingClock` does the
+ * same for timers.
+ */
+
+import { bytesToMapKey } from "../../util/bytes.js";
+import type { Limits } from "../config/limits.js";
+import type { Cancel, Clock, NodeId } from "../ports.js";
+import { bytesOfRowChange } from "../rpc/codec-fields.js";
+import {
+  type Batchable,
+  type Entry,
+  itemsOf,
+  type Reply,
+  type Request,
+  type RowChange,
+  type Span,
+  traitsOf,
+} from "../rpc/messages.js";
+import type { Call, Recall } from "../rpc/rpc.js";
+
+type Item = Uint8Array | Entry | RowChange | Span;
+
+function isBatchable(request: Request): request is Batchable {
+  return traitsOf(request).items !== undefined;
+}
+
+/** The same message with other items. */
+function withItems<Same extends Request | Reply>(message: Same, items: readonly unknown[]): Same {
+  const copy = { ...message };
+  copy[traitsOf(message).items as keyof Same] = items as never;
+  return copy;
+}
+
+/** Whether two requests differ only in their items, so that one message may carry both. */
+function mayShare(a: Batchable, b: Batchable): boolean {
+  if (a.kind !== b.kind) return false;
+  const { items } = traitsOf(a);
+  for (const name in a) if (name !== items && a[name as keyof Batchable] !== b[name as keyof Batchable]) return false;
+  return true;
+}
+
+function bytesOfItem(item: Item): number {
+  if ("op" in item) return bytesOfRowChange(item);
+  if ("from" in item) return item.from.length + item.to.length;
+  return "row" in item ? item.row.length + item.state.length : item.length;
+}
+
+/** The size of all states in a reply. */
+function stateBytesOf(reply: Reply | undefined): number {
+  const answers = reply?.kind === "read-reply" ? reply.answers : reply?.kind === "range-reply" ? reply.pages : [];
+  return answers.reduce((sum, { state }) => sum + (state?.length ?? 0), 0);
+}
+
+/** One reply for each item that was answered, in order. */
+function splitReply(reply: Reply): Reply[] {
+  return itemsOf(reply).map((item) => withItems(reply, [item]));
+}
+
+/** A request about one item. */
+class ItemCall {
+  /** The message that carries it, once there is one. */
+  message: Message | undefined;
+  isWanted = true;
+
+  constructor(
+    readonly item: Item,
+    readonly untilMs: number,
+    readonly onReply: (reply: Reply | undefined) => void,
+  ) {}
+}
+
+interface Message {
+  recall: Recall;
+  /** How many of its answers are still wanted. */
+  wanted: number;
+}
+
+/** Calls to one node that may share a message with `like`. */
+interface Queue {
+  readonly to: NodeId;
+  readonly like: Batchable;
+  calls: ItemCall[];
+}
+
+interface MessageBatcherHost {
+  readonly call: Call;
+  readonly clock: Pick<Clock, "nowMs" | "after">;
+  readonly limits: Pick<Limits, "gatherItemsMax" | "gatherBytesMax" | "batchAnswerBytesMax">;
+  /** Runs a step later in this turn; see turn.ts. */
+  readonly later: (step: () => void) => void;
+}
+
+const LEAST_TIMEOUT_MS = 1;
+/** A node may send this factor times `batchAnswerBytesMax`, because states are larger than values, and some are stale. */
+const RECEIVED_FACTOR = 2;
+
+/**
+ * Collects the calls of one turn, and sends those to one node as one message, bounded in items and bytes.
+ *
+ * If a reply leaves out the last items because it is large enough (`Replica.read`), they are asked for again in a later turn,
+ * within the time that they still have. The bytes from one node are bounded: otherwise a node would fetch all its own values
+ * while the others are late. Every caller gets exactly one reply, as from `Rpc` itself.
+ */
+export class MessageBatcher {
+  /** Called when a node had more to send than there is room for, and no call is open any more. */
+  onFull: () => void = () => {};
+  private queues: Queue[] = [];
+  private isStopped = false;
+  private isFull = false;
+  /** How many calls have no answer yet, and still want one. */
+  private wanted = 0;
+  /** Bytes of states that came, by node. */
+  private readonly receivedBytes = new Map<NodeId, number>();
+
+  constructor(private readonly host: MessageBatcherHost) {}
+
+  /** Takes the place of `host.call`. */
+  readonly call: Call = (to, request, timeoutMs, onReply) => {
+    const asked: Request = request;
+    const items = itemsOf<Item>(asked);
+    const [item] = items;
+    if (!isBatchable(asked) || item === undefined || items.length > 1) {
+      return this.host.call(to, request, timeoutMs, onReply);
+    }
+    const untilMs = this.host.clock.nowMs() + timeoutMs;
+    const call = new ItemCall(item, untilMs, onReply as ItemCall["onReply"]);
+    this.wanted++;
+    this.queueFor(to, asked).calls.push(call);
+    return () => this.recall(call);
+  };
+
+  /** From now on, items that a reply leaves out are not asked for again. */
+  stop(): void {
+    this.isStopped = true;
+  }
+
+  private queueFor(to: NodeId, like: Batchable): Queue {
+    const known = this.queues.find((queue) => queue.to === to && mayShare(queue.like, like));
+    if (known !== undefined) return known;
+    if (this.queues.length === 0) this.host.later(() => this.release());
+    const queue = { to, like, calls: [] };
+    this.queues.push(queue);
+    return queue;
+  }
+
+  private release(): void {
+    const { queues } = this;
+    this.queues = [];
+    for (const queue of queues) {
+      for (const calls of this.messages(queue.calls)) this.send({ ...queue, calls });
+    }
+  }
+
+  /** Cuts a queue into messages. Every message has one item at least, however large that is. */
+  private *messages(calls: readonly ItemCall[]): Iterable<ItemCall[]> {
+    const { gatherItemsMax, gatherBytesMax } = this.host.limits;
+    let [message, bytes]: [ItemCall[], number] = [[], 0];
+    for (const call of calls) {
+      const itemBytes = bytesOfItem(call.item);
+      if (message.length > 0 && (message.length === gatherItemsMax || bytes + itemBytes > gatherBytesMax)) {
+        yield message;
+        [message, bytes] = [[], 0];
+      }
+      message.push(call);
+      bytes += itemBytes;
+    }
+    yield message;
+  }
+
+  private send(queue: Queue): void {
+    const { clock } = this.host;
+    const items: Item[] = [];
+    const message: Message = { recall: () => {}, wanted: 0 };
+    let untilMs = 0;
+    for (const call of queue.calls) {
+      items.push(call.item);
+      untilMs = Math.max(untilMs, call.untilMs);
+      call.message = message;
+      if (call.isWanted) message.wanted++;
+    }
+    const timeoutMs = Math.max(LEAST_TIMEOUT_MS, untilMs - clock.nowMs());
+    message.recall = this.host.call<Batchable["kind"]>(queue.to, withItems(queue.like, items), timeoutMs, (reply) =>
+      this.onReply(queue, reply),
+    );
+  }
+
+  private onReply(queue: Queue, reply: Reply | undefined): void {
+    const answers = reply === undefined ? [] : splitReply(reply);
+    const { to, calls } = queue;
+    this.receivedBytes.set(to, (this.receivedBytes.get(to) ?? 0) + stateBytesOf(reply));
+    const left: ItemCall[] = [];
+    for (const [index, call] of calls.entries()) {
+      if (answers.length === 0) this.finish(call, reply);
+      else if (index < answers.length) this.finish(call, answers[index]);
+      else if (this.mayAskAgain(queue, call)) left.push(call);
+      else this.finish(call, undefined);
+    }
+    // In a later turn: this node answers its own calls at once, and other requests must be served in between.
+    if (left.length > 0) this.host.clock.after(0, () => this.queueFor(to, queue.like).calls.push(...left));
+    if (this.isFull && this.wanted === 0) this.onFull();
+  }
+
+  private mayAskAgain({ to, like }: Queue, { isWanted, untilMs }: ItemCall): boolean {
+    const { clock, limits } = this.host;
+    // Only reads fill the answer to the client.
+    if (like.kind === "update") return isWanted && untilMs > clock.nowMs();
+    const hasRoom = (this.receivedBytes.get(to) ?? 0) <= RECEIVED_FACTOR * limits.batchAnswerBytesMax;
+    this.isFull ||= !hasRoom;
+    return hasRoom && isWanted && !this.isStopped && untilMs > clock.nowMs();
+  }
+
+  private finish(call: ItemCall, reply: Reply | undefined): void {
+    this.dropWanted(call);
+    call.onReply(reply);
+  }
+
+  /** A message is cancelled when none of its answers is wanted any more. */
+  private recall(call: ItemCall): void {
+    const { message, isWanted } = call;
+    this.dropWanted(call);
+    if (message === undefined || !isWanted) return;
+    message.wanted--;
+    if (message.wanted === 0) message.recall();
+  }
+
+  private dropWanted(call: ItemCall): void {
+    if (call.isWanted) this.wanted--;
+    call.isWanted = false;
+  }
+}
+
+interface Due {
+  readonly steps: Set<{ readonly run: () => void }>;
+  readonly cancel: Cancel;
+}
+
+/**
+ * A clock for many requests that run together. Its time stands still within a turn, and all steps that are due at the same
+ * moment share one timer and run in one turn.
+ *
+ * So if a node is slow, all keys of a batch hedge in the same turn, and each spare replica gets one message.
+ */
+export class GroupingClock implements Clock {
+  private readonly due = new Map<number, Due>();
+  private turnMs: number | undefined;
+
+  /** `later` runs a step later in this turn; see turn.ts. */
+  constructor(
+    private readonly clock: Clock,
+    private readonly later: (step: () => void) => void,
+  ) {}
+
+  nowMs(): number {
+    if (this.turnMs === undefined) {
+      this.turnMs = this.clock.nowMs();
+      this.later(() => {
+        this.turnMs = undefined;
+      });
+    }
+    return this.turnMs;
+  }
+
+  wallMs(): number {
+    return this.clock.wallMs();
+  }
+
+  after(delayMs: number, fn: () => void): Cancel {
+    const dueMs = this.nowMs() + delayMs;
+    const group = this.due.get(dueMs) ?? this.arm(dueMs, delayMs);
+    const step = { run: fn };
+    group.steps.add(step);
+    return () => {
+      group.steps.delete(step);
+      if (group.steps.size > 0 || this.due.get(dueMs) !== group) return;
+      this.due.delete(dueMs);
+      group.cancel();
+    };
+  }
+
+  private arm(dueMs: number, delayMs: number): Due {
+    const steps: Due["steps"] = new Set();
+    const cancel = this.clock.after(delayMs, () => {
+      this.due.delete(dueMs);
+      // A step that an earlier one cancels does not run: a loop over a Set leaves out what is deleted ahead of it.
+      for (const step of steps) step.run();
+    });
+    const group = { steps, cancel };
+    this.due.set(dueMs, group);
+    return group;
+  }
+}
+
+/** How long a decided state waits for others. Listings lack it meanwhile. */
+const LATE_MS = 20;
+
+export interface LateMergesParts {
+  readonly call: Call;
+  readonly clock: Clock;
+  readonly limits: Limits;
+  /** Runs a step later in this turn; see turn.ts. */
+  readonly later: (step: () => void) => void;
+}
+
+/**
+ * Calls as `parts.call` does, but merges, of one row each, a moment later. That is for the decided states of agreed cells.
+ *
+ * Nobody waits for them: a majority has accepted each of them, so every read finds it there. So they leave together, which
+ * costs each owner one message and one commit for many cells. Of a cell that changes all the time, only the last state is
+ * sent. A merge that is replaced gets no reply.
+ */
+export function withLateMerges(parts: LateMergesParts): Call {
+  const batcher = new MessageBatcher(parts);
+  /** By owner and row. */
+  const waiting = new Map<string, () => void>();
+  const release = () => {
+    for (const send of waiting.values()) send();
+    waiting.clear();
+  };
+  return (to, request, timeoutMs, onReply) => {
+    const asked: Request = request;
+    const entry = asked.kind === "merge" ? asked.entries[0] : undefined;
+    if (entry === undefined) return parts.call(to, request, timeoutMs, onReply);
+    if (waiting.size === 0) parts.clock.after(LATE_MS, release);
+    waiting.set(`${to} ${bytesToMapKey(entry.row)}`, () => void batcher.call(to, request, timeoutMs, onReply));
+    return () => {};
+  };
+}

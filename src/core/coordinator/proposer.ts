@@ -1,0 +1,428 @@
+/**
+ * Brings requests for one cell to agreement: the proposer of Paxos (Lamport 1998), for the state of one register (Rystsov,
+ * "CASPaxos", 2018).
+ *
+ *   prepare   a majority promises to accept nothing under a lower ballot, and tells what it has. The state with the
+ *             highest ballot is current, and the requests make the next one of it (agreed-change.ts)
+ *   accept    once a majority has accepted the next state, it is decided, and the clients get their answers
+ *   merge     the decided state goes into the rows of all owners (message-batching.ts)
+ *
+ * With each state, the owners promise the ballot of the proposer's next change too. So that change begins with `accept`,
+ * and takes one round trip.
+ *
+ * While the cell moves, the owners of one layout promise, and a majority in each of the two must accept. A ballot belongs
+ * to one step of the topology: in the next one the proposer begins again.
+ *
+ * Two rules are easily broken:
+ * - "Nothing changes" is answered only if the current state is decided, and no state of these requests is on its way.
+ *   Otherwise a later reader could find another answer, with no write in between. So the current state is confirmed first.
+ * - A state that was sent may be decided later, by another proposer that finds it. So a request goes on only if the present
+ *   version shows that it was not made.
+ */
+
+import { timeLeftMs } from "../../util/request-time.js";
+import { fraction } from "../../util/seeded-random.js";
+import type { Limits } from "../config/limits.js";
+import { type Agreed, agreed } from "../crdt/agreed.js";
+import { compareStamps, type Stamp } from "../crdt/stamp.js";
+import type { Cancel, Clock, Meter, NodeId, Random } from "../ports.js";
+import type { EntryAges } from "../replica/entry-age.js";
+import type { HybridClock } from "../replica/hybrid-clock.js";
+import { partitionOfRow, placementOfRow } from "../replica/rows.js";
+import type { AgreementAnswer, AgreementReply, AgreementStatus, ProposeReply } from "../rpc/agreement-messages.js";
+import type { Refused } from "../rpc/messages.js";
+import type { Call } from "../rpc/rpc.js";
+import { type Answer, confirmed, judgeAll, type Step, type Waiting } from "./agreed-change.js";
+import type { CoordinatorParts } from "./coordinator.js";
+import { quorumOf } from "./quorum.js";
+
+type Ring = Pick<CoordinatorParts["ring"], "step" | "topology" | "partitions" | "heldOf">;
+
+/** Who decides the changes of a cell in one step of the topology. */
+export interface Acceptors {
+  readonly step: number;
+  /** A majority of these promises. */
+  readonly asked: readonly NodeId[];
+  /** A majority of each of these sets accepts. */
+  readonly held: readonly (readonly NodeId[])[];
+  /** New ballots are above this. */
+  readonly aboveUs: number;
+}
+
+export function acceptorsOf(ring: Ring, row: Uint8Array): Acceptors {
+  const held = ring.heldOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
+  return { step: ring.step, asked: held[0] ?? [], held, aboveUs: ring.topology.aboveUs };
+}
+
+export interface ProposalParts extends Pick<CoordinatorParts, "stepOf"> {
+  readonly ring: Ring;
+  readonly call: Call;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly meter: Meter;
+  readonly limits: Limits;
+  readonly hybridClock: Pick<HybridClock, "tick" | "observe" | "nowMs">;
+  readonly entryAges: Pick<EntryAges, "nowUs">;
+  /** Whether a node is connected and understands these messages. */
+  readonly canAgree: (node: NodeId) => boolean;
+}
+
+/** What a proposer knows after a change, for its next one: the owners have promised this ballot. */
+export interface Promised {
+  readonly ballot: Stamp;
+  /** The step of the topology in which they promised it. */
+  readonly step: number;
+  /**
+   * The decided state, encoded. It is only a base for a change: whether it is still current shows when the next one is
+   * accepted.
+   */
+  readonly state: Uint8Array;
+}
+
+const NO_STAMP: Stamp = { timeUs: 0, actor: 0n };
+/** The first wait after a refused ballot; it grows with each try. */
+const PAUSE_MS = 4;
+
+export class ProposedStep {
+  private acceptors: Acceptors;
+  private readonly timers = new Set<Cancel>();
+  /** Those without an answer, the lowest version first. */
+  private waiting: readonly Waiting[];
+  /** Answers to an earlier round do not count. */
+  private round = 0;
+  private tries = 0;
+  /** The highest ballot that an owner has told. */
+  private above = NO_STAMP;
+  /** What was sent to be accepted. */
+  private readonly sent: Sent[] = [];
+  private isOver = false;
+  private readonly reasons = new Map<NodeId, string>();
+
+  constructor(
+    private readonly parts: ProposalParts,
+    private readonly row: Uint8Array,
+    together: readonly Waiting[],
+    /** All have their answers. */
+    private readonly onEnd: (promised: Promised | undefined) => void,
+  ) {
+    this.waiting = [...together].sort((a, b) => compareStamps(a.request.version, b.request.version));
+    this.acceptors = acceptorsOf(parts.ring, row);
+    this.watchDeadlines();
+  }
+
+  /** `promised`: from the last step of this cell. */
+  begin(promised: Promised | undefined): void {
+    if (promised?.step !== this.acceptors.step || this.isSent) return this.tryAgain();
+    const { ballot } = promised;
+    const known = agreed.decode(promised.state);
+    const { state, answers } = judgeAll(known, this.waiting, this.momentOf(ballot));
+    if (state === undefined || state === known) this.look(promised);
+    else this.accept(state, answers);
+  }
+
+  /**
+   * Probably nothing changes: then a majority that has the same decided state is enough. Nothing is written, and the
+   * promise is kept for the next change.
+   */
+  private look(promised: Promised): void {
+    this.askToPrepare(undefined, (found) => {
+      const { current, isDecided } = this.latestIn(found);
+      const { state, answers } = judgeAll(current, this.waiting, this.momentOf(promised.ballot));
+      if (state !== current || !isDecided) this.tryAgain();
+      else this.finish(answers, promised);
+    });
+  }
+
+  /** This node stops: the coordinators hear nothing, and take the outcome for unknown. */
+  stop(): void {
+    this.isOver = true;
+    for (const cancel of this.timers) cancel();
+  }
+
+  private tryAgain(): void {
+    const { hybridClock } = this.parts;
+    this.acceptors = acceptorsOf(this.parts.ring, this.row);
+    const aboveUs = Math.max(
+      this.acceptors.aboveUs,
+      this.above.timeUs,
+      this.waiting.at(-1)?.request.version.timeUs ?? 0,
+    );
+    this.round++;
+    this.tries++;
+    const { step } = this.acceptors;
+    hybridClock.tick(aboveUs, (ballot) => {
+      if (this.isOver || step !== this.acceptors.step) return;
+      if (ballot === undefined) this.fail("this node cannot stamp, because its disk is full or has failed");
+      else this.prepare(ballot);
+    });
+  }
+
+  private prepare(ballot: Stamp): void {
+    this.askToPrepare(ballot, (found) => this.decide(ballot, found));
+  }
+
+  private askToPrepare(ballot: Stamp | undefined, onAgreed: OnAgreed): void {
+    const { row } = this;
+    const ask = (node: NodeId, onReply: OnReply) =>
+      this.parts.call(node, { kind: "prepare", rows: [{ row, ballot }] }, this.remainingMs, onReply);
+    this.askAll([this.acceptors.asked], ask, onAgreed);
+  }
+
+  /** A majority has promised the ballot, and told what it has. */
+  private decide(ballot: Stamp, found: readonly AgreementAnswer[]): void {
+    const { current, isDecided } = this.latestIn(found);
+    // A state of an earlier try: it has all that these requests have changed, and their answers are known.
+    const own = this.sent.find((sent) => current !== undefined && compareStamps(sent.ballot, current.stamp) === 0);
+    const { state, answers } = own ?? judgeAll(current, this.waiting, this.momentOf(ballot));
+    if (own === undefined && state !== undefined && state !== current) this.accept(state, answers);
+    else if (isDecided && !this.isSent) this.finish(answers);
+    else this.accept(confirmed(current, ballot), answers);
+  }
+
+  /** If no owner knows yet that the state is decided, its proposer may be gone, and the owners hear it from this one. */
+  private latestIn(found: readonly AgreementAnswer[]): Latest {
+    const latest = latestOf(found, this.acceptors);
+    const { current, isDecided, isKnown } = latest;
+    if (current !== undefined && isDecided && !isKnown) this.spread(agreed.encode(current));
+    return latest;
+  }
+
+  private accept(next: Agreed, answers: Answers): void {
+    this.round++;
+    const { round, row } = this;
+    this.parts.hybridClock.tick(next.stamp.timeUs, (ballot) => {
+      if (this.isOver || round !== this.round) return;
+      const state = agreed.encode(next);
+      const ask = (node: NodeId, onReply: OnReply) =>
+        this.parts.call(node, { kind: "accept", proposals: [{ row, state, next: ballot }] }, this.remainingMs, onReply);
+      const onOutbidByAll = this.noteSent(next, answers);
+      const { held, step } = this.acceptors;
+      const onAccepted = () => {
+        this.spread(state);
+        this.finish(answers, ballot === undefined ? undefined : { ballot, step, state });
+      };
+      this.askAll(held, ask, onAccepted, onOutbidByAll);
+    });
+  }
+
+  /** Notes which changes an owner may have from now on. Returns what takes that back. */
+  private noteSent(state: Agreed, answers: Answers): () => void {
+    const changes = this.waiting.filter((waiting) => !waiting.isSent && isMade(waiting, answers.get(waiting)));
+    for (const waiting of changes) waiting.isSent = true;
+    this.sent.push({ ballot: state.stamp, state, answers });
+    return () => {
+      for (const waiting of changes) waiting.isSent = false;
+    };
+  }
+
+  private get isSent(): boolean {
+    return this.waiting.some(({ isSent }) => isSent);
+  }
+
+  /** Sends the decided state to all owners. An owner that misses it gets it by a sync. */
+  private spread(state: Uint8Array): void {
+    const { call, entryAges, limits } = this.parts;
+    const entries = [{ row: this.row, state, createdAtUs: entryAges.nowUs() }];
+    for (const node of allOf(this.acceptors.held)) {
+      call(node, { kind: "merge", cause: "read-repair", entries }, limits.requestDeadlineMs, () => {});
+    }
+  }
+
+  /**
+   * Asks all owners, and begins again under a higher ballot when a set can have no majority any more, or is late.
+   * `onOutbidByAll`: none of them has done anything, nor will.
+   */
+  private askAll(
+    sets: Acceptors["held"],
+    ask: (node: NodeId, onReply: OnReply) => void,
+    onAgreed: OnAgreed,
+    onOutbidByAll: () => void = () => {},
+  ): void {
+    const { ring, stepOf, canAgree } = this.parts;
+    const { step } = this.acceptors;
+    if (ring.step !== step) {
+      onOutbidByAll();
+      return this.tryAgain();
+    }
+    this.round++;
+    const { round } = this;
+    const owners = allOf(sets);
+    const asked = owners.filter((node) => canAgree(node));
+    const possible = new Set(asked);
+    const agreeing = new Map<NodeId, AgreementAnswer>();
+    let [outbid, isOutOfStep] = [0, false];
+    if (!areMajorities(sets, possible)) {
+      for (const node of owners) if (!possible.has(node)) this.reasons.set(node, "is not connected");
+      return this.isSent ? this.pause() : this.fail();
+    }
+    for (const node of asked) {
+      ask(node, (reply) => {
+        if (round !== this.round || this.isOver) return;
+        const answer = answerIn(reply);
+        if (answer?.status === "ok") {
+          if (areMajorities(sets, agreeing)) return;
+          agreeing.set(node, answer);
+          return areMajorities(sets, agreeing) ? onAgreed([...agreeing.values()]) : undefined;
+        }
+        possible.delete(node);
+        isOutOfStep ||= reply !== undefined && stepOf(node) !== step;
+        if (answer?.status === "behind") {
+          outbid++;
+          this.learn(answer.above);
+        } else this.reasons.set(node, reasonOf(answer, reply));
+        if (outbid === owners.length) onOutbidByAll();
+        if (areMajorities(sets, possible)) return;
+        if (outbid === 0 && !this.isSent && !isOutOfStep) this.fail();
+        else this.pause();
+      });
+    }
+    this.after(this.parts.limits.mintRepeatAfterMs * Math.max(1, this.tries), () => {
+      if (round === this.round && !this.isOver) this.tryAgain();
+    });
+  }
+
+  private learn(above: Stamp | undefined): void {
+    if (above !== undefined && compareStamps(above, this.above) > 0) this.above = above;
+  }
+
+  /** Waits for a random time, so that two proposers do not outbid one another for ever. */
+  private pause(): void {
+    const { round } = this;
+    this.after(PAUSE_MS * (1 + this.tries) * fraction(this.parts.random), () => {
+      if (round === this.round && !this.isOver) this.tryAgain();
+    });
+  }
+
+  private momentOf(ballot: Stamp) {
+    return { ballot, nowMs: this.parts.hybridClock.nowMs(), limits: this.parts.limits };
+  }
+
+  private get remainingMs(): number {
+    const untilMs = this.waiting.reduce((latest, waiting) => Math.max(latest, waiting.untilMs), 0);
+    return timeLeftMs(untilMs, this.parts.clock.nowMs());
+  }
+
+  private after(delayMs: number, fn: () => void): void {
+    const cancel = this.parts.clock.after(delayMs, () => {
+      this.timers.delete(cancel);
+      fn();
+    });
+    this.timers.add(cancel);
+  }
+
+  /** Answers each request at its own deadline. The others go on. */
+  private watchDeadlines(): void {
+    const nowMs = this.parts.clock.nowMs();
+    const nextMs = this.waiting.reduce((first, { untilMs }) => Math.min(first, untilMs), Number.POSITIVE_INFINITY);
+    // After a pause of the process, the next deadline may have passed too.
+    this.after(Math.max(0, nextMs - nowMs), () => {
+      const late = this.waiting.filter(({ untilMs }) => untilMs <= nextMs);
+      this.waiting = this.waiting.filter(({ untilMs }) => untilMs > nextMs);
+      for (const waiting of late) waiting.reply(this.failure("timeout", waiting));
+      if (this.waiting.length === 0) this.end();
+      else this.watchDeadlines();
+    });
+  }
+
+  private fail(detail?: string): void {
+    for (const waiting of this.waiting) waiting.reply(this.failure("failed", waiting, detail));
+    this.end();
+  }
+
+  private failure(status: "timeout" | "failed", { isSent }: Waiting, detail?: string): ProposeReply {
+    const reasons = [...this.reasons].map(([node, reason]) => `${node} ${reason}`).join(", ");
+    const outcome = { status, state: undefined, version: undefined, mayHaveApplied: isSent };
+    return { kind: "propose-reply", ...outcome, detail: detail ?? reasons };
+  }
+
+  private finish(answers: Answers, promised?: Promised): void {
+    for (const waiting of this.waiting) {
+      const { status, version, state } = answers.get(waiting) as Answer;
+      const isRead = waiting.request.op === undefined || status !== "done";
+      const bytes = isRead && state !== undefined ? agreed.encode(state) : undefined;
+      const outcome = { status, state: bytes, version, mayHaveApplied: status === "unknown", detail: "" };
+      waiting.reply({ kind: "propose-reply", ...outcome });
+    }
+    this.end(promised);
+  }
+
+  private end(promised?: Promised): void {
+    this.isOver = true;
+    for (const cancel of this.timers) cancel();
+    this.onEnd(promised);
+  }
+}
+
+type Answers = Step["answers"];
+
+interface Sent extends Step {
+  readonly ballot: Stamp;
+}
+
+/** Whether the state after this answer has the change, so that nobody else has to make it. */
+function isMade({ request }: Waiting, answer: Answer | undefined): boolean {
+  return request.op !== undefined && answer?.status === "done" && compareStamps(answer.version, request.version) === 0;
+}
+
+function allOf(sets: Acceptors["held"]): readonly NodeId[] {
+  return sets.length === 1 ? (sets[0] as readonly NodeId[]) : [...new Set(sets.flat())];
+}
+
+function areMajorities(sets: Acceptors["held"], nodes: { has(node: NodeId): boolean }): boolean {
+  return sets.every((set) => set.filter((node) => nodes.has(node)).length >= quorumOf(set.length));
+}
+
+/** A majority of each set has given these answers. */
+type OnAgreed = (answers: readonly AgreementAnswer[]) => void;
+
+type OnReply = (reply: AgreementReply | Refused | undefined) => void;
+
+/** Why an owner has not taken part, for people. */
+const REASONS: Readonly<Record<AgreementStatus, string>> = {
+  ok: "has agreed",
+  behind: "has promised a later change",
+  "not-member": "has a new disk or an old copy of it, and takes part again in about a minute",
+  "other-writes": "does not know this bucket as agreed",
+  "clock-skew": "has a clock that is off",
+  unconfirmed: "has just started",
+  overloaded: "is too busy",
+  "disk-full": "has a full disk",
+  damaged: "has a damaged record of this key",
+  malformed: "does not understand the message",
+};
+
+export function reasonOf(answer: AgreementAnswer | undefined, reply: AgreementReply | Refused | undefined): string {
+  if (answer !== undefined) return REASONS[answer.status];
+  return reply?.kind === "refused" ? `refused (${reply.reason})` : "did not answer";
+}
+
+export interface Latest {
+  /** The state with the highest ballot. */
+  readonly current: Agreed | undefined;
+  /** An owner knows it as decided, or a majority has accepted it. */
+  readonly isDecided: boolean;
+  readonly isKnown: boolean;
+}
+
+export function latestOf(answers: readonly AgreementAnswer[], { asked, held, aboveUs }: Acceptors): Latest {
+  let current: Agreed | undefined;
+  let [isKnown, owners] = [true, 0];
+  for (const answer of answers) {
+    if (answer.state === undefined) continue;
+    const state = agreed.decode(answer.state) as Agreed;
+    const order = current === undefined ? 1 : compareStamps(state.stamp, current.stamp);
+    if (order > 0) [current, isKnown, owners] = [state, answer.isDecided, 1];
+    else if (order === 0) [isKnown, owners] = [isKnown || answer.isDecided, owners + 1];
+  }
+  // A state from before the last move may have been copied to these owners, and not accepted by them.
+  const isTheirs = held.length === 1 && (current?.stamp.timeUs ?? 0) > aboveUs;
+  const majority = quorumOf(asked.length);
+  return { current, isDecided: isKnown || (isTheirs && owners >= majority), isKnown };
+}
+
+/** Throws MalformedBytes for a state that cannot be read, while its frame can still be dropped for that. */
+export function answerIn(reply: AgreementReply | Refused | undefined): AgreementAnswer | undefined {
+  const answer = reply?.kind === "agreement-reply" ? reply.answers[0] : undefined;
+  if (answer?.state !== undefined) agreed.decode(answer.state);
+  return answer;
+}

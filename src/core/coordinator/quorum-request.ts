@@ -1,0 +1,497 @@
+/**
+ * Asks as many replicas as a level needs, and more when some are late or fail.
+ *
+ * `QuorumRequest` is what reads, scans and ranges have in common. `ReplicaCalls` is the one place that sends and waits, for
+ * writes too. `Hedges` asks a spare replica when an answer is late. `Restarts` follows the steps of the topology.
+ */
+
+import { assert } from "../../util/assert.js";
+import { RequestTime } from "../../util/request-time.js";
+import type { Hedge } from "../config/cluster.js";
+import { hedgeAfterMs } from "../config/hedge-policy.js";
+import type { Cancel, Clock, NodeId } from "../ports.js";
+import { isOverload, type KeepHint, type OnReply, type Reply, type Request, type RequestOf } from "../rpc/messages.js";
+import type { Call, Recall } from "../rpc/rpc.js";
+import type { Again, CoordinatorParts, Failed, FailureKind, ReadRequest, ReplicaCall } from "./coordinator.js";
+import type { Group, Owner, Plan } from "./quorum.js";
+
+/**
+ * A question to the owners that a plan names: ask, count, answer or fail.
+ *
+ * The needed owners of each group are asked at once, and a spare for each one that is late, refuses, or does not count. A
+ * subclass says what the replies mean.
+ */
+export abstract class QuorumRequest<Kind extends Request["kind"], Answer> {
+  protected readonly calls: ReplicaCalls;
+  protected readonly restarts: Restarts;
+  private readonly hedges: Hedges;
+  private readonly failed = new Set<NodeId>();
+  /** The failed owners that were overloaded. */
+  private readonly busy = new Set<NodeId>();
+  /** Too many owners are busy, and the budget for spares is spent. */
+  private isSpent = false;
+
+  /** `done` is called exactly once. */
+  constructor(
+    protected readonly parts: CoordinatorParts,
+    protected readonly request: Pick<ReadRequest, "level" | "deadlineMs" | "hedge" | "restarts">,
+    protected readonly plan: Plan,
+    private readonly question: RequestOf<Kind>,
+    protected readonly done: (outcome: Answer | Failed) => void,
+  ) {
+    this.calls = new ReplicaCalls(parts, request.deadlineMs, () => this.fail("timeout"));
+    this.restarts = new Restarts(parts, this.calls, (count) => this.onRestart(count), request.restarts);
+    this.hedges = new Hedges(parts, this.calls, request.hedge, {
+      spareFor: (late) => this.spareFor(late),
+      askSpare: (spare) => this.askSpare(spare),
+    });
+  }
+
+  begin(): void {
+    this.forFirst((node) => this.ask(node, "first"));
+    this.forFirst((node) => this.hedges.watch(node));
+  }
+
+  /** Counts an owner's reply, or calls `onUncounted`. It may come after the client's answer. */
+  protected abstract onReply(node: NodeId, reply: NonNullable<Parameters<OnReply<Kind>>[0]>): void;
+
+  /** The number of answers that count toward the level. */
+  protected abstract received(): number;
+
+  /** Calls `done`: there are enough answers. */
+  protected abstract answer(): void;
+
+  /** Plans the same request anew, which then calls `done` in place of this one. */
+  protected abstract beginAgain(again: Again): void;
+
+  protected isEnough(): boolean {
+    return this.received() >= this.plan.required;
+  }
+
+  protected decide(): void {
+    if (this.calls.isFinished) return;
+    if (this.restarts.isOutdated) this.restarts.now();
+    else if (this.isEnough()) {
+      this.finish(true);
+      this.answer();
+    } else if (!this.canSucceed && !this.restarts.isPending) this.fail(this.busy.size > 0 ? "overloaded" : "failed");
+  }
+
+  /**
+   * An answer does not count, so a spare is asked at once. If the owner was overloaded, the spare is paid from the budget
+   * for hedges: more requests would make a general overload worse.
+   */
+  protected onUncounted(node: NodeId, reply: Reply): void {
+    this.failed.add(node);
+    const isBusy = isOverload(reply);
+    if (isBusy) this.busy.add(node);
+    if (reply.kind === "refused" && reply.reason === "recalled") this.hedges.onCancelled();
+    if (this.calls.isFinished) return;
+    this.restarts.onUncounted(node);
+    const spare = this.spareFor(node);
+    if (spare === undefined) return;
+    this.isSpent ||= isBusy && !this.parts.budget.spend();
+    if (isBusy) this.parts.meter.count("murmur_retries_total", { outcome: this.isSpent ? "refused" : "sent" });
+    if (!this.isSpent) this.askSpare(spare);
+  }
+
+  /** An owner of the group that was not asked yet, and seems alive. */
+  protected spareOf(group: Group): NodeId | undefined {
+    return group.owners.find(({ node, alive }) => alive && !this.calls.hasAsked(node))?.node;
+  }
+
+  protected fail(kind: FailureKind): void {
+    this.finish(false);
+    const { required, alive } = this.plan;
+    const { level, deadlineMs } = this.request;
+    const received = this.received();
+    const detail =
+      kind === "timeout"
+        ? `${received} of ${required} owners answered in ${Math.round(deadlineMs)} ms`
+        : `too many owners could not answer: ${[...this.failed].map((node) => `${node} ${this.reasonOf(node)}`).join(", ")}`;
+    const replicas = this.calls.report();
+    this.done({
+      ok: false,
+      failure: { kind, detail, level, required, received, alive, mayHaveApplied: false, replicas },
+    });
+  }
+
+  /** Why an owner's answer did not count, for people. */
+  protected reasonOf(node: NodeId): string {
+    return this.busy.has(node) ? "is too busy" : "gave no valid answer";
+  }
+
+  /** Whether every group can still get the answers it needs. */
+  private get canSucceed(): boolean {
+    return this.plan.groups.every(({ owners, needed }) => {
+      const mayAsk = (alive: boolean) => alive && !this.isSpent;
+      const usable = owners.filter(
+        ({ node, alive }) => !this.failed.has(node) && (this.calls.hasAsked(node) || mayAsk(alive)),
+      );
+      return usable.length >= needed;
+    });
+  }
+
+  private onRestart(restarts: number): void {
+    this.finish(false);
+    this.beginAgain({ deadlineMs: this.calls.remainingMs, restarts });
+  }
+
+  private finish(isAnswered: boolean): void {
+    this.hedges.finish(isAnswered);
+    this.calls.finish();
+  }
+
+  private ask(node: NodeId, role: "first" | "hedge"): void {
+    this.calls.ask<Kind>(node, role, this.question, (reply) => {
+      // No reply: the deadline reports this replica as late.
+      if (reply === undefined) return;
+      this.onReply(node, reply);
+      this.decide();
+    });
+  }
+
+  private forFirst(visit: (node: NodeId) => void): void {
+    for (const { owners, needed } of this.plan.groups) {
+      for (let index = 0; index < needed; index++) visit((owners[index] as Owner).node);
+    }
+  }
+
+  private askSpare(spare: NodeId): void {
+    this.ask(spare, "hedge");
+    this.hedges.watch(spare);
+  }
+
+  private spareFor(owner: NodeId): NodeId | undefined {
+    const group = this.plan.groups.find(({ owners }) => owners.some(({ node }) => node === owner));
+    return group === undefined ? undefined : this.spareOf(group);
+  }
+}
+
+/** A call to one replica, as it is reported to the client. */
+interface OwnerCall {
+  readonly node: NodeId;
+  readonly askedMs: number;
+  readonly role: ReplicaCall["role"];
+  answeredMs: number | undefined;
+  state: ReplicaCall["state"];
+  recall: Recall | undefined;
+  hintFor?: NodeId;
+}
+
+interface ReplicaCallsHost {
+  readonly clock: Clock;
+  readonly call: Call;
+  readonly self: NodeId;
+}
+
+/**
+ * The calls of one request to its replicas: sends them, notes when each was sent and answered, and watches the deadline.
+ *
+ * It knows nothing of levels or lattices. After `finish` the client no longer waits, but late answers still arrive, and
+ * reads still repair with them.
+ */
+export class ReplicaCalls {
+  private readonly time: RequestTime;
+  private readonly calls: OwnerCall[] = [];
+  /** A list of its own, because a node that keeps a hint may be an owner too. */
+  private readonly hintCalls: OwnerCall[] = [];
+  private readonly timers: Cancel[] = [];
+  private finished = false;
+
+  /** `onDeadline` is called once, unless `finish` comes first. */
+  constructor(
+    private readonly host: ReplicaCallsHost,
+    deadlineMs: number,
+    onDeadline: () => void,
+  ) {
+    this.time = new RequestTime(host.clock, deadlineMs);
+    this.after(deadlineMs, onDeadline);
+  }
+
+  get isFinished(): boolean {
+    return this.finished;
+  }
+
+  /** Time until the deadline; at least a millisecond. */
+  get remainingMs(): number {
+    return this.time.remainingMs;
+  }
+
+  /** Sends a request; the callback gets the reply, or undefined if there is none until the deadline. */
+  send<Kind extends Request["kind"]>(node: NodeId, request: RequestOf<Kind>, onReply: OnReply<Kind>): Recall {
+    return this.host.call(node, request, this.remainingMs, onReply);
+  }
+
+  /** Like `send`, and reports the call to the client. */
+  ask<Kind extends Request["kind"]>(
+    node: NodeId,
+    role: "first" | "hedge",
+    request: RequestOf<Kind>,
+    onReply: OnReply<Kind>,
+  ): void {
+    const call = this.ownerCall(node, role);
+    call.recall = this.send(node, request, (reply) => {
+      if (reply !== undefined) {
+        call.answeredMs = this.time.elapsedMs;
+        call.state = reply.kind === "refused" ? "failed" : "same";
+      }
+      onReply(reply);
+    });
+  }
+
+  /** Asks a node to keep a hint. The call is reported only while the client waits. */
+  askToKeep(node: NodeId, request: KeepHint, onKept: (isKept: boolean) => void): void {
+    const call = this.newCall(node, "hint");
+    call.hintFor = request.target;
+    if (!this.finished) this.hintCalls.push(call);
+    this.send(node, request, (reply) => {
+      const isKept = reply?.kind === "keep-hint-reply" && reply.kept[0] === true;
+      if (reply !== undefined) call.answeredMs = this.time.elapsedMs;
+      call.state = isKept ? "same" : "failed";
+      onKept(isKept);
+    });
+  }
+
+  hasAsked(node: NodeId): boolean {
+    return this.callTo(node) !== undefined;
+  }
+
+  /** Whether an answer or a refusal has come. */
+  hasAnswered(node: NodeId): boolean {
+    return this.callTo(node)?.answeredMs !== undefined;
+  }
+
+  /** Cancels a call whose answer is no longer useful, unless that has come. */
+  recall(node: NodeId): void {
+    const call = this.callTo(node);
+    if (call === undefined || call.answeredMs !== undefined) return;
+    call.recall?.();
+    call.recall = undefined;
+  }
+
+  /** Sets the state that the client sees for this owner. */
+  note(node: NodeId, state: ReplicaCall["state"]): void {
+    const call = this.callTo(node);
+    if (call !== undefined) call.state = state;
+  }
+
+  /** Runs `fn` after `delayMs`, unless the request is finished by then. */
+  after(delayMs: number, fn: () => void): void {
+    this.timers.push(this.host.clock.after(delayMs, fn));
+  }
+
+  /** The client is about to get its answer: stops all timers. */
+  finish(): void {
+    assert(!this.finished, "a request is answered exactly once");
+    this.finished = true;
+    for (const cancel of this.timers) cancel();
+  }
+
+  /** All calls for the client: owners first, each in the order of asking. */
+  report(): ReplicaCall[] {
+    const reported = ({ node, askedMs, answeredMs, role, state, hintFor }: OwnerCall): ReplicaCall => {
+      const call = { node, askedMs, answeredMs, role: answeredMs === undefined ? "late" : role, state };
+      return hintFor === undefined ? call : { ...call, hintFor };
+    };
+    return [...this.calls, ...this.hintCalls].map(reported);
+  }
+
+  /** An owner that is asked a second time keeps its one entry in the report. */
+  private ownerCall(node: NodeId, role: "first" | "hedge"): OwnerCall {
+    const known = this.callTo(node);
+    if (known !== undefined) {
+      known.answeredMs = undefined;
+      known.state = "pending";
+      return known;
+    }
+    const call = this.newCall(node, node === this.host.self ? "self" : role);
+    this.calls.push(call);
+    return call;
+  }
+
+  private newCall(node: NodeId, role: ReplicaCall["role"]): OwnerCall {
+    return { node, askedMs: this.time.elapsedMs, role, answeredMs: undefined, state: "pending", recall: undefined };
+  }
+
+  private callTo(node: NodeId): OwnerCall | undefined {
+    return this.calls.find((call) => call.node === node);
+  }
+}
+
+/** A spare replica, and the late one that it may replace. */
+interface Hedged {
+  readonly spare: NodeId;
+  readonly late: NodeId;
+}
+
+interface HedgesHost {
+  /** A replica that can answer in place of `late`; undefined when none is left. */
+  spareFor(late: NodeId): NodeId | undefined;
+  askSpare(spare: NodeId): void;
+}
+
+/**
+ * The hedged requests of one read (Dean and Barroso, The Tail at Scale, 2013): if a replica takes longer than usual, a spare
+ * one is asked too, and the first answer counts.
+ *
+ * There is one spare for each missing answer, within a budget. While this node's own event loop lags, hedging waits: the
+ * answers may lie unread in its sockets.
+ *
+ * The two requests are tied: when the read has its answer, the one that is still open is cancelled. A replica that finds
+ * it in its queue does not do the work (rpc.ts). So it costs little to ask the spare early.
+ */
+class Hedges {
+  private readonly sent: Hedged[] = [];
+  private wasRefused = false;
+
+  constructor(
+    private readonly parts: CoordinatorParts,
+    private readonly calls: ReplicaCalls,
+    private readonly hedge: Hedge,
+    private readonly host: HedgesHost,
+  ) {
+    parts.budget.earn(hedge.budgetPercent);
+  }
+
+  /**
+   * Hedges the call to this owner. Must come after all calls of the same step: otherwise the spare could be an owner
+   * that is about to be asked anyway.
+   */
+  watch(node: NodeId): void {
+    if (node === this.parts.self) return;
+    const { clock, latencies } = this.parts;
+    latencies.onChosen(node, clock.nowMs());
+    const delayMs = hedgeAfterMs(this.hedge.after, (share) => latencies.usualMs(node, share, clock.nowMs()));
+    if (delayMs === undefined) return;
+    if (delayMs > 0) this.wait(node, delayMs);
+    else if (this.sent.length === 0) this.send(node);
+  }
+
+  /** The read is over: counts which spares won, and cancels the calls that are not needed any more. */
+  finish(isAnswered: boolean): void {
+    for (const { spare, late } of this.sent) {
+      const hasWon = isAnswered && this.calls.hasAnswered(spare) && !this.calls.hasAnswered(late);
+      this.count(hasWon ? "won" : "wasted");
+      if (!isAnswered) continue;
+      this.calls.recall(late);
+      this.calls.recall(spare);
+    }
+  }
+
+  /**
+   * A replica found the cancellation before it had begun the request. No work was done twice, so the request returns to the
+   * budget.
+   */
+  onCancelled(): void {
+    this.count("cancelled");
+    this.parts.budget.earn(100);
+  }
+
+  private wait(node: NodeId, delayMs: number): void {
+    const { clock } = this.parts;
+    const dueMs = clock.nowMs() + delayMs;
+    this.calls.after(delayMs, () => {
+      if (this.calls.hasAnswered(node)) return;
+      const isLagging = clock.nowMs() - dueMs > delayMs;
+      if (isLagging) this.wait(node, delayMs);
+      // The budget may have tokens later. The wait doubles, so there are few tries until the deadline.
+      else if (!this.send(node)) this.wait(node, 2 * delayMs);
+    });
+  }
+
+  /** False when the budget is spent. */
+  private send(late: NodeId): boolean {
+    const spare = this.host.spareFor(late);
+    if (spare === undefined) return true;
+    if (this.isBudgeted && !this.parts.budget.spend()) {
+      if (!this.wasRefused) this.count("refused");
+      this.wasRefused = true;
+      return false;
+    }
+    this.count("sent");
+    this.sent.push({ spare, late });
+    this.host.askSpare(spare);
+    return true;
+  }
+
+  /** `always` is not limited by the budget. */
+  private get isBudgeted(): boolean {
+    return this.hedge.after.kind !== "always" && this.hedge.after.kind !== "never";
+  }
+
+  private count(outcome: "sent" | "won" | "wasted" | "cancelled" | "refused"): void {
+    this.parts.meter.count("murmur_hedges_total", { outcome });
+  }
+}
+
+/** The first wait for a node to learn a step. It doubles, so an attempt soon has time for owners that are far away. */
+const PAUSE_MS = 5;
+
+/**
+ * A request that meets a change of the topology begins again within its deadline, and its client notices
+ * nothing.
+ *
+ * Answers count only while this node is at the step in which it planned the request. So all frames behind an answer
+ * have carried that step, and owners have refused them if it was too old (core/rpc/rpc.ts).
+ *
+ * An owner at another step may refuse, or not know yet that it is an owner. Whichever node is behind learns the step
+ * soon, so such an answer does not make the request fail.
+ */
+export class Restarts {
+  private step: number;
+  /** Stands for the timer that is running. */
+  private waiting: object | undefined;
+
+  /** `count`: how often the request has begun again so far. */
+  constructor(
+    private readonly parts: Pick<CoordinatorParts, "ring" | "stepOf" | "meter">,
+    private readonly timers: { after(delayMs: number, fn: () => void): void },
+    private readonly beginAgain: (count: number) => void,
+    private count = 0,
+  ) {
+    this.step = parts.ring.step;
+  }
+
+  /** Whether this node has gone on to another step since the request was planned. */
+  get isOutdated(): boolean {
+    return this.parts.ring.step !== this.step;
+  }
+
+  /** Whether the request will begin again, unless it has its answer before. */
+  get isPending(): boolean {
+    return this.waiting !== undefined;
+  }
+
+  /** Whether the node that has just replied was at another step than the request. */
+  isOutOfStep(node: NodeId): boolean {
+    return this.parts.stepOf(node) !== this.step;
+  }
+
+  /** A node has just given an answer that does not count. */
+  onUncounted(node: NodeId): void {
+    if (this.isOutOfStep(node)) this.soon();
+  }
+
+  soon(): void {
+    if (this.isPending) return;
+    const waiting = {};
+    this.waiting = waiting;
+    this.timers.after(PAUSE_MS * 2 ** this.count, () => {
+      if (this.waiting !== waiting) return;
+      this.count++;
+      this.now();
+    });
+  }
+
+  now(): void {
+    this.cancel();
+    this.step = this.parts.ring.step;
+    this.parts.meter.count("murmur_requests_restarted_total");
+    this.beginAgain(this.count);
+  }
+
+  cancel(): void {
+    this.waiting = undefined;
+  }
+}

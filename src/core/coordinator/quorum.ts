@@ -1,0 +1,368 @@
+/**
+ * Quorums: which replicas a consistency level needs, and whether enough of them have answered. Pure.
+ *
+ * `planFor` turns a level into groups of owners and a number needed of each, before anything is sent:
+ *
+ *   QUORUM        all owners, more than half of them
+ *   LOCAL_QUORUM  the owners in this datacenter, more than half of them
+ *   EACH_QUORUM   one such group for each datacenter
+ *
+ * Reads and writes meet (R+W>N) because both count owners of the same groups, and only owners (Gifford 1979; Dynamo 4.5).
+ * `ReadTally` and `WriteTally` then count the answers.
+ *
+ * While a partition moves, it has owners in two layouts. One of them is asked, and what is written or answered must meet
+ * the level in both. So a later read meets it, whichever layout it asks.
+ */
+
+import { unreachable } from "../../util/assert.js";
+import type { Level } from "../config/limits.js";
+import type { Lattice } from "../crdt/lattice.js";
+import type { NodeId } from "../ports.js";
+
+/** An owner of the key, in preference order. */
+export interface Owner {
+  readonly node: NodeId;
+  readonly datacenter: string;
+  readonly alive: boolean;
+  /** Late now, or much slower than others in its datacenter: the others are asked first. */
+  readonly avoided: boolean;
+}
+
+export interface Group {
+  /** In the order of asking: this node, its datacenter, other datacenters, avoided owners, owners that are down. */
+  readonly owners: readonly Owner[];
+  readonly needed: number;
+}
+
+export interface Plan {
+  readonly ok: true;
+  readonly groups: readonly Group[];
+  /** More groups that must hold what is written or answered: those of the other layout, while the partition moves. */
+  readonly alsoHeld: readonly Group[];
+  /** Answers needed, in all of `groups` together. */
+  readonly required: number;
+  /** Owners in these groups that seem alive. */
+  readonly alive: number;
+  /** Only for ANY: a kept hint is enough, so every owner may be down. */
+  readonly takesHints: boolean;
+}
+
+/** The level cannot be met, and nothing is sent. */
+export interface NoPlan {
+  readonly ok: false;
+  readonly kind: "unavailable" | "bad-level";
+  readonly detail: string;
+  readonly required: number;
+  /** How many of the required owners seem alive. */
+  readonly alive: number;
+}
+
+export interface Here {
+  readonly self: NodeId;
+  readonly datacenter: string;
+}
+
+/** More than half. */
+export function quorumOf(count: number): number {
+  return Math.floor(count / 2) + 1;
+}
+
+/**
+ * The read level that sees every write which a write at `level` has to replace. ALL sees what a single owner has
+ * acknowledged, EACH_QUORUM what a majority of one datacenter has.
+ */
+export function readLevelBefore(level: Level, ownersCount: number): Level {
+  if (level === "ALL" || level === "EACH_QUORUM") return level;
+  if (level === "LOCAL_ONE" || level === "LOCAL_QUORUM") return "LOCAL_QUORUM";
+  const needed = level === "THREE" ? 3 : level;
+  return typeof needed === "number" && needed > quorumOf(ownersCount) ? needed : "QUORUM";
+}
+
+/** The owners that this level needs; `unavailable` if too few of them seem alive. */
+export function planFor(
+  level: Level,
+  owners: readonly Owner[],
+  here: Here,
+  alsoHeldBy?: readonly Owner[],
+): Plan | NoPlan {
+  const groups = groupsFor(level, owners, here);
+  if (typeof groups === "string") return { ok: false, kind: "bad-level", detail: groups, required: 0, alive: 0 };
+  const plan = planOf(level, groups);
+  if (alsoHeldBy === undefined || !plan.ok) return plan;
+  const other = planOf(level, nearestGroups(level, alsoHeldBy, here));
+  if (other.ok) return { ...plan, alsoHeld: other.groups };
+  return { ...other, detail: `this key moves, and needs its old and its new owners: ${other.detail}` };
+}
+
+/**
+ * The groups of a level in the layout that is not asked. That one may have fewer owners than the level names, or none in
+ * this datacenter: then all of them hold the state, or any one.
+ */
+function nearestGroups(level: Level, owners: readonly Owner[], here: Here): Group[] {
+  const groups = groupsFor(level, owners, here);
+  if (typeof groups !== "string") return groups;
+  const isLocal = level === "LOCAL_ONE" || level === "LOCAL_QUORUM";
+  return [{ owners: ranked(owners, here), needed: isLocal ? 1 : owners.length }];
+}
+
+const NO_GROUPS: readonly Group[] = [];
+
+function planOf(level: Level, groups: readonly Group[]): Plan | NoPlan {
+  const required = groups.reduce((sum, group) => sum + group.needed, 0);
+  const alive = groups.reduce((sum, group) => sum + countAlive(group.owners), 0);
+  const takesHints = level === "ANY";
+  const short = groups.find((group) => countAlive(group.owners) < group.needed);
+  if (short === undefined || takesHints) return { ok: true, groups, alsoHeld: NO_GROUPS, required, alive, takesHints };
+  const down = short.owners.filter((owner) => !owner.alive).map((owner) => owner.node);
+  const where = groups.length > 1 ? ` in ${short.owners[0]?.datacenter}` : "";
+  const detail = `${level} needs ${short.needed} of ${short.owners.length} owners${where}, ${countAlive(short.owners)} alive; down: ${down.join(", ")}`;
+  // Spare owners in one datacenter do not replace missing ones in another.
+  const countable = groups.reduce((sum, group) => sum + Math.min(group.needed, countAlive(group.owners)), 0);
+  return { ok: false, kind: "unavailable", detail, required, alive: countable };
+}
+
+function groupsFor(level: Level, owners: readonly Owner[], here: Here): Group[] | string {
+  if (typeof level === "number") return someOf(owners, level, String(level), here);
+  switch (level) {
+    case "ANY":
+    case "ONE":
+      return someOf(owners, 1, level, here);
+    case "TWO":
+      return someOf(owners, 2, level, here);
+    case "THREE":
+      return someOf(owners, 3, level, here);
+    case "QUORUM":
+      return someOf(owners, quorumOf(owners.length), level, here);
+    case "ALL":
+      return someOf(owners, owners.length, level, here);
+    case "LOCAL_ONE":
+      return locals(owners, () => 1, level, here);
+    case "LOCAL_QUORUM":
+      return locals(owners, quorumOf, level, here);
+    case "EACH_QUORUM":
+      return eachDatacenter(owners, here);
+    default:
+      return unreachable(level);
+  }
+}
+
+function someOf(owners: readonly Owner[], needed: number, level: string, here: Here): Group[] | string {
+  if (needed >= 1 && needed <= owners.length) return [{ owners: ranked(owners, here), needed }];
+  return `level ${level} needs ${needed} replicas, but this bucket has only ${owners.length}; use a lower level`;
+}
+
+function locals(
+  owners: readonly Owner[],
+  neededOf: (count: number) => number,
+  level: string,
+  here: Here,
+): Group[] | string {
+  const near = owners.filter((owner) => owner.datacenter === here.datacenter);
+  if (near.length > 0) return [{ owners: ranked(near, here), needed: neededOf(near.length) }];
+  return `${level} needs a replica in ${here.datacenter}, the datacenter of ${here.self}, but this key has none there; use another level`;
+}
+
+function eachDatacenter(owners: readonly Owner[], here: Here): Group[] {
+  const datacenters = [...new Set(owners.map((owner) => owner.datacenter))];
+  return datacenters.map((datacenter) => {
+    const members = owners.filter((owner) => owner.datacenter === datacenter);
+    return { owners: ranked(members, here), needed: quorumOf(members.length) };
+  });
+}
+
+/** In the order of asking; see `Group`. */
+export function ranked(owners: readonly Owner[], here: Here): Owner[] {
+  const cost = (owner: Owner) => {
+    if (!owner.alive) return 5;
+    if (owner.node === here.self) return 0;
+    const distance = owner.datacenter === here.datacenter ? 1 : 2;
+    return owner.avoided ? distance + 2 : distance;
+  };
+  // An insertion sort: for so few owners `sort` takes longer to begin than this does in all.
+  const sorted = owners.slice();
+  for (let index = 1; index < sorted.length; index++) {
+    const owner = sorted[index] as Owner;
+    let at = index;
+    for (; at > 0 && cost(sorted[at - 1] as Owner) > cost(owner); at--) sorted[at] = sorted[at - 1] as Owner;
+    sorted[at] = owner;
+  }
+  return sorted;
+}
+
+function countAlive(owners: readonly Owner[]): number {
+  return count(owners, ({ alive }) => alive);
+}
+
+/** How many owners meet a condition. */
+function count(owners: readonly Owner[], meets: (owner: Owner) => boolean): number {
+  let met = 0;
+  for (const owner of owners) if (meets(owner)) met++;
+  return met;
+}
+
+interface Known<State> {
+  readonly state: State;
+  readonly isReady: boolean;
+}
+
+/**
+ * The answers to a read, merged.
+ *
+ * There are enough when every group has the needed number of ready owners that are *known to hold durably at least the
+ * merged state*: they answered it, or acknowledged its repair. So a QUORUM read never goes back in time, even if it meets
+ * a half-done write (Attiya, Bar-Noy, Dolev 1995: readers write back). Answers of rebuilding owners are merged, but do not
+ * count.
+ */
+export class ReadTally<State = unknown> {
+  private readonly known = new Map<NodeId, Known<State>>();
+  /** Owners that were ready when they answered. To acknowledge a repair is no answer: the owner may hold more than that. */
+  private readonly answered = new Set<NodeId>();
+  private join: State;
+
+  constructor(
+    private readonly lattice: Pick<Lattice<State>, "bottom" | "merge">,
+    private readonly groups: readonly Group[],
+    private readonly alsoHeld = NO_GROUPS,
+  ) {
+    this.join = lattice.bottom;
+  }
+
+  /** All answers so far, merged. */
+  get merged(): State {
+    return this.join;
+  }
+
+  /** An owner answered: `state` is all that it has of the key. */
+  onAnswered(node: NodeId, state: State, isReady: boolean): void {
+    if (isReady) this.answered.add(node);
+    this.onStored(node, state, isReady);
+  }
+
+  /** An owner holds at least `state` durably: it answered with it, or acknowledged it. */
+  onStored(node: NodeId, state: State, isReady: boolean): void {
+    const before = this.known.get(node);
+    const held = before === undefined ? state : this.lattice.merge(before.state, state);
+    this.known.set(node, { state: held, isReady });
+    this.join = this.lattice.merge(this.join, held);
+  }
+
+  /** Whether an owner is known to hold the whole merged state. */
+  holds(node: NodeId): boolean {
+    const known = this.known.get(node);
+    return known !== undefined && this.lattice.merge(known.state, this.join) === known.state;
+  }
+
+  /** The state that an owner is known to hold. */
+  stateAt(node: NodeId): State {
+    return this.known.get(node)?.state ?? this.lattice.bottom;
+  }
+
+  /** Owners that answered, but lack a part of the merged state. */
+  behind(): NodeId[] {
+    return [...this.known.keys()].filter((node) => !this.holds(node));
+  }
+
+  /** Whether every group has the answers it needs, and as many ready owners that hold the merged state. */
+  isEnough(): boolean {
+    const isHeld = (group: Group) => this.countHolders(group) >= group.needed;
+    const isEmpty = this.join === this.lattice.bottom;
+    return this.isAnswered() && this.groups.every(isHeld) && (isEmpty || this.alsoHeld.every(isHeld));
+  }
+
+  /** The owners of the other layout that seem alive and lack the merged state, where too few are known to hold it. */
+  lacking(): NodeId[] {
+    if (this.join === this.lattice.bottom || !this.isAnswered()) return [];
+    return this.alsoHeld
+      .flatMap((group) => (this.countHolders(group) < group.needed ? group.owners : []))
+      .flatMap(({ node, alive }) => (alive && !this.holds(node) ? [node] : []));
+  }
+
+  /** Whether every group has the answers of ready owners it needs, equal or not. */
+  isAnswered(): boolean {
+    return this.groups.every((group) => this.countAnswers(group) >= group.needed);
+  }
+
+  countAnswers(group: Group): number {
+    return count(group.owners, ({ node }) => this.answered.has(node));
+  }
+
+  countHolders(group: Group): number {
+    return count(group.owners, ({ node }) => this.known.get(node)?.isReady === true && this.holds(node));
+  }
+
+  get received(): number {
+    return countedAnswers(this.groups, (group) => this.countAnswers(group));
+  }
+}
+
+/** Answers that count toward the level: spare ones of one datacenter do not replace missing ones of another. */
+export function countedAnswers(groups: readonly Group[], countOf: (group: Group) => number): number {
+  return groups.reduce((sum, group) => sum + Math.min(group.needed, countOf(group)), 0);
+}
+
+/** The acknowledgements of a write, and for ANY also its hints. */
+export class WriteTally {
+  private readonly acknowledged = new Set<NodeId>();
+  private readonly refused = new Set<NodeId>();
+  private hintsAwaited = 0;
+  private isHinted = false;
+
+  /** `takesHints`: one kept hint is enough. This is so for ANY only. */
+  constructor(
+    private readonly groups: readonly Group[],
+    private readonly takesHints: boolean,
+    private readonly alsoHeld = NO_GROUPS,
+  ) {}
+
+  onAcknowledged(node: NodeId): void {
+    this.acknowledged.add(node);
+  }
+
+  /** This owner will not count: it refused or is rebuilding. */
+  onRefused(node: NodeId): void {
+    this.refused.add(node);
+  }
+
+  /** A node was asked to keep a hint. */
+  onHintAsked(): void {
+    this.hintsAwaited++;
+  }
+
+  onHint(isKept: boolean): void {
+    this.hintsAwaited--;
+    if (isKept) this.isHinted = true;
+  }
+
+  /** No ready owner has acknowledged the write. */
+  get isWithoutOwner(): boolean {
+    return this.acknowledged.size === 0;
+  }
+
+  /** An owner that is not ready has stored the write: as good as a hint. */
+  onStoredNotReady(): void {
+    this.isHinted = true;
+  }
+
+  isEnough(): boolean {
+    if (this.takesHints && this.isHinted) return true;
+    return this.isInEach((group) => this.count(group, this.acknowledged) >= group.needed);
+  }
+
+  /** False once so many owners refused that the level cannot be met any more. */
+  canBeEnough(): boolean {
+    if (this.takesHints && this.hintsAwaited > 0) return true;
+    return this.isInEach((group) => group.owners.length - this.count(group, this.refused) >= group.needed);
+  }
+
+  get received(): number {
+    return countedAnswers(this.groups, (group) => this.count(group, this.acknowledged));
+  }
+
+  private isInEach(isMet: (group: Group) => boolean): boolean {
+    return this.groups.every(isMet) && this.alsoHeld.every(isMet);
+  }
+
+  private count(group: Group, nodes: ReadonlySet<NodeId>): number {
+    return count(group.owners, ({ node }) => nodes.has(node));
+  }
+}

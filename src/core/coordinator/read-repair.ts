@@ -1,0 +1,123 @@
+/**
+ * Read repair: an owner that lacks a part of the merged state is sent that state (Dynamo 5).
+ *
+ * The client gets its answer only when enough owners hold the merged state. A repair may get lost, so while the client
+ * waits it is sent again, and to a spare owner too.
+ */
+
+import { equalBytes } from "../../util/bytes.js";
+import type { Lattice } from "../crdt/lattice.js";
+import type { NodeId } from "../ports.js";
+import type { Entry, RequestOf } from "../rpc/messages.js";
+import type { CoordinatorParts, Failed, FailureKind, ReadRequest, ReplicaCall } from "./coordinator.js";
+import { type Plan, ReadTally } from "./quorum.js";
+import { QuorumRequest } from "./quorum-request.js";
+
+/** What a client is told of the owners. */
+export interface Repaired {
+  readonly ok: true;
+  readonly replicas: readonly ReplicaCall[];
+  /** Owners that were sent the merged state because they were behind. */
+  readonly repaired: readonly NodeId[];
+}
+
+/** A read that merges the owners' states, and repairs those that are behind: of one key, or of one page of a range. */
+export abstract class RepairingRead<Kind extends "read" | "range", State, Answer> extends QuorumRequest<Kind, Answer> {
+  protected readonly tally: ReadTally<State>;
+  private readonly repairs: boolean;
+  /** States by their bytes. Equal answers are decoded once, and are then the same object. */
+  private readonly decodedStates: Array<{ bytes: Uint8Array; state: State }> = [];
+  private readonly sent = new Map<NodeId, State>();
+  private timerRuns = false;
+
+  constructor(
+    parts: CoordinatorParts,
+    request: Pick<ReadRequest, "level" | "deadlineMs" | "hedge" | "readRepair">,
+    plan: Plan,
+    question: RequestOf<Kind>,
+    protected readonly lattice: Pick<Lattice<State>, "bottom" | "merge" | "encode" | "decode">,
+    done: (outcome: Answer | Failed) => void,
+  ) {
+    super(parts, request, plan, question, done);
+    this.tally = new ReadTally(lattice, plan.groups, plan.alsoHeld);
+    this.repairs = request.readRepair;
+  }
+
+  /** The part of the merged state that this owner is not known to hold. */
+  protected abstract entriesFor(node: NodeId): readonly Entry[];
+
+  protected override isEnough(): boolean {
+    return this.repairs ? this.tally.isEnough() : this.tally.isAnswered();
+  }
+
+  protected override fail(kind: FailureKind): void {
+    this.noteBehind();
+    super.fail(kind);
+  }
+
+  protected report(): Repaired {
+    this.noteBehind();
+    return { ok: true, replicas: this.calls.report(), repaired: [...this.sent.keys()] };
+  }
+
+  protected decoded(bytes: Uint8Array | undefined): State {
+    if (bytes === undefined) return this.lattice.bottom;
+    const same = this.decodedStates.find((each) => equalBytes(each.bytes, bytes));
+    if (same !== undefined) return same.state;
+    const state = this.lattice.decode(bytes);
+    this.decodedStates.push({ bytes, state });
+    return state;
+  }
+
+  protected encoded(state: State): Uint8Array {
+    return this.decodedStates.find((each) => each.state === state)?.bytes ?? this.lattice.encode(state);
+  }
+
+  /** Repairs all owners that are behind the merged state, unless the client has asked not to. */
+  protected repairBehind(): void {
+    if (!this.repairs) return;
+    for (const node of this.tally.behind()) this.repairOne(node);
+    if (this.plan.alsoHeld.length > 0 && !this.calls.isFinished) {
+      for (const node of this.tally.lacking()) this.repairOne(node);
+    }
+    if (!this.timerRuns) this.scheduleAgain();
+  }
+
+  /** Reports the owners that were behind to the client, whether they are repaired by now or not. */
+  private noteBehind(): void {
+    for (const node of [...this.sent.keys(), ...this.tally.behind()]) this.calls.note(node, "behind");
+  }
+
+  private scheduleAgain(): void {
+    const { calls, tally } = this;
+    if (calls.isFinished || !tally.isAnswered() || tally.isEnough()) return;
+    this.timerRuns = true;
+    calls.after(this.parts.limits.mendSpareAfterMs, () => {
+      this.timerRuns = false;
+      for (const node of [...tally.behind(), ...tally.lacking()]) this.sent.delete(node);
+      for (const group of this.plan.groups) {
+        const spare = tally.countHolders(group) < group.needed ? this.spareOf(group) : undefined;
+        if (spare !== undefined) this.repairOne(spare);
+      }
+      this.repairBehind();
+    });
+  }
+
+  /** Sends the merged state with the stamps that it has. */
+  private repairOne(node: NodeId): void {
+    const { merged } = this.tally;
+    if (this.sent.get(node) === merged) return;
+    this.sent.set(node, merged);
+    const entries = this.entriesFor(node);
+    this.parts.meter.count("murmur_read_repairs_total", undefined, entries.length);
+    this.calls.send(node, { kind: "merge", cause: "read-repair", entries }, (reply) => {
+      const results = reply?.kind === "merge-reply" ? reply.results : [];
+      const isStored = results.length >= entries.length && results.every(({ status }) => status === "ok");
+      const isReady = isStored && results.every((result) => result.isReady);
+      if (!isReady && reply !== undefined && !this.calls.isFinished) this.restarts.onUncounted(node);
+      if (!isStored) return;
+      this.tally.onStored(node, merged, isReady);
+      this.decide();
+    });
+  }
+}

@@ -1,0 +1,163 @@
+/**
+ * Reads one key. The path, top to bottom: plan, ask, tally, repair, answer or fail.
+ *
+ * The plan (quorum.ts) says how many owners of each group are needed. So many are asked at once: this node first, because
+ * that is free, then owners that are not late. If an answer takes longer than usual, or does not count, a spare owner is
+ * asked too (quorum-request.ts). The client gets its answer when enough owners are known to hold the merged state durably.
+ * Later answers are still merged, and their owners repaired, but the client does not wait for them.
+ */
+
+import { assert } from "../../util/assert.js";
+import { isEmptyContext } from "../crdt/causal-context.js";
+import type { NodeId } from "../ports.js";
+import { AnswerAges } from "../replica/entry-age.js";
+import type { Entry, ReadReply, Refused, RowAnswer } from "../rpc/messages.js";
+import { isAgreed, placeIn, readAgreed } from "./agreement.js";
+import type { Again, Failed, Found, ReadOutcome, ReadRequest } from "./coordinator.js";
+import { type CoordinatorParts, failureBeforeSending, hereOf, LOST, locate, refusalOf } from "./coordinator.js";
+import { type Plan, planFor, quorumOf } from "./quorum.js";
+import { type Repaired, RepairingRead } from "./read-repair.js";
+
+/** The merged state of a key, from the owners that answered. */
+export type StateOutcome = (Repaired & Found) | Failed;
+
+/** This node's durable state of a row; undefined if it cannot be had at once, or does not count toward a level. */
+export type OwnAnswer = (row: Uint8Array) => RowAnswer | undefined;
+
+/** Reads one key; `done` is called exactly once. With `ownAnswer`, a read that needs only this node ends at once. */
+export function read(
+  parts: CoordinatorParts,
+  request: ReadRequest,
+  done: (outcome: ReadOutcome) => void,
+  ownAnswer?: OwnAnswer,
+): void {
+  if (isAgreed(parts, request.bucket) && beginsAgreedRead(parts, request, done)) return;
+  const onFound = (found: StateOutcome) => {
+    if (!found.ok) return done(found);
+    const { state, replicas, repaired } = found;
+    const lattice = parts.latticeOf(request.bucket);
+    if (state === lattice.bottom && parts.lostData.covers(() => locate(parts, request).row)) {
+      return done({ ok: false, failure: { ...failureBeforeSending("data-lost", request.level, LOST), replicas } });
+    }
+    const view = lattice.view(state, parts.hybridClock.nowMs());
+    done({ ok: true, view, replicas, repaired });
+  };
+  readState(parts, request, onFound, ownAnswer);
+}
+
+/** False: the level needs less than a majority of all owners, so the read may see an older value; or it is refused. */
+function beginsAgreedRead(
+  parts: CoordinatorParts,
+  request: ReadRequest,
+  done: (outcome: ReadOutcome) => void,
+): boolean {
+  if (refusalOf(parts, request, parts.refusal()) !== undefined) return false;
+  const place = placeIn(parts, request);
+  const plan = planFor(request.level, place.owners, hereOf(parts));
+  if (plan.required < quorumOf(place.owners.length)) return false;
+  const onRead = (outcome: ReadOutcome) => {
+    // A key that was deleted has a context, and is not lost.
+    const isUnknown = outcome.ok && isEmptyContext(outcome.view.context);
+    if (!isUnknown || !parts.lostData.covers(() => place.row)) return done(outcome);
+    const { replicas } = outcome;
+    done({ ok: false, failure: { ...failureBeforeSending("data-lost", request.level, LOST), replicas } });
+  };
+  readAgreed(parts, request, place, plan, onRead);
+  return true;
+}
+
+/** Reads the merged state itself, for callers that change it. */
+export function readState(
+  parts: CoordinatorParts,
+  request: ReadRequest,
+  done: (found: StateOutcome) => void,
+  ownAnswer?: OwnAnswer,
+): void {
+  const refusal = refusalOf(parts, request, parts.refusal());
+  if (refusal !== undefined) return done({ ok: false, failure: refusal });
+  const { row, owners, alsoHeldBy } = locate(parts, request);
+  const plan = planFor(request.level, owners, hereOf(parts), request.readRepair ? alsoHeldBy : undefined);
+  if (!plan.ok) return done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
+  const needsOnlySelf =
+    plan.required === 1 && plan.alsoHeld.length === 0 && plan.groups[0]?.owners[0]?.node === parts.self;
+  const found = ownAnswer !== undefined && needsOnlySelf ? readHere(parts, request, row, ownAnswer) : undefined;
+  if (found === undefined) new ReadPath(parts, request, row, plan, done).begin();
+  else done(found);
+}
+
+/** A read that this node answers alone has nothing to wait for, to hedge, to tally or to repair. */
+function readHere(
+  parts: CoordinatorParts,
+  request: ReadRequest,
+  row: Uint8Array,
+  ownAnswer: OwnAnswer,
+): StateOutcome | undefined {
+  const { self, clock } = parts;
+  const askedMs = clock.nowMs();
+  const answer = ownAnswer(row);
+  if (answer === undefined || answer.status === "damaged") return undefined;
+  parts.budget.earn(request.hedge.budgetPercent);
+  const lattice = parts.latticeOf(request.bucket);
+  const state = answer.state === undefined ? lattice.bottom : lattice.decode(answer.state);
+  return {
+    ok: true,
+    state,
+    encoded: () => answer.state ?? lattice.encode(state),
+    createdAtUs: parts.entryAges.nowUs(),
+    replicas: [{ node: self, askedMs: 0, answeredMs: clock.nowMs() - askedMs, role: "self", state: "same" }],
+    repaired: [],
+  };
+}
+
+class ReadPath extends RepairingRead<"read", unknown, Repaired & Found> {
+  private readonly answerAges: AnswerAges;
+
+  constructor(
+    parts: CoordinatorParts,
+    protected override readonly request: ReadRequest,
+    private readonly row: Uint8Array,
+    plan: Plan,
+    done: (found: StateOutcome) => void,
+  ) {
+    const lattice = parts.latticeOf(request.bucket);
+    super(parts, request, plan, { kind: "read", rows: [row] }, lattice, done);
+    this.answerAges = new AnswerAges(parts.entryAges, lattice);
+  }
+
+  protected onReply(node: NodeId, reply: ReadReply | Refused): void {
+    const answer = reply.kind === "read-reply" ? reply.answers[0] : undefined;
+    const isReadable = answer !== undefined && answer.status !== "damaged";
+    if (isReadable) this.tally.onAnswered(node, this.stateIn(answer), answer.isReady);
+    else this.calls.note(node, "failed");
+    if (isReadable && !answer.isReady) this.parts.meter.count("murmur_uncounted_answers_total");
+    if (!isReadable || !answer.isReady) this.onUncounted(node, reply);
+    this.repairBehind();
+  }
+
+  protected received(): number {
+    return this.tally.received;
+  }
+
+  protected answer(): void {
+    const { merged: state } = this.tally;
+    const { replicas, repaired } = this.report();
+    const { oldestUs: createdAtUs } = this.answerAges;
+    this.done({ ok: true, state, encoded: () => this.encoded(state), createdAtUs, replicas, repaired });
+  }
+
+  protected beginAgain(again: Again): void {
+    readState(this.parts, { ...this.request, ...again }, this.done);
+  }
+
+  protected entriesFor(): Entry[] {
+    const { merged } = this.tally;
+    assert(merged !== this.lattice.bottom, "no owner is behind an empty state");
+    return [{ row: this.row, state: this.encoded(merged), createdAtUs: this.answerAges.oldestUs }];
+  }
+
+  /** The owner's state. An old one counts as empty if the owner is not ready: all others may have collected its tombstone. */
+  private stateIn({ state: bytes, isReady }: RowAnswer): unknown {
+    const state = this.decoded(bytes);
+    return this.answerAges.admits(state, isReady) ? state : this.lattice.bottom;
+  }
+}

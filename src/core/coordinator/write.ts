@@ -1,0 +1,470 @@
+/**
+ * Writes one key. The path, top to bottom: plan, stamp or update, send, tally, answer or fail.
+ *
+ * A register's new value does not depend on the present one, so it is stamped here. Any other change is made by one of the
+ * owners (update.ts), which has then acknowledged it; its new state is sent to the other owners.
+ *
+ * All owners get the state at once, whatever the level. The level only says how many must hold it durably before the client
+ * gets its answer. If an owner does not store it, a hint is kept for it (hinted-handoff.ts). Hints count for ANY only.
+ *
+ * An owner that has a higher stamp answers `superseded`. Once a whole level has answered, such a write gets a new stamp above
+ * the highest of them, and is sent once more. So later reads see every acknowledged write, even if an earlier writer's clock
+ * was ahead. If it is superseded again, it is concurrent with the newer write, and counts as written.
+ *
+ * After a timeout the outcome is unknown. "Not applied" is answered only if nothing was sent.
+ */
+
+import { assert } from "../../util/assert.js";
+import { equalBytes } from "../../util/bytes.js";
+import { each } from "../../util/each.js";
+import { DEFAULT_HEDGE } from "../config/cluster.js";
+import { type Context, contextUpTo, EMPTY_CONTEXT, highestTimeUs, lastStampOf } from "../crdt/causal-context.js";
+import { CLIENT, type Stamp } from "../crdt/stamp.js";
+import type { NodeId } from "../ports.js";
+import type { Entry, MergeReply, MergeResult, OnReply, Refused, Updated } from "../rpc/messages.js";
+import { isAgreed, writeAgreed } from "./agreement.js";
+import {
+  type CoordinatorParts,
+  type Failure,
+  type FailureKind,
+  type Found,
+  failureBeforeSending,
+  hereOf,
+  locate,
+  ownStampOf,
+  type Place,
+  placeOf,
+  type ReplicaCall,
+  refusalOf,
+  remainingOp,
+  type WriteOutcome,
+  type WriteRequest,
+} from "./coordinator.js";
+import { HintedHandoff, type HintedHandoffHost } from "./hinted-handoff.js";
+import { WriteLosses } from "./lost-updates.js";
+import { type Owner, type Plan, planFor, quorumOf, readLevelBefore, WriteTally } from "./quorum.js";
+import { ReplicaCalls, Restarts } from "./quorum-request.js";
+import { readState } from "./read.js";
+import { type Age, type Attempt, ageOf, mayBeSecond } from "./repeated-write.js";
+import { UpdatePath } from "./update.js";
+
+/** Writes one key; `done` is called exactly once. */
+export function write(parts: CoordinatorParts, request: WriteRequest, done: (outcome: WriteOutcome) => void): void {
+  if (isAgreed(parts, request.bucket)) return writeAgreed(parts, request, done);
+  const refuse = (failure: Failure) => done({ ok: false, failure });
+  const { level } = request;
+  const refusal = refusalOf(parts, request, parts.stampRefusal());
+  if (refusal !== undefined) return refuse(refusal);
+  const lattice = parts.latticeOf(request.bucket);
+  if (!lattice.accepts(request.op.kind)) {
+    const detail = `a bucket of type ${lattice.name} has no operation "${request.op.kind}"`;
+    return refuse(failureBeforeSending("type-mismatch", level, detail));
+  }
+  const op = remainingOp(request);
+  if (op === undefined) return done({ ok: true, context: EMPTY_CONTEXT, replicas: [] });
+  const place = locate(parts, request);
+  const plan = planFor(level, place.owners, hereOf(parts), place.alsoHeldBy);
+  if (!plan.ok) return refuse(failureBeforeSending(plan.kind, level, plan.detail, plan));
+  // A delete of the latest value uses its context for its stamp alone, and only registers are stamped here.
+  const context = request.takesLatest === true && !lattice.blind ? EMPTY_CONTEXT : request.context;
+  const isSame = op === request.op && context === request.context;
+  const path = new WritePath(parts, isSame ? request : { ...request, op, context }, place, plan, done);
+  const { attempt } = request;
+  // Only the stamp of a register tells whether a repeated write was made.
+  const isBlind = lattice.blind || (attempt === undefined && lattice.isBlind?.(op) === true);
+  // A change with an id needs the state that a quorum has: it contains the ids of all earlier changes.
+  if (!isBlind || request.id !== undefined) path.updateAtOwner();
+  else if (attempt !== undefined && ownStampOf(request) === undefined && mayBeSecond(parts, request)) {
+    path.readAndWrite(attempt);
+  } else path.stampAndSend(highestTimeUs(request.context));
+}
+
+/** What an update tells its client. */
+type Result = Pick<Extract<WriteOutcome, { ok: true }>, "view" | "answers">;
+
+class WritePath {
+  private readonly calls: ReplicaCalls;
+  private tally: WriteTally;
+  private hintedHandoff: HintedHandoff | undefined;
+  /** Owners that have not answered yet in this round. */
+  private awaited = 0;
+  private stateBytes = 0;
+  private pendingBytes = 0;
+  /** It rises when the write is sent again, with a new stamp or by a new plan: earlier answers no longer count then. */
+  private round = 1;
+  private isStampedAgain = false;
+  /** What was last sent to the owners. */
+  private entry: Entry | undefined;
+  private readonly restarts: Restarts;
+  private wasSent = false;
+  /** A repeated write has read the owners, so its stamp is above all that was acknowledged before its call. */
+  private hasRead = false;
+  /** The time of the highest stamp that superseded this write; 0 if there is none. */
+  private supersededByUs = 0;
+  /** The client's causal context after this write. */
+  private newContext: Context | undefined;
+  private result: Result | undefined;
+  private update: UpdatePath | undefined;
+  private readonly losses: WriteLosses;
+  /** Why an owner's answer does not count. */
+  private readonly reasons = new Map<NodeId, string>();
+
+  constructor(
+    private readonly parts: CoordinatorParts,
+    private readonly request: WriteRequest,
+    private place: Place,
+    private plan: Plan,
+    private readonly done: (outcome: WriteOutcome) => void,
+  ) {
+    this.tally = new WriteTally(plan.groups, plan.takesHints, plan.alsoHeld);
+    this.losses = new WriteLosses(parts, place.row, request.context, request.op.kind === "put");
+    this.calls = new ReplicaCalls(parts, request.deadlineMs, () => this.fail("timeout"));
+    this.restarts = new Restarts(parts, this.calls, () => this.planAgain());
+  }
+
+  /** All who get the write. */
+  private get holders(): readonly Owner[] {
+    const { owners, alsoHeldBy } = this.place;
+    if (alsoHeldBy === undefined) return owners;
+    return [...owners, ...alsoHeldBy.filter((other) => !owners.some(({ node }) => node === other.node))];
+  }
+
+  /** The same state goes to the present owners: to merge it twice does no harm. An update that nobody made is asked for anew. */
+  private planAgain(): void {
+    const { parts, entry } = this;
+    this.place = placeOf(parts, this.place.row);
+    const plan = planFor(this.request.level, this.place.owners, hereOf(parts), this.place.alsoHeldBy);
+    if (!plan.ok) return this.fail(entry === undefined ? plan.kind : "failed", plan.detail);
+    this.plan = plan;
+    this.nextRound();
+    if (entry === undefined) this.updateAtOwner();
+    else this.askAll(entry, this.holders);
+  }
+
+  private nextRound(): void {
+    const { groups, takesHints, alsoHeld } = this.plan;
+    this.round++;
+    this.tally = new WriteTally(groups, takesHints, alsoHeld);
+    this.reasons.clear();
+    this.restarts.cancel();
+    [this.awaited, this.hintedHandoff] = [0, undefined];
+  }
+
+  /** Writes a new value that does not depend on the present one. */
+  stampAndSend(aboveUs: number): void {
+    const lattice = this.parts.latticeOf(this.request.bucket);
+    // Taken before the clock ticks, so that the entry never seems younger than it is.
+    const createdAtUs = this.parts.entryAges.nowUs();
+    const onStamp = (stamp: Stamp | undefined) => {
+      if (this.calls.isFinished) return;
+      if (stamp === undefined) return this.fail("disk-full", cannotStamp(this.parts.self));
+      const { op, context, id } = this.request;
+      this.send(lattice.mutate(lattice.bottom, { op, context, id, stamp }), stamp, createdAtUs);
+    };
+    const stamp = ownStampOf(this.request);
+    if (stamp === undefined) this.parts.hybridClock.tick(aboveUs, onStamp);
+    else onStamp(stamp);
+  }
+
+  /**
+   * Another attempt may have made this write already. So this one reads first, and writes only if there is no value
+   * from after the beginning of the client's call.
+   */
+  readAndWrite(attempt: Attempt): void {
+    const { parts, request, calls } = this;
+    const { owners } = this.place;
+    const { bucket, key, sort, context } = request;
+    const level = readLevelBefore(request.level, owners.length);
+    const deadlineMs = calls.remainingMs * READ_SHARE;
+    const reading = { bucket, key, sort, level, deadlineMs, hedge: DEFAULT_HEDGE, readRepair: true };
+    const seenUs = highestTimeUs(context);
+    parts.meter.count("murmur_writes_repeated_total");
+    readState(parts, reading, (found) => {
+      if (calls.isFinished) return;
+      // A level below a majority goes on without one.
+      if (!found.ok && this.plan.required >= quorumOf(owners.length)) {
+        return this.fail(found.failure.kind, `this write was repeated, and must read first: ${found.failure.detail}`);
+      }
+      this.hasRead = found.ok;
+      const last = found.ok ? parts.latticeOf(bucket).lastStamp(found.state) : undefined;
+      const onAge = (age: Age) => {
+        if (age === "unknown") return this.fail("timeout", TOO_LATE);
+        if (!found.ok || last === undefined || age === "older") {
+          const begunUs = Math.floor(Math.min(attempt.begunUs, parts.hybridClock.nowMs() * 1000));
+          // Without a value, there may have been a later delete whose tombstone is collected: the entry counts as old.
+          const createdAtUs = last === undefined ? begunUs : parts.entryAges.nowUs();
+          return this.sendAbove(Math.max(begunUs, seenUs, last?.timeUs ?? 0), createdAtUs);
+        }
+        const below = { timeUs: Math.max(seenUs, last.timeUs - 1), actor: CLIENT };
+        this.newContext = contextUpTo(this.isSame(found.state) ? last : below);
+        this.answer();
+      };
+      if (!found.ok || last === undefined || last.timeUs <= seenUs) onAge("older");
+      else this.findAge(attempt, last.timeUs, found.replicas, onAge);
+    });
+  }
+
+  /** A value counts as newer only if the owners that were read agree that clocks were right; see repeated-write.ts. */
+  private findAge(attempt: Attempt, timeUs: number, read: readonly ReplicaCall[], onAge: (age: Age) => void): void {
+    const { parts, request, calls } = this;
+    const age = ageOf(parts, request, timeUs);
+    if (age !== "newer") return onAge(age);
+    const asked = read.filter(
+      ({ node, role, state }) => state !== "failed" && role !== "late" && parts.canCheckClock(node),
+    );
+    const ask = ({ node }: ReplicaCall, onReply: OnReply<"clock-check">) =>
+      calls.send(node, { kind: "clock-check", sinceUs: attempt.begunUs }, onReply);
+    each(asked, ask, (replies) => {
+      if (calls.isFinished) return;
+      const verdicts = replies.map((reply) => (reply?.kind === "clock-check-reply" ? reply.wereRight : undefined));
+      onAge(verdicts.includes(undefined) ? "unknown" : ageOf(parts, request, timeUs, verdicts.includes(false)));
+    });
+  }
+
+  /** Writes with a stamp right above this time. Writes that came in the meantime win over it. */
+  private sendAbove(aboveUs: number, createdAtUs: number): void {
+    const stamp = this.parts.hybridClock.stampAfter(aboveUs);
+    const lattice = this.parts.latticeOf(this.request.bucket);
+    this.send(lattice.mutate(lattice.bottom, { ...this.request, stamp }), stamp, createdAtUs);
+  }
+
+  /** Whether this state has the value of this write. If so, the client has seen it. */
+  private isSame(state: unknown): boolean {
+    const { op, bucket } = this.request;
+    const [content] = this.parts.latticeOf(bucket).view(state, this.parts.hybridClock.nowMs()).contents;
+    if (op.kind !== "put" || content === undefined) return op.kind === "delete" && content === undefined;
+    return content.contentType === op.contentType && equalBytes(content.value, op.value);
+  }
+
+  /** Makes a change with an id and a stamp of its own, on the state that a quorum has. */
+  private changeHere({ state, createdAtUs }: Found): void {
+    const { parts, request } = this;
+    const lattice = parts.latticeOf(request.bucket);
+    const stamp = ownStampOf(request);
+    assert(stamp !== undefined, "only a change with its own stamp is made here");
+    const change = { ...request, stamp };
+    const refusal = lattice.refusal(state, change, parts.limits);
+    if (refusal !== undefined) this.fail(refusal.kind, refusal.detail);
+    else this.send(lattice.mutate(state, change), stamp, createdAtUs);
+  }
+
+  private send(state: unknown, stamp: Stamp, createdAtUs: number): void {
+    this.newContext = contextUpTo(stamp);
+    this.losses.begin(stamp);
+    const encoded = this.parts.latticeOf(this.request.bucket).encode(state);
+    this.askAll({ row: this.place.row, state: encoded, createdAtUs, ...this.seenByClient() }, this.holders);
+  }
+
+  /** Writes a change that depends on the present state: one owner makes it. */
+  updateAtOwner(): void {
+    const { restarts, place } = this;
+    let isOutOfStep = false;
+    this.update = new UpdatePath(this.parts, this.request, place.row, place.owners, this.calls, {
+      onUncounted: (node) => {
+        isOutOfStep ||= restarts.isOutOfStep(node);
+      },
+      onUpdated: (owner, updated) => this.onUpdated(owner, updated),
+      onRead: (found) => this.changeHere(found),
+      onNotUpdated: (kind, detail) => {
+        const mayPass = (kind === "unavailable" || kind === "failed") && (isOutOfStep || restarts.isOutdated);
+        if (mayPass && this.update?.mayHaveUpdated === false) restarts.soon();
+        else this.fail(kind, detail);
+      },
+    });
+    this.update.begin();
+  }
+
+  private onUpdated(owner: NodeId, updated: Updated): void {
+    const { state, createdAtUs, seen, isReady } = updated;
+    this.newContext = seen;
+    this.result = updated.status === "answered" ? { answers: updated.answers } : this.viewOf(state);
+    if (isReady) this.tally.onAcknowledged(owner);
+    else this.onUncounted(owner, NOT_READY, true);
+    const others = this.holders.filter(({ node }) => node !== owner);
+    const stamp = lastStampOf(seen);
+    if (stamp !== undefined) this.losses.begin(stamp);
+    this.askAll({ row: this.place.row, state, createdAtUs, ...this.seenByClient() }, others);
+    this.decide();
+  }
+
+  /** The new value, which an add or an edit returns to its client. */
+  private viewOf(state: Uint8Array): Result | undefined {
+    const { op, bucket } = this.request;
+    if (op.kind === "put" || op.kind === "delete") return undefined;
+    const lattice = this.parts.latticeOf(bucket);
+    return { view: lattice.view(lattice.decode(state), this.parts.hybridClock.nowMs()) };
+  }
+
+  /** The last stamp that the client has read: owners use it to notice lost updates. */
+  private seenByClient(): Pick<Entry, "seen"> {
+    const { seen } = this.losses;
+    return seen === undefined ? {} : { seen };
+  }
+
+  private askAll(entry: Entry, owners: readonly Owner[]): void {
+    const { round, parts } = this;
+    this.wasSent = true;
+    this.entry = entry;
+    this.stateBytes = entry.state.length;
+    this.awaited = owners.length;
+    for (const { node } of owners) {
+      const merge = { kind: "merge", cause: "write", entries: [entry] } as const;
+      this.calls.ask(node, "first", merge, (reply) => {
+        if (round === this.round) this.onReply(node, reply);
+      });
+    }
+    this.hintedHandoff = new HintedHandoff(parts, this.calls, entry, this.hintHostFor(this.tally));
+    this.hintedHandoff.keepForDown(owners);
+    if (this.plan.takesHints) this.calls.after(parts.limits.hintAnyAfterMs, () => this.keepForSilent());
+  }
+
+  /** Counts hints in the tally of their own round: a late hint of the first round does not decide the second. */
+  private hintHostFor(tally: WriteTally): HintedHandoffHost {
+    return {
+      onHintAsked: () => tally.onHintAsked(),
+      onHint: (isKept) => {
+        tally.onHint(isKept);
+        if (tally === this.tally) this.decide();
+      },
+    };
+  }
+
+  private onReply(node: NodeId, reply: MergeReply | Refused | undefined): void {
+    this.awaited--;
+    // No reply: `onDeadline` reports this replica as late.
+    if (reply === undefined) this.hintedHandoff?.keepHere(node);
+    else this.onAnswer(node, reply);
+    if (this.awaited === 0) this.releaseHint();
+  }
+
+  private onAnswer(node: NodeId, reply: MergeReply | Refused): void {
+    const result = reply.kind === "merge-reply" ? reply.results[0] : undefined;
+    if (result !== undefined) this.losses.onResult(result);
+    if (result?.status === "superseded") this.onSuperseded(result.stamp);
+    const isStored = result?.status === "ok" || result?.status === "superseded";
+    if (!isStored && result?.status !== "refused") this.hintedHandoff?.keepHere(node);
+    if (this.calls.isFinished) return;
+    const reason = whyNotCounted(result, reply);
+    if (reason === undefined) this.tally.onAcknowledged(node);
+    else this.onUncounted(node, reason, isStored);
+    this.decide();
+  }
+
+  private decide(): void {
+    if (this.calls.isFinished) return;
+    if (this.restarts.isOutdated) this.restarts.now();
+    else if (this.tally.isEnough()) this.onEnough();
+    else if (!this.tally.canBeEnough() && !this.restarts.isPending)
+      this.fail(this.hasFullDisk() ? "disk-full" : "failed");
+  }
+
+  private onSuperseded(by: Stamp | undefined): void {
+    this.parts.meter.count("murmur_superseded_writes_total");
+    this.parts.hybridClock.observe(by);
+    this.supersededByUs = Math.max(this.supersededByUs, by?.timeUs ?? 0);
+  }
+
+  /**
+   * A superseded write is stamped again only now. The answers of a whole level include every write that was acknowledged
+   * before this one began, so the new stamp is above all of them.
+   */
+  private onEnough(): void {
+    // A write with its own stamp is meant to lose to later ones. An update has a stamp above all that a quorum had.
+    const { parts, request, supersededByUs } = this;
+    const isFinal = this.isStampedAgain || ownStampOf(request) !== undefined || this.update !== undefined;
+    if (supersededByUs === 0 || isFinal) return this.answer();
+    const isSecond = mayBeSecond(parts, request);
+    const age = isSecond ? ageOf(parts, request, supersededByUs) : "older";
+    if (age === "newer" && this.hasRead) return this.answer();
+    // The newer value may be at one owner alone, and hide an earlier write that is above this one at the others.
+    if (age !== "older") return this.fail("timeout", TOO_LATE);
+    this.isStampedAgain = true;
+    this.nextRound();
+    if (isSecond) this.sendAbove(supersededByUs, this.parts.entryAges.nowUs());
+    else this.stampAndSend(supersededByUs);
+  }
+
+  private onUncounted(node: NodeId, reason: string, isStored: boolean): void {
+    this.calls.note(node, isStored ? "same" : "failed");
+    this.reasons.set(node, reason);
+    if (isStored) {
+      this.parts.meter.count("murmur_uncounted_answers_total");
+      this.tally.onStoredNotReady();
+    }
+    this.tally.onRefused(node);
+    this.restarts.onUncounted(node);
+  }
+
+  /** At ANY, if no answer comes soon, this node keeps hints for all silent owners. */
+  private keepForSilent(): void {
+    for (const { node } of this.holders) if (!this.calls.hasAnswered(node)) this.hintedHandoff?.keepHere(node);
+  }
+
+  /** The client gets its answer. The state is kept in memory for owners that are still silent, if there is room. */
+  private finish(isAcknowledged: boolean): void {
+    this.calls.finish();
+    this.losses.finish(isAcknowledged);
+    if (this.awaited === 0 || this.hintedHandoff === undefined) return;
+    if (this.parts.pendingHintBytes.enter(this.stateBytes)) this.pendingBytes = this.stateBytes;
+    else this.hintedHandoff = undefined;
+  }
+
+  /** All owners have answered, or their time is over. */
+  private releaseHint(): void {
+    this.parts.pendingHintBytes.leave(this.pendingBytes);
+    this.pendingBytes = 0;
+    this.hintedHandoff = undefined;
+  }
+
+  private answer(): void {
+    this.finish(true);
+    if (this.tally.isWithoutOwner) this.parts.meter.count("murmur_any_by_hints_total");
+    assert(this.newContext !== undefined, "an acknowledged write has a stamp");
+    this.done({ ok: true, context: this.newContext, ...this.result, replicas: this.calls.report() });
+  }
+
+  private fail(kind: FailureKind, detail?: string): void {
+    this.finish(false);
+    const { required, alive } = this.plan;
+    const { received } = this.tally;
+    const reasons = [...this.reasons].map(([node, reason]) => `${node} ${reason}`).join(", ");
+    const hintText = this.plan.takesHints ? ", and no hint was kept," : "";
+    const timeoutText = `${hintText} in ${Math.round(this.request.deadlineMs)} ms`;
+    const moveText = this.plan.alsoHeld.length > 0 ? "; this key moves, and needs its old and its new owners" : "";
+    const countText = `${received} of ${required} owners acknowledged${kind === "timeout" ? timeoutText : ""}${moveText}`;
+    this.done({
+      ok: false,
+      failure: {
+        kind,
+        detail: detail ?? (reasons === "" ? countText : `${countText}; ${reasons}`),
+        level: this.request.level,
+        required,
+        received,
+        alive,
+        mayHaveApplied: this.wasSent || this.update?.mayHaveUpdated === true,
+        replicas: this.calls.report(),
+      },
+    });
+  }
+
+  private hasFullDisk(): boolean {
+    return [...this.reasons.values()].includes("disk-full");
+  }
+}
+
+/** Why an answer does not count toward the level; undefined when it does. */
+function whyNotCounted(result: MergeResult | undefined, reply: MergeReply | Refused): string | undefined {
+  if (result === undefined)
+    return reply.kind === "refused" ? `refused (${reply.reason})` : "did not understand the request";
+  if (result.status !== "ok" && result.status !== "superseded") return result.status;
+  return result.isReady ? undefined : NOT_READY;
+}
+
+const NOT_READY = "is rebuilding";
+const TOO_LATE = "this request came late, and the value that is there may be newer: send it again";
+/** A repeated write reads first. This share of its time is for the read, and the rest for the write. */
+const READ_SHARE = 0.5;
+
+function cannotStamp(self: NodeId): string {
+  return `${self} cannot stamp this write, because its disk is full or has failed; free space there, or use another node`;
+}

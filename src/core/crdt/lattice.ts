@@ -1,0 +1,153 @@
+/**
+ * Lattice: the interface of all data types. Every stored value is an element of a join-semilattice.
+ *
+ * `merge` is associative, commutative and idempotent, like the union of sets. The state of a replica only moves up: no
+ * merge takes it back to an earlier state. Convergence, read repair, hints and anti-entropy follow from that alone:
+ * they send states and merge them, in any order, any number of times. So coordinator, replica and repair treat all types
+ * alike, but for the register (`blind`). test/core/crdt/laws.ts checks the laws for every lattice. To add a type, see
+ * docs/architecture.md.
+ *
+ * An absent key is `bottom`. A failure is not a state: an error, a timeout or an unreadable row is never merged and
+ * never counts.
+ */
+import type { Limits } from "../config/limits.js";
+import type { Context } from "./causal-context.js";
+import type { Change, Op, OpRefusal, Wanted } from "./operation.js";
+import type { Answer } from "./redis-value.js";
+import type { Renaming, Stamp } from "./stamp.js";
+
+/** One value, as clients receive it. */
+export interface Content {
+  readonly contentType: string;
+  readonly value: Uint8Array;
+  /** When the value expires, in milliseconds since 1970. Absent: never. */
+  readonly expiresAtMs?: number | undefined;
+  /**
+   * Only of a map: its fields with their types, which the JSON value does not show. `editJson` makes an edit from them
+   * that copies the map.
+   */
+  readonly fields?: unknown;
+}
+
+/** What a client sees of a state: no content is "not found", several are siblings. */
+export interface View {
+  readonly contents: readonly Content[];
+  /** The causal context. A client sends it back to supersede everything in this view. It outlives a delete. */
+  readonly context: Context;
+}
+
+/** The limits that a client's change to one key must keep. */
+export type GrowthLimits = Pick<Limits, "siblingsMax" | "elementBytesMax" | "stateBytesMax" | "keptIdsMax">;
+
+export interface Lattice<State> {
+  /** As in cluster.yaml. */
+  readonly name: string;
+  /** First byte of every encoded state; an encoding is frozen for ever under its tag. */
+  readonly tag: number;
+  /**
+   * True for the register alone. Its `mutate` does not depend on the present state, so a coordinator stamps the change
+   * without a read. Replicas also take it to mean that one of two values wins, and report lost updates.
+   */
+  readonly blind: boolean;
+  /** The state of a key that has no row. */
+  readonly bottom: State;
+  /** The join. Returns `a` ITSELF when `b` adds nothing new. */
+  merge(a: State, b: State): State;
+  /** Whether this lattice has operations of this kind. Clients get 409 type-mismatch for any other. */
+  accepts(kind: Op["kind"]): boolean;
+  /**
+   * Whether the coordinator must read a QUORUM first, because the updating replica alone may lack what this change
+   * removes.
+   */
+  readsFirst(op: Op, context: Context): boolean;
+  /**
+   * Removes from `state` what the change removes, as far as its client has seen it. So later additions stay. A
+   * coordinator calls this with the state that it has read before the change. Returns `state` ITSELF when nothing is
+   * removed, and undefined when the seen part can no longer be separated from later additions. Absent where all parts
+   * have dots of their own: there the updating replica separates them by itself.
+   */
+  takeSeen?(state: State, change: Wanted): State | undefined;
+  /**
+   * Whether two owners may apply the same change with an id, one of them late. Not if the change removes everything
+   * that the owner has, instead of what its client has seen: the late owner would remove writes that were acknowledged
+   * in between.
+   */
+  isRepeatable(op: Op, context: Context): boolean;
+  /** Why this change to `state` is refused; undefined when it is allowed. Merges are never refused. */
+  refusal(state: State, change: Change, limits: GrowthLimits): OpRefusal | undefined;
+  /** The state after a change, never below `state`. Runs only on the node that stamps the change. */
+  mutate(state: State, change: Change): State;
+  /**
+   * The client's context after its change led to `after`. It covers no more than the client was shown or may supersede.
+   */
+  seenBy(after: State, change: Change): Context;
+  /** The values that a client sees at `nowMs` (milliseconds since 1970). */
+  view(state: State, nowMs: number): View;
+  /** True when nothing but a tombstone is left: tombstone collection may consider it. */
+  isDead(state: State, nowMs: number): boolean;
+  /** The highest stamp in `state`; undefined for bottom. A node that receives it sets its hybrid clock above it. */
+  lastStamp(state: State): Stamp | undefined;
+  /** Canonical: equal states <=> equal bytes. Bottom is never encoded. */
+  encode(state: State): Uint8Array;
+  /** Throws MalformedBytes for bytes that `encode` cannot have written. */
+  decode(bytes: Uint8Array): State;
+  /**
+   * The same state, after it is known that one change got several stamps because several owners applied it. Absent in a
+   * register, which does not keep changes apart: there a change that is applied twice counts twice.
+   */
+  rename?(state: State, renaming: Renaming): State;
+  /**
+   * The context of everything in `state`, removals included: `rename` can only concern these changes. Present where
+   * `rename` is.
+   */
+  seenIn?(state: State): Context;
+  /**
+   * The pending increments up to `upToUs`, encoded. They keep their own stamps only for the sake of `rename`. No bytes:
+   * there are none.
+   */
+  pendingUpTo?(state: State, upToUs: number): Uint8Array;
+  /** The same state, with these pending increments added up under the last of their stamps. */
+  fold?(state: State, upToUs: number): State;
+  /** Partial decoding. Absent where decoding a whole state is always cheap. */
+  readonly packed?: PackedLattice;
+  /** Where not `blind`: whether this operation needs no present state all the same. */
+  isBlind?(op: Op): boolean;
+  /** Whether `incoming` comes from such an operation, and needs a higher stamp to replace `present`. */
+  supersedes?(present: State, incoming: State): boolean;
+  /** What a change to `state` answers, where the state after it does not tell. */
+  answersTo?(state: State, change: Change): Answered;
+}
+
+export interface Answered {
+  /** One for each edit. */
+  readonly answers: readonly Answer[];
+  /** Whether the change has dropped concurrent writes of another type. */
+  readonly hasLost: boolean;
+}
+
+/**
+ * Partial decoding: operations on encoded states that do not decode all of them. Each returns the same as the lattice
+ * itself, or undefined when the whole state has to be decoded.
+ */
+export interface PackedLattice {
+  /** The state's context, without what entries remember of removals. */
+  context(state: Uint8Array): Context;
+  lastStamp(state: Uint8Array): Stamp | undefined;
+  merge(a: Uint8Array, b: Uint8Array): MergedBytes | undefined;
+  change(state: Uint8Array, change: Change, limits: GrowthLimits): OpRefusal | ChangedBytes | undefined;
+}
+
+/** The join of two encoded states. */
+export interface MergedBytes {
+  /** The first ITSELF when the second adds nothing. */
+  readonly state: Uint8Array;
+  /** The last stamp of the second. */
+  readonly theirLast: Stamp | undefined;
+}
+
+/** An encoded state after a change; the same bytes ITSELF if the change was known already. */
+export interface ChangedBytes {
+  readonly state: Uint8Array;
+  /** As `seenBy` of a lattice. */
+  readonly seen: Context;
+}

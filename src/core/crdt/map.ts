@@ -1,0 +1,296 @@
+/**
+ * The map: named fields that are registers, counters, sets or maps again. All changes of one edit have one dot, so they
+ * take effect together. The fields are in map-fields.ts.
+ *
+ * A removal takes away what its client has seen of a field. Concurrent changes of
+ * the field survive. A map without fields is absent. Counters in maps are sums,
+ * as in counter.ts, so every removal reads a quorum first.
+ */
+import { NO_BYTES, utf8, Writer } from "../../util/bytes.js";
+import { type Context, EMPTY_CONTEXT, isEmptyContext, joinContexts, lastStampOf } from "./causal-context.js";
+import {
+  addToShards,
+  NOTHING_PENDING,
+  type Pending,
+  refusalOfAdd,
+  resetShards,
+  type Shards,
+  sumPending,
+  withAddition,
+} from "./counter.js";
+import {
+  type Causal,
+  changeCausal,
+  entryAt,
+  mergeCausal,
+  renameCausal,
+  replaced,
+  type Stores,
+  seenEdited,
+  seenShown,
+  seenUnshown,
+} from "./dot-store.js";
+import { causalEncoding, nameOf } from "./encoding.js";
+import type { GrowthLimits, Lattice, View } from "./lattice.js";
+import {
+  type Assigned,
+  COUNTER,
+  type Field,
+  type FieldStore,
+  type Fields,
+  foldFields,
+  KINDS_OF_DOTS,
+  MAP,
+  MAP_DEPTH_MAX,
+  maps,
+  PENDING,
+  pendingFields,
+  REGISTER,
+  removedFromFields,
+  SET,
+  shownFields,
+  skimField,
+  takeSeenCounters,
+  writeEachField,
+} from "./map-fields.js";
+import type { Change, EditMap, OpRefusal, Wanted } from "./operation.js";
+import { type Packing, packedCausal } from "./partial-decoding.js";
+import { type EditingElements, type Elements, editOfElements, refusalOfEdit } from "./set.js";
+import type { Stamp } from "./stamp.js";
+import { StampPacker } from "./stamp-encoding.js";
+
+/** The data that an edit needs besides the fields. */
+interface Editing extends EditingElements {
+  /** Whether its client may retry it: then its increments stay pending. */
+  readonly hasId: boolean;
+}
+
+/** The edit as fields that are then joined to the present ones. */
+function editOfFields(edit: EditMap, fields: Fields, editing: Editing): Fields {
+  const { dot, held, seen, hasId } = editing;
+  const brought: Field[] = [];
+  const bring = (kind: string, text: string, store: FieldStore, removed = EMPTY_CONTEXT) =>
+    brought.push({ name: kind + nameOf(text), store, removed });
+  for (const [text, json] of edit.set) {
+    const kept = storeAt<readonly Assigned[]>(fields, REGISTER, text);
+    bring(REGISTER, text, [{ ...dot, json }], replaced(kept, held, editing));
+  }
+  for (const [text, { by }] of edit.counters) {
+    if (hasId) bring(PENDING, text, withAddition(NOTHING_PENDING, dot, by));
+    else bring(COUNTER, text, addToShards(storeAt<Shards>(fields, COUNTER, text), dot, by));
+  }
+  for (const [text, elements] of edit.sets) {
+    bring(SET, text, editOfElements(elements, storeAt<Elements>(fields, SET, text), editing));
+  }
+  for (const [text, inner] of edit.maps) {
+    bring(MAP, text, editOfFields(inner, storeAt<Fields>(fields, MAP, text), editing));
+  }
+  for (const text of edit.remove) {
+    bring(COUNTER, text, resetShards(storeAt<Shards>(fields, COUNTER, text), seen));
+    // The client may have seen a field of any kind that this owner does not have yet.
+    for (const kind of KINDS_OF_DOTS) {
+      const store = kind === MAP ? maps.emptied(storeAt<Fields>(fields, MAP, text), seen) : [];
+      bring(kind, text, store, seen);
+    }
+  }
+  return brought.sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+/**
+ * The names of the fields that an edit concerns, ascending, none twice. Fields of all kinds are among them, because a
+ * name may have fields of several kinds.
+ */
+function namesOfEdit(edit: EditMap): string[] {
+  const texts = [...editedKinds(edit).map(([text]) => text), ...edit.remove];
+  const kinds = [COUNTER, ...KINDS_OF_DOTS];
+  return [...new Set(texts.flatMap((text) => kinds.map((kind) => kind + nameOf(text))))].sort();
+}
+
+/** Whether an edit removes fields, or elements of sets, at any depth. */
+function hasRemovals({ remove, sets, maps }: EditMap): boolean {
+  const isRemoving = remove.length > 0 || sets.some(([, edit]) => edit.remove.length > 0);
+  return isRemoving || maps.some(([, edit]) => hasRemovals(edit));
+}
+
+/** Why an edit of `fields`, which are `depth` maps deep, is refused. */
+function refusalOfFields(
+  edit: EditMap,
+  fields: Fields,
+  dot: Stamp,
+  limits: GrowthLimits,
+  depth = 1,
+): OpRefusal | undefined {
+  if (depth > MAP_DEPTH_MAX) {
+    return { kind: "too-large", detail: `maps within maps are at most ${MAP_DEPTH_MAX} deep` };
+  }
+  const edited = editedKinds(edit);
+  const shown = new Map(shownFields(fields).map(({ name, kind }) => [name, kind]));
+  return (
+    first(edited, ([text]) => refusalOfName(text, limits)) ??
+    first(edited, ([text, kind]) => refusalOfKind(text, kind, shown)) ??
+    first(edit.counters, ([text, { by }]) => {
+      const pending = sumPending(storeAt<Pending>(fields, PENDING, text));
+      return refusalOfAdd(storeAt<Shards>(fields, COUNTER, text), dot, by, pending);
+    }) ??
+    first(edit.sets, ([text, inner]) => {
+      return refusalOfEdit(inner, storeAt<Elements>(fields, SET, text), limits);
+    }) ??
+    first(edit.maps, ([text, inner]) =>
+      refusalOfFields(inner, storeAt<Fields>(fields, MAP, text), dot, limits, depth + 1),
+    )
+  );
+}
+
+type EditedKind = readonly [text: string, kind: string];
+
+/** The names of the fields that an edit changes without removing them, each with the kind that it must have. */
+function editedKinds({ set, counters, sets, maps }: EditMap): readonly EditedKind[] {
+  const withKind = (kind: string, named: readonly (readonly [string, unknown])[]) =>
+    named.map(([text]): EditedKind => [text, kind]);
+  return [...withKind(REGISTER, set), ...withKind(COUNTER, counters), ...withKind(SET, sets), ...withKind(MAP, maps)];
+}
+
+function refusalOfName(text: string, { elementBytesMax }: GrowthLimits): OpRefusal | undefined {
+  const bytes = utf8(text).length;
+  if (bytes <= elementBytesMax) return undefined;
+  const detail = `the name of a field has ${bytes} bytes; at most ${elementBytesMax} are allowed (elementBytesMax)`;
+  return { kind: "too-large", detail };
+}
+
+function refusalOfKind(text: string, kind: string, shown: ReadonlyMap<string, string>): OpRefusal | undefined {
+  const present = shown.get(nameOf(text));
+  if (present === undefined || present === kind) return undefined;
+  const detail = `the field ${JSON.stringify(text)} is ${KIND_NAMES[present]}, not ${KIND_NAMES[kind]}: remove it first`;
+  return { kind: "type-mismatch", detail };
+}
+
+function storeAt<Store extends FieldStore>(fields: Fields, kind: string, text: string): Store {
+  return (entryAt(fields, kind + nameOf(text))?.store ?? []) as FieldStore as Store;
+}
+
+function first<Item>(items: readonly Item[], refusalOf: (item: Item) => OpRefusal | undefined): OpRefusal | undefined {
+  for (const item of items) {
+    const refusal = refusalOf(item);
+    if (refusal !== undefined) return refusal;
+  }
+  return undefined;
+}
+
+const KIND_NAMES: Readonly<Record<string, string>> = {
+  [REGISTER]: "a register",
+  [COUNTER]: "a counter",
+  [SET]: "a set",
+  [MAP]: "a map",
+};
+
+export type FieldMap = Causal<Fields>;
+
+const TAG = 5;
+const BOTTOM: FieldMap = { context: EMPTY_CONTEXT, store: [] };
+const FIELDS: Stores<Fields> = {
+  empty: BOTTOM.store,
+  join: maps.join,
+  rename: maps.rename,
+  isNone: maps.isNone,
+  note: maps.note,
+};
+
+const PACKING: Packing<FieldStore> = {
+  tag: TAG,
+  stores: FIELDS,
+  skim: skimField,
+  read: (reader, stamps, place, count) => maps.read(reader, stamps, place, 1, count),
+  note: maps.note,
+  write: writeEachField,
+  namesIn: (op) => (op.kind === "edit-map" ? namesOfEdit(op) : undefined),
+};
+
+function mutate(state: FieldMap, change: Change): FieldMap {
+  const { op, stamp, context, id } = change;
+  // Without a context, a change removes everything that this owner has.
+  const seen = isEmptyContext(context) ? state.context : context;
+  if (op.kind !== "edit-map") return changeCausal(FIELDS, state, stamp, seen, maps.emptied(state.store, seen));
+  const edit = editOfFields(op, state.store, {
+    ...change,
+    dot: stamp,
+    held: state.context,
+    seen,
+    hasId: id !== undefined,
+  });
+  return changeCausal(FIELDS, state, stamp, EMPTY_CONTEXT, edit);
+}
+
+/** `elsewhereBytes` is the size of fields that are not in `state`, because they were not decoded. */
+function refusal(state: FieldMap, change: Change, limits: GrowthLimits, elsewhereBytes = 0): OpRefusal | undefined {
+  const { op, stamp } = change;
+  if (op.kind !== "edit-map") return undefined;
+  const refused = refusalOfFields(op, state.store, stamp, limits);
+  if (refused !== undefined) return refused;
+  const bytes = elsewhereBytes + maps.bytes(mutate(state, change).store);
+  if (bytes <= limits.stateBytesMax || bytes <= elsewhereBytes + maps.bytes(state.store)) return undefined;
+  const detail = `the map would have ${bytes} bytes; at most ${limits.stateBytesMax} are allowed (stateBytesMax)`;
+  return { kind: "too-large", detail };
+}
+
+function view(state: FieldMap): View {
+  const { store } = state;
+  const context = seenShown(FIELDS, state);
+  if (maps.isNone(store)) return { contents: [], context };
+  const value = utf8(`{"value":${maps.json(store)}}`);
+  return { contents: [{ contentType: "application/json", value, fields: store }], context };
+}
+
+function takeSeen(state: FieldMap, { op, context }: Wanted): FieldMap | undefined {
+  const store = takeSeenCounters(state.store, op, context);
+  if (store === undefined) return undefined;
+  return store === state.store ? state : { ...state, store };
+}
+
+function pendingUpTo({ store }: FieldMap, upToUs: number): Uint8Array {
+  const pending = pendingFields(store, upToUs);
+  if (pending.length === 0) return NO_BYTES;
+  const [stamps, writer] = [new StampPacker(), new Writer()];
+  maps.note(stamps, pending);
+  stamps.writeTable(writer);
+  maps.write(writer, stamps, pending);
+  return writer.finish();
+}
+
+function fold(state: FieldMap, upToUs: number): FieldMap {
+  const store = foldFields(state.store, upToUs);
+  return store === state.store ? state : { ...state, store };
+}
+
+function seenIn({ context, store }: FieldMap): Context {
+  return joinContexts(context, removedFromFields(store));
+}
+
+export const map: Lattice<FieldMap> = {
+  name: "map",
+  tag: TAG,
+  blind: false,
+  bottom: BOTTOM,
+  merge: (a, b) => mergeCausal(FIELDS, a, b),
+  accepts: (kind) => kind === "edit-map" || kind === "delete",
+  readsFirst: (op) => op.kind === "delete" || (op.kind === "edit-map" && hasRemovals(op)),
+  takeSeen,
+  // Without a context, a removal takes away everything that its owner has.
+  isRepeatable: (op) => op.kind === "edit-map" && !hasRemovals(op),
+  refusal,
+  mutate,
+  // The reply to an edit has the new map.
+  seenBy: (after, change) =>
+    change.op.kind === "edit-map" ? seenEdited(FIELDS, after, change) : seenUnshown(FIELDS, after, change),
+  view,
+  isDead: (state) => state !== BOTTOM && maps.isNone(state.store),
+  lastStamp: (state) => lastStampOf(seenIn(state)),
+  ...causalEncoding(TAG, "a map", FIELDS, {
+    write: maps.write,
+    read: (reader, stamps, place) => maps.read(reader, stamps, place, 1),
+  }),
+  rename: (state, renaming) => renameCausal(FIELDS, state, renaming),
+  seenIn,
+  pendingUpTo,
+  fold,
+  packed: packedCausal(PACKING, { refusal, mutate }),
+};

@@ -1,0 +1,173 @@
+/**
+ * The state of a key of the type `redis`, and its bytes. redis.ts says what the parts mean.
+ *
+ *   state  | tag | length and bytes of the base, a register | if the key was ever edited: table of stamps, context, sinceUs, entries
+ *   entry  | name | number of items | items
+ *   item   | dot | life | text, or none | number of sums | for each sum: its stamp, its text
+ *
+ * Canonical: names, dots and the actors of sums ascend, and no entry is empty.
+ */
+import { MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
+import { type Context, covers, EMPTY_CONTEXT, isEmptyContext } from "./causal-context.js";
+import { bytesOfText, isInteger, isScore, isTextOf, type ValueType } from "./redis-value.js";
+import { type Register, register } from "./register.js";
+import { compareStamps, type Stamp } from "./stamp.js";
+import { StampPacker, StampUnpacker } from "./stamp-encoding.js";
+
+/** All that one owner has added to an item, with the stamp of its last addition. */
+export interface Sum extends Stamp {
+  readonly text: string;
+}
+
+/** One write of an entry. */
+export interface Item {
+  readonly dot: Stamp;
+  readonly life: Stamp;
+  /** Undefined: an increment has made the item, or the expiry was taken away. */
+  readonly text: string | undefined;
+  /** In ascending order of actors. */
+  readonly sums: readonly Sum[];
+}
+
+export interface Entry {
+  /** The letter of its type and then its own name, or `EXPIRY`. */
+  readonly name: string;
+  /** Several if they were written concurrently, in ascending order of dots. */
+  readonly items: readonly Item[];
+}
+
+export interface RedisState {
+  /** The last SET or DEL. */
+  readonly base: Register;
+  /** The dots of all edits. */
+  readonly context: Context;
+  /** The time of the first edit that this state knows; infinite without one. Its context says nothing of earlier ones. */
+  readonly sinceUs: number;
+  /** In ascending order of names. */
+  readonly entries: readonly Entry[];
+}
+
+export const LETTERS: Readonly<Record<ValueType, string>> = { string: "n", hash: "h", set: "s", zset: "z" };
+/** The name of the entry whose text is the expiry, in milliseconds since 1970. It is before all other names. */
+export const EXPIRY = "e";
+
+const TYPES = new Map(Object.entries(LETTERS).map(([type, letter]) => [letter, type as ValueType]));
+
+/** Undefined for the expiry. */
+export function typeOfEntry(name: string): ValueType | undefined {
+  return TYPES.get(name.charAt(0));
+}
+
+export const TAG = 9;
+export const BOTTOM: RedisState = {
+  base: undefined,
+  context: EMPTY_CONTEXT,
+  sinceUs: Number.POSITIVE_INFINITY,
+  entries: [],
+};
+
+export function encode({ base, context, sinceUs, entries }: RedisState): Uint8Array {
+  if (base === undefined && isEmptyContext(context)) throw new TypeError("bottom is not encoded");
+  const baseBytes = base === undefined ? NO_BYTES : register.encode(base);
+  const writer = new Writer(64 + baseBytes.length).u8(TAG).varint(baseBytes.length).raw(baseBytes);
+  if (isEmptyContext(context)) return writer.finish();
+  const stamps = new StampPacker();
+  stamps.noteContext(context);
+  for (const { items } of entries) {
+    for (const { dot, life, sums } of items) for (const stamp of [dot, life, ...sums]) stamps.note(stamp);
+  }
+  stamps.writeTable(writer);
+  stamps.writeContext(writer, context);
+  writer.varint(sinceUs);
+  for (const { name, items } of entries) {
+    writeText(writer, name);
+    writer.varint(items.length);
+    for (const item of items) writeItem(writer, stamps, item);
+  }
+  return writer.finish();
+}
+
+function writeItem(writer: Writer, stamps: StampPacker, { dot, life, text, sums }: Item): void {
+  stamps.write(writer, dot);
+  stamps.write(writer, life);
+  writeText(writer, text);
+  writer.varint(sums.length);
+  for (const sum of sums) {
+    stamps.write(writer, sum);
+    writeText(writer, sum.text);
+  }
+}
+
+/** The length and 1 more, or 0 for none. */
+function writeText(writer: Writer, text: string | undefined): void {
+  writer.varint(text === undefined ? 0 : text.length + 1);
+  if (text) writer.raw(bytesOfText(text));
+}
+
+function readText(reader: Reader): string | undefined {
+  const length = reader.varint() - 1;
+  return length < 0 ? undefined : length === 0 ? "" : reader.mapKey(length);
+}
+
+function expect(isRight: boolean, fault: string): asserts isRight {
+  if (!isRight) throw new MalformedBytes(fault);
+}
+
+export function decode(bytes: Uint8Array): RedisState {
+  const reader = new Reader(bytes);
+  expect(reader.u8() === TAG, "not a key of the type redis");
+  const baseLength = reader.varint();
+  const base = baseLength === 0 ? undefined : register.decode(reader.raw(baseLength));
+  if (base !== undefined && reader.remaining === 0) return { ...BOTTOM, base };
+  const stamps = new StampUnpacker(reader);
+  const context = stamps.readContext();
+  expect(context.vector.length > 0 && context.dots.length === 0, "edits without a version vector");
+  const sinceUs = reader.varint();
+  const entries: Entry[] = [];
+  while (reader.remaining > 0) {
+    const name = readText(reader) ?? "";
+    expect(name > (entries.at(-1)?.name ?? ""), "names out of order");
+    const items: Item[] = [];
+    for (let left = reader.varint(); left > 0; left--) {
+      const item = readItem(reader, stamps, context);
+      const last = items.at(-1);
+      expect(last === undefined || compareStamps(last.dot, item.dot) < 0, "dots out of order");
+      expect(base === undefined || compareStamps(item.life, base.stamp) >= 0, "an item of a life that is over");
+      expect(item.dot.timeUs >= sinceUs, "an item from before the first edit");
+      expect(fits(name, item), "an item that does not fit its entry");
+      items.push(item);
+    }
+    expect(items.length > 0, "an entry of nothing");
+    entries.push({ name, items });
+  }
+  stamps.end();
+  return { base, context, sinceUs, entries };
+}
+
+export const NO_SUMS: readonly Sum[] = [];
+
+function readItem(reader: Reader, stamps: StampUnpacker, context: Context): Item {
+  const [dot, life, text] = [stamps.read(), stamps.read(), readText(reader)];
+  expect(covers(context, dot), "a dot that its context does not cover");
+  const sums: Sum[] = [];
+  for (let left = reader.varint(); left > 0; left--) {
+    const { timeUs, actor } = stamps.read();
+    expect(actor > (sums.at(-1)?.actor ?? -1n), "actors out of order");
+    sums.push({ timeUs, actor, text: readText(reader) ?? "" });
+  }
+  return { dot, life, text, sums: sums.length === 0 ? NO_SUMS : sums };
+}
+
+function fits(name: string, { text, sums }: Item): boolean {
+  if (name === EXPIRY) return sums.length === 0 && (text === undefined || /^[1-9][0-9]{0,14}$/.test(text));
+  const type = typeOfEntry(name);
+  if (type === undefined) return false;
+  if (!sums.every((sum) => isSum(type, sum.text))) return false;
+  if (type === "string") return name.length === 1 && text === undefined;
+  return text === undefined ? type !== "set" : isTextOf(type, text);
+}
+
+/** Sums of scores are finite, so that no merge of them gives NaN. */
+export function isSum(type: ValueType, text: string): boolean {
+  return type === "zset" ? isScore(text) && Number.isFinite(Number(text)) : type !== "set" && isInteger(text);
+}

@@ -1,0 +1,224 @@
+/**
+ * The value of a key as Redis' clients see it, and what edits make of it. Nothing here knows of replicas: redis.ts merges.
+ *
+ * All texts are binary strings, with one character for each byte, because names and values may be any bytes.
+ */
+import { unreachable } from "../../util/assert.js";
+import { bytesToMapKey, textOf, utf8 } from "../../util/bytes.js";
+import { nameOf } from "./encoding.js";
+import type { Content } from "./lattice.js";
+
+export const COLLECTIONS = ["hash", "set", "zset"] as const;
+export type Collection = (typeof COLLECTIONS)[number];
+export type ValueType = "string" | Collection;
+
+export interface Value {
+  readonly type: ValueType;
+  /** Never empty. A string is one entry without a name, the members of a set have no text, and a score is `scoreText`. */
+  readonly entries: Map<string, string>;
+  /** Milliseconds since 1970; undefined: never. */
+  expiresAtMs: number | undefined;
+}
+
+/** The end of the year 9999: later times have no date that all programs read. */
+export const EXPIRY_MS_MAX = 253_402_300_799_999;
+
+/** Which expiry a key must have to get a new one. `later` and `earlier` say what the new one is. */
+export const EXPIRE_WHEN = ["always", "none", "some", "later", "earlier", "none-or-earlier"] as const;
+
+type Pairs<Second> = readonly (readonly [name: string, Second])[];
+
+export type Edit =
+  /** Makes the key a string. With `answersOld` it must not be of another type, and the answer is the former string. */
+  | {
+      readonly kind: "set";
+      readonly text: string;
+      readonly expiresAtMs: number | undefined;
+      readonly keepsExpiry: boolean;
+      readonly answersOld: boolean;
+    }
+  | { readonly kind: "delete" }
+  | { readonly kind: "expire"; readonly atMs: number | undefined; readonly when: (typeof EXPIRE_WHEN)[number] }
+  | { readonly kind: "put"; readonly type: Collection; readonly entries: Pairs<string> }
+  /** An entry that is named with a text is removed only if it still has that text. */
+  | { readonly kind: "remove"; readonly type: Collection; readonly entries: Pairs<string | undefined> }
+  | { readonly kind: "add"; readonly type: Exclude<ValueType, "set">; readonly name: string; readonly by: string };
+
+export const ANSWER_STATUSES = ["done", "wrong-type", "not-a-number", "overflow"] as const;
+
+/** The outcome of an edit. Unless it is `done`, nothing has changed. */
+export interface Answer {
+  readonly status: (typeof ANSWER_STATUSES)[number];
+  /** The sum of an `add`, the former string of a `set`, or else how many keys or entries were added or changed. */
+  readonly text: string | undefined;
+}
+
+/** A key that is being edited. */
+export interface Editable {
+  value: Value | undefined;
+}
+
+const done = (text: string | number | undefined): Answer => ({ status: "done", text: text?.toString() });
+const refused = (status: Answer["status"]): Answer => ({ status, text: undefined });
+
+/** Changes `key` in place. Its value must not have expired at `nowMs`. */
+export function applyEdit(key: Editable, edit: Edit, nowMs: number): Answer {
+  const answer = "type" in edit ? editEntries(key, edit) : editWhole(key, edit);
+  key.value = key.value?.entries.size === 0 ? undefined : unlessExpired(key.value, nowMs);
+  return answer;
+}
+
+export function unlessExpired(value: Value | undefined, nowMs: number): Value | undefined {
+  return value?.expiresAtMs !== undefined && value.expiresAtMs <= nowMs ? undefined : value;
+}
+
+export function stringValue(text: string, expiresAtMs: number | undefined): Value {
+  return { type: "string", entries: new Map<string, string>().set("", text), expiresAtMs };
+}
+
+function editWhole(key: Editable, edit: Exclude<Edit, { type: string }>): Answer {
+  const { value } = key;
+  switch (edit.kind) {
+    case "set":
+      if (edit.answersOld && value !== undefined && value.type !== "string") return refused("wrong-type");
+      key.value = stringValue(edit.text, edit.keepsExpiry ? value?.expiresAtMs : edit.expiresAtMs);
+      return done(edit.answersOld ? value?.entries.get("") : undefined);
+    case "delete":
+      key.value = undefined;
+      return done(value === undefined ? 0 : 1);
+    case "expire":
+      if (value === undefined || !mayExpire(value.expiresAtMs, edit)) return done(0);
+      value.expiresAtMs = edit.atMs && Math.min(edit.atMs, EXPIRY_MS_MAX);
+      return done(1);
+    default:
+      return unreachable(edit);
+  }
+}
+
+function mayExpire(presentMs: number | undefined, edit: Extract<Edit, { kind: "expire" }>): boolean {
+  const { when, atMs = Number.POSITIVE_INFINITY } = edit;
+  if (when === "always") return true;
+  if (presentMs === undefined) return when === "none" || when === "none-or-earlier";
+  if (when === "some" || when === "none") return when === "some";
+  return when === "later" ? atMs > presentMs : atMs < presentMs;
+}
+
+function editEntries(key: Editable, edit: Extract<Edit, { type: string }>): Answer {
+  if (key.value !== undefined && key.value.type !== edit.type) return refused("wrong-type");
+  key.value ??= { type: edit.type, entries: new Map(), expiresAtMs: undefined };
+  const { entries } = key.value;
+  const sizeBefore = entries.size;
+  if (edit.kind === "add") return add(entries, edit);
+  if (edit.kind === "put") {
+    if (!edit.entries.every(([, text]) => isTextOf(edit.type, text))) return refused("not-a-number");
+    for (const [name, text] of edit.entries) entries.set(name, text);
+  } else {
+    for (const [name, text] of edit.entries) if (text === undefined || entries.get(name) === text) entries.delete(name);
+  }
+  return done(Math.abs(entries.size - sizeBefore));
+}
+
+function add(entries: Value["entries"], { type, name, by }: Extract<Edit, { kind: "add" }>): Answer {
+  const present = entries.get(name) ?? "0";
+  const isNumber = type === "zset" ? isScore : isInt64;
+  if (!isNumber(present) || !isNumber(by) || (type === "string" && name !== "")) return refused("not-a-number");
+  const sum = sumOf(type, present, by);
+  if (!isNumber(sum)) return refused("overflow");
+  entries.set(name, sum);
+  return done(sum);
+}
+
+/** Scores are doubles. All other numbers are integers, and their sum is exact. */
+export function sumOf(type: ValueType, a: string, b: string): string {
+  return type === "zset" ? scoreText(Number(a) + Number(b)) : String(BigInt(a) + BigInt(b));
+}
+
+/** An integer in its one spelling: no plus sign, no zeros or spaces before it. */
+export function isInteger(text: string): boolean {
+  return /^(0|-?[1-9][0-9]{0,39})$/.test(text);
+}
+
+export function isInt64(text: string): boolean {
+  return isInteger(text) && (text.length < 19 || BigInt.asIntN(64, BigInt(text)) === BigInt(text));
+}
+
+/** The shortest text that gives the same double again. */
+export function scoreText(score: number): string {
+  return String(score);
+}
+
+export function isScore(text: string): boolean {
+  return text !== "NaN" && scoreText(Number(text)) === text;
+}
+
+/** Whether an entry of a collection can have this text. */
+export function isTextOf(type: Collection, text: string): boolean {
+  return type === "hash" || (type === "set" ? text === "" : isScore(text));
+}
+
+export function bytesOfText(text: string): Uint8Array {
+  return Buffer.from(text, "latin1");
+}
+
+/**
+ * The content type of a value as JSON. HTTP and exports show collections so, and agreed buckets store them so: the form
+ * never changes. Bytes that are no UTF-8 are `{"base64":"…"}`.
+ *
+ *     {"type":"hash","entries":[["name","Ada"]],"expiresAtMs":1800000000000}
+ */
+export const VALUE_JSON = "application/vnd.murmur.redis+json";
+
+/** A string is its bytes, and any other value is JSON. The expiry stands beside them. */
+export function contentOf(value: Value): Content {
+  const { type, entries, expiresAtMs } = value;
+  if (type !== "string") return { ...jsonOf({ type, entries, expiresAtMs: undefined }), expiresAtMs };
+  const text = entries.get("") as string;
+  const bytes = bytesOfText(text);
+  const isText = ASCII.test(text) || textOf(bytes) !== undefined;
+  return { contentType: isText ? "text/plain" : "application/octet-stream", value: bytes, expiresAtMs };
+}
+
+export function jsonOf({ type, entries, expiresAtMs }: Value): Content {
+  const shown = Array.from(entries, ([name, text]) => [toJson(name), toJson(text)]);
+  return { contentType: VALUE_JSON, value: utf8(JSON.stringify({ type, entries: shown, expiresAtMs })) };
+}
+
+const ASCII = /^[^\u0080-\uffff]*$/;
+
+function toJson(text: string): string | { base64: string } {
+  if (ASCII.test(text)) return text;
+  const bytes = Buffer.from(text, "latin1");
+  return textOf(bytes) ?? { base64: bytes.toString("base64") };
+}
+
+/** The value in a content of any type; undefined if it has the type `VALUE_JSON`, and is no such JSON. */
+export function valueIn({ contentType, value, expiresAtMs }: Content): Value | undefined {
+  if (contentType !== VALUE_JSON) return stringValue(bytesToMapKey(value), expiresAtMs);
+  const { type, entries: pairs, expiresAtMs: ownMs = expiresAtMs } = parsed(value) ?? {};
+  const isType = type === "string" || COLLECTIONS.includes(type as Collection);
+  const isTime =
+    ownMs === undefined || (Number.isInteger(ownMs) && Number(ownMs) >= 0 && Number(ownMs) <= EXPIRY_MS_MAX);
+  if (!isType || !isTime || !Array.isArray(pairs) || pairs.length === 0) return undefined;
+  const entries = new Map<string, string>();
+  for (const pair of pairs) {
+    const [name, text] = Array.isArray(pair) ? pair.map(fromJson) : [];
+    if (name === undefined || text === undefined) return undefined;
+    if (type === "string" ? name !== "" : !isTextOf(type as Collection, text)) return undefined;
+    entries.set(name, text);
+  }
+  return { type: type as ValueType, entries, expiresAtMs: ownMs as number | undefined };
+}
+
+function parsed(json: Uint8Array): Readonly<Record<string, unknown>> | null {
+  try {
+    return JSON.parse(textOf(json) ?? "");
+  } catch {
+    return null;
+  }
+}
+
+function fromJson(shown: unknown): string | undefined {
+  if (typeof shown === "string") return nameOf(shown);
+  const base64 = (shown as { base64?: unknown } | null)?.base64;
+  return typeof base64 === "string" ? Buffer.from(base64, "base64").toString("latin1") : undefined;
+}

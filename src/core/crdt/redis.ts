@@ -1,0 +1,359 @@
+/**
+ * The type `redis`: a key that is a string, a hash, a set or a sorted set by its first use, and may expire.
+ *
+ * A state has two parts. The *base* is a register with the last SET or DEL. *Items* are what edits have written: fields,
+ * members, the expiry, and increments. They merge as an observed-remove set (set.ts), so an edit removes only what its
+ * owner has seen. Each owner keeps its own sum in an item, so increments all count, and go when their item goes.
+ *
+ * Each item belongs to a *life* of the key. An edit that finds a value joins its life, and one that finds none begins a
+ * life with its own stamp. The base ends all lives that began before it. So a SET or DEL wins over concurrent edits of the
+ * value that it replaces, as if they had come first.
+ *
+ * Lives that began without knowing of each other are shown together: two first increments both count. One life for all
+ * new keys would do that too, but it would lose to an old tombstone that only some owners have collected.
+ */
+import { bytesToMapKey, NO_BYTES } from "../../util/bytes.js";
+import { joinSorted } from "../../util/sorted.js";
+import { contextUpTo, covers, EMPTY_CONTEXT, isEmptyContext, joinContexts, lastStampOf } from "./causal-context.js";
+import type { Answered, Content, GrowthLimits, Lattice, View } from "./lattice.js";
+import type { Change, EditRedis, Op, OpRefusal } from "./operation.js";
+import {
+  BOTTOM,
+  decode,
+  type Entry,
+  EXPIRY,
+  encode,
+  type Item,
+  isSum,
+  LETTERS,
+  NO_SUMS,
+  type RedisState,
+  type Sum,
+  TAG,
+  typeOfEntry,
+} from "./redis-state.js";
+import {
+  type Answer,
+  applyEdit,
+  contentOf,
+  type Edit,
+  type Editable,
+  isInteger,
+  stringValue,
+  sumOf,
+  VALUE_JSON,
+  type Value,
+  type ValueType,
+  valueIn,
+} from "./redis-value.js";
+import { register, type Written } from "./register.js";
+import { compareStamps, type Stamp, stampAfter } from "./stamp.js";
+
+const byName = (a: Entry, b: Entry) => (a.name < b.name ? -1 : a.name > b.name ? 1 : 0);
+const byDot = (a: Item, b: Item) => compareStamps(a.dot, b.dot);
+const byActor = (a: Stamp, b: Stamp) => (a.actor < b.actor ? -1 : a.actor > b.actor ? 1 : 0);
+
+function merge(a: RedisState, b: RedisState): RedisState {
+  if (a === b || b === BOTTOM) return a;
+  if (a === BOTTOM) return b;
+  const base = register.merge(a.base, b.base);
+  const joinItem = (ours: Item | undefined, theirs: Item | undefined) => {
+    const item = (ours ?? theirs) as Item;
+    if (base !== undefined && compareStamps(item.life, base.stamp) < 0) return undefined;
+    if (ours === undefined || theirs === undefined) return hasSeen(ours === undefined ? a : b, item) ? undefined : item;
+    const sums = joinSums(ours.sums, theirs.sums);
+    return sums === ours.sums ? ours : { ...ours, sums };
+  };
+  const entries = joinSorted(a.entries, b.entries, byName, (ours, theirs) => {
+    const items = joinSorted(ours?.items ?? [], theirs?.items ?? [], byDot, joinItem);
+    if (items.length === 0) return undefined;
+    return items === ours?.items ? ours : { name: ((ours ?? theirs) as Entry).name, items };
+  });
+  const context = joinContexts(a.context, b.context);
+  const sinceUs = Math.min(a.sinceUs, b.sinceUs);
+  const isSame = base === a.base && context === a.context && sinceUs === a.sinceUs && entries === a.entries;
+  return isSame ? a : { base, context, sinceUs, entries };
+}
+
+/**
+ * A state that lacks an item that it has seen has removed it. The context alone does not tell: an owner that has collected
+ * an expired key covers its own old edits with its next one. That would take the expiry from the copy of another owner.
+ */
+function hasSeen({ context, sinceUs }: RedisState, { dot }: Item): boolean {
+  return dot.timeUs >= sinceUs && covers(context, dot);
+}
+
+function joinSums(a: readonly Sum[], b: readonly Sum[]): readonly Sum[] {
+  if (b.length === 0) return a;
+  return joinSorted(a, b, byActor, (ours, theirs) => ((ours?.timeUs ?? -1) >= (theirs?.timeUs ?? -1) ? ours : theirs));
+}
+
+function tombstone(stamp: Stamp): Written {
+  return { stamp, tombstone: true, contentType: "", value: NO_BYTES, expiresAtMs: undefined };
+}
+
+function baseOf({ contentType, value, expiresAtMs }: Content, stamp: Stamp): Written {
+  return { stamp, tombstone: false, contentType, value, expiresAtMs };
+}
+
+/** In ascending order. */
+function livesOf({ base, entries }: RedisState): Stamp[] {
+  const lives = base?.tombstone === false ? [base.stamp] : [];
+  for (const { items } of entries) {
+    for (const { life } of items) if (!lives.some((known) => compareStamps(known, life) === 0)) lives.push(life);
+  }
+  return lives.sort(compareStamps);
+}
+
+/** The expiry that was written last; with `upTo`, in the lives up to that one. */
+function expiryOf({ base, entries: [first] }: RedisState, upTo?: Stamp): number | undefined {
+  const items = first?.name === EXPIRY ? first.items : [];
+  const last = items.findLast(({ life }) => upTo === undefined || compareStamps(life, upTo) <= 0);
+  if (last === undefined) return base?.expiresAtMs;
+  return last.text === undefined ? undefined : Number(last.text);
+}
+
+/** The state without the lives that have expired: by now, or before the next one began. */
+function withoutExpired(state: RedisState, nowMs: number): RedisState {
+  if (state.base?.expiresAtMs === undefined && state.entries[0]?.name !== EXPIRY) return state;
+  const lives = livesOf(state);
+  return lives.reduce((left, life, index) => {
+    const next = lives[index + 1];
+    const hasExpired = (expiryOf(left, life) ?? Number.POSITIVE_INFINITY) <= (next ? next.timeUs / 1000 : nowMs);
+    return hasExpired ? merge(left, { ...BOTTOM, base: tombstone(stampAfter(life)) }) : left;
+  }, state);
+}
+
+/** Of types that were written concurrently the first one counts: a single Redis would have refused the others. */
+function typeOf({ base, entries }: RedisState): ValueType | undefined {
+  if (base?.tombstone === false) return "string";
+  let first: { readonly life: Stamp; readonly name: string } | undefined;
+  for (const { name, items } of entries) {
+    if (name === EXPIRY) continue;
+    for (const { life } of items)
+      if (first === undefined || compareStamps(life, first.life) < 0) first = { life, name };
+  }
+  return first && typeOfEntry(first.name);
+}
+
+/** The last item that has a text. Others that have one were written concurrently, and have lost. */
+function winnerOf(items: readonly Item[]): Item | undefined {
+  return items.findLast(({ text }) => text !== undefined);
+}
+
+function textOfItems(type: ValueType, items: readonly Item[], baseText = "0"): string {
+  const winner = winnerOf(items);
+  let text = winner?.text ?? baseText;
+  for (const item of items) {
+    if (item.sums.length === 0 || (item !== winner && item.text !== undefined)) continue;
+    if (type !== "zset" && !isInteger(text)) break;
+    for (const sum of item.sums) text = sumOf(type, text, sum.text);
+  }
+  return text;
+}
+
+/** Of a state without expired lives. */
+function valueOfState(state: RedisState): Value | undefined {
+  const { base } = state;
+  const type = typeOf(state);
+  if (type === undefined) return undefined;
+  const expiresAtMs = expiryOf(state);
+  const own = state.entries.filter(({ name }) => name.startsWith(LETTERS[type]));
+  if (type === "string") {
+    const baseText = base?.tombstone === false ? bytesToMapKey(base.value) : undefined;
+    return stringValue(textOfItems(type, own[0]?.items ?? [], baseText), expiresAtMs);
+  }
+  const entries = new Map<string, string>();
+  for (const { name, items } of own) entries.set(name.slice(1), textOfItems(type, items));
+  return { type, entries, expiresAtMs };
+}
+
+/** Edits at one owner. `applyEdit` decides what each does to the value, and the items follow. */
+class Editing implements Editable {
+  value: Value | undefined;
+  /** Whether items of another type were dropped. */
+  readonly hasLost: boolean;
+  private base: RedisState["base"];
+  private life: Stamp;
+  private readonly items = new Map<string, readonly Item[]>();
+
+  constructor(
+    private readonly before: RedisState,
+    private readonly stamp: Stamp,
+    private readonly nowMs: number,
+  ) {
+    const state = withoutExpired(before, nowMs);
+    this.base = state.base;
+    this.value = valueOfState(state);
+    this.life = (this.value && livesOf(state).at(-1)) ?? stamp;
+    const type = this.value?.type;
+    const kept = type === undefined ? [] : state.entries.filter(({ name }) => (typeOfEntry(name) ?? type) === type);
+    for (const { name, items } of kept) this.items.set(name, items);
+    this.hasLost = type !== undefined && kept.length < state.entries.length;
+  }
+
+  get state(): RedisState {
+    const entries = Array.from(this.items, ([name, items]) => ({ name, items })).sort(byName);
+    const { base, before, stamp } = this;
+    const context = joinContexts(before.context, contextUpTo(stamp));
+    return { base, context, sinceUs: Math.min(before.sinceUs, stamp.timeUs), entries };
+  }
+
+  apply(edit: Edit): Answer {
+    const answer = applyEdit(this, edit, this.nowMs);
+    if (answer.status !== "done" || (edit.kind === "expire" && answer.text === "0")) return answer;
+    const { value, stamp } = this;
+    if (value === undefined || edit.kind === "set") {
+      // A collection that loses its last entry keeps its life, so that concurrent additions stay.
+      if (!("type" in edit)) this.base = value === undefined ? tombstone(stamp) : baseOf(contentOf(value), stamp);
+      this.items.clear();
+      this.life = stamp;
+    } else if (edit.kind === "expire") this.write(EXPIRY, value.expiresAtMs?.toString());
+    else if (edit.kind === "add") this.add(edit, answer.text as string);
+    else if (edit.kind !== "delete") {
+      for (const [name] of edit.entries) {
+        if (!value.entries.has(name)) this.items.delete(LETTERS[edit.type] + name);
+        else if (edit.kind === "put") this.write(LETTERS[edit.type] + name, value.entries.get(name));
+      }
+    }
+    return answer;
+  }
+
+  private write(name: string, text: string | undefined): void {
+    this.items.set(name, [{ dot: this.stamp, life: this.life, text, sums: NO_SUMS }]);
+  }
+
+  private add({ type, name: ownName, by }: Extract<Edit, { kind: "add" }>, total: string): void {
+    const { timeUs, actor } = this.stamp;
+    const name = LETTERS[type] + ownName;
+    if (!this.items.has(name)) this.write(name, undefined);
+    const items = this.items.get(name) as readonly Item[];
+    const item = winnerOf(items) ?? (items.at(-1) as Item);
+    const text = sumOf(type, item.sums.find((sum) => sum.actor === actor)?.text ?? "0", by);
+    // An infinite score stays so, whatever others add.
+    if (!isSum(type, text)) return this.write(name, total);
+    const sums = [...item.sums.filter((sum) => sum.actor !== actor), { timeUs, actor, text }].sort(byActor);
+    this.items.set(name, items.with(items.indexOf(item), { ...item, sums }));
+  }
+}
+
+/** A put of a string needs no owner. One of `VALUE_JSON`, as an import sends it, becomes items. */
+function isBlind(op: Op): boolean {
+  return op.kind === "put" && op.contentType !== VALUE_JSON;
+}
+
+/** The edits of any change; undefined for JSON that is no value. */
+function editsOf(state: RedisState, { op, context, stamp }: Change): Omit<EditRedis, "kind"> | undefined {
+  if (op.kind === "edit-redis") return op;
+  const nowMs = Math.floor(stamp.timeUs / 1000);
+  if (op.kind !== "put") {
+    // As in a register, a delete with a context leaves a key that has changed since.
+    const [seen, last] = [lastStampOf(context), lastStamp(state)];
+    const hasChanged = seen !== undefined && last !== undefined && compareStamps(last, seen) > 0;
+    return { nowMs, edits: hasChanged ? [] : [{ kind: "delete" }] };
+  }
+  const value = valueIn(op);
+  if (value === undefined) return undefined;
+  const { type, entries, expiresAtMs } = value;
+  const put: Edit =
+    type === "string"
+      ? { kind: "set", text: entries.get("") as string, expiresAtMs, keepsExpiry: false, answersOld: false }
+      : { kind: "put", type, entries: [...entries] };
+  return { nowMs, edits: [{ kind: "delete" }, put, { kind: "expire", atMs: expiresAtMs, when: "none" }] };
+}
+
+interface Changed extends Answered {
+  readonly before: RedisState;
+  readonly after: RedisState;
+}
+
+/** An owner asks for the refusal, the state and the answers of a change, and it is made only once for all three. */
+const CHANGED = new WeakMap<Change, Changed>();
+
+function changed(before: RedisState, change: Change): Changed {
+  const known = CHANGED.get(change);
+  if (known?.before === before) return known;
+  const { nowMs, edits } = editsOf(before, change) ?? { nowMs: 0, edits: [] };
+  const editing = new Editing(before, change.stamp, nowMs);
+  const answers = edits.map((edit) => editing.apply(edit));
+  const made = { before, after: editing.state, answers, hasLost: editing.hasLost };
+  CHANGED.set(change, made);
+  return made;
+}
+
+function mutate(state: RedisState, change: Change): RedisState {
+  const { op, stamp } = change;
+  if (op.kind === "put" && isBlind(op)) return merge(state, { ...BOTTOM, base: baseOf(op, stamp) });
+  const last = lastStamp(state);
+  return last !== undefined && compareStamps(stamp, last) <= 0 ? state : changed(state, change).after;
+}
+
+/** About the bytes of an item's stamps and lengths. */
+const ITEM_BYTES = 16;
+
+function bytesOf({ base, entries }: RedisState): number {
+  let bytes = base?.value.length ?? 0;
+  for (const { name, items } of entries) {
+    for (const { text = "", sums } of items) bytes += name.length + text.length + ITEM_BYTES * (1 + sums.length);
+  }
+  return bytes;
+}
+
+function refusal(state: RedisState, change: Change, { stateBytesMax }: GrowthLimits): OpRefusal | undefined {
+  if (isBlind(change.op)) return undefined;
+  if (editsOf(state, change) === undefined) {
+    return { kind: "type-mismatch", detail: `${VALUE_JSON} is JSON such as {"type":"hash","entries":[["a","b"]]}` };
+  }
+  const bytes = bytesOf(changed(state, change).after);
+  // A full key may still get an expiry.
+  if (bytes <= stateBytesMax || bytes <= bytesOf(state) + (isExpire(change.op) ? 2 * ITEM_BYTES : 0)) return undefined;
+  const detail = `the key would have ${bytes} bytes; at most ${stateBytesMax} are allowed (stateBytesMax)`;
+  return { kind: "too-large", detail };
+}
+
+function isExpire(op: Op): boolean {
+  return op.kind === "edit-redis" && op.edits.every(({ kind }) => kind === "expire");
+}
+
+function lastStamp({ base, context }: RedisState): Stamp | undefined {
+  const edited = lastStampOf(context);
+  return base === undefined || (edited !== undefined && compareStamps(edited, base.stamp) > 0) ? edited : base.stamp;
+}
+
+function view(state: RedisState, nowMs: number): View {
+  const last = lastStamp(state);
+  const context = last === undefined ? EMPTY_CONTEXT : contextUpTo(last);
+  if (state.entries.length === 0) return { contents: register.view(state.base, nowMs).contents, context };
+  const value = valueOfState(withoutExpired(state, nowMs));
+  return { contents: value === undefined ? [] : [contentOf(value)], context };
+}
+
+/** Whether `incoming` is a SET alone, and `present` has a life or a DEL that it does not end. */
+function supersedes(present: RedisState, { base, context }: RedisState): boolean {
+  if (base === undefined || !isEmptyContext(context)) return false;
+  const latest = livesOf(present).at(-1) ?? present.base?.stamp;
+  return latest !== undefined && compareStamps(latest, base.stamp) > 0;
+}
+
+export const redis: Lattice<RedisState> = {
+  name: "redis",
+  tag: TAG,
+  blind: false,
+  bottom: BOTTOM,
+  merge,
+  accepts: (kind) => kind === "edit-redis" || kind === "put" || kind === "delete",
+  // An owner that has missed a SET would edit a life that is over.
+  readsFirst: () => true,
+  isRepeatable: () => false,
+  refusal,
+  mutate,
+  seenBy: (_after, { stamp }) => contextUpTo(stamp),
+  view,
+  isDead: (state, nowMs) => state !== BOTTOM && typeOf(withoutExpired(state, nowMs)) === undefined,
+  lastStamp,
+  encode,
+  decode,
+  isBlind,
+  supersedes,
+  answersTo: changed,
+};

@@ -1,0 +1,122 @@
+/**
+ * The register: last writer wins, by stamp (Johnson and Thomas, RFC 677, 1975).
+ *
+ * It is the only lattice in which a write needs no read. The price: of two
+ * concurrent writes one is lost, and under clock skew it may be the later one.
+ * So an owner that has a higher stamp reports the write as superseded (see
+ * core/coordinator/write.ts), and lost updates are counted.
+ *
+ * A delete writes a value too, the tombstone. Expiry is a function of state and
+ * time and never changes a state, so replicas do not diverge because of it.
+ */
+import { compareBytes, MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
+import { contextUpTo, EMPTY_CONTEXT } from "./causal-context.js";
+import type { Content, Lattice, View } from "./lattice.js";
+import type { Change } from "./operation.js";
+import { compareStamps, readStamp, type Stamp, writeStamp } from "./stamp.js";
+
+/** A written register; bottom is undefined. */
+export interface Written {
+  readonly stamp: Stamp;
+  readonly tombstone: boolean;
+  readonly contentType: string;
+  readonly value: Uint8Array;
+  /** Milliseconds since 1970; undefined: never. */
+  readonly expiresAtMs: number | undefined;
+}
+
+export type Register = Written | undefined;
+
+const TAG = 1;
+const IS_TOMBSTONE = 1;
+const HAS_EXPIRY = 2;
+/** Tag, flags, stamp, and the length of the content type. */
+const HEAD_BYTES = 19;
+
+/**
+ * Two values may have the same stamp if clients chose it. Then their bytes decide, so that all replicas keep the same
+ * value.
+ */
+function compare(a: Written, b: Written): number {
+  const byStamp = compareStamps(a.stamp, b.stamp);
+  return byStamp !== 0 ? byStamp : compareBytes(encode(a), encode(b));
+}
+
+function merge(a: Register, b: Register): Register {
+  // A read's tally merges the replicas' states again and again: mostly they are the same object.
+  if (b === undefined || a === b) return a;
+  if (a === undefined) return b;
+  return compare(a, b) >= 0 ? a : b;
+}
+
+function mutate(state: Register, { op, stamp }: Change): Register {
+  const next: Written =
+    op.kind === "put"
+      ? { stamp, tombstone: false, contentType: op.contentType, value: op.value, expiresAtMs: op.expiresAtMs }
+      : { stamp, tombstone: true, contentType: "", value: NO_BYTES, expiresAtMs: undefined };
+  return merge(state, next);
+}
+
+function isGone(state: Register, nowMs: number): boolean {
+  return state === undefined || state.tombstone || (state.expiresAtMs !== undefined && state.expiresAtMs <= nowMs);
+}
+
+function contentOf({ contentType, value, expiresAtMs }: Written): Content {
+  return expiresAtMs === undefined ? { contentType, value } : { contentType, value, expiresAtMs };
+}
+
+function view(state: Register, nowMs: number): View {
+  if (state === undefined) return { contents: [], context: EMPTY_CONTEXT };
+  const contents = isGone(state, nowMs) ? [] : [contentOf(state)];
+  return { contents, context: contextUpTo(state.stamp) };
+}
+
+function encode(state: Register): Uint8Array {
+  if (state === undefined) throw new TypeError("bottom is not encoded");
+  const { contentType, value } = state;
+  const writer = new Writer(HEAD_BYTES + (state.expiresAtMs === undefined ? 0 : 8) + contentType.length + value.length);
+  writer.u8(TAG).u8((state.tombstone ? IS_TOMBSTONE : 0) | (state.expiresAtMs === undefined ? 0 : HAS_EXPIRY));
+  writeStamp(writer, state.stamp);
+  if (state.expiresAtMs !== undefined) writer.u53(state.expiresAtMs);
+  return writer.shortText(contentType).raw(value).finish();
+}
+
+/** The last content type in ASCII that was decoded. Most values have the same as the one before. */
+let lastType = "";
+
+function readContentType(reader: Reader): string {
+  const text = reader.shortText(lastType);
+  if (text === undefined) throw new MalformedBytes("a content type that is not UTF-8");
+  if (text !== lastType && /^[ -~]*$/.test(text)) lastType = text;
+  return text;
+}
+
+function decode(bytes: Uint8Array): Register {
+  const reader = new Reader(bytes);
+  const tag = reader.u8();
+  const flags = reader.u8();
+  if (tag !== TAG || flags > (IS_TOMBSTONE | HAS_EXPIRY)) throw new MalformedBytes("not a register");
+  const stamp = readStamp(reader);
+  const expiresAtMs = flags & HAS_EXPIRY ? reader.u53() : undefined;
+  const contentType = readContentType(reader);
+  return { stamp, tombstone: (flags & IS_TOMBSTONE) !== 0, contentType, value: reader.rest(), expiresAtMs };
+}
+
+export const register: Lattice<Register> = {
+  name: "register",
+  tag: TAG,
+  blind: true,
+  bottom: undefined,
+  merge,
+  accepts: (kind) => kind === "put" || kind === "delete",
+  readsFirst: () => false,
+  isRepeatable: () => false,
+  refusal: () => undefined,
+  mutate,
+  seenBy: (_after, { stamp }) => contextUpTo(stamp),
+  view,
+  isDead: (state, nowMs) => state !== undefined && isGone(state, nowMs),
+  lastStamp: (state) => state?.stamp,
+  encode,
+  decode,
+};

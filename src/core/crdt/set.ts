@@ -1,0 +1,255 @@
+/**
+ * The set: texts that any owner can add and remove. Of a concurrent add and remove the add wins (an observed-remove set
+ * without tombstones: Bieniusa and others, "An optimized conflict-free replicated set", 2012).
+ *
+ * Each element has the dots of the adds that brought it. A new add replaces the
+ * dots that its owner has of the element. A remove takes away those that its
+ * client has seen, so an add that the client has not seen stays. The join is
+ * that of dot stores (dot-store.ts).
+ *
+ * Removals leave nothing behind: the state grows with its present elements and
+ * the actors that changed it, not with the elements that it once had. A set
+ * without elements is absent.
+ */
+import { type Reader, utf8, type Writer } from "../../util/bytes.js";
+import { type Context, EMPTY_CONTEXT, isEmptyContext, joinContexts, lastStampOf } from "./causal-context.js";
+import {
+  type Causal,
+  changeCausal,
+  type Entries,
+  type Entry,
+  entryAt,
+  type JoinContexts,
+  joinEntries,
+  joinItems,
+  mergeCausal,
+  removedFrom,
+  renameCausal,
+  renameEntries,
+  renameItem,
+  replaced,
+  type Stores,
+  seenEdited,
+  seenShown,
+  seenUnshown,
+} from "./dot-store.js";
+import {
+  causalEncoding,
+  nameOf,
+  noteEntries,
+  type PartialReader,
+  type Place,
+  readEntries,
+  readKept,
+  textOfName,
+  writeEachEntry,
+  writeKept,
+} from "./encoding.js";
+import type { GrowthLimits, Lattice, View } from "./lattice.js";
+import type { Change, EditSet, OpRefusal } from "./operation.js";
+import { type Packing, packedCausal } from "./partial-decoding.js";
+import type { Renaming, Stamp } from "./stamp.js";
+import type { StampPacker, StampUnpacker } from "./stamp-encoding.js";
+
+/** The dots of one element. */
+type Dots = readonly Stamp[];
+/** The elements of a set, by their texts. */
+export type Elements = Entries<Dots>;
+
+/** About the bytes that each dot of an element takes, with the lengths before them. */
+const DOT_BYTES = 10;
+
+const joinDots = (_name: string, a: Dots, b: Dots, contexts: JoinContexts) => joinItems(a, b, contexts);
+
+export function joinElements(a: Elements, b: Elements, contexts: JoinContexts): Elements {
+  return joinEntries(a, b, contexts, joinDots);
+}
+
+export function renameElements(elements: Elements, seen: Context, renaming: Renaming): Elements {
+  return renameEntries(elements, seen, (_name, dots, within) => renameItem(dots, within, renaming), renaming);
+}
+
+/** The data that an edit needs besides the elements. */
+export interface EditingElements extends Pick<Change, "floorUs" | "context"> {
+  readonly dot: Stamp;
+  /** The context of the owner that applies the edit: an add replaces what it covers. */
+  readonly held: Context;
+  /** The context of the client: a remove takes away what it covers. */
+  readonly seen: Context;
+}
+
+/** The edit as elements that are then joined to the present ones. */
+export function editOfElements({ add, remove }: EditSet, elements: Elements, editing: EditingElements): Elements {
+  const { dot, held, seen } = editing;
+  const edit = new Map<string, Entry<Dots>>();
+  for (const name of remove.map(nameOf)) edit.set(name, { name, store: [], removed: seen });
+  for (const name of add.map(nameOf)) {
+    const kept = entryAt(elements, name)?.store ?? [];
+    edit.set(name, { name, store: [dot], removed: replaced(kept, held, editing) });
+  }
+  return [...edit.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+/** Whether there are no elements, though entries may remember removals. */
+export function areNone(elements: Elements): boolean {
+  return !elements.some(({ store }) => store.length > 0);
+}
+
+/**
+ * Why an edit of these elements is refused. An edit that only removes is always allowed. `elsewhereBytes` is the size
+ * of the set's other elements, `isNamed` whether the edit has an id.
+ */
+export function refusalOfEdit(
+  { add }: EditSet,
+  elements: Elements,
+  limits: GrowthLimits,
+  { elsewhereBytes = 0, isNamed = false } = {},
+): OpRefusal | undefined {
+  const lengths = add.map((text) => utf8(text).length);
+  const longest = lengths.reduce((most, length) => Math.max(most, length), 0);
+  if (longest > limits.elementBytesMax) {
+    return {
+      kind: "too-large",
+      detail: `an element has ${longest} bytes; at most ${limits.elementBytesMax} are allowed (elementBytesMax)`,
+    };
+  }
+  const bytes = elsewhereBytes + bytesOfElements(elements);
+  const more = add.reduce((sum, text, index) => {
+    // An element that is present takes no more space, unless its former dot has to stay: see `replaced`.
+    const isPresent = entryAt(elements, nameOf(text)) !== undefined;
+    return sum + (isPresent ? 0 : (lengths[index] as number)) + (isPresent && !isNamed ? 0 : DOT_BYTES);
+  }, 0);
+  if (more === 0 || bytes + more <= limits.stateBytesMax) return undefined;
+  return {
+    kind: "too-large",
+    detail: `the set would have ${bytes + more} bytes; at most ${limits.stateBytesMax} are allowed (stateBytesMax)`,
+  };
+}
+
+/** About the size of the elements, as limits count it. */
+export function bytesOfElements(elements: Elements): number {
+  return elements.reduce((bytes, { name, store }) => bytes + name.length + DOT_BYTES * Math.max(1, store.length), 0);
+}
+
+/** A JSON array of texts, in the order of their UTF-8 bytes. */
+export function jsonOfElements(elements: Elements): string {
+  const present = elements.filter(({ store }) => store.length > 0);
+  return `[${present.map(({ name }) => JSON.stringify(textOfName(name))).join(",")}]`;
+}
+
+export function noteElements(stamps: StampPacker, elements: Elements): void {
+  noteEntries(stamps, elements, ({ store }) => {
+    for (const dot of store) stamps.note(dot);
+  });
+}
+
+export function writeElements(writer: Writer, stamps: StampPacker, elements: Elements): void {
+  writer.varint(elements.length);
+  writeEachElement(writer, stamps, elements);
+}
+
+/** Writes the elements without their number. */
+function writeEachElement(writer: Writer, stamps: StampPacker, elements: Elements): void {
+  writeEachEntry(writer, stamps, elements, ({ store }) => writeKept(writer, stamps, store));
+}
+
+/** `count` is the number of elements, if the bytes do not begin with it. */
+export function readElements(reader: Reader, stamps: StampUnpacker, place: Place, count?: number): Elements {
+  return readEntries(reader, stamps, place, (_name, within) => readKept(reader, stamps, within, (dot) => dot), count);
+}
+
+/** Skips the dots of one element, and returns their size. */
+export function skimElement(reader: PartialReader): number {
+  return DOT_BYTES * Math.max(1, reader.stamps());
+}
+
+/** The names of the elements that an edit concerns, ascending, none twice. */
+function namesOfEdit({ add, remove }: EditSet): string[] {
+  return [...new Set([...add, ...remove].map(nameOf))].sort();
+}
+
+export type TextSet = Causal<Elements>;
+
+const TAG = 4;
+const BOTTOM: TextSet = { context: EMPTY_CONTEXT, store: [] };
+const ELEMENTS: Stores<Elements> = {
+  empty: BOTTOM.store,
+  join: joinElements,
+  rename: renameElements,
+  isNone: areNone,
+  note: noteElements,
+};
+
+const PACKING: Packing<readonly Stamp[]> = {
+  tag: TAG,
+  stores: ELEMENTS,
+  skim: skimElement,
+  read: readElements,
+  note: noteElements,
+  write: (writer, stamps, elements) => writeEachElement(writer, stamps, elements),
+  namesIn: (op) => (op.kind === "edit-set" ? namesOfEdit(op) : undefined),
+};
+
+function mutate(state: TextSet, change: Change): TextSet {
+  const { op, stamp, context } = change;
+  // Without a context, a change removes everything that this owner has.
+  const seen = isEmptyContext(context) ? state.context : context;
+  if (op.kind !== "edit-set") return changeCausal(ELEMENTS, state, stamp, seen, BOTTOM.store);
+  // The removals are in the entries of `edit`: the client's context must not remove other elements.
+  const edit = editOfElements(op, state.store, { ...change, dot: stamp, held: state.context, seen });
+  return changeCausal(ELEMENTS, state, stamp, EMPTY_CONTEXT, edit);
+}
+
+/** `elsewhereBytes` is the size of elements that are not in `store`, because they were not decoded. */
+function refusal(
+  { store }: TextSet,
+  { op, id }: Change,
+  limits: GrowthLimits,
+  elsewhereBytes = 0,
+): OpRefusal | undefined {
+  if (op.kind !== "edit-set") return undefined;
+  return refusalOfEdit(op, store, limits, { elsewhereBytes, isNamed: id !== undefined });
+}
+
+function view(state: TextSet): View {
+  const { store } = state;
+  const context = seenShown(ELEMENTS, state);
+  if (areNone(store)) return { contents: [], context };
+  return {
+    contents: [{ contentType: "application/json", value: utf8(`{"value":${jsonOfElements(store)}}`) }],
+    context,
+  };
+}
+
+function seenIn({ context, store }: TextSet): Context {
+  return joinContexts(context, removedFrom(store));
+}
+
+export const set: Lattice<TextSet> = {
+  name: "set",
+  tag: TAG,
+  blind: false,
+  bottom: BOTTOM,
+  merge: (a, b) => mergeCausal(ELEMENTS, a, b),
+  accepts: (kind) => kind === "edit-set" || kind === "delete",
+  readsFirst,
+  isRepeatable: (op, context) => !readsFirst(op, context),
+  refusal,
+  mutate,
+  // The reply to an edit has the new set.
+  seenBy: (after, change) =>
+    change.op.kind === "edit-set" ? seenEdited(ELEMENTS, after, change) : seenUnshown(ELEMENTS, after, change),
+  view,
+  isDead: (state) => state !== BOTTOM && areNone(state.store),
+  lastStamp: (state) => lastStampOf(seenIn(state)),
+  ...causalEncoding(TAG, "a set", ELEMENTS, { write: writeElements, read: readElements }),
+  rename: (state, renaming) => renameCausal(ELEMENTS, state, renaming),
+  seenIn,
+  packed: packedCausal(PACKING, { refusal, mutate }),
+};
+
+/** A removal needs a context: the client's, or else that of a quorum. */
+function readsFirst(op: Change["op"], context: Context): boolean {
+  const removes = op.kind === "delete" || (op.kind === "edit-set" && op.remove.length > 0);
+  return removes && isEmptyContext(context);
+}

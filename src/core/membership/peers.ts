@@ -1,0 +1,356 @@
+/**
+ * Peers: the state of all other nodes as this one sees it, and what it reports to them of itself.
+ *
+ * This file connects the parts of membership: which peers answer this node (reachability.ts), which are alive for the
+ * whole cluster (swim.ts, gossip.ts), and which clocks are right (clock-skew.ts). All of it travels on pings. With them
+ * each node also remembers the stamps and incarnations of its peers (peer-incarnations.ts). A store that remembers less
+ * of itself than a peer does has lost data, and begins a new incarnation.
+ *
+ * A late tick means that this node itself was stopped for a while. Then its peers get more time before they count as
+ * down.
+ */
+import type { Limits } from "../config/limits.js";
+import type { Actor } from "../crdt/stamp.js";
+import type { Cancel, NodeId, World } from "../ports.js";
+import type { Ping, PingRequest, PingRequestReply, Pong, PushPull, PushPullReply } from "../rpc/messages.js";
+import type { Rpc } from "../rpc/rpc.js";
+import { ClockSkew } from "./clock-skew.js";
+import { Gossip } from "./gossip.js";
+import type { MemberEntry, MemberStatus } from "./member-table.js";
+import { type IncarnationHistory, type IncarnationStore, PeerIncarnations } from "./peer-incarnations.js";
+import { Reachability } from "./reachability.js";
+import { Standstills } from "./standstills.js";
+import { Swim } from "./swim.js";
+
+/** What a peer has reported of itself. */
+interface Peer {
+  readonly node: NodeId;
+  readonly incarnations: IncarnationHistory;
+  /** It has answered since the start, and so said what it remembers of this store. */
+  hasAnswered: boolean;
+  /** Its ready partitions, from its last pong; none if it is ready in all that it owns. */
+  bitmaps: readonly Uint8Array[];
+  reportedRebuilding: boolean;
+  /** The last time in which neither this node nor its helpers reached it, in milliseconds since 1970. */
+  cutOff: { fromMs: number; untilMs: number };
+}
+
+/** `rebuilding`: the member is not ready in all partitions that it owns. `rebuilt`: it is again. */
+export type MemberChange = "up" | "down" | "rebuilding" | "rebuilt";
+
+/** What Peers needs of its node. */
+export interface PeersHost {
+  readonly rpc: Pick<Rpc, "call">;
+  readonly incarnationStore: IncarnationStore;
+  /**
+   * What this node reports of itself. `readyPartitions` are bitmaps per placement; none if it is ready in all it owns.
+   */
+  present(): {
+    readonly actor: Actor;
+    readonly boundUs: number;
+    /** The bound for a peer that has not yet said what it remembers: see core/replica/hybrid-clock.ts. */
+    readonly foundBoundUs: number;
+    readonly readyPartitions: readonly Uint8Array[];
+  };
+  /** A peer is up that was down, or had never answered. */
+  onUp(node: NodeId): void;
+  /** For events that users watch; nothing else depends on it. */
+  onChanged(node: NodeId, change: MemberChange): void;
+  /** The others know this actor of the store, which may be that of an earlier incarnation. */
+  onKnownAs(actor: Actor): void;
+  /** A peer remembers this bound of the present actor. `isFirst`: it may remember it from before this process. */
+  onRemembered(boundUs: number, isFirst: boolean): void;
+}
+
+const TICKS_PER_INTERVAL = 5;
+
+/** The number of ping intervals after which helpers have been asked again. */
+const HELP_INTERVALS = 2;
+
+function newPeer(node: NodeId, incarnations: IncarnationHistory): Peer {
+  const cutOff = { fromMs: Number.POSITIVE_INFINITY, untilMs: Number.POSITIVE_INFINITY };
+  return { node, incarnations, hasAnswered: false, bitmaps: [], reportedRebuilding: false, cutOff };
+}
+
+export class Peers {
+  readonly skew: ClockSkew;
+  readonly reach: Reachability;
+  private readonly standstills: Standstills;
+  private readonly swim: Swim;
+  private readonly members: Gossip;
+  /** Also those that have left, since answers may still come from them. */
+  private readonly peers: Map<NodeId, Peer>;
+  /** This node was the only member at its start, so no peer can remember more of it. */
+  private readonly wasAlone: boolean;
+  private readonly incarnations: PeerIncarnations;
+  private readonly tickMs: number;
+  private lastTickMs: number;
+  private cancelTick: Cancel | undefined;
+
+  constructor(
+    private readonly world: World,
+    private readonly limits: Limits,
+    private readonly self: NodeId,
+    /** The other members. All parts of a node share this list, and `setOthers` changes it. */
+    readonly others: NodeId[],
+    private readonly host: PeersHost,
+  ) {
+    this.tickMs = limits.pingIntervalMs / TICKS_PER_INTERVAL;
+    this.lastTickMs = world.clock.nowMs();
+    this.wasAlone = others.length === 0;
+    this.standstills = new Standstills(world.log);
+    this.incarnations = new PeerIncarnations(others, host.incarnationStore, this.lastTickMs);
+    this.peers = new Map(others.map((node) => [node, newPeer(node, this.incarnations.of(node))]));
+    const isAlive = (node: NodeId) => this.isAlive(node);
+    this.reach = new Reachability(world, limits, this.tickMs, others, {
+      ping: (node) => this.ping(node, limits.peerSilenceMsMax, () => {}),
+      onUp: (node) => this.onUp(node),
+      onDown: (node, silentMs) => this.onDown(node, silentMs),
+    });
+    this.skew = new ClockSkew(limits, self, others, this.lastTickMs, world.meter, isAlive);
+    this.members = new Gossip(world, limits, self, others, {
+      present: () => this.ownReport(),
+      isAlive,
+      exchange: (to, request, onReply) => this.exchange(to, request, onReply),
+      onNews: (node, before, after) => this.onNews(node, before, after),
+      onAccused: () => this.swim.onAccused(),
+      onKnownAs: (actor) => host.onKnownAs(actor),
+    });
+    this.swim = new Swim(world, limits, self, others, {
+      isAlive,
+      entryOf: (node) => this.members.entryOf(node),
+      learn: (news) => this.members.learn(news),
+      ping: (to, timeoutMs, onEnd) => this.ping(to, Math.max(timeoutMs, limits.peerSilenceMsMax), onEnd),
+      askHelper: (helper, target, timeoutMs, onReply) => this.askHelper(helper, target, timeoutMs, onReply),
+      isHeard: (node) => this.reach.isHeard(node),
+    });
+  }
+
+  /** Pings the peers that are due, marks silent ones as down, and schedules the next tick. */
+  tick(): void {
+    const nowMs = this.world.clock.nowMs();
+    const lateMs = nowMs - this.lastTickMs - this.tickMs;
+    this.lastTickMs = nowMs;
+    if (lateMs > this.limits.pingIntervalMs) {
+      this.standstills.add(nowMs, lateMs);
+      this.reach.onSlept(lateMs);
+      this.swim.onSlept(lateMs);
+    }
+    this.swim.tick(nowMs);
+    this.members.tick(nowMs);
+    this.reach.tick(nowMs);
+    this.skew.judge(nowMs, this.world.clock.wallMs());
+    this.incarnations.tick(nowMs);
+    this.cancelTick = this.world.clock.after(this.tickMs, () => this.tick());
+  }
+
+  /** Members have come or gone. */
+  setOthers(others: readonly NodeId[]): void {
+    const before = this.others.splice(0, this.others.length, ...others);
+    const gone = before.filter((node) => !others.includes(node));
+    const added = others.filter((node) => !before.includes(node));
+    if (gone.length + added.length === 0) return;
+    for (const node of gone) this.reach.remove(node);
+    for (const node of added) {
+      this.peers.set(node, newPeer(node, this.incarnations.of(node)));
+      this.reach.add(node);
+    }
+    this.members.onMembers();
+    this.swim.onMembers();
+    for (const node of added) this.ping(node, this.limits.peerSilenceMsMax, () => {});
+  }
+
+  /** Tells the peers that this node stops, so that none waits for its answers. */
+  stop(): void {
+    this.cancelTick?.();
+    this.incarnations.save();
+    this.members.leave();
+    for (const node of this.peers.keys())
+      if (this.isAlive(node)) this.ping(node, this.limits.peerSilenceMsMax, () => {});
+  }
+
+  /** Whether a node is up for this one, so that requests to it make sense. */
+  isAlive(node: NodeId): boolean {
+    return node === this.self || this.reach.isUp(node);
+  }
+
+  /**
+   * Whether a peer was on the other side of a network partition, or had crashed, all the time between two moments, in
+   * milliseconds since 1970. False if the sides changed in between, because then it may have heard from this one.
+   */
+  wasCutOff(node: NodeId, fromMs: number, untilMs: number): boolean {
+    const cutOff = this.peers.get(node)?.cutOff;
+    if (cutOff === undefined || fromMs < cutOff.fromMs || cutOff.untilMs < untilMs) return false;
+    return ![...this.peers.values()].some((peer) => fromMs < peer.cutOff.fromMs && peer.cutOff.fromMs <= untilMs);
+  }
+
+  /** The status of a member for the whole cluster; undefined while nobody has heard of it. */
+  statusOf(node: NodeId): MemberStatus | undefined {
+    return this.members.entryOf(node)?.status;
+  }
+
+  /** The earliest incarnation in which a peer was ready anywhere, as far as this node remembers; 0n: none. */
+  earliestOf(node: NodeId): Actor {
+    return this.peers.get(node)?.incarnations.earliest ?? 0n;
+  }
+
+  /** The actor that a peer reported last. */
+  actorOf(node: NodeId): Actor | undefined {
+    return this.peers.get(node)?.incarnations.actor ?? (this.members.entryOf(node)?.actor || undefined);
+  }
+
+  /**
+   * Whether a peer has said since the start what it remembers of this store, so that a restored disk would have been
+   * recognized. A lone node has no peer to ask.
+   */
+  get isConfirmed(): boolean {
+    return this.wasAlone || [...this.peers.values()].some(({ hasAnswered }) => hasAnswered);
+  }
+
+  /** The ready partitions of a peer; undefined while unknown, no bitmaps if it is ready in all that it owns. */
+  readyPartitionsOf(node: NodeId): readonly Uint8Array[] | undefined {
+    const entry = this.members.entryOf(node);
+    if (entry?.isRebuilding !== true) return entry && [];
+    const bitmaps = this.peers.get(node)?.bitmaps ?? [];
+    return bitmaps.length === 0 ? undefined : bitmaps;
+  }
+
+  /** The same, but only from a peer that is up and has answered since the start, if the table agrees. */
+  readyPartitionsAnsweredBy(node: NodeId): readonly Uint8Array[] | undefined {
+    const peer = this.peers.get(node);
+    if (peer?.hasAnswered !== true || !this.isAlive(node)) return undefined;
+    const isRebuilding = this.members.entryOf(node)?.isRebuilding === true;
+    return isRebuilding === peer.bitmaps.length > 0 ? peer.bitmaps : undefined;
+  }
+
+  /** Answers a ping, and remembers the bound of the peer's stamps. */
+  onPing(node: NodeId, ping: Ping): Pong {
+    const report = this.members.hear(node, ping.gossip).get(node);
+    // A late message must not take a node down that has started again, and refuted it.
+    const isLeaving = report?.status === "dead" && this.members.entryOf(node)?.status === "dead";
+    if (isLeaving) this.reach.onLeaving(node);
+    else this.reach.onAsking(node);
+    const peer = this.peers.get(node);
+    const rememberedBoundUs = peer?.incarnations.boundOf(ping.actor) ?? 0;
+    if (peer?.incarnations.observe(ping.actor, ping.boundUs, this.isLate(node, report))) this.incarnations.saveSoon();
+    const wallMs = this.world.clock.wallMs();
+    const { actor, readyPartitions } = this.host.present();
+    const boundUs = this.boundFor(peer);
+    const gossip = this.members.gossipFor(node, report);
+    return { kind: "pong", actor, boundUs, wallMs, rememberedBoundUs, readyPartitions, gossip };
+  }
+
+  /** Pings the target for another node. `reply` is called in any case, with whether the target has answered. */
+  onPingRequest(from: NodeId, request: PingRequest, reply: (reply: PingRequestReply) => void): void {
+    this.members.hear(from, request.gossip);
+    const answer = (reached: boolean) =>
+      reply({ kind: "ping-request-reply", reached, gossip: this.members.gossipFor(from) });
+    const { pingIntervalMs, awarenessFactorMax } = this.limits;
+    const timeoutMs = Math.min(Math.max(1, request.timeoutMs), pingIntervalMs * (1 + awarenessFactorMax));
+    if (this.peers.has(request.target)) this.ping(request.target, timeoutMs, answer);
+    else answer(false);
+  }
+
+  onPushPull(request: PushPull): PushPullReply {
+    return this.members.onPushPull(request);
+  }
+
+  private ownReport(): { readonly actor: Actor; readonly isRebuilding: boolean } {
+    const { actor, boundUs, readyPartitions } = this.host.present();
+    // 0n: the actor is not durable yet, and a crash may undo it.
+    return { actor: boundUs === 0 ? 0n : actor, isRebuilding: readyPartitions.length > 0 };
+  }
+
+  /** `onEnd` is called once, with whether the peer answered in time. */
+  private ping(to: NodeId, timeoutMs: number, onEnd: (isAnswered: boolean) => void): void {
+    const nowMs = this.world.clock.nowMs();
+    this.reach.onPing(to);
+    const { actor } = this.host.present();
+    const boundUs = this.boundFor(this.peers.get(to));
+    const askedWallMs = this.world.clock.wallMs();
+    const ping: Ping = { kind: "ping", actor, boundUs, gossip: this.members.gossipFor(to) };
+    this.host.rpc.call(to, ping, timeoutMs, (reply) => {
+      const isAnswered = reply?.kind === "pong";
+      if (isAnswered) this.onPong(to, reply, actor, nowMs, askedWallMs);
+      onEnd(isAnswered);
+    });
+  }
+
+  private onPong(from: NodeId, pong: Pong, askedAs: Actor, askedMs: number, askedWallMs: number): void {
+    const nowMs = this.world.clock.nowMs();
+    const peer = this.peers.get(from) as Peer;
+    this.skew.onRead(from, pong.wallMs, askedWallMs, nowMs - askedMs, nowMs);
+    peer.bitmaps = pong.readyPartitions;
+    const report = this.members.hear(from, pong.gossip).get(from);
+    if (peer.incarnations.observe(pong.actor, pong.boundUs, this.isLate(from, report))) this.incarnations.saveSoon();
+    const isReadyAnywhere =
+      pong.readyPartitions.length === 0 || pong.readyPartitions.some((bits) => bits.some((byte) => byte !== 0));
+    if (isReadyAnywhere && peer.incarnations.onCounting()) this.incarnations.saveSoon();
+    const isFirst = !peer.hasAnswered;
+    peer.hasAnswered = true;
+    if (askedAs === this.host.present().actor) this.host.onRemembered(pong.rememberedBoundUs, isFirst);
+  }
+
+  /**
+   * Whether a member's report of itself is older than the one in the table. A member that has forgotten its version in
+   * a restart learns it from the answer.
+   */
+  private isLate(node: NodeId, report: MemberEntry | undefined): boolean {
+    const known = this.members.entryOf(node);
+    return report !== undefined && known !== undefined && report.version < known.version;
+  }
+
+  private boundFor(peer: Peer | undefined): number {
+    const { boundUs, foundBoundUs } = this.host.present();
+    return peer?.hasAnswered === true ? boundUs : foundBoundUs;
+  }
+
+  private askHelper(helper: NodeId, target: NodeId, timeoutMs: number, onReply: (isReached: boolean) => void): void {
+    const { peerSilenceMsMax, pingIntervalMs } = this.limits;
+    const gossip = this.members.gossipFor(helper);
+    const request: PingRequest = { kind: "ping-request", target, timeoutMs: Math.ceil(timeoutMs), gossip };
+    this.host.rpc.call(helper, request, timeoutMs + peerSilenceMsMax, (reply) => {
+      if (reply?.kind !== "ping-request-reply") return;
+      this.members.hear(helper, reply.gossip);
+      const peer = this.peers.get(target) as Peer;
+      if (reply.reached && !this.isAlive(target))
+        peer.cutOff.fromMs = this.world.clock.wallMs() + HELP_INTERVALS * pingIntervalMs;
+      onReply(reply.reached);
+    });
+  }
+
+  private exchange(to: NodeId, request: PushPull, onReply: (reply: PushPullReply) => void): void {
+    this.host.rpc.call(to, request, this.limits.peerSilenceMsMax, (reply) => {
+      if (reply?.kind === "push-pull-reply") onReply(reply);
+    });
+  }
+
+  private onDown(node: NodeId, silentMs: number): void {
+    const fromMs = this.world.clock.wallMs() - silentMs;
+    (this.peers.get(node) as Peer).cutOff = { fromMs, untilMs: Number.POSITIVE_INFINITY };
+    this.host.onChanged(node, "down");
+  }
+
+  private onUp(node: NodeId): void {
+    (this.peers.get(node) as Peer).cutOff.untilMs = this.world.clock.wallMs();
+    this.host.onUp(node);
+    this.host.onChanged(node, "up");
+    this.reportRebuilding(node);
+  }
+
+  private onNews(node: NodeId, before: MemberEntry | undefined, after: MemberEntry): void {
+    this.swim.onNews(node, before, after);
+    if (after.status === "alive") this.reach.onAlive(node);
+    if (after.status === "dead" && before?.status !== "dead") this.reach.onDead(node);
+    this.reportRebuilding(node);
+  }
+
+  /** Reports that a peer is rebuilding, or no longer is. For one that is down this waits until it is back. */
+  private reportRebuilding(node: NodeId): void {
+    const peer = this.peers.get(node) as Peer;
+    const isRebuilding = this.members.entryOf(node)?.isRebuilding ?? false;
+    if (!this.isAlive(node) || isRebuilding === peer.reportedRebuilding) return;
+    peer.reportedRebuilding = isRebuilding;
+    this.host.onChanged(node, isRebuilding ? "rebuilding" : "rebuilt");
+  }
+}

@@ -1,0 +1,284 @@
+/**
+ * The settings that nodes send to each other, and how those of two nodes differ. As JSON:
+ *
+ * `{"node":{"durability":"group"},"defaults":{"type":"register",…},"buckets":{"carts":{"type":"siblings",…}}}`
+ *
+ * Names and values are those of cluster.yaml. Secrets and paths are left out. Two nodes whose rows would not fit
+ * together refuse each other (`conflictOf`). All other differences are only reported to the operator (`differencesOf`),
+ * because they are normal during a rolling restart.
+ */
+
+import { MalformedBytes } from "../../util/bytes.js";
+import { durationText } from "../../util/text.js";
+import type { BucketConfig, ClusterConfig, NodeConfig } from "../config/cluster.js";
+import { hedgePolicyText } from "../config/hedge-policy.js";
+import type { Limits } from "../config/limits.js";
+import { replicationText } from "../ring/ring.js";
+
+/** Values by name; a setting without a value is left out. */
+type Fields = ReadonlyMap<string, string>;
+
+/** The address of a node in its own cluster file. After a change, the files of other nodes may have the old one. */
+export interface NodeAddress {
+  readonly host: string;
+  readonly http: number;
+  readonly peer: number;
+}
+
+/** How much of the cluster's log a node knows, and where its own cluster file places it. */
+export interface Standing extends Pick<NodeConfig, "rack" | "datacenter"> {
+  /** The step of its state; 0: it has none. */
+  readonly step: number;
+  /** The step since which its folder may have rows; 0: it has none. */
+  readonly bornStep: number;
+  /** It is empty, and will take the layout of any peer that has a state, whatever its own file says. */
+  readonly isAsking: boolean;
+}
+
+/** When a node left. Its folders from before that step have missed deletes, so they must not come back. */
+export interface Departure {
+  readonly step: number;
+  /** It has not handed over and dropped its rows. So its folder is barred, even if that learns of later steps. */
+  readonly isDead: boolean;
+}
+
+export function isBarred(departure: Departure | undefined, folder: Pick<Standing, "step" | "bornStep">): boolean {
+  if (departure === undefined || folder.bornStep === 0) return false;
+  return (departure.isDead ? folder.bornStep : folder.step) < departure.step;
+}
+
+export interface SharedSettings {
+  readonly address?: NodeAddress | undefined;
+  readonly standing?: Standing | undefined;
+  readonly node: Fields;
+  readonly defaults: Fields;
+  readonly buckets: ReadonlyMap<string, Fields>;
+}
+
+export interface SettingDifference {
+  /** The path in cluster.yaml, for instance `buckets.carts.ttl`. */
+  readonly field: string;
+  readonly ours: string;
+  readonly theirs: string;
+}
+
+/** The limits that decide what nodes accept from each other, and what they store. */
+const SHARED_LIMITS: readonly (keyof Limits)[] = [
+  "frameBytesMax",
+  "clockSkewMsMax",
+  "carrierAgeMaxMs",
+  "hintAgeMsMax",
+  "keyBytesMax",
+  "valueBytesMax",
+  "elementBytesMax",
+  "stateBytesMax",
+  "siblingsMax",
+  "keptIdsMax",
+  "idKeptMs",
+];
+
+/** How a bucket's rows are stored, and where. */
+const ROW_FIELDS = ["type", "cells", "replication"];
+/** The value of a setting that is left out. */
+const NONE = "none";
+/** The value of a bucket that a node does not know, so that it would take it for one with the default settings. */
+const UNKNOWN = "unknown";
+
+export function sharedSettingsOf(config: ClusterConfig, self?: NodeAddress): SharedSettings {
+  const { durability, limits, defaults, buckets } = config;
+  const shared = SHARED_LIMITS.map((name) => [`limits.${name}`, String(limits[name])] as const);
+  // A port of 0 is chosen by the system, and no peer could use it.
+  const isReached = self !== undefined && self.http > 0 && self.peer > 0;
+  return {
+    address: isReached ? { host: self.host, http: self.http, peer: self.peer } : undefined,
+    node: new Map([["durability", durability], ...shared, ["redis.rules", rulesText(config)]]),
+    defaults: fieldsOf(defaults),
+    buckets: new Map([...buckets].map(([name, bucket]) => [name, fieldsOf(bucket)])),
+  };
+}
+
+/** Nodes with different rules look for a key in different buckets. Printable and short, as peers demand. */
+export function rulesText({ redis }: Pick<ClusterConfig, "redis">): string {
+  const rules = (redis?.rules ?? []).map(({ db, prefix, bucket }) => `${db}/${prefix}* in ${bucket}`);
+  return (
+    rules
+      .join(", ")
+      .replace(/[^ -~]/g, "?")
+      .slice(0, 1000) || NONE
+  );
+}
+
+/**
+ * A setting that is added here later has to be left out where it has its default. Otherwise older nodes, which do not
+ * send it, would seem to differ in each bucket.
+ */
+function fieldsOf(bucket: BucketConfig): Fields {
+  const { consistency, hedge, ttlMs, coalesceMs } = bucket;
+  const fields: Readonly<Record<string, string | undefined>> = {
+    type: bucket.type,
+    cells: bucket.cells,
+    replication: replicationText(bucket.replication),
+    "consistency.read": String(consistency.read),
+    "consistency.write": String(consistency.write),
+    "hedge.after": hedgePolicyText(hedge.after),
+    "hedge.budgetPercent": String(hedge.budgetPercent),
+    ttl: ttlMs === undefined ? undefined : durationText(ttlMs),
+    merge: bucket.mergeFile === undefined ? undefined : "a function",
+    clientStamps: bucket.clientStamps ? "true" : undefined,
+    coalesce: coalesceMs === undefined ? undefined : durationText(coalesceMs),
+    writes: bucket.isAgreed ? "agreed" : undefined,
+  };
+  return new Map(Object.entries(fields).flatMap(([name, value]) => (value === undefined ? [] : [[name, value]])));
+}
+
+export function settingsText({ address, standing, node, defaults, buckets }: SharedSettings): string {
+  const named = [...buckets].map(([name, fields]) => [name, Object.fromEntries(fields)]);
+  return JSON.stringify({
+    address,
+    standing,
+    node: Object.fromEntries(node),
+    defaults: Object.fromEntries(defaults),
+    buckets: Object.fromEntries(named),
+  });
+}
+
+/** Parses a peer's settings. Later releases may add names. */
+export function parseSettings(text: string): SharedSettings {
+  const { address, standing, node, defaults, buckets } = parseObject(text);
+  const named = Object.entries(objectIn(buckets)).map(([name, fields]) => [safe(name), fieldsIn(fields)] as const);
+  return {
+    address: address === undefined ? undefined : addressIn(objectIn(address)),
+    ...(standing === undefined ? {} : { standing: standingIn(objectIn(standing)) }),
+    ...{ node: fieldsIn(node), defaults: fieldsIn(defaults), buckets: new Map(named) },
+  };
+}
+
+function addressIn({ host, http, peer }: Readonly<Record<string, unknown>>): NodeAddress {
+  const isPort = (value: unknown): value is number =>
+    Number.isInteger(value) && Number(value) > 0 && Number(value) < 65536;
+  if (!isPort(http) || !isPort(peer)) throw new MalformedBytes("an address without ports");
+  return { host: safe(host), http, peer };
+}
+
+function standingIn({ rack, datacenter, step, bornStep, isAsking }: Readonly<Record<string, unknown>>): Standing {
+  const isName = (value: unknown): value is string => typeof value === "string" && /^\P{C}{0,1000}$/u.test(value);
+  if (!isName(rack) || !isName(datacenter)) throw new MalformedBytes("a place that is no printable text");
+  if (typeof step !== "number" || typeof bornStep !== "number") throw new MalformedBytes("a step that is no number");
+  return { rack, datacenter, step, bornStep, isAsking: isAsking === true };
+}
+
+function parseObject(text: string): Readonly<Record<string, unknown>> {
+  try {
+    return objectIn(JSON.parse(text));
+  } catch {
+    throw new MalformedBytes("settings that are no JSON object");
+  }
+}
+
+function objectIn(value: unknown): Readonly<Record<string, unknown>> {
+  if (typeof value === "object" && value !== null) return value as Readonly<Record<string, unknown>>;
+  throw new MalformedBytes("settings without an object");
+}
+
+function fieldsIn(value: unknown): Fields {
+  return new Map(Object.entries(objectIn(value)).map(([name, each]) => [safe(name), safe(each)]));
+}
+
+/** Settings get into logs and terminals, so a peer may send printable characters only. */
+function safe(value: unknown): string {
+  if (typeof value === "string" && /^[ -~]{1,1000}$/.test(value)) return value;
+  throw new MalformedBytes("a setting that is no printable text");
+}
+
+/**
+ * Why two nodes must not exchange rows; undefined: they may. Buckets that only one of them knows are no reason: they
+ * cannot be used before all nodes know them (peer-settings.ts).
+ */
+export function conflictOf(ours: SharedSettings, theirs: SharedSettings): SettingDifference | undefined {
+  const pairs: [path: string, here: Fields, there: Fields][] = [["defaults", ours.defaults, theirs.defaults]];
+  for (const [name, here] of ours.buckets) {
+    const there = theirs.buckets.get(name);
+    if (there !== undefined) pairs.push([`buckets.${name}`, here, there]);
+  }
+  for (const pair of pairs) {
+    const [difference] = fieldDifferences(...pair, ROW_FIELDS);
+    if (difference !== undefined) return difference;
+  }
+  return undefined;
+}
+
+/** The bucket whose replication only one of the nodes has, so that their layouts differ. */
+export function newReplicationIn(ours: SharedSettings, theirs: SharedSettings): SettingDifference | undefined {
+  const [here, there] = [soleReplication(ours, theirs), soleReplication(theirs, ours)];
+  if (here !== undefined) return { ...here, theirs: "of no bucket" };
+  return there === undefined ? undefined : { field: there.field, ours: "of no bucket", theirs: there.ours };
+}
+
+function soleReplication(ours: SharedSettings, theirs: SharedSettings): { field: string; ours: string } | undefined {
+  const known = new Set([theirs.defaults, ...theirs.buckets.values()].map((fields) => fields.get("replication")));
+  for (const [name, fields] of ours.buckets) {
+    const replication = fields.get("replication");
+    if (!known.has(replication)) return { field: `buckets.${name}.replication`, ours: replication ?? NONE };
+  }
+  return undefined;
+}
+
+/** All differences, by field. A bucket that one node does not know is a single difference. */
+export function differencesOf(ours: SharedSettings, theirs: SharedSettings): SettingDifference[] {
+  // A name that only one of them has belongs to a later release.
+  const node = [...ours.node].flatMap(([field, here]) => {
+    const there = theirs.node.get(field) ?? here;
+    return here === there ? [] : { field, ours: here, theirs: there };
+  });
+  const defaults = fieldDifferences("defaults", ours.defaults, theirs.defaults);
+  const names = [...new Set([...ours.buckets.keys(), ...theirs.buckets.keys()])].sort();
+  return [...node, ...defaults, ...names.flatMap((name) => bucketDifferences(name, ours, theirs, defaults))];
+}
+
+function bucketDifferences(
+  name: string,
+  ours: SharedSettings,
+  theirs: SharedSettings,
+  defaults: readonly SettingDifference[],
+): SettingDifference[] {
+  const field = `buckets.${name}`;
+  const [isUnknownHere, isUnknownThere] = [isUnknownTo(ours, name, theirs), isUnknownTo(theirs, name, ours)];
+  const [here, there] = [ours, theirs].map((each) => each.buckets.get(name) ?? each.defaults) as [Fields, Fields];
+  if (isUnknownHere) return [{ field, ours: UNKNOWN, theirs: there.get("type") ?? NONE }];
+  if (isUnknownThere) return [{ field, ours: here.get("type") ?? NONE, theirs: UNKNOWN }];
+  // A bucket inherits the settings that it leaves out. A changed default is reported once, not for each bucket.
+  const isInherited = (it: SettingDifference) =>
+    defaults.some((each) => field + each.field.slice("defaults".length) === it.field && each.ours === it.ours);
+  return fieldDifferences(field, here, there).filter((difference) => !isInherited(difference));
+}
+
+/**
+ * Whether `settings` lack a bucket that `others` name, and their defaults do not fit it: the node would take it for
+ * another type, or look for its rows at other owners.
+ */
+export function isUnknownTo(settings: SharedSettings, name: string, others: SharedSettings): boolean {
+  const named = others.buckets.get(name);
+  if (named === undefined) return false;
+  // A node that takes an agreed bucket for an ordinary one must not write to it.
+  if (
+    named.get("writes") !== undefined &&
+    (settings.buckets.get(name) ?? settings.defaults).get("writes") === undefined
+  )
+    return true;
+  if (settings.buckets.has(name)) return false;
+  return fieldDifferences(name, settings.defaults, named, ROW_FIELDS).length > 0;
+}
+
+function fieldDifferences(
+  path: string,
+  ours: Fields,
+  theirs: Fields,
+  names: Iterable<string> = new Set([...ours.keys(), ...theirs.keys()]),
+): SettingDifference[] {
+  const differences: SettingDifference[] = [];
+  for (const name of names) {
+    const [here, there] = [ours.get(name) ?? NONE, theirs.get(name) ?? NONE];
+    if (here !== there) differences.push({ field: `${path}.${name}`, ours: here, theirs: there });
+  }
+  return differences;
+}

@@ -1,0 +1,176 @@
+/**
+ * The configuration that a running node obeys: its cluster file, corrected by the cluster's log.
+ *
+ * The log decides who is a member, where the rows of each bucket lie, and which buckets operators have made. For those
+ * things the file is only a wish. Addresses, limits and the other settings of buckets come from the file.
+ */
+
+import type { Peer } from "../../server/transport/link.js";
+import { nodesOf } from "../cluster-log/next-command.js";
+import { type ClusterState, kindOfRows, type LoggedBucket } from "../cluster-log/state.js";
+import type { BucketConfig, ClusterConfig, NodeConfig, Replication } from "../config/cluster.js";
+import type { PeerSettings } from "../membership/peer-settings.js";
+import type { NodeId } from "../ports.js";
+import type { Layout } from "../ring/layout.js";
+import { replicationText } from "../ring/ring.js";
+import { PHASES, type Topology } from "../ring/topology.js";
+
+type Buckets = Pick<ClusterConfig, "buckets" | "defaults">;
+
+export class LiveConfig {
+  /** Its `nodes`, `buckets` and `defaults` change. `buckets` stays the same map. */
+  readonly config: ClusterConfig;
+  /** The buckets of the file as the log would keep them; under "" the defaults. */
+  fileBuckets: ClusterState["buckets"];
+  private state: ClusterState | undefined;
+  private readonly buckets: Map<string, BucketConfig>;
+  private defaults: BucketConfig;
+
+  constructor(
+    readonly file: ClusterConfig,
+    private readonly first: Layout,
+    private readonly self: NodeId,
+    private readonly peerSettings: PeerSettings | undefined,
+  ) {
+    this.buckets = new Map(file.buckets);
+    this.defaults = file.defaults;
+    this.fileBuckets = placedBuckets(file, first, undefined);
+    const nodes = { get: () => this.nodes(), enumerable: true };
+    const defaults = { get: () => this.defaults, enumerable: true };
+    this.config = Object.defineProperties({ ...file, buckets: this.buckets }, { nodes, defaults });
+  }
+
+  /** Obeys a state. Returns its topology, with the placements of all buckets that this node knows. */
+  follow(state: ClusterState): Topology {
+    const { topology } = state;
+    this.state = state;
+    this.fileBuckets = placedBuckets(this.file, this.first, state);
+    const all = allBuckets(this.fileBuckets, state);
+    const { buckets, defaults } = replicatedAs(topology[PHASES[topology.phase].asked] as Layout, all);
+    this.defaults = defaults;
+    for (const [name, bucket] of buckets) this.buckets.set(name, bucket);
+    const placements = [...all].map(([name, { placement }]) => [name, placement] as const);
+    return { ...topology, bucketPlacements: new Map(placements) };
+  }
+
+  /** The members, and then the nodes that run and wait to be added. */
+  private nodes(): readonly NodeConfig[] {
+    const { state, file, self, peerSettings } = this;
+    if (state === undefined) return file.nodes;
+    const { old, new: next } = state.topology;
+    const members = nodesOf(state.topology);
+    const inFile = file.nodes.map(({ id }) => id).filter((id) => members.includes(id));
+    return [...new Set([...inFile, ...members, self, ...(peerSettings?.peers ?? [])])].map((id) => {
+      const own = file.nodes.find((node) => node.id === id);
+      const placed = [...(next?.members ?? []), ...old.members].find((member) => member.id === id);
+      const { rack = "", datacenter = "" } = placed ?? peerSettings?.placeOf(id) ?? own ?? {};
+      const { host, http, peer } = own ?? peerSettings?.addressOf(id) ?? state.addresses[id] ?? NO_ADDRESS;
+      return { bind: host, ...own, id, host, http, peer, rack, datacenter };
+    });
+  }
+}
+
+/** Of a member that no file has, and that has never run. */
+const NO_ADDRESS = { host: "unknown.invalid", http: 0, peer: 0 };
+
+/**
+ * The buckets, with the replications that their placements had in the first layout. Those never change, so they name
+ * the placements in the checks of stored rows.
+ */
+export function asAtFirst(file: ClusterConfig, first: Layout, state: ClusterState | undefined): ClusterConfig {
+  if (state === undefined) return file;
+  return { ...file, ...replicatedAs(first, allBuckets(placedBuckets(file, first, state), state)) };
+}
+
+/** The same for handshakes. They leave out what operators have made, since the log tells that to all. */
+export function asAnnounced(file: ClusterConfig, first: Layout, state: ClusterState | undefined): ClusterConfig {
+  const config = asAtFirst(file, first, state);
+  return { ...config, buckets: new Map([...config.buckets].filter(([name]) => !isMade(state?.buckets.get(name)))) };
+}
+
+/** The nodes to dial: the members, at the addresses of the file, or else at those that they have reported. */
+export function peersOf(file: ClusterConfig, state: ClusterState | undefined): Peer[] {
+  const placed = state && [...state.topology.old.members, ...(state.topology.new?.members ?? [])];
+  return (state ? nodesOf(state.topology) : file.nodes.map(({ id }) => id)).flatMap((id) => {
+    const address = file.nodes.find((node) => node.id === id) ?? state?.addresses[id];
+    const datacenter = (placed ?? file.nodes).find((node) => node.id === id)?.datacenter ?? "";
+    return address === undefined ? [] : { id, host: address.host, port: address.peer, datacenter };
+  });
+}
+
+/** A replication that the file has in vain, as a sentence for the log: its operator may count on those copies. */
+export function wishOf(file: ClusterConfig, first: Layout, state: ClusterState): string | undefined {
+  const { placements } = state.topology.new ?? state.topology.old;
+  for (const [name, { settings, placement }] of placedBuckets(file, first, state)) {
+    const wished = replicationText(settings.replication);
+    const present = replicationText(placements[placement]?.replication ?? settings.replication);
+    if (wished === present) continue;
+    const subject = name === "" ? "the default replication" : `the replication of ${name}`;
+    return `${subject} is ${present}, though the cluster file says ${wished}: only \`murmur layout\` changes it`;
+  }
+  return undefined;
+}
+
+/** Why a node with this file cannot be part of the cluster that has this state; undefined: it can. */
+export function contradiction(file: ClusterConfig, first: Layout, state: ClusterState): string | undefined {
+  if (file.partitions !== first.partitions) {
+    return `the cluster has ${first.partitions} partitions, and the cluster file says ${file.partitions}: set it back`;
+  }
+  for (const [name, { settings, placement }] of placedBuckets(file, first, state)) {
+    const logged = state.buckets.get(name);
+    if (placement < 0) {
+      const remedy = "give it that of another bucket; `murmur layout set` changes a replication";
+      return `no bucket has the replication ${replicationText(settings.replication)} of the new bucket ${name}: ${remedy}`;
+    }
+    if (isMade(logged) && kindOfRows(logged.settings) !== kindOfRows(settings)) {
+      const made = `the bucket ${name} was made as ${kindOfRows(logged.settings)}`;
+      return `${made}, and the cluster file says ${kindOfRows(settings)}: remove it from the file, or use a new bucket`;
+    }
+  }
+  return undefined;
+}
+
+function isMade(bucket: LoggedBucket | undefined): bucket is LoggedBucket {
+  return bucket !== undefined && bucket.isFromFile !== true;
+}
+
+/** The buckets of the file. One that the log does not know yet lies with those that have the same replication. */
+function placedBuckets(file: Buckets, first: Layout, state: ClusterState | undefined): Map<string, LoggedBucket> {
+  const named = [["", file.defaults] as const, ...file.buckets];
+  const byText = new Map<string, number>();
+  const note = (replication: Replication, placement: number | undefined) => {
+    const text = replicationText(replication);
+    if (placement !== undefined && !byText.has(text)) byText.set(text, placement);
+  };
+  for (const [name, { replication }] of named) note(replication, state?.buckets.get(name)?.placement);
+  for (const { placements } of [state?.topology.old ?? first, first]) {
+    for (const [placement, { replication }] of placements.entries()) note(replication, placement);
+  }
+  return new Map(
+    named.map(([name, settings]) => {
+      const placement = state?.buckets.get(name)?.placement ?? byText.get(replicationText(settings.replication)) ?? -1;
+      return [name, { settings, placement, isFromFile: true }];
+    }),
+  );
+}
+
+/** A file may give other settings to a bucket that an operator has made, but not another type. */
+function allBuckets(fileBuckets: ClusterState["buckets"], state: ClusterState): ClusterState["buckets"] {
+  const all = new Map(fileBuckets);
+  for (const [name, logged] of state.buckets) {
+    const inFile = all.get(name);
+    const fits = inFile !== undefined && kindOfRows(inFile.settings) === kindOfRows(logged.settings);
+    if (isMade(logged) && !fits) all.set(name, logged);
+  }
+  return all;
+}
+
+function replicatedAs({ placements }: Layout, all: ClusterState["buckets"]): Buckets {
+  const buckets = new Map<string, BucketConfig>();
+  for (const [name, { settings, placement }] of all) {
+    buckets.set(name, { ...settings, replication: placements[placement]?.replication ?? settings.replication });
+  }
+  const defaults = buckets.get("") as BucketConfig;
+  buckets.delete("");
+  return { buckets, defaults };
+}

@@ -1,0 +1,514 @@
+/**
+ * A node, as a member of the cluster: passes requests of clients and messages of peers to its parts (wiring.ts).
+ *
+ * The same class runs on real sockets and disks, and in the simulator. Every call from outside is a turn (turn.ts), and
+ * its callbacks come after that turn.
+ */
+
+import type { NodeApi, SharedTokens } from "../../server/http/node-api.js";
+import { unreachable } from "../../util/assert.js";
+import type { ClusterLog } from "../cluster-log/cluster-log.js";
+import type { LogApi } from "../cluster-log/log-api.js";
+import { nodesOf } from "../cluster-log/next-command.js";
+import { readStateRecord } from "../cluster-log/records.js";
+import type { ClusterConfig } from "../config/cluster.js";
+import { hedgeAfterMs } from "../config/hedge-policy.js";
+import type { Limits } from "../config/limits.js";
+import { type BatchOutcome, type BatchRequest, batch } from "../coordinator/batch.js";
+import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../coordinator/coordinator.js";
+import { type HotKey, nameOf } from "../coordinator/hot-keys.js";
+import { type ListOutcome, type ListRequest, list } from "../coordinator/list.js";
+import type { LostUpdate } from "../coordinator/lost-updates.js";
+import { type RangeOutcome, type RangeRequest, range } from "../coordinator/range.js";
+import { wereClocksRight } from "../coordinator/repeated-write.js";
+import type { LatencyStatus } from "../coordinator/replica-latency.js";
+import { write } from "../coordinator/write.js";
+import type { MemberStatus } from "../membership/member-table.js";
+import type { PeerSettings } from "../membership/peer-settings.js";
+import type { MemberChange } from "../membership/peers.js";
+import type { NodeAddress } from "../membership/shared-settings.js";
+import type { NodeId, World } from "../ports.js";
+import type { PubSubApi } from "../pubsub/pubsub.js";
+import type { FlushOutcome, HintStatus } from "../repair/hint-delivery.js";
+import type { RepairOrder, RepairStatus } from "../repair/repair.js";
+import type { LossSummary } from "../replica/lost-data.js";
+import { treeFault } from "../replica/merkle/check.js";
+import { partitionBytes } from "../replica/partition-bytes.js";
+import { rebuildingText } from "../replica/readiness.js";
+import { Ring } from "../ring/ring.js";
+import type { Progress, Topology } from "../ring/topology.js";
+import type { Reply, Request } from "../rpc/messages.js";
+import { Turn } from "../turn.js";
+import { EarlyRequests, type Timed } from "./early-requests.js";
+import { LiveConfig } from "./live-config.js";
+import { apiOf, openLog } from "./log-wiring.js";
+import { PeerSurvey } from "./peer-survey.js";
+import { type ReplicaCopy, type ReplicasRequest, readReplicas } from "./replicas.js";
+import { type MemberOptions, type MemberParts, openParts } from "./wiring.js";
+
+/** The size of one limited queue or cache. */
+interface Usage {
+  readonly name: string;
+  readonly amount: number;
+  readonly most: number;
+}
+
+/** The sizes of queues and caches, with their limits. The simulator checks them all the time. */
+function usageOf({ store, background, coordinators }: MemberParts, limits: Limits): readonly Usage[] {
+  const { hintDelivery, rowRepair, tombstoneCollection } = background;
+  // The last write before the limit is reached may exceed it.
+  const commitBytesMax = limits.pendingCommitBytesMax + Math.max(limits.stateBytesMax, limits.valueBytesMax);
+  const hints = hintDelivery
+    .describe()
+    .map(({ node, hints }) => ({ name: `hints for ${node}`, amount: hints, most: limits.hintRowsMax }));
+  return [
+    ...hints,
+    { name: "damaged rows that wait for repair", amount: rowRepair.pending, most: limits.healRowsPendingMax },
+    { name: "tombstones that wait for the second vote", amount: tombstoneCollection.waiting, most: limits.reapRowsMax },
+    { name: "recently collected rows", amount: store.collectedRows.count, most: limits.reapRowsMax },
+    { name: "bytes of increments", amount: coordinators.increments.pendingBytes, most: limits.incrementBytesMax },
+    { name: "bytes that wait for the disk", amount: store.replica.pending, most: commitBytesMax },
+  ];
+}
+
+/** The state of this node. */
+interface MemberCondition {
+  /** Stored rows. */
+  readonly rows: number;
+  /** The actor of its store's current incarnation, as 16 hex digits. */
+  readonly incarnation: string;
+  /** Why this node does not coordinate requests now; undefined: it does. */
+  readonly refusing: string | undefined;
+  /** Whether it accepts clients' writes. It does so after it has compared its clock with others. */
+  readonly stamps: boolean;
+  /** Partitions that it owns and in which it is not ready yet. */
+  readonly rebuilding: number;
+  /** It takes no part in agreements yet, and there are agreed buckets. */
+  readonly missesPromises: boolean;
+  /** The latest time that a client's context may have, in milliseconds since 1970. */
+  readonly latestSaneMs: number;
+  /** The clock that decides what has expired, in milliseconds since 1970. */
+  readonly clockMs: number;
+}
+
+/** What this node knows about a member. */
+interface Opinion {
+  /** Whether it answers this node. */
+  readonly alive: boolean;
+  /** Its state in the member table, on which all members agree; undefined: not known yet. */
+  readonly membership: MemberStatus | undefined;
+  readonly clockOffsetMs: number | undefined;
+}
+
+interface HedgeAfter {
+  /** The time without an answer after which a read is sent to another replica too; undefined: it is not. */
+  readonly hedgeAfterMs: number | undefined;
+}
+
+export class Member implements NodeApi {
+  readonly self: NodeId;
+  readonly ring: Ring;
+  /** The cluster file, with the members and buckets that the cluster has now. */
+  readonly config: ClusterConfig;
+  /** The cluster file as it was read. */
+  readonly file: ClusterConfig;
+  readonly log: LogApi | undefined;
+  readonly peers: PeerSurvey;
+  /** Called when the state of a member changes for this node, its own included. */
+  onMemberChange: (node: NodeId, change: MemberChange) => void = () => {};
+  private readonly turn: Turn;
+  private readonly world: World;
+  private readonly parts: MemberParts;
+  private readonly clusterLog: ClusterLog | undefined;
+  private readonly early: EarlyRequests;
+  /** The number of clients' requests that are running. */
+  private serving = 0;
+  private isStopped = false;
+
+  /** Opens the node's state. Nothing is sent before `start`. */
+  constructor(
+    world: World,
+    private readonly options: MemberOptions,
+  ) {
+    this.self = options.self;
+    const { layout, self, hasLog } = options;
+    const live = hasLog ? new LiveConfig(options.config, layout, self, options.peerSettings) : undefined;
+    const state = live && readStateRecord(world.storage)?.state;
+    const config = live?.config ?? options.config;
+    this.config = config;
+    this.file = options.config;
+    this.ring = new Ring(layout, self, config, state ? live.follow(state) : options.topology);
+    this.turn = new Turn(world);
+    this.world = this.turn.world;
+    this.early = new EarlyRequests(this.world.clock);
+    this.parts = this.turn.run(() =>
+      openParts(
+        this.turn,
+        this.ring,
+        { ...options, config },
+        {
+          onLaterStep: (from) => this.clusterLog?.fetch(from),
+          onDoubted: () => this.clusterLog?.onStoreDoubted(),
+          onRequest: (from, request, reply) => this.onRequest(from, request, reply),
+          isServing: () => this.serving > 0,
+          onChanged: (node, change) => this.turn.answer(() => this.onMemberChange(node, change)),
+        },
+      ),
+    );
+    this.parts.network.peers.skew.onCompared = () => this.early.beginAll();
+    const { turn, ring, parts } = this;
+    this.peers = new PeerSurvey(turn, ring, parts.network);
+    this.clusterLog = live && openLog({ turn, ring, live, parts, progress: () => this.progress() }, options);
+    this.log = this.clusterLog && apiOf(this.clusterLog, turn);
+  }
+
+  /** Joins the cluster. `onBuilt` comes when the hash trees cover all stored rows. */
+  start(onBuilt: () => void): void {
+    const { network, store, background, tokens } = this.parts;
+    this.turn.run(() => {
+      network.lag.start();
+      network.peers.tick();
+      store.hints.load();
+      tokens.exchange.tick();
+      this.clusterLog?.tick();
+      store.merkle.build(
+        () => {
+          // A build may end while the node stops. Its background work would then go on for ever.
+          if (this.isStopped) return;
+          background.sync.tick();
+          background.scrub.start();
+          background.tombstoneCollection.tick();
+          background.agreementJoin.tick();
+          background.agreementUpkeep.start();
+          background.moves.start();
+          this.turn.answer(onBuilt);
+        },
+        (from, slice) => background.scrub.onReadAtStart(from, slice),
+      );
+    });
+  }
+
+  /** Obeys a later topology from now on. */
+  follow(topology: Topology): void {
+    this.turn.run(() => this.ring.follow(topology));
+  }
+
+  /** How far this replica has come in the present topology. */
+  progress(): Progress {
+    return this.parts.background.moves.progress();
+  }
+
+  /** The estimated bytes that this node stores, by placement and partition. */
+  partitionBytes(): number[][] {
+    return partitionBytes(this.world.storage, this.ring, this.parts.store.merkle);
+  }
+
+  /** Reads one key; `done` comes exactly once. */
+  read(request: ReadRequest, done: (outcome: ReadOutcome) => void): void {
+    this.serve(request, (begun, answer) => this.parts.coordinators.coalescedReads.read(begun, answer), done);
+  }
+
+  /** Writes one key; `done` comes exactly once. */
+  write(request: WriteRequest, done: (outcome: WriteOutcome) => void): void {
+    const { single, increments, hotKeys } = this.parts.coordinators;
+    hotKeys.record(nameOf(request.bucket, request.key), "write");
+    this.serve(request, (begun, answer) => increments.take(begun, answer) || write(single, begun, answer), done);
+  }
+
+  /** Reads and writes many keys; `done` comes exactly once. */
+  batch(request: BatchRequest, done: (outcome: BatchOutcome) => void): void {
+    const { many, increments, hotKeys } = this.parts.coordinators;
+    hotKeys.recordAll(request.reads, "read");
+    hotKeys.recordAll(request.writes, "write");
+    this.serve(request, (begun, answer) => batch(many, begun, answer, increments), done);
+  }
+
+  /** Lists one page of a bucket's keys; `done` comes exactly once. */
+  list(request: ListRequest, done: (outcome: ListOutcome) => void): void {
+    this.serve(request, (begun, answer) => list(this.parts.coordinators.lists, begun, answer), done);
+  }
+
+  /** Reads a range of one key's cells; `done` comes exactly once. */
+  range(request: RangeRequest, done: (outcome: RangeOutcome) => void): void {
+    this.parts.coordinators.hotKeys.record(nameOf(request.bucket, request.key), "read");
+    this.serve(request, (begun, answer) => range(this.parts.coordinators.lists, begun, answer), done);
+  }
+
+  /** What each owner of a key holds, without any repair; `done` comes exactly once. */
+  replicas(request: ReplicasRequest, done: (copies: readonly ReplicaCopy[]) => void): void {
+    const { single, nodeOf } = this.parts.coordinators;
+    this.serve(request, (begun, answer) => readReplicas(single, nodeOf, begun, answer), done);
+  }
+
+  /** The hints that this node keeps for each owner. */
+  hints(): HintStatus[] {
+    return this.parts.background.hintDelivery.describe();
+  }
+
+  /**
+   * Waits until all hints that are kept now are delivered; `done` comes once. False: too many requests wait already.
+   */
+  flushHints(timeoutMs: number, done: (outcome: FlushOutcome) => void): boolean {
+    return this.turn.run(() =>
+      this.parts.background.flushes.begin(timeoutMs, (outcome) => this.turn.answer(() => done(outcome))),
+    );
+  }
+
+  get pubsub(): PubSubApi {
+    return this.parts.pubsub;
+  }
+
+  /** The access tokens that all nodes share. */
+  tokens(): SharedTokens {
+    const { table, exchange } = this.parts.tokens;
+    const unstored = [this.options.self];
+    const spread = (done: (missing: readonly NodeId[]) => void) => (isStored: boolean) =>
+      exchange.spread((missing) => this.turn.answer(() => done(isStored ? missing : unstored.concat(missing))));
+    return {
+      lines: () => table.lines,
+      revokedIds: () => table.revokedIds,
+      isBehind: () => exchange.isBehind,
+      add: (line, done) => this.turn.run(() => table.add(line, spread(done))),
+      revoke: (id, done) => this.turn.run(() => table.revoke(id, spread(done))),
+      follow: (onChanged) => {
+        table.onChanged = () => this.turn.answer(onChanged);
+      },
+    };
+  }
+
+  /** Checks all stored rows and syncs with all peers now. False: a repair is running already. */
+  repair(order: RepairOrder): boolean {
+    return this.turn.run(() => this.parts.background.repair.begin(order));
+  }
+
+  repairStatus(): RepairStatus {
+    return this.parts.background.repair.status();
+  }
+
+  /** Stops all work, and records on disk that the node stopped cleanly. The ports may be closed after it. */
+  stop(onStopped: () => void): void {
+    const { incarnation, store, network, background, coordinators, tokens } = this.parts;
+    this.isStopped = true;
+    this.turn.run(() => {
+      this.clusterLog?.stop();
+      network.lag.stop();
+      network.peers.stop();
+      background.sync.stop();
+      background.scrub.stop();
+      background.rowRepair.stop();
+      background.storeRebuild.stop();
+      background.repair.stop();
+      background.tombstoneCollection.stop();
+      background.agreementJoin.stop();
+      background.agreementUpkeep.stop();
+      background.moves.stop();
+      tokens.exchange.stop();
+      this.parts.pubsub.stop();
+      background.hintDelivery.stop();
+      background.flushes.stop();
+      coordinators.increments.stop();
+      coordinators.agreedCells.stop();
+      background.throttle.stop();
+      incarnation.bootstrap.stop();
+      incarnation.readiness.stop();
+      network.rpc.close();
+      // The record of a clean stop must be the last write.
+      store.merkle.stop(() => incarnation.hybridClock.stop(() => this.turn.answer(onStopped)));
+    });
+  }
+
+  /** The first error in the hash trees: a sum that differs from the stored rows. For tests and the simulator. */
+  treeFault(): string | undefined {
+    return treeFault(this.world.storage, this.ring, this.parts.store.merkle);
+  }
+
+  /** The state of this node. */
+  describe(): MemberCondition {
+    const { hybridClock, readiness } = this.parts.incarnation;
+    const { peers } = this.parts.network;
+    return {
+      rows: this.parts.store.merkle.rows,
+      incarnation: hybridClock.actorName(),
+      refusing: peers.skew.refusal,
+      stamps: peers.skew.stampRefusal === undefined,
+      rebuilding: readiness.rebuilding,
+      missesPromises: this.parts.background.agreementJoin.isPending,
+      latestSaneMs: Math.floor(hybridClock.latestSaneUs() / 1000),
+      clockMs: hybridClock.nowMs(),
+    };
+  }
+
+  /** Why this node is not ready, as a sentence for its operator; undefined: it is ready in all its partitions. */
+  waitsFor(): string | undefined {
+    const { peers } = this.parts.network;
+    const { readiness } = this.parts.incarnation;
+    const isAlive = (node: NodeId) => peers.isAlive(node);
+    const readyPartitionsOf = (node: NodeId) => peers.readyPartitionsOf(node);
+    const rebuilding = rebuildingText({ readiness, owners: this.ring, isAlive, readyPartitionsOf });
+    const isMember = this.log === undefined || nodesOf(this.ring.topology).includes(this.self);
+    if (!isMember) return `${this.self} is no member of the cluster: \`murmur layout add ${this.self}\` makes it one`;
+    return peers.skew.stampRefusal ?? rebuilding ?? this.parts.background.agreementJoin.waitsFor;
+  }
+
+  /** The data that may be lost with replaced disks, as far as any node knows. */
+  lostData(): LossSummary {
+    return this.parts.incarnation.lostData.describe();
+  }
+
+  /** The operator accepts that this data is lost. Returns what was accepted. */
+  acceptLoss(): LossSummary {
+    const { incarnation, store } = this.parts;
+    const accepted = this.lostData();
+    // In the cluster's time, because all nodes copy it: a time in the future would accept later losses too.
+    this.turn.run(() => incarnation.lostData.accept(store.entryAges.nowUs()));
+    return accepted;
+  }
+
+  /** The address that a member has reported of itself; undefined: none. */
+  addressOf(node: NodeId): NodeAddress | undefined {
+    return this.options.peerSettings?.addressOf(node);
+  }
+
+  /** The buckets that have or had rows on this node; undefined if there are too many to record. */
+  storedBuckets(): readonly string[] | undefined {
+    return this.parts.store.replica.storedBuckets;
+  }
+
+  /** The sizes of queues and caches, with their limits. */
+  usage(): readonly Usage[] {
+    return usageOf(this.parts, this.options.config.limits);
+  }
+
+  /** What this node knows about a member, which may be itself. */
+  opinionOf(node: NodeId): Opinion {
+    const { peers } = this.parts.network;
+    return { alive: peers.isAlive(node), membership: peers.statusOf(node), clockOffsetMs: peers.skew.offsetMs(node) };
+  }
+
+  /** Why a bucket of unknown type cannot be used: only the cluster files of peers have it. Otherwise undefined. */
+  unknownBucket(bucket: string): string | undefined {
+    const { peerSettings } = this.options;
+    return peerSettings?.lacks(bucket) === true ? this.parts.coordinators.single.bucketRefusal(bucket) : undefined;
+  }
+
+  /** Where the settings of running peers differ from those of this node. */
+  settingDifferences(): ReturnType<PeerSettings["differences"]> {
+    const differences = this.options.peerSettings?.differences() ?? [];
+    return differences.filter(({ node }) => this.parts.network.peers.isAlive(node));
+  }
+
+  /** The latency of each peer, the time after which a read there is hedged, and the tokens left for hedged reads. */
+  latency(): { readonly tokens: number; readonly peers: readonly (LatencyStatus & HedgeAfter)[] } {
+    const { budget, latencies } = this.parts.coordinators.single;
+    const { config, self } = this.options;
+    const nowMs = this.world.clock.nowMs();
+    const peers = this.ring.layout.members.flatMap(({ id }) => (id === self ? [] : id));
+    const afterMs = (id: NodeId) =>
+      hedgeAfterMs(config.defaults.hedge.after, (share) => latencies.usualMs(id, share, nowMs));
+    return {
+      tokens: budget.tokens,
+      peers: peers.map((id) => ({ ...latencies.describe(id, nowMs), hedgeAfterMs: afterMs(id) })),
+    };
+  }
+
+  /** The keys with the most requests to this node, the hottest first. */
+  hotKeys(keysMax: number): HotKey[] {
+    return this.parts.coordinators.hotKeys.top(keysMax);
+  }
+
+  /** The last lost updates of registers that this node has noticed, the newest first. */
+  lostUpdates(bucket: string | undefined, itemsMax: number): LostUpdate[] {
+    return this.parts.coordinators.lostUpdates.last(bucket, itemsMax);
+  }
+
+  /** The partitions in which a member is ready, per placement. Undefined: unknown. Empty: all that it owns. */
+  readyPartitionsOf(node: NodeId): readonly Uint8Array[] | undefined {
+    return node === this.options.self
+      ? this.parts.incarnation.readiness.bitmaps()
+      : this.parts.network.peers.readyPartitionsOf(node);
+  }
+
+  /** Runs a client's request. `done` comes after the turn that has the outcome. */
+  private serve<Asked extends Timed, Outcome>(
+    request: Asked,
+    begin: (request: Asked, answer: (outcome: Outcome) => void) => void,
+    done: (outcome: Outcome) => void,
+  ): void {
+    this.serving++;
+    const answer = (outcome: Outcome) => {
+      this.serving--;
+      this.turn.answer(() => done(outcome));
+    };
+    this.turn.run(() => {
+      if (this.parts.network.peers.skew.isCompared) begin(request, answer);
+      else this.early.add(request, (begun) => begin(begun, answer));
+    });
+  }
+
+  private onRequest(from: NodeId, request: Request, reply: (reply: Reply) => void): void {
+    const { store, network, background, coordinators, tokens } = this.parts;
+    switch (request.kind) {
+      case "ping":
+        return reply(network.peers.onPing(from, request));
+      case "ping-request":
+        network.peers.onPingRequest(from, request, reply);
+        return;
+      case "push-pull":
+        return reply(network.peers.onPushPull(request));
+      case "sync-tokens":
+        tokens.exchange.onRequest(request, reply);
+        return;
+      case "publish":
+        return reply(this.parts.pubsub.onRequest(from, request));
+      case "survey":
+        return reply(this.peers.onRequest(request));
+      case "log-tell":
+        this.clusterLog?.onTell(request);
+        return;
+      case "log-ask":
+        this.clusterLog?.onAsk(request, reply);
+        return;
+      case "read":
+        return reply({ kind: "read-reply", answers: store.replica.read(request.rows) });
+      case "clock-check":
+        return reply({ kind: "clock-check-reply", wereRight: wereClocksRight(coordinators.single, request.sinceUs) });
+      case "merge":
+        store.replica.merge(request.cause, request.entries, (results) => reply({ kind: "merge-reply", results }));
+        return;
+      case "update":
+        store.updateApplier.apply(request.changes, (results) => reply({ kind: "update-reply", results }));
+        return;
+      case "keep-hint":
+        store.hints.keep(request.target, request.entries, (kept) => reply({ kind: "keep-hint-reply", kept }));
+        return;
+      case "sync-shared":
+      case "sync-blocks":
+      case "sync-fetch":
+        background.sync.onRequest(from, request, reply);
+        return;
+      case "scan":
+        return reply({ kind: "scan-reply", pages: store.pages.scan(request) });
+      case "range":
+        return reply({ kind: "range-reply", pages: store.ranges.range(request) });
+      case "tombstone-vote":
+        return reply(store.tombstones.vote(request.rows));
+      case "prepare":
+        store.acceptor.prepare(request, (answers) => reply({ kind: "agreement-reply", answers }));
+        return;
+      case "accept":
+        store.acceptor.accept(request, (answers) => reply({ kind: "agreement-reply", answers }));
+        return;
+      case "propose":
+        coordinators.agreedCells.propose(request, reply);
+        return;
+      case "agreement-records":
+        background.agreementJoin.onRequest(from, request, reply);
+        return;
+      case "collect-tombstones":
+        store.tombstones.collect(request.actor, request.rows, reply);
+        return;
+      default:
+        unreachable(request);
+    }
+  }
+}

@@ -1,0 +1,224 @@
+/**
+ * The ports: the interfaces through which a node reaches the outside world, that is clock, random numbers, network,
+ * disk, metrics and log.
+ *
+ * The same code runs on `server/` (TCP, SQLite) and on `sim/` (virtual time, random faults from a seed). The tests in
+ * test/server/system run on both, and define the contract.
+ *
+ * Two rules hold for every port:
+ * - A port never calls back within its own call: every callback is a new input.
+ * - Sends and commits are released at the end of a turn (turn.ts), so that a turn makes at most one write per peer and
+ *   one storage batch.
+ */
+
+/** A member's name as in cluster.yaml, for instance `n1`. */
+export type NodeId = string;
+
+/** Cancels a timer. Harmless after it has fired. */
+export type Cancel = () => void;
+
+export interface Clock {
+  /** Monotonic milliseconds (fractions allowed) since an arbitrary origin; never goes back. */
+  nowMs(): number;
+  /** Milliseconds since 1970, for stamps and expiry only: it may jump forwards and back. */
+  wallMs(): number;
+  /** Calls `fn` once, after `delayMs` or later. After a pause of the process, waiting network input comes first. */
+  after(delayMs: number, fn: () => void): Cancel;
+}
+
+export interface Random {
+  /**
+   * 32 uniform random bits, as an integer from 0 to 2^32 - 1. util/seeded-random.ts derives everything else from it.
+   */
+  u32(): number;
+}
+
+/**
+ * The lanes in the order in which their frames leave: failure detection, small messages, large or background messages.
+ * A full lane drops its own frames only.
+ */
+export const LANES = ["control", "small", "bulk"] as const;
+export type Lane = (typeof LANES)[number];
+
+/**
+ * Sends frames, with the guarantees of datagrams, even over TCP: a frame may be lost, delayed, repeated and reordered.
+ * Errors are never thrown; they show only as a missing reply. After a restart, a node never gets frames that were sent
+ * to its earlier process.
+ */
+export interface Transport {
+  /**
+   * Queues one non-empty frame for another node, in a lane (default `small`). The caller must not change the bytes
+   * afterwards. Frames that are released together leave in the order of the lanes.
+   */
+  send(to: NodeId, bytes: Uint8Array, lane?: Lane): void;
+  /**
+   * Sets the only receiver; frames that arrive earlier are lost. All frames of one read of a socket are one input. The
+   * transport does not change the frames afterwards.
+   */
+  onReceive(receiver: (from: NodeId, frames: readonly Uint8Array[]) => void): void;
+  /** Allows the queued frames to leave. */
+  release(): void;
+  /** Whether a peer is connected and has this ability. Without this method no peer has any. */
+  can?(to: NodeId, ability: Ability): boolean;
+}
+
+/**
+ * What this release can do and an earlier one may not: a new message, field or value is sent only to peers that have
+ * its ability. Nodes tell each other these names when they connect, and ignore names that they do not know.
+ */
+export const ABILITIES = [
+  "agreement", // core/rpc/agreement-messages.ts
+  "clock-check", // the message of that name
+  "disk-news", // the field `disk` of a sync
+  "fetch", // the message `sync-fetch`
+  "log", // core/rpc/log-messages.ts
+  "pubsub", // core/rpc/pubsub-messages.ts
+  "redis", // rows of that type, the operation `edit-redis` and its answers
+  "settings", // all buckets in the handshake, unless they do not fit
+  "survey", // core/rpc/survey-messages.ts
+  "tls", // only nodes that have a certificate
+  "tokens", // the message `sync-tokens`
+] as const;
+export type Ability = (typeof ABILITIES)[number];
+
+/** A row to be written, or to be deleted if `value` is undefined. */
+export interface Write {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array | undefined;
+  /** Its batch survives a power cut, also under `durability: os`. */
+  readonly mustSync?: true;
+  /** From this row on the store has this format, so that releases which do not know it refuse the store. */
+  readonly format?: number | undefined;
+}
+
+/** The reason why a commit failed. Errors after which a node cannot continue are not reported: they end the process. */
+export type StorageError = { readonly kind: "full" | "io"; readonly detail: string };
+
+/** A stored row. The reader must not change its bytes. */
+export interface Row {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+}
+
+/** A read to come: of one key, or a scan with these arguments. */
+export type Read =
+  | Uint8Array
+  | { readonly from: Uint8Array; readonly to: Uint8Array; readonly rowsMax: number; readonly bytesMax: number };
+
+/**
+ * An ordered map from bytes to bytes, with two views. Reads of both return at once.
+ *
+ * - `latest` includes every commit that was called and has not failed. Every change that depends on the present state
+ *   must read this view: otherwise two merges in the same group commit would lose one of them.
+ * - `durable` is the state that survives a crash, as of the last `onDone`. Only this view may be sent to other nodes
+ *   and clients.
+ *
+ * Commits become durable and call back in the order of their calls. Several may become durable at once, before the
+ * first of them calls back. A batch is atomic: after a crash, one that had not called back is there completely or not
+ * at all. The caller must not change its bytes afterwards.
+ *
+ * On a full disk the batch fails, and with it all later ones that are pending. The `latest` view returns to the durable
+ * state, and the store continues to work. A read of a damaged row throws `StorageDamage`.
+ */
+export interface Storage {
+  /** The file that contains the rows, for messages. */
+  readonly file?: string | undefined;
+  latest(key: Uint8Array): Uint8Array | undefined;
+  durable(key: Uint8Array): Uint8Array | undefined;
+  /**
+   * The durable rows with `from` <= key < `to`, in the order of unsigned bytes. It returns at most `rowsMax` rows, and
+   * ends when their values have reached `bytesMax` together, so that a scan takes limited time and memory. Keys out of
+   * order throw `StorageDamage`.
+   */
+  scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax?: number): Row[];
+  /** Whether this read would probably wait for the disk; without one, whether any may. */
+  isSlow?(read?: Read): boolean;
+  /**
+   * Has the slow ones of these reads made in the background, so that they find their rows cached. False: none is slow, and
+   * `onCached` is not called. It changes only how long reads take, never what they return.
+   */
+  readAhead?(reads: readonly Read[], onCached: () => void): boolean;
+  /**
+   * Commits a batch. `onDone` comes exactly once, in a later input, in the order of the calls. An empty batch is a
+   * barrier: it is done when all earlier ones are, and fails if the last pending one failed.
+   */
+  commit(batch: readonly Write[], onDone: (error?: StorageError) => void): void;
+  /** Allows the commits of this turn to go to the disk. */
+  release(): void;
+  /**
+   * Whether the disk has room for `bytes` more. The last free part of the disk is reserved for deletes, and for the
+   * records that the node itself needs: these are committed without asking.
+   */
+  claimRoom(bytes: number): boolean;
+  /**
+   * Rebuilds a store whose keys are out of order, from all rows that can still be read. `onDone` gets their number;
+   * undefined: the rebuild failed. Until then commits wait, and reads may throw `StorageDamage`.
+   */
+  rebuild(onDone: (rows: number | undefined) => void): void;
+  /**
+   * The identity of the files that contain the rows. A copy of them has another identity, and so has a rebuilt store.
+   * Two cases keep it: a volume that was restored from a snapshot, and a complete copy that the store made itself after
+   * its disk had failed.
+   */
+  identity(): string;
+}
+
+/**
+ * Thrown by `latest`, `durable` and `scan` when rows cannot be read. It never means "absent". It has no stack trace,
+ * because a damaged disk may throw it for every row.
+ */
+export class StorageDamage extends Error {
+  override readonly name = "StorageDamage";
+
+  constructor(
+    message: string,
+    /** The keys are out of order, so no search in this store can be trusted. */
+    readonly isDisorder = false,
+  ) {
+    const { stackTraceLimit } = Error;
+    Error.stackTraceLimit = 0;
+    super(message);
+    Error.stackTraceLimit = stackTraceLimit;
+  }
+}
+
+export interface Meter {
+  /** Adds `by` (default 1) to a counter. The values of `labels` must be a small closed set, never a key. */
+  count(name: string, labels?: Labels, by?: number): void;
+  /** Sets a gauge. */
+  gauge(name: string, value: number, labels?: Labels): void;
+  /** Records a duration in milliseconds. */
+  time(name: string, durationMs: number, labels?: Labels): void;
+}
+
+export type Labels = Readonly<Record<string, string>>;
+
+/** The levels of the pino library, from the most lines to none. MurmurDB logs nothing as `trace` or `fatal`. */
+export const LOG_LEVELS = ["trace", "debug", "info", "warn", "error", "fatal", "silent"] as const;
+export type LogLevel = (typeof LOG_LEVELS)[number];
+
+/** The log for operators: one sentence and its details. */
+export interface Log {
+  /** The lowest level that is logged. Without this field, the level cannot be changed while the node runs. */
+  level?: LogLevel;
+  /**
+   * Details for finding the cause of a problem. Undefined while they are not logged: then a call `log.debug?.(…)` costs
+   * nothing, because its arguments are not evaluated either.
+   */
+  debug?: ((sentence: string, facts?: Record<string, unknown>) => void) | undefined;
+  info(sentence: string, facts?: Record<string, unknown>): void;
+  warn(sentence: string, facts?: Record<string, unknown>): void;
+  /** For problems that an operator must solve at once. Callers use `warn` if a log has no such method. */
+  error?(sentence: string, facts?: Record<string, unknown>): void;
+}
+
+/** All ports of a node. `bootId` changes with every start of the kernel: power may have been lost in between. */
+export interface World {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly transport: Transport;
+  readonly storage: Storage;
+  readonly meter: Meter;
+  readonly log: Log;
+  readonly bootId: string;
+}

@@ -1,0 +1,232 @@
+/**
+ * Publish and subscribe over all nodes. A message arrives at most once, and nothing is stored.
+ *
+ * A node sends each message to all peers that are up, as Redis Cluster does. So a subscription is known only to its own
+ * node, and is effective at once. The requests of a node are numbered: a peer drops a repeated or overtaken one, and
+ * tells its subscribers of a gap when it has missed one.
+ */
+
+import { NO_BYTES, utf8 } from "../../util/bytes.js";
+import { matchesGlob } from "../../util/glob.js";
+import type { Limits } from "../config/limits.js";
+import type { Cancel, NodeId } from "../ports.js";
+import type { MessageOf } from "../rpc/messages.js";
+import type { Rpc } from "../rpc/rpc.js";
+import type { Turn } from "../turn.js";
+
+export interface Published {
+  readonly channel: string;
+  readonly bytes: Uint8Array;
+}
+
+/** What a subscription is for. An inbox is a channel of the node's own use, which no client and no pattern reaches. */
+export interface Topic {
+  readonly kind: "channel" | "pattern" | "inbox";
+  readonly name: string;
+}
+
+export interface Subscriber {
+  onMessage(message: Published): void;
+  /** Messages of any channel may have been missed. */
+  onGap?(): void;
+}
+
+export interface PublishOutcome {
+  /** For each message: the subscriptions that it has matched, at all nodes that have answered. */
+  readonly receivers: readonly number[];
+  /** Nodes that are down, late or of an earlier release. */
+  readonly unreached: readonly NodeId[];
+}
+
+/** What servers for clients use. They call it outside of turns, and are called back outside of turns. */
+export type PubSubApi = Pick<PubSub, "publish" | "count" | "sendToInbox" | "subscribe" | "topics">;
+
+interface PubSubParts {
+  readonly turn: Turn;
+  readonly rpc: Pick<Rpc, "call">;
+  readonly limits: Pick<
+    Limits,
+    "publishWaitMs" | "subscribedItemsMax" | "patternBytesMax" | "requestDeadlineMs" | "pingIntervalMs"
+  >;
+  /** The list changes with the members. */
+  readonly others: readonly NodeId[];
+  isAlive(node: NodeId): boolean;
+}
+
+/** A message to an inbox whose name is this and a channel reaches nobody, and counts the subscribers of that channel. */
+const COUNTING = "subscribers of ";
+
+type Publish = MessageOf<"publish">;
+
+/** The bucket whose roles a token needs for a channel or pattern: the name before its first colon. Undefined: all. */
+export function scopeOf(name: string): string | undefined {
+  return /^([\w.-]+):/.exec(name)?.[1];
+}
+
+export class PubSub {
+  private readonly subscribers: Readonly<Record<Topic["kind"], Map<string, Set<Subscriber>>>> = {
+    channel: new Map(),
+    pattern: new Map(),
+    inbox: new Map(),
+  };
+  private subscriptions = 0;
+  private patternBytes = 0;
+  private readonly session: number;
+  private sequence = 0;
+  /** The last request of each peer. */
+  private readonly heard = new Map<NodeId, Pick<Publish, "session" | "sequence">>();
+  /** Peers that may have missed a request, and will be told the sequence. */
+  private readonly reminders = new Map<NodeId, Cancel>();
+
+  constructor(private readonly parts: PubSubParts) {
+    this.session = Math.max(0, Math.floor(parts.turn.world.clock.wallMs()));
+  }
+
+  /** Sends messages to all nodes. `done` comes once: when all have answered, or after `publishWaitMs`. */
+  publish(messages: readonly Published[], done: (outcome: PublishOutcome) => void): void {
+    this.parts.turn.run(() => {
+      this.parts.turn.world.meter.count("murmur_published_total", undefined, messages.length);
+      this.broadcast(messages, false, done);
+    });
+  }
+
+  /** Sends a message to an inbox, at whichever node that is. `done` comes once. */
+  sendToInbox(name: string, bytes: Uint8Array, done: (hasArrived: boolean) => void): void {
+    const onOutcome = ({ receivers: [count = 0] }: PublishOutcome) => done(count > 0);
+    this.parts.turn.run(() => this.broadcast([{ channel: name, bytes }], true, onOutcome));
+  }
+
+  /** The subscriptions of each channel, without patterns, at all nodes that answer. `done` comes once. */
+  count(channels: readonly string[], done: (counts: readonly number[]) => void): void {
+    const questions = channels.map((name) => ({ channel: COUNTING + name, bytes: NO_BYTES }));
+    this.parts.turn.run(() => this.broadcast(questions, true, ({ receivers }) => done(receivers)));
+  }
+
+  /** Returns the function that ends the subscription; undefined if this node has too many. */
+  subscribe({ kind, name }: Topic, subscriber: Subscriber): Cancel | undefined {
+    if (this.subscriptions >= this.parts.limits.subscribedItemsMax) return undefined;
+    const byName = this.subscribers[kind];
+    const bytes = kind === "pattern" ? utf8(name).length : 0;
+    if (!byName.has(name)) {
+      if (this.patternBytes + bytes > this.parts.limits.patternBytesMax) return undefined;
+      this.patternBytes += bytes;
+    }
+    const all = byName.get(name) ?? new Set();
+    byName.set(name, all.add(subscriber));
+    this.note(1);
+    return () => {
+      if (!all.delete(subscriber)) return;
+      this.note(-1);
+      if (all.size > 0) return;
+      byName.delete(name);
+      this.patternBytes -= bytes;
+    };
+  }
+
+  /** The subscriptions at this node, by name. */
+  topics(kind: Topic["kind"]): ReadonlyMap<string, ReadonlySet<unknown>> {
+    return this.subscribers[kind];
+  }
+
+  onRequest(from: NodeId, { session, sequence, isDirect, messages }: Publish): MessageOf<"publish-reply"> {
+    const last = this.heard.get(from);
+    const known = last?.session === session ? last.sequence : 0;
+    if (sequence <= known) return { kind: "publish-reply", receivers: [] };
+    this.heard.set(from, { session, sequence });
+    if (sequence > known + 1 || messages.length === 0) this.onGap();
+    return { kind: "publish-reply", receivers: messages.map((message) => this.deliver(message, isDirect)) };
+  }
+
+  /** Tells a peer how many requests it should have got. Without this it would notice a gap only at the next one. */
+  remind(peer: NodeId): void {
+    if (this.sequence > 0 && this.parts.isAlive(peer)) this.send(peer, [], false, () => {});
+  }
+
+  /** Called as well when a peer goes down: it may only be cut off, and go on publishing. */
+  onGap(): void {
+    const { turn } = this.parts;
+    if (this.subscriptions === 0) return;
+    turn.world.meter.count("murmur_subscription_gaps_total", { cause: "peer" });
+    turn.answer(() => {
+      const sets = Object.values(this.subscribers).flatMap((byName) => [...byName.values()]);
+      for (const all of sets) for (const subscriber of all) subscriber.onGap?.();
+    });
+  }
+
+  stop(): void {
+    for (const cancel of this.reminders.values()) cancel();
+  }
+
+  private broadcast(messages: readonly Published[], isDirect: boolean, done: (outcome: PublishOutcome) => void): void {
+    const { turn, limits, others, isAlive } = this.parts;
+    const receivers = messages.map((message) => this.deliver(message, isDirect));
+    const unreached = new Set(others);
+    const asked = messages.length === 0 ? [] : others.filter(isAlive);
+    if (messages.length > 0) this.sequence++;
+    let pending = asked.length;
+    const finish = () => {
+      pending = -1;
+      const outcome = { receivers: [...receivers], unreached: [...unreached] };
+      turn.answer(() => done(outcome));
+    };
+    if (pending === 0) return finish();
+    const cancel = turn.world.clock.after(limits.publishWaitMs, finish);
+    for (const peer of asked) {
+      this.send(peer, messages, isDirect, (counts) => {
+        if (counts !== undefined) unreached.delete(peer);
+        for (const [index, count] of receivers.entries()) receivers[index] = count + (counts?.[index] ?? 0);
+        if (--pending !== 0) return;
+        cancel();
+        finish();
+      });
+    }
+  }
+
+  /** `onAnswer` gets undefined if the peer may not have got the request. */
+  private send(
+    peer: NodeId,
+    messages: readonly Published[],
+    isDirect: boolean,
+    onAnswer: (receivers: readonly number[] | undefined) => void,
+  ): void {
+    const { turn, rpc, limits } = this.parts;
+    if (turn.world.transport.can?.(peer, "pubsub") !== true) return onAnswer(undefined);
+    const request = { kind: "publish", session: this.session, sequence: this.sequence, isDirect, messages } as const;
+    rpc.call(peer, request, limits.requestDeadlineMs, (reply) => {
+      if (reply?.kind === "publish-reply") return onAnswer(reply.receivers);
+      this.remindLater(peer);
+      onAnswer(undefined);
+    });
+  }
+
+  private remindLater(peer: NodeId): void {
+    const { turn, limits } = this.parts;
+    if (this.reminders.has(peer)) return;
+    const cancel = turn.world.clock.after(limits.pingIntervalMs, () => {
+      this.reminders.delete(peer);
+      this.remind(peer);
+    });
+    this.reminders.set(peer, cancel);
+  }
+
+  /** Returns how many subscriptions the message matches. They get it after the turn. */
+  private deliver(message: Published, isDirect: boolean): number {
+    const { channel, pattern, inbox } = this.subscribers;
+    if (isDirect && message.channel.startsWith(COUNTING)) {
+      return channel.get(message.channel.slice(COUNTING.length))?.size ?? 0;
+    }
+    const matched = [...((isDirect ? inbox : channel).get(message.channel) ?? [])];
+    for (const [glob, all] of isDirect ? [] : pattern) {
+      if (matchesGlob(glob, message.channel)) for (const subscriber of all) matched.push(subscriber);
+    }
+    this.parts.turn.answer(() => {
+      for (const subscriber of matched) subscriber.onMessage(message);
+    });
+    return matched.length;
+  }
+
+  private note(change: number): void {
+    this.subscriptions += change;
+    this.parts.turn.world.meter.gauge("murmur_subscriptions", this.subscriptions);
+  }
+}

@@ -1,0 +1,188 @@
+/**
+ * Copying: how a new owner gets a moving partition, in the phase `copy` of a change of the layout.
+ *
+ * It meets the old owners one after the other. From each it takes the records of agreements, and then syncs the rows:
+ * a state may move from the record into the row meanwhile. The first sync fetches the rows, and the later ones only
+ * what differs. A partition is copied when N-W+1 ready old owners were met, because one of them has each write at
+ * QUORUM. Only owners in this phase answer, and they take no more writes that the new owners are not sent.
+ *
+ * A write at ONE may be on any old owner, and a read at ALL must find it. So all others are met too, unless
+ * the operator has given them up as dead.
+ */
+
+import { NO_BYTES } from "../../util/bytes.js";
+import { shuffled } from "../../util/seeded-random.js";
+import type { NodeId } from "../ports.js";
+import type { Sync } from "../repair/anti-entropy.js";
+import type { SyncParts } from "../repair/blocks.js";
+import type { Move, SessionEnd } from "../repair/exchange.js";
+import { partitionsWhere } from "../repair/sync-scope.js";
+import type { Acceptor } from "../replica/acceptor.js";
+import type { Met } from "../replica/readiness.js";
+import { isRow, partitionOfRow, placementOfRow } from "../replica/rows.js";
+import { ownersIn } from "../ring/layout.js";
+import type { Ring, Shared } from "../ring/ring.js";
+
+export interface CopyingParts extends SyncParts {
+  readonly sync: Pick<Sync, "run">;
+  readonly acceptor: Acceptor;
+  /** Whether any bucket is agreed. */
+  readonly hasAgreements: () => boolean;
+}
+
+/** A source may have a damaged row that nobody can repair. So after this many sessions, what they lack is left out. */
+const FLAWED_MAX = 3;
+
+/** The moving partitions of which this node is a new owner, also if it is an old one. */
+export function partitionsToCopy(ring: Ring): Shared {
+  const { new: coming } = ring.topology;
+  return partitionsWhere(
+    ring,
+    (placement, partition) =>
+      coming !== undefined &&
+      ring.isMoving(placement, partition) &&
+      ownersIn(coming, placement, partition).includes(ring.self),
+  );
+}
+
+/** The copying of one step, in one incarnation of the store. */
+export class Copying {
+  private readonly step: number;
+  private readonly wanted: Shared;
+  /** The other old owners, with the next to be met first. */
+  private readonly sources: NodeId[];
+  /** Those with which a session was complete, or `FLAWED_MAX` have compared all but some rows. */
+  private readonly tried = new Set<NodeId>();
+  private readonly flawed = new Map<NodeId, number>();
+  /** The sources whose records are here, with the incarnations in which they came. */
+  private readonly recorded = new Map<NodeId, string>();
+  /** By placement and partition. */
+  private readonly met: Map<number, Met>[];
+
+  constructor(
+    private readonly parts: CopyingParts,
+    private readonly onPulled: (bytes: number) => void,
+  ) {
+    const { ring, random } = parts;
+    this.step = ring.step;
+    this.wanted = partitionsToCopy(ring);
+    this.met = this.wanted.byPlacement.map(() => new Map());
+    const owners = new Set(this.wanted.all.flatMap(([placement, partition]) => ring.askedOf(placement, partition)));
+    owners.delete(ring.self);
+    this.sources = shuffled(random, [...owners]);
+  }
+
+  /** Whether an old owner that is not dead has not been met yet. */
+  get hasUntried(): boolean {
+    const { dead } = this.parts.ring.topology;
+    return this.sources.some((source) => !this.tried.has(source) && !dead?.includes(source));
+  }
+
+  /** Meets one old owner, if any is needed. `onDone` says whether it is worth going on at once. */
+  next(onDone: (goesOn: boolean) => void): void {
+    const { ring, readiness, isAlive } = this.parts;
+    const missing = this.wanted.all.filter(([placement, partition]) => !readiness.hasCopied(placement, partition));
+    // An owner that stays may be all the old owners that it needs.
+    for (const [placement, partition] of missing) this.check(placement, partition);
+    const up = this.sources.filter(isAlive);
+    const untried = up.filter((source) => !this.tried.has(source));
+    // The first source sends nearly all rows, so it is one in this datacenter if possible.
+    const nearest = untried.filter((source) => ring.datacenterOf(source) === ring.datacenterOf(ring.self));
+    const source =
+      nearest[0] ??
+      untried[0] ??
+      up.find((each) => missing.some(([placement, partition]) => this.needs(each, placement, partition)));
+    if (source === undefined) return onDone(false);
+    this.sources.push(...this.sources.splice(this.sources.indexOf(source), 1));
+    this.meet(source, (end) => {
+      if (end === "flawed") this.flawed.set(source, (this.flawed.get(source) ?? 0) + 1);
+      if (end === "complete" || this.flawed.get(source) === FLAWED_MAX) this.tried.add(source);
+      onDone(end === "complete" && untried.length > 1);
+    });
+  }
+
+  /** At first all that a source owns; later only what is still missing. */
+  private needs(source: NodeId, placement: number, partition: number): boolean {
+    const { ring, readiness } = this.parts;
+    if (!this.wanted.byPlacement[placement]?.has(partition)) return false;
+    if (!ring.askedOf(placement, partition).includes(source)) return false;
+    if (!this.tried.has(source)) return true;
+    return !readiness.hasCopied(placement, partition) && !this.metIn(placement, partition).ready.has(source);
+  }
+
+  private meet(source: NodeId, onEnd: (end: SessionEnd | "flawed") => void): void {
+    const { ring, sync, hasAgreements, incarnationsWith } = this.parts;
+    const partitions = partitionsWhere(ring, (placement, partition) => this.needs(source, placement, partition));
+    const incarnations = incarnationsWith(source);
+    const syncRows = (isMember: boolean) => {
+      const onSynced: Move["onSynced"] = (placement, partition, isReady) => {
+        if (incarnationsWith(source) !== incarnations) return;
+        const { synced, ready } = this.metIn(placement, partition);
+        synced.add(source);
+        if (isReady && isMember) ready.add(source);
+        this.check(placement, partition);
+      };
+      const move: Move = { kind: "copy", step: this.step, partitions, onSynced, onPulled: this.onPulled };
+      sync.run({ peer: source, isCheck: false, bucket: undefined, isWhole: true, move }, (end, report) =>
+        onEnd(end === "broken" && report.partitions === partitions.all.length ? "flawed" : end),
+      );
+    };
+    if (!hasAgreements() || this.recorded.get(source) === incarnations) return syncRows(true);
+    this.isAtStep(source, (isAtStep) => {
+      if (!isAtStep) return onEnd("busy");
+      this.copyRecords(source, partitions, NO_BYTES, (isMember) => {
+        if (isMember === undefined) return onEnd("broken");
+        if (isMember) this.recorded.set(source, incarnations);
+        syncRows(isMember);
+      });
+    });
+  }
+
+  /** A sync of no partitions tells it. Records that a source sent before this phase could lack later states. */
+  private isAtStep(source: NodeId, onKnown: (isAtStep: boolean) => void): void {
+    const { sync, ring } = this.parts;
+    const move: Move = { kind: "copy", step: this.step, partitions: partitionsWhere(ring, () => false), onSynced() {} };
+    sync.run({ peer: source, isCheck: false, bucket: undefined, move }, (end) => onKnown(end === "complete"));
+  }
+
+  /** Page by page. `onDone` gets whether the source remembers all its promises, or undefined after a failure. */
+  private copyRecords(
+    source: NodeId,
+    partitions: Shared,
+    from: Uint8Array,
+    onDone: (isMember: boolean | undefined) => void,
+  ): void {
+    const { rpc, ring, limits, acceptor, throttle } = this.parts;
+    const isWanted = (row: Uint8Array) =>
+      isRow(row) && partitions.byPlacement[placementOfRow(row)]?.has(partitionOfRow(row, ring.partitions)) === true;
+    rpc.call(source, { kind: "agreement-records", floorUs: 0, from }, limits.syncDeadlineMs, (reply) => {
+      if (reply?.kind !== "agreement-records-reply" || ring.step !== this.step) return onDone(undefined);
+      const { records, next, isMember } = reply;
+      const onRest = (rest: boolean | undefined) => onDone(rest && isMember);
+      acceptor.copy(
+        records.filter(({ row }) => isWanted(row)),
+        (error) => {
+          if (error !== undefined) onDone(undefined);
+          else if (next === undefined) onDone(isMember);
+          else throttle.soon(() => this.copyRecords(source, partitions, next, onRest));
+        },
+      );
+    });
+  }
+
+  private check(placement: number, partition: number): void {
+    const { ring, readiness } = this.parts;
+    if (readiness.hasCopied(placement, partition)) return;
+    const met = this.metIn(placement, partition);
+    const isOldOwner = ring.askedOf(placement, partition).includes(ring.self);
+    if (isOldOwner && readiness.has(placement, partition)) met.ready.add(ring.self);
+    if (readiness.isCovered(placement, partition, met)) readiness.markCopied(placement, partition);
+  }
+
+  private metIn(placement: number, partition: number): Met {
+    const ofPlacement = this.met[placement] as Map<number, Met>;
+    const met = ofPlacement.get(partition) ?? { synced: new Set(), ready: new Set() };
+    ofPlacement.set(partition, met);
+    return met;
+  }
+}

@@ -1,0 +1,242 @@
+/**
+ * Moves: this replica's part in changes of the layout, and the `Progress` that it tells the cluster's log.
+ *
+ * At each step of the topology it surveys what is stored. Then it copies what it gains (copying.ts), hands over what it
+ * has lost (hand-over.ts), and reroutes hints (hint-rerouting.ts), one piece of work at a time. All of that follows
+ * from the topology and the store, so it goes on after a restart. In a cluster whose layout has never changed, nothing
+ * runs here.
+ */
+
+import { jitter } from "../../util/seeded-random.js";
+import type { Actor } from "../crdt/stamp.js";
+import type { Cancel } from "../ports.js";
+import { keysFrom } from "../repair/agreement-upkeep.js";
+import { partitionsWhere } from "../repair/sync-scope.js";
+import { ALL_AGREEMENTS } from "../replica/acceptor.js";
+import type { HybridClock } from "../replica/hybrid-clock.js";
+import { positionAfter } from "../replica/rows.js";
+import { ownersIn } from "../ring/layout.js";
+import type { Shared } from "../ring/ring.js";
+import { FIRST_STEP, type Progress } from "../ring/topology.js";
+import { Copying, type CopyingParts, partitionsToCopy } from "./copying.js";
+import { HandOver, type HandOverParts, isStored } from "./hand-over.js";
+import { isOutside, type ReroutingParts, rerouteHints } from "./hint-rerouting.js";
+
+type MovesParts = CopyingParts &
+  HandOverParts &
+  ReroutingParts & {
+    readonly hybridClock: Pick<HybridClock, "actor">;
+    /** Whether agreed buckets miss this owner; see agreement-join.ts. */
+    readonly missesPromises: () => boolean;
+    /** Whether a peer has said since the start what it remembers of this store, so that it is no old copy. */
+    readonly isConfirmed: () => boolean;
+  };
+
+/** The work of one step, in one incarnation of the store. */
+interface Work {
+  readonly step: number;
+  readonly actor: Actor;
+  readonly old: Shared;
+  readonly toCopy: Shared;
+  /** What was left in the partitions that this node gains. */
+  readonly stale: HandOver;
+  readonly lost: HandOver;
+  readonly copying: Copying | undefined;
+  areHintsRouted: boolean;
+}
+
+/** A piece of work. `goesOn`: it has made progress, and the next piece may begin at once. */
+type Task = (onDone: (goesOn: boolean) => void) => void;
+
+const RETRY_SPREAD = 0.8;
+/** Without progress the pauses double, up to this many times `syncRetryMs`. */
+const PAUSES_MAX = 16;
+
+export class Moves {
+  private work: Work | undefined;
+  private copiedBytes = 0;
+  /** The version of the layout for which they were copied. */
+  private copiedFor: number | undefined;
+  private arePromisesSurveyed = false;
+  private isRunning = false;
+  private isBusy = false;
+  private pauses = 1;
+  private cancelTick: Cancel | undefined;
+
+  constructor(private readonly parts: MovesParts) {}
+
+  /** The hash trees are built. */
+  start(): void {
+    this.isRunning = true;
+    this.wake();
+  }
+
+  stop(): void {
+    this.isRunning = false;
+    this.cancelTick?.();
+  }
+
+  /** The topology has changed, or the incarnation of the store. */
+  wake(): void {
+    const { ring, readiness } = this.parts;
+    if (ring.step === FIRST_STEP) return;
+    // At once, so that the first write of the change counts here.
+    if (ring.topology.new !== undefined && !readiness.isEmptied && this.staleNow().all.length === 0)
+      readiness.markEmptied();
+    this.tickAfter(0);
+  }
+
+  progress(): Progress {
+    const { ring, readiness, acceptor, missesPromises } = this.parts;
+    const { work } = this;
+    const facts = { highestBallotUs: acceptor.highestUs, copiedBytes: this.copiedBytes };
+    if (work === undefined || !this.isPresent(work)) {
+      // Until the survey is done this replica tells of an earlier step, and promises nothing for it.
+      const unknown = ring.step === FIRST_STEP ? 0 : 1;
+      const unreadyOld = Math.max(unknown, readiness.rebuilding);
+      return { step: ring.step - unknown, unreadyOld, unreadyNew: unknown, undropped: unknown, ...facts };
+    }
+    const lacking = ({ all }: Shared, has: "has" | "hasCopied") =>
+      missesPromises()
+        ? all.length
+        : all.filter(([placement, partition]) => !readiness[has](placement, partition)).length;
+    return {
+      step: work.step,
+      unreadyOld: lacking(work.old, "has"),
+      unreadyNew: Math.max(lacking(work.toCopy, "hasCopied"), work.copying?.hasUntried ? 1 : 0),
+      undropped: Math.max(work.stale.partitionsLeft + work.lost.partitionsLeft, this.hasHintsToMove(work) ? 1 : 0),
+      ...facts,
+    };
+  }
+
+  private hasHintsToMove({ areHintsRouted }: Work): boolean {
+    const { ring, hints } = this.parts;
+    return !areHintsRouted || (isOutside(ring) && hints.progress.hints > 0);
+  }
+
+  private isPresent({ step, actor }: Pick<Work, "step" | "actor">): boolean {
+    return this.isRunning && step === this.parts.ring.step && actor === this.parts.hybridClock.actor;
+  }
+
+  private tickAfter(delayMs: number): void {
+    if (!this.isRunning || this.isBusy) return;
+    this.cancelTick?.();
+    this.cancelTick = this.parts.clock.after(delayMs, () => this.tick());
+  }
+
+  private tick(): void {
+    const { random, limits } = this.parts;
+    const task = this.nextTask();
+    if (task === undefined) return;
+    this.isBusy = true;
+    task((goesOn) => {
+      this.isBusy = false;
+      const isAtOnce = goesOn || (this.work !== undefined && !this.isPresent(this.work));
+      this.tickAfter(isAtOnce ? 0 : jitter(random, this.pauses * limits.syncRetryMs, RETRY_SPREAD));
+      this.pauses = isAtOnce ? 1 : Math.min(2 * this.pauses, PAUSES_MAX);
+    });
+  }
+
+  /** Undefined: nothing is left to do at this step. */
+  private nextTask(): Task | undefined {
+    const { ring, readiness, missesPromises, isConfirmed } = this.parts;
+    const { work } = this;
+    if (work === undefined || !this.isPresent(work)) return (onDone) => this.survey(() => onDone(true));
+    const tasks: Task[] = [];
+    if (this.hasHintsToMove(work)) tasks.push((onDone) => this.reroute(work, onDone));
+    if (work.stale.partitionsLeft > 0) tasks.push((onDone) => work.stale.next(onDone));
+    else if (ring.topology.new !== undefined && !readiness.isEmptied) readiness.markEmptied();
+    const { copying, lost } = work;
+    if (copying !== undefined) {
+      tasks.push((onDone) => (readiness.isEmptied && !missesPromises() ? copying.next(onDone) : onDone(false)));
+    }
+    if (lost.partitionsLeft > 0) tasks.push((onDone) => (isConfirmed() ? lost.next(onDone) : onDone(false)));
+    return tasks.length === 0 ? undefined : (onDone) => this.runInTurn(work, tasks, false, onDone);
+  }
+
+  private runInTurn(
+    work: Work,
+    [task, ...rest]: readonly Task[],
+    goesOn: boolean,
+    onDone: (goesOn: boolean) => void,
+  ): void {
+    if (task === undefined || !this.isPresent(work)) return onDone(goesOn);
+    task((hasProgress) => this.runInTurn(work, rest, goesOn || hasProgress, onDone));
+  }
+
+  private reroute(work: Work, onDone: (goesOn: boolean) => void): void {
+    if (!this.parts.hints.isLoaded) return onDone(false);
+    rerouteHints(
+      this.parts,
+      () => !this.isPresent(work),
+      (areAllRerouted) => {
+        work.areHintsRouted = areAllRerouted;
+        onDone(false);
+      },
+    );
+  }
+
+  /** Begins when all that was taken at earlier steps is durable, and so can be found and copied. */
+  private survey(onDone: () => void): void {
+    const { ring, storage, hybridClock } = this.parts;
+    const [{ step }, { actor }] = [ring, hybridClock];
+    this.work = undefined;
+    storage.commit([], () =>
+      this.surveyPromises(ALL_AGREEMENTS.from, () => {
+        if (this.isPresent({ step, actor })) this.work = this.workNow();
+        onDone();
+      }),
+    );
+  }
+
+  private surveyPromises(from: Uint8Array, onDone: () => void): void {
+    const { storage, limits, acceptor, throttle } = this.parts;
+    if (this.arePromisesSurveyed || !this.isRunning) return onDone();
+    const keys = keysFrom(storage, from, limits.scanRowsMax, limits.scanBytesMax);
+    acceptor.survey(keys);
+    const last = keys.at(-1);
+    if (last !== undefined) return void throttle.soon(() => this.surveyPromises(positionAfter(last), onDone));
+    this.arePromisesSurveyed = true;
+    onDone();
+  }
+
+  private workNow(): Work {
+    const { parts } = this;
+    const { ring, hybridClock } = parts;
+    const { step, phase, old, new: coming } = ring.topology;
+    if (coming !== undefined && coming.version !== this.copiedFor)
+      [this.copiedFor, this.copiedBytes] = [coming.version, 0];
+    const onPulled = (bytes: number) => {
+      this.copiedBytes += bytes;
+    };
+    const lost = this.storedWhere((placement, partition) => !ring.ownersOf(placement, partition).includes(ring.self));
+    const { actor } = hybridClock;
+    const isOver = () => !this.isPresent({ step, actor });
+    return {
+      step,
+      actor,
+      old: partitionsWhere(ring, (placement, partition) => ownersIn(old, placement, partition).includes(ring.self)),
+      toCopy: partitionsToCopy(ring),
+      stale: new HandOver(parts, this.staleNow(), isOver),
+      lost: new HandOver(parts, lost, isOver),
+      copying: phase === "copy" ? new Copying(parts, onPulled) : undefined,
+      areHintsRouted: false,
+    };
+  }
+
+  private staleNow(): Shared {
+    const { readiness } = this.parts;
+    return this.storedWhere(
+      (placement, partition) => !readiness.isEmptied && readiness.isNewcomer(placement, partition),
+    );
+  }
+
+  private storedWhere(isWanted: (placement: number, partition: number) => boolean): Shared {
+    const { ring, storage } = this.parts;
+    return partitionsWhere(
+      ring,
+      (placement, partition) =>
+        isWanted(placement, partition) && isStored(storage, ring.partitions, [placement, partition]),
+    );
+  }
+}

@@ -1,0 +1,218 @@
+/**
+ * Anti-entropy: the background sync between the owners of the same partitions (Dynamo 4.7).
+ *
+ * Every `syncIntervalMs`, and at once when a peer comes back, a node compares its rows with each peer that shares
+ * partitions with it. So a node that was down, or lost its disk, catches up even on keys that no client reads, and a
+ * rebuilding node becomes ready.
+ *
+ * Comparing is cheap and always allowed. Rows move between two nodes at a time: a node that already exchanges rows
+ * replies `busy` to the others, and they try again soon. So a node that was down gets each row once, not from every
+ * peer. A node leads an exchange only when it is free itself: otherwise all would wait for one another.
+ */
+
+import { equalBytes } from "../../util/bytes.js";
+import { jitter, shuffled } from "../../util/seeded-random.js";
+import type { Cancel, NodeId } from "../ports.js";
+import type { Refused, Reply, RequestOf, SyncShared, SyncSharedReply } from "../rpc/messages.js";
+import type { SyncParts } from "./blocks.js";
+import { Session, type SessionEnd, type SessionOrder, type SessionReport } from "./exchange.js";
+import { BlockAnswers } from "./exchange-answers.js";
+import { answerFetch } from "./fetch-answer.js";
+import { digestOfPartitions, isAtSameStep, partitionsIn } from "./sync-scope.js";
+
+const INTERVAL_SPREAD = 0.2;
+const RETRY_SPREAD = 0.8;
+const NOT_READY: Refused = { kind: "refused", reason: "not-ready" };
+const BUSY: Refused = { kind: "refused", reason: "busy" };
+
+/** The peer that this node exchanges rows with. */
+interface Exchange {
+  readonly peer: NodeId;
+  /** This node leads, until its session ends. Otherwise the peer leads, as long as its requests come. */
+  readonly isOurs: boolean;
+  untilMs: number;
+}
+
+interface QueuedOrder extends SessionOrder {
+  readonly onEnd: (end: SessionEnd, report: SessionReport) => void;
+}
+
+export class Sync {
+  /** Peers to sync with. */
+  private readonly waiting = new Set<NodeId>();
+  /** Peers that were busy; they are tried again soon. */
+  private readonly postponed = new Set<NodeId>();
+  private readonly orders: QueuedOrder[] = [];
+  private running: Session | undefined;
+  private exchange: Exchange | undefined;
+  private cancelTick: Cancel | undefined;
+  /** The number of rebuilding partitions at the last tick. */
+  private rebuilding = 0;
+  /** While partitions rebuild: the time between two ticks. */
+  private rebuildIntervalMs = 0;
+  /** Commits that may hold writes of an earlier step. Sums count only durable rows, so no peer is answered meanwhile. */
+  private barriers = 0;
+  private isStopped = false;
+
+  constructor(
+    private readonly parts: SyncParts,
+    private readonly others: readonly NodeId[],
+  ) {}
+
+  /** Syncs with all peers, now and at intervals. */
+  tick(): void {
+    this.wakeAll();
+    const { syncIntervalMs, syncRetryMs } = this.parts.limits;
+    const { rebuilding } = this.parts.readiness;
+    // A rebuilding node syncs again soon, as its peers may have become ready meanwhile; without progress it waits ever
+    // longer.
+    this.rebuildIntervalMs =
+      rebuilding === this.rebuilding ? Math.min(2 * this.rebuildIntervalMs, syncIntervalMs) : syncRetryMs;
+    this.rebuilding = rebuilding;
+    const intervalMs = rebuilding > 0 ? this.rebuildIntervalMs : syncIntervalMs;
+    this.cancelTick = this.parts.clock.after(jitter(this.parts.random, intervalMs, INTERVAL_SPREAD), () => this.tick());
+  }
+
+  /** The topology has changed. A node that lacks partitions in the new one syncs at once. */
+  onTopology(): void {
+    this.barriers++;
+    this.parts.storage.commit([], () => this.barriers--);
+    if (this.cancelTick === undefined || this.isStopped || this.parts.readiness.rebuilding === 0) return;
+    this.cancelTick();
+    this.rebuilding = 0;
+    this.tick();
+  }
+
+  wakeAll(): void {
+    for (const node of shuffled(this.parts.random, this.others)) this.wake(node);
+  }
+
+  stop(): void {
+    this.isStopped = true;
+    this.cancelTick?.();
+    this.waiting.clear();
+    this.orders.length = 0;
+  }
+
+  /** Syncs with this peer as soon as the running session is over. */
+  wake(node: NodeId): void {
+    this.waiting.add(node);
+    this.next();
+  }
+
+  /** Queues one session, and reports its result; see repair.ts. */
+  run(order: SessionOrder, onEnd: (end: SessionEnd, report: SessionReport) => void): void {
+    this.orders.push({ ...order, onEnd });
+    this.next();
+  }
+
+  /** The report of the running session, if it is with this peer. */
+  report(peer: NodeId): SessionReport | undefined {
+    return this.running?.peer === peer ? this.running.report() : undefined;
+  }
+
+  onRequest(
+    from: NodeId,
+    request: RequestOf<"sync-shared" | "sync-blocks" | "sync-fetch">,
+    reply: (reply: Reply) => void,
+  ): void {
+    if (request.kind === "sync-shared") return reply(this.onShared(from, request));
+    if (!this.parts.merkle.isBuilt) return reply(NOT_READY);
+    if (!isAtSameStep(this.parts.ring, request.scope) || !this.serve(from)) return reply(BUSY);
+    if (request.kind === "sync-fetch") answerFetch(this.parts, request, reply);
+    else new BlockAnswers(this.parts, from, request, reply).start();
+  }
+
+  private onShared(from: NodeId, request: SyncShared): SyncSharedReply | Refused {
+    const { diskNews, merkle, readiness, ring } = this.parts;
+    diskNews.hear(from, request.disk);
+    if (!merkle.isBuilt) return NOT_READY;
+    const same = equalBytes(digestOfPartitions(merkle, partitionsIn(ring, from, request.scope)), request.digest);
+    // A peer that begins a new comparison has ended the exchange that it led.
+    if (this.exchange?.peer === from && !this.exchange.isOurs) this.exchange = undefined;
+    if (!isAtSameStep(ring, request.scope) || this.barriers > 0) return BUSY;
+    return { kind: "sync-shared-reply", same, readyPartitions: readiness.bitmaps(), disk: diskNews.newsFor(from) };
+  }
+
+  private next(): void {
+    if (this.running !== undefined || this.isStopped || !this.parts.merkle.isBuilt) return;
+    const order = this.orders.shift();
+    if (order !== undefined) return this.begin(order, order.onEnd);
+    for (const peer of this.waiting) {
+      this.waiting.delete(peer);
+      if (!this.parts.isAlive(peer)) continue;
+      return this.begin({ peer, isCheck: false, bucket: undefined, isRoutine: true }, (end) => {
+        if (end === "busy") this.retry(peer);
+      });
+    }
+  }
+
+  private begin(order: SessionOrder, onEnd: QueuedOrder["onEnd"]): void {
+    const { clock, log, meter } = this.parts;
+    const startedMs = clock.nowMs();
+    this.running = new Session(this.parts, order, {
+      mayExchange: (peer) => this.lead(peer),
+      onEnd: (end, report) => {
+        this.running = undefined;
+        if (this.exchange?.isOurs === true) this.release(this.exchange.peer, end);
+        meter.count("murmur_syncs_total", { end });
+        log.debug?.("a sync ended", {
+          peer: order.peer,
+          end,
+          ...report,
+          durationMs: Math.round(clock.nowMs() - startedMs),
+        });
+        onEnd(end, report);
+        this.next();
+      },
+    });
+    this.running.start();
+  }
+
+  /**
+   * Tries a busy peer again soon. The delay is random, so that two nodes that blocked each other do not do so again.
+   */
+  private retry(peer: NodeId): void {
+    if (this.postponed.has(peer)) return;
+    this.postponed.add(peer);
+    const { clock, random, limits } = this.parts;
+    clock.after(jitter(random, limits.syncRetryMs, RETRY_SPREAD), () => {
+      this.postponed.delete(peer);
+      if (!this.isStopped) this.wake(peer);
+    });
+  }
+
+  /**
+   * Begins an exchange that this node leads, if it may. If two nodes begin with each other at once, the lower id leads.
+   */
+  private lead(peer: NodeId): boolean {
+    const { exchange } = this;
+    const isFree = exchange === undefined || this.isOver(exchange);
+    if (!isFree && !(exchange.peer === peer && this.parts.ring.self < peer)) return false;
+    this.exchange = { peer, isOurs: true, untilMs: Number.POSITIVE_INFINITY };
+    return true;
+  }
+
+  /** Ends an exchange that this node led. A new comparison frees the peer at once, before its lease is over. */
+  private release(peer: NodeId, end: SessionEnd): void {
+    const { rpc, merkle, limits } = this.parts;
+    this.exchange = undefined;
+    if (end !== "complete") return;
+    rpc.call(peer, { kind: "sync-shared", digest: merkle.digestWith(peer) }, limits.syncDeadlineMs, () => {});
+  }
+
+  /** Joins or continues an exchange that a peer leads. False: this node is busy. */
+  private serve(peer: NodeId): boolean {
+    const { exchange } = this;
+    const untilMs = this.parts.clock.nowMs() + this.parts.limits.syncLeaseMs;
+    const isFree = exchange === undefined || this.isOver(exchange);
+    if (!isFree && (exchange.peer !== peer || (exchange.isOurs && this.parts.ring.self < peer))) return false;
+    // This node's own session with that peer, if there is one, ends as busy.
+    this.exchange = { peer, isOurs: false, untilMs };
+    return true;
+  }
+
+  private isOver({ untilMs }: Exchange): boolean {
+    return this.parts.clock.nowMs() > untilMs;
+  }
+}

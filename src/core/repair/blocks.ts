@@ -1,0 +1,287 @@
+/**
+ * Blocks: ranges of tokens whose rows two replicas compare in a sync.
+ *
+ * Both sides split the ring in the same way, each block into sixteen parts, so no bounds need to be sent. The sums of
+ * blocks down to the leaves of the hash tree are in memory. The rows of a smaller block are read from the store, in
+ * throttled turns; one reading gives its sum, those of its parts, and its rows.
+ */
+
+import { bytesToMapKey, compareBytes, copyOf, equalBytes, MalformedBytes } from "../../util/bytes.js";
+import { DIGEST_BYTES } from "../../util/hash.js";
+import type { Random } from "../../util/seeded-random.js";
+import type { Limits } from "../config/limits.js";
+import type { AnyLattice } from "../crdt/registry.js";
+import type { Clock, Log, Meter, NodeId, Row, Storage } from "../ports.js";
+import type { EntryAges } from "../replica/entry-age.js";
+import { addRecord, countOf, digestOfSum, newSum, type Sum } from "../replica/merkle/leaves.js";
+import type { Merkle } from "../replica/merkle/tree.js";
+import type { Readiness } from "../replica/readiness.js";
+import type { Replica } from "../replica/replica.js";
+import { bucketOfRow, digestOfRecord, partitionOfRow, rowBounds, TOKEN_BITS, tokenOfRow } from "../replica/rows.js";
+import { readSlice, SCAN_COST_ROWS, type Slice } from "../replica/slice.js";
+import type { Tombstones } from "../replica/tombstones.js";
+import type { Ring, Shared } from "../ring/ring.js";
+import type { BlockSum, ListedRow, SummedBlock, TokenBlock } from "../rpc/messages.js";
+import type { Rpc } from "../rpc/rpc.js";
+import type { DiskNewsExchange } from "./disk-news.js";
+import type { RestoredRows } from "./restored-rows.js";
+import type { Throttle } from "./throttle.js";
+
+/** The parts of a node that a sync uses. */
+export interface SyncParts {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly meter: Meter;
+  readonly log: Log;
+  readonly storage: Storage;
+  readonly limits: Limits;
+  readonly rpc: Rpc;
+  readonly ring: Ring;
+  readonly replica: Replica;
+  readonly merkle: Merkle;
+  readonly readiness: Readiness;
+  readonly entryAges: EntryAges;
+  readonly latticeOf: (bucket: string) => AnyLattice;
+  /** Identifies the current incarnations of this node's store and of the peer's. */
+  readonly incarnationsWith: (peer: NodeId) => string;
+  readonly tombstones: Tombstones;
+  readonly restoredRows: RestoredRows;
+  /** The keys of the store are out of order; see store-rebuild.ts. */
+  readonly onDisorder: () => void;
+  readonly isAlive: (node: NodeId) => boolean;
+  /** Whether a peer is connected and understands `sync-fetch`. */
+  readonly canFetch: (peer: NodeId) => boolean;
+  readonly throttle: Throttle;
+  readonly diskNews: DiskNewsExchange;
+}
+
+/** Whether a row is so new that a difference is most likely a write on its way to the other replica. */
+function isYoung(parts: SyncParts, row: Uint8Array, record: Uint8Array): boolean {
+  const lattice = parts.latticeOf(bucketOfRow(row));
+  try {
+    // Without checking the checksum: that takes milliseconds for a large value, and a wrong result only delays a
+    // repair.
+    const stamp = lattice.lastStamp(lattice.decode(record.subarray(DIGEST_BYTES)));
+    const ageMs = parts.clock.wallMs() - (stamp?.timeUs ?? 0) / 1000;
+    // A stamp in the future does not count as young, or the row would stay young until then.
+    return ageMs >= 0 && ageMs < parts.limits.settleMs;
+  } catch (error) {
+    // A damaged row is worth a repair at any age.
+    if (error instanceof MalformedBytes) return false;
+    throw error;
+  }
+}
+
+const PART_BITS = 4;
+const TOKENS = 1n << BigInt(TOKEN_BITS);
+
+export const WHOLE_RING: TokenBlock = { from: 0n, bits: 0 };
+
+/** The parts of a block in ascending order. A single token has no parts. */
+export function partsOf({ from, bits }: TokenBlock): TokenBlock[] {
+  const partBits = Math.min(PART_BITS, TOKEN_BITS - bits);
+  const size = 1n << BigInt(TOKEN_BITS - bits - partBits);
+  return Array.from({ length: 2 ** partBits }, (_, part) => ({
+    from: from + BigInt(part) * size,
+    bits: bits + partBits,
+  }));
+}
+
+/** Validates a block from a peer: its token must be aligned, and `rest` must lie in the block. */
+export function isBlock(placement: number, block: SummedBlock): boolean {
+  const { from, bits, rest } = block;
+  if (bits > TOKEN_BITS || from % (1n << BigInt(TOKEN_BITS - bits)) !== 0n) return false;
+  if (rest === undefined) return true;
+  const bounds = boundsOf(placement, block);
+  return compareBytes(bounds.from, rest) <= 0 && compareBytes(rest, bounds.to) < 0;
+}
+
+export function boundsOf(placement: number, { from, bits }: TokenBlock): { from: Uint8Array; to: Uint8Array } {
+  return rowBounds(placement, from, from + TOKENS / (1n << BigInt(bits)) - 1n);
+}
+
+/** The result of reading a block from the store. */
+export interface BlockRead {
+  readonly sum: Sum;
+  readonly parts: readonly Sum[];
+  /** Undefined: too many rows to list. */
+  readonly rows: readonly ListedRow[] | undefined;
+  /** Some rows could not be read. */
+  readonly isDamaged: boolean;
+}
+
+/** As many of a block's rows as fit into one message. */
+export interface BlockListing extends Listing {
+  readonly isDamaged: boolean;
+}
+
+interface RunningRead {
+  readonly block: TokenBlock;
+  readonly placement: number;
+  readonly listedMax: number;
+  readonly sum: Sum;
+  readonly parts: Sum[];
+  rows: ListedRow[] | undefined;
+}
+
+/** This node's rows in the partitions that it compares with one peer. */
+export class Blocks {
+  private readonly shared: readonly ReadonlySet<number>[];
+  /** How much may still be read in this turn. */
+  private readonly allowance = { rows: 0, bytes: 0 };
+
+  constructor(
+    private readonly parts: SyncParts,
+    compared: Shared,
+  ) {
+    this.shared = compared.byPlacement;
+  }
+
+  /** The sum of a block, from memory; undefined: the block is smaller than a leaf. */
+  sumOf(placement: number, block: TokenBlock): BlockSum | undefined {
+    const shared = this.shared[placement] as ReadonlySet<number>;
+    const sum = this.parts.merkle.sumOf(placement, block, (partition) => shared.has(partition));
+    if (sum === undefined) return undefined;
+    const all = this.parts.merkle.sumOf(placement, block, () => true) as Sum;
+    return { digest: digestOfSum(sum), count: countOf(all) };
+  }
+
+  /** Reads a block from the store, in throttled turns. Its rows are listed if they are not more than `listedMax`. */
+  read(placement: number, block: TokenBlock, listedMax: number, onRead: (read: BlockRead) => void): void {
+    const { from, to } = boundsOf(placement, block);
+    const running: RunningRead = {
+      block,
+      placement,
+      listedMax,
+      sum: newSum(),
+      parts: partsOf(block).map(newSum),
+      rows: [],
+    };
+    const take = ({ rows }: Slice) => {
+      for (const row of rows) this.add(running, row);
+      return true;
+    };
+    this.walk({ to, take, isDamaged: false, onEnd: (isDamaged) => onRead({ ...running, isDamaged }) }, from);
+  }
+
+  /** Lists the rows of a block from `rest` on, as many as fit into one message. */
+  list(placement: number, block: SummedBlock, onListed: (listing: BlockListing) => void): void {
+    const { scanRowsMax, syncBatchBytesMax } = this.parts.limits;
+    const { from, to } = boundsOf(placement, block);
+    const rows: ListedRow[] = [];
+    let [bytes, next]: [number, Uint8Array | undefined] = [0, undefined];
+    const take = (slice: Slice) => {
+      for (const { key, value } of slice.rows) {
+        if (bytes >= syncBatchBytesMax) {
+          next = key;
+          return false;
+        }
+        if (!this.isShared(placement, key)) continue;
+        rows.push(this.listed(key, value));
+        bytes += bytesOfListed(key);
+      }
+      if (rows.length < scanRowsMax) return true;
+      next = slice.next;
+      return false;
+    };
+    this.walk(
+      { to, take, isDamaged: false, onEnd: (isDamaged) => onListed({ rows, next, isDamaged }) },
+      block.rest ?? from,
+    );
+  }
+
+  /** `isCached`: the slice has been read ahead. */
+  private walk(walk: Walk, from: Uint8Array, isCached = false): void {
+    const { limits, throttle, storage, onDisorder } = this.parts;
+    const { allowance } = this;
+    if (allowance.rows <= 0 || allowance.bytes <= 0) {
+      throttle.soon(() => {
+        Object.assign(allowance, { rows: limits.scanRowsMax, bytes: limits.scanBytesMax });
+        this.walk(walk, from);
+      });
+      return;
+    }
+    const size = { rowsMax: allowance.rows, bytesMax: allowance.bytes };
+    const onCached = () => void throttle.soon(() => this.walk(walk, from, true));
+    if (!isCached && storage.readAhead?.([{ from, to: walk.to, ...size }], onCached) === true) return;
+    const slice = readSlice(storage, from, walk.to, size);
+    if (slice.gapFrom !== undefined || slice.hasDisorder) walk.isDamaged = true;
+    // Rebuilt at once: until then nothing here can be compared, and the scrubber may take days to find this.
+    if (slice.hasDisorder) onDisorder();
+    allowance.rows -= SCAN_COST_ROWS + slice.rows.length;
+    for (const { value } of slice.rows) allowance.bytes -= value.length;
+    if (walk.take(slice) && slice.next !== undefined) this.walk(walk, slice.next);
+    else walk.onEnd(walk.isDamaged);
+  }
+
+  private add(running: RunningRead, { key: row, value: record }: Row): void {
+    const { placement, block, parts, sum } = running;
+    if (!this.isShared(placement, row)) return;
+    addRecord(sum, record);
+    const shift = BigInt(TOKEN_BITS - block.bits) - BigInt(Math.log2(parts.length));
+    addRecord(parts[Number((tokenOfRow(row) - block.from) >> shift)] as Sum, record);
+    if (countOf(sum) > running.listedMax) running.rows = undefined;
+    running.rows?.push(this.listed(row, record));
+  }
+
+  private isShared(placement: number, row: Uint8Array): boolean {
+    return (this.shared[placement] as ReadonlySet<number>).has(partitionOfRow(row, this.parts.ring.partitions));
+  }
+
+  private listed(row: Uint8Array, record: Uint8Array): ListedRow {
+    return { row, digest: copyOf(digestOfRecord(record)), young: isYoung(this.parts, row, record) };
+  }
+}
+
+/** A walk over stored rows, one slice in each turn. */
+interface Walk {
+  readonly to: Uint8Array;
+  /** False ends the walk. */
+  readonly take: (slice: Slice) => boolean;
+  isDamaged: boolean;
+  readonly onEnd: (isDamaged: boolean) => void;
+}
+
+/** The size of a listed row in a message. */
+export function bytesOfListed(row: Uint8Array): number {
+  return row.length + DIGEST_BYTES;
+}
+
+export function blockSum(sum: Sum): BlockSum {
+  return { digest: digestOfSum(sum), count: countOf(sum) };
+}
+
+/** Rows of one replica from some position on, in their order. */
+export interface Listing {
+  readonly rows: readonly ListedRow[];
+  /** The position where more may follow. */
+  readonly next?: Uint8Array | undefined;
+}
+
+interface ListingDifference {
+  /** Rows of the peer that are missing here, or differ. */
+  readonly theirs: readonly ListedRow[];
+  /** Rows of this node that are missing at the peer. */
+  readonly ours: readonly ListedRow[];
+  /** Where the comparison goes on; undefined: it is complete. */
+  readonly next: Uint8Array | undefined;
+}
+
+/**
+ * Compares the rows of a block one by one.
+ *
+ * All cells of a key have the same token, and a token cannot be split. So a block may have more rows than one message
+ * can list. Each side lists as many as it can, and the comparison goes on where the shorter list ends.
+ */
+export function differenceOf(ours: Listing, theirs: Listing): ListingDifference {
+  const [next] = [ours.next, theirs.next].filter((each) => each !== undefined).sort(compareBytes);
+  const isCompared = ({ row }: ListedRow) => next === undefined || compareBytes(row, next) < 0;
+  const unmatched = new Map(ours.rows.filter(isCompared).map((listed) => [bytesToMapKey(listed.row), listed]));
+  const differing = theirs.rows.filter(isCompared).filter(({ row, digest }) => {
+    const mapKey = bytesToMapKey(row);
+    const own = unmatched.get(mapKey);
+    unmatched.delete(mapKey);
+    return own === undefined || !equalBytes(own.digest, digest);
+  });
+  return { theirs: differing, ours: [...unmatched.values()], next };
+}

@@ -1,0 +1,62 @@
+/**
+ * Logs damaged rows: the first one with its key and file, then one summary a minute, because a failing disk damages
+ * thousands.
+ */
+
+import { asBuffer, bytesToMapKey } from "../../util/bytes.js";
+import type { Cancel, Clock, Log, Storage } from "../ports.js";
+import { bucketOfRow, keyOfRow, partitionOfRow } from "../replica/rows.js";
+
+const INTERVAL_MS = 60_000;
+
+interface DamageLogParts {
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly storage: Pick<Storage, "file">;
+  readonly ring: { readonly partitions: number };
+}
+
+export class DamageLog {
+  /** The rows that were found since the last line, by map key, with their buckets. */
+  private found = new Map<string, string>();
+  private replaced = 0;
+  /** Set while a summary is due. */
+  private cancelSum: Cancel | undefined;
+
+  constructor(private readonly parts: DamageLogParts) {}
+
+  add(row: Uint8Array): void {
+    const { log, ring, storage } = this.parts;
+    const bucket = bucketOfRow(row);
+    this.found.set(bytesToMapKey(row), bucket);
+    if (this.cancelSum !== undefined) return;
+    const place = { bucket, key: asBuffer(keyOfRow(row)).toString(), partition: partitionOfRow(row, ring.partitions) };
+    const sentence = `a stored row of bucket ${bucket} is damaged; the copies of the other replicas replace it`;
+    log.warn(sentence, { ...place, file: storage.file });
+    this.sumUpLater();
+  }
+
+  onReplaced(): void {
+    this.replaced++;
+  }
+
+  stop(): void {
+    this.cancelSum?.();
+  }
+
+  private sumUpLater(): void {
+    this.cancelSum = this.parts.clock.after(INTERVAL_MS, () => this.sumUp());
+  }
+
+  private sumUp(): void {
+    const { found, replaced } = this;
+    this.cancelSum = undefined;
+    if (found.size === 0 && replaced === 0) return;
+    this.found = new Map();
+    this.replaced = 0;
+    const buckets = [...new Set(found.values())].sort().join(", ");
+    const sentence = `in the last minute ${found.size} damaged rows were found, and ${replaced} were replaced`;
+    this.parts.log.warn(sentence, { buckets, file: this.parts.storage.file });
+    this.sumUpLater();
+  }
+}

@@ -1,0 +1,90 @@
+/**
+ * The answering side of a sync: compares the peer's blocks of tokens with its own rows.
+ *
+ * Blocks that have a sum in memory are answered at once. Smaller ones are read from the store, in throttled turns. The
+ * reply must leave in time, so it may end before the last block; the peer sends the others again.
+ */
+
+import { equalBytes } from "../../util/bytes.js";
+import type { NodeId } from "../ports.js";
+import { TOKEN_BITS } from "../replica/rows.js";
+import type { BlockAnswer, BlockSum, Refused, SummedBlock, SyncBlocks, SyncBlocksReply } from "../rpc/messages.js";
+import type { SyncParts } from "./blocks.js";
+import { type BlockRead, Blocks, blockSum, bytesOfListed, isBlock, partsOf } from "./blocks.js";
+import { partitionsIn } from "./sync-scope.js";
+
+const MALFORMED: Refused = { kind: "refused", reason: "malformed" };
+/** The share of the deadline for reading. The rest is for the network, and for a block that was begun just before. */
+const SHARE_OF_DEADLINE = 1 / 4;
+/**
+ * A part of a leaf with more rows than this many scans is nearly always one key with many cells, which have one token.
+ * Splitting it would read all cells a dozen times and never part them, so its rows are listed instead.
+ */
+const CROWD_SCANS = 4;
+
+export class BlockAnswers {
+  private readonly blocks: Blocks;
+  private readonly answers: BlockAnswer[] = [];
+  private readonly untilMs: number;
+  private listedBytes = 0;
+
+  constructor(
+    private readonly parts: SyncParts,
+    from: NodeId,
+    private readonly request: SyncBlocks,
+    private readonly reply: (reply: SyncBlocksReply | Refused) => void,
+  ) {
+    this.blocks = new Blocks(parts, partitionsIn(parts.ring, from, request.scope));
+    this.untilMs = parts.clock.nowMs() + parts.limits.syncDeadlineMs * SHARE_OF_DEADLINE;
+  }
+
+  start(): void {
+    const { placement, blocks } = this.request;
+    const isValid =
+      placement < this.parts.ring.placements && blocks.length > 0 && blocks.every((each) => isBlock(placement, each));
+    if (isValid && blocks.length <= this.parts.limits.syncBlocksMax) this.next();
+    else this.reply(MALFORMED);
+  }
+
+  private next(): void {
+    const block = this.request.blocks[this.answers.length];
+    const isLate = this.answers.length > 0 && this.parts.clock.nowMs() > this.untilMs;
+    const isFull = this.listedBytes >= this.parts.limits.syncBatchBytesMax;
+    if (block === undefined || isLate || isFull)
+      return this.reply({ kind: "sync-blocks-reply", answers: this.answers });
+    this.answer(block, (answer) => {
+      this.answers.push(answer);
+      if ("rows" in answer) for (const { row } of answer.rows) this.listedBytes += bytesOfListed(row);
+      this.next();
+    });
+  }
+
+  private answer(theirs: SummedBlock, onAnswer: (answer: BlockAnswer) => void): void {
+    const { placement } = this.request;
+    const { syncBlockRowsMax: rowsMax, scanRowsMax } = this.parts.limits;
+    if (theirs.rest !== undefined) return this.list(theirs, onAnswer);
+    const ours = this.blocks.sumOf(placement, theirs);
+    if (ours !== undefined && equalBytes(ours.digest, theirs.digest)) return onAnswer({ kind: "same" });
+    const isSmall = theirs.count <= rowsMax && (ours === undefined || ours.count <= rowsMax);
+    const known = isSmall ? [] : partsOf(theirs).flatMap((part) => this.blocks.sumOf(placement, part) ?? []);
+    if (known.length > 1) return onAnswer({ kind: "split", parts: known });
+    const isCrowded = Math.max(theirs.count, ours?.count ?? 0) > CROWD_SCANS * scanRowsMax;
+    if (isCrowded || theirs.bits === TOKEN_BITS) return this.list(theirs, onAnswer);
+    this.blocks.read(placement, theirs, isSmall ? rowsMax : 0, (read) => onAnswer(answerOf(theirs, read)));
+  }
+
+  private list(theirs: SummedBlock, onAnswer: (answer: BlockAnswer) => void): void {
+    this.blocks.list(this.request.placement, theirs, ({ rows, next, isDamaged }) => {
+      if (isDamaged) onAnswer({ kind: "damaged" });
+      else onAnswer(next === undefined ? { kind: "rows", rows } : { kind: "first-rows", rows, next });
+    });
+  }
+}
+
+function answerOf(theirs: BlockSum, read: BlockRead): BlockAnswer {
+  if (read.isDamaged) return { kind: "damaged" };
+  const ours = blockSum(read.sum);
+  if (equalBytes(ours.digest, theirs.digest)) return { kind: "same" };
+  if (read.rows !== undefined) return { kind: "rows", rows: read.rows };
+  return { kind: "split", parts: read.parts.map(blockSum) };
+}

@@ -1,0 +1,431 @@
+/**
+ * One sync session with one peer: finds the rows that differ, and moves them until both nodes have the same.
+ *
+ * The method is range-based set reconciliation (Meyer 2022) over the sums of core/replica/merkle/tree.ts. First the nodes
+ * compare one digest of eight bytes over all that both own; mostly it is equal, and the session ends. Otherwise they
+ * compare blocks of tokens, the lowest first. A block that differs is split into its parts, and a small one is listed
+ * row by row. So d differences among n rows cost O(d log n).
+ *
+ * Rows that differ are moved as soon as they fill a message, so that memory does not grow with the difference.
+ *
+ * A block of which this node lacks most rows is fetched whole (transfer.ts), and then compared like any other. So a fetch
+ * only saves work, and decides nothing.
+ *
+ * The stack has the blocks that remain, with the lowest tokens on top. So all partitions before the top block are
+ * compared. They are in sync, except those in `notSynced`. If a session breaks off, nothing is lost, and a later one
+ * starts again.
+ */
+
+import { equalBytes } from "../../util/bytes.js";
+import type { NodeId } from "../ports.js";
+import { isReadyIn } from "../replica/readiness.js";
+import { bucketOfRow, partitionOfRow, placementOfRow, TOKEN_BITS } from "../replica/rows.js";
+import type { Shared } from "../ring/ring.js";
+import type {
+  BlockAnswer,
+  BlockSum,
+  ReplyTo,
+  Request,
+  RequestOf,
+  SummedBlock,
+  SyncScope,
+  TokenBlock,
+} from "../rpc/messages.js";
+import type { SyncParts } from "./blocks.js";
+import {
+  type BlockListing,
+  Blocks,
+  blockSum,
+  boundsOf,
+  differenceOf,
+  type Listing,
+  partsOf,
+  WHOLE_RING,
+} from "./blocks.js";
+import { digestOfPartitions, scopeOf, usualPartitions } from "./sync-scope.js";
+import { Transfer } from "./transfer.js";
+
+/**
+ * `complete`: all shared partitions were compared. `broken`: the peer went away or refused. `busy`: the peer, or this
+ * node, exchanges rows with another node, or the two are at different steps of the topology.
+ */
+export type SessionEnd = "complete" | "broken" | "busy";
+
+export interface SessionOrder {
+  readonly peer: NodeId;
+  /** Only count the differences, and move nothing. */
+  readonly isCheck: boolean;
+  /** Only the rows of this bucket; undefined: all. */
+  readonly bucket: string | undefined;
+  /** It is complete only if this node has all rows of the peer then, also those that are probably on their way. */
+  readonly isWhole?: boolean;
+  /** Anti-entropy's own session: nobody waits for it, and the peer leads such sessions too. */
+  readonly isRoutine?: boolean;
+  readonly move?: Move;
+}
+
+/** A session for a change of the layout. */
+export interface Move {
+  /** `copy`: this node is a new owner. `hand-over`: it is a former one, which only sends what the peer lacks. */
+  readonly kind: "copy" | "hand-over";
+  /** The step of the topology for which the partitions were chosen. */
+  readonly step: number;
+  readonly partitions: Shared;
+  /** Called for each partition that is in sync. */
+  onSynced(placement: number, partition: number, isPeerReady: boolean): void;
+  onPulled?(bytes: number): void;
+}
+
+/** The progress of a session. */
+export interface SessionReport {
+  /** How many of the shared partitions are compared. */
+  partitions: number;
+  /** Rows that differed between the two nodes. */
+  differing: number;
+  pulled: number;
+  pushed: number;
+}
+
+export interface SessionHost {
+  /** Whether this node may exchange rows with the peer now. If so, it is busy for all others until the session ends. */
+  mayExchange(peer: NodeId): boolean;
+  onEnd(end: SessionEnd, report: SessionReport): void;
+}
+
+interface PendingBlock {
+  readonly placement: number;
+  readonly block: SummedBlock;
+  /** The peer's rows in a block that is fetched before it is compared. */
+  readonly rowsToFetch?: number;
+}
+
+/** Neighbouring blocks are fetched together until they have so many pages. Partitions get ready only between fetches. */
+const FETCH_PAGES = 32;
+
+export class Session {
+  private readonly blocks: Blocks;
+  private readonly transfer: Transfer;
+  /** Blocks to compare, the lowest on top. */
+  private readonly stack: PendingBlock[] = [];
+  private readonly partitions: Shared;
+  private readonly shared: Shared["all"];
+  /** The session ends when this node goes on to another step. */
+  private readonly step: number;
+  private readonly scope: SyncScope | undefined;
+  /** How many of the shared partitions have been compared. */
+  private compared = 0;
+  /** Partitions with a row that still differs or could not be read. */
+  private readonly notSynced = new Set<string>();
+  private differing = 0;
+  private peerReadyPartitions: readonly Uint8Array[] = [];
+  private isPeerEmpty = false;
+  /** The incarnations of both stores. If one changes during the session, its comparisons do not count. */
+  private readonly incarnations: string;
+
+  constructor(
+    private readonly parts: SyncParts,
+    private readonly order: SessionOrder,
+    private readonly host: SessionHost,
+  ) {
+    this.incarnations = parts.incarnationsWith(order.peer);
+    this.step = order.move?.step ?? parts.ring.step;
+    this.partitions = order.move?.partitions ?? usualPartitions(parts.ring, order.peer);
+    this.scope = scopeOf(parts.ring, order.peer, this.partitions);
+    this.blocks = new Blocks(parts, this.partitions);
+    this.shared = this.partitions.all;
+    this.transfer = new Transfer(parts, {
+      peer: order.peer,
+      move: order.move,
+      call: (request, onReply) => this.call(request, onReply),
+      onNotSynced: (row) => this.notSynced.add(nameOf(placementOfRow(row), this.partitionOf(row))),
+    });
+  }
+
+  get peer(): NodeId {
+    return this.order.peer;
+  }
+
+  start(): void {
+    const { diskNews, limits, merkle } = this.parts;
+    const digest = digestOfPartitions(merkle, this.partitions);
+    const disk = diskNews.newsFor(this.order.peer);
+    // A scope follows the news in its message. Without news the peer is not connected.
+    if (disk === undefined && this.scope !== undefined) return this.end("broken");
+    const onCompared = (reply: ReplyTo["sync-shared"]) => {
+      this.peerReadyPartitions = reply.readyPartitions;
+      this.isPeerEmpty = reply.disk?.isEmpty === true;
+      diskNews.hear(this.order.peer, reply.disk);
+      if (reply.same) return this.complete();
+      if (!this.host.mayExchange(this.order.peer)) return this.end("busy");
+      for (let placement = this.partitions.byPlacement.length - 1; placement >= 0; placement--) {
+        const sum = this.blocks.sumOf(placement, WHOLE_RING) as BlockSum;
+        this.stack.push({ placement, block: { ...WHOLE_RING, ...sum } });
+      }
+      this.next();
+    };
+    // The timeout is short, because the reply takes no time: a peer that is down must not delay the syncs with others.
+    this.call({ kind: "sync-shared", digest, disk, scope: this.scope }, onCompared, limits.peerSilenceMsMax);
+  }
+
+  report(): SessionReport {
+    return { partitions: this.compared, differing: this.differing, ...this.transfer.moved };
+  }
+
+  private next(): void {
+    if (this.transfer.waiting >= this.parts.limits.syncBatchRowsMax || this.stack.length === 0 || this.isFetchNext) {
+      this.transfer.run(() => {
+        this.markCompared();
+        if (this.stack.length === 0) this.complete();
+        else if (this.isFetchNext) this.fetch();
+        else this.compare();
+      });
+    } else {
+      this.compare();
+    }
+  }
+
+  private get isFetchNext(): boolean {
+    return this.stack.at(-1)?.rowsToFetch !== undefined;
+  }
+
+  /** Fetches the topmost blocks of the stack, as far as they are neighbours, and then compares them. */
+  private fetch(): void {
+    const { placement, block: first } = this.stack.at(-1) as PendingBlock;
+    const { from } = boundsOf(placement, first);
+    const fetched: TokenBlock[] = [];
+    let [to, rows] = [from, 0];
+    while (this.isFetchNext && rows < FETCH_PAGES * this.parts.limits.syncBatchRowsMax) {
+      const top = this.stack.at(-1) as Required<PendingBlock>;
+      const bounds = boundsOf(top.placement, top.block);
+      if (!equalBytes(bounds.from, to)) break;
+      this.stack.pop();
+      fetched.push(top.block);
+      [to, rows] = [bounds.to, rows + top.rowsToFetch];
+    }
+    this.transfer.fetch(from, to, this.scope, () => {
+      for (const block of fetched.reverse()) {
+        this.stack.push({ placement, block: { ...block, ...(this.blocks.sumOf(placement, block) as BlockSum) } });
+      }
+      this.compare();
+    });
+  }
+
+  /** Compares the topmost blocks of the stack, as far as they are of one placement. */
+  private compare(): void {
+    const top = this.stack.at(-1) as PendingBlock;
+    const sent: PendingBlock[] = [];
+    while (
+      sent.length < this.parts.limits.syncBlocksMax &&
+      this.stack.at(-1)?.placement === top.placement &&
+      !this.isFetchNext
+    ) {
+      sent.push(this.stack.pop() as PendingBlock);
+    }
+    const blocks = sent.map(({ block }) => block);
+    this.call({ kind: "sync-blocks", placement: top.placement, blocks, scope: this.scope }, ({ answers }) => {
+      if (answers.length === 0 || answers.length > sent.length) return this.end("broken");
+      // Blocks without an answer are sent again.
+      this.stack.push(...sent.splice(answers.length).reverse());
+      this.handleAnswers(sent, answers, 0, []);
+    });
+  }
+
+  /** Handles the answers from `index` on. `differing` collects the blocks that are to be compared next. */
+  private handleAnswers(
+    sent: readonly PendingBlock[],
+    answers: readonly BlockAnswer[],
+    index: number,
+    differing: PendingBlock[],
+  ): void {
+    const pending = sent[index];
+    if (pending === undefined) {
+      this.stack.push(...differing.reverse());
+      return this.next();
+    }
+    this.handleAnswer(pending, answers[index] as BlockAnswer, (parts) => {
+      differing.push(...parts);
+      this.handleAnswers(sent, answers, index + 1, differing);
+    });
+  }
+
+  /** `onDone` gets the parts of the block that differ, the lowest first. */
+  private handleAnswer(
+    pending: PendingBlock,
+    answer: BlockAnswer,
+    onDone: (differing: readonly PendingBlock[]) => void,
+  ): void {
+    const { placement, block } = pending;
+    switch (answer.kind) {
+      case "same":
+        return onDone([]);
+      case "damaged":
+        this.markNotSynced(placement, block);
+        return onDone([]);
+      case "rows":
+      case "first-rows":
+        return this.blocks.list(placement, block, (ours) => onDone(this.compareRows(pending, ours, answer)));
+      case "split":
+        return this.compareParts(pending, answer.parts, onDone);
+    }
+  }
+
+  private compareParts(
+    { placement, block }: PendingBlock,
+    theirs: readonly BlockSum[],
+    onDone: (differing: readonly PendingBlock[]) => void,
+  ): void {
+    const parts = partsOf(block);
+    if (theirs.length !== parts.length) return this.end("broken");
+    const known = parts.flatMap((part) => this.blocks.sumOf(placement, part) ?? []);
+    const mayFetch = known.length === parts.length && this.mayFetchParts(block, parts[0] as TokenBlock);
+    const differing = (ours: readonly BlockSum[]) =>
+      onDone(
+        parts.flatMap((part, index): PendingBlock[] => {
+          const [sum, peerSum] = [ours[index] as BlockSum, theirs[index] as BlockSum];
+          if (isSame(sum, peerSum)) return [];
+          const pending = { placement, block: { ...part, ...sum } };
+          if (!mayFetch) return [pending];
+          if (this.lacksMost(sum, peerSum)) return [{ ...pending, rowsToFetch: peerSum.count }];
+          // The peer fetches such a block in a session of its own, which is far quicker than to push it.
+          const isLeftToPeer = this.order.isRoutine === true && this.parts.readiness.rebuilding === 0;
+          if (!isLeftToPeer || !this.lacksMost(peerSum, sum)) return [pending];
+          this.markNotSynced(placement, part);
+          return [];
+        }),
+      );
+    if (known.length === parts.length) return differing(known);
+    this.blocks.read(placement, block, 0, (ours) => {
+      // The sums lack the rows that could not be read, so they may be equal by mistake.
+      if (ours.isDamaged && !this.isHandOver) this.markNotSynced(placement, block);
+      differing(ours.parts.map(blockSum));
+    });
+  }
+
+  /**
+   * Only the largest blocks that lie within one partition are fetched. Their counts are of shared rows alone, and no row
+   * is fetched twice. `murmur repair` counts each difference, so it fetches nothing.
+   */
+  private mayFetchParts(block: TokenBlock, part: TokenBlock): boolean {
+    const { peer, isRoutine, move } = this.order;
+    const partitionBits = Math.max(1, Math.log2(this.parts.ring.partitions));
+    if (block.bits >= partitionBits || part.bits < partitionBits) return false;
+    return (isRoutine === true || move?.kind === "copy") && this.parts.canFetch(peer);
+  }
+
+  private lacksMost(few: BlockSum, many: BlockSum): boolean {
+    return many.count >= this.parts.limits.syncFetchRowsMin && 2 * few.count < many.count;
+  }
+
+  /** Returns the rest of the block, if there is one. */
+  private compareRows(
+    { placement, block }: PendingBlock,
+    ours: BlockListing,
+    theirs: Listing,
+  ): readonly PendingBlock[] {
+    if (this.isHandOver) return this.handOverRows({ placement, block }, ours, theirs);
+    if (ours.isDamaged) this.markNotSynced(placement, block);
+    const difference = differenceOf(ours, theirs);
+    for (const { row, young } of difference.theirs) {
+      // A rebuilding node takes young rows too: it must not become ready while a write is still on its way to it.
+      const isWanted = !young || this.parts.readiness.rebuilding > 0 || this.order.isWhole === true;
+      if (isWanted) this.onDiffering(row, "pull");
+    }
+    for (const { row, young } of difference.ours) if (!young) this.onDiffering(row, "push");
+    const { next } = difference;
+    return next === undefined ? [] : [{ placement, block: { ...block, rest: next } }];
+  }
+
+  /** Sends every row that the peer lacks or has in another state. What cannot be read is given up. */
+  private handOverRows({ placement, block }: PendingBlock, ours: Listing, theirs: Listing): readonly PendingBlock[] {
+    const { theirs: differing, next } = differenceOf(theirs, ours);
+    for (const { row } of differing) this.onDiffering(row, "push");
+    return next === undefined ? [] : [{ placement, block: { ...block, rest: next } }];
+  }
+
+  private get isHandOver(): boolean {
+    return this.order.move?.kind === "hand-over";
+  }
+
+  private onDiffering(row: Uint8Array, direction: "pull" | "push"): void {
+    const { bucket, isCheck } = this.order;
+    if (bucket !== undefined && bucketOfRow(row) !== bucket) return this.markRowNotSynced(row);
+    this.differing++;
+    if (isCheck) this.markRowNotSynced(row);
+    else this.transfer[direction](row);
+  }
+
+  private markRowNotSynced(row: Uint8Array): void {
+    this.notSynced.add(nameOf(placementOfRow(row), this.partitionOf(row)));
+  }
+
+  private markNotSynced(placement: number, { from, bits }: TokenBlock): void {
+    const partitionBits = Math.log2(this.parts.ring.partitions);
+    const first = Number(from >> BigInt(TOKEN_BITS - partitionBits));
+    const end = first + 2 ** Math.max(0, partitionBits - bits);
+    for (let partition = first; partition < end; partition++) this.notSynced.add(nameOf(placement, partition));
+  }
+
+  /** Marks the partitions before the top block of the stack as compared. */
+  private markCompared(): void {
+    const top = this.stack.at(-1);
+    if (top === undefined && this.parts.readiness.rebuilding === 0 && this.order.move === undefined) {
+      // The usual case: a node that is ready everywhere does not have to record its syncs.
+      this.compared = this.shared.length;
+      return;
+    }
+    const topPartition = top === undefined ? 0 : this.partitionAt(top.block.from);
+    for (const [placement, partition] of this.shared.slice(this.compared)) {
+      const isBelow =
+        top === undefined || placement < top.placement || (placement === top.placement && partition < topPartition);
+      if (!isBelow) return;
+      this.compared++;
+      if (!this.notSynced.has(nameOf(placement, partition))) this.markSynced(placement, partition);
+    }
+  }
+
+  private complete(): void {
+    this.markCompared();
+    this.end(this.order.isWhole === true && this.notSynced.size > 0 ? "broken" : "complete");
+  }
+
+  private end(end: SessionEnd): void {
+    this.host.onEnd(end, this.report());
+  }
+
+  private markSynced(placement: number, partition: number): void {
+    if (this.parts.incarnationsWith(this.order.peer) !== this.incarnations) return;
+    if (this.parts.ring.step !== this.step) return;
+    const isReady = isReadyIn(this.peerReadyPartitions, placement, partition);
+    if (this.order.move !== undefined) return this.order.move.onSynced(placement, partition, isReady);
+    this.parts.readiness.markSynced(placement, partition, this.order.peer, isReady, this.isPeerEmpty);
+  }
+
+  private partitionOf(row: Uint8Array): number {
+    return partitionOfRow(row, this.parts.ring.partitions);
+  }
+
+  private partitionAt(token: bigint): number {
+    return Number(token >> BigInt(TOKEN_BITS - Math.log2(this.parts.ring.partitions)));
+  }
+
+  private call<Kind extends Request["kind"]>(
+    request: RequestOf<Kind>,
+    onReply: (reply: ReplyTo[Kind]) => void,
+    timeoutMs = this.parts.limits.syncDeadlineMs,
+  ): void {
+    this.parts.rpc.call<Kind>(this.order.peer, request, timeoutMs, (reply) => {
+      if (reply === undefined) this.end("broken");
+      else if (this.parts.ring.step !== this.step) this.end("busy");
+      else if (reply.kind === "refused") this.end(reply.reason === "busy" ? "busy" : "broken");
+      else onReply(reply as ReplyTo[Kind]);
+    });
+  }
+}
+
+function isSame(ours: BlockSum, theirs: BlockSum): boolean {
+  return equalBytes(ours.digest, theirs.digest);
+}
+
+function nameOf(placement: number, partition: number): string {
+  return `${placement}/${partition}`;
+}

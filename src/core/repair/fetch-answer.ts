@@ -1,0 +1,38 @@
+/**
+ * The answering side of a fetch: a page of stored rows, for a peer that lacks most of them (transfer.ts).
+ *
+ * Rows that cannot be read are left out without a word: the comparison that follows each fetch finds them.
+ */
+
+import { compareBytes } from "../../util/bytes.js";
+import { DIGEST_BYTES } from "../../util/hash.js";
+import { whenCached } from "../replica/read-ahead.js";
+import { ownsAt } from "../replica/readiness.js";
+import { ALL_ROWS, isRow, isSoundRecord } from "../replica/rows.js";
+import { readSlice } from "../replica/slice.js";
+import type { MessageOf, Refused } from "../rpc/messages.js";
+import type { SyncParts } from "./blocks.js";
+
+export function answerFetch(
+  parts: SyncParts,
+  { from, to }: MessageOf<"sync-fetch">,
+  reply: (reply: MessageOf<"sync-fetch-reply"> | Refused) => void,
+): void {
+  const { storage, limits, ring, replica, throttle } = parts;
+  const isAmongRows =
+    compareBytes(ALL_ROWS.from, from) <= 0 && compareBytes(from, to) < 0 && compareBytes(to, ALL_ROWS.to) <= 0;
+  if (!isAmongRows) return reply({ kind: "refused", reason: "malformed" });
+  const size = { rowsMax: limits.syncBatchRowsMax, bytesMax: limits.syncBatchBytesMax };
+  const answer = () => {
+    const slice = readSlice(storage, from, to, size);
+    const rows = slice.rows
+      .filter(({ key, value }) => isRow(key) && ownsAt(ring, key) && isSoundRecord(key, value))
+      .map(({ key, value }) => ({
+        row: key,
+        state: value.subarray(DIGEST_BYTES),
+        isReady: replica.isOwnAndReady(key),
+      }));
+    reply({ kind: "sync-fetch-reply", rows, next: slice.next });
+  };
+  whenCached(storage, { from, to, ...size }, () => throttle.soon(answer));
+}

@@ -1,0 +1,248 @@
+/**
+ * Hint delivery: sends the kept hints to their owners when these are up again (hinted handoff, Dynamo 4.6).
+ */
+
+import { jitter, type Random } from "../../util/seeded-random.js";
+import type { Limits } from "../config/limits.js";
+import type { Cancel, Clock, Meter, NodeId } from "../ports.js";
+import type { EntryAges } from "../replica/entry-age.js";
+import type { HintCounts, SentHint } from "../replica/hint-index.js";
+import type { HintStore } from "../replica/hints.js";
+import type { Ring } from "../ring/ring.js";
+import { FIRST_STEP } from "../ring/topology.js";
+import type { MergeResult } from "../rpc/messages.js";
+import type { Rpc } from "../rpc/rpc.js";
+import type { Throttle } from "./throttle.js";
+
+interface HintDeliveryParts {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly meter: Meter;
+  readonly limits: Limits;
+  readonly rpc: Pick<Rpc, "call">;
+  readonly hints: HintStore;
+  readonly entryAges: Pick<EntryAges, "isClockOff" | "isAcceptable">;
+  readonly isAlive: (node: NodeId) => boolean;
+  readonly throttle: Throttle;
+  readonly ring: Pick<Ring, "step">;
+}
+
+/** The hints kept for one owner. */
+export interface HintStatus extends Omit<HintCounts, "hasExpired"> {
+  /**
+   * `waiting`: the owner is down. `delivering`: it is up. `expired`: it is down for so long that no more hints are
+   * kept.
+   */
+  readonly state: "waiting" | "delivering" | "expired";
+}
+
+const SPREAD = 0.5;
+/** Hints are checked for their age this many times within `hintAgeMsMax`. */
+const SWEEPS = 64;
+
+/**
+ * Sends one message at a time to each owner, the oldest hints first, and not faster than `hintSecondBytes`, so that an
+ * owner that has just come back has time for its clients.
+ *
+ * A hint is removed when its owner has it on disk, or refuses it for good. After any other reply, or none, it is sent
+ * again later. Delivery is the same idempotent merge as a write, and never creates hints.
+ */
+export class HintDelivery {
+  /** Owners whose next message is due, or on its way. */
+  private readonly underWay = new Map<NodeId, Cancel>();
+  /**
+   * How many of its oldest hints an owner did not take in this round. They are skipped, so that the others need not
+   * wait.
+   */
+  private readonly skipped = new Map<NodeId, number>();
+  private cancelSweep: Cancel | undefined;
+  private isStopped = false;
+  /** The next message may leave at this time, given the bytes sent so far. */
+  private freeAtMs = 0;
+
+  constructor(private readonly parts: HintDeliveryParts) {}
+
+  /** An owner is up again. The delay is random, so that not all nodes with hints for it begin at the same moment. */
+  onUp(target: NodeId): void {
+    this.parts.hints.onUp(target);
+    this.skipped.delete(target);
+    this.schedule(target, this.parts.limits.hintRetryMs / 4);
+  }
+
+  /** A hint was kept for an owner. The owner may be up all the same: it was slow, or a message was lost. */
+  onKept(target: NodeId): void {
+    this.cancelSweep ??= this.sweepIn(this.parts.limits.hintAgeMsMax / SWEEPS);
+    if (this.parts.isAlive(target)) this.schedule(target, this.parts.limits.hintRetryMs);
+  }
+
+  stop(): void {
+    this.isStopped = true;
+    this.cancelSweep?.();
+    for (const cancel of this.underWay.values()) cancel();
+  }
+
+  describe(): HintStatus[] {
+    return this.parts.hints.counts().map((counts) => {
+      const { hasExpired: _hasExpired, ...status } = counts;
+      return { ...status, state: this.stateOf(counts) };
+    });
+  }
+
+  private stateOf({ node, hasExpired }: HintCounts): HintStatus["state"] {
+    if (this.parts.isAlive(node)) return "delivering";
+    return hasExpired ? "expired" : "waiting";
+  }
+
+  private schedule(target: NodeId, delayMs: number): void {
+    if (this.isStopped || this.underWay.has(target)) return;
+    this.next(target, jitter(this.parts.random, delayMs, SPREAD));
+  }
+
+  private next(target: NodeId, delayMs: number): void {
+    const { clock, throttle } = this.parts;
+    const waitMs = Math.max(delayMs, this.freeAtMs - clock.nowMs());
+    const cancel = clock.after(waitMs, () => {
+      this.underWay.set(
+        target,
+        throttle.soon(() => this.send(target)),
+      );
+    });
+    this.underWay.set(target, cancel);
+  }
+
+  private send(target: NodeId): void {
+    const { hints, rpc, limits, isAlive } = this.parts;
+    hints.expire(target);
+    const sent = isAlive(target) ? hints.oldest(target, this.skipped.get(target) ?? 0) : [];
+    if (sent.length === 0) {
+      this.underWay.delete(target);
+      this.skipped.delete(target);
+      // Hints are left when the first ones are not on disk yet, or could not be read.
+      if (isAlive(target) && hints.counts().some(({ node, hints }) => node === target && hints > 0))
+        this.schedule(target, limits.hintRetryMs);
+      return;
+    }
+    this.spend(sent.reduce((sum, { record }) => sum + record.length, 0));
+    this.underWay.set(target, () => {});
+    const entries = sent.map(({ entry }) => entry);
+    rpc.call(target, { kind: "merge", cause: "hint", entries }, limits.syncDeadlineMs, (reply) => {
+      const results = reply?.kind === "merge-reply" && reply.results.length === sent.length ? reply.results : [];
+      this.onAnswered(target, sent, results);
+    });
+  }
+
+  private spend(bytes: number): void {
+    const fromMs = Math.max(this.freeAtMs, this.parts.clock.nowMs());
+    this.freeAtMs = fromMs + (1000 * bytes) / this.parts.limits.hintSecondBytes;
+  }
+
+  private onAnswered(target: NodeId, sent: readonly SentHint[], results: readonly MergeResult[]): void {
+    let done = 0;
+    for (const [index, { status }] of results.entries()) {
+      const hint = sent[index] as SentHint;
+      // Refused for good: the node does not own the row, or the hint is too old (or in the future) by both nodes'
+      // clocks.
+      // Once layouts change, the hint may be for an owner that comes or goes (hint-rerouting.ts).
+      if (status === "refused" && this.parts.ring.step > FIRST_STEP) continue;
+      const isRefused = status === "refused" || (status === "stale" && this.isStale(hint));
+      if (!isRefused && status !== "ok" && status !== "superseded") continue;
+      done++;
+      if (isRefused) this.parts.meter.count("murmur_hints_dropped_total", { reason: status });
+      else this.parts.meter.count("murmur_hints_delivered_total");
+      this.parts.hints.onDelivered(target, hint);
+    }
+    const { hintRetryMs } = this.parts.limits;
+    if (this.isStopped) return;
+    this.skipped.set(target, (this.skipped.get(target) ?? 0) + results.length - done);
+    this.next(target, done > 0 ? 0 : jitter(this.parts.random, hintRetryMs, SPREAD));
+  }
+
+  private isStale({ entry }: SentHint): boolean {
+    const { entryAges } = this.parts;
+    return !entryAges.isClockOff && !entryAges.isAcceptable(entry.createdAtUs);
+  }
+
+  private sweepIn(delayMs: number): Cancel {
+    return this.parts.clock.after(delayMs, () => {
+      const { hints, limits } = this.parts;
+      const areAllChecked = hints.counts().every(({ node }) => hints.expire(node));
+      const hasHints = hints.progress.hints > 0;
+      this.cancelSweep = hasHints ? this.sweepIn(areAllChecked ? limits.hintAgeMsMax / SWEEPS : 0) : undefined;
+    });
+  }
+}
+
+export interface FlushOutcome {
+  /** The number of hints when the flush began. */
+  readonly hints: number;
+  /** How many of them still wait: 0, unless the timeout came first. */
+  readonly left: number;
+}
+
+interface FlushParts {
+  readonly clock: Clock;
+  readonly limits: Pick<Limits, "hintFlushesPendingMax">;
+  readonly hints: HintStore;
+}
+
+interface Waiter {
+  readonly lastWrite: number;
+  readonly hints: number;
+  left: number;
+  readonly cancel: Cancel;
+  readonly done: (outcome: FlushOutcome) => void;
+}
+
+/**
+ * Flushes: each waits until all hints that were kept when it began are delivered or given up. Later hints do not delay
+ * it.
+ */
+export class Flushes {
+  private readonly waiters = new Set<Waiter>();
+  /** Flushes that were requested before the hints on disk were loaded; undefined: they are loaded. */
+  private early: Array<() => void> | undefined = [];
+
+  constructor(private readonly parts: FlushParts) {
+    parts.hints.onRemoved = (first, next) => this.onSettled(first, next);
+    parts.hints.onLoaded = () => {
+      const { early = [] } = this;
+      this.early = undefined;
+      for (const begin of early) begin();
+    };
+  }
+
+  /** Waits for at most `timeoutMs`. False: too many flushes wait already, and `done` is not called. */
+  begin(timeoutMs: number, done: (outcome: FlushOutcome) => void): boolean {
+    if (this.waiters.size + (this.early?.length ?? 0) >= this.parts.limits.hintFlushesPendingMax) return false;
+    if (this.early === undefined) this.wait(timeoutMs, done);
+    else this.early.push(() => this.wait(timeoutMs, done));
+    return true;
+  }
+
+  /** Ends all flushes: the node stops, and delivers nothing any more. */
+  stop(): void {
+    for (const waiter of this.waiters) this.end(waiter);
+  }
+
+  private wait(timeoutMs: number, done: (outcome: FlushOutcome) => void): void {
+    const { hints, lastWrite } = this.parts.hints.progress;
+    const cancel = this.parts.clock.after(timeoutMs, () => this.end(waiter));
+    const waiter = { lastWrite, hints, left: hints, cancel, done };
+    this.waiters.add(waiter);
+    if (hints === 0) this.end(waiter);
+  }
+
+  private onSettled(first: number, next: number): void {
+    for (const waiter of this.waiters) {
+      if (first > waiter.lastWrite || next <= waiter.lastWrite) continue;
+      waiter.left--;
+      if (waiter.left === 0) this.end(waiter);
+    }
+  }
+
+  private end(waiter: Waiter): void {
+    this.waiters.delete(waiter);
+    waiter.cancel();
+    waiter.done({ hints: waiter.hints, left: waiter.left });
+  }
+}

@@ -1,0 +1,155 @@
+/**
+ * Repair on demand: does at once, and with a report, what the scrubber and anti-entropy do in the background.
+ *
+ * An operator starts it on one node. The node first checks all its rows against their checksums (scrub.ts), and repairs
+ * the damaged ones, which would differ from every peer. Then it syncs with each peer in turn (anti-entropy.ts), and
+ * waits for those that are busy. One repair runs at a time, and goes on if the operator's command is interrupted. With
+ * `isCheck` it only counts damage and differences, and changes nothing.
+ */
+
+import { jitter, shuffled } from "../../util/seeded-random.js";
+import type { NodeId } from "../ports.js";
+import type { Sync } from "./anti-entropy.js";
+import type { SyncParts } from "./blocks.js";
+import type { SessionReport } from "./exchange.js";
+import type { RowRepair } from "./row-repair.js";
+import type { Scrub, ScrubFound, ScrubReport } from "./scrub.js";
+
+type RepairParts = Pick<SyncParts, "clock" | "random" | "limits" | "merkle"> & {
+  readonly sync: Sync;
+  readonly scrub: Scrub;
+  readonly rowRepair: RowRepair;
+};
+
+export interface RepairOrder {
+  readonly isCheck: boolean;
+  /** Only the rows of this bucket; undefined: all. */
+  readonly bucket: string | undefined;
+}
+
+/** The sync with one peer. `broken`: the peer stopped answering, or refused. */
+export interface PairStatus extends Readonly<SessionReport> {
+  readonly node: NodeId;
+  readonly state: "waiting" | "running" | "complete" | "broken";
+}
+
+export interface RepairStatus {
+  /** `idle`: no repair since this node's start. */
+  readonly state: "idle" | "running" | "done";
+  readonly check: boolean;
+  readonly bucket: string | undefined;
+  /** Rows checked against their checksums. */
+  readonly scrubbedRows: number;
+  /** The same as a share of the store, from 0 to 1. */
+  readonly scrubbed: number;
+  readonly found: Readonly<ScrubFound>;
+  /** Damaged rows that were repaired since the repair began. */
+  readonly healedRows: number;
+  /** Damaged rows that could not be repaired. */
+  readonly damagedRows: number;
+  readonly peers: readonly PairStatus[];
+}
+
+interface Running extends RepairOrder {
+  scrub: ScrubReport;
+  readonly pairs: PairStatus[];
+  readonly repairedBefore: number;
+  state: "running" | "done";
+}
+
+const RETRY_SPREAD = 0.8;
+const NO_SCRUB = { rows: 0, progress: 0, found: { row: 0, stray: 0, gap: 0, leaf: 0, order: 0 } } as const;
+
+export class Repair {
+  private current: Running | undefined;
+  private isStopped = false;
+
+  constructor(
+    private readonly parts: RepairParts,
+    private readonly others: readonly NodeId[],
+  ) {}
+
+  /** False: a repair is running already. */
+  begin(order: RepairOrder): boolean {
+    if (this.current?.state === "running") return false;
+    const { random, scrub, rowRepair } = this.parts;
+    const pairs = shuffled(random, this.others).map((node): PairStatus => {
+      return { node, state: "waiting", partitions: 0, differing: 0, pulled: 0, pushed: 0 };
+    });
+    const current: Running = { ...order, scrub: NO_SCRUB, pairs, repairedBefore: rowRepair.repaired, state: "running" };
+    this.current = current;
+    scrub.run(order, (report) => {
+      current.scrub = report;
+      this.awaitRowRepairs(() => this.nextPair(current, 0));
+    });
+    return true;
+  }
+
+  stop(): void {
+    this.isStopped = true;
+  }
+
+  status(): RepairStatus {
+    const { current } = this;
+    const isReading = current?.state === "running" && current.scrub === NO_SCRUB;
+    const scrub = isReading ? this.parts.scrub.report() : (current?.scrub ?? NO_SCRUB);
+    const healedRows = current === undefined ? 0 : this.parts.rowRepair.repaired - current.repairedBefore;
+    return {
+      state: current?.state ?? "idle",
+      check: current?.isCheck ?? false,
+      bucket: current?.bucket,
+      scrubbedRows: scrub.rows,
+      scrubbed: scrub.progress,
+      found: scrub.found,
+      healedRows,
+      damagedRows: Math.max(0, scrub.found.row - healedRows) + this.parts.merkle.unreadableLeaves,
+      peers: (current?.pairs ?? []).map((pair) => this.pairNow(pair)).sort((a, b) => (a.node < b.node ? -1 : 1)),
+    };
+  }
+
+  private pairNow(pair: PairStatus): PairStatus {
+    const report = pair.state === "running" ? this.parts.sync.report(pair.node) : undefined;
+    if (report === undefined) return pair;
+    return { ...pair, ...report, pulled: pair.pulled + report.pulled, pushed: pair.pushed + report.pushed };
+  }
+
+  /** Waits for damaged rows to be repaired: until then they differ from every peer. */
+  private awaitRowRepairs(then: () => void, untilMs = this.patienceEndsMs()): void {
+    if (this.parts.rowRepair.pending === 0 || this.parts.clock.nowMs() > untilMs) return then();
+    this.later(() => this.awaitRowRepairs(then, untilMs));
+  }
+
+  private nextPair(current: Running, index: number): void {
+    if (index < current.pairs.length) return this.runPair(current, index, this.patienceEndsMs());
+    this.awaitRowRepairs(() => {
+      current.state = "done";
+    });
+  }
+
+  private runPair(current: Running, index: number, untilMs: number): void {
+    const pair = current.pairs[index] as PairStatus;
+    const { isCheck, bucket, pairs } = current;
+    pairs[index] = { ...pair, state: "running" };
+    this.parts.sync.run({ peer: pair.node, isCheck, bucket }, (end, report) => {
+      const moved = { pulled: pair.pulled + report.pulled, pushed: pair.pushed + report.pushed };
+      const isLate = this.parts.clock.nowMs() > untilMs;
+      if (end === "busy" && !isLate) {
+        pairs[index] = { ...pair, ...moved };
+        return this.later(() => this.runPair(current, index, untilMs));
+      }
+      pairs[index] = { ...pair, ...report, ...moved, state: end === "complete" ? "complete" : "broken" };
+      this.nextPair(current, index + 1);
+    });
+  }
+
+  private later(step: () => void): void {
+    const { clock, random, limits } = this.parts;
+    clock.after(jitter(random, limits.syncRetryMs, RETRY_SPREAD), () => {
+      if (!this.isStopped) step();
+    });
+  }
+
+  private patienceEndsMs(): number {
+    return this.parts.clock.nowMs() + this.parts.limits.repairPatienceMs;
+  }
+}

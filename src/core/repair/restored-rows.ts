@@ -1,0 +1,110 @@
+/**
+ * Old rows of a restored disk.
+ *
+ * A volume can be set back to a snapshot, or a backup or a copied folder put in the place of a store. A peer notices
+ * that (core/membership/peer-incarnations.ts), or the node itself if the files are copies. Then the node begins a new
+ * incarnation, in which it is not ready (core/replica/hybrid-clock.ts). The disk may have rows that all other replicas have
+ * deleted, and whose tombstones they have collected. Such a row must not come back. But a row that no other replica has
+ * may also be the only copy of a write.
+ *
+ * **A row is doubtful** if its last change is so old that it can have been collected. It is doubtful until its node has
+ * synced the partition with a ready replica.
+ *
+ * **The other owners decide** if N-W+1 of them are ready, because together they have every acknowledged write: their
+ * state replaces the doubtful one, and if none of them has the row, it is deleted. If fewer are ready, the row may be
+ * the only copy: it is merged with their state, and they accept it at any age. Until it is known how many are ready, the
+ * row takes no changes, and its partition is not in sync.
+ */
+
+import type { Limits } from "../config/limits.js";
+import type { StateInBytes } from "../crdt/partial-decoding.js";
+import type { AnyLattice } from "../crdt/registry.js";
+import type { NodeId } from "../ports.js";
+import { type EntryAges, skewMsMax, writtenAtUs } from "../replica/entry-age.js";
+import { type ChangingOwners, isReadyIn, type Readiness } from "../replica/readiness.js";
+import { bucketOfRow, partitionOfRow, placementOfRow } from "../replica/rows.js";
+import type { Entry } from "../rpc/messages.js";
+import type { SyncParts } from "./blocks.js";
+import { readOthers } from "./row-repair.js";
+
+interface RestoredRowsParts {
+  readonly limits: Limits;
+  readonly owners: ChangingOwners;
+  readonly readiness: Readiness;
+  readonly entryAges: EntryAges;
+  readonly latticeOf: (bucket: string) => AnyLattice;
+  /** The ready partitions that an owner has reported, see `isReadyIn`; undefined if it has not, or is down. */
+  readonly reportOf: (node: NodeId) => readonly Uint8Array[] | undefined;
+}
+
+/** The parts that exist only after the store. */
+type DecisionParts = Pick<SyncParts, "rpc" | "ring" | "replica" | "tombstones">;
+
+export class RestoredRows {
+  constructor(private readonly parts: RestoredRowsParts) {}
+
+  /**
+   * Whether another owner's state replaces the stored one, instead of being merged with it. Undefined: that is not known
+   * yet. Registers need not ask, because the later stamp wins.
+   */
+  isReplaced(row: Uint8Array, stored: StateInBytes<unknown>): boolean | undefined {
+    if (this.isDecided(row) || stored.lastStamp === undefined) return false;
+    return this.isOld(stored.lastStamp.timeUs) && this.doOthersDecide(row);
+  }
+
+  /** The creation time of a row for a sync, if it was read at `readUs` from a replica that is not ready. */
+  createdAtUs(row: Uint8Array, state: Uint8Array, readUs: number): number {
+    const isReadyHere = this.parts.readiness.has(...this.placeOf(row));
+    if (!isReadyHere && this.doOthersDecide(row) === false) return readUs;
+    const lattice = this.parts.latticeOf(bucketOfRow(row));
+    return writtenAtUs(lattice, lattice.decode(state), readUs);
+  }
+
+  /** Decides about a row that another owner has refused as too old. `onDecided`: whether the partition can be in sync. */
+  decide(parts: DecisionParts, { row, createdAtUs }: Entry, onDecided: (isDecided: boolean) => void): void {
+    const { limits, latticeOf, entryAges } = this.parts;
+    if (this.isDecided(row) || !this.isOld(createdAtUs)) return onDecided(true);
+    if (this.doOthersDecide(row) !== true) return onDecided(false);
+    // The timeout is short, because the sync waits.
+    readOthers(parts, row, limits.peerSilenceMsMax, (answers, ready) => {
+      if (!this.doCover(row, ready)) return onDecided(false);
+      const lattice = latticeOf(bucketOfRow(row));
+      const states = [...ready].flatMap((owner) => answers.get(owner)?.state ?? []).map((each) => lattice.decode(each));
+      if (states.length === 0) return parts.tombstones.drop(row, onDecided);
+      const state = lattice.encode(states.reduce((merged, each) => lattice.merge(merged, each)));
+      const entry = { row, state, createdAtUs: entryAges.nowUs() };
+      parts.replica.merge("sync", [entry], ([result]) => onDecided(result?.status === "ok"));
+    });
+  }
+
+  private isDecided(row: Uint8Array): boolean {
+    return this.parts.readiness.hasSyncedWithReady(...this.placeOf(row));
+  }
+
+  /** Whether a row that was last changed at this time can have been collected. */
+  private isOld(changedUs: number): boolean {
+    const { readiness, limits, entryAges } = this.parts;
+    // Collection needs the votes of all owners, so nothing was collected since this node ceased to be ready.
+    const ageMsMin = Math.max(limits.carrierAgeMaxMs, readiness.notReadyMs - skewMsMax(limits));
+    return entryAges.nowUs() - changedUs > ageMsMin * 1000;
+  }
+
+  /** Whether enough other owners are ready to decide; undefined while some have not reported. */
+  private doOthersDecide(row: Uint8Array): boolean | undefined {
+    const { owners, reportOf } = this.parts;
+    const [placement, partition] = this.placeOf(row);
+    const others = owners.askedOf(placement, partition).filter((owner) => owner !== owners.self);
+    const ready = others.filter((owner) => isReadyIn(reportOf(owner), placement, partition));
+    if (this.doCover(row, new Set(ready))) return true;
+    return others.some((owner) => reportOf(owner) === undefined) ? undefined : false;
+  }
+
+  /** Whether these ready owners have every acknowledged write. */
+  private doCover(row: Uint8Array, ready: Set<NodeId>): boolean {
+    return this.parts.readiness.isCovered(...this.placeOf(row), { synced: new Set(), ready });
+  }
+
+  private placeOf(row: Uint8Array): [placement: number, partition: number] {
+    return [placementOfRow(row), partitionOfRow(row, this.parts.owners.partitions)];
+  }
+}

@@ -1,0 +1,215 @@
+/**
+ * Row repair: single rows that need the state of the other owners. `readOthers` reads it, and `RowRepair` replaces damaged
+ * rows with it.
+ */
+
+import { bytesToMapKey } from "../../util/bytes.js";
+import type { Actor } from "../crdt/stamp.js";
+import type { NodeId } from "../ports.js";
+import { AnswerAges } from "../replica/entry-age.js";
+import type { HybridClock } from "../replica/hybrid-clock.js";
+import type { RowRepairResult } from "../replica/replica.js";
+import { bucketOfRow, partitionOfRow, placementOfRow } from "../replica/rows.js";
+import type { RowAnswer } from "../rpc/messages.js";
+import type { SyncParts } from "./blocks.js";
+import { DamageLog } from "./damage-log.js";
+
+/**
+ * Reads a row at all its other owners. `onAnswers` comes once, when all of them have answered or `timeoutMs` is over.
+ * `ready` are the owners that answered as ready ones.
+ */
+export function readOthers(
+  { rpc, ring }: Pick<SyncParts, "rpc" | "ring">,
+  row: Uint8Array,
+  timeoutMs: number,
+  onAnswers: (answers: ReadonlyMap<NodeId, RowAnswer>, ready: Set<NodeId>) => void,
+): void {
+  const owners = ring.askedOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
+  const others = owners.filter((owner) => owner !== ring.self);
+  const answers = new Map<NodeId, RowAnswer>();
+  const ready = new Set<NodeId>();
+  let left = others.length;
+  if (left === 0) return onAnswers(answers, ready);
+  for (const owner of others) {
+    rpc.call(owner, { kind: "read", rows: [row] }, timeoutMs, (reply) => {
+      const answer = reply?.kind === "read-reply" ? reply.answers[0] : undefined;
+      if (answer !== undefined && answer.status !== "damaged") {
+        answers.set(owner, answer);
+        if (answer.isReady) ready.add(owner);
+      }
+      left--;
+      if (left === 0) onAnswers(answers, ready);
+    });
+  }
+}
+
+type RowRepairParts = Pick<
+  SyncParts,
+  | "clock"
+  | "rpc"
+  | "ring"
+  | "replica"
+  | "readiness"
+  | "entryAges"
+  | "limits"
+  | "meter"
+  | "latticeOf"
+  | "log"
+  | "storage"
+> & {
+  readonly hybridClock: Pick<HybridClock, "actor" | "renewKeepingReadiness">;
+  /** The store is so damaged that rows cannot be replaced one by one. */
+  readonly onBroken: () => void;
+};
+
+interface Damaged {
+  readonly row: Uint8Array;
+  /** The incarnation in which the damage was found: later ones have not changed the row. */
+  readonly actor: Actor;
+}
+
+/** A repaired row that the disk did not store. */
+interface FailedWrite {
+  /** The incarnation in which the damage was first found. */
+  readonly actor: Actor;
+  readonly times: number;
+  readonly retryAtMs: number;
+}
+
+/** After this many failed writes of one row the whole store is rebuilt. */
+const FAILED_WRITES_MAX = 5;
+
+/**
+ * Replaces damaged rows with the state of the other owners, one row at a time.
+ *
+ * Until then reads and writes of the row fail; it is never reported as absent, and never overwritten. It is replaced
+ * only when N-W+1 owners have answered, as for a node with an empty disk (core/replica/readiness.ts): then no acknowledged
+ * write can be missing. A row that cannot be repaired now is tried again when it is next read. A row that can be read
+ * after all is left as it is, because writes acknowledged since may be unknown to the others.
+ *
+ * A change that this node has stamped in the lost row, but not acknowledged, may still be on its way and come back. A
+ * new change by the same actor would seem to include it. So the node first renews its incarnation, and stays ready.
+ *
+ * A failed write to disk fails the whole group commit. So the row is tried again only after a wait, which doubles with
+ * each failure. After several failures, or if the disk returns another row than was written, the whole store is rebuilt
+ * (store-rebuild.ts).
+ */
+export class RowRepair {
+  /** Rows repaired since the start. */
+  repaired = 0;
+  /** Damaged rows that wait, by map key. */
+  private readonly waiting = new Map<string, Damaged>();
+  private readonly failed = new Map<string, FailedWrite>();
+  private isRunning = false;
+  private readonly damageLog: DamageLog;
+
+  constructor(private readonly parts: RowRepairParts) {
+    this.damageLog = new DamageLog(parts);
+  }
+
+  /** The number of damaged rows that wait. */
+  get pending(): number {
+    return this.waiting.size;
+  }
+
+  stop(): void {
+    this.damageLog.stop();
+  }
+
+  /** A row could not be read. */
+  onDamaged(row: Uint8Array): void {
+    const mapKey = bytesToMapKey(row);
+    const { limits, clock, hybridClock } = this.parts;
+    if (this.waiting.size >= limits.healRowsPendingMax) return;
+    const failure = this.failed.get(mapKey);
+    if (clock.nowMs() < (failure?.retryAtMs ?? 0)) return;
+    if (!this.waiting.has(mapKey)) {
+      this.waiting.set(mapKey, { row, actor: failure?.actor ?? hybridClock.actor });
+      this.damageLog.add(row);
+    }
+    this.next();
+  }
+
+  /** A row was read without damage. This is called for every read, and nearly always returns at once. */
+  onSound(row: Uint8Array): void {
+    if (this.waiting.size === 0 && this.failed.size === 0) return;
+    const mapKey = bytesToMapKey(row);
+    this.waiting.delete(mapKey);
+    this.failed.delete(mapKey);
+  }
+
+  private next(): void {
+    if (this.isRunning) return;
+    const [first] = this.waiting;
+    if (first === undefined) return;
+    this.isRunning = true;
+    const [, damaged] = first;
+    const { entryAges, latticeOf, limits, readiness, ring } = this.parts;
+    const answerAges = new AnswerAges(entryAges, latticeOf(bucketOfRow(damaged.row)));
+    const [placement, partition] = [placementOfRow(damaged.row), partitionOfRow(damaged.row, ring.partitions)];
+    readOthers(this.parts, damaged.row, limits.syncDeadlineMs, (answers, ready) => {
+      const isCovered = readiness.isCovered(placement, partition, { synced: new Set(answers.keys()), ready });
+      // If there is no other owner, the row stays an error: "absent" would be wrong.
+      if (answers.size > 0 && isCovered && this.isWaiting(damaged)) this.replace(damaged, answers, answerAges);
+      else this.done(damaged);
+    });
+  }
+
+  private replace(damaged: Damaged, answers: ReadonlyMap<NodeId, RowAnswer>, answerAges: AnswerAges): void {
+    const { replica, latticeOf, hybridClock } = this.parts;
+    const { row, actor } = damaged;
+    const lattice = latticeOf(bucketOfRow(row));
+    let merged = lattice.bottom;
+    for (const { state: bytes, isReady } of answers.values()) {
+      const state = bytes === undefined ? lattice.bottom : lattice.decode(bytes);
+      // An old row of a replica that is not ready: all others may have deleted it, or it is the only copy. That is
+      // clear when the replica is ready.
+      if (!answerAges.admits(state, isReady)) return this.done(damaged);
+      merged = lattice.merge(merged, state);
+    }
+    if (!lattice.blind && actor === hybridClock.actor)
+      hybridClock.renewKeepingReadiness("a damaged row was fetched from the other replicas");
+    const entry =
+      merged === lattice.bottom ? undefined : { row, state: lattice.encode(merged), createdAtUs: answerAges.oldestUs };
+    replica.replaceDamaged(row, entry, (outcome) => {
+      this.onReplaced(damaged, outcome);
+      this.done(damaged);
+    });
+  }
+
+  /** False: the row was read without damage in the meantime. */
+  private isWaiting(damaged: Damaged): boolean {
+    return this.waiting.get(bytesToMapKey(damaged.row)) === damaged;
+  }
+
+  private onReplaced(damaged: Damaged, outcome: RowRepairResult): void {
+    if (outcome === "lost") return this.parts.onBroken();
+    if (outcome === "failed") return this.onFailedWrite(damaged);
+    this.failed.delete(bytesToMapKey(damaged.row));
+    this.repaired++;
+    this.damageLog.onReplaced();
+    this.parts.meter.count("murmur_repaired_rows_total");
+  }
+
+  private onFailedWrite({ row, actor }: Damaged): void {
+    const { clock, limits } = this.parts;
+    const mapKey = bytesToMapKey(row);
+    const times = (this.failed.get(mapKey)?.times ?? 0) + 1;
+    const waitMs = Math.min(limits.healRetryMsMax, limits.healRetryMs * 2 ** (times - 1));
+    this.failed.delete(mapKey);
+    if (this.failed.size >= limits.healRowsPendingMax) this.dropOldestFailure();
+    this.failed.set(mapKey, { actor, times, retryAtMs: clock.nowMs() + waitMs });
+    if (times === FAILED_WRITES_MAX) this.parts.onBroken();
+  }
+
+  private dropOldestFailure(): void {
+    const [oldest] = this.failed.keys();
+    if (oldest !== undefined) this.failed.delete(oldest);
+  }
+
+  private done(damaged: Damaged): void {
+    if (this.isWaiting(damaged)) this.waiting.delete(bytesToMapKey(damaged.row));
+    this.isRunning = false;
+    this.next();
+  }
+}

@@ -1,0 +1,333 @@
+/**
+ * The scrubber: reads all stored rows in the background and checks them against their checksums.
+ *
+ * A row that is never read can be damaged unnoticed, and on the day it is needed it may be the last copy. So the whole
+ * store is read once in `scrubIntervalMs`, throttled like all background work. The position of the walk follows from
+ * the clock, so that a node that restarts every day still gets through its store. After a kill the last writes may be
+ * incomplete: then a walk without pauses begins at once, and begins again if it is interrupted. It passes over the rows
+ * that the building of the hash trees has just read and found sound, so that the store is read only once.
+ *
+ * It finds:
+ * - a damaged row: row-repair.ts fetches it from the other owners;
+ * - a stray, a row whose key has a flipped bit, so that no request can find it: it is deleted, and the original row
+ *   comes back by sync;
+ * - a leaf of the hash tree whose sum differs from the stored rows, because the disk has lost some: it is summed up
+ *   again, so that the next sync finds the difference. The rows that come back may lack the last changes, if these are
+ *   only on an owner that is down. So this node first gets a new incarnation, as in row repair;
+ * - keys out of order, or not found by a search: then no search can be trusted, and the whole store is rebuilt
+ *   (store-rebuild.ts).
+ */
+
+import { bytesToMapKey, compareBytes, equalBytes } from "../../util/bytes.js";
+import { tokenOf } from "../../util/hash.js";
+import { type Cancel, type Row, StorageDamage, type StorageError } from "../ports.js";
+import type { HybridClock } from "../replica/hybrid-clock.js";
+import { hasLeaf, LeafCheck } from "../replica/merkle/check.js";
+import { whenCached } from "../replica/read-ahead.js";
+import {
+  ALL_ROWS,
+  bucketOfRow,
+  isRow,
+  isSoundRecord,
+  keyOfRow,
+  orderedToken,
+  positionAfter,
+  tokenOfRow,
+} from "../replica/rows.js";
+import { readSlice, type Slice, type SliceSize } from "../replica/slice.js";
+import type { SyncParts } from "./blocks.js";
+
+type ScrubParts = Pick<
+  SyncParts,
+  "clock" | "meter" | "storage" | "limits" | "ring" | "merkle" | "throttle" | "onDisorder"
+> & {
+  readonly hybridClock: Pick<HybridClock, "renewKeepingReadiness" | "isUnchecked">;
+  readonly onDamaged: (row: Uint8Array) => void;
+  /** Rows are missing here: sync with the peers at once. */
+  readonly onMissing: () => void;
+};
+
+/**
+ * The damage found, by kind. `row`: wrong checksum. `stray`: impossible key. `gap`: a range that the disk cannot read.
+ * `leaf`: a sum that differs from the rows. `order`: keys out of order.
+ */
+export interface ScrubFound {
+  row: number;
+  stray: number;
+  gap: number;
+  leaf: number;
+  order: number;
+}
+
+export interface ScrubReport {
+  readonly rows: number;
+  /** How much of the store has been read, from 0 to 1. */
+  readonly progress: number;
+  readonly found: Readonly<ScrubFound>;
+}
+
+export interface ScrubOrder {
+  /** Only count the damage, and repair nothing. */
+  readonly isCheck: boolean;
+  /** Only the rows of this bucket; undefined: all. */
+  readonly bucket: string | undefined;
+}
+
+const WHOLE: ScrubOrder = { isCheck: false, bucket: undefined };
+
+/** One walk over all stored rows. */
+interface Pass extends ScrubOrder {
+  rows: number;
+  readonly found: ScrubFound;
+  /** Undefined: the slow walk, which never ends. */
+  readonly onEnd: ((report: ScrubReport) => void) | undefined;
+}
+
+/** The rows from `from` up to `to` are sound. */
+interface SoundRange {
+  readonly from: Uint8Array;
+  to: Uint8Array;
+}
+
+export class Scrub {
+  private readonly leaves: LeafCheck;
+  private pass: Pass;
+  private position: Uint8Array = ALL_ROWS.from;
+  /** The position is the beginning of a leaf. */
+  private isAtLeaf = true;
+  /** The incarnation was renewed for missing rows. The slow walk may do so once in each turn, any other walk once. */
+  private hasRenewed = false;
+  /** Strays that could not be deleted, by map key. */
+  private readonly undeletable = new Set<string>();
+  /** What the first walk after a kill need not read, in the order of the rows. */
+  private sound: SoundRange[] = [];
+  private cancel: Cancel | undefined;
+
+  constructor(private readonly parts: ScrubParts) {
+    this.leaves = new LeafCheck(parts.ring, parts.merkle);
+    this.pass = newPass(WHOLE, undefined);
+  }
+
+  /** Begins the slow walk, unless another one is running. */
+  start(): void {
+    if (this.pass.onEnd === undefined) this.resume();
+  }
+
+  /**
+   * Checks a slice that was read for the hash trees at the start. One with any damage is left to the walk. So is what
+   * follows the last row of a range: a damaged key may have ended the reading too early.
+   */
+  onReadAtStart(from: Uint8Array, { rows, gapFrom, hasDisorder }: Slice): void {
+    const last = rows.at(-1);
+    if (!this.parts.hybridClock.isUnchecked || last === undefined || gapFrom !== undefined || hasDisorder) return;
+    if (!rows.every(({ key, value }) => isSoundRecord(key, value))) return;
+    const [range, to] = [this.sound.at(-1), positionAfter(last.key)];
+    if (range !== undefined && equalBytes(range.to, from)) range.to = to;
+    else this.sound.push({ from, to });
+  }
+
+  stop(): void {
+    this.cancel?.();
+  }
+
+  /** Walks through the whole store now. A running walk is ended: its `onEnd` gets the report so far. */
+  run(order: ScrubOrder, onEnd: (report: ScrubReport) => void): void {
+    const interrupted = this.pass;
+    const report = this.report();
+    this.cancel?.();
+    this.sound = [];
+    this.begin(newPass(order, onEnd), 0);
+    interrupted.onEnd?.(report);
+    this.next(0);
+  }
+
+  /** The report of the current walk so far. */
+  report(): ScrubReport {
+    const { rows, found } = this.pass;
+    return { rows, progress: this.leaves.numberOf(this.position) / this.leaves.total, found: { ...found } };
+  }
+
+  /** Resumes the slow walk where it should be at this time; after a kill, begins with one walk without pauses. */
+  private resume(): void {
+    const { clock, limits, hybridClock } = this.parts;
+    this.cancel?.();
+    const share = (clock.wallMs() % limits.scrubIntervalMs) / limits.scrubIntervalMs;
+    const [onEnd, leaf] = hybridClock.isUnchecked ? [() => {}, 0] : [undefined, Math.floor(share * this.leaves.total)];
+    this.begin(newPass(WHOLE, onEnd), leaf);
+    this.next(1);
+  }
+
+  private begin(pass: Pass, leaf: number): void {
+    this.pass = pass;
+    this.hasRenewed = false;
+    this.position = this.leaves.startOf(leaf);
+    this.isAtLeaf = true;
+  }
+
+  /** Schedules the next turn. `leaves`: how many the last turn has checked; the slow walk pauses accordingly. */
+  private next(leaves: number): void {
+    const { clock, limits, throttle, storage } = this.parts;
+    const soon = () => {
+      const read = { from: this.position, to: ALL_ROWS.to, ...this.sliceSize };
+      this.cancel = whenCached(storage, read, () => throttle.soon(() => this.turn()));
+    };
+    if (this.pass.onEnd !== undefined) soon();
+    else this.cancel = clock.after((limits.scrubIntervalMs * leaves) / this.leaves.total, soon);
+  }
+
+  private get sliceSize(): SliceSize {
+    return { rowsMax: this.parts.limits.scanRowsMax, bytesMax: this.parts.limits.scrubBytesMax };
+  }
+
+  private turn(): void {
+    const { storage, meter, hybridClock } = this.parts;
+    if (this.pass.onEnd === undefined) this.hasRenewed = false;
+    const first = this.leaves.numberOf(this.position);
+    const slice = readSlice(storage, this.position, ALL_ROWS.to, this.sliceSize);
+    const rows = this.checkSlice(slice, first);
+    this.pass.rows += rows.length;
+    meter.count("murmur_scrubbed_rows_total", {}, rows.length);
+    this.checkRows(rows);
+    this.skipSound();
+    if (slice.next !== undefined) return this.next(this.leaves.numberOf(this.position) - first);
+    this.sound = [];
+    const { onEnd, isCheck, bucket } = this.pass;
+    const report = { ...this.report(), progress: 1 };
+    if (onEnd === undefined) {
+      this.begin(newPass(this.pass, undefined), 0);
+      return this.next(Math.max(1, this.leaves.total - first));
+    }
+    if (!isCheck && bucket === undefined) hybridClock.isUnchecked = false;
+    this.resume();
+    onEnd(report);
+  }
+
+  private skipSound(): void {
+    for (let [range] = this.sound; range && compareBytes(range.from, this.position) <= 0; [range] = this.sound) {
+      this.sound.shift();
+      if (compareBytes(range.to, this.position) <= 0) continue;
+      this.leaves.giveUp();
+      this.moveTo(range.to, false);
+    }
+  }
+
+  /** Checks the leaves that the slice has read to their end, and moves on behind them; returns their rows. */
+  private checkSlice({ rows, next, gapFrom, hasDisorder }: Slice, first: number): readonly Row[] {
+    const isWhole = this.isAtLeaf;
+    if (hasDisorder) this.onDisorder();
+    const end = next === undefined ? this.leaves.total : this.leaves.numberOf(next);
+    if (gapFrom !== undefined) {
+      this.leaves.giveUp();
+      this.onGap(this.leaves.numberOf(gapFrom), end + 1);
+      this.moveTo(next ?? ALL_ROWS.to, false);
+      return rows;
+    }
+    if (next !== undefined && end === first) {
+      this.leaves.readPart(first, rows, isWhole);
+      this.moveTo(next, false);
+      return rows;
+    }
+    this.moveTo(this.leaves.startOf(end), true);
+    const complete = next === undefined ? rows : rows.filter(({ key }) => this.leaves.numberOf(key) < end);
+    if (isWhole) this.checkLeaves(first, end, complete);
+    else {
+      this.leaves.readPart(first, complete, false);
+      if (this.leaves.isUntrue(first)) this.onWrongLeaf(first, first + 1);
+      this.checkLeaves(first + 1, end, complete);
+    }
+    return complete;
+  }
+
+  private moveTo(position: Uint8Array, isAtLeaf: boolean): void {
+    this.position = position;
+    this.isAtLeaf = isAtLeaf;
+  }
+
+  private onGap(first: number, end: number): void {
+    this.note("gap");
+    // From now on these leaves differ from those of every peer, so the next sync compares their unreadable rows.
+    if (!this.pass.isCheck) this.leaves.recheck(first, end);
+  }
+
+  private checkLeaves(first: number, end: number, rows: readonly Row[]): void {
+    const isCounted = ({ key }: Row) => this.leaves.numberOf(key) >= first && this.leaves.numberOf(key) < end;
+    if (!this.leaves.areTrue(first, end, rows.filter(isCounted))) this.onWrongLeaf(first, end);
+  }
+
+  private onWrongLeaf(first: number, end: number): void {
+    this.note("leaf");
+    if (this.pass.isCheck) return;
+    this.onLost();
+    this.leaves.recheck(first, end);
+    this.parts.onMissing();
+  }
+
+  private checkRows(rows: readonly Row[]): void {
+    const { bucket } = this.pass;
+    for (const row of rows) if (bucket === undefined || bucketOfRow(row.key) === bucket) this.checkRow(row);
+  }
+
+  private checkRow({ key, value }: Row): void {
+    let found: Uint8Array | undefined;
+    try {
+      found = this.parts.storage.durable(key);
+    } catch (error) {
+      if (!(error instanceof StorageDamage)) throw error;
+      return this.onDamagedRow(key);
+    }
+    if (found === undefined || !equalBytes(found, value)) return this.onDisorder();
+    if (isSoundRecord(key, value)) return;
+    if (this.isPossibleKey(key)) this.onDamagedRow(key);
+    else this.onStray(key);
+  }
+
+  /** Whether a row can have been written here under this key. */
+  private isPossibleKey(row: Uint8Array): boolean {
+    return isRow(row) && hasLeaf(this.parts.ring, row) && tokenOfRow(row) === orderedToken(tokenOf(keyOfRow(row)));
+  }
+
+  private onDamagedRow(row: Uint8Array): void {
+    this.note("row");
+    if (!this.pass.isCheck) this.parts.onDamaged(row);
+  }
+
+  private onStray(row: Uint8Array): void {
+    const { merkle, storage, ring } = this.parts;
+    this.note("stray");
+    if (this.pass.isCheck) return;
+    if (!this.undeletable.has(bytesToMapKey(row))) this.onLost();
+    const onRemoved = (error?: StorageError) => this.onRemoved(row, error);
+    // The original row is missing, most likely from the same leaf.
+    if (hasLeaf(ring, row)) merkle.replace(row, undefined, onRemoved);
+    else storage.commit([{ key: row, value: undefined }], onRemoved);
+  }
+
+  private onRemoved(row: Uint8Array, error: StorageError | undefined): void {
+    const { limits, onMissing } = this.parts;
+    const mapKey = bytesToMapKey(row);
+    this.undeletable.delete(mapKey);
+    if (error !== undefined && this.undeletable.size < limits.healRowsPendingMax) this.undeletable.add(mapKey);
+    onMissing();
+  }
+
+  /** Renews the incarnation once for all rows found missing together, before the first of them comes back. */
+  private onLost(): void {
+    if (this.hasRenewed) return;
+    this.hasRenewed = true;
+    this.parts.hybridClock.renewKeepingReadiness("rows are missing");
+  }
+
+  private onDisorder(): void {
+    this.note("order");
+    if (!this.pass.isCheck) this.parts.onDisorder();
+  }
+
+  private note(kind: keyof ScrubFound): void {
+    this.pass.found[kind]++;
+    this.parts.meter.count("murmur_scrub_found_total", { kind });
+  }
+}
+
+function newPass({ isCheck, bucket }: ScrubOrder, onEnd: Pass["onEnd"]): Pass {
+  return { isCheck, bucket, onEnd, rows: 0, found: { row: 0, stray: 0, gap: 0, leaf: 0, order: 0 } };
+}

@@ -1,0 +1,61 @@
+/**
+ * The scope of a sync: which partitions two nodes compare.
+ *
+ * In a stable layout these are all that both own, and both know them. Otherwise the node that leads the sync names
+ * them. Two nodes sync only at the same step of the topology: what a peer has and whether it is ready means something
+ * else in each.
+ */
+
+import { hasBit, NO_BYTES, setBit } from "../../util/bytes.js";
+import type { NodeId } from "../ports.js";
+import { placementsOf } from "../replica/merkle/leaves.js";
+import type { Merkle } from "../replica/merkle/tree.js";
+import { mustBeReady } from "../replica/readiness.js";
+import type { Ring, Shared } from "../ring/ring.js";
+import { FIRST_STEP } from "../ring/topology.js";
+import type { SyncScope } from "../rpc/messages.js";
+
+export function partitionsWhere(ring: Ring, isWanted: (placement: number, partition: number) => boolean): Shared {
+  const numbers = Array.from({ length: ring.partitions }, (_, partition) => partition);
+  const wanted = placementsOf(ring).map((placement) => numbers.filter((partition) => isWanted(placement, partition)));
+  return {
+    byPlacement: wanted.map((partitions) => new Set(partitions)),
+    all: wanted.flatMap((partitions, placement) => partitions.map((partition) => [placement, partition] as const)),
+  };
+}
+
+/** What anti-entropy compares with a peer. Newcomers are left out: each fetches its rows once, in copying.ts. */
+export function usualPartitions(ring: Ring, peer: NodeId): Shared {
+  if (ring.topology.phase === "stable") return ring.sharedWith(peer);
+  return partitionsWhere(
+    ring,
+    (placement, partition) =>
+      ring.askedOf(placement, partition).includes(peer) && mustBeReady(ring, placement, partition),
+  );
+}
+
+/** Undefined: the layout has never changed, and the peer may be of a release that knows no scope. */
+export function scopeOf(ring: Ring, peer: NodeId, compared: Shared): SyncScope | undefined {
+  const { step } = ring;
+  if (compared === ring.sharedWith(peer)) return step === FIRST_STEP ? undefined : { step, partitions: [] };
+  const partitions = compared.byPlacement.map((numbers) => {
+    const bits = new Uint8Array(Math.ceil(ring.partitions / 8));
+    for (const partition of numbers) setBit(bits, partition);
+    return bits;
+  });
+  return { step, partitions };
+}
+
+export function isAtSameStep(ring: Ring, scope: SyncScope | undefined): boolean {
+  return (scope?.step ?? FIRST_STEP) === ring.step;
+}
+
+/** The partitions that a peer compares. */
+export function partitionsIn(ring: Ring, peer: NodeId, scope: SyncScope | undefined): Shared {
+  if (scope === undefined || scope.partitions.length === 0) return ring.sharedWith(peer);
+  return partitionsWhere(ring, (placement, partition) => hasBit(scope.partitions[placement] ?? NO_BYTES, partition));
+}
+
+export function digestOfPartitions(merkle: Merkle, { byPlacement }: Shared): Uint8Array {
+  return merkle.digestOf((placement, partition) => byPlacement[placement]?.has(partition) === true);
+}

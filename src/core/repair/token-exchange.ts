@@ -1,0 +1,110 @@
+/**
+ * The exchange of access tokens: brings the tables of all nodes (core/replica/token-table.ts) up to date.
+ *
+ * A node compares its table with a peer when that peer comes up and at each interval of the sync, and sends it to all
+ * peers when it changes. While the cluster has no tokens and needs none, nothing is sent.
+ */
+
+import { equalBytes, NO_BYTES } from "../../util/bytes.js";
+import { hash128 } from "../../util/hash.js";
+import { jitter } from "../../util/seeded-random.js";
+import type { Cancel, Clock, NodeId, Random, Transport } from "../ports.js";
+import type { TokenTable } from "../replica/token-table.js";
+import type { SyncTokens, SyncTokensReply } from "../rpc/messages.js";
+import type { Rpc } from "../rpc/rpc.js";
+
+const DIGEST_SEED = 0;
+const INTERVAL_SPREAD = 0.2;
+/** A peer that is down must not make this node answer "not known yet" for ever. */
+const NEWS_MS_MAX = 10_000;
+
+interface TokenExchangeParts {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly transport: Transport;
+  readonly rpc: Pick<Rpc, "call">;
+  readonly limits: { readonly syncIntervalMs: number; readonly peerSilenceMsMax: number };
+  readonly tokens: TokenTable;
+  /** Whether requests of clients need a token. */
+  readonly isNeeded: boolean;
+  isAlive(node: NodeId): boolean;
+}
+
+export class TokenExchange {
+  /** The peers that this process has compared its table with. */
+  private readonly compared = new Set<NodeId>();
+  private readonly startedMs: number;
+  private cancelTick: Cancel | undefined;
+
+  constructor(
+    private readonly parts: TokenExchangeParts,
+    private readonly others: readonly NodeId[],
+  ) {
+    this.startedMs = parts.clock.nowMs();
+  }
+
+  /** Whether a peer may have tokens that this node has not heard of since its start. */
+  get isBehind(): boolean {
+    const isNew = this.parts.clock.nowMs() < this.startedMs + NEWS_MS_MAX;
+    return isNew && !this.others.every((node) => this.compared.has(node));
+  }
+
+  tick(): void {
+    const { clock, random, limits } = this.parts;
+    for (const node of this.others) this.compare(node);
+    this.cancelTick = clock.after(jitter(random, limits.syncIntervalMs, INTERVAL_SPREAD), () => this.tick());
+  }
+
+  stop(): void {
+    this.cancelTick?.();
+  }
+
+  /** Compares the tables, and sends this node's table only if they differ. */
+  compare(node: NodeId): void {
+    const { tokens, isNeeded, isAlive } = this.parts;
+    if (isAlive(node) && (isNeeded || tokens.encoded.length > 0)) this.send(node, NO_BYTES, () => {});
+  }
+
+  /** Sends the table to all peers. `onDone` gets those that have not confirmed it. They get it when they are back. */
+  spread(onDone: (missing: readonly NodeId[]) => void): void {
+    const missing = new Set(this.others);
+    let pending = this.others.length;
+    const finish = () => onDone([...missing]);
+    if (pending === 0) return finish();
+    for (const node of this.others) {
+      this.send(node, this.parts.tokens.encoded, (hasTable) => {
+        if (hasTable) missing.delete(node);
+        if (--pending === 0) finish();
+      });
+    }
+  }
+
+  onRequest({ digest, table }: SyncTokens, reply: (reply: SyncTokensReply) => void): void {
+    const { tokens } = this.parts;
+    tokens.merge(table, () => {
+      const isSame = equalBytes(digest, digestOf(tokens.encoded));
+      reply({ kind: "sync-tokens-reply", same: isSame, table: isSame ? NO_BYTES : tokens.encoded });
+    });
+  }
+
+  private send(node: NodeId, table: Uint8Array, onDone: (hasTable: boolean) => void): void {
+    const { transport, rpc, limits, tokens, isAlive } = this.parts;
+    if (!isAlive(node) || transport.can?.(node, "tokens") !== true) return onDone(false);
+    const digest = digestOf(tokens.encoded);
+    rpc.call(node, { kind: "sync-tokens", digest, table }, limits.peerSilenceMsMax, (reply) => {
+      if (reply?.kind !== "sync-tokens-reply") return onDone(false);
+      this.compared.add(node);
+      if (reply.same) return onDone(true);
+      tokens.merge(reply.table, () => {
+        // The peer has merged what it was sent, so it lacks something only if it was sent nothing, or changed since.
+        const isBehind = !equalBytes(reply.table, tokens.encoded);
+        if (isBehind && table.length === 0) this.send(node, tokens.encoded, onDone);
+        else onDone(table.length > 0);
+      });
+    });
+  }
+}
+
+function digestOf(table: Uint8Array): Uint8Array {
+  return hash128(DIGEST_SEED, table);
+}

@@ -1,0 +1,360 @@
+/**
+ * Tombstone collection: deletes tombstones and expired values for good, once all owners of a row agree.
+ *
+ * The rules are in core/replica/tombstones.ts; this file leads the votes. The leader of a row is its first owner in
+ * preference order. All owners must vote, so while the leader is down there is nothing to lead.
+ */
+
+import { asBuffer, compareBytes, Writer, wordAt } from "../../util/bytes.js";
+import { hash128 } from "../../util/hash.js";
+import { PackedMap } from "../../util/packed-map.js";
+import { jitter } from "../../util/seeded-random.js";
+import type { Actor } from "../crdt/stamp.js";
+import { type Cancel, type NodeId, type Row, type Storage, StorageDamage } from "../ports.js";
+import { entriesGoneAfterMs } from "../replica/entry-age.js";
+import { whenCached } from "../replica/read-ahead.js";
+import { ALL_ROWS, partitionOfRow, partitionTokens, placementOfRow, rowBounds } from "../replica/rows.js";
+import { readSlice, type SliceSize } from "../replica/slice.js";
+import { isAtRest, type Tombstones } from "../replica/tombstones.js";
+import type { Collectable, CollectTombstones, TombstoneVote } from "../rpc/messages.js";
+import type { SyncParts } from "./blocks.js";
+
+/** Every owner of a row, and the incarnation of its store that voted. */
+type Voters = ReadonlyMap<NodeId, Actor>;
+
+const ROW_SEED = 0x766f7465;
+const VOTERS_SEED = 0x766f7473;
+/** A vote as bytes: its time (8), `upToUs` (8), half of the digest (8), a hash of the voters (4). */
+const [AT, UP_TO, DIGEST, VOTERS, VOTE_BYTES] = [0, 8, 16, 24, 28] as const;
+const SWEPT_PER_TURN = 8192;
+
+/**
+ * The results of the first vote: what all owners of a row agreed to delete, when, and in which incarnations.
+ *
+ * They are kept in memory only: a restart loses nothing but time. There may be a million, because each waits for hours
+ * for the second vote. So each takes a few bytes only: hashes are enough to tell whether the second vote is the same.
+ * If the table is full, further rows stay on disk, and get their first vote later.
+ */
+export class FirstRound {
+  private readonly byRow = new PackedMap(VOTE_BYTES);
+  private staleBeforeMs = Number.NEGATIVE_INFINITY;
+  /** Where the sweep goes on; undefined: none is under way. */
+  private sweptTo: number | undefined;
+
+  /** `waitMs`: the time between the two votes; `rowsMax`: how many rows may wait. */
+  constructor(
+    private readonly waitMs: number,
+    private readonly rowsMax: number,
+  ) {}
+
+  get size(): number {
+    return this.byRow.size;
+  }
+
+  /** No further first votes are kept for now. */
+  get isFull(): boolean {
+    return this.size >= this.rowsMax;
+  }
+
+  /** The `upToUs` of the row's first vote; undefined: there was none. */
+  upToUs(row: Uint8Array): number | undefined {
+    return this.size === 0 ? undefined : this.byRow.get(keyOf(row))?.readDoubleLE(UP_TO);
+  }
+
+  stageOf(collectable: Collectable, nowMs: number): "unknown" | "waiting" | "due" {
+    const vote = this.voteOn(collectable);
+    if (vote === undefined) return "unknown";
+    return nowMs - vote.readDoubleLE(AT) > this.waitMs ? "due" : "waiting";
+  }
+
+  note({ row, upToUs, digest }: Collectable, atMs: number, voters: Voters): void {
+    if (this.isFull) return;
+    const vote = Buffer.alloc(VOTE_BYTES);
+    vote.writeDoubleLE(atMs, AT);
+    vote.writeDoubleLE(upToUs, UP_TO);
+    vote.set(halfOf(digest), DIGEST);
+    vote.writeUInt32LE(hashOf(voters), VOTERS);
+    this.byRow.set(keyOf(row), vote);
+  }
+
+  /** Whether the second vote equals the first. If not, the row starts over with a first vote. */
+  confirm(collectable: Collectable, second: Voters | undefined): boolean {
+    const first = this.voteOn(collectable)?.readUInt32LE(VOTERS);
+    this.byRow.delete(keyOf(collectable.row));
+    return first !== undefined && second !== undefined && first === hashOf(second);
+  }
+
+  /** A walk over all rows, begun at `startedMs`, has ended. Votes that were due before it and are left have no row. */
+  endPass(startedMs: number): void {
+    this.staleBeforeMs = startedMs - this.waitMs;
+    this.sweptTo = 0;
+    this.sweep();
+  }
+
+  /** Removes votes without a row, some at a time: there may be a million. */
+  sweep(): void {
+    if (this.sweptTo === undefined) return;
+    const isWanted = (vote: Buffer) => vote.readDoubleLE(AT) >= this.staleBeforeMs;
+    this.sweptTo = this.byRow.keep(isWanted, this.sweptTo, SWEPT_PER_TURN);
+  }
+
+  private voteOn({ row, upToUs, digest }: Collectable): Buffer | undefined {
+    const vote = this.byRow.get(keyOf(row));
+    const isSame = vote?.readDoubleLE(UP_TO) === upToUs && halfOf(digest).equals(vote.subarray(DIGEST, VOTERS));
+    return isSame ? vote : undefined;
+  }
+}
+
+function keyOf(row: Uint8Array): Uint8Array {
+  return hash128(ROW_SEED, row);
+}
+
+function halfOf(digest: Uint8Array): Buffer {
+  return asBuffer(digest).subarray(0, VOTERS - DIGEST);
+}
+
+function hashOf(voters: Voters): number {
+  const writer = new Writer();
+  for (const node of [...voters.keys()].sort()) writer.text(node).u64(voters.get(node) as Actor);
+  return wordAt(hash128(VOTERS_SEED, writer.finish()), 0);
+}
+
+type TombstoneCollectionParts = Pick<
+  SyncParts,
+  "rpc" | "ring" | "limits" | "meter" | "clock" | "random" | "isAlive"
+> & {
+  readonly storage: Pick<Storage, "scan" | "readAhead">;
+  readonly tombstones: Tombstones;
+};
+
+interface Candidate extends Collectable {
+  readonly owners: readonly NodeId[];
+}
+
+/** A candidate on which all owners agreed. */
+interface Agreed {
+  readonly candidate: Candidate;
+  readonly voters: Voters;
+}
+
+/** The jitter of the time between two slices. */
+export const COLLECT_INTERVAL_SPREAD = 0.2;
+/** The least share of that time to wait, even if all rows of a slice were agreed on: votes are work for all owners. */
+const LEAST_REST = 1 / 8;
+/** A slice is read in pieces, with requests between them: a whole one takes some milliseconds, in every second. */
+const PIECE_ROWS = 128;
+const PIECE_REST_MS = 2;
+
+/**
+ * Walks slowly over all stored rows, a slice at a time. When it finds a dead row, all owners vote on it. Hours later
+ * they vote again. If all have agreed twice, they delete the row.
+ *
+ * The larger the part of a slice that all agree on, the sooner the next slice comes. Otherwise clients could delete
+ * rows faster than they are collected, and the store would grow without end.
+ */
+export class TombstoneCollection {
+  private firstRound: FirstRound;
+  private cursor: Uint8Array = ALL_ROWS.from;
+  private passStartedMs: number;
+  /** Dead rows found in this walk. */
+  private deadRows = 0;
+  /** In the present slice: rows that this node leads, and rows on which all agreed. */
+  private ledRows = 0;
+  private agreedRows = 0;
+  private cancelTick: Cancel | undefined;
+
+  constructor(private readonly parts: TombstoneCollectionParts) {
+    const { limits, clock } = parts;
+    this.firstRound = new FirstRound(entriesGoneAfterMs(limits), limits.reapRowsMax);
+    this.passStartedMs = clock.nowMs();
+  }
+
+  /** Forgets all first votes: since then other nodes may have had the rows, and sent older states on their way. */
+  startOver(): void {
+    const { limits } = this.parts;
+    this.firstRound = new FirstRound(entriesGoneAfterMs(limits), limits.reapRowsMax);
+  }
+
+  /** Rows that wait for their second vote. */
+  get waiting(): number {
+    return this.firstRound.size;
+  }
+
+  /** Handles one slice, and schedules the next. */
+  tick(): void {
+    this.firstRound.sweep();
+    [this.ledRows, this.agreedRows] = [0, 0];
+    const { scanRowsMax, scanBytesMax } = this.parts.limits;
+    this.readPiece({ rowsMax: scanRowsMax, bytesMax: scanBytesMax }, []);
+  }
+
+  /** `left`: what the slice may still read. */
+  private readPiece(left: SliceSize, candidates: Candidate[]): void {
+    if (!isAtRest(this.parts.ring.topology)) return this.scheduleNext();
+    const rows = this.nextRows({ rowsMax: Math.min(left.rowsMax, PIECE_ROWS), bytesMax: left.bytesMax });
+    candidates.push(...this.candidatesIn(rows));
+    const rowsMax = left.rowsMax - rows.length;
+    const bytesMax = rows.reduce((bytes, { value }) => bytes - value.length, left.bytesMax);
+    if (rows.length < PIECE_ROWS || rowsMax === 0 || bytesMax <= 0) return this.vote(candidates);
+    this.cancelTick = this.beforePiece(PIECE_REST_MS, () => this.readPiece({ rowsMax, bytesMax }, candidates));
+  }
+
+  /** Runs a step that reads the next piece, after a rest. */
+  private beforePiece(restMs: number, step: () => void): Cancel {
+    const { storage, clock, limits } = this.parts;
+    const read = { from: this.cursor, to: ALL_ROWS.to, rowsMax: PIECE_ROWS, bytesMax: limits.scanBytesMax };
+    return whenCached(storage, read, () => clock.after(restMs, step));
+  }
+
+  private vote(candidates: readonly Candidate[]): void {
+    if (candidates.length === 0) return this.scheduleNext();
+    const nowMs = this.parts.clock.nowMs();
+    const stageOf = (candidate: Candidate) => this.firstRound.stageOf(candidate, nowMs);
+    const due = candidates.filter((candidate) => stageOf(candidate) === "due");
+    const unknown = candidates.filter((candidate) => stageOf(candidate) === "unknown");
+    this.secondVote(due, () => this.firstVote(this.firstRound.isFull ? [] : unknown, () => this.scheduleNext()));
+  }
+
+  private scheduleNext(): void {
+    const { random, limits } = this.parts;
+    const share = this.agreedRows / Math.max(1, this.ledRows);
+    const restMs = limits.reapIntervalMs * Math.max(LEAST_REST, 1 - share);
+    this.cancelTick = this.beforePiece(jitter(random, restMs, COLLECT_INTERVAL_SPREAD), () => this.tick());
+  }
+
+  stop(): void {
+    this.cancelTick?.();
+  }
+
+  /** The collectable rows that this node leads, if all their owners are up. */
+  private candidatesIn(rows: readonly Row[]): Candidate[] {
+    const { ring, isAlive } = this.parts;
+    const candidates: Candidate[] = [];
+    for (const { key: row, value: record } of rows) {
+      const owners = ring.ownersOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
+      if (owners[0] !== ring.self) continue;
+      this.ledRows++;
+      const collectable = this.collectableOf(row, record);
+      if (collectable === undefined) continue;
+      if (collectable.upToUs === 0) this.deadRows++;
+      if (owners.every(isAlive)) candidates.push({ ...collectable, owners });
+    }
+    return candidates;
+  }
+
+  private nextRows(size: SliceSize): readonly Row[] {
+    const { rows, next } = readSlice(this.parts.storage, this.cursor, ALL_ROWS.to, size);
+    if (rows.length === 0 && next === undefined) this.endPass();
+    else this.cursor = next === undefined ? ALL_ROWS.to : this.nextLed(next);
+    return rows;
+  }
+
+  /** The first position from this one on with rows that this node leads: it leads only a few of the partitions. */
+  private nextLed(position: Uint8Array): Uint8Array {
+    const { ring } = this.parts;
+    let first = partitionOfRow(position, ring.partitions);
+    for (let placement = placementOfRow(position); placement < ring.placements; placement++, first = 0) {
+      for (let partition = first; partition < ring.partitions; partition++) {
+        if (ring.ownersOf(placement, partition)[0] !== ring.self) continue;
+        const { from, to } = partitionTokens(ring.partitions, partition);
+        const start = rowBounds(placement, from, to).from;
+        return compareBytes(start, position) > 0 ? start : position;
+      }
+    }
+    return ALL_ROWS.to;
+  }
+
+  private endPass(): void {
+    const { meter, clock } = this.parts;
+    meter.gauge("murmur_tombstones_waiting", this.deadRows);
+    this.firstRound.endPass(this.passStartedMs);
+    this.cursor = ALL_ROWS.from;
+    this.passStartedMs = clock.nowMs();
+    this.deadRows = 0;
+  }
+
+  private collectableOf(row: Uint8Array, record: Uint8Array): Collectable | undefined {
+    try {
+      return this.parts.tombstones.collectable(row, record, this.firstRound.upToUs(row));
+    } catch (error) {
+      if (!(error instanceof StorageDamage)) throw error;
+      return undefined;
+    }
+  }
+
+  private firstVote(unknown: readonly Candidate[], onDone: () => void): void {
+    this.poll(unknown, voteRequest, (agreed) => {
+      const nowMs = this.parts.clock.nowMs();
+      this.agreedRows += agreed.length;
+      for (const { candidate, voters } of agreed) this.firstRound.note(candidate, nowMs, voters);
+      onDone();
+    });
+  }
+
+  private secondVote(due: readonly Candidate[], onDone: () => void): void {
+    this.poll(due, voteRequest, (agreed) => {
+      const voters = new Map(agreed.map((each) => [each.candidate, each.voters]));
+      const confirmed = due.filter((candidate) => this.firstRound.confirm(candidate, voters.get(candidate)));
+      const broken = due.length - confirmed.length;
+      this.agreedRows += confirmed.length;
+      if (broken > 0) this.parts.meter.count("murmur_tombstone_votes_broken_total", {}, broken);
+      const incarnations = new Map(confirmed.flatMap((candidate) => [...(voters.get(candidate) as Voters)]));
+      this.collect(confirmed, incarnations, onDone);
+    });
+  }
+
+  /**
+   * Deletes the rows at the other owners first, and here last. If another owner still has a row, this node must find
+   * its own copy in the next walk, to lead the votes again.
+   */
+  private collect(confirmed: readonly Candidate[], incarnations: Voters, onDone: () => void): void {
+    const { self } = this.parts.ring;
+    const requestFor = (node: NodeId, rows: readonly Collectable[]): CollectTombstones => ({
+      kind: "collect-tombstones",
+      actor: incarnations.get(node) as bigint,
+      rows,
+    });
+    const elsewhere = confirmed.map((candidate) => {
+      return { ...candidate, owners: candidate.owners.filter((owner) => owner !== self) };
+    });
+    this.poll(elsewhere, requestFor, (agreed) => {
+      const here = agreed.map(({ candidate }) => ({ ...candidate, owners: [self] }));
+      this.poll(here, requestFor, () => onDone());
+    });
+  }
+
+  /** Sends each owner its rows; `onDone` gets those on which all of their owners agreed. */
+  private poll(
+    candidates: readonly Candidate[],
+    requestFor: (node: NodeId, rows: readonly Collectable[]) => TombstoneVote | CollectTombstones,
+    onDone: (agreed: Agreed[]) => void,
+  ): void {
+    const { rpc, limits } = this.parts;
+    const polled = candidates.map((candidate) => ({ candidate, voters: new Map<NodeId, bigint>() }));
+    const finish = () =>
+      onDone(polled.filter(({ candidate, voters }) => candidate.owners.every((owner) => voters.has(owner))));
+    const nodes = new Set(candidates.flatMap(({ owners }) => owners));
+    let left = nodes.size;
+    if (left === 0) return finish();
+    for (const node of nodes) {
+      const owned = polled.filter(({ candidate }) => candidate.owners.includes(node));
+      const request = requestFor(
+        node,
+        owned.map(({ candidate: { row, upToUs, digest } }) => ({ row, upToUs, digest })),
+      );
+      // The timeout of a vote is short, because a vote takes no time: a missing reply must not delay the others.
+      const timeoutMs = request.kind === "tombstone-vote" ? limits.peerSilenceMsMax : limits.syncDeadlineMs;
+      rpc.call(node, request, timeoutMs, (reply) => {
+        if (reply?.kind === "tombstone-reply") {
+          for (const [index, { voters }] of owned.entries()) if (reply.agreed[index]) voters.set(node, reply.actor);
+        }
+        left--;
+        if (left === 0) finish();
+      });
+    }
+  }
+}
+
+function voteRequest(_node: NodeId, rows: readonly Collectable[]): TombstoneVote {
+  return { kind: "tombstone-vote", rows };
+}

@@ -1,0 +1,239 @@
+/**
+ * The transfer of rows during a sync.
+ *
+ * Rows that differ, or that only the peer has, are pulled and merged here. Rows that the peer lacks are pushed, and so
+ * are rows in which the merge has joined changes of both sides. Both ways use the same idempotent merge, one message at
+ * a time.
+ *
+ * A range of which this node lacks most is fetched: page by page in the order of the rows, without a list of them first.
+ */
+
+import { assert } from "../../util/assert.js";
+import { compareBytes, equalBytes } from "../../util/bytes.js";
+import type { NodeId } from "../ports.js";
+import { writtenAtUs } from "../replica/entry-age.js";
+import { bucketOfRow, isRow } from "../replica/rows.js";
+import {
+  type Entry,
+  type MergeResult,
+  type ReplyTo,
+  type Request,
+  type RequestOf,
+  type RowAnswer,
+  type SyncScope,
+  TRY_AGAIN_LATER,
+} from "../rpc/messages.js";
+import type { SyncParts } from "./blocks.js";
+import type { Move } from "./exchange.js";
+
+/** What a transfer needs from its `Session` (exchange.ts). */
+export interface TransferHost {
+  readonly peer: NodeId;
+  readonly move: Move | undefined;
+  /** Sends a request to the peer. If the peer does not reply, the session ends, and `onReply` is not called. */
+  call<Kind extends Request["kind"]>(request: RequestOf<Kind>, onReply: (reply: ReplyTo[Kind]) => void): void;
+  /** A row did not arrive, so its partition is not in sync yet. */
+  onNotSynced(row: Uint8Array): void;
+}
+
+/** Fetched pages that may wait for the disk: one is synced while the next ones come. */
+const PAGES_PENDING_MAX = 3;
+
+export class Transfer {
+  private readonly toPull: Uint8Array[] = [];
+  private readonly toPush: Uint8Array[] = [];
+  /** Rows moved so far. */
+  readonly moved = { pulled: 0, pushed: 0 };
+
+  constructor(
+    private readonly parts: SyncParts,
+    private readonly host: TransferHost,
+  ) {}
+
+  /** The number of rows to be moved. */
+  get waiting(): number {
+    return this.toPull.length + this.toPush.length;
+  }
+
+  pull(row: Uint8Array): void {
+    this.toPull.push(row);
+  }
+
+  push(row: Uint8Array): void {
+    this.toPush.push(row);
+  }
+
+  /** Moves all waiting rows, then calls `onMoved`. */
+  run(onMoved: () => void): void {
+    const { storage, limits, throttle } = this.parts;
+    const rows = (this.toPull.length > 0 ? this.toPull : this.toPush).slice(0, limits.syncBatchRowsMax);
+    const onCached = () => void throttle.soon(() => this.moveSome(onMoved));
+    if (storage.readAhead?.(rows, onCached) !== true) this.moveSome(onMoved);
+  }
+
+  private moveSome(onMoved: () => void): void {
+    if (this.toPull.length > 0) this.pullSome(onMoved);
+    else if (this.toPush.length === 0) onMoved();
+    else if (this.host.move?.kind === "hand-over") this.handOverSome(onMoved);
+    else this.pushSome(onMoved);
+  }
+
+  /**
+   * Merges the peer's rows from `from` up to `to`, then calls `onFetched`. Nothing is promised of the result: the caller
+   * compares the range afterwards.
+   */
+  fetch(from: Uint8Array, to: Uint8Array, scope: SyncScope | undefined, onFetched: () => void): void {
+    let position: Uint8Array | undefined = from;
+    let [isAsking, pending] = [false, 0];
+    const goOn = () => {
+      if (isAsking || pending >= PAGES_PENDING_MAX) return;
+      if (position === undefined) return pending === 0 ? onFetched() : undefined;
+      isAsking = true;
+      this.fetchPage({ kind: "sync-fetch", from: position, to, scope }, (entries, next) => {
+        pending++;
+        this.parts.replica.merge("sync", entries, () => {
+          pending--;
+          goOn();
+        });
+        [position, isAsking] = [next, false];
+        goOn();
+      });
+    };
+    goOn();
+  }
+
+  /** The peer reads each page in a throttled turn, which sets the pace here too. */
+  private fetchPage(
+    request: RequestOf<"sync-fetch">,
+    onPage: (entries: readonly Entry[], next: Uint8Array | undefined) => void,
+  ): void {
+    const requestedUs = this.parts.entryAges.nowUs();
+    const isAsked = (row: Uint8Array) => compareBytes(request.from, row) <= 0 && compareBytes(row, request.to) < 0;
+    this.host.call(request, (page) => {
+      const answers = page.rows.filter(({ row }) => isRow(row) && isAsked(row));
+      const entries = this.entriesOf(
+        answers.map(({ row }) => row),
+        answers,
+        requestedUs,
+      );
+      this.onPulled(entries);
+      const { next } = page;
+      const goesOn = next !== undefined && isAsked(next) && !equalBytes(next, request.from);
+      onPage(entries, goesOn ? next : undefined);
+    });
+  }
+
+  private onPulled(entries: readonly Entry[]): void {
+    this.count("pulled", entries.length);
+    this.host.move?.onPulled?.(entries.reduce((sum, { row, state }) => sum + row.length + state.length, 0));
+  }
+
+  private pullSome(onMoved: () => void): void {
+    const rows = this.toPull.slice(0, this.parts.limits.syncBatchRowsMax);
+    const requestedUs = this.parts.entryAges.nowUs();
+    this.host.call({ kind: "read", rows }, ({ answers }) => {
+      // No answers at all: the next sync tries these rows again.
+      for (const row of answers.length === 0 ? rows : []) this.host.onNotSynced(row);
+      this.toPull.splice(0, Math.max(1, answers.length));
+      for (const [index, { status }] of answers.entries()) {
+        if (status === "damaged") this.host.onNotSynced(rows[index] as Uint8Array);
+      }
+      const entries = this.entriesOf(rows, answers, requestedUs);
+      this.onPulled(entries);
+      this.parts.replica.merge("sync", entries, (results) => {
+        this.onMerged(entries, results);
+        this.parts.throttle.soon(() => this.run(onMoved));
+      });
+    });
+  }
+
+  private onMerged(entries: readonly Entry[], results: readonly MergeResult[]): void {
+    const stored = this.parts.replica.read(entries.map(({ row }) => row));
+    for (const [index, { row, state }] of entries.entries()) {
+      if (results[index]?.status !== "ok") this.host.onNotSynced(row);
+      const merged = stored[index]?.state;
+      // Changes of both sides were joined: the peer needs the result. (After TRY_AGAIN_LATER the next sync does.)
+      const isNews = merged !== undefined && !equalBytes(merged, state);
+      if (isNews && results[index]?.status !== TRY_AGAIN_LATER) this.toPush.push(row);
+    }
+  }
+
+  private pushSome(onMoved: () => void): void {
+    const rows = this.toPush.slice(0, this.parts.limits.syncBatchRowsMax);
+    // Before the rows are read, so that no entry seems younger than it is.
+    const nowUs = this.parts.entryAges.nowUs();
+    const answers = this.parts.replica.read(rows);
+    assert(answers.length > 0, "a read of rows answers at least the first");
+    this.toPush.splice(0, answers.length);
+    const entries = this.entriesOf(rows, answers, nowUs);
+    this.count("pushed", entries.length);
+    const onPushed = (): void => void this.parts.throttle.soon(() => this.run(onMoved));
+    if (entries.length === 0) return onPushed();
+    this.host.call({ kind: "merge", cause: "sync", entries }, ({ results }) => {
+      this.decideRefused(
+        entries.filter((_, index) => results[index]?.status === "stale"),
+        onPushed,
+      );
+    });
+  }
+
+  /**
+   * Sends rows that this node no longer owns. They are current if it was ready when it left, and no tombstone was
+   * forgotten since. Otherwise they carry their own age, and the peer refuses those that may have been deleted.
+   */
+  private handOverSome(onMoved: () => void): void {
+    const { replica, entryAges, latticeOf, ring, limits, throttle } = this.parts;
+    const nowUs = entryAges.nowUs();
+    const answers = replica.read(this.toPush.slice(0, limits.syncBatchRowsMax), true);
+    const rows = this.toPush.splice(0, answers.length);
+    const isAwaited = ring.topology.leaving.includes(ring.self);
+    const entries = answers.flatMap(({ state, isReady }, index): Entry[] => {
+      const row = rows[index] as Uint8Array;
+      if (!state) return [];
+      const lattice = latticeOf(bucketOfRow(row));
+      return [
+        { row, state, createdAtUs: isReady && isAwaited ? nowUs : writtenAtUs(lattice, lattice.decode(state), nowUs) },
+      ];
+    });
+    this.count("pushed", entries.length);
+    this.host.call({ kind: "merge", cause: "sync", entries }, ({ results }) => {
+      for (const [index, { row, createdAtUs }] of entries.entries()) {
+        const status = results[index]?.status;
+        if (status !== "ok" && !(status === "stale" && createdAtUs < nowUs)) this.host.onNotSynced(row);
+      }
+      throttle.soon(() => this.run(onMoved));
+    });
+  }
+
+  /** The peer has refused these as too old: this node's disk may be a restored one. */
+  private decideRefused(entries: readonly Entry[], onDone: () => void): void {
+    const { restoredRows } = this.parts;
+    let undecided = entries.length;
+    if (undecided === 0) return onDone();
+    for (const entry of entries) {
+      restoredRows.decide(this.parts, entry, (isDecided) => {
+        if (!isDecided) this.host.onNotSynced(entry.row);
+        undecided--;
+        if (undecided === 0) onDone();
+      });
+    }
+  }
+
+  private entriesOf(
+    rows: readonly Uint8Array[],
+    answers: readonly Omit<RowAnswer, "status">[],
+    readUs: number,
+  ): Entry[] {
+    return answers.flatMap(({ state, isReady }, index) => {
+      const row = rows[index] as Uint8Array;
+      if (state === undefined) return [];
+      const createdAtUs = isReady ? readUs : this.parts.restoredRows.createdAtUs(row, state, readUs);
+      return [{ row, state, createdAtUs }];
+    });
+  }
+
+  private count(direction: keyof Transfer["moved"], rows: number): void {
+    this.moved[direction] += rows;
+    this.parts.meter.count("murmur_sync_rows_total", { direction }, rows);
+  }
+}

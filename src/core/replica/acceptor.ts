@@ -1,0 +1,400 @@
+/**
+ * Agreement at one replica: the acceptor of Paxos (Lamport 1998), in the form of CASPaxos (Rystsov 2018), which agrees on
+ * the state of one register and has no log. core/coordinator/proposer.ts has the other side.
+ *
+ * Two records belong to a cell:
+ *
+ *   the row         only decided states. Merges, hints, read repair and syncs move them, as in any bucket
+ *   the agreement   the promised ballot, and the accepted state. Only `prepare` and `accept` change it, and it is never
+ *                   sent to other owners, apart from `agreement-records`
+ *
+ * An accepted state is current if a majority has accepted it, and no single owner knows that. So it must not get into the
+ * row before it is decided: there a sync would spread it.
+ *
+ * Promises are not deleted one by one. The *floor* of the store rises with time, and ballots below it are never taken. So
+ * everything below the floor is worthless, and a deleted record cannot be a forgotten promise. To refuse more is always
+ * safe.
+ *
+ * A store that may have forgotten a promise is no *member*: it takes no part until core/repair/agreement-join.ts has
+ * admitted it again.
+ */
+
+import { MalformedBytes, Reader, Writer } from "../../util/bytes.js";
+import { each } from "../../util/each.js";
+import { type Agreed, agreed } from "../crdt/agreed.js";
+import type { AnyLattice } from "../crdt/registry.js";
+import { compareStamps, readStamp, type Stamp, writeStamp } from "../crdt/stamp.js";
+import { StorageDamage, type StorageError, type World, type Write } from "../ports.js";
+import type {
+  Accept,
+  AgreementAnswer,
+  AgreementRecord,
+  AgreementStatus,
+  Prepare,
+  PreparedRow,
+  Proposal,
+} from "../rpc/agreement-messages.js";
+import type { EntryAges } from "./entry-age.js";
+import type { HybridClock } from "./hybrid-clock.js";
+import type { Replica } from "./replica.js";
+import { bucketOfRow, encodeRecord, ownKey, ownRecord, readOwnRecord, SPACE, stateOfRecord } from "./rows.js";
+
+const RECORD_FORMAT = 1;
+/** The same bytes, of a record whose state is a copy. Only a change of the layout makes these. */
+const COPY_FORMAT = 2;
+const LAST_ACTOR = 2n ** 64n - 1n;
+
+/** The storage keys of all agreements; `to` is the first key behind them. */
+export const ALL_AGREEMENTS = { from: Uint8Array.of(SPACE.agreements), to: Uint8Array.of(SPACE.agreements + 1) };
+
+/** What an owner has promised and accepted for one cell. */
+interface Agreement {
+  readonly promised: Stamp;
+  /** The bytes of `accepted`. */
+  readonly state: Uint8Array | undefined;
+  readonly accepted: Agreed | undefined;
+  /** Another owner has accepted the state, and this one has only copied it. So it is no vote for that ballot. */
+  readonly isCopy?: boolean | undefined;
+}
+
+const NO_STAMP: Stamp = { timeUs: 0, actor: 0n };
+const NO_AGREEMENT: Agreement = { promised: NO_STAMP, state: undefined, accepted: undefined };
+
+export interface AcceptorParts {
+  readonly world: Pick<World, "storage" | "meter">;
+  readonly latticeOf: (bucket: string) => AnyLattice;
+  readonly replica: Pick<Replica, "isOwnAndReady" | "holds" | "hasRoomFor" | "onDamaged">;
+  readonly hybridClock: Pick<HybridClock, "observe" | "latestSaneUs">;
+  readonly entryAges: Pick<EntryAges, "isClockOff" | "passedMs">;
+  /** Whether a peer has said since the start what it remembers of this store, so that it is no old copy. */
+  readonly isConfirmed: () => boolean;
+  /** Why a bucket cannot be used now: a running node takes it for another one; undefined when it can. */
+  readonly bucketRefusal: (bucket: string) => string | undefined;
+  /** Whether this store remembers all that it has promised. */
+  readonly isMember: () => boolean;
+}
+
+/** What a replica must be for a row. A new owner accepts before it has copied, but promises only afterwards. */
+type Role = "isOwnAndReady" | "holds";
+
+type OnAnswer = (answer: AgreementAnswer) => void;
+
+export class Acceptor {
+  private readonly floor: Floor;
+  /** The highest ballot in the records that this process has written or surveyed. */
+  private promisedUs = 0;
+
+  constructor(private readonly parts: AcceptorParts) {
+    this.floor = new Floor(parts.world);
+  }
+
+  /** Ballots up to this time are refused, in microseconds since 1970. */
+  get floorUs(): number {
+    return this.floor.timeUs;
+  }
+
+  /** The highest ballot that this store has promised, or its floor. It is true once `survey` has seen all records. */
+  get highestUs(): number {
+    return Math.max(this.floorUs, this.promisedUs);
+  }
+
+  /** Notes the promises that earlier processes have stored under these keys. */
+  survey(keys: readonly Uint8Array[]): void {
+    for (const key of keys) this.notePromise(this.readOrNothing(rowOfKey(key)).promised);
+  }
+
+  prepare({ rows }: Prepare, onDone: (answers: AgreementAnswer[]) => void): void {
+    each(rows, (asked, onAnswer) => this.answer(asked.row, onAnswer, () => this.prepareRow(asked, onAnswer)), onDone);
+  }
+
+  accept({ proposals }: Accept, onDone: (answers: AgreementAnswer[]) => void): void {
+    each(
+      proposals,
+      (proposal, onAnswer) => this.answer(proposal.row, onAnswer, () => this.acceptState(proposal, onAnswer), "holds"),
+      onDone,
+    );
+  }
+
+  /** Raises the floor. `onDone` comes when that is durable, and with it all that was accepted before. */
+  raiseFloor(timeUs: number, onDone: (error?: StorageError) => void): void {
+    this.parts.world.storage.commit(this.floor.raise(timeUs), onDone);
+  }
+
+  /** The record of a row, for an owner that has lost its own; undefined: there is none. Throws StorageDamage. */
+  recordOf(row: Uint8Array, view: "latest" | "durable" = "durable"): AgreementRecord | undefined {
+    const { promised, state } = this.read(row, view);
+    return promised === NO_STAMP ? undefined : { row, promised, accepted: state };
+  }
+
+  /** Takes over what another owner has promised and accepted. Only while this store is no member. */
+  takeOver(records: readonly AgreementRecord[], onDone: (error?: StorageError) => void): void {
+    const writes = records.map(({ row, promised, accepted: state }) => {
+      const ours = this.readOrNothing(row);
+      const theirs = { promised, state, accepted: state === undefined ? undefined : decoded(state) };
+      const isLater = compareStamps(stampOf(theirs.accepted), stampOf(ours.accepted)) > 0;
+      const { state: kept, accepted } = isLater ? theirs : ours;
+      const isCopy = !isLater && ours.isCopy;
+      return this.write(row, { promised: later(ours.promised, promised), state: kept, accepted, isCopy });
+    });
+    this.parts.world.storage.commit(writes, onDone);
+  }
+
+  /** Copies what an old owner has accepted, so that the new owners find every state that may be decided. */
+  copy(records: readonly AgreementRecord[], onDone: (error?: StorageError) => void): void {
+    const writes = records.flatMap(({ row, accepted: state }) => {
+      try {
+        const [ours, accepted] = [this.read(row, "latest"), state === undefined ? undefined : decoded(state)];
+        if (compareStamps(stampOf(accepted), stampOf(ours.accepted)) <= 0) return [];
+        return this.write(row, { promised: later(ours.promised, stampOf(accepted)), state, accepted, isCopy: true });
+      } catch (error) {
+        // A damaged record stays, and keeps this owner silent about the cell.
+        if (error instanceof StorageDamage || error instanceof MalformedBytes) return [];
+        throw error;
+      }
+    });
+    this.parts.world.storage.commit(writes, onDone);
+  }
+
+  /**
+   * Deletes the records below the floor whose state is in the row. Returns the rows with an accepted state that is old and
+   * not known to be decided: somebody has to settle them.
+   */
+  prune(keys: readonly Uint8Array[]): Uint8Array[] {
+    const undecided: Uint8Array[] = [];
+    const deleted: Write[] = [];
+    for (const key of keys) {
+      const row = rowOfKey(key);
+      const fate = this.fateOf(row);
+      if (fate === "delete") deleted.push({ key, value: undefined });
+      else if (fate === "settle") undecided.push(row);
+    }
+    // The floor is written first: without it, these would be forgotten promises.
+    if (deleted.length > 0) this.parts.world.storage.commit([...this.floor.record(), ...deleted], () => {});
+    return undecided;
+  }
+
+  private fateOf(row: Uint8Array): "keep" | "delete" | "settle" {
+    try {
+      const { promised, accepted } = this.read(row, "latest");
+      if (promised.timeUs > this.floorUs) return "keep";
+      const decided = stampOf(this.rowState(row, "latest").accepted);
+      return compareStamps(stampOf(accepted), decided) <= 0 ? "delete" : "settle";
+    } catch (error) {
+      if (error instanceof StorageDamage || error instanceof MalformedBytes) return "keep";
+      throw error;
+    }
+  }
+
+  /** Whether this replica may delete a decided tombstone: nothing older can be accepted here any more. */
+  mayForget(row: Uint8Array, stamp: Stamp): boolean {
+    return stamp.timeUs <= this.floorUs && this.recordOf(row, "latest") === undefined;
+  }
+
+  private prepareRow({ row, ballot }: PreparedRow, onAnswer: OnAnswer): void {
+    if (ballot === undefined) return onAnswer(this.present(row, "durable"));
+    const before = this.read(row, "latest");
+    const present = this.present(row, "latest");
+    const limit = later(later(before.promised, stampIn(present)), this.floor.stamp);
+    if (compareStamps(ballot, limit) <= 0) return onAnswer(behind(limit));
+    if (this.isTooFarAhead(ballot, limit)) return onAnswer(failed("clock-skew"));
+    this.commit([this.write(row, { ...before, promised: ballot })], () => present, onAnswer);
+  }
+
+  private acceptState({ row, state, next }: Proposal, onAnswer: OnAnswer): void {
+    const accepted = decoded(state);
+    const ballot = accepted.stamp;
+    const before = this.read(row, "latest");
+    const decided = stampOf(this.rowState(row, "latest").accepted);
+    const voted = before.isCopy ? NO_STAMP : stampOf(before.accepted);
+    const isRepeated = compareStamps(voted, ballot) === 0 || compareStamps(decided, ballot) === 0;
+    // Nothing is new, but the first copy may not be durable yet.
+    if (isRepeated) return this.commit([], () => OK, onAnswer);
+    const limit = later(later(before.promised, stampOf(before.accepted)), decided);
+    if (compareStamps(ballot, limit) < 0) return onAnswer(behind(limit));
+    if (ballot.timeUs <= this.floorUs) return onAnswer(behind(this.floor.stamp));
+    if (this.isTooFarAhead(next ?? ballot, later(limit, this.floor.stamp))) return onAnswer(failed("clock-skew"));
+    const { world, replica } = this.parts;
+    if (!replica.hasRoomFor(state.length)) return onAnswer(failed("overloaded"));
+    if (!accepted.tombstone && !world.storage.claimRoom(state.length)) return onAnswer(failed("disk-full"));
+    const promised = later(later(before.promised, ballot), next ?? NO_STAMP);
+    this.parts.hybridClock.observe(ballot);
+    this.commit([this.write(row, { promised, state, accepted })], () => OK, onAnswer);
+  }
+
+  /**
+   * Ballots are never far ahead of the clocks. So a store that has lost its records knows up to which time it may have
+   * promised something.
+   *
+   * The exception: all clocks were ahead, and have been set back. Then only a ballot from the future is above `limit`, and
+   * without one the cell could not be changed until that time.
+   */
+  private isTooFarAhead(ballot: Stamp, limit: Stamp): boolean {
+    const latestUs = this.parts.hybridClock.latestSaneUs();
+    return ballot.timeUs > latestUs && limit.timeUs <= latestUs;
+  }
+
+  /** Checks whether this store may take part, and turns damage into an answer. */
+  private answer(row: Uint8Array, onAnswer: OnAnswer, take: () => void, role: Role = "isOwnAndReady"): void {
+    const refusal = this.refusalFor(row, role);
+    if (refusal !== undefined) return onAnswer(failed(refusal));
+    try {
+      take();
+    } catch (error) {
+      if (error instanceof MalformedBytes) return onAnswer(failed("malformed"));
+      if (!(error instanceof StorageDamage)) throw error;
+      // This owner stays silent about the cell: it may have promised something. The others go on without it.
+      this.parts.world.meter.count("murmur_damaged_rows_total");
+      onAnswer(failed("damaged"));
+    }
+  }
+
+  private refusalFor(row: Uint8Array, role: Role): AgreementStatus | undefined {
+    const { replica, isMember, isConfirmed, entryAges, latticeOf, bucketRefusal } = this.parts;
+    if (!replica[role](row) || !isMember()) return "not-member";
+    if (!isConfirmed()) return "unconfirmed";
+    if (entryAges.isClockOff) return "clock-skew";
+    const bucket = bucketOfRow(row);
+    return latticeOf(bucket).tag === agreed.tag && bucketRefusal(bucket) === undefined ? undefined : "other-writes";
+  }
+
+  /** The state with the highest ballot, in the row or only accepted. */
+  private present(row: Uint8Array, view: "latest" | "durable"): AgreementAnswer {
+    const [agreement, decided] = [this.read(row, view), this.rowState(row, view)];
+    const isDecided = compareStamps(stampOf(decided.accepted), stampOf(agreement.accepted)) >= 0;
+    const { state } = isDecided ? decided : agreement;
+    return { status: "ok", above: undefined, state, isDecided };
+  }
+
+  /** Throws StorageDamage. */
+  private read(row: Uint8Array, view: "latest" | "durable"): Agreement {
+    const key = keyOf(row);
+    const record = this.parts.world.storage[view](key);
+    return record === undefined ? NO_AGREEMENT : agreementIn(stateOfRecord(key, record));
+  }
+
+  /** For a store that is no member: it has forgotten more than a damaged record. */
+  private readOrNothing(row: Uint8Array): Agreement {
+    try {
+      return this.read(row, "latest");
+    } catch (error) {
+      if (error instanceof StorageDamage) return NO_AGREEMENT;
+      throw error;
+    }
+  }
+
+  /** The decided state, as if it were accepted. Throws StorageDamage. */
+  private rowState(row: Uint8Array, view: "latest" | "durable"): Pick<Agreement, "state" | "accepted"> {
+    const { world, replica } = this.parts;
+    try {
+      const record = world.storage[view](row);
+      if (record === undefined) return NO_AGREEMENT;
+      const state = stateOfRecord(row, record);
+      return { state, accepted: decoded(state) };
+    } catch (error) {
+      // It is fetched from the other owners.
+      if (error instanceof StorageDamage) replica.onDamaged(row);
+      throw error;
+    }
+  }
+
+  private write(row: Uint8Array, agreement: Agreement): Write {
+    this.notePromise(agreement.promised);
+    return writeOf(row, agreement);
+  }
+
+  private notePromise({ timeUs }: Stamp): void {
+    this.promisedUs = Math.max(this.promisedUs, timeUs);
+  }
+
+  private commit(writes: readonly Write[], answer: () => AgreementAnswer, onAnswer: OnAnswer): void {
+    this.parts.world.storage.commit(writes, (error) => {
+      if (error !== undefined) return onAnswer(failed(error.kind === "full" ? "disk-full" : "damaged"));
+      // This incarnation may have ended meanwhile, because the store may have lost something.
+      onAnswer(this.parts.isMember() ? answer() : failed("not-member"));
+    });
+  }
+}
+
+const FLOOR_KEY = ownKey("agreement-floor");
+
+/** The time up to which ballots are refused. It is kept on disk, and never falls. */
+class Floor {
+  timeUs: number;
+
+  constructor({ storage }: Pick<World, "storage">) {
+    const bytes = readOwnRecord(storage, FLOOR_KEY);
+    this.timeUs = bytes === undefined ? 0 : new Reader(bytes).u53();
+  }
+
+  /** The last ballot of that time. */
+  get stamp(): Stamp {
+    return { timeUs: this.timeUs, actor: this.timeUs === 0 ? 0n : LAST_ACTOR };
+  }
+
+  raise(timeUs: number): readonly Write[] {
+    if (timeUs <= this.timeUs) return [];
+    this.timeUs = timeUs;
+    return this.record();
+  }
+
+  record(): readonly Write[] {
+    return [ownRecord(FLOOR_KEY, new Writer(8).u53(this.timeUs).finish())];
+  }
+}
+
+const OK: AgreementAnswer = { status: "ok", above: undefined, state: undefined, isDecided: false };
+
+function failed(status: AgreementStatus): AgreementAnswer {
+  return { ...OK, status };
+}
+
+function behind(above: Stamp): AgreementAnswer {
+  return { ...OK, status: "behind", above };
+}
+
+export function keyOf(row: Uint8Array): Uint8Array {
+  const key = Uint8Array.from(row);
+  key[0] = SPACE.agreements;
+  return key;
+}
+
+export function rowOfKey(key: Uint8Array): Uint8Array {
+  const row = Uint8Array.from(key);
+  row[0] = SPACE.rows;
+  return row;
+}
+
+function writeOf(row: Uint8Array, { promised, state, isCopy }: Agreement): Write {
+  const key = keyOf(row);
+  const writer = new Writer(32 + (state?.length ?? 0)).u8(isCopy ? COPY_FORMAT : RECORD_FORMAT);
+  writeStamp(writer, promised);
+  if (state !== undefined) writer.raw(state);
+  return { key, value: encodeRecord(key, writer.finish()) };
+}
+
+function agreementIn(bytes: Uint8Array): Agreement {
+  const reader = new Reader(bytes);
+  const format = reader.u8();
+  if (format !== RECORD_FORMAT && format !== COPY_FORMAT)
+    throw new StorageDamage("an agreement is stored in an unknown format");
+  const promised = readStamp(reader);
+  if (reader.remaining === 0) return { ...NO_AGREEMENT, promised };
+  const state = reader.rest();
+  return { promised, state, accepted: decoded(state), isCopy: format === COPY_FORMAT };
+}
+
+function decoded(state: Uint8Array): Agreed {
+  return agreed.decode(state) as Agreed;
+}
+
+function stampIn({ state }: AgreementAnswer): Stamp {
+  return state === undefined ? NO_STAMP : decoded(state).stamp;
+}
+
+function stampOf(state: Agreed | undefined): Stamp {
+  return state?.stamp ?? NO_STAMP;
+}
+
+function later(a: Stamp, b: Stamp): Stamp {
+  return compareStamps(a, b) >= 0 ? a : b;
+}

@@ -1,0 +1,70 @@
+/**
+ * Whether this store takes part in agreements (acceptor.ts): it remembers every promise that it has made.
+ *
+ * That holds for one incarnation of the store. A new one that may have lost something is no member until
+ * core/repair/agreement-join.ts has admitted it.
+ */
+
+import { Reader, Writer } from "../../util/bytes.js";
+import type { Actor } from "../crdt/stamp.js";
+import { type Storage, StorageDamage, type World, type Write } from "../ports.js";
+import { ownKey, ownRecord, readOwnRecord } from "./rows.js";
+
+const RECORD_KEY = ownKey("agreement-member");
+const NOBODY: Actor = 0n;
+
+export class AgreementMember {
+  /** The incarnation that is a member; undefined: this one is not. */
+  private memberAs: Actor | undefined;
+
+  /** `isReady`: the store has all of its rows already. */
+  constructor(
+    private readonly world: Pick<World, "storage">,
+    private readonly actor: () => Actor,
+    isReady: boolean,
+  ) {
+    const record = readOwnRecord(world.storage, RECORD_KEY);
+    if (record !== undefined && new Reader(record).u64() === actor()) this.memberAs = actor();
+    if (record !== undefined || isNoted(world.storage)) return;
+    // An earlier release has filled this store, and never promised anything.
+    if (isReady) this.admit();
+    // Noted at once: when it is ready, it must not look like such a store.
+    else world.storage.commit([recordOf(NOBODY)], () => {});
+  }
+
+  get isMember(): boolean {
+    return this.memberAs === this.actor();
+  }
+
+  /** This incarnation remembers all of its promises from now on. It takes part once that is durable. */
+  admit(): void {
+    const actor = this.actor();
+    this.world.storage.commit([recordOf(actor)], (error) => {
+      if (error === undefined && actor === this.actor()) this.memberAs = actor;
+    });
+  }
+
+  /** A new incarnation has begun. `hasAll`: it has lost nothing. */
+  onRenewed(hasAll: boolean): void {
+    this.memberAs = hasAll && this.memberAs !== undefined ? this.actor() : undefined;
+  }
+
+  /** Written together with the actor of a new incarnation. */
+  record(): readonly Write[] {
+    return this.isMember ? [recordOf(this.actor())] : [];
+  }
+}
+
+/** Whether there is a record, which may be damaged: then this store may have forgotten promises, and is no member. */
+function isNoted(storage: Storage): boolean {
+  try {
+    return storage.durable(RECORD_KEY) !== undefined;
+  } catch (error) {
+    if (!(error instanceof StorageDamage)) throw error;
+    return true;
+  }
+}
+
+function recordOf(actor: Actor): Write {
+  return ownRecord(RECORD_KEY, new Writer(8).u64(actor).finish());
+}

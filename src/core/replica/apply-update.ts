@@ -1,0 +1,203 @@
+/**
+ * Updates: read-modify-writes of a counter, set, map or siblings, made and stamped at one replica of the row.
+ *
+ * The replica reads its latest state, pending commits included, changes it and commits the result in one turn. If the
+ * stamp has to wait for the disk (hybrid-clock.ts), the state is read again. So a state contains all earlier updates of
+ * the actor that stamped it, and one stamp per actor describes its whole causal context (Preguiça and others 2012).
+ *
+ * The reply waits for the disk. If a crash took back a state that was merged elsewhere, its stamp could be used again
+ * for another change.
+ *
+ * Only a ready replica makes updates: a rebuilding one may lack its own earlier ones. A replica without the row makes
+ * one only after the coordinator has read the other replicas. The row may be missing because a bit of its key has
+ * flipped on the disk. An update that starts from nothing would then supersede all earlier updates of this replica.
+ */
+
+import { equalBytes, MalformedBytes } from "../../util/bytes.js";
+import { each } from "../../util/each.js";
+import type { Limits } from "../config/limits.js";
+import { highestTimeUs } from "../crdt/causal-context.js";
+import { StateInBytes } from "../crdt/partial-decoding.js";
+import type { AnyLattice } from "../crdt/registry.js";
+import type { Stamp } from "../crdt/stamp.js";
+import type { StorageError, World } from "../ports.js";
+import { bytesOfRowChange } from "../rpc/codec-fields.js";
+import { type NotUpdated, type RowChange, TRY_AGAIN_LATER, type UpdateResult } from "../rpc/messages.js";
+import type { EntryAges } from "./entry-age.js";
+import type { HybridClock } from "./hybrid-clock.js";
+import type { Replica, StoredRow } from "./replica.js";
+import { bucketOfRow } from "./rows.js";
+
+export interface UpdateApplierParts {
+  readonly world: Pick<World, "meter">;
+  readonly limits: Limits;
+  readonly latticeOf: (bucket: string) => AnyLattice;
+  /** Why a bucket cannot be used now: a running node takes it for another type; undefined when it can. */
+  readonly bucketRefusal: (bucket: string) => string | undefined;
+  readonly hybridClock: HybridClock;
+  readonly entryAges: EntryAges;
+  readonly replica: Pick<Replica, "isOwnAndReady" | "hasRoomFor" | "latestRow" | "commit">;
+  /** Why this node must not stamp now; undefined when it may. */
+  readonly stampRefusal: () => string | undefined;
+  /** Whether a peer has said since the start what it remembers of this store, so that it is no old copy. */
+  readonly isConfirmed: () => boolean;
+}
+
+type OnResult = (result: UpdateResult) => void;
+
+export class UpdateApplier {
+  constructor(private readonly parts: UpdateApplierParts) {}
+
+  /**
+   * Makes these changes, or as many of the first ones as fit into one message. `onDone` is called when each is durable
+   * or has failed.
+   */
+  apply(changes: readonly RowChange[], onDone: (results: UpdateResult[]) => void): void {
+    const applyOne = (change: RowChange, onResult: OnResult) =>
+      this.begin(change, (result) => {
+        this.parts.world.meter.count("murmur_updates_total", {
+          status: result.status === "answered" ? "updated" : result.status,
+        });
+        onResult(result);
+      });
+    each(this.fitting(changes), applyOne, onDone);
+  }
+
+  /**
+   * The first changes whose reply fits into one message. It has to contain the whole new state of every changed row.
+   */
+  private fitting(changes: readonly RowChange[]): readonly RowChange[] {
+    if (changes.length === 1) return changes;
+    const { replica, limits } = this.parts;
+    let bytes = 0;
+    const end = changes.findIndex((request) => {
+      if (bytes >= limits.syncBatchBytesMax) return true;
+      const stored = replica.isOwnAndReady(request.row) ? replica.latestRow(request.row) : undefined;
+      bytes += bytesOfRowChange(request) + (stored?.state?.length ?? 0);
+      return false;
+    });
+    return end < 0 ? changes : changes.slice(0, end);
+  }
+
+  private begin(request: RowChange, onResult: OnResult): void {
+    const { replica, entryAges, latticeOf, bucketRefusal, stampRefusal, isConfirmed } = this.parts;
+    if (!replica.isOwnAndReady(request.row)) return onResult({ status: "rebuilding" });
+    if (stampRefusal() !== undefined) return onResult({ status: "clock-skew" });
+    // A restored disk lacks updates that others have from the same actor, and would use their stamps again.
+    if (!isConfirmed()) return onResult({ status: "unconfirmed" });
+    if (!replica.hasRoomFor(bytesOfRowChange(request))) return onResult({ status: TRY_AGAIN_LATER });
+    if (request.known !== undefined && entryAges.refuses(request.known.createdAtUs))
+      return onResult({ status: "stale" });
+    const bucket = bucketOfRow(request.row);
+    if (bucketRefusal(bucket) !== undefined) return onResult({ status: TRY_AGAIN_LATER });
+    new RowUpdate(this.parts, latticeOf(bucket), request, onResult).stamp();
+  }
+}
+
+/** The state from which an update starts. */
+interface Base {
+  readonly stored: StoredRow;
+  readonly storedState: StateInBytes<unknown>;
+  /** `storedState` merged with what the coordinator has read from other replicas. */
+  readonly state: StateInBytes<unknown>;
+  /** The time of the last change in `state`. */
+  readonly lastUs: number;
+  readonly createdAtUs: number;
+}
+
+/** One update, until it is durable or has failed. */
+class RowUpdate {
+  private base: Base | undefined;
+
+  constructor(
+    private readonly parts: UpdateApplierParts,
+    private readonly lattice: AnyLattice,
+    private readonly request: RowChange,
+    private readonly onResult: OnResult,
+  ) {}
+
+  /** Gets a stamp above everything in the row and in the client's context, and then makes the change. */
+  stamp(): void {
+    const base = this.readBase();
+    if (typeof base === "string") return this.end(base);
+    this.parts.hybridClock.tick(Math.max(base.lastUs, highestTimeUs(this.request.context)), (stamp) => {
+      if (stamp === undefined) this.end("disk-full");
+      else this.change(stamp);
+    });
+  }
+
+  private change(stamp: Stamp): void {
+    const { lattice, request } = this;
+    const { replica, limits, entryAges } = this.parts;
+    // The stamp may have had to wait: this incarnation may have ended, and the row may have changed.
+    if (!replica.isOwnAndReady(request.row)) return this.end("rebuilding");
+    const base = this.readBase();
+    if (typeof base === "string") return this.end(base);
+    if (stamp.timeUs <= base.lastUs) return this.stamp();
+    const change = { op: request.op, stamp, context: request.context, id: request.id, expiredMs: entryAges.passedMs };
+    const changed = lattice.accepts(request.op.kind) ? base.state.change(change, limits) : MISMATCH;
+    if ("kind" in changed) return this.onResult({ status: "refused", ...changed });
+    const { after, seen } = changed;
+    // Not bottom: it contains the stamp of this update.
+    const state = after.bytes;
+    const answered = lattice.answersTo?.(base.state.state, change);
+    if (answered?.hasLost) this.parts.world.meter.count("murmur_lost_updates_total", { kind: "type" });
+    this.commit(base, after === base.storedState ? undefined : state, (isReady) => {
+      const { createdAtUs } = base;
+      if (answered === undefined) this.onResult({ status: "updated", isReady, state, createdAtUs, seen });
+      else this.onResult({ status: "answered", isReady, state, createdAtUs, seen, answers: answered.answers });
+    });
+  }
+
+  /** The latest state, or why it cannot be changed. Decodes it again only if the row has changed. */
+  private readBase(): Base | NotUpdated["status"] {
+    const { base: former, request } = this;
+    // The time is taken before the row is read, so that the state never looks younger than it is.
+    const nowUs = this.parts.entryAges.nowUs();
+    const stored = this.parts.replica.latestRow(request.row);
+    if (stored === undefined) return "damaged";
+    if (stored.record === undefined && !request.hasRead) return "absent";
+    if (former !== undefined && isSame(former.stored.record, stored.record)) return former;
+    const storedState = StateInBytes.of(this.lattice, stored.state);
+    const state = this.withKnown(storedState);
+    if (state === undefined) return "malformed";
+    const createdAtUs = Math.min(nowUs, request.known?.createdAtUs ?? nowUs);
+    this.base = { stored, storedState, state, lastUs: state.lastStamp?.timeUs ?? 0, createdAtUs };
+    return this.base;
+  }
+
+  /** The stored state merged with what the coordinator has read; undefined if that is malformed. */
+  private withKnown(storedState: StateInBytes<unknown>): StateInBytes<unknown> | undefined {
+    const { known } = this.request;
+    if (known === undefined) return storedState;
+    try {
+      const { both, theirLast } = storedState.merge(StateInBytes.of(this.lattice, known.state));
+      this.parts.hybridClock.observe(theirLast);
+      return both;
+    } catch (error) {
+      if (!(error instanceof MalformedBytes)) throw error;
+      return undefined;
+    }
+  }
+
+  /** Commits the new state; undefined: the update changes nothing, and only waits for pending commits. */
+  private commit({ stored }: Base, state: Uint8Array | undefined, onDurable: (isReady: boolean) => void): void {
+    const { replica } = this.parts;
+    const { row } = this.request;
+    const onCommitted = (error?: StorageError) => {
+      if (error !== undefined) this.end(error.kind === "full" ? "disk-full" : "damaged");
+      else onDurable(replica.isOwnAndReady(row));
+    };
+    replica.commit(row, stored, state, onCommitted);
+  }
+
+  private end(status: NotUpdated["status"]): void {
+    this.onResult({ status });
+  }
+}
+
+const MISMATCH = { kind: "type-mismatch", detail: "the type of this bucket does not support this operation" } as const;
+
+function isSame(a: Uint8Array | undefined, b: Uint8Array | undefined): boolean {
+  return a === undefined || b === undefined ? a === b : equalBytes(a, b);
+}

@@ -1,0 +1,208 @@
+/**
+ * A store that began on an empty disk: is the cluster new, or was a disk replaced?
+ *
+ * The store cannot tell, but a peer can, if it remembers an earlier incarnation of this node
+ * (core/membership/peer-incarnations.ts). Until all peers have said what they remember, the store keeps a note of the
+ * partitions that became ready while too many other owners were empty as well. In a new cluster the note is then
+ * deleted. Otherwise it says in which partitions writes may be lost (lost-data.ts).
+ *
+ * A store that existed before never has such a note, even if its folder was copied or a power failure took its last
+ * writes.
+ */
+
+import { MalformedBytes, Reader, setBit, Writer } from "../../util/bytes.js";
+import type { Actor } from "../crdt/stamp.js";
+import type { NodeId, Storage, Write } from "../ports.js";
+import { type Loss, readBitmaps, writeBitmaps } from "./lost-data.js";
+import { holdsRows, ownKey, ownRecord, readOwnRecord } from "./rows.js";
+
+/** The record of readiness.ts, under an old name that existing stores have. */
+export const READINESS_KEY = ownKey("votes");
+const RECORD_KEY = ownKey("empty-disk");
+const RECORD_FORMAT = 1;
+const READY_ONCE = 1;
+const REPLACED = 2;
+const CONFIRMED_NEW = 4;
+
+interface Note {
+  readonly beganUs: number;
+  /** All incarnations of this store so far. If a peer remembers another one, that was another store. */
+  readonly actors: Actor[];
+  /** All partitions were ready once, so the disk is not empty any more. */
+  wasReady: boolean;
+  isReplaced: boolean;
+  /** It is ready only because the operator said that the cluster is new; see `Bootstrap` in readiness.ts. */
+  isConfirmedNew: boolean;
+  /** The partitions in which writes may be lost, if the disk was replaced: see `Loss`. */
+  readonly majority: Uint8Array[];
+  readonly all: Uint8Array[];
+}
+
+export interface EmptyDiskOptions {
+  readonly self: NodeId;
+  readonly placements: number;
+  readonly partitions: number;
+  readonly peers: number;
+  /** The present incarnation. */
+  readonly actor: Actor;
+  readonly nowUs: number;
+}
+
+export class EmptyDisk {
+  /** Called when the disk turns out to be a replaced one, and when more is known about its losses. */
+  onLoss: (loss: Loss) => void = () => {};
+  /** Called when the first peer says that it remembers an earlier store of this node. */
+  onReplaced: () => void = () => {};
+  private note: Note | undefined;
+  private readonly answered = new Set<NodeId>();
+  /** Partitions were noted that `onLoss` has not reported yet. */
+  private hasUnreported = false;
+
+  constructor(
+    private readonly storage: Storage,
+    private readonly options: EmptyDiskOptions,
+  ) {
+    const { actor, nowUs } = options;
+    this.note = readNote(readOwnRecord(storage, RECORD_KEY));
+    // Other records of the node prove nothing: it may have been killed during its first start.
+    if (readOwnRecord(storage, READINESS_KEY) === undefined && !holdsRows(storage)) {
+      const flags = { wasReady: false, isReplaced: false, isConfirmedNew: false };
+      this.note ??= { beganUs: nowUs, actors: [], ...flags, majority: this.blank(), all: this.blank() };
+    }
+    // After a power failure or a copy the same store has a new incarnation, and peers may know only that one.
+    if (this.note?.actors.includes(actor) !== false) return;
+    this.note.actors.push(actor);
+    this.save();
+  }
+
+  /** The store has only what it has fetched since it began, and may lack the rest. */
+  get isEmpty(): boolean {
+    return this.note?.wasReady === false;
+  }
+
+  /** A peer remembers an earlier store of this node. */
+  get isReplaced(): boolean {
+    return this.note?.isReplaced === true;
+  }
+
+  /** Whether this peer has said what it remembers. */
+  hasAnswered(peer: NodeId): boolean {
+    return this.note === undefined || this.answered.has(peer);
+  }
+
+  /** This node became ready in a partition. `empty` of its `owners`, this node included, had an empty disk. */
+  onReady(placement: number, partition: number, owners: number, empty: number): void {
+    const { note } = this;
+    if (note === undefined || empty <= owners / 2) return;
+    // The cluster may have got more placements since this store began.
+    for (const bitmaps of [note.majority, note.all]) {
+      while (bitmaps.length <= placement) bitmaps.push(new Uint8Array(Math.ceil(this.options.partitions / 8)));
+    }
+    setBit(note.majority[placement] as Uint8Array, partition);
+    if (empty === owners) setBit(note.all[placement] as Uint8Array, partition);
+    this.hasUnreported = true;
+  }
+
+  /** The operator says that the cluster is new, and this node is ready in all partitions. */
+  onConfirmedNew(): void {
+    if (this.note !== undefined) this.note.isConfirmedNew = true;
+  }
+
+  /** Undoes `onConfirmedNew`: the disk counts as empty again. Returns whether there was anything to undo. */
+  withdraw(): boolean {
+    const { note } = this;
+    if (note?.isConfirmedNew !== true) return false;
+    note.isConfirmedNew = false;
+    note.wasReady = false;
+    for (const bits of [...note.majority, ...note.all]) bits.fill(0);
+    return true;
+  }
+
+  /** The ready partitions are stored. `isWhole`: those are all that this node owns. */
+  onReadyDurably(isWhole: boolean): void {
+    const { note } = this;
+    if (note === undefined) return;
+    // One report for all of them, because there may be tens of thousands.
+    if (this.hasUnreported && note.isReplaced) this.report(note);
+    if (!isWhole || note.wasReady) return;
+    note.wasReady = true;
+    this.save();
+    this.deleteIfDone();
+  }
+
+  /** The store has begun a new incarnation. */
+  onRenewed(actor: Actor): void {
+    this.note?.actors.push(actor);
+  }
+
+  /** The earliest incarnation of this node that a peer remembers; 0n: none. */
+  onRemembered(peer: NodeId, earliest: Actor): void {
+    const { note } = this;
+    if (note === undefined) return;
+    this.answered.add(peer);
+    if (earliest !== 0n && !note.actors.includes(earliest) && !note.isReplaced) {
+      note.isReplaced = true;
+      this.onReplaced();
+      this.save();
+      this.report(note);
+    }
+    this.deleteIfDone();
+  }
+
+  /** The note as it is stored, in one commit with the ready partitions and the actor that it describes. */
+  record(): readonly Write[] {
+    if (this.note === undefined) return [];
+    const { beganUs, actors, wasReady, isReplaced, isConfirmedNew, majority, all } = this.note;
+    const flags = (wasReady ? READY_ONCE : 0) | (isReplaced ? REPLACED : 0) | (isConfirmedNew ? CONFIRMED_NEW : 0);
+    const writer = new Writer().u8(RECORD_FORMAT).u53(beganUs).u8(flags).u32(actors.length);
+    for (const actor of actors) writer.u64(actor);
+    writeBitmaps(writer, majority);
+    writeBitmaps(writer, all);
+    return [ownRecord(RECORD_KEY, writer.finish())];
+  }
+
+  private report({ beganUs, majority, all }: Note): void {
+    this.hasUnreported = false;
+    const copy = (bitmaps: readonly Uint8Array[]) => bitmaps.map((bits) => bits.slice());
+    if (majority.some((bits) => bits.some((byte) => byte !== 0))) {
+      this.onLoss({ node: this.options.self, beganUs, majority: copy(majority), all: copy(all) });
+    }
+  }
+
+  /** Deletes the note once this node was ready and all peers have said what they remember. */
+  private deleteIfDone(): void {
+    if (this.note?.wasReady !== true || this.answered.size < this.options.peers) return;
+    // Reported again, because an earlier process may have been killed before its report was stored.
+    if (this.note.isReplaced) this.report(this.note);
+    this.note = undefined;
+    this.storage.commit([{ key: RECORD_KEY, value: undefined }], () => {});
+  }
+
+  private save(): void {
+    this.storage.commit(this.record(), () => {});
+  }
+
+  private blank(): Uint8Array[] {
+    const { placements, partitions } = this.options;
+    return Array.from({ length: placements }, () => new Uint8Array(Math.ceil(partitions / 8)));
+  }
+}
+
+function readNote(bytes: Uint8Array | undefined): Note | undefined {
+  if (bytes === undefined) return undefined;
+  const reader = new Reader(bytes);
+  if (reader.u8() !== RECORD_FORMAT)
+    throw new MalformedBytes(
+      "the stored note of an empty disk has an unknown format: another version may have written it",
+    );
+  const [beganUs, flags] = [reader.u53(), reader.u8()];
+  const actors = Array.from({ length: reader.u32() }, () => reader.u64());
+  return {
+    ...{ beganUs, actors },
+    wasReady: (flags & READY_ONCE) !== 0,
+    isReplaced: (flags & REPLACED) !== 0,
+    isConfirmedNew: (flags & CONFIRMED_NEW) !== 0,
+    majority: readBitmaps(reader),
+    all: readBitmaps(reader),
+  };
+}

@@ -1,0 +1,328 @@
+/**
+ * Hinted handoff: states that are kept for an owner which could not store them (Dynamo 4.6).
+ *
+ * A hint is no row: it is never read, no level but ANY counts it, and it is sent to its owner only. There is one hint
+ * per owner and row, the merge of all writes that the owner missed. Their age, bytes and count are limited. At a limit
+ * no more are kept, and the owner gets the rest by sync, which begins as soon as it is back.
+ *
+ * A hint counts as kept when it is durable. A disk failure costs hints, never writes. After a crash the stored hints
+ * are found again (hint-index.ts).
+ */
+
+import { bytesToMapKey, equalBytes, MalformedBytes } from "../../util/bytes.js";
+import { each } from "../../util/each.js";
+import type { AnyLattice } from "../crdt/registry.js";
+import { type NodeId, StorageDamage } from "../ports.js";
+import type { Entry } from "../rpc/messages.js";
+import type { EntryAges } from "./entry-age.js";
+import {
+  encodeHint,
+  findHints,
+  type Hint,
+  type HintCounts,
+  HintIndex,
+  hintKey,
+  hintOfRecord,
+  type KeptHint,
+  rowOfHint,
+  type SearchParts,
+  type SentHint,
+} from "./hint-index.js";
+import type { HybridClock } from "./hybrid-clock.js";
+import { ownsAt } from "./readiness.js";
+import { bucketOfRow, isRow } from "./rows.js";
+
+export interface HintParts extends SearchParts {
+  readonly latticeOf: (bucket: string) => AnyLattice;
+  /** Why a bucket cannot be used now: a running node takes it for another type; undefined when it can. */
+  readonly bucketRefusal: (bucket: string) => string | undefined;
+  readonly hybridClock: Pick<HybridClock, "observe">;
+  readonly entryAges: EntryAges;
+  readonly isAlive: (node: NodeId) => boolean;
+}
+
+/** Why a hint is not kept. */
+type Refusal = "age" | "bytes" | "count" | "busy" | "disk" | "malformed";
+
+/** How many hints may expire in one turn. */
+const EXPIRED_PER_TURN = 1024;
+
+export class HintStore {
+  /** Called when the hints of earlier processes were found. */
+  onLoaded: () => void = () => {};
+  /** Called when there is a durable hint for this owner. */
+  onKept: (target: NodeId) => void = () => {};
+  /** Called when the writes `first` to `next` - 1 of a hint were delivered or dropped. */
+  onRemoved: (first: number, next: number) => void = () => {};
+  private readonly indexes = new Map<NodeId, HintIndex>();
+  private writes = 0;
+  private pendingBytes = 0;
+  /** Hints that were removed during the search, which may have found them before; undefined once it has ended. */
+  private removedWhileLoading: Set<string> | undefined = new Set();
+
+  constructor(private readonly parts: HintParts) {}
+
+  /** Finds the hints of earlier processes. */
+  load(): void {
+    findHints(this.parts, (found) => {
+      for (const [target, hints] of found) {
+        this.indexOf(target).addFound(
+          hints.filter(({ mapKey }) => !this.removedWhileLoading?.has(`${target} ${mapKey}`)),
+        );
+        this.gauge(target);
+        this.expire(target);
+        this.onKept(target);
+      }
+      this.removedWhileLoading = undefined;
+      this.onLoaded();
+    });
+  }
+
+  /** The number of hints, and the number of the last write in them. */
+  get progress(): { readonly hints: number; readonly lastWrite: number } {
+    const hints = [...this.indexes.values()].reduce((sum, { count }) => sum + count, 0);
+    return { hints, lastWrite: this.writes };
+  }
+
+  /** The owners that have hints, or whose hints have expired. */
+  counts(): HintCounts[] {
+    const counts: HintCounts[] = [];
+    for (const [node, { count, bytes, oldest, hasExpired }] of this.indexes) {
+      const oldestAgeMs = oldest === undefined ? undefined : this.ageMs(oldest);
+      if (count > 0 || hasExpired) counts.push({ node, hints: count, bytes, hasExpired, oldestAgeMs });
+    }
+    return counts;
+  }
+
+  /** Keeps each state for an owner. `onDone` says which of them are durable. */
+  keep(target: NodeId, entries: readonly Entry[], onDone: (kept: boolean[]) => void): void {
+    const { meter } = this.parts.world;
+    const keepOne = (entry: Entry, onKept: (isKept: boolean) => void) =>
+      this.keepEntry(target, entry, (refusal) => {
+        if (refusal === undefined) meter.count("murmur_hints_kept_total");
+        else meter.count("murmur_hints_refused_total", { reason: refusal });
+        onKept(refusal === undefined);
+      });
+    each(entries, keepOne, onDone);
+  }
+
+  /** The oldest durable hints for an owner, as many as fit into one message, without the first `passed`. */
+  oldest(target: NodeId, passed = 0): SentHint[] {
+    const { hintBatchRows, hintBatchBytes } = this.parts.limits;
+    const sent: SentHint[] = [];
+    let bytes = 0;
+    for (const hint of this.indexOf(target).first(hintBatchRows, passed)) {
+      if (sent.length > 0 && bytes + hint.bytes > hintBatchBytes) break;
+      const each = this.read(target, hint);
+      if (each === undefined) continue;
+      sent.push(each);
+      bytes += hint.bytes;
+    }
+    return sent;
+  }
+
+  /** Whether the hints of earlier processes were found. */
+  get isLoaded(): boolean {
+    return this.removedWhileLoading === undefined;
+  }
+
+  /** Walks over all hints, which may change meanwhile. A hint is read from disk only when `read` is called. */
+  *walk(): Generator<{ target: NodeId; row: Uint8Array; read: () => SentHint | undefined }> {
+    for (const [target, index] of this.indexes) {
+      for (const hint of index.first(Number.POSITIVE_INFINITY, 0)) {
+        yield { target, row: rowOfHint(hint), read: () => this.read(target, hint) };
+      }
+    }
+  }
+
+  /**
+   * The owner has stored a hint, or will never accept it. The hint is removed, unless another write was added since.
+   */
+  onDelivered(target: NodeId, { hint, record, isNewest }: SentHint): void {
+    const index = this.indexOf(target);
+    const present = index.get(hint.mapKey);
+    if (present === undefined) return;
+    const latest = this.latest(hintKey(target, rowOfHint(hint)));
+    // An indexed hint is always stored, so undefined means that it cannot be read any more.
+    if (latest === undefined || equalBytes(latest, record)) this.remove(target, present);
+    else if (isNewest && present.first <= hint.last) {
+      index.set({ ...present, first: hint.last + 1 });
+      this.onRemoved(present.first, hint.last + 1);
+    }
+  }
+
+  /** Removes hints that are too old or above a limit; sync does the rest. False if there are more to remove. */
+  expire(target: NodeId): boolean {
+    const { limits, isAlive, world, entryAges } = this.parts;
+    const index = this.indexOf(target);
+    for (let left = EXPIRED_PER_TURN; left > 0; left--) {
+      const { oldest } = index;
+      if (oldest === undefined) return true;
+      // While this node's clock is off, ages may be wrong, and a removed hint cannot be restored.
+      const isOld = !entryAges.isClockOff && this.ageMs(oldest) > limits.hintAgeMsMax;
+      if (!isOld && !index.isOver(limits)) return true;
+      if (isOld) index.hasExpired = !isAlive(target);
+      this.remove(target, oldest);
+      if (isOld) world.meter.count("murmur_hints_expired_total");
+      else world.meter.count("murmur_hints_dropped_total", { reason: "bound" });
+    }
+    return false;
+  }
+
+  /** The owner is back, so that hints are kept for it again. */
+  onUp(target: NodeId): void {
+    this.indexOf(target).hasExpired = false;
+  }
+
+  private keepEntry(target: NodeId, entry: Entry, onDone: (refusal?: Refusal) => void): void {
+    const { latticeOf, bucketRefusal, entryAges, hybridClock, owners } = this.parts;
+    const { row, state, createdAtUs } = entry;
+    if (target === owners.self || !isRow(row) || !ownsAt(owners, row, target)) return onDone("malformed");
+    if (entryAges.refuses(createdAtUs)) return onDone("age");
+    const bucket = bucketOfRow(row);
+    if (bucketRefusal(bucket) !== undefined) return onDone("busy");
+    const lattice = latticeOf(bucket);
+    try {
+      hybridClock.observe(lattice.lastStamp(lattice.decode(state)));
+      this.join(target, row, { state, createdAtUs }, onDone);
+    } catch (error) {
+      if (!(error instanceof MalformedBytes)) throw error;
+      onDone("malformed");
+    }
+  }
+
+  private join(target: NodeId, row: Uint8Array, added: KeptHint, onDone: (refusal?: Refusal) => void): void {
+    const present = this.stored(hintKey(target, row));
+    if (present === undefined) return this.commit(target, row, added, onDone);
+    const lattice = this.parts.latticeOf(bucketOfRow(row));
+    const [before, incoming] = [lattice.decode(present.state), lattice.decode(added.state)];
+    const merged = lattice.merge(before, incoming);
+    if (merged === before) {
+      // Nothing is new, but the commit of the hint that already contains this state may still be pending.
+      this.parts.world.storage.commit([], (error) => onDone(error === undefined ? undefined : "disk"));
+      return;
+    }
+    // The new state has replaced the older one completely, and so has its age.
+    if (merged === incoming) return this.commit(target, row, added, onDone);
+    const createdAtUs = Math.min(present.createdAtUs, added.createdAtUs);
+    this.commit(target, row, { createdAtUs, state: lattice.encode(merged) }, onDone);
+  }
+
+  private commit(target: NodeId, row: Uint8Array, hint: KeptHint, onDone: (refusal?: Refusal) => void): void {
+    const [key, mapKey] = [hintKey(target, row), bytesToMapKey(row)];
+    const record = encodeHint(key, hint);
+    const index = this.indexOf(target);
+    const before = index.get(mapKey);
+    const refusal = this.refusalOf(target, before, record.length);
+    if (refusal !== undefined) return onDone(refusal);
+    if (!this.parts.world.storage.claimRoom(record.length - (before?.bytes ?? -key.length))) return onDone("disk");
+    const last = ++this.writes;
+    index.set({ mapKey, createdAtUs: hint.createdAtUs, bytes: record.length, first: before?.first ?? last, last });
+    this.gauge(target);
+    this.pendingBytes += record.length;
+    this.parts.world.storage.commit([{ key, value: record }], (error) => {
+      this.pendingBytes -= record.length;
+      if (error === undefined) this.onKept(target);
+      else this.restore(target, mapKey);
+      onDone(error === undefined ? undefined : "disk");
+    });
+  }
+
+  private refusalOf(target: NodeId, before: Hint | undefined, bytes: number): Refusal | undefined {
+    const { limits } = this.parts;
+    const index = this.indexOf(target);
+    if (index.hasExpired) return "age";
+    const bound = index.boundAt(before, bytes, limits);
+    if (bound !== undefined) return bound;
+    return this.pendingBytes + bytes > limits.hintBytesPendingMax ? "busy" : undefined;
+  }
+
+  private remove(target: NodeId, hint: Hint): void {
+    const onLeft = this.indexOf(target).leave(hint);
+    this.removedWhileLoading?.add(`${target} ${hint.mapKey}`);
+    this.gauge(target);
+    this.onRemoved(hint.first, this.writes + 1);
+    this.parts.world.storage.commit([{ key: hintKey(target, rowOfHint(hint)), value: undefined }], (error) => {
+      onLeft();
+      if (error !== undefined) this.restore(target, hint.mapKey);
+    });
+  }
+
+  /** After a failed commit, sets the index to what is stored. */
+  private restore(target: NodeId, mapKey: string): void {
+    const index = this.indexOf(target);
+    const before = index.get(mapKey);
+    const key = hintKey(target, rowOfHint({ mapKey }));
+    const stored = this.stored(key);
+    if (stored === undefined) {
+      index.delete(mapKey);
+      if (before !== undefined) this.onRemoved(before.first, this.writes + 1);
+    } else {
+      const first = before?.first ?? ++this.writes;
+      const { length: bytes } = encodeHint(key, stored);
+      index.set({ mapKey, createdAtUs: stored.createdAtUs, bytes, first, last: before?.last ?? first });
+      this.onKept(target);
+    }
+    this.gauge(target);
+  }
+
+  private read(target: NodeId, hint: Hint): SentHint | undefined {
+    const row = rowOfHint(hint);
+    const key = hintKey(target, row);
+    try {
+      const record = this.parts.world.storage.durable(key);
+      // Its first commit is still pending.
+      if (record === undefined) return undefined;
+      const latest = this.latest(key);
+      const isNewest = latest !== undefined && equalBytes(latest, record);
+      return { hint, entry: { row, ...hintOfRecord(key, record) }, record, isNewest };
+    } catch (error) {
+      if (!(error instanceof StorageDamage)) throw error;
+      this.countDamaged();
+      this.remove(target, hint);
+      return undefined;
+    }
+  }
+
+  /** The latest stored hint; undefined if there is none, or if it is damaged. */
+  private stored(key: Uint8Array): KeptHint | undefined {
+    const record = this.latest(key);
+    try {
+      return record === undefined ? undefined : hintOfRecord(key, record);
+    } catch (error) {
+      if (!(error instanceof StorageDamage)) throw error;
+      this.countDamaged();
+      return undefined;
+    }
+  }
+
+  private latest(key: Uint8Array): Uint8Array | undefined {
+    try {
+      return this.parts.world.storage.latest(key);
+    } catch (error) {
+      if (!(error instanceof StorageDamage)) throw error;
+      this.countDamaged();
+      return undefined;
+    }
+  }
+
+  private ageMs({ createdAtUs }: Hint): number {
+    return Math.max(0, (this.parts.entryAges.nowUs() - createdAtUs) / 1000);
+  }
+
+  private indexOf(target: NodeId): HintIndex {
+    const known = this.indexes.get(target);
+    if (known !== undefined) return known;
+    const index = new HintIndex();
+    this.indexes.set(target, index);
+    return index;
+  }
+
+  private gauge(target: NodeId): void {
+    this.parts.world.meter.gauge("murmur_hints_pending", this.indexOf(target).count, { target });
+  }
+
+  private countDamaged(): void {
+    this.parts.world.meter.count("murmur_hints_dropped_total", { reason: "damaged" });
+  }
+}

@@ -1,0 +1,384 @@
+/**
+ * The hybrid logical clock: it stamps this node's writes with a time that never goes back, and with the actor of the
+ * store's present incarnation.
+ *
+ * The clock ticks to max(last + 1, wall clock): later stamps are always higher, and close to the real time. An upper
+ * bound of all stamps is stored before they are used, and after a crash the clock starts above it.
+ *
+ * No stamp may be used twice: of two writes with the same stamp, one would be lost (as happened in Riak). So a store
+ * that may have forgotten some of its stamps begins a new incarnation with a new actor. That is the case if:
+ * - it is new, or its files are a copy;
+ * - the power may have failed under `durability: os`;
+ * - damage was found;
+ * - a peer remembers more of it than it does itself.
+ */
+
+import { assert } from "../../util/assert.js";
+import { MalformedBytes, Reader, Writer } from "../../util/bytes.js";
+import { u64 } from "../../util/seeded-random.js";
+import type { Durability } from "../config/cluster.js";
+import type { Limits } from "../config/limits.js";
+import type { Actor, Stamp } from "../crdt/stamp.js";
+import type { Cancel, Storage, World, Write } from "../ports.js";
+import { ownKey, ownRecord, readOwnRecord } from "./rows.js";
+
+/** An old name, which existing stores have. */
+const RECORD_KEY = ownKey("mint");
+const RECORD_FORMAT = 2;
+/** The format before `identity` was added. */
+const RECORD_FORMAT_BEFORE = 1;
+const STOPPED = 1;
+const LAZY = 2;
+const UNCHECKED = 4;
+
+/** What is stored of the present incarnation, and of how its process ended. */
+interface ClockRecord {
+  readonly actor: Actor;
+  readonly boundUs: number;
+  /** Changes with each boot of the machine. */
+  readonly bootId: string;
+  /** The process stopped in order. */
+  readonly isStopped: boolean;
+  /** It ran under `durability: os`, where a power failure loses acknowledged writes. */
+  readonly isLazy: boolean;
+  /** See `HybridClock.isUnchecked`. */
+  readonly isUnchecked: boolean;
+  /** The files in which the record was written; undefined in the older format. See `Storage.identity`. */
+  readonly identity: string | undefined;
+}
+
+function putClockRecord(record: ClockRecord & { readonly identity: string }): Write {
+  const { actor, boundUs, bootId, isStopped, isLazy, isUnchecked, identity } = record;
+  const flags = (isStopped ? STOPPED : 0) | (isLazy ? LAZY : 0) | (isUnchecked ? UNCHECKED : 0);
+  const writer = new Writer().u8(RECORD_FORMAT).u64(actor).u53(boundUs).u8(flags);
+  return ownRecord(RECORD_KEY, writer.text(bootId).text(identity).finish());
+}
+
+function readClockRecord(storage: Storage): ClockRecord | undefined {
+  const bytes = readOwnRecord(storage, RECORD_KEY);
+  if (bytes === undefined) return undefined;
+  const reader = new Reader(bytes);
+  const format = reader.u8();
+  if (format !== RECORD_FORMAT && format !== RECORD_FORMAT_BEFORE) {
+    throw new MalformedBytes(
+      "the stored record of the clock has an unknown format: another version may have written it",
+    );
+  }
+  const [actor, boundUs, flags, bootId] = [reader.u64(), reader.u53(), reader.u8(), reader.text()];
+  return {
+    ...{ actor, boundUs, bootId },
+    isStopped: (flags & STOPPED) !== 0,
+    isLazy: (flags & LAZY) !== 0,
+    isUnchecked: (flags & UNCHECKED) !== 0,
+    identity: format === RECORD_FORMAT ? reader.text() : undefined,
+  };
+}
+
+/** How the last process of this store ended; undefined if there was none. */
+export function lastEndOf(storage: Storage): "stopped" | "killed" | undefined {
+  const record = readClockRecord(storage);
+  if (record === undefined) return undefined;
+  return record.isStopped ? "stopped" : "killed";
+}
+
+/**
+ * The smallest step of the bound. While the clock is ahead of the wall clock it grows by no more, so that many restarts
+ * do not drive it further ahead.
+ */
+const LEAST_STEP_US = 100_000;
+
+/** The clocks of a cluster usually differ by less. */
+export const CLOCKS_DIFFER_MS = 100;
+
+type OnStamp = (stamp: Stamp | undefined) => void;
+
+export class HybridClock {
+  private present: Actor;
+  private lastUs: number;
+  /** The stored bound: no stamp may be above it. Zero while the actor itself is not durable. */
+  private durableBoundUs = 0;
+  /** The highest bound that is stored or about to be. */
+  private pendingBoundUs = 0;
+  /** The disk has the present actor, marked as not stopped in order. */
+  private isActorDurable = false;
+  private isStopped = false;
+  private cancelRetry: Cancel | undefined;
+  /** The bound found at the start. If a peer remembers a higher one from before, the store is an old copy. */
+  private foundUs = Number.POSITIVE_INFINITY;
+  private highestWallMs: number;
+  /**
+   * Whether the stored rows have to be checked: a process was killed or lost its power, so its last writes may be
+   * incomplete. False again when a scrub has read all rows. An orderly stop does not change this.
+   */
+  isUnchecked: boolean;
+  /** The highest stamp given out above an insane one, and its actor. Neither may influence the clock. */
+  private aheadUs = 0;
+  private aheadActor: Actor;
+  /** The highest stamp that was ahead of the wall clock when it was made or received; see `wasAheadSince`. */
+  private futureUs: number;
+  /** Called for each new incarnation. `keepsReadiness`: nothing acknowledged was lost, and partitions stay ready. */
+  onRenewed: (keepsReadiness: boolean) => void = () => {};
+  /** Records that are valid for this incarnation only. They are written together with its actor. */
+  recordsOfIncarnation: () => readonly Write[] = () => [];
+  /**
+   * Stamps that wait for a higher bound. Each keeps the time at which it was requested, so that it is within the new
+   * bound however long the disk takes.
+   */
+  private readonly waiting: Array<{ aboveUs: number; askedUs: number; onStamp: OnStamp }> = [];
+
+  constructor(
+    private readonly world: World,
+    private readonly limits: Limits,
+    private readonly durability: Durability,
+  ) {
+    const record = readClockRecord(world.storage);
+    const wasKilled = record !== undefined && !record.isStopped;
+    this.isUnchecked = wasKilled || record?.isUnchecked === true;
+    const powerLost = wasKilled && record?.bootId !== world.bootId;
+    const isCopy = record?.identity !== undefined && record.identity !== world.storage.identity();
+    // The setting of the former process counts too: it may have been changed because writes were lost.
+    const isLazy = durability === "os" || record?.isLazy === true;
+    const isTrusted = record !== undefined && !isCopy && !(powerLost && isLazy);
+    this.present = isTrusted ? record.actor : u64(world.random);
+    this.aheadActor = u64(world.random);
+    this.lastUs = record?.boundUs ?? 0;
+    this.futureUs = this.lastUs;
+    this.highestWallMs = world.clock.wallMs();
+    if (isTrusted) {
+      this.durableBoundUs = record.boundUs;
+      this.pendingBoundUs = record.boundUs;
+      this.foundUs = record.boundUs;
+    } else {
+      const facts = { actor: this.actorName(), known: record !== undefined };
+      if (isCopy) {
+        world.log.warn(
+          "the store's files are a copy and may lack acknowledged writes: it begins a new incarnation and syncs with its peers",
+          facts,
+        );
+      } else world.log.info("the store begins a new incarnation", facts);
+      // A new store has lost nothing.
+      if (record !== undefined) world.meter.count("murmur_incarnations_total");
+    }
+    // Before any other commit the disk must say that this process has not stopped in order.
+    this.persistActor();
+  }
+
+  /** All further stamps of this actor are above this one. */
+  get last(): Stamp {
+    return { timeUs: this.lastUs, actor: this.present };
+  }
+
+  get actor(): Actor {
+    return this.present;
+  }
+
+  actorName(): string {
+    return this.present.toString(16).padStart(16, "0");
+  }
+
+  /** The bound of the stamps that this actor may have used, for peers to remember. */
+  get boundUs(): number {
+    return this.durableBoundUs;
+  }
+
+  /**
+   * The bound for a peer that has not yet said what it remembers: not above the one found at the start. A higher one
+   * would replace what the peer remembers, before it could show that the store is an old copy.
+   */
+  get foundBoundUs(): number {
+    return Math.min(this.foundUs, this.durableBoundUs);
+  }
+
+  /**
+   * The wall clock for expiry, in milliseconds. It does not go back while the node runs, unless it was so far ahead
+   * that it must have been wrong.
+   */
+  nowMs(): number {
+    const wallMs = this.world.clock.wallMs();
+    const wasWrong = this.highestWallMs > wallMs + this.limits.clockSkewMsMax;
+    this.highestWallMs = wasWrong ? wallMs : Math.max(this.highestWallMs, wallMs);
+    return this.highestWallMs;
+  }
+
+  /** The latest time of a sane stamp. Later ones come from a clock that is wrong. */
+  latestSaneUs(): number {
+    return (this.world.clock.wallMs() + this.limits.clockSkewMsMax) * 1000;
+  }
+
+  /** Gives a new stamp above `aboveUs`; undefined if the disk cannot store the bound. Mostly calls back at once. */
+  tick(aboveUs: number, onStamp: OnStamp): void {
+    this.tickFrom(this.wallUs(), aboveUs, onStamp);
+  }
+
+  private tickFrom(askedUs: number, aboveUs: number, onStamp: OnStamp): void {
+    if (aboveUs > this.latestSaneUs()) {
+      onStamp(this.tickAhead(aboveUs));
+      return;
+    }
+    if (this.lastUs > this.latestSaneUs()) this.returnToWall();
+    const timeUs = Math.max(this.lastUs + 1, aboveUs + 1, askedUs);
+    if (this.waiting.length > 0 || timeUs > this.durableBoundUs) {
+      this.waiting.push({ aboveUs, askedUs, onStamp });
+      this.raiseBound(timeUs);
+      return;
+    }
+    this.lastUs = timeUs;
+    this.raiseBound(timeUs);
+    onStamp({ timeUs, actor: this.present });
+  }
+
+  /**
+   * A stamp right above `aboveUs`, even if that is long ago, for a write that must lose to all later ones. This node
+   * may have used that time already, so the stamp gets an actor of its own.
+   */
+  stampAfter(aboveUs: number): Stamp {
+    return { timeUs: aboveUs + 1, actor: u64(this.world.random) };
+  }
+
+  /**
+   * Whether a stamp above `timeUs` was ahead of the wall clock when it was made or received. Then a higher stamp does
+   * not prove a later write. A killed node causes this: it continues above all stamps that it may have used.
+   */
+  wasAheadSince(timeUs: number): boolean {
+    return this.futureUs > timeUs;
+  }
+
+  /** Raises the clock to a stamp that was received, if that is sane. */
+  observe(stamp: Stamp | undefined): void {
+    if (stamp === undefined) return;
+    // The stamps of other nodes may have raised the clock above the bound already.
+    const isForgotten = stamp.timeUs > this.pendingBoundUs && stamp.actor === this.present;
+    if (stamp.timeUs <= this.lastUs && !isForgotten) return;
+    if (stamp.timeUs > this.latestSaneUs()) {
+      this.world.meter.count("murmur_insane_stamps_total");
+      return;
+    }
+    if (isForgotten) this.renew("another node has a stamp of this store that the store does not remember");
+    this.lastUs = Math.max(this.lastUs, stamp.timeUs);
+    if (stamp.timeUs > this.wallUs() + CLOCKS_DIFFER_MS * 1000) this.futureUs = Math.max(this.futureUs, stamp.timeUs);
+  }
+
+  /** Raises the bound for peers to remember, so that a disk restored to an earlier state is recognized. */
+  advance(): void {
+    const boundUs = this.nextBoundUs(0);
+    if (boundUs > this.pendingBoundUs) this.commitBound(boundUs);
+  }
+
+  /** A peer remembers this bound of the present actor. `isFirst`: it may remember it from before this process. */
+  observeRemembered(boundUs: number, isFirst: boolean): void {
+    if (boundUs > (isFirst ? this.foundUs : this.pendingBoundUs))
+      this.renew("a peer remembers more of this store than it does itself");
+  }
+
+  /** Begins a new incarnation that may have lost data: no partition is ready any more. Stamps still go up. */
+  renew(reason: string): void {
+    this.beginIncarnation(reason, false);
+  }
+
+  /** Begins a new incarnation that has lost nothing acknowledged: ready partitions stay ready. */
+  renewKeepingReadiness(reason: string): void {
+    this.beginIncarnation(reason, true);
+  }
+
+  /** Records an orderly stop. There are no stamps afterwards. */
+  stop(onStopped: () => void): void {
+    this.isStopped = true;
+    this.cancelRetry?.();
+    this.world.storage.commit(this.writes(this.pendingBoundUs, true), onStopped);
+  }
+
+  /** The wall clock was wrong and is right again. A new actor may go back in time, because it repeats no stamp. */
+  private returnToWall(): void {
+    this.lastUs = this.wallUs();
+    this.beginIncarnation("the machine's clock was far ahead and has been set back", true);
+  }
+
+  private beginIncarnation(reason: string, keepsReadiness: boolean): void {
+    const former = this.actorName();
+    this.present = u64(this.world.random);
+    this.aheadActor = u64(this.world.random);
+    this.durableBoundUs = 0;
+    this.pendingBoundUs = 0;
+    this.isActorDurable = false;
+    this.foundUs = Number.POSITIVE_INFINITY;
+    this.world.log.warn(`the store begins a new incarnation: ${reason}`, { former, actor: this.actorName() });
+    this.world.meter.count("murmur_incarnations_total");
+    this.onRenewed(keepsReadiness);
+    this.persistActor();
+  }
+
+  /**
+   * A stamp for a key that has an insane one. The key stays writable: the new stamp is above that one, and has an actor
+   * that is used for such stamps only.
+   */
+  private tickAhead(aboveUs: number): Stamp {
+    this.aheadUs = Math.max(this.aheadUs, aboveUs) + 1;
+    return { timeUs: this.aheadUs, actor: this.aheadActor };
+  }
+
+  private wallUs(): number {
+    return Math.floor(this.world.clock.wallMs() * 1000);
+  }
+
+  /** At most a quarter of the distance at which a stamp is insane, so that no restart makes own stamps insane. */
+  private stepUs(): number {
+    return Math.min(this.limits.stampBoundStepMs, this.limits.clockSkewMsMax / 4) * 1000;
+  }
+
+  private nextBoundUs(atLeastUs: number): number {
+    return Math.floor(Math.max(this.wallUs() + this.stepUs(), Math.max(this.lastUs, atLeastUs) + LEAST_STEP_US));
+  }
+
+  /** Keeps the bound ahead of the next stamps, so that they need not wait for the disk. */
+  private raiseBound(usedUs: number): void {
+    const dueUs = Math.max(this.wallUs() + this.stepUs() / 2, usedUs + LEAST_STEP_US / 2);
+    if (this.pendingBoundUs < dueUs) this.commitBound(this.nextBoundUs(usedUs));
+  }
+
+  /** Stores the actor. Keeps a bound that is there, so that many restarts do not drive the clock ahead. */
+  private persistActor(): void {
+    this.cancelRetry?.();
+    this.cancelRetry = undefined;
+    if (!this.isActorDurable) this.commitBound(this.pendingBoundUs || this.nextBoundUs(0));
+  }
+
+  private commitBound(boundUs: number): void {
+    const actor = this.present;
+    assert(Number.isSafeInteger(boundUs), "a stamp's time is a safe integer");
+    this.pendingBoundUs = boundUs;
+    this.world.storage.commit(this.writes(boundUs, false), (error) => {
+      if (actor !== this.present) return;
+      if (error === undefined) {
+        this.durableBoundUs = Math.max(this.durableBoundUs, boundUs);
+        this.isActorDurable = true;
+      } else {
+        this.pendingBoundUs = this.durableBoundUs;
+        this.persistActorLater();
+      }
+      this.serveWaiting(error === undefined);
+    });
+  }
+
+  /** Tries again soon: once a full disk has room, it may take other writes of this incarnation too. */
+  private persistActorLater(): void {
+    if (!this.isStopped)
+      this.cancelRetry ??= this.world.clock.after(this.limits.syncRetryMs, () => this.persistActor());
+  }
+
+  private serveWaiting(isBoundDurable: boolean): void {
+    for (const { aboveUs, askedUs, onStamp } of this.waiting.splice(0)) {
+      if (isBoundDurable) this.tickFrom(Math.min(askedUs, this.wallUs()), aboveUs, onStamp);
+      else onStamp(undefined);
+    }
+  }
+
+  private writes(boundUs: number, isStopped: boolean): readonly Write[] {
+    return [this.record(boundUs, isStopped), ...(this.isActorDurable ? [] : this.recordsOfIncarnation())];
+  }
+
+  private record(boundUs: number, isStopped: boolean): Write {
+    const { present: actor, isUnchecked, world } = this;
+    const ending = { isStopped, isLazy: this.durability === "os", isUnchecked };
+    return putClockRecord({ actor, boundUs, ...ending, bootId: world.bootId, identity: world.storage.identity() });
+  }
+}

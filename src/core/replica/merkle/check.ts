@@ -1,0 +1,151 @@
+/**
+ * Checks the leaves of the Merkle trees against the stored rows: `LeafCheck` during a scrub, `treeFault` in tests.
+ */
+
+import { Writer } from "../../../util/bytes.js";
+import type { Row, Storage } from "../../ports.js";
+import type { Owners } from "../readiness.js";
+import { ALL_ROWS, placementOfRow, SPACE, TOKEN_BITS, TOKEN_OFFSET } from "../rows.js";
+import { addRecord, addSum, areSame, Leaves, newSum, type Stretch, type Sum } from "./leaves.js";
+import type { Merkle } from "./tree.js";
+
+const TOKEN_END = TOKEN_OFFSET + TOKEN_BITS / 8;
+
+/** A leaf that takes more than one turn to read. */
+interface LongLeaf {
+  readonly leaf: number;
+  /** Its sum in the tree when the reading began. */
+  readonly expected: Sum;
+  /** The sum of the rows read so far. */
+  readonly read: Sum;
+}
+
+/**
+ * Compares leaves with their rows while a scrub reads all rows. Only this finds a row that the disk has lost without an
+ * error.
+ *
+ * Leaves are numbered through all partitions and placements, in the order of rows. Rows behind the last leaf belong to
+ * no placement, so this node did not write them. Between two turns the sums count all durable rows, so a leaf that was
+ * read in one turn must have exactly the sum of its rows. A leaf that takes several turns, such as one key with
+ * thousands of cells, can be compared only if it was not written to meanwhile.
+ */
+export class LeafCheck {
+  private readonly perPlacement: number;
+  private long: LongLeaf | undefined;
+
+  constructor(
+    private readonly owners: Owners,
+    private readonly merkle: Merkle,
+  ) {
+    this.perPlacement = merkle.leaves.perPlacement;
+  }
+
+  /** The number of leaves of all placements. */
+  get total(): number {
+    return this.perPlacement * this.owners.placements;
+  }
+
+  /** The leaf of a row or position. */
+  numberOf(position: Uint8Array): number {
+    if ((position[0] as number) < SPACE.rows) return 0;
+    const placement = position[1] ?? 0;
+    if ((position[0] as number) > SPACE.rows || placement >= this.owners.placements) return this.total;
+    const address = Buffer.alloc(TOKEN_END);
+    address.set(position.subarray(0, TOKEN_END));
+    return placement * this.perPlacement + this.merkle.leaves.leafOfRow(address);
+  }
+
+  /** The position where a leaf begins. */
+  startOf(leaf: number): Uint8Array {
+    if (leaf >= this.total) return Uint8Array.of(SPACE.rows, this.owners.placements);
+    if (leaf === 0) return ALL_ROWS.from;
+    const shift = BigInt(TOKEN_BITS - Math.log2(this.perPlacement));
+    const writer = new Writer(TOKEN_END).u8(SPACE.rows).u8(Math.floor(leaf / this.perPlacement));
+    return writer.u64(BigInt(leaf % this.perPlacement) << shift).finish();
+  }
+
+  /** Whether the leaves `first` to `end` - 1 are the sums of `rows`, which must be all their stored rows. */
+  areTrue(first: number, end: number, rows: readonly Row[]): boolean {
+    if (!this.merkle.isUpToDate) return true;
+    const sums = new Map<number, Sum>();
+    for (const { key, value } of rows) {
+      const leaf = this.numberOf(key);
+      const sum = sums.get(leaf) ?? newSum();
+      addRecord(sum, value);
+      sums.set(leaf, sum);
+    }
+    // If both totals are the same too, all leaves without rows are empty.
+    const [read, kept] = [newSum(), newSum()];
+    for (const sum of sums.values()) addSum(read, sum);
+    for (const stretch of this.stretches(first, end)) addSum(kept, this.merkle.leaves.sumOf(stretch));
+    return areSame(read, kept) && [...sums].every(([leaf, sum]) => areSame(sum, this.sumOf(leaf)));
+  }
+
+  /** Adds the next part of a leaf that takes more than one turn. `isFirst`: the leaf begins here. */
+  readPart(leaf: number, rows: readonly Row[], isFirst: boolean): void {
+    if (isFirst) {
+      this.long = this.merkle.isUpToDate ? { leaf, expected: this.sumOf(leaf), read: newSum() } : undefined;
+    }
+    for (const { key, value } of rows) {
+      if (this.long?.leaf === this.numberOf(key)) addRecord(this.long.read, value);
+    }
+  }
+
+  /** Whether a long leaf, now read to its end, differs from its rows. False if writes in between make that unclear. */
+  isUntrue(leaf: number): boolean {
+    const { long, merkle } = this;
+    this.long = undefined;
+    if (long?.leaf !== leaf || !merkle.isUpToDate) return false;
+    return areSame(long.expected, this.sumOf(leaf)) && !areSame(long.expected, long.read);
+  }
+
+  /** A part of the present long leaf cannot be read. */
+  giveUp(): void {
+    this.long = undefined;
+  }
+
+  /** Has the leaves `first` to `end` - 1 computed again. */
+  recheck(first: number, end: number): void {
+    for (const stretch of this.stretches(first, end)) this.merkle.recheck(stretch);
+  }
+
+  private sumOf(leaf: number): Sum {
+    const first = leaf % this.perPlacement;
+    return this.merkle.leaves.sumOf({ placement: Math.floor(leaf / this.perPlacement), first, end: first + 1 });
+  }
+
+  private stretches(first: number, end: number): Stretch[] {
+    const { perPlacement } = this;
+    const stretches: Stretch[] = [];
+    for (let at = first; at < Math.min(end, this.total); ) {
+      const placement = Math.floor(at / perPlacement);
+      const until = Math.min(end, (placement + 1) * perPlacement);
+      const base = placement * perPlacement;
+      stretches.push({ placement, first: at - base, end: until - base });
+      at = until;
+    }
+    return stretches;
+  }
+}
+
+/** Whether a row belongs to any leaf. */
+export function hasLeaf(owners: Owners, row: Uint8Array): boolean {
+  return row.length >= TOKEN_END && placementOfRow(row) < owners.placements;
+}
+
+/**
+ * The first sum that differs from the durable rows; undefined if all are right. Reads all rows, for the simulator and
+ * tests only. Throws StorageDamage.
+ */
+export function treeFault(storage: Storage, owners: Owners, merkle: Merkle): string | undefined {
+  const fresh = new Leaves(owners, merkle.leaves.perPartition);
+  for (const { key, value } of storage.scan(ALL_ROWS.from, ALL_ROWS.to, Number.MAX_SAFE_INTEGER)) {
+    fresh.change(key, undefined, value);
+  }
+  if (!merkle.isUpToDate || merkle.unreadableLeaves > 0) return "some leaves of the trees are unknown";
+  if (merkle.leaves.equals(fresh)) return undefined;
+  const [kept, read] = [merkle.leaves.dump(), fresh.dump()];
+  const line = kept.findIndex((sum, index) => sum !== read[index]);
+  if (line >= 0) return `a tree has ${kept[line]}, its rows ${read[line] ?? "no such sum"}`;
+  return kept.length === read.length ? undefined : `its rows have ${read[kept.length]}, a tree no such sum`;
+}

@@ -1,0 +1,209 @@
+/**
+ * The rebuild of Merkle tree leaves from the stored digests.
+ *
+ * A leaf is *unknown* while it waits to be computed, until that is done, and as long as some of its rows cannot be read.
+ * Its sum lacks rows then, and might equal that of a peer which has lost the same rows. So peers never see this sum, nor
+ * one that includes it: see `randomizeUnknown` in tree.ts.
+ */
+
+import { compareBytes } from "../../../util/bytes.js";
+import type { Limits } from "../../config/limits.js";
+import type { Cancel, Row, World } from "../../ports.js";
+import { whenCached } from "../read-ahead.js";
+import { placementOfRow, rowBounds, TOKEN_BITS } from "../rows.js";
+import { readSlice, SCAN_COST_ROWS, type Slice, type SliceSize } from "../slice.js";
+import type { Leaves, Stretch } from "./leaves.js";
+
+/** The stretch that is being computed. */
+interface Present extends Stretch {
+  readonly to: Uint8Array;
+  cursor: Uint8Array;
+}
+
+export type OnRead = (from: Uint8Array, slice: Slice) => void;
+
+function overlap(a: Stretch, b: Stretch): boolean {
+  return a.placement === b.placement && a.first < b.end && b.first < a.end;
+}
+
+/**
+ * Computes leaves from the stored rows, one stretch at a time and a slice per turn.
+ *
+ * After an unclean stop these are all leaves of the partitions without a stored record (tree.ts); later, the leaf of a
+ * row that could not be read and was replaced. Meanwhile a write behind the cursor changes the sums at once, and one
+ * ahead of it is counted when the cursor gets there.
+ */
+export class TreeRebuild {
+  /** Called for each slice that is read, with the position where it begins. */
+  onRead: OnRead | undefined;
+  private readonly queue: Stretch[] = [];
+  private present: Present | undefined;
+  /**
+   * Leaves with rows that cannot be read. A stretch may be most of a store, because an unreadable part reaches from one
+   * readable row to the next. No two overlap.
+   */
+  private unreadable: Stretch[] = [];
+  private cancel: Cancel | undefined;
+  private onIdle: () => void = () => {};
+
+  constructor(
+    private readonly world: World,
+    private readonly limits: Limits,
+    private readonly leaves: Leaves,
+    /** Called for leaves that are computed again, because their stored records may be wrong. */
+    private readonly onAgain: (stretch: Stretch) => void,
+  ) {}
+
+  get isIdle(): boolean {
+    return this.queue.length === 0 && this.present === undefined;
+  }
+
+  /** Computes the leaves that were added, in this turn and later ones. `onIdle` is called once. */
+  run(onIdle: () => void): void {
+    this.onIdle = onIdle;
+    this.cancel?.();
+    this.turn();
+  }
+
+  stop(): void {
+    this.cancel?.();
+  }
+
+  add(stretch: Stretch): void {
+    this.queue.push(stretch);
+  }
+
+  /**
+   * Computes a row's leaf again, with all leaves of the same unreadable part. That begins in another turn, because only
+   * between two turns all durable commits have called back.
+   */
+  again(row: Uint8Array): void {
+    this.againAll(this.leafOf(row));
+  }
+
+  /** The same for a stretch of leaves. */
+  againAll(wanted: Stretch): void {
+    const stretch = this.takeUnreadable(wanted);
+    this.onAgain(stretch);
+    // A leaf may be wanted many times before its turn comes.
+    const isQueued = this.queue.some(
+      ({ placement, first, end }) => placement === stretch.placement && first <= stretch.first && stretch.end <= end,
+    );
+    if (!isQueued) this.add(stretch);
+    this.cancel ??= this.world.clock.after(0, () => this.turn());
+  }
+
+  /** Computes all leaves with unreadable rows again: the disk may be able to read them now. */
+  retry(): void {
+    for (const stretch of this.unreadable.splice(0)) this.againAll(stretch);
+  }
+
+  /** A row's record has durably replaced another one. */
+  change(row: Uint8Array, before: Uint8Array | undefined, after: Uint8Array | undefined): void {
+    if (this.isAhead(row)) return;
+    const leaf = this.leafOf(row);
+    // `before` may have been damaged and skipped while `after` was pending.
+    if (this.unreadable.some((each) => overlap(each, leaf))) this.againAll(leaf);
+    else this.leaves.change(row, before, after);
+  }
+
+  /** Whether the sums count all rows of a stretch in the partitions that `counts` accepts. */
+  isKnown(stretch: Stretch, counts: (partition: number) => boolean = () => true): boolean {
+    const { perPartition } = this.leaves;
+    const isUnknown = (each: Stretch) => {
+      if (!overlap(each, stretch)) return false;
+      const [first, end] = [Math.max(each.first, stretch.first), Math.min(each.end, stretch.end)];
+      for (let partition = Math.floor(first / perPartition); partition * perPartition < end; partition++) {
+        if (counts(partition)) return true;
+      }
+      return false;
+    };
+    const present = this.present === undefined ? [] : [this.present];
+    return ![present, this.queue, this.unreadable].some((stretches) => stretches.some(isUnknown));
+  }
+
+  /** How many leaves have rows that cannot be read. */
+  get unreadableLeaves(): number {
+    return this.unreadable.reduce((sum, { first, end }) => sum + end - first, 0);
+  }
+
+  /** Whether the cursor has still to reach the row, and will count it then. */
+  private isAhead(row: Uint8Array): boolean {
+    const { present } = this;
+    if (present === undefined) return false;
+    return compareBytes(row, present.cursor) >= 0 && compareBytes(row, present.to) < 0;
+  }
+
+  private turn(): void {
+    this.cancel = undefined;
+    // Bytes are limited too, because a few large rows could block clients for long.
+    let { scanRowsMax: rowsMax, scanBytesMax: bytesMax } = this.limits;
+    while (rowsMax > 0 && bytesMax > 0 && !this.isIdle) {
+      const rows = this.step({ rowsMax, bytesMax });
+      rowsMax -= SCAN_COST_ROWS + rows.length;
+      for (const { value } of rows) bytesMax -= value.length;
+    }
+    if (!this.isIdle) this.cancel = this.nextTurn();
+    else {
+      const { onIdle } = this;
+      this.onIdle = () => {};
+      onIdle();
+    }
+  }
+
+  private nextTurn(): Cancel {
+    const { present, world, limits } = this;
+    const soon = () => world.clock.after(0, () => this.turn());
+    if (present === undefined) return soon();
+    const read = { from: present.cursor, to: present.to, rowsMax: limits.scanRowsMax, bytesMax: limits.scanBytesMax };
+    return whenCached(world.storage, read, soon);
+  }
+
+  /** Reads one slice; returns its rows. */
+  private step(size: SliceSize): readonly Row[] {
+    this.present ??= this.begin(this.queue.shift() as Stretch);
+    const { present } = this;
+    const slice = readSlice(this.world.storage, present.cursor, present.to, size);
+    this.onRead?.(present.cursor, slice);
+    for (const { key, value } of slice.rows) this.leaves.change(key, undefined, value);
+    if (slice.gapFrom !== undefined) this.noteGap(present, slice.gapFrom, slice.next);
+    if (slice.next !== undefined) present.cursor = slice.next;
+    else this.present = undefined;
+    return slice.rows;
+  }
+
+  private begin(next: Stretch): Present {
+    const stretch = this.takeUnreadable(next);
+    const { placement, first, end } = stretch;
+    this.leaves.clear(stretch);
+    const shift = BigInt(TOKEN_BITS - Math.log2(this.leaves.perPlacement));
+    const { from, to } = rowBounds(placement, BigInt(first) << shift, (BigInt(end) << shift) - 1n);
+    return { ...stretch, cursor: from, to };
+  }
+
+  private noteGap({ placement, first, end }: Present, from: Uint8Array, next: Uint8Array | undefined): void {
+    const gap = this.takeUnreadable({
+      placement,
+      first: Math.max(first, this.leaves.leafOfRow(from)),
+      end: next === undefined ? end : Math.min(end, this.leaves.leafOfRow(next) + 1),
+    });
+    this.unreadable.push(gap);
+  }
+
+  /** Removes the unreadable stretches that overlap with this one; returns all of them as one. */
+  private takeUnreadable(stretch: Stretch): Stretch {
+    const others: Stretch[] = [];
+    let { first, end } = stretch;
+    for (const each of this.unreadable) {
+      if (!overlap(each, stretch)) others.push(each);
+      else [first, end] = [Math.min(first, each.first), Math.max(end, each.end)];
+    }
+    this.unreadable = others;
+    return { ...stretch, first, end };
+  }
+
+  private leafOf(row: Uint8Array): Stretch {
+    const leaf = this.leaves.leafOfRow(row);
+    return { placement: placementOfRow(row), first: leaf, end: leaf + 1 };
+  }
+}

@@ -1,0 +1,523 @@
+/**
+ * Readiness: in which of its partitions a replica counts toward a quorum.
+ *
+ * A replica that is new, wiped or in a new incarnation is *rebuilding*: it stores what it is sent, but counts toward no
+ * level, because "absent" from a wiped replica would break R+W>N. It becomes ready in a partition once it has synced
+ * with enough other replicas to have every acknowledged write: with N-W+1 ready ones, W being QUORUM, or with all
+ * others. (At a cluster's first start all others are empty.) The same count applies within its own datacenter, where
+ * LOCAL_QUORUM must intersect too.
+ *
+ * Readiness is stored together with the incarnation's actor before it counts, and ends with that incarnation, unless
+ * nothing acknowledged can be missing.
+ *
+ * In a change of the layout the count applies to the owners that reads ask. Each new owner of a moving partition must
+ * also have *copied* it (core/rebalance/copying.ts) before it is asked. So must one that stays: the majorities of the old and
+ * the new owners need not meet. An owner that has left stays ready until it has handed its rows over
+ * (core/rebalance/hand-over.ts), which tells that they are not those of an old disk.
+ *
+ * `Bootstrap` makes a node ready at once when its operator says that the cluster is new.
+ */
+
+import { clearBit, copyOf, hasBit, MalformedBytes, NO_BYTES, Reader, setBit, Writer } from "../../util/bytes.js";
+import type { Limits } from "../config/limits.js";
+import type { Actor } from "../crdt/stamp.js";
+import type { Cancel, NodeId, World, Write } from "../ports.js";
+import { ownersIn } from "../ring/layout.js";
+import type { Ring } from "../ring/ring.js";
+import { askedLayout, PHASES, type Topology } from "../ring/topology.js";
+import { type EmptyDisk, READINESS_KEY } from "./empty-disk.js";
+import type { HybridClock } from "./hybrid-clock.js";
+import { readBitmaps, writeBitmaps } from "./lost-data.js";
+import { holdsRows, ownRecord, partitionOfRow, placementOfRow, readOwnRecord } from "./rows.js";
+
+const RECORD_FORMAT = 1;
+const NO_BITMAPS: readonly Uint8Array[] = [];
+
+/** The partition assignment of the layout; see core/ring/ring.ts. */
+export interface Owners {
+  readonly self: NodeId;
+  readonly partitions: number;
+  readonly placements: number;
+  /** In preference order. */
+  ownersOf(placement: number, partition: number): readonly NodeId[];
+  /** The partitions of a placement that `node` owns, in ascending order. */
+  ownedBy(node: NodeId, placement: number): readonly number[];
+  datacenterOf(node: NodeId): string;
+}
+
+/** The same, with the change of the layout that may be under way. */
+export type ChangingOwners = Owners & Pick<Ring, "topology" | "askedOf" | "isMoving">;
+
+/** Whether the layout makes a node an owner of a row or position. False for a placement that does not exist. */
+export function ownsAt(owners: Owners, row: Uint8Array, node = owners.self): boolean {
+  const placement = placementOfRow(row);
+  if (placement >= owners.placements) return false;
+  return owners.ownersOf(placement, partitionOfRow(row, owners.partitions)).includes(node);
+}
+
+/** The nodes with which a partition was synced in this incarnation, and which of them were ready then. */
+export interface Met {
+  readonly synced: Set<NodeId>;
+  readonly ready: Set<NodeId>;
+}
+
+interface OwnProgress extends Met {
+  /** Those that had started on an empty disk and were not ready. */
+  readonly empty: Set<NodeId>;
+}
+
+/** How far this store has come in one change of the layout. */
+interface Change {
+  /** The version of the new layout; 0: there is no change. */
+  readonly version: number;
+  /** Nothing from an earlier time is left in the partitions that this node gains. */
+  isEmptied: boolean;
+  /** Per placement, one bit per partition: copied, and stored as copied. */
+  readonly copied: Uint8Array[];
+  durable: Uint8Array[];
+}
+
+type Disk = Pick<EmptyDisk, "isEmpty" | "onReady" | "onConfirmedNew" | "onReadyDurably" | "record">;
+
+export class Readiness {
+  /** Called when this node starts to rebuild, or is ready in all its partitions again. */
+  onChanged: (isRebuilding: boolean) => void = () => {};
+  /** Per placement, one bit per partition: ready, and stored as ready. */
+  private readonly granted: Uint8Array[];
+  private durable: Uint8Array[];
+  private readonly progress: Map<number, OwnProgress>[];
+  private change: Change;
+  /** While true no partition becomes ready, because the store may still lose rows. */
+  isBlocked = false;
+  private cancelPersist: Cancel | undefined;
+  private isStopped = false;
+  private missing = 0;
+  /** The start of this process, or the last time that it ceased to be ready. */
+  private notReadySinceMs: number;
+
+  constructor(
+    private readonly world: World,
+    private readonly limits: Limits,
+    private readonly owners: ChangingOwners,
+    private readonly actor: () => Actor,
+    private readonly disk: Disk,
+  ) {
+    this.notReadySinceMs = world.clock.nowMs();
+    const stored = readRecord(readOwnRecord(world.storage, READINESS_KEY), actor());
+    this.progress = [];
+    this.granted = stored?.granted ?? [];
+    this.durable = copyOfAll(this.granted);
+    this.change = stored?.change ?? changeTo(0);
+    this.adapt(owners.topology);
+    this.missing = this.countMissing();
+    this.grantLoneOwners();
+  }
+
+  /** Whether this node is ready in a partition. */
+  has(placement: number, partition: number): boolean {
+    return hasBit(this.durable[placement] ?? NO_BYTES, partition);
+  }
+
+  /** Whether what this node stores in a partition counts for a write. A new owner holds before it is ready. */
+  holds(placement: number, partition: number): boolean {
+    if (this.has(placement, partition)) return true;
+    return this.change.isEmptied && !this.isBlocked && this.isNewcomer(placement, partition);
+  }
+
+  /** Whether this node gains a partition in the present change, and reads do not ask it yet. */
+  isNewcomer(placement: number, partition: number): boolean {
+    const { self, topology } = this.owners;
+    if (topology.new === undefined || this.areNewAsked) return false;
+    const isIn = (owners: readonly NodeId[]) => owners.includes(self);
+    return isIn(ownersIn(topology.new, placement, partition)) && !isIn(this.owners.askedOf(placement, partition));
+  }
+
+  /** Whether the partitions that this node gains have no rows from an earlier time. */
+  get isEmptied(): boolean {
+    return this.change.isEmptied;
+  }
+
+  markEmptied(): void {
+    this.change.isEmptied = true;
+    this.schedulePersist(0);
+  }
+
+  /** Whether this node may be asked as a new owner of a moving partition. */
+  hasCopied(placement: number, partition: number): boolean {
+    return hasBit(this.change.durable[placement] ?? NO_BYTES, partition) && this.has(placement, partition);
+  }
+
+  /** The partition contains everything that enough of its old owners had. */
+  markCopied(placement: number, partition: number): void {
+    if (this.isBlocked) return;
+    setBit(this.change.copied[placement] as Uint8Array, partition);
+    if (this.isNewcomer(placement, partition)) setBit(this.granted[placement] as Uint8Array, partition);
+    this.schedulePersist(0);
+  }
+
+  /** This node has handed a partition over, and deletes it now. */
+  release(placement: number, partition: number): void {
+    this.revoke(placement, partition);
+    this.schedulePersist(0);
+  }
+
+  /** The ring has gone on from `previous` to another topology. */
+  follow(previous: Topology): void {
+    this.adapt(previous);
+    // Syncs count only for the step in which they were made.
+    if (previous.step !== this.owners.topology.step) for (const progress of this.progress) progress.clear();
+    this.recount();
+    this.grantLoneOwners();
+    this.schedulePersist(0);
+  }
+
+  /** Whether this node is ready in a partition, or has at least synced it with a ready replica in this incarnation. */
+  hasSyncedWithReady(placement: number, partition: number): boolean {
+    return this.has(placement, partition) || (this.progress[placement]?.get(partition)?.ready.size ?? 0) > 0;
+  }
+
+  /** If a partition is not ready, it has not been ready for at least this time. */
+  get notReadyMs(): number {
+    return this.world.clock.nowMs() - this.notReadySinceMs;
+  }
+
+  /** How many owned partitions are not ready yet, without those that it still copies as a newcomer. */
+  get rebuilding(): number {
+    return this.missing;
+  }
+
+  /** The ready partitions as pongs and sync replies report them: no bitmaps if all owned ones are ready. */
+  bitmaps(): readonly Uint8Array[] {
+    return this.missing === 0 ? NO_BITMAPS : this.durable;
+  }
+
+  bitmap(placement: number): Uint8Array {
+    return this.missing === 0 ? NO_BYTES : (this.durable[placement] ?? NO_BYTES);
+  }
+
+  /** The partition contains everything that `peer` had when their sync began. */
+  markSynced(placement: number, partition: number, peer: NodeId, isPeerReady: boolean, isPeerEmpty = false): void {
+    if (this.isBlocked || hasBit(this.granted[placement] as Uint8Array, partition)) return;
+    const ofPlacement = this.progress[placement] as Map<number, OwnProgress>;
+    const progress = ofPlacement.get(partition) ?? { synced: new Set(), ready: new Set(), empty: new Set() };
+    ofPlacement.set(partition, progress);
+    progress.synced.add(peer);
+    if (isPeerReady) progress.ready.add(peer);
+    if (isPeerEmpty && !isPeerReady) progress.empty.add(peer);
+    else progress.empty.delete(peer);
+    if (!this.isCovered(placement, partition, progress)) return;
+    ofPlacement.delete(partition);
+    this.grant(placement, partition, this.doReadyCover(placement, partition, progress) ? 0 : progress.empty.size);
+  }
+
+  /** Makes all partitions ready: the operator says that the cluster is new, so nothing can be missing. */
+  makeAllReady(): void {
+    this.disk.onConfirmedNew();
+    this.forEachOwned((placement, partition) => {
+      if (!hasBit(this.granted[placement] as Uint8Array, partition)) this.grant(placement, partition, 0);
+    });
+  }
+
+  /**
+   * Keeps readiness in a new incarnation that has lost nothing acknowledged. `record` is written together with the new
+   * actor, so that no crash between the two loses it.
+   */
+  carryOver(): void {
+    // A pending record of the former incarnation is ignored when it is durable, and must be written again.
+    this.schedulePersist(0);
+  }
+
+  /** All ready partitions, with the actor of the present incarnation. */
+  record(): Write {
+    const writer = new Writer().u8(RECORD_FORMAT).u64(this.actor()).u8(this.granted.length);
+    for (const bits of this.granted) writer.long(bits);
+    const { version, isEmptied, copied } = this.change;
+    if (version > 0) writeBitmaps(writer.u32(version).u8(isEmptied ? 1 : 0), copied);
+    return ownRecord(READINESS_KEY, writer.finish());
+  }
+
+  /** Ends readiness: a new incarnation that may have lost data is rebuilt. */
+  reset(): void {
+    this.notReadySinceMs = this.world.clock.nowMs();
+    for (const bits of [...this.granted, ...this.durable]) bits.fill(0);
+    for (const progress of this.progress) progress.clear();
+    this.change = changeTo(0);
+    this.adapt(this.owners.topology);
+    this.recount();
+    this.grantLoneOwners();
+  }
+
+  /** Writes nothing from now on, so that the store can be closed. */
+  stop(): void {
+    this.isStopped = true;
+    this.cancelPersist?.();
+  }
+
+  /** Whether these other replicas together have everything that this one ever acknowledged. */
+  isCovered(placement: number, partition: number, progress: Met): boolean {
+    const { self } = this.owners;
+    const owners = this.owners.askedOf(placement, partition);
+    if (owners.every((owner) => owner === self || progress.synced.has(owner))) return true;
+    return this.doReadyCover(placement, partition, progress);
+  }
+
+  /** The same, counting only the ready ones. */
+  private doReadyCover(placement: number, partition: number, progress: Met): boolean {
+    const { self } = this.owners;
+    const owners = this.owners.askedOf(placement, partition);
+    const home = this.owners.datacenterOf(self);
+    const homeOwners = owners.filter((owner) => this.owners.datacenterOf(owner) === home);
+    const covers = (group: readonly NodeId[], unable: readonly NodeId[]) => {
+      const quorum = Math.floor(group.length / 2) + 1;
+      const ready = group.filter((owner) => progress.ready.has(owner)).length;
+      const able = group.filter((owner) => progress.ready.has(owner) || !unable.includes(owner)).length;
+      return ready >= Math.min(group.length - quorum + 1, able);
+    };
+    // The operator has given up what only dead members had. It may have been a majority of one datacenter.
+    return covers(owners, [self]) && covers(homeOwners, [self, ...(this.owners.topology.dead ?? [])]);
+  }
+
+  private get areNewAsked(): boolean {
+    return PHASES[this.owners.topology.phase].asked === "new";
+  }
+
+  /** Ends readiness where it does not hold in the present topology. This node may have skipped the steps between. */
+  private adapt(previous: Topology): void {
+    const { self, topology, placements, partitions } = this.owners;
+    const before = this.change;
+    const version = topology.new?.version ?? 0;
+    if (version !== before.version) this.change = changeTo(version);
+    for (const bitmaps of [this.granted, this.durable, this.change.copied, this.change.durable]) {
+      while (bitmaps.length < placements) bitmaps.push(new Uint8Array(Math.ceil(partitions / 8)));
+    }
+    while (this.progress.length < placements) this.progress.push(new Map());
+    for (let placement = 0; placement < placements; placement++) {
+      for (const partition of this.owners.ownedBy(self, placement)) {
+        if (!this.staysReady(placement, partition, previous, before)) this.revoke(placement, partition);
+      }
+    }
+  }
+
+  private staysReady(placement: number, partition: number, previous: Topology, before: Change): boolean {
+    const isCopiedIn = ({ copied }: Change) => hasBit(copied[placement] ?? NO_BYTES, partition);
+    const asked = this.owners.askedOf(placement, partition);
+    if (!asked.includes(this.owners.self)) return !this.isNewcomer(placement, partition) || isCopiedIn(this.change);
+    if (this.areNewAsked && this.owners.isMoving(placement, partition)) return isCopiedIn(this.change);
+    const hasAsked = (layout: Topology["new"]) => {
+      const owners = layout === undefined ? [] : ownersIn(layout, placement, partition);
+      return owners.length === asked.length && owners.every((owner) => asked.includes(owner));
+    };
+    return hasAsked(askedLayout(previous)) || (hasAsked(previous.new) && isCopiedIn(before));
+  }
+
+  private revoke(placement: number, partition: number): void {
+    for (const bitmaps of [this.granted, this.durable]) clearBit(bitmaps[placement] as Uint8Array, partition);
+  }
+
+  private grantLoneOwners(): void {
+    this.forEachOwned((placement, partition) => {
+      const owners = this.owners.askedOf(placement, partition);
+      if (owners.length === 1 && owners[0] === this.owners.self) this.grant(placement, partition, 0);
+    });
+  }
+
+  private forEachOwned(visit: (placement: number, partition: number) => void): void {
+    for (let placement = 0; placement < this.owners.placements; placement++) {
+      for (const partition of this.owners.ownedBy(this.owners.self, placement)) {
+        if (mustBeReady(this.owners, placement, partition)) visit(placement, partition);
+      }
+    }
+  }
+
+  /** `othersEmpty`: how many other owners had an empty disk, unless enough ready ones had every acknowledged write. */
+  private grant(placement: number, partition: number, othersEmpty: number): void {
+    setBit(this.granted[placement] as Uint8Array, partition);
+    // The new owners have everything once they are asked, so a sync with them is as good as a copy.
+    if (this.areNewAsked) setBit(this.change.copied[placement] as Uint8Array, partition);
+    const owners = this.owners.askedOf(placement, partition).length;
+    if (this.disk.isEmpty) this.disk.onReady(placement, partition, owners, 1 + othersEmpty);
+    // One commit serves all partitions that become ready in this turn, because its record is made after the turn.
+    this.schedulePersist(0);
+  }
+
+  private schedulePersist(delayMs: number): void {
+    if (!this.isStopped) this.cancelPersist ??= this.world.clock.after(delayMs, () => this.persist());
+  }
+
+  private persist(): void {
+    this.cancelPersist = undefined;
+    const actor = this.actor();
+    const { change } = this;
+    const [bits, copied] = [copyOfAll(this.granted), copyOfAll(change.copied)];
+    this.world.storage.commit([this.record(), ...this.disk.record()], (error) => {
+      if (actor !== this.actor()) return;
+      // A partition is ready only once that is durable. A full disk may have room later.
+      if (error !== undefined) return this.schedulePersist(this.limits.syncRetryMs);
+      this.durable = intersection(this.granted, bits);
+      change.durable = intersection(change.copied, copied);
+      this.recount();
+    });
+  }
+
+  private recount(): void {
+    const wasRebuilding = this.missing > 0;
+    this.missing = this.countMissing();
+    this.disk.onReadyDurably(this.missing === 0);
+    if (this.missing > 0 !== wasRebuilding) this.onChanged(!wasRebuilding);
+  }
+
+  private countMissing(): number {
+    let missing = 0;
+    this.forEachOwned((placement, partition) => {
+      if (!this.has(placement, partition)) missing++;
+    });
+    return missing;
+  }
+}
+
+/** Whether this node's answers in a partition count only if it is ready: it is asked, or old owners still must hold. */
+export function mustBeReady(owners: ChangingOwners, placement: number, partition: number): boolean {
+  const { self, topology } = owners;
+  if (owners.askedOf(placement, partition).includes(self)) return true;
+  return topology.phase !== "write-new" && ownersIn(topology.old, placement, partition).includes(self);
+}
+
+function changeTo(version: number): Change {
+  return { version, isEmptied: false, copied: [], durable: [] };
+}
+
+function copyOfAll(bitmaps: readonly Uint8Array[]): Uint8Array[] {
+  return bitmaps.map((bits) => Uint8Array.from(bits));
+}
+
+/** The bits that are set now and were stored. */
+function intersection(present: readonly Uint8Array[], stored: readonly Uint8Array[]): Uint8Array[] {
+  return present.map((bits, placement) => Uint8Array.from(bits, (byte, at) => byte & (stored[placement]?.[at] ?? 0)));
+}
+
+/**
+ * Whether a node that reported these bitmaps is ready in a partition. No bitmaps: it is ready in all that it owns.
+ * Undefined: it has not reported.
+ */
+export function isReadyIn(bitmaps: readonly Uint8Array[] | undefined, placement: number, partition: number): boolean {
+  return bitmaps !== undefined && (bitmaps.length === 0 || hasBit(bitmaps[placement] ?? NO_BYTES, partition));
+}
+
+function readRecord(
+  bytes: Uint8Array | undefined,
+  actor: Actor,
+): { granted: Uint8Array[]; change: Change } | undefined {
+  if (bytes === undefined) return undefined;
+  const reader = new Reader(bytes);
+  if (reader.u8() !== RECORD_FORMAT)
+    throw new MalformedBytes(
+      "the stored record of ready partitions has an unknown format: another version may have written it",
+    );
+  if (reader.u64() !== actor) return undefined;
+  const granted = Array.from({ length: reader.u8() }, () => copyOf(reader.long()));
+  if (reader.remaining === 0) return { granted, change: changeTo(0) };
+  const [version, isEmptied, copied] = [reader.u32(), reader.u8() === 1, copyOfAll(readBitmaps(reader))];
+  return { granted, change: { version, isEmptied, copied, durable: copyOfAll(copied) } };
+}
+
+interface BootstrapParts {
+  readonly world: Pick<World, "storage" | "clock" | "log">;
+  readonly limits: Limits;
+  readonly hybridClock: Pick<HybridClock, "actor" | "renew">;
+  readonly readiness: Pick<Readiness, "makeAllReady">;
+  readonly emptyDisk: Pick<EmptyDisk, "isReplaced" | "withdraw">;
+}
+
+/**
+ * The bootstrap of a new cluster (`--new-cluster`): the operator says that it has never stored anything, so a node is
+ * ready though others are not up.
+ *
+ * The flag often stays in the command that starts a node. After a disk was replaced, an empty node would then be ready,
+ * and answer "absent" for acknowledged writes. So it takes effect only after the peers that are up have had
+ * `startSettleMs` to object. It has no effect if this node has rows, or a peer remembers an earlier incarnation of it.
+ */
+export class Bootstrap {
+  /** Whether each peer that is up has said what it remembers of this node. */
+  haveAllAnswered: () => boolean = () => true;
+  /** The incarnation in which the flag was accepted. */
+  private believedAs: Actor | undefined;
+  /** Whether this node is ready because of the flag. */
+  private isGranted = false;
+  private cancelGrant: Cancel | undefined;
+
+  constructor(private readonly parts: BootstrapParts) {}
+
+  /** The node was started with `--new-cluster`. */
+  begin(): void {
+    const { world, hybridClock, emptyDisk } = this.parts;
+    if (emptyDisk.isReplaced || holdsRows(world.storage)) {
+      const cause = emptyDisk.isReplaced ? "its peers remember an earlier store of it" : "it has stored data";
+      world.log.info(`--new-cluster is ignored, because this node is not new: ${cause}`);
+      return;
+    }
+    this.believedAs = hybridClock.actor;
+    this.grantLater();
+  }
+
+  /** A peer knows this node by this incarnation. */
+  onKnownAs(actor: Actor): void {
+    const present = this.parts.hybridClock.actor;
+    if (actor !== present && this.believedAs === present) this.onObjected();
+  }
+
+  /** A peer remembers an earlier store of this node. An earlier process may have accepted the flag. */
+  onObjected(): void {
+    const { hybridClock, emptyDisk } = this.parts;
+    const isGranted = this.isGranted && this.believedAs === hybridClock.actor;
+    this.believedAs = undefined;
+    this.cancelGrant?.();
+    if (emptyDisk.withdraw() || isGranted)
+      hybridClock.renew("the node was started with --new-cluster, but its peers remember an earlier store of it");
+  }
+
+  stop(): void {
+    this.cancelGrant?.();
+  }
+
+  private grantLater(): void {
+    const { world, limits, hybridClock, readiness } = this.parts;
+    this.cancelGrant = world.clock.after(limits.startSettleMs, () => {
+      if (this.believedAs !== hybridClock.actor) return;
+      if (!this.haveAllAnswered()) return this.grantLater();
+      this.isGranted = true;
+      readiness.makeAllReady();
+    });
+  }
+}
+
+interface RebuildingParts {
+  readonly readiness: Readiness;
+  readonly owners: ChangingOwners;
+  readonly isAlive: (node: NodeId) => boolean;
+  /** The ready partitions that a peer reported; see `isReadyIn`. */
+  readonly readyPartitionsOf: (node: NodeId) => readonly Uint8Array[] | undefined;
+}
+
+/**
+ * What a rebuilding node waits for, as its operator reads it: `412 of 615 partitions are here; start n3`. It names the
+ * nodes to start if too few are up. Undefined when all partitions are ready.
+ */
+export function rebuildingText({ readiness, owners, isAlive, readyPartitionsOf }: RebuildingParts): string | undefined {
+  if (readiness.rebuilding === 0) return undefined;
+  const toStart = new Set<NodeId>();
+  let owned = 0;
+  for (let placement = 0; placement < owners.placements; placement++) {
+    const partitions = owners.ownedBy(owners.self, placement).filter((each) => mustBeReady(owners, placement, each));
+    owned += partitions.length;
+    for (const partition of partitions) {
+      if (readiness.has(placement, partition)) continue;
+      const others = owners.askedOf(placement, partition).filter((node) => node !== owners.self);
+      const synced = new Set(others.filter(isAlive));
+      const ready = new Set([...synced].filter((node) => isReadyIn(readyPartitionsOf(node), placement, partition)));
+      if (readiness.isCovered(placement, partition, { synced, ready })) continue;
+      for (const other of others) if (!synced.has(other)) toStart.add(other);
+    }
+  }
+  const remedy = toStart.size === 0 ? "the others are being fetched" : `start ${[...toStart].sort().join(", ")}`;
+  return `${owned - readiness.rebuilding} of ${owned} partitions are here; ${remedy}`;
+}

@@ -1,0 +1,358 @@
+/**
+ * The local replica: reads this node's rows, merges incoming states into them, and commits updates (apply-update.ts).
+ *
+ * A merge joins the incoming state with the latest one, and is acknowledged when the result is durable. A merge that
+ * adds nothing still waits for pending commits: the state that already contains it may be one of them. Reads return
+ * durable states only and never wait, so a crash cannot take back anything that has left the node.
+ */
+
+import { equalBytes, MalformedBytes } from "../../util/bytes.js";
+import { each } from "../../util/each.js";
+import type { Limits } from "../config/limits.js";
+import type { Content } from "../crdt/lattice.js";
+import { StateInBytes } from "../crdt/partial-decoding.js";
+import type { AnyLattice } from "../crdt/registry.js";
+import { compareStamps, type Stamp } from "../crdt/stamp.js";
+import { StorageDamage, type StorageError, type World } from "../ports.js";
+import {
+  type Cause,
+  type Entry,
+  type MergeResult,
+  type MergeStatus,
+  type RowAnswer,
+  TRY_AGAIN_LATER,
+} from "../rpc/messages.js";
+import type { CollectedRows } from "./collected-rows.js";
+import type { EntryAges } from "./entry-age.js";
+import type { HybridClock } from "./hybrid-clock.js";
+import type { Merkle } from "./merkle/tree.js";
+import { type ChangingOwners, ownsAt, type Readiness } from "./readiness.js";
+import {
+  bucketOfRow,
+  encodeRecord,
+  isRow,
+  isSoundRecord,
+  partitionOfRow,
+  placementOfRow,
+  stateOfRecord,
+} from "./rows.js";
+import { StoredBuckets } from "./stored-buckets.js";
+
+export interface ReplicaParts {
+  readonly world: World;
+  readonly limits: Limits;
+  readonly owners: ChangingOwners;
+  readonly latticeOf: (bucket: string) => AnyLattice;
+  /** Why a bucket cannot be used now: a running node takes it for another type; undefined when it can. */
+  readonly bucketRefusal: (bucket: string) => string | undefined;
+  readonly hybridClock: HybridClock;
+  readonly entryAges: EntryAges;
+  readonly collectedRows: CollectedRows;
+  readonly readiness: Readiness;
+  readonly merkle: Merkle;
+  /** See core/repair/restored-rows.ts. */
+  readonly restoredRows: { isReplaced(row: Uint8Array, stored: StateInBytes<unknown>): boolean | undefined };
+}
+
+const NOT_MINE: RowAnswer = { status: "absent", isReady: false, state: undefined };
+
+/** The result of a row repair. `lost`: the disk accepted the row, and then returned another one for its key. */
+export type RowRepairResult = "healed" | "failed" | "lost";
+
+/** A stored row; both fields are undefined if there is none. */
+export interface StoredRow {
+  readonly record: Uint8Array | undefined;
+  readonly state: Uint8Array | undefined;
+}
+
+type OnResult = (status: MergeStatus, stamp?: Stamp) => void;
+
+export class Replica {
+  private pendingBytes = 0;
+  private readonly buckets: StoredBuckets;
+
+  /** Called for each damaged row that is found; see core/repair/row-repair.ts. */
+  onDamaged: (row: Uint8Array) => void = () => {};
+  /** Called for each lost update of a register that a sync, a hint or another replica's message brings. */
+  onReplaced: (row: Uint8Array, lost: Stamp, kept: Stamp) => void = () => {};
+  /** Called for each row that is read or committed without error, so that no repair replaces it by an older state. */
+  onSound: (row: Uint8Array) => void = () => {};
+
+  constructor(private readonly parts: ReplicaParts) {
+    this.buckets = new StoredBuckets(parts.world.storage, parts.latticeOf);
+  }
+
+  /** Bytes of pending commits. */
+  get pending(): number {
+    return this.pendingBytes;
+  }
+
+  /** The buckets that have or had rows on this node; undefined if there are too many to record. */
+  get storedBuckets(): readonly string[] | undefined {
+    return this.buckets.names;
+  }
+
+  /**
+   * The durable states of these rows, or of as many of the first ones as fit into one message. `isHandOver`: also of
+   * rows that this node no longer owns.
+   */
+  read(rows: readonly Uint8Array[], isHandOver = false): RowAnswer[] {
+    const answers: RowAnswer[] = [];
+    for (let bytes = 0; answers.length < rows.length && bytes < this.parts.limits.syncBatchBytesMax; ) {
+      const row = rows[answers.length] as Uint8Array;
+      const answer = isHandOver || this.owns(row) ? this.readRow(row) : NOT_MINE;
+      bytes += answer.state?.length ?? 0;
+      answers.push(answer);
+    }
+    return answers;
+  }
+
+  /** Merges each entry. `onDone` is called when the last one is durable or refused. */
+  merge(cause: Cause, entries: readonly Entry[], onDone: (results: MergeResult[]) => void): void {
+    const mergeOne = (entry: Entry, onResult: (result: MergeResult) => void) =>
+      this.mergeEntry(cause, entry, (status, stamp) => onResult({ status, isReady: this.holds(entry.row), stamp }));
+    each(entries, mergeOne, onDone);
+  }
+
+  /** Whether this node is a ready replica of a row, so that its answers count toward a quorum. */
+  isOwnAndReady(row: Uint8Array): boolean {
+    return this.owns(row) && this.isReadyFor(row);
+  }
+
+  /** Whether this node's copy of a row counts toward the level of a write: it is ready, or a new owner. */
+  holds(row: Uint8Array): boolean {
+    const { readiness, owners } = this.parts;
+    return this.owns(row) && readiness.holds(placementOfRow(row), partitionOfRow(row, owners.partitions));
+  }
+
+  hasRoomFor(bytes: number): boolean {
+    return this.pendingBytes + bytes <= this.parts.limits.pendingCommitBytesMax;
+  }
+
+  /** The latest state of a row that this node owns, pending commits included; undefined if it cannot be read. */
+  latestRow(row: Uint8Array): StoredRow | undefined {
+    try {
+      const record = this.parts.world.storage.latest(row);
+      return { record, state: record === undefined ? undefined : stateOfRecord(row, record) };
+    } catch (error) {
+      this.onDamage(row, error);
+      return undefined;
+    }
+  }
+
+  /**
+   * Replaces the stored record by `state`. If `state` is undefined, nothing is new, and `onCommitted` only waits for
+   * the pending commits: the present state may be one of them.
+   */
+  commit(
+    row: Uint8Array,
+    { record: before }: Pick<StoredRow, "record">,
+    state: Uint8Array | undefined,
+    onCommitted: (error?: StorageError) => void,
+  ): void {
+    const onDone = (error?: StorageError) => {
+      if (error === undefined) this.onSound(row);
+      onCommitted(error);
+    };
+    if (state === undefined) return this.parts.world.storage.commit([], onDone);
+    const record = encodeRecord(row, state);
+    if (!this.hasRoomOnDisk(row, before, record)) {
+      this.parts.world.meter.count("murmur_disk_refusals_total");
+      return onCommitted({ kind: "full", detail: "the rest of the disk is kept for deletes" });
+    }
+    this.buckets.onRow(row);
+    this.pendingBytes += record.length;
+    this.parts.merkle.commit(row, before, record, (error) => {
+      this.pendingBytes -= record.length;
+      onDone(error);
+    });
+  }
+
+  /** On a full disk a row may still become smaller, or a tombstone. Otherwise clients could not free any space. */
+  private hasRoomOnDisk(row: Uint8Array, before: Uint8Array | undefined, after: Uint8Array): boolean {
+    const { world, latticeOf, hybridClock } = this.parts;
+    const growth = before === undefined ? row.length + after.length : after.length - before.length;
+    if (growth <= 0 || world.storage.claimRoom(growth)) return true;
+    const lattice = latticeOf(bucketOfRow(row));
+    return lattice.view(lattice.decode(stateOfRecord(row, after)), hybridClock.nowMs()).contents.length === 0;
+  }
+
+  /** Replaces a damaged row by a sound entry, or deletes it if no entry is given. */
+  replaceDamaged(row: Uint8Array, entry: Entry | undefined, onDone: (outcome: RowRepairResult) => void): void {
+    // A pending write has already replaced the damaged record, and may be newer than the other replicas' state.
+    if (this.soundness(row, "latest") === "sound") {
+      const entries = entry === undefined ? [] : [entry];
+      this.merge("sync", entries, (results) =>
+        onDone(results.every(({ status }) => status === "ok") ? "healed" : "failed"),
+      );
+      return;
+    }
+    const record = entry === undefined ? undefined : encodeRecord(row, entry.state);
+    this.parts.merkle.replace(row, record, (error) => {
+      if (error !== undefined) return onDone("failed");
+      // The disk accepted the row but returns another one for its key: the order of its keys is broken.
+      onDone(this.soundness(row, "durable") === "rotten" ? "lost" : "healed");
+    });
+  }
+
+  /** `rotten`: a record is there, but its checksum is wrong. `unreadable`: the disk reports an error. */
+  private soundness(row: Uint8Array, view: "latest" | "durable"): "sound" | "rotten" | "unreadable" {
+    let record: Uint8Array | undefined;
+    try {
+      record = this.parts.world.storage[view](row);
+    } catch (error) {
+      if (!(error instanceof StorageDamage)) throw error;
+      return "unreadable";
+    }
+    return record === undefined || isSoundRecord(row, record) ? "sound" : "rotten";
+  }
+
+  private readRow(row: Uint8Array): RowAnswer {
+    const isReady = this.isReadyFor(row);
+    try {
+      const record = this.parts.world.storage.durable(row);
+      const state = record === undefined ? undefined : stateOfRecord(row, record);
+      this.onSound(row);
+      return { status: state === undefined ? "absent" : "found", isReady, state };
+    } catch (error) {
+      this.onDamage(row, error);
+      return { status: "damaged", isReady, state: undefined };
+    }
+  }
+
+  private mergeEntry(cause: Cause, entry: Entry, onResult: OnResult): void {
+    const { world, entryAges, collectedRows } = this.parts;
+    if (!this.owns(entry.row)) return onResult("refused");
+    if (entryAges.refuses(entry.createdAtUs)) return onResult("stale");
+    if (!this.hasRoomFor(entry.state.length)) return onResult(TRY_AGAIN_LATER);
+    try {
+      const before = world.storage.latest(entry.row);
+      if (before === undefined && collectedRows.has(entry.row, entry.state)) return onResult("ok");
+      this.join(cause, entry, before, onResult);
+    } catch (error) {
+      if (error instanceof MalformedBytes) return onResult("refused");
+      this.onDamage(entry.row, error);
+      onResult("damaged");
+    }
+  }
+
+  private join(cause: Cause, entry: Entry, before: Uint8Array | undefined, onResult: OnResult): void {
+    const bucket = bucketOfRow(entry.row);
+    // Not "refused", after which the sender deletes its hints: the bucket can be used again after a restart of the node
+    // that does not know it.
+    if (this.parts.bucketRefusal(bucket) !== undefined) return onResult(TRY_AGAIN_LATER);
+    const lattice = this.parts.latticeOf(bucket);
+    const stored = { record: before, state: before === undefined ? undefined : stateOfRecord(entry.row, before) };
+    if (lattice.blind) this.joinRegister(lattice, cause, entry, stored, onResult);
+    else this.joinPartlyDecoded(lattice, cause, entry, stored, onResult);
+  }
+
+  /**
+   * Merges into a register, where one of two values wins. The answer to a client says if it was superseded, or which
+   * update it lost.
+   */
+  private joinRegister(lattice: AnyLattice, cause: Cause, entry: Entry, stored: StoredRow, onResult: OnResult): void {
+    const { hybridClock } = this.parts;
+    const incoming = lattice.decode(entry.state);
+    const present = stored.state === undefined ? lattice.bottom : lattice.decode(stored.state);
+    hybridClock.observe(lattice.lastStamp(incoming));
+    const merged = lattice.merge(present, incoming);
+    const isFromClient = cause === "write";
+    const superseded = isFromClient && isSuperseded(lattice, present, incoming, hybridClock.nowMs());
+    const replaces = !superseded && merged !== present;
+    const lost = replaces ? lostUpdateOf(lattice, present, incoming, entry.seen, hybridClock.nowMs()) : undefined;
+    const onCommitted = (error?: StorageError) => {
+      if (error !== undefined) return onResult(statusOf(error));
+      if (superseded) return onResult("superseded", lattice.lastStamp(present));
+      if (isFromClient || lost === undefined) return onResult("ok", lost);
+      this.onReplaced(entry.row, lost, lattice.lastStamp(incoming) as Stamp);
+      onResult("ok");
+    };
+    if (merged === present) this.commit(entry.row, stored, undefined, onCommitted);
+    else this.commit(entry.row, stored, merged === incoming ? entry.state : lattice.encode(merged), onCommitted);
+  }
+
+  /** Merges into any other type. Only the result matters here, so partial decoding is enough. */
+  private joinPartlyDecoded(
+    lattice: AnyLattice,
+    cause: Cause,
+    entry: Entry,
+    stored: StoredRow,
+    onResult: OnResult,
+  ): void {
+    const before = StateInBytes.of(lattice, stored.state);
+    const incoming = StateInBytes.of(lattice, entry.state);
+    const isReplaced = this.parts.restoredRows.isReplaced(entry.row, before);
+    // Not known yet: too few owners have reported whether they are ready.
+    if (isReplaced === undefined) return onResult(TRY_AGAIN_LATER);
+    const present = isReplaced ? StateInBytes.of(lattice, undefined) : before;
+    const { both, theirLast } = present.merge(incoming);
+    this.parts.hybridClock.observe(theirLast);
+    const superseded = cause === "write" && lattice.supersedes?.(present.state, incoming.state) === true;
+    this.commit(entry.row, stored, both === present ? undefined : both.bytes, (error) => {
+      if (error !== undefined) onResult(statusOf(error));
+      else if (superseded) onResult("superseded", present.lastStamp);
+      else onResult("ok");
+    });
+  }
+
+  /** Only for a row that this node owns. */
+  private isReadyFor(row: Uint8Array): boolean {
+    return this.parts.readiness.has(placementOfRow(row), partitionOfRow(row, this.parts.owners.partitions));
+  }
+
+  private owns(row: Uint8Array): boolean {
+    return isRow(row) && ownsAt(this.parts.owners, row);
+  }
+
+  /** Reports damage. An unreadable row is an error, never "absent". */
+  private onDamage(row: Uint8Array, error: unknown): void {
+    if (!(error instanceof StorageDamage) && !(error instanceof MalformedBytes)) throw error;
+    this.onDamaged(row);
+    this.parts.world.meter.count("murmur_damaged_rows_total");
+  }
+}
+
+function statusOf({ kind }: StorageError): MergeStatus {
+  return kind === "full" ? "disk-full" : "damaged";
+}
+
+/**
+ * Whether the stored value supersedes a client's write. Only values count, not the idempotency keys beside them. If
+ * both have the same stamp, the one that the merge does not keep is superseded.
+ */
+function isSuperseded(lattice: AnyLattice, present: unknown, incoming: unknown, nowMs: number): boolean {
+  const [stored, written] = [lattice.lastStamp(present), lattice.lastStamp(incoming)];
+  if (stored === undefined || written === undefined) return false;
+  const order = compareStamps(stored, written);
+  if (order !== 0) return order > 0;
+  const [kept] = lattice.view(lattice.merge(incoming, present), nowMs).contents;
+  return !isSame(kept, lattice.view(incoming, nowMs).contents[0]);
+}
+
+/**
+ * The stamp of the lost update: of a value in `present` that `incoming` replaces though its writer had not read it.
+ *
+ * Last-writer-wins loses one of two concurrent writes, and only the replica that merges the second one can notice.
+ * Stamps are a total order, so a writer that has read up to stamp `seen` has replaced unread values only above it. A
+ * tombstone or an expired value is no loss. The same value again is none either: a retried write looks like that.
+ */
+function lostUpdateOf(
+  lattice: AnyLattice,
+  present: unknown,
+  incoming: unknown,
+  seen: Stamp | undefined,
+  nowMs: number,
+): Stamp | undefined {
+  const stamp = lattice.lastStamp(present);
+  if (stamp === undefined || (seen !== undefined && compareStamps(stamp, seen) <= 0)) return undefined;
+  const [lost] = lattice.view(present, nowMs).contents;
+  if (lost === undefined) return undefined;
+  const [kept] = lattice.view(incoming, nowMs).contents;
+  return isSame(kept, lost) ? undefined : stamp;
+}
+
+function isSame(a: Content | undefined, b: Content | undefined): boolean {
+  if (a === undefined || b === undefined) return a === b;
+  return a.contentType === b.contentType && equalBytes(a.value, b.value);
+}

@@ -1,0 +1,228 @@
+/**
+ * Scans at one replica: `KeyScanner` lists the keys of a bucket, `RangeReader` reads the cells of one key in the order
+ * of their sort keys. Both return pages of durable rows only, like everything that leaves a node.
+ */
+
+import { compareBytes, copyOf, MalformedBytes } from "../../util/bytes.js";
+import { type Cell, encodeCells } from "../crdt/row.js";
+import { type Row, StorageDamage } from "../ports.js";
+import type { Range, RangePage, Scan, ScannedKey, ScanPage, Span } from "../rpc/messages.js";
+import { ownsAt } from "./readiness.js";
+import type { ReplicaParts } from "./replica.js";
+import {
+  bucketOfRow,
+  digestOfRecord,
+  isPosition,
+  isSpan,
+  partitionOfRow,
+  partitionTokens,
+  placementOfRow,
+  positionAfter,
+  positionAt,
+  rowBounds,
+  sortOfRow,
+  stateOfRecord,
+  TOKEN_MAX,
+  tokenOfRow,
+} from "./rows.js";
+import { readSlice, type SliceSize } from "./slice.js";
+
+/** Rows and bytes that one message may still read. */
+interface Allowance {
+  rows: number;
+  bytes: number;
+}
+
+/** Each scan has a fixed cost, so it reads at least this many rows. */
+const SCAN_ROWS_MIN = 16;
+const NOT_MINE: ScanPage = { isReady: false, keys: [], next: undefined, rowsSeen: 0 };
+
+/**
+ * Lists which keys of a bucket exist in a partition, from a position on.
+ *
+ * Rows are in the order of their tokens, with all buckets of a placement mixed. So a page is limited by the rows read,
+ * not only by the keys found, and says where to go on even if it found none.
+ *
+ * Keys without a value are left out. If one replica has a tombstone and another one a value, their pages differ, and
+ * the coordinator reads the key.
+ */
+export class KeyScanner {
+  constructor(
+    private readonly parts: ReplicaParts,
+    /** Called for each damaged row; see core/repair/row-repair.ts. */
+    private readonly onDamaged: (row: Uint8Array) => void,
+  ) {}
+
+  /** One page from each position, or from as many of the first ones as one message may read. */
+  scan({ bucket, keysMax, positions }: Scan): ScanPage[] {
+    const { scanRowsMax, scanBytesMax } = this.parts.limits;
+    const allowance = { rows: scanRowsMax, bytes: scanBytesMax };
+    const pages: ScanPage[] = [];
+    for (const position of positions) {
+      if (allowance.rows <= 0 || allowance.bytes <= 0) break;
+      pages.push(this.page(bucket, keysMax, position, allowance));
+      // An empty page costs something too.
+      allowance.rows--;
+    }
+    return pages;
+  }
+
+  private page(bucket: string, keysMax: number, position: Uint8Array, allowance: Allowance): ScanPage {
+    if (!this.isReadyFor(position)) return NOT_MINE;
+    try {
+      return this.readPage(bucket, keysMax, position, allowance);
+    } catch (error) {
+      if (!(error instanceof StorageDamage)) throw error;
+      this.parts.world.meter.count("murmur_damaged_rows_total");
+      return NOT_MINE;
+    }
+  }
+
+  private readPage(bucket: string, keysMax: number, position: Uint8Array, allowance: Allowance): ScanPage {
+    const { storage } = this.parts.world;
+    const end = this.endOfPartition(position);
+    const keys: ScannedKey[] = [];
+    let [from, rowsSeen, rowsWanted]: [Uint8Array | undefined, number, number] = [position, 0, keysMax];
+    while (from !== undefined && keys.length < keysMax && allowance.rows > 0 && allowance.bytes > 0) {
+      const rowsMax = Math.min(allowance.rows, Math.max(SCAN_ROWS_MIN, rowsWanted));
+      const rows = storage.scan(from, end, rowsMax, allowance.bytes);
+      const bytes = rows.reduce((sum, { value }) => sum + value.length, 0);
+      const isAll = rows.length < rowsMax && bytes < allowance.bytes;
+      allowance.rows -= rows.length;
+      allowance.bytes -= bytes;
+      rowsSeen += rows.length;
+      rowsWanted = 2 * rowsMax;
+      from = this.take(bucket, keysMax, rows, keys);
+      if (isAll && keys.length < keysMax) from = undefined;
+    }
+    return {
+      isReady: true,
+      keys,
+      next: from === undefined || compareBytes(from, end) >= 0 ? undefined : from,
+      rowsSeen,
+    };
+  }
+
+  /** Adds the keys of `bucket` that have a value among `rows`. Returns the position behind the last row read. */
+  private take(bucket: string, keysMax: number, rows: readonly Row[], keys: ScannedKey[]): Uint8Array | undefined {
+    for (const row of rows) {
+      if (bucketOfRow(row.key) !== bucket) continue;
+      const scanned = this.scanned(bucket, row);
+      if (scanned !== undefined) keys.push(scanned);
+      if (keys.length === keysMax) return positionAfter(row.key);
+    }
+    const last = rows.at(-1);
+    return last === undefined ? undefined : positionBehind(last.key, bucket);
+  }
+
+  /** Undefined for a row without a value. */
+  private scanned(bucket: string, { key: row, value: record }: Row): ScannedKey | undefined {
+    const { latticeOf, hybridClock } = this.parts;
+    const lattice = latticeOf(bucket);
+    try {
+      const isAbsent = lattice.isAbsent(lattice.decode(stateOfRecord(row, record)), hybridClock.nowMs());
+      return isAbsent ? undefined : { row, digest: copyOf(digestOfRecord(record)) };
+    } catch (error) {
+      if (!(error instanceof StorageDamage) && !(error instanceof MalformedBytes)) throw error;
+      this.onDamaged(row);
+      return { row, digest: undefined };
+    }
+  }
+
+  private isReadyFor(position: Uint8Array): boolean {
+    const { owners, readiness } = this.parts;
+    if (!isPosition(position) || !ownsAt(owners, position)) return false;
+    return readiness.has(placementOfRow(position), partitionOfRow(position, owners.partitions));
+  }
+
+  private endOfPartition(position: Uint8Array): Uint8Array {
+    const { partitions } = this.parts.owners;
+    const { from, to } = partitionTokens(partitions, partitionOfRow(position, partitions));
+    return rowBounds(placementOfRow(position), from, to).to;
+  }
+}
+
+/**
+ * The next position where `bucket` may have rows, behind a row of any bucket. It does not reveal a key of another
+ * bucket: it is the start of this bucket's rows for the same token, or for the next one.
+ */
+function positionBehind(row: Uint8Array, bucket: string): Uint8Array | undefined {
+  if (bucketOfRow(row) === bucket) return positionAfter(row);
+  const here = positionAt(placementOfRow(row), tokenOfRow(row), bucket);
+  if (compareBytes(row, here) < 0) return here;
+  const next = tokenOfRow(row) + 1n;
+  return next > TOKEN_MAX ? undefined : positionAt(placementOfRow(row), next, bucket);
+}
+
+const NO_ANSWER: RangePage = { isReady: false, state: undefined, next: undefined };
+
+/**
+ * Reads the cells of one key in the order of their sort keys.
+ *
+ * Tombstones are included, because another replica may have an older value for the cell, and only the merge of both
+ * replicas' pages shows which one wins. So a page is limited by its cells, deleted ones included, and by their bytes,
+ * and says where it ends. It ends before the first cell that cannot be read. If that is the first cell of all, the page
+ * counts as no answer.
+ */
+export class RangeReader {
+  constructor(
+    private readonly parts: ReplicaParts,
+    /** Called for each damaged row; see core/repair/row-repair.ts. */
+    private readonly onDamaged: (row: Uint8Array) => void,
+  ) {}
+
+  /** One page of each span, or of as many of the first ones as one message may read. */
+  range({ cellsMax, spans }: Range): RangePage[] {
+    const { scanRowsMax, rangeBytesMax } = this.parts.limits;
+    const allowance = { rows: scanRowsMax, bytes: rangeBytesMax };
+    const pages: RangePage[] = [];
+    for (const span of spans) {
+      if (allowance.rows <= 0 || allowance.bytes <= 0) break;
+      pages.push(this.page(span, Math.max(1, cellsMax), allowance));
+      // An empty page costs something too.
+      allowance.rows--;
+    }
+    return pages;
+  }
+
+  private page(span: Span, cellsMax: number, allowance: Allowance): RangePage {
+    const { owners, readiness, world } = this.parts;
+    const { from, to } = span;
+    if (!isSpan(from, to) || !ownsAt(owners, from)) return NO_ANSWER;
+    const size: SliceSize = { rowsMax: Math.min(cellsMax, allowance.rows), bytesMax: allowance.bytes };
+    const slice = readSlice(world.storage, from, to, size);
+    const { cells, stoppedAt } = this.soundCells(slice.rows);
+    allowance.rows -= slice.rows.length;
+    for (const { value } of slice.rows) allowance.bytes -= value.length;
+    const next = stoppedAt ?? slice.gapFrom ?? slice.next;
+    const isRead = next === undefined || cells.length > 0;
+    if (slice.gapFrom !== undefined || stoppedAt !== undefined) world.meter.count("murmur_damaged_rows_total");
+    if (!isRead) return NO_ANSWER;
+    return {
+      isReady: readiness.has(placementOfRow(from), partitionOfRow(from, owners.partitions)),
+      state: cells.length === 0 ? undefined : encodeCells(cells),
+      next: next !== undefined && compareBytes(next, to) < 0 ? next : undefined,
+    };
+  }
+
+  /** The cells before the first damaged one. */
+  private soundCells(rows: readonly Row[]): { cells: Cell<Uint8Array>[]; stoppedAt?: Uint8Array } {
+    const cells: Cell<Uint8Array>[] = [];
+    for (const { key: row, value: record } of rows) {
+      const state = this.soundState(row, record);
+      if (state === undefined) return { cells, stoppedAt: row };
+      cells.push({ sort: sortOfRow(row), state });
+    }
+    return { cells };
+  }
+
+  private soundState(row: Uint8Array, record: Uint8Array): Uint8Array | undefined {
+    try {
+      return stateOfRecord(row, record);
+    } catch (error) {
+      if (!(error instanceof StorageDamage)) throw error;
+      this.onDamaged(row);
+      return undefined;
+    }
+  }
+}

@@ -1,0 +1,117 @@
+/**
+ * Slices: as many stored rows as one turn may read, and the position to go on from.
+ *
+ * Rows that the disk cannot read are skipped. First the rows before them are read in ever smaller scans. Then a binary
+ * search finds the tokens where the unreadable part begins and ends, because its keys are unknown. So a damaged row or
+ * page costs a walk its own rows and about a hundred short scans, not all rows behind it. Rows between two damaged ones
+ * may be skipped with them: a later walk reads them after the repair.
+ */
+
+import { Writer } from "../../util/bytes.js";
+import { type Row, type Storage, StorageDamage } from "../ports.js";
+import { ALL_ROWS, positionAfter, SPACE } from "./rows.js";
+
+export interface Slice {
+  readonly rows: readonly Row[];
+  /** Undefined at the end. */
+  readonly next: Uint8Array | undefined;
+  /** The rows from here up to `next`, or to the end, could not be read. */
+  readonly gapFrom: Uint8Array | undefined;
+  /** The disk returned keys out of order, so rows may be missing here. */
+  readonly hasDisorder: boolean;
+}
+
+type Scannable = Pick<Storage, "scan">;
+
+/** How much one turn may read. */
+export interface SliceSize {
+  readonly rowsMax: number;
+  readonly bytesMax: number;
+}
+
+/** The cost of an empty scan, in rows. */
+export const SCAN_COST_ROWS = 16;
+
+/** Placement and token of a row as one number, for the binary search. */
+const PLACE_BITS = 72n;
+const PLACE_BYTES = 9;
+
+/** Reads rows with `from` <= key < `to`. Does not throw StorageDamage. */
+export function readSlice(storage: Scannable, from: Uint8Array, to: Uint8Array, size: SliceSize): Slice {
+  let hasDisorder = false;
+  for (let rowsMax = size.rowsMax; rowsMax >= 1; rowsMax >>= 1) {
+    const rows = readable(storage, from, to, rowsMax, size.bytesMax);
+    if (rows instanceof StorageDamage) {
+      hasDisorder ||= rows.isDisorder;
+      continue;
+    }
+    const bytes = rows.reduce((sum, { value }) => sum + value.length, 0);
+    const last = rows.at(-1);
+    const isEnd = last === undefined || (rows.length < rowsMax && bytes < size.bytesMax);
+    return { rows, next: isEnd ? undefined : positionAfter(last.key), gapFrom: undefined, hasDisorder };
+  }
+  return { rows: [], ...gapAt(storage, from, to), hasDisorder };
+}
+
+function readable(
+  storage: Scannable,
+  from: Uint8Array,
+  to: Uint8Array,
+  rowsMax: number,
+  bytesMax: number,
+): Row[] | StorageDamage {
+  try {
+    return storage.scan(from, to, rowsMax, bytesMax);
+  } catch (error) {
+    if (!(error instanceof StorageDamage)) throw error;
+    return error;
+  }
+}
+
+/**
+ * Finds the unreadable part. `gapFrom`: the last token up to which all rows from `from` on can be read. `next`: the
+ * first token behind it from which rows can be read again; undefined if there is none before `to`.
+ */
+function gapAt(
+  storage: Scannable,
+  from: Uint8Array,
+  to: Uint8Array,
+): { gapFrom: Uint8Array; next: Uint8Array | undefined } {
+  const [start, end] = [placeOf(from), placeOf(to)];
+  const isSound = (first: Uint8Array, last: bigint) =>
+    !(readable(storage, first, positionOf(last), 1, Number.POSITIVE_INFINITY) instanceof StorageDamage);
+  const begin = lastFalse(start, end, (place) => !isSound(from, place));
+  const isBehind = (place: bigint) => place >= end || isSound(positionOf(place), end);
+  let step = 1n;
+  while (!isBehind(begin + step)) step *= 2n;
+  const high = lastFalse(begin + step / 2n, begin + step, isBehind) + 1n;
+  return { gapFrom: begin === start ? from : positionOf(begin), next: high >= end ? undefined : positionOf(high) };
+}
+
+/** Binary search from `low` to `high` - 1: the last number for which `is` is still false. It is true for `high`. */
+function lastFalse(low: bigint, high: bigint, is: (place: bigint) => boolean): bigint {
+  let [last, first] = [low, high];
+  while (first - last > 1n) {
+    const middle = (last + first) / 2n;
+    if (is(middle)) first = middle;
+    else last = middle;
+  }
+  return last;
+}
+
+/** Placement and token of a position as one number; a position behind all rows gives a number above all of theirs. */
+function placeOf(position: Uint8Array): bigint {
+  if ((position[0] as number) > SPACE.rows) return 1n << PLACE_BITS;
+  const place = Buffer.alloc(PLACE_BYTES);
+  place.set(position.subarray(1, 1 + PLACE_BYTES));
+  return BigInt(`0x${place.toString("hex")}`);
+}
+
+function positionOf(place: bigint): Uint8Array {
+  if (place >> PLACE_BITS > 0n) return ALL_ROWS.to;
+  return new Writer(1 + PLACE_BYTES)
+    .u8(SPACE.rows)
+    .u8(Number(place >> 64n))
+    .u64(BigInt.asUintN(64, place))
+    .finish();
+}

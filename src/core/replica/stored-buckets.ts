@@ -1,0 +1,77 @@
+/**
+ * Stored buckets: the type and placement that each bucket had when its first row was stored here.
+ *
+ * A row is stored in the encoding of its bucket's type, among the rows of its placement. With another type it cannot be
+ * read, and with another replication setting it is not found. So type and placement are stored before the first row of
+ * a bucket, and at a start a cluster file that differs is refused (server/data-directory.ts).
+ */
+
+import { MalformedBytes, Reader, Writer } from "../../util/bytes.js";
+import { type AnyLattice, ROW } from "../crdt/registry.js";
+import { type Row, type Storage, StorageDamage } from "../ports.js";
+import { bucketOfRow, ownKey, ownRecord, placementOfRow, sortOfRow, stateOfRecord } from "./rows.js";
+
+export interface StoredBucket {
+  readonly bucket: string;
+  /** The name of its lattice; for buckets with sort keys, `row of` the lattice of the cells. */
+  readonly type: string;
+  readonly placement: number;
+}
+
+const PREFIX = ownKey("bucket");
+/** Behind all keys that begin with `PREFIX`: its last letter is the next one. */
+const END = ownKey("buckeu");
+const RECORD_FORMAT = 1;
+/** Clients choose the names, so the number of stored buckets is limited. */
+const NOTED_MAX = 10_000;
+
+export class StoredBuckets {
+  private readonly noted: Set<string>;
+
+  constructor(
+    private readonly storage: Storage,
+    private readonly latticeOf: (bucket: string) => AnyLattice,
+  ) {
+    this.noted = new Set(storedBuckets(storage).map(({ bucket }) => bucket));
+  }
+
+  /** Undefined when there may be more than are noted. */
+  get names(): readonly string[] | undefined {
+    return this.noted.size < NOTED_MAX ? [...this.noted] : undefined;
+  }
+
+  /** Called before a row is committed. */
+  onRow(row: Uint8Array): void {
+    const bucket = bucketOfRow(row);
+    if (this.noted.has(bucket) || this.noted.size >= NOTED_MAX) return;
+    this.noted.add(bucket);
+    const { name } = this.latticeOf(bucket);
+    const type = sortOfRow(row).length === 0 ? name : `${ROW} of ${name}`;
+    const record = new Writer().u8(RECORD_FORMAT).text(bucket).text(type).u8(placementOfRow(row));
+    const key = new Writer().raw(PREFIX).text(bucket).finish();
+    this.storage.commit([ownRecord(key, record.finish())], (error) => {
+      if (error !== undefined) this.noted.delete(bucket);
+    });
+  }
+}
+
+/** The stored buckets that can be read. */
+export function storedBuckets(storage: Pick<Storage, "scan">): StoredBucket[] {
+  try {
+    return storage.scan(PREFIX, END, NOTED_MAX).flatMap(bucketIn);
+  } catch (error) {
+    if (!(error instanceof StorageDamage)) throw error;
+    return [];
+  }
+}
+
+function bucketIn({ key, value }: Row): StoredBucket[] {
+  try {
+    const reader = new Reader(stateOfRecord(key, value));
+    if (reader.u8() !== RECORD_FORMAT) return [];
+    return [{ bucket: reader.text(), type: reader.text(), placement: reader.u8() }];
+  } catch (error) {
+    if (!(error instanceof StorageDamage) && !(error instanceof MalformedBytes)) throw error;
+    return [];
+  }
+}

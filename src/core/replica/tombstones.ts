@@ -1,0 +1,227 @@
+/**
+ * Tombstone collection at one replica: the only place where a replica deletes a state.
+ *
+ * All other changes only add to a state: they move it up its lattice. Collection removes a tombstone, an expired value
+ * or old idempotency keys, so all owners of the row must agree first. core/repair/tombstone-collection.ts leads the steps:
+ *
+ * 1. All owners vote that they have the same dead state D, durably and with no commit pending. From this moment T1 on
+ *    no owner has less than D.
+ * 2. When no entry from before T1 can be accepted any more, all of them vote the same again, each in the same
+ *    incarnation.
+ * 3. Each deletes its row, if it still has exactly D.
+ *
+ * Deleted data does not come back: any state older than D was made, or read from a ready replica, before T1. Entries
+ * with it are too old by step 3 (entry-age.ts). While an owner is down there is no vote, and nothing is collected. An
+ * owner that lost data is in a new incarnation, and is not ready to vote.
+ *
+ * New writes are not lost: D counts as dead only when its stamp is below the time of every trusted clock. Every write
+ * after T1 has a later stamp, and wins over a D that arrives late.
+ *
+ * A restored disk brings nothing back either. Before a replica collects, it raises the bound of its stamps, which its
+ * peers remember. So the restored store finds out that it is old, and its rows are doubtful (core/repair/restored-rows.ts).
+ *
+ * Nothing is collected while the layout changes, or while a former owner has rows: it would hand older states over.
+ *
+ * Expiry is judged by a clock that never goes back, at the time of the slowest trusted clock. A replica whose own clock
+ * is off does not vote.
+ */
+
+import { copyOf, equalBytes, MalformedBytes, Writer } from "../../util/bytes.js";
+import { each } from "../../util/each.js";
+import { DIGEST_BYTES, hash128 } from "../../util/hash.js";
+import { agreed } from "../crdt/agreed.js";
+import { mayHaveIds } from "../crdt/idempotency.js";
+import type { AnyLattice } from "../crdt/registry.js";
+import type { Actor } from "../crdt/stamp.js";
+import { StorageDamage } from "../ports.js";
+import type { Topology } from "../ring/topology.js";
+import type { Collectable, TombstoneReply } from "../rpc/messages.js";
+import type { Acceptor } from "./acceptor.js";
+import { ownsAt } from "./readiness.js";
+import type { ReplicaParts } from "./replica.js";
+import {
+  bucketOfRow,
+  digestOfRecord,
+  encodeRecord,
+  isRow,
+  partitionOfRow,
+  placementOfRow,
+  stateOfRecord,
+} from "./rows.js";
+
+/** What is collected: a whole row (`upToUs` is 0), or its idempotency keys up to that time. */
+type RowOrIds = Pick<Collectable, "row" | "upToUs">;
+
+const IDS_SEED = 0x69647320;
+
+/** Whether the present owners are the only nodes that have rows. */
+export function isAtRest({ phase, leaving }: Topology): boolean {
+  return phase === "stable" && leaving.length === 0;
+}
+
+export class Tombstones {
+  constructor(
+    private readonly parts: ReplicaParts,
+    private readonly acceptor?: Pick<Acceptor, "mayForget">,
+  ) {}
+
+  /** Steps 1 and 2: for which rows this replica has exactly this state. */
+  vote(rows: readonly Collectable[]): TombstoneReply {
+    const agreed = rows.map((each) => this.matchingRecord(each) !== undefined);
+    return { kind: "tombstone-reply", actor: this.parts.hybridClock.actor, agreed };
+  }
+
+  /** Step 3. `onDone` is called when all that could be deleted is deleted durably. */
+  collect(votedAs: Actor, rows: readonly Collectable[], onDone: (reply: TombstoneReply) => void): void {
+    const { actor } = this.parts.hybridClock;
+    this.parts.hybridClock.advance();
+    const collectOne = (dead: Collectable, onDeleted: (isDeleted: boolean) => void) => {
+      const record = actor === votedAs ? this.matchingRecord(dead) : undefined;
+      if (record === undefined) return onDeleted(false);
+      this.delete(dead, record, (isDeleted) => {
+        if (isDeleted && dead.upToUs === 0) this.parts.collectedRows.note(dead.row, dead.digest);
+        onDeleted(isDeleted);
+      });
+    };
+    each(rows, collectOne, (agreed) => onDone({ kind: "tombstone-reply", actor, agreed }));
+  }
+
+  private delete({ row, upToUs }: RowOrIds, record: Uint8Array, onDeleted: (isDeleted: boolean) => void): void {
+    const { world, merkle } = this.parts;
+    const remaining = upToUs === 0 ? undefined : this.recordWithoutIds(row, record, upToUs);
+    merkle.commit(row, record, remaining, (error) => {
+      if (error === undefined)
+        world.meter.count(
+          upToUs === 0 ? "murmur_tombstones_collected_total" : "murmur_idempotency_keys_collected_total",
+        );
+      onDeleted(error === undefined);
+    });
+  }
+
+  private recordWithoutIds(row: Uint8Array, record: Uint8Array, upToUs: number): Uint8Array {
+    const lattice = this.parts.latticeOf(bucketOfRow(row));
+    return encodeRecord(row, lattice.encode(lattice.forget(lattice.decode(stateOfRecord(row, record)), upToUs)));
+  }
+
+  /** Deletes an old row of a restored disk that no ready replica has; see core/repair/restored-rows.ts. */
+  drop(row: Uint8Array, onDone: (isDeleted: boolean) => void): void {
+    const record = this.soleRecord(row, () => !this.isReadyFor(row));
+    if (record === undefined) return onDone(false);
+    this.parts.world.meter.count("murmur_dropped_rows_total");
+    this.delete({ row, upToUs: 0 }, record, onDone);
+  }
+
+  /** Whether a whole record is collectable, as far as this node can tell. Throws StorageDamage. */
+  isDead(row: Uint8Array, record: Uint8Array): boolean {
+    const lattice = this.parts.latticeOf(bucketOfRow(row));
+    const state = uncheckedState(lattice, record);
+    if (state === undefined || !this.seemsDead(lattice, state)) return false;
+    stateOfRecord(row, record);
+    return true;
+  }
+
+  /**
+   * What is collectable of a stored row, for its owners to vote on; undefined: nothing. For a second vote on
+   * idempotency keys, `votedUpToUs` is the time of the first one, because more keys are old enough by now. Throws
+   * StorageDamage if the row is damaged, but only when something seems collectable.
+   */
+  collectable(row: Uint8Array, record: Uint8Array, votedUpToUs: number | undefined): Collectable | undefined {
+    const lattice = this.parts.latticeOf(bucketOfRow(row));
+    const state = uncheckedState(lattice, record);
+    if (state === undefined) return undefined;
+    const isDead = this.seemsDead(lattice, state);
+    const upToUs = isDead ? 0 : this.votableUs(lattice, state, record, votedUpToUs);
+    if (!isDead && upToUs === 0) return undefined;
+    // The checksum is verified last, because most rows have nothing to collect.
+    stateOfRecord(row, record);
+    const digest = isDead ? copyOf(digestOfRecord(record)) : digestOfIds(lattice, row, state, upToUs);
+    return { row, upToUs, digest };
+  }
+
+  private votableUs(lattice: AnyLattice, state: unknown, record: Uint8Array, votedUpToUs: number | undefined): number {
+    if (!mayHaveIds(record.subarray(DIGEST_BYTES))) return 0;
+    return lattice.forgettableUs(state, votedUpToUs || this.idsUpToUs(lattice, state), Number.POSITIVE_INFINITY);
+  }
+
+  private idsUpToUs(lattice: AnyLattice, state: unknown): number {
+    const { idKeptMs, keptIdsMax } = this.parts.limits;
+    const latestUs = this.parts.entryAges.passedMs * 1000;
+    return Math.min(latestUs, lattice.forgettableUs(state, latestUs - idKeptMs * 1000, keptIdsMax));
+  }
+
+  private seemsDead(lattice: AnyLattice, state: unknown): boolean {
+    const latestMs = this.parts.entryAges.passedMs;
+    return lattice.isDead(state, latestMs) && (lattice.lastStamp(state)?.timeUs ?? 0) <= latestMs * 1000;
+  }
+
+  /** The latest record of a row, if it has exactly the state to collect and this replica may vote on it. */
+  private matchingRecord(toCollect: Collectable): Uint8Array | undefined {
+    const { row, digest, upToUs } = toCollect;
+    if (!isAtRest(this.parts.owners.topology)) return undefined;
+    if (!this.isReadyFor(row) || this.parts.entryAges.isClockOff) return undefined;
+    if (upToUs > 0) return this.recordWithIds(toCollect);
+    const isSame = (record: Uint8Array) => equalBytes(digestOfRecord(record), digest) && this.isDead(row, record);
+    return this.soleRecord(row, (record) => isSame(record) && this.isPast(row, record));
+  }
+
+  /** Whether nothing older than this tombstone can be agreed on any more. */
+  private isPast(row: Uint8Array, record: Uint8Array): boolean {
+    const lattice = this.parts.latticeOf(bucketOfRow(row));
+    if (lattice.tag !== agreed.tag || this.acceptor === undefined) return true;
+    const stamp = lattice.lastStamp(lattice.decode(stateOfRecord(row, record)));
+    return stamp !== undefined && this.acceptor.mayForget(row, stamp);
+  }
+
+  /** The same for idempotency keys. Only these must match and be durable: a row in use always has commits pending. */
+  private recordWithIds({ row, digest, upToUs }: Collectable): Uint8Array | undefined {
+    const { world, latticeOf } = this.parts;
+    if (upToUs > this.parts.entryAges.passedMs * 1000) return undefined;
+    const lattice = latticeOf(bucketOfRow(row));
+    const matches = (record: Uint8Array | undefined) =>
+      record !== undefined &&
+      equalBytes(digestOfIds(lattice, row, lattice.decode(stateOfRecord(row, record)), upToUs), digest);
+    try {
+      const latest = world.storage.latest(row);
+      return matches(world.storage.durable(row)) && matches(latest) ? latest : undefined;
+    } catch (error) {
+      if (error instanceof StorageDamage || error instanceof MalformedBytes) return undefined;
+      throw error;
+    }
+  }
+
+  /** The durable record of a row, if it meets a condition and no newer one is pending. */
+  private soleRecord(row: Uint8Array, condition: (record: Uint8Array) => boolean): Uint8Array | undefined {
+    const { storage } = this.parts.world;
+    try {
+      const record = storage.durable(row);
+      const latest = storage.latest(row);
+      const isSole = record !== undefined && latest !== undefined && equalBytes(record, latest);
+      return isSole && condition(record) ? record : undefined;
+    } catch (error) {
+      // A damaged row may have had any state.
+      if (error instanceof StorageDamage) return undefined;
+      throw error;
+    }
+  }
+
+  private isReadyFor(row: Uint8Array): boolean {
+    const { owners, readiness } = this.parts;
+    if (!isRow(row) || !ownsAt(owners, row)) return false;
+    return readiness.has(placementOfRow(row), partitionOfRow(row, owners.partitions));
+  }
+}
+
+/** The state in a record whose checksum is not verified; undefined if it cannot be decoded. */
+function uncheckedState(lattice: AnyLattice, record: Uint8Array): unknown {
+  try {
+    return lattice.decode(record.subarray(DIGEST_BYTES));
+  } catch (error) {
+    if (error instanceof MalformedBytes) return undefined;
+    throw error;
+  }
+}
+
+function digestOfIds(lattice: AnyLattice, row: Uint8Array, state: unknown, upToUs: number): Uint8Array {
+  const ids = lattice.forgettable(state, upToUs);
+  return hash128(IDS_SEED, new Writer(4 + row.length + ids.length).long(row).raw(ids).finish());
+}

@@ -1,0 +1,229 @@
+/**
+ * The ring: the owners of every partition, as one node sees them in the latest topology that it knows.
+ *
+ * Buckets with the same replication share a placement: its owners and its hash trees. A placement keeps its number for
+ * ever. New ones are numbered in the order of their canonical text, so the order of the buckets in cluster.yaml does
+ * not matter (layout.ts).
+ */
+
+import { assert } from "../../util/assert.js";
+import type { ClusterConfig, Replication } from "../config/cluster.js";
+import type { NodeId } from "../ports.js";
+import { type Layout, type LayoutMember, type LayoutSpec, ownersIn, partitionOf } from "./layout.js";
+import { firstTopology, PHASES, type Phase, type Topology } from "./topology.js";
+
+/** The input of the layout, all of which is in cluster.yaml. */
+export function layoutSpecOf(config: ClusterConfig): LayoutSpec {
+  const members: LayoutMember[] = config.nodes.map(({ id, rack, datacenter }) => ({
+    id,
+    rack,
+    datacenter,
+    capacity: 1,
+  }));
+  const placements = [config.defaults, ...config.buckets.values()].map(({ replication }) => ({ replication }));
+  return { partitions: config.partitions, members, placements };
+}
+
+/** The canonical text of a replication setting: `3`, or `dc1:3,dc2:2`. */
+export function replicationText(replication: Replication): string {
+  if (typeof replication === "number") return String(replication);
+  return Object.entries(replication)
+    .map(([datacenter, count]) => `${datacenter}:${count}`)
+    .sort()
+    .join(",");
+}
+
+/** The partitions that two nodes both own, in ascending order. */
+export interface Shared {
+  readonly byPlacement: readonly ReadonlySet<number>[];
+  readonly all: readonly (readonly [placement: number, partition: number])[];
+}
+
+export class Ring {
+  private present: Topology;
+  private readonly first: Layout;
+  private readonly listeners: ((previous: Topology) => void)[] = [];
+  private index: Index;
+
+  /** `first` is the layout with which the cluster was created; `topology` the latest that this node has stored. */
+  constructor(
+    first: Layout,
+    readonly self: NodeId,
+    private readonly config: Pick<ClusterConfig, "buckets" | "defaults" | "nodes">,
+    topology = firstTopology(first),
+  ) {
+    this.first = first;
+    this.present = topology;
+    this.index = indexOf(topology);
+  }
+
+  get topology(): Topology {
+    return this.present;
+  }
+
+  get step(): number {
+    return this.present.step;
+  }
+
+  get phase(): Phase {
+    return this.present.phase;
+  }
+
+  /** The layout whose owners are asked by reads. */
+  get layout(): Layout {
+    return this.index.asked;
+  }
+
+  /** The members of both layouts, in order of ids. */
+  get members(): readonly LayoutMember[] {
+    return this.index.members;
+  }
+
+  get partitions(): number {
+    return this.layout.partitions;
+  }
+
+  get placements(): number {
+    return this.layout.placements.length;
+  }
+
+  /** Goes on to a later topology, which may skip steps or keep the step. One of an earlier step is ignored. */
+  follow(topology: Topology): void {
+    const previous = this.present;
+    if (topology.step < previous.step || topology === previous) return;
+    this.present = topology;
+    this.index = indexOf(topology);
+    for (const listener of this.listeners) listener(previous);
+  }
+
+  /** Listeners are called in the order of their registration, when the ring already answers by the new topology. */
+  onTopology(listener: (previous: Topology) => void): void {
+    this.listeners.push(listener);
+  }
+
+  /** The partition of a signed token. */
+  partitionOf(token: bigint): number {
+    return partitionOf(this.layout.partitions, token);
+  }
+
+  placementOf(bucket: string): number {
+    const { bucketPlacements } = this.present;
+    const settings = this.config.buckets.get(bucket);
+    const numbered = bucketPlacements?.get(bucket) ?? (settings === undefined ? bucketPlacements?.get("") : undefined);
+    return numbered ?? this.placementWith((settings ?? this.config.defaults).replication);
+  }
+
+  /** For a bucket without a number from the log. Its rows lie where its replication was when the cluster began. */
+  private placementWith(replication: Replication): number {
+    const known = this.index.placementBySetting.get(replication);
+    if (known !== undefined) return known;
+    const text = replicationText(replication);
+    const placement = [this.first, this.layout]
+      .map(({ placements }) => placements.findIndex((each) => replicationText(each.replication) === text))
+      .find((number) => number >= 0);
+    assert(placement !== undefined, "every bucket's replication has a placement");
+    this.index.placementBySetting.set(replication, placement);
+    return placement;
+  }
+
+  /** All who keep a partition's rows: in a change the owners of both layouts, those who are asked first. */
+  ownersOf(placement: number, partition: number): readonly NodeId[] {
+    return this.index.owners[placement]?.[partition] ?? [];
+  }
+
+  /** The owners whose answers a read or a prepare needs. */
+  askedOf(placement: number, partition: number): readonly NodeId[] {
+    return ownersIn(this.layout, placement, partition);
+  }
+
+  /** The sets of owners in each of which a write must meet its level; the asked owners are the first. */
+  heldOf(placement: number, partition: number): readonly (readonly NodeId[])[] {
+    const asked = this.askedOf(placement, partition);
+    const { other } = this.index;
+    const isInBoth = other !== undefined && PHASES[this.present.phase].held.length > 1;
+    return isInBoth && this.isMoving(placement, partition) ? [asked, ownersIn(other, placement, partition)] : [asked];
+  }
+
+  /** Whether the present change gives a partition other owners. Another order of the same owners is no move. */
+  isMoving(placement: number, partition: number): boolean {
+    const { asked, other } = this.index;
+    if (other === undefined) return false;
+    const all = this.ownersOf(placement, partition);
+    return [asked, other].some((layout) => ownersIn(layout, placement, partition).length !== all.length);
+  }
+
+  /**
+   * The members that may keep hints for a partition's owners: all that are not owners themselves. All coordinators
+   * choose the same node for a partition, so its hints can be merged. For each partition the list begins with another
+   * member, so that the hints are spread over all nodes. A member that is about to leave gets no more hints.
+   */
+  *hintCandidates(placement: number, partition: number): Iterable<NodeId> {
+    const { members } = this.present.new ?? this.present.old;
+    const owners = this.ownersOf(placement, partition);
+    for (let step = 0; step < members.length; step++) {
+      const { id } = members[(partition + step) % members.length] as LayoutMember;
+      if (!owners.includes(id)) yield id;
+    }
+  }
+
+  /** The partitions in whose `ownersOf` a node is, in ascending order. */
+  ownedBy(node: NodeId, placement: number): readonly number[] {
+    return this.index.owned.get(node)?.[placement] ?? [];
+  }
+
+  /** The partitions that this node and a peer both own. */
+  sharedWith(peer: NodeId): Shared {
+    const known = this.index.shared.get(peer);
+    if (known !== undefined) return known;
+    const byPlacement = this.layout.placements.map((_, placement) => {
+      const theirs = new Set(this.ownedBy(peer, placement));
+      return new Set(this.ownedBy(this.self, placement).filter((partition) => theirs.has(partition)));
+    });
+    const all = byPlacement.flatMap((partitions, placement) =>
+      [...partitions].map((partition) => [placement, partition] as const),
+    );
+    const shared = { byPlacement, all };
+    this.index.shared.set(peer, shared);
+    return shared;
+  }
+
+  /** Of a node that is in no layout, the cluster file tells it. */
+  datacenterOf(node: NodeId): string {
+    return this.index.datacenters.get(node) ?? this.config.nodes.find(({ id }) => id === node)?.datacenter ?? "";
+  }
+}
+
+/** What is computed once for each topology. */
+interface Index {
+  readonly asked: Layout;
+  /** The layout of a change that is not asked. */
+  readonly other: Layout | undefined;
+  readonly members: readonly LayoutMember[];
+  readonly datacenters: ReadonlyMap<NodeId, string>;
+  readonly owners: Layout["owners"];
+  /** By node, then by placement. */
+  readonly owned: ReadonlyMap<NodeId, readonly number[][]>;
+  readonly shared: Map<NodeId, Shared>;
+  readonly placementBySetting: Map<Replication, number>;
+}
+
+function indexOf(topology: Topology): Index {
+  const isNewAsked = PHASES[topology.phase].asked === "new";
+  const [asked, other] = isNewAsked ? [topology.new as Layout, topology.old] : [topology.old, topology.new];
+  const byId = new Map([...(other?.members ?? []), ...asked.members].map((member) => [member.id, member]));
+  const members = [...byId.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
+  const owners =
+    other === undefined
+      ? asked.owners
+      : asked.owners.map((partitions, placement) =>
+          partitions.map((nodes, partition) => [...new Set([...nodes, ...ownersIn(other, placement, partition)])]),
+        );
+  const owned = new Map(members.map(({ id }) => [id, owners.map((): number[] => [])]));
+  for (const [placement, partitions] of owners.entries()) {
+    for (const [partition, nodes] of partitions.entries()) {
+      for (const node of nodes) owned.get(node)?.[placement]?.push(partition);
+    }
+  }
+  const datacenters = new Map(members.map(({ id, datacenter }) => [id, datacenter]));
+  return { asked, other, members, datacenters, owners, owned, shared: new Map(), placementBySetting: new Map() };
+}

@@ -1,0 +1,114 @@
+/**
+ * The four messages of each client's read and write, written and read by hand: the code of fields.ts serves all shapes
+ * of objects, which makes it slow for each. The bytes are those that messages.ts declares; a test compares the two.
+ */
+
+import { MalformedBytes, NO_BYTES, type Reader, type Writer } from "../../util/bytes.js";
+import { readStamp, type Stamp, writeStamp } from "../crdt/stamp.js";
+import { type Entry, MESSAGES, type MergeResult, type Message, type RowAnswer } from "./messages.js";
+
+const READ = MESSAGES.read.code;
+const READ_REPLY = MESSAGES["read-reply"].code;
+const MERGE = MESSAGES.merge.code;
+const MERGE_REPLY = MESSAGES["merge-reply"].code;
+/** The first of the causes of a merge. */
+const WRITE = 0;
+const BOOLEANS = [false, true] as const;
+const ROW_STATUSES = ["found", "absent", "damaged"] as const;
+const MERGE_STATUSES = ["ok", "superseded", "disk-full", "damaged", "overloaded", "refused", "stale"] as const;
+
+/** False: it is another message, and nothing was written. */
+export function writeFrequent(writer: Writer, message: Message): boolean {
+  switch (message.kind) {
+    case "read":
+      writer.u8(READ).u32(message.rows.length);
+      for (const row of message.rows) writer.long(row);
+      return true;
+    case "read-reply":
+      writer.u8(READ_REPLY).u32(message.answers.length);
+      for (const { status, isReady, state = NO_BYTES } of message.answers) {
+        writer.u8(ROW_STATUSES.indexOf(status)).u8(Number(isReady)).long(state);
+      }
+      return true;
+    case "merge":
+      if (message.cause !== "write") return false;
+      writer.u8(MERGE).u8(WRITE).u32(message.entries.length);
+      for (const { row, state, createdAtUs, seen } of message.entries) {
+        writeOptionalStamp(writer.long(row).long(state).u53(createdAtUs), seen);
+      }
+      return true;
+    case "merge-reply":
+      writer.u8(MERGE_REPLY).u32(message.results.length);
+      for (const { status, isReady, stamp } of message.results) {
+        writeOptionalStamp(writer.u8(MERGE_STATUSES.indexOf(status)).u8(Number(isReady)), stamp);
+      }
+      return true;
+    default:
+      return false;
+  }
+}
+
+/** Reads what follows the code. Undefined: it is another message, and nothing was read. */
+export function readFrequent(code: number, reader: Reader): Message | undefined {
+  switch (code) {
+    case READ:
+      return { kind: "read", rows: readList(reader, readRow) };
+    case READ_REPLY:
+      return { kind: "read-reply", answers: readList(reader, readAnswer) };
+    case MERGE:
+      if (!reader.skipIf(WRITE)) return undefined;
+      return { kind: "merge", cause: "write", entries: readList(reader, readEntry) };
+    case MERGE_REPLY:
+      return { kind: "merge-reply", results: readList(reader, readResult) };
+    default:
+      return undefined;
+  }
+}
+
+/** A count that is too high fails where the bytes end. */
+function readList<Item>(reader: Reader, readItem: (reader: Reader) => Item): Item[] {
+  const items: Item[] = [];
+  for (let left = reader.u32(); left > 0; left--) items.push(readItem(reader));
+  return items;
+}
+
+function readRow(reader: Reader): Uint8Array {
+  return reader.long();
+}
+
+function readAnswer(reader: Reader): RowAnswer {
+  const status = readOneOf(reader, ROW_STATUSES);
+  const isReady = readOneOf(reader, BOOLEANS);
+  const state = reader.long();
+  const isFound = status === "found";
+  if (isFound !== state.length > 0) throw new MalformedBytes("a row's state does not fit its status");
+  return { status, isReady, state: isFound ? state : undefined };
+}
+
+function readEntry(reader: Reader): Entry {
+  const row = reader.long();
+  const state = reader.long();
+  const createdAtUs = reader.u53();
+  const seen = readOptionalStamp(reader);
+  return seen === undefined ? { row, state, createdAtUs } : { row, state, createdAtUs, seen };
+}
+
+function readResult(reader: Reader): MergeResult {
+  const status = readOneOf(reader, MERGE_STATUSES);
+  return { status, isReady: readOneOf(reader, BOOLEANS), stamp: readOptionalStamp(reader) };
+}
+
+function readOneOf<Value>(reader: Reader, values: readonly Value[]): Value {
+  const index = reader.u8();
+  if (index >= values.length) throw new MalformedBytes(`no such value: ${index}`);
+  return values[index] as Value;
+}
+
+function writeOptionalStamp(writer: Writer, stamp: Stamp | undefined): void {
+  if (stamp === undefined) writer.u8(0);
+  else writeStamp(writer.u8(1), stamp);
+}
+
+function readOptionalStamp(reader: Reader): Stamp | undefined {
+  return readOneOf(reader, BOOLEANS) ? readStamp(reader) : undefined;
+}

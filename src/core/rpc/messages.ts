@@ -1,0 +1,547 @@
+/**
+ * The messages between nodes. Each kind is declared once (declaration.ts); its type, its bytes, its lane and its
+ * treatment under load follow from that. A kind that a release lacks is sent only to peers that have an ability for it
+ * (ports.ts).
+ *
+ * `merge` is the one request that moves data: client writes, read repair, hints and anti-entropy all use it. It is
+ * idempotent and its order does not matter, so it may be retried, repeated and overtaken. `update` is the exception: it
+ * changes a counter, set, map or siblings at one replica, and made twice, it would count twice.
+ *
+ * Every message takes a list, so that one message can serve many rows. A row is named by its full storage key
+ * (core/replica/rows.ts), so that no receiver hashes a key again. Request ids and deadlines are in rpc.ts.
+ */
+
+import { NO_BYTES } from "../../util/bytes.js";
+import { AGREEMENT_MESSAGES } from "./agreement-messages.js";
+import { changeId, context, digest, op, readyPartitions, redisAnswers, serial, stamp } from "./codec-fields.js";
+import { message, type Traits } from "./declaration.js";
+import {
+  added,
+  bool,
+  byHand,
+  bytes,
+  bytesOrNone,
+  checked,
+  constant,
+  type Flat,
+  fixed,
+  list,
+  omissible,
+  oneOf,
+  optional,
+  struct,
+  type TypeOf,
+  text,
+  u8,
+  u32,
+  u53,
+  u64,
+  variant,
+} from "./fields.js";
+import { LOG_MESSAGES } from "./log-messages.js";
+import { MEMBERSHIP_MESSAGES } from "./membership-messages.js";
+import { PUBSUB_MESSAGES } from "./pubsub-messages.js";
+import { SURVEY_MESSAGES } from "./survey-messages.js";
+
+const rowAnswer = checked(
+  struct({
+    /** `absent`: no such row. `damaged`: the row cannot be read; this is an error, and never reported as `absent`. */
+    status: oneOf(["found", "absent", "damaged"]),
+    /** False while the replica rebuilds this partition: its answer is merged, but does not count towards a quorum. */
+    isReady: bool,
+    /** The encoded state when found. */
+    state: bytesOrNone,
+  }),
+  "a found row without a state, or a state of a row that is not found",
+  ({ status, state }) => (status === "found") === (state !== undefined),
+);
+
+const scannedKey = struct({
+  row: bytes,
+  /** Undefined: the row is damaged, so this replica cannot say whether the key is live. */
+  digest: optional(digest),
+});
+
+/** Deleted and expired keys are left out. */
+const scanPage = struct({
+  /** False while the replica rebuilds this partition, does not own it, or cannot read it: its page does not count. */
+  isReady: bool,
+  keys: list(scannedKey),
+  /** Where the next page begins; undefined: the partition ends here. */
+  next: bytesOrNone,
+  /** How many rows were read, of this bucket and others. */
+  rowsSeen: u32,
+});
+
+/** The cells of one key from one position up to another. Both are positions among the rows of that key. */
+const span = struct({ from: bytes, to: bytes });
+
+const rangePage = checked(
+  struct({
+    /** As in a page of a scan. */
+    isReady: bool,
+    /** An encoded row (core/crdt/row.ts); undefined: no cells. */
+    state: bytesOrNone,
+    /** Where the next page begins; undefined: the span ends here. */
+    next: bytesOrNone,
+  }),
+  "an empty page that says that more cells follow",
+  ({ isReady, state, next }) => !isReady || state !== undefined || next === undefined,
+);
+
+const READ_MESSAGES = {
+  read: message({ code: 2, lane: "small", work: "read", reply: "read-reply", items: "rows" }).of({ rows: list(bytes) }),
+  "read-reply": message({ code: 3, lane: "small", items: "answers" }).of({ answers: list(rowAnswer) }),
+
+  /** Lists the live keys of a bucket, from each position (core/replica/scan.ts) to the end of its partition. */
+  scan: message({ code: 12, lane: "bulk", work: "scan", reply: "scan-reply", items: "positions" }).of({
+    bucket: text,
+    /** For each page. */
+    keysMax: u32,
+    positions: list(bytes),
+  }),
+  "scan-reply": message({ code: 13, lane: "bulk", items: "pages" }).of({ pages: list(scanPage) }),
+
+  /** Reads the cells of a key in the order of their sort keys, tombstones included, page by page (core/replica/scan.ts). */
+  range: message({ code: 28, lane: "bulk", work: "scan", reply: "range-reply", items: "spans" }).of({
+    /** For each page. */
+    cellsMax: u32,
+    spans: list(span),
+  }),
+  "range-reply": message({ code: 29, lane: "bulk", items: "pages" }).of({ pages: list(rangePage) }),
+
+  /** Asks an owner whether all stamps above this time were made after it; see core/coordinator/repeated-write.ts. */
+  "clock-check": message({ code: 39, lane: "small", work: "read", reply: "clock-check-reply" }).of({ sinceUs: u53 }),
+  "clock-check-reply": message({ code: 40, lane: "small" }).of({ wereRight: bool }),
+};
+
+const datedState = {
+  /** An encoded state of the bucket's lattice. */
+  state: bytes,
+  /**
+   * When the state was stamped, or read from a ready replica; of several merged states the oldest. Microseconds since
+   * 1970.
+   */
+  createdAtUs: u53,
+};
+
+/** The states of rows, on their way to an owner. */
+const entries = list(struct({ row: bytes, ...datedState }));
+
+const writtenEntry = struct({
+  row: bytes,
+  ...datedState,
+  /** Of a client's write: the highest stamp that the client had read; undefined when it did not say. */
+  seen: omissible(optional(stamp)),
+});
+
+const mergeResult = struct({
+  /**
+   * `ok`: stored durably. `superseded`: a newer write is there, durable or about to be. `stale`: the entry is too old.
+   * Any status but the first two: this write was not stored.
+   */
+  status: oneOf(["ok", "superseded", "disk-full", "damaged", "overloaded", "refused", "stale"]),
+  isReady: bool,
+  /**
+   * `superseded`: the stamp of the newer write. `ok`: the stamp of a value that this write replaced and that its client
+   * had not read, a lost update (core/replica/replica.ts).
+   */
+  stamp: optional(stamp),
+});
+
+/**
+ * The status of a merge or an update that a replica cannot do now: too many commits wait for its disk, a running node
+ * does not know the bucket yet, or it is not known yet whether the stored row is an old one. Senders keep their hints
+ * and try again. Between nodes, and in errors for clients, it has the name of the first of these reasons.
+ */
+export const TRY_AGAIN_LATER = "overloaded";
+
+/** A client waits for its write, and for a read repair. */
+const isAwaited = ({ cause }: { readonly cause: string }) => cause === "write" || cause === "read-repair";
+
+/** One operation on one row. */
+const rowChange = struct({
+  row: bytes,
+  op,
+  /** The causal context of what the client has read. */
+  context,
+  /** See Change. */
+  id: optional(changeId),
+  /** Whether the coordinator has read the other owners. If not, a replica without the row refuses (`absent`). */
+  hasRead: bool,
+  /**
+   * The row as the coordinator read it from other owners, to be merged first; undefined when it has not read, or found
+   * nothing. Undefined is written as an empty state.
+   */
+  known: byHand(optional(struct({ ...datedState, state: checked(bytes, "no state", (state) => state.length > 0) })), {
+    write: (writer, known) => (known ? writer.long(known.state).u53(known.createdAtUs) : writer.long(NO_BYTES)),
+    read(reader) {
+      const state = bytesOrNone.read(reader);
+      return state && { state, createdAtUs: reader.u53() };
+    },
+  }),
+});
+
+const updated = {
+  /** Whether the replica is still ready, so that it counts towards the consistency level. */
+  isReady: bool,
+  /** The row's whole state, to be merged by all other owners. */
+  ...datedState,
+  /** The client's causal context after the change. */
+  seen: context,
+};
+
+const updateResult = variant("status", {
+  /** The change is made and durable. */
+  updated,
+  /** The row does not allow this operation. Other owners would refuse it too, so none is tried. */
+  refused: {
+    kind: oneOf(["type-mismatch", "too-many-siblings", "too-large", "out-of-range", "id-reused", "too-many-ids"]),
+    detail: text,
+  },
+  // In the other cases nothing was changed, so another owner may be tried.
+  /** The replica rebuilds this partition, or does not own the row. */
+  rebuilding: {},
+  /** Its clock is too far off to stamp. */
+  "clock-skew": {},
+  /** It has just started, and no peer has confirmed yet that its disk is no old copy. */
+  unconfirmed: {},
+  /** It does not have the row, which is new or lost, and the coordinator has not read the other owners. */
+  absent: {},
+  overloaded: {},
+  "disk-full": {},
+  damaged: {},
+  /** The state in `known` is too old. */
+  stale: {},
+  /** It could not decode the request. */
+  malformed: {},
+  /** As `updated`, for the type `redis`. */
+  answered: { ...updated, answers: redisAnswers },
+});
+
+const WRITES = { lane: "small", work: "write", writes: true } as const;
+
+const WRITE_MESSAGES = {
+  /** `cause` says why the states are sent. Only earlier versions send `hand-off`, in a sync. */
+  merge: message({
+    code: 4,
+    lane: (merge) => (isAwaited(merge) ? "small" : "bulk"),
+    work: (merge) => (isAwaited(merge) ? "write" : "repair"),
+    writes: true,
+    reply: "merge-reply",
+    items: "entries",
+  }).as(
+    variant("cause", {
+      write: { entries: list(writtenEntry) },
+      "read-repair": { entries },
+      hint: { entries },
+      "hand-off": { entries },
+      sync: { entries },
+    }),
+  ),
+  "merge-reply": message({ code: 5, lane: "small", items: "results" }).of({ results: list(mergeResult) }),
+
+  /**
+   * Hinted handoff (Dynamo 4.6): keep these states for an owner that is down. They are never stored among the
+   * receiver's own rows.
+   */
+  "keep-hint": message({ code: 17, ...WRITES, work: "repair", reply: "keep-hint-reply", items: "entries" }).of({
+    target: text,
+    entries,
+  }),
+  "keep-hint-reply": message({ code: 18, lane: "small", items: "kept" }).of({
+    /** For each entry: whether it is stored durably. */
+    kept: list(bool),
+  }),
+
+  /**
+   * Changes these rows at the receiver, which stamps the changes and replies when they are durable.
+   *
+   * An update is not idempotent. So it travels in a `once`, which lets the receiver drop a repeated frame
+   * (at-most-once.ts), and the coordinator tries a second owner only when the first has replied that it did nothing.
+   */
+  update: message({ code: 25, ...WRITES, reply: "update-reply", items: "changes" }).of({ changes: list(rowChange) }),
+  "update-reply": message({ code: 26, lane: "small", items: "results" }).of({
+    /** Of the first changes, at least of one. The others were not made: their states would not fit into one message. */
+    results: list(updateResult),
+  }),
+};
+
+/** Sums over many rows are sent as their first bytes only; see core/replica/merkle/leaves.ts. */
+export const SUM_DIGEST_BYTES = 8;
+const sumDigest = fixed(SUM_DIGEST_BYTES);
+
+/** What a node knows of empty and replaced disks; see core/repair/disk-news.ts. */
+const diskNews = struct({
+  /** The sender started with an empty disk and has not been ready since. */
+  isEmpty: bool,
+  /** The earliest incarnation of the receiver's store that the sender remembers; 0n: none. */
+  earliest: u64,
+  /** Data that may be lost, as far as the sender knows: an encoded table of core/replica/lost-data.ts. */
+  lost: bytes,
+});
+
+/** The rows that one replica has in a block. */
+const blockSum = {
+  /** Over the rows that both nodes own. */
+  digest: sumDigest,
+  /** The number of all rows in the block, shared with the peer or not: the cost of reading it. */
+  count: u32,
+};
+
+/** Set in the byte of a block's `bits` when the block has a `rest`. */
+const HAS_REST = 0x80;
+
+const summedBlock = byHand(
+  struct({
+    /** The block has all tokens that begin with the first `bits` bits of `from`, whose other bits are zero. */
+    from: u64,
+    bits: checked(u8, "too many bits", (bits) => bits < HAS_REST),
+    /**
+     * The rows before this position are compared already; the others are listed even if the sums agree. Absent: none
+     * are compared.
+     */
+    rest: omissible(optional(bytes)),
+    ...blockSum,
+  }),
+  {
+    write(writer, { from, bits, rest, digest, count }) {
+      if (rest === undefined) writer.u64(from).u8(bits);
+      else bytes.write(writer.u64(from).u8(bits | HAS_REST), rest);
+      writer.raw(digest).u32(count);
+    },
+    read(reader) {
+      const [from, bits] = [reader.u64(), reader.u8()];
+      const rest = bits < HAS_REST ? {} : { rest: reader.long() };
+      return { from, bits: bits & ~HAS_REST, ...rest, digest: sumDigest.read(reader), count: reader.u32() };
+    },
+  },
+);
+
+/** A row of the replying node. */
+const listedRow = struct({
+  row: bytes,
+  digest,
+  /** Written a moment ago: it is probably still on its way to the peer, and not worth a repair. */
+  young: bool,
+});
+
+const blockAnswer = variant("kind", {
+  /** The sums agree. */
+  same: {},
+  /** The sums of the replying node for each part of the block. */
+  split: { parts: list(struct(blockSum)) },
+  /** All its rows. */
+  rows: { rows: list(listedRow) },
+  /** It cannot read all its rows, and so cannot say what it has. */
+  damaged: {},
+  /** As many rows as fit into one message, and the position where more follow. */
+  "first-rows": { rows: list(listedRow), next: bytes },
+});
+
+/** What the owners of a row may delete for good, if all agree: its tombstone, or old change ids (core/crdt/idempotency.ts). */
+const collectable = struct({
+  row: bytes,
+  /** The ids of changes first made up to this time are collected, in microseconds since 1970. 0: the whole row. */
+  upToUs: u53,
+  /** Of the row's key and of exactly what is to be collected: it is equal only where the replicas agree. */
+  digest,
+});
+
+/** What a sync compares, in a cluster whose layout has changed or is changing. */
+const syncScope = struct({
+  /** A node at another step of the topology refuses as `busy`. */
+  step: u32,
+  /** Per placement, one bit for each partition. Empty: all that both nodes own. */
+  partitions: list(bytes),
+});
+
+const REPAIRS = { lane: "bulk", work: "repair" } as const;
+
+const REPAIR_MESSAGES = {
+  /**
+   * The first step of a sync: one digest over all placements and partitions that both nodes own. If it differs,
+   * `sync-blocks` compares ever smaller blocks of tokens, and in the end rows.
+   */
+  "sync-shared": message({ code: 6, ...REPAIRS, reply: "sync-shared-reply" }).of({
+    digest: sumDigest,
+    disk: added(diskNews),
+    scope: added(syncScope),
+  }),
+  "sync-shared-reply": message({ code: 7, lane: "bulk" }).of({ same: bool, readyPartitions, disk: added(diskNews) }),
+
+  /** Compares blocks of tokens. Tokens are unsigned here, in the order of rows. */
+  "sync-blocks": message({ code: 8, ...REPAIRS, reply: "sync-blocks-reply" }).of({
+    placement: u8,
+    blocks: list(summedBlock),
+    scope: added(syncScope),
+  }),
+  /** The answers are in the order of the blocks. The last ones may be missing: these blocks are sent again. */
+  "sync-blocks-reply": message({ code: 9, lane: "bulk" }).of({ answers: list(blockAnswer) }),
+
+  /** Asks for the first rows from `from` up to `to`, of which the sender lacks most; see core/repair/transfer.ts. */
+  "sync-fetch": message({ code: 70, ...REPAIRS, reply: "sync-fetch-reply" }).of({
+    from: bytes,
+    to: bytes,
+    scope: optional(syncScope),
+  }),
+  "sync-fetch-reply": message({ code: 71, lane: "bulk" }).of({
+    rows: list(struct({ row: bytes, state: bytes, isReady: bool })),
+    /** Where the next page begins; undefined: there are no more rows. */
+    next: bytesOrNone,
+  }),
+
+  /** Asks an owner whether it stores exactly these, durably and with no write pending. See core/replica/tombstones.ts. */
+  "tombstone-vote": message({ code: 14, ...REPAIRS, reply: "tombstone-reply" }).of({ rows: list(collectable) }),
+  /** All owners have voted for these rows twice: delete them. */
+  "collect-tombstones": message({ code: 15, ...REPAIRS, reply: "tombstone-reply" }).of({
+    /** The incarnation that voted. A store with another one refuses. */
+    actor: u64,
+    rows: list(collectable),
+  }),
+  "tombstone-reply": message({ code: 16, lane: "bulk" }).of({
+    /** The incarnation of the replying store. */
+    actor: u64,
+    /** For each row: whether it is stored exactly so; after `collect-tombstones`, whether it is deleted. */
+    agreed: list(bool),
+  }),
+};
+
+/** The messages that rpc.ts makes and unpacks itself. */
+const RPC_MESSAGES = {
+  /** The request was not executed. */
+  refused: message({ code: 10, lane: "control" }).of({
+    /**
+     * `expired`: the request waited here for so long that its sender may have given up. `overloaded`: there is more
+     * important work. `busy`: this node syncs with another peer. `recalled`: the sender cancelled the request.
+     */
+    reason: oneOf(["wrong-layout", "not-ready", "malformed", "recalled", "expired", "overloaded", "busy"]),
+  }),
+  /** Cancels the request with this frame's id. If its execution has not begun, it is refused as `recalled`. */
+  cancel: message({ code: 11, lane: "small" }).of({}),
+  /**
+   * A client's write for several owners in the receiver's datacenter (Cassandra's forwarding of mutations). The
+   * receiver merges it and forwards it to the other owners. Each of them replies to the sender itself.
+   */
+  relay: message({ code: 23, lane: "small" }).of({
+    entries: list(writtenEntry),
+    /** The other owners, and the request ids under which they reply. */
+    targets: list(struct({ node: text, id: u32 })),
+  }),
+  /** A write that a relay passes on. Request id and deadline are those of `caller`. */
+  forwarded: message({ code: 24, lane: "small" }).of({ caller: text, entries: list(writtenEntry) }),
+  /** The envelope of a request that must not be executed twice. */
+  once: message({ code: 27, lane: "small" }).of({
+    serial,
+    request: struct({ kind: constant("update"), changes: list(rowChange) }),
+  }),
+};
+
+/** All kinds of messages. A new kind takes the code after the highest one. */
+export const MESSAGES = {
+  ...MEMBERSHIP_MESSAGES,
+  ...READ_MESSAGES,
+  ...WRITE_MESSAGES,
+  ...REPAIR_MESSAGES,
+  ...AGREEMENT_MESSAGES,
+  ...LOG_MESSAGES,
+  ...PUBSUB_MESSAGES,
+  ...SURVEY_MESSAGES,
+  ...RPC_MESSAGES,
+};
+
+type Messages = typeof MESSAGES;
+type AnyKind = keyof Messages;
+type KindWith<Trait> = { [Kind in AnyKind]: Messages[Kind] extends Trait ? Kind : never }[AnyKind];
+
+export type MessageOf<Kind extends AnyKind> = {
+  [Each in AnyKind]: Flat<{ readonly kind: Each } & TypeOf<Messages[Each]["fields"]>>;
+}[Kind];
+export type Message = MessageOf<AnyKind>;
+export type Request = MessageOf<KindWith<{ work: unknown }>>;
+export type RequestOf<Kind extends Request["kind"]> = Extract<Request, { kind: Kind }>;
+export type Reply = ReplyTo[Request["kind"]] | Refused;
+/** Requests that may be joined; see `items` in declaration.ts. */
+export type Batchable = MessageOf<KindWith<{ work: unknown; items: string }>>;
+
+type Replies = {
+  readonly [Kind in Request["kind"]]: Messages[Kind] extends { reply: infer Answer extends AnyKind }
+    ? MessageOf<Answer>
+    : never;
+};
+/** The reply to each kind of request, unless it is refused. An interface, so that generic code sees only replies. */
+export interface ReplyTo extends Replies {}
+
+/** Called once: with the reply, a refusal, or undefined when neither came in time. */
+export type OnReply<Kind extends Request["kind"]> = (reply: ReplyTo[Kind] | Refused | undefined) => void;
+
+export function traitsOf({ kind }: Pick<Message, "kind">): Traits {
+  return MESSAGES[kind];
+}
+
+/** The list of a message; empty if its declaration names none. */
+export function itemsOf<Item>(message: Message): readonly Item[] {
+  const { items } = traitsOf(message);
+  return items === undefined ? [] : message[items as never];
+}
+
+/** Whether the node refused because of overload: it may have time later, and another replica may have time now. */
+export function isOverload(reply: Reply): boolean {
+  if (reply.kind === "refused") return reply.reason === "overloaded" || reply.reason === "expired";
+  if (reply.kind !== "merge-reply" && reply.kind !== "update-reply") return false;
+  return reply.results.length > 0 && reply.results.every(({ status }) => status === "overloaded");
+}
+
+// Short names for types that other modules use often. `MessageOf<"kind">` is the type of any message.
+export type Ping = MessageOf<"ping">;
+export type Pong = MessageOf<"pong">;
+export type PingRequest = MessageOf<"ping-request">;
+export type PingRequestReply = MessageOf<"ping-request-reply">;
+export type PushPull = MessageOf<"push-pull">;
+export type PushPullReply = MessageOf<"push-pull-reply">;
+export type SyncTokens = MessageOf<"sync-tokens">;
+export type SyncTokensReply = MessageOf<"sync-tokens-reply">;
+export type Read = MessageOf<"read">;
+export type ReadReply = MessageOf<"read-reply">;
+export type RowAnswer = TypeOf<typeof rowAnswer>;
+export type Scan = MessageOf<"scan">;
+export type ScanReply = MessageOf<"scan-reply">;
+export type ScanPage = TypeOf<typeof scanPage>;
+export type ScannedKey = TypeOf<typeof scannedKey>;
+export type Range = MessageOf<"range">;
+export type RangeReply = MessageOf<"range-reply">;
+export type RangePage = TypeOf<typeof rangePage>;
+export type Span = TypeOf<typeof span>;
+export type Merge = MessageOf<"merge">;
+export type Cause = Merge["cause"];
+export type Entry = TypeOf<typeof writtenEntry>;
+export type MergeReply = MessageOf<"merge-reply">;
+export type MergeResult = TypeOf<typeof mergeResult>;
+export type MergeStatus = MergeResult["status"];
+export type KeepHint = MessageOf<"keep-hint">;
+export type Update = MessageOf<"update">;
+export type RowChange = TypeOf<typeof rowChange>;
+export type UpdateReply = MessageOf<"update-reply">;
+export type UpdateResult = TypeOf<typeof updateResult>;
+export type Updated = Extract<UpdateResult, { status: "updated" | "answered" }>;
+export type NotUpdated = Exclude<UpdateResult, Updated | { status: "refused" }>;
+export type SyncShared = MessageOf<"sync-shared">;
+export type SyncSharedReply = MessageOf<"sync-shared-reply">;
+export type DiskNews = TypeOf<typeof diskNews>;
+export type SyncScope = TypeOf<typeof syncScope>;
+export type SyncBlocks = MessageOf<"sync-blocks">;
+export type SyncBlocksReply = MessageOf<"sync-blocks-reply">;
+export type SummedBlock = TypeOf<typeof summedBlock>;
+export type TokenBlock = Pick<SummedBlock, "from" | "bits">;
+export type BlockSum = Pick<SummedBlock, "digest" | "count">;
+export type BlockAnswer = TypeOf<typeof blockAnswer>;
+export type ListedRow = TypeOf<typeof listedRow>;
+export type Collectable = TypeOf<typeof collectable>;
+export type TombstoneVote = MessageOf<"tombstone-vote">;
+export type CollectTombstones = MessageOf<"collect-tombstones">;
+export type TombstoneReply = MessageOf<"tombstone-reply">;
+export type Refused = MessageOf<"refused">;
+export type Relay = MessageOf<"relay">;
+export type Forwarded = MessageOf<"forwarded">;
+export type Once = MessageOf<"once">;
+export type Serial = TypeOf<typeof serial>;

@@ -1,0 +1,354 @@
+/**
+ * Remote procedure calls over a transport that may lose, delay, repeat and reorder messages.
+ *
+ * Each request has an id and a deadline. Its callback is called exactly once: with the reply, or with undefined after
+ * the deadline. Later replies are dropped. A request says how long its caller still waits; after that time no reply is
+ * sent. A call to the node's own replica takes the same path, but within the turn and without encoding.
+ *
+ * A request can be recalled. A receiver that was stalled finds the request and its cancellation in one read of the
+ * socket, and refuses the request without executing it.
+ *
+ * A write can go through a relay: one message to one of its owners, which forwards it to the others. Each owner replies
+ * to the caller itself, so a relay never answers for another node.
+ */
+
+import { assert } from "../../util/assert.js";
+import { MalformedBytes, Reader, Writer } from "../../util/bytes.js";
+import { TransientMap } from "../../util/transient-map.js";
+import type { Cancel, Lane, NodeId, World } from "../ports.js";
+import type { Phase } from "../ring/topology.js";
+import type { Turn } from "../turn.js";
+import { AtMostOnce } from "./at-most-once.js";
+import { kindByte, readMessage, writeMessage } from "./codec.js";
+import { laneOf } from "./lanes.js";
+import {
+  type Entry,
+  type Forwarded,
+  itemsOf,
+  type Merge,
+  type MergeReply,
+  type Message,
+  type OnReply,
+  type Refused,
+  type Relay,
+  type Reply,
+  type Request,
+  type RequestOf,
+  traitsOf,
+} from "./messages.js";
+
+/** The node that serves the requests. */
+export interface RpcHost {
+  /** The reason to refuse a request whose caller waits for `remainingMs` more; undefined: execute it. */
+  refusal(request: Request, remainingMs: number): Refused["reason"] | undefined;
+  /** Lets a request wait until its rows are cached, or refuses it. False: it need not wait, and `onDone` is not called. */
+  waitForDisk?(request: Request, onDone: (refusal?: Refused["reason"]) => void): boolean;
+  /** Executes a request, and replies at most once, now or later. */
+  onRequest(from: NodeId, request: Request, reply: (reply: Reply) => void): void;
+  /** A peer has replied: it is alive, and the path works in both directions. */
+  onAnswered(from: NodeId): void;
+  /** A peer has not replied before the deadline. */
+  onUnanswered(to: NodeId): void;
+  /** A frame has shown that the topology is further than this node knows. Requests wait until it has learnt that. */
+  onLaterStep?(from: NodeId, step: number): void;
+}
+
+interface PendingCall {
+  readonly to: NodeId;
+  /** The kind of the reply. */
+  readonly expects: string | undefined;
+  /** How many items the request has. Callers look up the item of each answer, so a reply must not have more. */
+  readonly items: number;
+  readonly onReply: (reply: Reply | undefined) => void;
+  readonly cancel: Cancel;
+  /** Sent through a relay: a missing reply says nothing about the path from here to this node. */
+  readonly isForwarded: boolean;
+}
+
+/** A write for several owners that is sent to one of them. */
+export interface RelayedRequest {
+  readonly entries: readonly Entry[];
+  readonly timeoutMs: number;
+  readonly onReply: (from: NodeId, reply: MergeReply | Refused | undefined) => void;
+}
+
+const ID_LIMIT = 2 ** 32;
+
+/** Before the message in each frame: request id, step of the topology, remaining milliseconds. */
+const HEADER_BYTES = 12;
+const ID_BYTES = 4;
+/** In the place of the remaining milliseconds: nobody waits, so neither a reply nor a refusal is sent. */
+const NO_DEADLINE_MS = 2 ** 32 - 1;
+
+/** Cancels a request at its receiver. Harmless when the reply has come. */
+export type Recall = () => void;
+
+/** Sends a request and gets its reply: `Rpc.call`, or a function that wraps it and does something more. */
+export type Call = Rpc["call"];
+
+export class Rpc {
+  private readonly calls = new TransientMap<number, PendingCall>();
+  private nextId: number;
+  private isClosed = false;
+  /** Shared by all messages, one after the other, so that no frame takes more memory than its bytes. */
+  private readonly writer = new Writer(SMALL_FRAME_BYTES);
+  private readonly world: World;
+  private readonly atMostOnce: AtMostOnce;
+  /** The step in each peer's last reply. */
+  private readonly steps = new Map<NodeId, number>();
+
+  /** A step of the topology is sent with every message. Requests for data are taken from the own step and those beside it. */
+  constructor(
+    private readonly self: NodeId,
+    private readonly turn: Turn,
+    private readonly topology: { readonly step: number; readonly phase?: Phase },
+    private readonly host: RpcHost,
+  ) {
+    this.world = turn.world;
+    // Random: otherwise a late reply to the former process of this node could match a new request.
+    this.nextId = this.world.random.u32();
+    this.atMostOnce = new AtMostOnce(this.world.random);
+    this.world.transport.onReceive((from, frames) => {
+      const recalled = recalledIn(frames);
+      for (const frame of frames) this.onFrame(from, frame, recalled);
+    });
+  }
+
+  /** Sends a request to `to`. `onReply` is called once: with the reply, a refusal, or undefined after `timeoutMs`. */
+  call<Kind extends Request["kind"]>(
+    to: NodeId,
+    request: RequestOf<Kind>,
+    timeoutMs: number,
+    onReply: OnReply<Kind>,
+  ): Recall {
+    assert(timeoutMs > 0, "the timeout of a request must be above 0");
+    const id = this.expect(to, request, timeoutMs, onReply as PendingCall["onReply"]);
+    if (to === this.self) {
+      this.callSelf(id, request);
+      return () => {};
+    }
+    const remainingMs = Math.min(timeoutMs, NO_DEADLINE_MS - 1);
+    const lane = this.send(to, id, remainingMs, this.atMostOnce.enclose(to, request));
+    // The cancellation takes the lane of its request, so that it does not arrive first.
+    return () => {
+      if (this.calls.has(id)) this.send(to, id, 0, CANCEL, lane);
+    };
+  }
+
+  /**
+   * Sends a request once, and waits for nothing: for kinds without a reply. It may be lost, or dropped by a receiver
+   * that is overloaded.
+   */
+  tell(to: NodeId, request: Request): void {
+    const id = this.newId();
+    if (to === this.self) this.callSelf(id, request);
+    else this.send(to, id, NO_DEADLINE_MS, this.atMostOnce.enclose(to, request));
+  }
+
+  /**
+   * Sends a write to `relay`, which merges it and forwards it to the nodes in `further`. `onReply` is called once for
+   * each of them, as in `call`.
+   */
+  callThrough(relay: NodeId, further: readonly NodeId[], request: RelayedRequest): void {
+    const { entries, timeoutMs, onReply } = request;
+    const expect = (node: NodeId, isForwarded: boolean) =>
+      this.expect(node, mergeOf(entries), timeoutMs, (reply) => onReply(node, reply as MergeReply), isForwarded);
+    const id = expect(relay, false);
+    const others = further.map((node) => ({ node, id: expect(node, true) }));
+    this.send(relay, id, timeoutMs, { kind: "relay", entries, targets: others });
+  }
+
+  /** The step of the topology at which a node has last replied. */
+  stepOf(node: NodeId): number {
+    return this.steps.get(node) ?? this.topology.step;
+  }
+
+  private expect(
+    to: NodeId,
+    request: Request,
+    timeoutMs: number,
+    onReply: PendingCall["onReply"],
+    isForwarded = false,
+  ): number {
+    const id = this.newId();
+    const cancel = this.world.clock.after(timeoutMs, () => this.onOverdue(id));
+    this.calls.set(id, {
+      to,
+      expects: traitsOf(request).reply,
+      items: itemsOf(request).length,
+      onReply,
+      cancel,
+      isForwarded,
+    });
+    return id;
+  }
+
+  private newId(): number {
+    const id = this.nextId;
+    this.nextId = (this.nextId + 1) % ID_LIMIT;
+    return id;
+  }
+
+  /** Drops all pending calls, without their callbacks: the node stops. */
+  close(): void {
+    this.isClosed = true;
+    for (const { cancel } of this.calls.values()) cancel();
+    this.calls.clear();
+  }
+
+  private callSelf(id: number, request: Request): void {
+    this.turn.later(() =>
+      this.execute(this.self, this.topology.step, request, (reply) => this.turn.later(() => this.complete(id, reply))),
+    );
+  }
+
+  private send(to: NodeId, id: number, remainingMs: number, message: Message, requestedLane?: Lane): Lane {
+    const bytes = this.frameOf(id, this.topology.step, remainingMs, message);
+    const lane = requestedLane ?? laneOf(message, bytes.length);
+    this.world.transport.send(to, bytes, lane);
+    return lane;
+  }
+
+  private frameOf(id: number, step: number, remainingMs: number, message: Message): Uint8Array {
+    const { writer } = this;
+    writer.u32(id).u32(step).u32(Math.ceil(remainingMs));
+    writeMessage(writer, message);
+    return writer.take();
+  }
+
+  private onFrame(from: NodeId, frame: Uint8Array, recalled: ReadonlySet<number>): void {
+    try {
+      const reader = new Reader(frame);
+      const id = reader.u32();
+      const step = reader.u32();
+      const remainingMs = reader.u32();
+      const message = this.atMostOnce.open(from, readMessage(reader));
+      reader.end();
+      if (step > this.topology.step) this.host.onLaterStep?.(from, step);
+      if (message === undefined || message.kind === "cancel") return;
+      if (message.kind === "forwarded") this.onForwarded(id, step, remainingMs, message);
+      else if (message.kind === "relay") this.onRelay(from, id, step, remainingMs, message);
+      else if (!isRequest(message)) this.onReply(from, id, step, message);
+      else if (recalled.has(id)) this.send(from, id, 0, RECALLED);
+      else this.onRequest(from, id, step, remainingMs, message);
+    } catch (error) {
+      if (!(error instanceof MalformedBytes)) throw error;
+      this.world.meter.count("murmur_malformed_frames_total");
+    }
+  }
+
+  /** A write that is refused here is not forwarded: its caller then calls the other owners itself. */
+  private onRelay(from: NodeId, id: number, step: number, remainingMs: number, relay: Relay): void {
+    const { entries, targets: further } = relay;
+    if (further.some(({ node }) => node === this.self))
+      throw new MalformedBytes("a relay must not forward a write to itself");
+    if (!this.onRequest(from, id, step, remainingMs, mergeOf(entries))) return;
+    const forwarded = { kind: "forwarded", caller: from, entries } as const;
+    for (const { node, id } of further) {
+      // The frame keeps its caller's step, by which the owners were chosen.
+      const bytes = this.frameOf(id, step, remainingMs, forwarded);
+      this.world.transport.send(node, bytes, laneOf(forwarded, bytes.length));
+    }
+  }
+
+  private onForwarded(id: number, step: number, remainingMs: number, { caller, entries }: Forwarded): void {
+    if (caller === this.self) throw new MalformedBytes("a forwarded write must not come back to its caller");
+    this.onRequest(caller, id, step, remainingMs, mergeOf(entries));
+  }
+
+  /** False when the request is refused. */
+  private onRequest(from: NodeId, id: number, step: number, remainingMs: number, request: Request): boolean {
+    const send = (reply: Reply): void => {
+      if (remainingMs !== NO_DEADLINE_MS) this.send(from, id, 0, reply);
+    };
+    const reason = this.stepRefusal(step, request) ?? this.host.refusal(request, remainingMs);
+    if (reason !== undefined) {
+      send({ kind: "refused", reason });
+      return false;
+    }
+    const deadlineMs = this.world.clock.nowMs() + remainingMs;
+    this.execute(from, step, request, (reply) => {
+      // After the deadline the caller has given up, and would drop the reply.
+      if (this.world.clock.nowMs() <= deadlineMs) send(reply);
+    });
+    return true;
+  }
+
+  /** A request that has waited for the disk is like one that the network has delayed: its step is checked again. */
+  private execute(from: NodeId, step: number, request: Request, reply: (reply: Reply) => void): void {
+    const isWaiting = this.host.waitForDisk?.(request, (refusal) => {
+      if (this.isClosed) return;
+      const reason = refusal ?? this.stepRefusal(step, request);
+      if (reason === undefined) this.host.onRequest(from, request, reply);
+      else reply({ kind: "refused", reason });
+    });
+    if (isWaiting !== true) this.host.onRequest(from, request, reply);
+  }
+
+  /** Nodes whose steps are far apart exchange membership, but no data. */
+  private stepRefusal(step: number, request: Request): "wrong-layout" | undefined {
+    const isFar = step !== this.topology.step && !this.isNear(step, request);
+    return isFar && !traitsOf(request).isForAnyLayout ? "wrong-layout" : undefined;
+  }
+
+  /**
+   * Whether a request of another step can be served. A replica tells by its own step whether it may be asked. So where
+   * reads go over from the old owners to the new, both nodes must be on the same side.
+   */
+  private isNear(step: number, { kind }: Request): boolean {
+    const ahead = step - this.topology.step;
+    const isAcross = this.topology.phase === (ahead > 0 ? "copy" : "read-new");
+    return Math.abs(ahead) <= 1 && !(isAcross && ASKING.has(kind));
+  }
+
+  private onReply(from: NodeId, id: number, step: number, reply: Reply): void {
+    const call = this.calls.get(id);
+    if (call === undefined || call.to !== from) return;
+    if (reply.kind !== call.expects && reply.kind !== "refused") return;
+    if (itemsOf(reply).length > call.items) throw new MalformedBytes("more answers than questions");
+    if (!call.isForwarded) this.host.onAnswered(from);
+    this.steps.set(from, step);
+    this.complete(id, reply);
+  }
+
+  private onOverdue(id: number): void {
+    const call = this.calls.get(id);
+    this.complete(id, undefined);
+    if (call?.isForwarded === false && call.to !== this.self) this.host.onUnanswered(call.to);
+  }
+
+  private complete(id: number, reply: Reply | undefined): void {
+    const call = this.calls.get(id);
+    if (call === undefined) return;
+    this.calls.delete(id);
+    call.cancel();
+    call.onReply(reply);
+  }
+}
+
+const SMALL_FRAME_BYTES = 512;
+/** The requests that go to the asked owners only (core/ring/topology.ts). */
+const ASKING: ReadonlySet<Request["kind"]> = new Set(["read", "scan", "range", "update", "prepare"]);
+const CANCEL = { kind: "cancel" } as const;
+const RECALLED = { kind: "refused", reason: "recalled" } as const;
+const CANCEL_BYTE = kindByte("cancel");
+const NOTHING: ReadonlySet<number> = new Set();
+
+/** The ids of requests that are cancelled in these frames. */
+function recalledIn(frames: readonly Uint8Array[]): ReadonlySet<number> {
+  let recalled: Set<number> | undefined;
+  for (const frame of frames) {
+    if (frame[HEADER_BYTES] !== CANCEL_BYTE) continue;
+    recalled ??= new Set();
+    recalled.add(new Reader(frame.subarray(0, ID_BYTES)).u32());
+  }
+  return recalled ?? NOTHING;
+}
+
+function mergeOf(entries: readonly Entry[]): Merge {
+  return { kind: "merge", cause: "write", entries };
+}
+
+function isRequest(message: Request | Reply): message is Request {
+  return traitsOf(message).work !== undefined;
+}

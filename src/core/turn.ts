@@ -1,0 +1,96 @@
+/**
+ * A turn: one input, run to completion.
+ *
+ * An input is a socket read, a timer, a finished commit or a client's call. First its handler runs. Then the local
+ * queue runs: the node's messages to itself, and its replies to them. Only then are all sends and commits released
+ * together. So:
+ * - Nothing runs in between: what a handler has checked at its beginning still holds at its end.
+ * - One turn costs one write per peer and one storage batch.
+ * - A run is a plain sequence of inputs, which the simulator can repeat.
+ *
+ * The same loop runs in server/ and sim/. The idea comes from etcd/raft and TigerBeetle.
+ */
+
+import { assert } from "../util/assert.js";
+import type { Cancel, Clock, Lane, NodeId, Storage, StorageError, Transport, World, Write } from "./ports.js";
+
+export class Turn {
+  private running = false;
+  private readonly localQueue: Array<() => void> = [];
+  private readonly answers: Array<() => void> = [];
+
+  /** The ports for the parts of the node: each callback runs as a turn of its own. */
+  readonly world: World;
+
+  constructor(private readonly raw: World) {
+    this.world = {
+      ...raw,
+      clock: this.turningClock(),
+      transport: this.turningTransport(),
+      storage: this.turningStorage(),
+    };
+  }
+
+  /** Runs one input from outside as a turn. Within a turn use `later`. */
+  run<Result>(input: () => Result): Result {
+    assert(!this.running, "a port or an edge called back inside a turn");
+    this.running = true;
+    const result = input();
+    while (this.localQueue.length > 0) this.localQueue.shift()?.();
+    this.running = false;
+    this.raw.storage.release();
+    this.raw.transport.release();
+    while (this.answers.length > 0) this.answers.shift()?.();
+    return result;
+  }
+
+  /** Runs `step` later in this same turn, when the current input has ended. */
+  later(step: () => void): void {
+    assert(this.running, "only a turn has a later");
+    this.localQueue.push(step);
+  }
+
+  /** Calls code outside the node after this turn has ended, so that this code may begin the next turn at once. */
+  answer(callback: () => void): void {
+    assert(this.running, "only a turn has answers");
+    this.answers.push(callback);
+  }
+
+  private turningClock(): Clock {
+    const { clock } = this.raw;
+    return {
+      nowMs: () => clock.nowMs(),
+      wallMs: () => clock.wallMs(),
+      after: (delayMs: number, fn: () => void): Cancel => clock.after(delayMs, () => this.run(fn)),
+    };
+  }
+
+  private turningTransport(): Transport {
+    const { transport } = this.raw;
+    return {
+      send: (to: NodeId, bytes: Uint8Array, lane?: Lane) => transport.send(to, bytes, lane),
+      onReceive: (receiver) => transport.onReceive((from, frames) => this.run(() => receiver(from, frames))),
+      release: () => assert(false, "the turn releases, nobody else"),
+      can: (to, ability) => transport.can?.(to, ability) === true,
+    };
+  }
+
+  private turningStorage(): Storage {
+    const { storage } = this.raw;
+    return {
+      latest: (key: Uint8Array) => storage.latest(key),
+      durable: (key: Uint8Array) => storage.durable(key),
+      scan: (from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax?: number) =>
+        storage.scan(from, to, rowsMax, bytesMax),
+      isSlow: (read) => storage.isSlow?.(read) === true,
+      readAhead: (reads, onCached) => storage.readAhead?.(reads, () => this.run(onCached)) === true,
+      commit: (batch: readonly Write[], onDone: (error?: StorageError) => void) =>
+        storage.commit(batch, (error) => this.run(() => onDone(error))),
+      rebuild: (onDone) => storage.rebuild((rows) => this.run(() => onDone(rows))),
+      file: storage.file,
+      identity: () => storage.identity(),
+      claimRoom: (bytes) => storage.claimRoom(bytes),
+      release: () => assert(false, "the turn releases, nobody else"),
+    };
+  }
+}

@@ -1,0 +1,29 @@
+/**
+ * The settings of a bucket that is created while the cluster runs. They are read as a line of a cluster file, so both
+ * ways have the same rules and the same defaults.
+ */
+import type { BucketConfig, ClusterConfig } from "../../core/config/cluster.js";
+import type { LayoutMember } from "../../core/ring/layout.js";
+import { parseClusterFile } from "./cluster-file.js";
+
+/** `written`: as in the file. Returns the settings with all defaults, or a sentence with their mistakes. */
+export function newBucket(
+  written: object,
+  { defaults, limits }: Pick<ClusterConfig, "defaults" | "limits">,
+  members: readonly LayoutMember[],
+): BucketConfig | string {
+  const file = {
+    cluster: "any",
+    replication: defaults.replication,
+    consistency: defaults.consistency,
+    limits: { ttlMsMax: limits.ttlMsMax, coalesceMsMax: limits.coalesceMsMax },
+    nodes: members.map(({ id, datacenter }, index) => {
+      return { id, datacenter, host: "127.0.0.1", http: 2 * index + 1, peer: 2 * index + 2 };
+    }),
+    buckets: { bucket: written },
+  };
+  const read = parseClusterFile(JSON.stringify(file, null, 2), "cluster.yaml");
+  if (!Array.isArray(read)) return { ...(read.buckets.get("bucket") as BucketConfig), hedge: defaults.hedge };
+  const sentences = read.map(({ key, sentence }) => `${key.replace("buckets.bucket.", "")}: ${sentence}`);
+  return sentences.join("; ").replaceAll("remove the line", "leave it out");
+}

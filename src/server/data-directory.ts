@@ -1,0 +1,200 @@
+/**
+ * The checks of a data directory at the start of a node: the layout, the buckets and the cluster must be those with
+ * which the data was stored.
+ */
+
+import { readStateRecord } from "../core/cluster-log/records.js";
+import { type ClusterConfig, latticeNameOf } from "../core/config/cluster.js";
+import { rulesText } from "../core/membership/shared-settings.js";
+import { asAtFirst, contradiction } from "../core/node/live-config.js";
+import { type Storage, StorageDamage, type Write } from "../core/ports.js";
+import { ownKey, ownRecord, readOwnRecord, SPACE } from "../core/replica/rows.js";
+import { storedBuckets } from "../core/replica/stored-buckets.js";
+import {
+  computeLayout,
+  decodeLayout,
+  describeDifference,
+  encodeLayout,
+  isRefusal,
+  type Layout,
+  type LayoutSpec,
+} from "../core/ring/layout.js";
+import { layoutSpecOf, replicationText } from "../core/ring/ring.js";
+import { equalBytes, MalformedBytes, utf8 } from "../util/bytes.js";
+
+const RECORD_KEY = ownKey("layout");
+
+export type OpenedLayout =
+  | { readonly ok: true; readonly layout: Layout }
+  | { readonly ok: false; readonly message: string };
+
+/**
+ * Opens the layout, which says which nodes own which partitions.
+ *
+ * The owners must not change because the cluster file of one machine was edited. So the first start computes the layout
+ * and stores it. Later starts use the stored one, and refuse a cluster file that would give another one. Once
+ * the cluster has its log, that decides, and the file may wish for anything.
+ */
+export function openLayout(storage: Storage, spec: LayoutSpec, onOpened: (opened: OpenedLayout) => void): void {
+  const layout = storedLayout(storage);
+  if (layout === "damaged") {
+    onOpened({
+      ok: false,
+      message:
+        "the stored layout is damaged; move the data directory away and start again: the node gets its data from the other nodes",
+    });
+    return;
+  }
+  if (layout !== undefined) {
+    const difference = readStateRecord(storage) === undefined ? describeDifference(layout, spec) : undefined;
+    const remedy = "set it back, or begin a new cluster with another data directory";
+    if (difference === undefined) onOpened({ ok: true, layout });
+    else
+      onOpened({ ok: false, message: `the cluster file disagrees with the stored layout: ${difference}; ${remedy}` });
+    return;
+  }
+  const first = computeLayout(undefined, spec);
+  if (isRefusal(first)) {
+    onOpened({ ok: false, message: first.refusal });
+    return;
+  }
+  storage.commit([putFirstLayout(first)], (error) => {
+    if (error === undefined) onOpened({ ok: true, layout: first });
+    else onOpened({ ok: false, message: `the layout cannot be stored: ${error.detail}` });
+  });
+  storage.release();
+}
+
+export function putFirstLayout(layout: Layout): Write {
+  return { key: RECORD_KEY, value: encodeLayout(layout) };
+}
+
+/** Deletes all that a store without rows has noted under another layout, such as its ready partitions. */
+export function forgetLayout(storage: Storage): Write[] {
+  const all = storage.scan(Uint8Array.of(SPACE.self), Uint8Array.of(SPACE.log), Number.MAX_SAFE_INTEGER);
+  const isKept = (key: Uint8Array) => equalBytes(key, NAME_KEY) || equalBytes(key, SPELLED_KEY);
+  return all.flatMap(({ key }) => (isKept(key) ? [] : { key, value: undefined }));
+}
+
+const SPELLED_KEY = ownKey("names-as-spelled");
+
+/**
+ * The cluster file with the bucket names that this store uses.
+ *
+ * Releases up to 0.1.0 read the bucket `007` as `7`, and stored its rows under that name. Peers may still run such a
+ * release. So an old store continues with `7` until the file has the name in quotes.
+ */
+export function asStored(storage: Pick<Storage, "durable">, config: ClusterConfig): ClusterConfig {
+  const { formerBuckets, buckets } = config;
+  if (formerBuckets === undefined || readOwnRecord(storage, SPELLED_KEY) !== undefined) return config;
+  if (storedLayout(storage) === undefined) return config;
+  const storedName = (name: string) => {
+    const former = formerBuckets.get(name) ?? name;
+    return buckets.has(former) ? name : former;
+  };
+  return { ...config, buckets: new Map([...buckets].map(([name, bucket]) => [storedName(name), bucket])) };
+}
+
+/** Records that this store uses the names of buckets exactly as the cluster file has them. */
+export function noteSpelling(storage: Storage): void {
+  if (readOwnRecord(storage, SPELLED_KEY) !== undefined) return;
+  storage.commit([ownRecord(SPELLED_KEY, Uint8Array.of(1))], () => {});
+  storage.release();
+}
+
+/** Why a node with this cluster file would refuse the store, as a sentence; undefined if it fits. Writes nothing. */
+export function misfit(storage: Pick<Storage, "durable" | "scan">, file: ClusterConfig): string | undefined {
+  const config = asStored(storage, file);
+  const layout = storedLayout(storage);
+  if (layout === "damaged") return "its layout is damaged";
+  if (layout === undefined) return undefined;
+  const hasLog = readStateRecord(storage) !== undefined;
+  return (
+    (hasLog ? undefined : describeDifference(layout, layoutSpecOf(config))) ?? bucketMisfit(storage, config, layout)
+  );
+}
+
+/** Why the buckets of a cluster file do not fit the stored rows, or the cluster's log; undefined: they do. */
+export function bucketMisfit(
+  storage: Pick<Storage, "durable" | "scan">,
+  file: ClusterConfig,
+  first: Layout,
+): string | undefined {
+  const state = readStateRecord(storage)?.state;
+  return (state && contradiction(file, first, state)) ?? changedBucket(storage, asAtFirst(file, first, state), first);
+}
+
+function storedLayout(storage: Pick<Storage, "durable">): Layout | "damaged" | undefined {
+  try {
+    const stored = storage.durable(RECORD_KEY);
+    return stored === undefined ? undefined : decodeLayout(stored);
+  } catch (error) {
+    if (error instanceof StorageDamage || error instanceof MalformedBytes) return "damaged";
+    throw error;
+  }
+}
+
+/**
+ * Compares the type and the replication of buckets with those of their stored rows. Returns a sentence about the first
+ * bucket whose rows could not be read or found any more.
+ */
+export function changedBucket(
+  storage: Pick<Storage, "scan">,
+  config: ClusterConfig,
+  { placements }: Layout,
+): string | undefined {
+  for (const { bucket, type, placement } of storedBuckets(storage)) {
+    const declared = config.buckets.get(bucket) ?? config.defaults;
+    const stored = placements[placement]?.replication ?? declared.replication;
+    const was = `${inWordsOfFile(type)} with replication ${replicationText(stored)}`;
+    const lattice = latticeNameOf(declared);
+    const declaredType = inWordsOfFile(declared.cells === undefined ? lattice : `${declared.type} of ${lattice}`);
+    const is = `${declaredType} with replication ${replicationText(declared.replication)}`;
+    if (was === is) continue;
+    return `bucket ${bucket} was stored as ${was}, and the cluster file says ${is}: set it back, or use a new bucket`;
+  }
+  return undefined;
+}
+
+/** Agreed registers are stored in another way than others, though both have the type `register` in the cluster file. */
+function inWordsOfFile(type: string): string {
+  return type.replace(/\bagreed$/, "register, writes: agreed,");
+}
+
+const RULES_KEY = ownKey("redis-rules");
+
+/** Notes the rules for Redis' clients. Returns a warning if they have changed while there are rows, which they may hide. */
+export function noteRedisRules(storage: Storage, config: ClusterConfig): string | undefined {
+  const noted = readOwnRecord(storage, RULES_KEY);
+  const [before, now] = [noted === undefined ? rulesText({}) : Buffer.from(noted).toString(), rulesText(config)];
+  if (before === now) return undefined;
+  storage.commit([ownRecord(RULES_KEY, utf8(now))], () => {});
+  storage.release();
+  if (storedBuckets(storage).length === 0) return undefined;
+  const remedy = "keys stay in their former buckets, where Redis' clients do not find them; export and import them";
+  return `redis.rules were ${before}, and are ${now}: ${remedy}`;
+}
+
+const NAME_KEY = ownKey("cluster");
+
+/**
+ * Checks that the data directory belongs to the cluster of this name; returns the error as a sentence. A new directory
+ * gets the name. A copied cluster file often still has the data directory of the first cluster.
+ */
+export function otherCluster(storage: Storage, name: string): string | undefined {
+  const known = clusterOf(storage);
+  if (known !== undefined) {
+    if (known === name) return undefined;
+    const remedy = `write the name ${known} into cluster.yaml again (murmur init creates such a file), or choose another data directory`;
+    return `the store belongs to the cluster ${known}, not to ${name}: ${remedy}`;
+  }
+  storage.commit([ownRecord(NAME_KEY, utf8(name))], () => {});
+  storage.release();
+  return undefined;
+}
+
+/** The name of the cluster that a store belongs to; undefined: no node has used it yet. */
+export function clusterOf(storage: Pick<Storage, "durable">): string | undefined {
+  const stored = readOwnRecord(storage, NAME_KEY);
+  return stored === undefined ? undefined : Buffer.from(stored).toString();
+}

@@ -1,0 +1,62 @@
+/**
+ * What one node knows of the whole cluster at one moment. The plan and the status of the layout are pure functions of it.
+ */
+import type { Reports } from "../../../core/cluster-log/next-command.js";
+import type { ClusterState } from "../../../core/cluster-log/state.js";
+import type { BucketConfig, ClusterConfig } from "../../../core/config/cluster.js";
+import type { NodeId } from "../../../core/ports.js";
+import type { LayoutMember } from "../../../core/ring/layout.js";
+
+export interface ClusterView {
+  readonly self: NodeId;
+  readonly nowMs: number;
+  readonly state: ClusterState;
+  readonly leader: NodeId | undefined;
+  readonly voters: readonly NodeId[];
+  /** All nodes that it has heard of, as their cluster files describe them. */
+  readonly known: readonly LayoutMember[];
+  /** The buckets as this node serves them. */
+  readonly config: Pick<ClusterConfig, "buckets" | "defaults">;
+  /** Of the nodes that are up. */
+  readonly reports: Reports;
+}
+
+/** What a node tells of its store in a survey. */
+export interface StoreFacts {
+  /** By placement. */
+  readonly bytes?: readonly number[];
+  readonly freeBytes?: number | undefined;
+  /** Those of which it has rows. */
+  readonly buckets?: readonly string[] | undefined;
+}
+
+export function factsOf({ reports }: Pick<ClusterView, "reports">, node: NodeId): StoreFacts {
+  return JSON.parse(reports.get(node)?.facts || "{}") as StoreFacts;
+}
+
+/** As reports name the buckets that have no settings of their own. */
+export function bucketName(logged: string): string {
+  return logged === "" ? "*" : logged;
+}
+
+/** The present settings of a bucket; of "", the defaults. Of a bucket of the file the log keeps only the placement. */
+export function settingsOf({ state: { buckets, topology }, config }: ClusterView, name: string): BucketConfig {
+  const logged = buckets.get(name);
+  const settings =
+    config.buckets.get(name) ?? (logged === undefined || logged.isFromFile ? config.defaults : logged.settings);
+  const placement = logged && (topology.new ?? topology.old).placements[logged.placement];
+  return { ...settings, ...placement };
+}
+
+export function bucketsOf({ buckets }: ClusterState, placement: number): string[] {
+  return [...buckets].flatMap(([name, bucket]) => (bucket.placement === placement ? bucketName(name) : [])).sort();
+}
+
+/** The mean size of a partition in each placement. Keys are spread by a hash, so most partitions are near it. */
+export function partitionBytesOf(view: ClusterView): number[] {
+  return view.state.topology.old.owners.map((partitions, placement) => {
+    const replicas = partitions.flat().filter((id) => view.reports.has(id));
+    const bytes = [...new Set(replicas)].reduce((sum, id) => sum + (factsOf(view, id).bytes?.[placement] ?? 0), 0);
+    return replicas.length === 0 ? 0 : bytes / replicas.length;
+  });
+}

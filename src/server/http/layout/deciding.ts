@@ -1,0 +1,92 @@
+/**
+ * How a request changes the cluster: it decides on the present state, and decides again if that has changed meanwhile.
+ */
+import type { LogApi, Outcome } from "../../../core/cluster-log/log-api.js";
+import type { Reports } from "../../../core/cluster-log/next-command.js";
+import { nodeOfStore } from "../../../core/cluster-log/raft-types.js";
+import { type ClusterState, type Command, refusalOf } from "../../../core/cluster-log/state.js";
+import { Problem } from "../problem.js";
+import type { Call } from "../routes/route.js";
+import type { ClusterView } from "./cluster-view.js";
+
+/** The leader's own entries change the state too, a few in a row. */
+const ATTEMPTS_MAX = 10;
+
+/** A request that does not fit the cluster as it is now. */
+export function conflict(detail: string): Problem {
+  return new Problem("conflict", detail);
+}
+
+/** The node's log, once it has a state. */
+export function logOf({ edge }: Call): LogApi | Problem {
+  const log = edge.reports.clusterLog();
+  if (log?.state !== undefined) return log;
+  return new Problem("unavailable", log?.whyNoState ?? "this node keeps no log of the cluster");
+}
+
+/** The cluster as this node knows it, also without a majority. */
+export async function look(call: Call): Promise<ClusterView | Problem> {
+  const log = logOf(call);
+  if (log instanceof Problem) return log;
+  const { store, config, wallMs } = call.edge;
+  const reports = await new Promise<Reports>((resolve) => log.survey(resolve));
+  return {
+    self: store.self,
+    nowMs: wallMs(),
+    state: log.state as ClusterState,
+    leader: log.leader,
+    voters: log.voters.map(nodeOfStore),
+    known: config.nodes.map(({ id, rack, datacenter }) => ({ id, rack, datacenter, capacity: 1 })),
+    config,
+    reports,
+  };
+}
+
+/** The same with all that other operators have done before, through any node. */
+export async function lookAfresh(call: Call): Promise<ClusterView | Problem> {
+  const log = logOf(call);
+  if (log instanceof Problem) return log;
+  const state = await new Promise<ClusterState | undefined>((resolve) => log.read(resolve));
+  return state === undefined ? noMajority(log, "nothing was changed") : look(call);
+}
+
+/** Proposes what `choose` returns; undefined: nothing has to be done. Resolves to the view after it. */
+export async function decide(
+  call: Call,
+  choose: (view: ClusterView) => Command | Problem | undefined,
+): Promise<ClusterView | Problem> {
+  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+    const view = await lookAfresh(call);
+    if (view instanceof Problem) return view;
+    const command = choose(view);
+    if (command === undefined || command instanceof Problem) return command ?? view;
+    const refusal = refusalOf(view.state, command);
+    if (refusal !== undefined) return conflict(refusal);
+    const log = logOf(call) as LogApi;
+    const outcome = await new Promise<Outcome>((resolve) => {
+      log.propose(command, view.state.revision, operatorOf(call), resolve);
+    });
+    if (outcome.kind !== "stale")
+      return problemOfOutcome(log, outcome) ?? { ...view, state: log.state as ClusterState };
+  }
+  return new Problem("unavailable", "the cluster's log changes all the time, and nothing was done: try again");
+}
+
+export function problemOfOutcome(log: LogApi, outcome: Outcome): Problem | undefined {
+  if (outcome.kind === "done") return undefined;
+  if (outcome.kind === "refused") return conflict(outcome.message);
+  return noMajority(log, "the change may still be made, and `murmur log` will show it");
+}
+
+function noMajority({ voters }: LogApi, effect: string): Problem {
+  const remedy = "start them, or run `murmur log recover` if they are lost for good";
+  const ids = voters.map(nodeOfStore).join(", ");
+  return new Problem("unavailable", `too few voters of the cluster's log (${ids}) answer; ${effect}; ${remedy}`);
+}
+
+/** Who asks, for the log: the name of the token, and the address. */
+export function operatorOf({ edge, request: { headers, socket } }: Call): string {
+  const token = edge.access?.tokenOf({ headers })?.id;
+  const address = socket.remoteAddress?.replace(/^::ffff:/, "") ?? "unknown";
+  return token === undefined ? address : `${token} at ${address}`;
+}

@@ -1,0 +1,60 @@
+/**
+ * The entries of the cluster's log, in words.
+ */
+import type { HistoryEntry } from "../../../core/cluster-log/log-api.js";
+import { nodeOfStore } from "../../../core/cluster-log/raft-types.js";
+import { type Decision, kindOfRows } from "../../../core/cluster-log/state.js";
+import type { LayoutSpec } from "../../../core/ring/layout.js";
+import { replicationText } from "../../../core/ring/ring.js";
+import { differencesOf } from "../../../core/ring/staging.js";
+import { authority } from "../../../util/network.js";
+import type { LogReport } from "../reports/layout-reports.js";
+import { bucketName } from "./cluster-view.js";
+
+export function entriesOf(history: readonly HistoryEntry[]): LogReport["entries"] {
+  // Undefined until the history tells it: the oldest entries are forgotten.
+  let layout: LayoutSpec | undefined;
+  let coming: LayoutSpec | undefined;
+  return history.map((entry) => {
+    const { index } = entry;
+    if ("voters" in entry)
+      return { index, kind: "voters", text: `voters: ${entry.voters.map(nodeOfStore).join(", ")}` };
+    const { decision, phase } = entry;
+    const text = textOf(decision, phase, layout);
+    if (decision.kind === "found") layout = decision.topology.old;
+    if (decision.kind === "plan") coming = decision.layout;
+    if (decision.kind === "next" && phase === "stable") layout = coming;
+    return { index, at: new Date(decision.atMs).toISOString(), by: decision.by, kind: decision.kind, text };
+  });
+}
+
+function textOf(decision: Decision, phase: string, layout: LayoutSpec | undefined): string {
+  const changesTo = (next: LayoutSpec) => (layout ? differencesOf(layout, next).join("; ") : summaryOf(next));
+  switch (decision.kind) {
+    case "found":
+      return `the log begins: ${summaryOf(decision.topology.old)}`;
+    case "recover":
+      return "a new log begins, because the former one had lost the majority of its voters";
+    case "address":
+      return `${decision.node} has the address ${authority(decision.address.host, decision.address.http)}`;
+    case "stage":
+      return decision.wanted === undefined ? "nothing is staged any more" : `staged: ${changesTo(decision.wanted)}`;
+    case "plan":
+      return `committed: ${changesTo(decision.layout)}${decision.dead.map((id) => `; ${id} is dead`).join("")}`;
+    case "next":
+      return phase === "stable" ? "the change is done" : `phase ${phase}`;
+    case "cancel":
+      return "the change is cancelled";
+    case "disk":
+      return `${nodeOfStore(decision.store)} has a new store`;
+    case "left":
+      return `${decision.node} ${decision.isDead ? "is given up as dead" : "has handed over what it no longer owns"}`;
+    case "bucket":
+      return `bucket ${bucketName(decision.name)}: ${kindOfRows(decision.settings)}`;
+  }
+}
+
+function summaryOf({ members, placements }: LayoutSpec): string {
+  const replications = placements.map(({ replication }) => replicationText(replication));
+  return `members ${members.map(({ id }) => id).join(", ")}; replication ${replications.join(" and ")}`;
+}

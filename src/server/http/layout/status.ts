@@ -1,0 +1,97 @@
+/**
+ * The status of the layout: who is a member, what is staged, and how far a change has come.
+ */
+import { awaited } from "../../../core/cluster-log/next-command.js";
+import { isBeingRemoved } from "../../../core/cluster-log/state.js";
+import type { NodeId } from "../../../core/ports.js";
+import type { Layout } from "../../../core/ring/layout.js";
+import { differencesOf, movesOf } from "../../../core/ring/staging.js";
+import { PHASES, type Topology } from "../../../core/ring/topology.js";
+import type { LayoutReport } from "../reports/layout-reports.js";
+import { bucketsOf, type ClusterView } from "./cluster-view.js";
+
+export function statusOf(view: ClusterView): LayoutReport {
+  const { self, state, reports } = view;
+  const { topology, staged } = state;
+  const { old, new: coming } = topology;
+  const namesOf = (placement: number) => bucketsOf(state, placement);
+  const moves = movesOf(old, old, []);
+  const waiting = view.known.filter(({ id }) => reports.has(id) || topology.leaving.includes(id));
+  const all = new Map([...waiting, ...(coming?.members ?? []), ...old.members].map((each) => [each.id, each]));
+  const members = [...all.values()].map(({ id, rack, datacenter, capacity }) => ({
+    node: id,
+    role: roleOf(topology, id),
+    state: reports.has(id) ? ("up" as const) : ("down" as const),
+    rack,
+    datacenter,
+    weight: capacity,
+    partitions: moves.get(id)?.has.partitions ?? 0,
+    log:
+      id === view.leader ? ("leader" as const) : view.voters.includes(id) ? ("voter" as const) : ("learner" as const),
+  }));
+  return {
+    node: self,
+    version: old.version,
+    step: topology.step,
+    settled: coming === undefined && topology.leaving.length === 0,
+    members: members.sort((a, b) => a.node.localeCompare(b.node, "en", { numeric: true })),
+    placements: old.placements.map(({ replication }, number) => ({ replication, buckets: namesOf(number) })),
+    staged: staged === undefined ? [] : differencesOf(coming ?? old, staged, namesOf),
+    change: coming && changeOf(view, coming),
+    waitsFor: awaited(state, reports).map(({ node, why }) => ({
+      node,
+      reason: reports.has(node) ? why : `${why}: ${remedyFor(topology, node)}`,
+    })),
+  };
+}
+
+/** What an operator can do about a node that is waited for, and down. */
+function remedyFor(topology: Topology, node: NodeId): string {
+  const { phase, new: coming, dead } = topology;
+  const start = "start it, if need be with an empty folder";
+  if (coming === undefined || (isBeingRemoved(topology, node) && !dead?.includes(node)))
+    return `${start}, or give it up with \`murmur layout remove ${node}\``;
+  return PHASES[phase].asked === "old" ? `${start}, or run \`murmur layout cancel\`` : start;
+}
+
+function roleOf(topology: Topology, id: NodeId): LayoutReport["members"][number]["role"] {
+  const [is, stays] = [topology.old, topology.new ?? topology.old].map(({ members }) =>
+    members.some((member) => member.id === id),
+  );
+  if (stays) return is ? "member" : "joining";
+  return is || topology.leaving.includes(id) ? "leaving" : "waiting";
+}
+
+function changeOf(view: ClusterView, coming: Layout): LayoutReport["change"] {
+  const { state, reports, nowMs } = view;
+  const { topology, change: begun } = state;
+  const { phase, old, dead = [] } = topology;
+  const canCancel = PHASES[phase].asked === "old";
+  const done = canCancel ? copiedShare(view, coming) : 1;
+  return {
+    phase,
+    version: coming.version,
+    changes: [
+      ...differencesOf(old, coming, (placement) => bucketsOf(state, placement)),
+      ...dead.map((id) => `${id} is removed as dead`),
+    ],
+    begunAt: begun && new Date(begun.atMs).toISOString(),
+    by: begun?.by,
+    done,
+    copiedBytes: [...reports.values()].reduce((sum, { copiedBytes }) => sum + copiedBytes, 0),
+    leftMs: begun && done > 0 ? Math.max(0, Math.round(((nowMs - begun.atMs) * (1 - done)) / done)) : undefined,
+    canCancel,
+  };
+}
+
+/** Only newcomers have much to fetch, so only their partitions count. */
+function copiedShare({ state: { topology }, reports }: ClusterView, coming: Layout): number {
+  let [all, left] = [0, 0];
+  for (const [id, { gains }] of movesOf(topology.old, coming, [])) {
+    const told = reports.get(id);
+    all += gains.partitions;
+    const isCopying = topology.phase === "copy" && told?.step === topology.step;
+    left += isCopying ? Math.min(gains.partitions, told.unreadyNew) : gains.partitions;
+  }
+  return all === 0 ? 0 : 1 - left / all;
+}

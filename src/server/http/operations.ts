@@ -1,0 +1,313 @@
+/**
+ * Operations on counters, sets and maps: the body of a POST to a key, and `op` in a batch.
+ *
+ *     counter  {"add": 5}
+ *     set      {"add": ["a"], "remove": ["b"]}
+ *     map      {"set": {name: json}, "counters": {name: n}, "sets": {name: {add, remove}},
+ *               "maps": {name: {…}}, "remove": [name]}
+ *
+ * The type of the bucket decides which of the three it takes. Every mistake is refused with its place, such as
+ * `reads[3].key` or `sets["my tags"].add[0]`. An unknown field is refused too: if it were ignored, a misspelt name
+ * would be found only in production. A number is refused if common programs would read another one. All others keep the
+ * digits that were sent, such as those of 1.10.
+ */
+import type { IncomingHttpHeaders } from "node:http";
+import { type BucketConfig, latticeNameOf } from "../../core/config/cluster.js";
+import type { Limits } from "../../core/config/limits.js";
+import type { WriteOutcome } from "../../core/coordinator/coordinator.js";
+import type { Add, EditMap, EditSet, Op } from "../../core/crdt/operation.js";
+import { latticeNamed } from "../../core/crdt/registry.js";
+import { assert } from "../../util/assert.js";
+import { textOf, utf8 } from "../../util/bytes.js";
+import { parseSentJson, sentInteger, sentText } from "../../util/sent-json.js";
+import { nearestName } from "../../util/text.js";
+import { badRequest, Problem } from "./problem.js";
+import { quoted } from "./query.js";
+
+export const JSON_TYPE = "application/json";
+
+export type Fields = Readonly<Record<string, unknown>>;
+
+/** Ends the parsing of a body from any depth. It is thrown only inside of `refused`, which catches it. */
+class Refusal extends Error {
+  constructor(readonly problem: Problem) {
+    super(problem.detail);
+  }
+}
+
+/** The result of `parse`, or the problem that it has thrown. */
+export function refused<Parsed>(parse: () => Parsed): Parsed | Problem {
+  try {
+    return parse();
+  } catch (error) {
+    if (error instanceof Refusal) return error.problem;
+    throw error;
+  }
+}
+
+export function refuseWith(problem: Problem): Refusal {
+  return new Refusal(problem);
+}
+
+/** The refusal of a mistake at `place`, which is empty for the body itself. */
+export function refusal(place: string, detail: string): Refusal {
+  return new Refusal(badRequest(`${place === "" ? "the body" : place}: ${detail}`));
+}
+
+/** The place of a field or an element of the value at `place`. */
+function member(place: string, name: string | number): string {
+  if (typeof name === "string" && /^\w{1,40}$/.test(name)) return place === "" ? name : `${place}.${name}`;
+  return `${place}[${typeof name === "number" ? name : quoted(name)}]`;
+}
+
+export function parsedJson(body: Uint8Array): unknown {
+  const text = textOf(body);
+  if (text === undefined) throw new Refusal(badRequest("the body is not UTF-8"));
+  try {
+    return parseSentJson(text);
+  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw error;
+    throw new Refusal(badRequest("the body is not JSON"));
+  }
+}
+
+export function fieldsOf(value: unknown, place: string): Fields {
+  if (typeof value === "object" && value !== null && !Array.isArray(value)) return value as Fields;
+  throw refusal(place, "takes an object");
+}
+
+export function checkNames(place: string, fields: Fields, names: readonly string[]): void {
+  for (const name of Object.keys(fields)) {
+    if (names.includes(name)) continue;
+    const nearest = nearestName(name, names);
+    const remedy = nearest === undefined ? `it takes ${names.join(", ")}` : `did you mean ${nearest}?`;
+    throw refusal(place, `unknown field ${quoted(name)}; ${remedy}`);
+  }
+}
+
+/** Refuses a body that is not sent as JSON in UTF-8. `what` names it, as in "a batch". */
+export function typeRefusal(headers: IncomingHttpHeaders, what: string): Problem | undefined {
+  const [type, ...parameters] = (headers["content-type"] ?? "")
+    .toLowerCase()
+    .split(";")
+    .map((part) => part.trim());
+  const isPlain = parameters.every((parameter) => parameter === "charset=utf-8" || parameter === 'charset="utf-8"');
+  if (type === JSON_TYPE && isPlain) return undefined;
+  const sent =
+    headers["content-type"] === undefined
+      ? "and this one came without a type"
+      : `not ${quoted(headers["content-type"])}`;
+  const detail = `${what} is JSON in UTF-8, sent with Content-Type: application/json, ${sent}`;
+  return new Problem("unsupported-media-type", detail, ["Accept", JSON_TYPE]);
+}
+
+/** The operations that are sent by POST. */
+export type PostKind = "add" | "edit-set" | "edit-map";
+
+/** Whether an operation was sent by POST. Its answer has the new value. */
+export function isPostKind(kind: Op["kind"]): kind is PostKind {
+  return Object.hasOwn(EXAMPLES, kind);
+}
+
+/** An example of each, for error messages. */
+const EXAMPLES: Readonly<Record<PostKind, string>> = {
+  add: '{"add": 5}',
+  "edit-set": '{"add": ["a"], "remove": ["b"]}',
+  "edit-map": '{"set": {"name": "Ada"}, "counters": {"logins": 1}, "remove": ["age"]}',
+};
+
+/** The commands that send them, for users of the command line. */
+const COMMANDS: Readonly<Record<PostKind, string>> = {
+  add: "murmur add",
+  "edit-set": "murmur set",
+  "edit-map": "murmur map",
+};
+
+type BucketType = Pick<BucketConfig, "type" | "cells">;
+
+/** The operation that such a bucket takes; undefined if it takes PUT. */
+export function postKindOf(bucket: BucketType): PostKind | undefined {
+  const lattice = latticeNamed(latticeNameOf(bucket));
+  return (Object.keys(EXAMPLES) as PostKind[]).find((kind) => lattice?.accepts(kind));
+}
+
+/** Why such a bucket takes no PUT; undefined when it does. `place` is the item of a batch. */
+export function putRefusal(bucket: BucketType, place = ""): Problem | undefined {
+  const kind = postKindOf(bucket);
+  if (kind === undefined) return undefined;
+  const [how, what] = place === "" ? [`POST (${COMMANDS[kind]})`, "a PUT"] : ["op", "a value"];
+  const remedy = `${typeText(bucket)} takes ${how}, such as ${EXAMPLES[kind]}, and ${place === "" ? "DELETE" : "delete"}`;
+  return new Problem("type-mismatch", `${place}${remedy}; ${what} would undo concurrent changes of others`);
+}
+
+/** Why such a bucket takes no POST. */
+export function postRefusal(bucket: BucketType, place = ""): Problem {
+  const [takes, not, sort] =
+    place === "" ? ["PUT (murmur put) and DELETE", "POST", "?sort="] : ["value or delete", "op", "sort"];
+  const ofCells = bucket.cells === undefined ? "" : ` of a cell, with ${sort}`;
+  const detail = `${place}${typeText(bucket)} takes ${takes}${ofCells}; ${not} changes counters, sets and maps`;
+  return new Problem("type-mismatch", detail);
+}
+
+function typeText({ type, cells }: BucketType): string {
+  return cells === undefined ? `a ${type} bucket` : `a ${type} bucket of ${cells} cells`;
+}
+
+/** The operation in the JSON at `place`. Throws a refusal that names the place of a mistake. */
+export function opOf(kind: PostKind, json: unknown, place: string, limits: Limits): Op {
+  switch (kind) {
+    case "add":
+      return addOf(json, place);
+    case "edit-set":
+      return editSetOf(json, place, limits);
+    case "edit-map":
+      return editMapOf(json, place, limits, 1);
+  }
+}
+
+function addOf(json: unknown, place: string): Add {
+  const fields = fieldsOf(json, place);
+  checkNames(place, fields, ["add"]);
+  return { kind: "add", by: integerOf(fields, "add", member(place, "add")) };
+}
+
+function integerOf(fields: Fields, name: string, place: string): number {
+  const integer = sentInteger(fields, name);
+  if (integer !== undefined) return integer;
+  throw refusal(place, `takes an integer from -${Number.MAX_SAFE_INTEGER} to ${Number.MAX_SAFE_INTEGER}`);
+}
+
+const SET_FIELDS = ["add", "remove"];
+
+function editSetOf(json: unknown, place: string, limits: Limits): EditSet {
+  const fields = fieldsOf(json, place);
+  checkNames(place, fields, SET_FIELDS);
+  if (fields.add === undefined && fields.remove === undefined) throw refusal(place, "takes add, remove or both");
+  const add = textsOf(fields.add, member(place, "add"), limits);
+  const remove = textsOf(fields.remove, member(place, "remove"), limits);
+  for (const [element, at] of remove) {
+    if (add.has(element)) throw refusal(at, `${quoted(element)} is in add too`);
+  }
+  return { kind: "edit-set", add: [...add.keys()], remove: [...remove.keys()] };
+}
+
+const MAP_FIELDS = ["set", "counters", "sets", "maps", "remove"];
+
+/** `level` counts the maps around this one, and itself. */
+function editMapOf(json: unknown, place: string, limits: Limits, level: number): EditMap {
+  if (level > JSON_LEVELS_MAX) throw tooDeep(place);
+  const fields = fieldsOf(json, place);
+  checkNames(place, fields, MAP_FIELDS);
+  if (Object.keys(fields).length === 0) throw refusal(place, `takes ${MAP_FIELDS.join(", ")}, one of them at least`);
+  const sectionOf = new Map<string, string>();
+  const eachOf = <Change>(section: string, changeOf: (members: Fields, name: string, place: string) => Change) => {
+    const members = fields[section] === undefined ? {} : fieldsOf(fields[section], member(place, section));
+    return Object.keys(members).map((name): readonly [string, Change] => {
+      const at = member(member(place, section), name);
+      checkText(name, at, limits);
+      checkChangedOnce(sectionOf, name, section, at);
+      return [name, changeOf(members, name, at)];
+    });
+  };
+  const edit = {
+    set: eachOf("set", (members, name, at) => jsonText(members, name, at, level)),
+    counters: eachOf("counters", (members, name, at): Add => ({ kind: "add", by: integerOf(members, name, at) })),
+    sets: eachOf("sets", (members, name, at) => editSetOf(members[name], at, limits)),
+    maps: eachOf("maps", (members, name, at) => editMapOf(members[name], at, limits, level + 1)),
+    remove: textsOf(fields.remove, member(place, "remove"), limits),
+  };
+  for (const [name, at] of edit.remove) checkChangedOnce(sectionOf, name, "remove", at);
+  return { kind: "edit-map", ...edit, remove: [...edit.remove.keys()] };
+}
+
+/** `sectionOf` has the fields that were changed so far, such as `logins` in `counters`. */
+function checkChangedOnce(sectionOf: Map<string, string>, name: string, section: string, place: string): void {
+  const other = sectionOf.get(name);
+  if (other !== undefined) throw refusal(place, `${other} changes this field too; one request changes a field once`);
+  sectionOf.set(name, section);
+}
+
+/** The texts of a list, without duplicates, with their places. */
+function textsOf(list: unknown, place: string, limits: Limits): ReadonlyMap<string, string> {
+  const texts = new Map<string, string>();
+  if (list === undefined) return texts;
+  if (!Array.isArray(list)) throw refusal(place, "takes a list of texts");
+  for (const [index, text] of list.entries()) {
+    const at = member(place, index);
+    if (typeof text !== "string") throw refusal(at, "takes a text");
+    checkText(text, at, limits);
+    texts.set(text, at);
+  }
+  return texts;
+}
+
+function checkText(text: string, place: string, { elementBytesMax }: Limits): void {
+  if (/\p{Surrogate}/u.test(text)) throw refusal(place, "has half of a surrogate pair: it is not Unicode text");
+  const bytes = utf8(text).length;
+  if (bytes <= elementBytesMax) return;
+  const detail = `${place}: ${bytes} bytes; the limit is ${elementBytesMax} (elementBytesMax)`;
+  throw refuseWith(new Problem("too-large", detail));
+}
+
+/** The JSON that is stored for a member of `parent`. */
+function jsonText(parent: object, name: string, place: string, level: number): string {
+  checkJson(parent, name, place, level);
+  return sentText(parent, name);
+}
+
+/** Refuses numbers that common programs would read as other numbers, and values that are nested too deeply for them. */
+function checkJson(parent: object, name: string, place: string, level: number): void {
+  const value = (parent as Fields)[name];
+  if (typeof value === "number") checkNumber(value, sentText(parent, name), place);
+  if (typeof value !== "object" || value === null) return;
+  if (level >= JSON_LEVELS_MAX) throw tooDeep(place);
+  const isList = Array.isArray(value);
+  for (const inner of Object.keys(value)) {
+    checkJson(value, inner, member(place, isList ? Number(inner) : inner), level + 1);
+  }
+}
+
+/** `text` is the number as it was sent. Most programs read it as a double, as `value` is. */
+function checkNumber(value: number, text: string, place: string): void {
+  // 1e400 is read as Infinity, and 1e-400 as 0.
+  if (!Number.isFinite(value) || (value === 0 && /^[^eE]*[1-9]/.test(text))) {
+    throw refusal(place, "a number beyond what a double holds; send it as a text");
+  }
+  if (Number.isInteger(value) && !Number.isSafeInteger(value)) {
+    throw refusal(place, "an integer beyond what every program reads exactly; send it as a text");
+  }
+}
+
+function tooDeep(place: string): Error {
+  return refusal(place, `nested deeper than ${JSON_LEVELS_MAX} levels`);
+}
+
+/** Nested objects and lists, the map itself included. All common JSON parsers read that many. */
+const JSON_LEVELS_MAX = 32;
+
+/** An acknowledged write. */
+export type Written = Extract<WriteOutcome, { ok: true }>;
+
+/** The answers for a key without a value, such as an emptied set. A GET of it is 404. */
+const EMPTY: Readonly<Record<PostKind, Uint8Array>> = {
+  add: utf8('{"value":0}'),
+  "edit-set": utf8('{"value":[]}'),
+  "edit-map": utf8('{"value":{}}'),
+};
+
+/** The JSON object whose `value` is the new value of the key. */
+export function changedValue(kind: PostKind, { view }: Written): Uint8Array {
+  return view?.contents[0]?.value ?? EMPTY[kind];
+}
+
+/**
+ * The answer to a POST: the new value, and `context` as in Murmur-Context. Nothing is parsed, because a set may have
+ * 100,000 elements.
+ */
+export function changedBody(kind: PostKind, outcome: Written, context: string): Uint8Array {
+  const value = changedValue(kind, outcome);
+  assert(value.at(-1) === CLOSING_BRACE, "a counter, a set and a map are shown as a JSON object");
+  return Buffer.concat([value.subarray(0, -1), Buffer.from(`,"context":"${context}"}`)]);
+}
+
+const CLOSING_BRACE = 0x7d;

@@ -1,0 +1,103 @@
+/**
+ * Preconditions of requests: If-Match, If-None-Match and their like (RFC 9110, section 13).
+ *
+ * A read has them checked against the ETag of its answer. A write has them only in agreed buckets, and is refused
+ * elsewhere: its client must not believe that it is conditional when it is not.
+ */
+import type { IncomingHttpHeaders } from "node:http";
+import type { BucketConfig } from "../../core/config/cluster.js";
+import { type ContextOwner, decodeContextToken, isContextOf, lastStampOf } from "../../core/crdt/causal-context.js";
+import type { Stamp } from "../../core/crdt/stamp.js";
+import type { Condition } from "../../core/rpc/agreement-messages.js";
+import { base64urlDecoded } from "./address.js";
+import { badRequest, Problem } from "./problem.js";
+
+/** The status that a read has in place of 200: 304 or 412; undefined if its preconditions hold. */
+export function unmetStatus(headers: IncomingHttpHeaders, etag: string): 304 | 412 | undefined {
+  const { "if-match": match, "if-none-match": noneMatch } = headers;
+  if (match !== undefined && !names(match, etag, true)) return 412;
+  return noneMatch !== undefined && names(noneMatch, etag, false) ? 304 : undefined;
+}
+
+/**
+ * Whether such a header, which has a list or `*`, names this ETag. In the strong comparison, two answers are equal only
+ * if they are the same byte for byte. A weak tag does not promise that, so it equals none.
+ */
+function names(header: string, etag: string, isStrong: boolean): boolean {
+  if (header.trim() === "*") return true;
+  if (isStrong) return !etag.startsWith("W/") && tagsOf(header).includes(etag);
+  return tagsOf(header).map(opaqueOf).includes(opaqueOf(etag));
+}
+
+function tagsOf(header: string): string[] {
+  return header.match(/(?:W\/)?"[^"]*"/g) ?? [];
+}
+
+function opaqueOf(tag: string): string {
+  return tag.slice(tag.indexOf('"'));
+}
+
+const OF_WRITES = {
+  "if-match": "If-Match",
+  "if-none-match": "If-None-Match",
+  "if-unmodified-since": "If-Unmodified-Since",
+};
+
+/** Refuses a write that is to be made only under a condition, where there is no agreement on writes. */
+export function conditionalWriteRefusal(headers: IncomingHttpHeaders): Problem | undefined {
+  const given = Object.entries(OF_WRITES).find(([name]) => headers[name] !== undefined);
+  return given === undefined ? undefined : new Problem("type-mismatch", `${given[1]} ${ONLY_AGREED}`);
+}
+
+/** For what only agreed buckets have. */
+export const ONLY_AGREED =
+  "is for keys of a bucket with `writes: agreed` in cluster.yaml: elsewhere two owners could decide differently";
+
+/**
+ * The condition of a PUT or DELETE; undefined: it has none. The ETags of agreed buckets are contexts, so they name the
+ * version that the client has read. An ETag that is none, or that of another key, is no present one.
+ */
+export function conditionOf(
+  headers: IncomingHttpHeaders,
+  owner: ContextOwner,
+  { isAgreed }: Pick<BucketConfig, "isAgreed">,
+): Condition | undefined | Problem {
+  const { "if-match": match, "if-none-match": noneMatch, "if-unmodified-since": since } = headers;
+  if (match === undefined && noneMatch === undefined && since === undefined) return undefined;
+  if (isAgreed !== true) return conditionalWriteRefusal(headers);
+  if (since !== undefined) return badRequest("If-Unmodified-Since: values have no dates; send If-Match with an ETag");
+  if (match !== undefined && noneMatch !== undefined)
+    return badRequest("a write takes If-Match or If-None-Match, not both");
+  if (noneMatch !== undefined) {
+    const isAny = noneMatch.trim() === "*";
+    return isAny ? { kind: "absent" } : badRequest("If-None-Match of a write takes only *: it creates the key");
+  }
+  if (match?.trim() === "*") return { kind: "present" };
+  return { kind: "versions", versions: tagsOf(match ?? "").flatMap((tag) => versionIn(tag, owner) ?? []) };
+}
+
+/** The condition of a write in a batch. `ifVersion` has a context, which is an ETag of an agreed bucket without its quotes. */
+export function conditionOfItem(
+  { ifAbsent, ifVersion }: Readonly<Record<string, unknown>>,
+  owner: ContextOwner,
+  { isAgreed }: Pick<BucketConfig, "isAgreed">,
+  place: string,
+): Condition | undefined | Problem {
+  const isAbsent = ifAbsent === true;
+  if (!isAbsent && ifAbsent !== undefined && ifAbsent !== null && ifAbsent !== false)
+    return badRequest(`${place}.ifAbsent: takes true or false`);
+  if (!isAbsent && ifVersion === undefined) return undefined;
+  if (isAgreed !== true)
+    return new Problem("type-mismatch", `${place}.${isAbsent ? "ifAbsent" : "ifVersion"} ${ONLY_AGREED}`);
+  if (isAbsent && ifVersion !== undefined) return badRequest(`${place}: takes ifAbsent or ifVersion, not both`);
+  if (isAbsent) return { kind: "absent" };
+  if (typeof ifVersion !== "string") return badRequest(`${place}.ifVersion: takes the context of an answer`);
+  return { kind: "versions", versions: [versionIn(`"${ifVersion}"`, owner) ?? []].flat() };
+}
+
+function versionIn(tag: string, owner: ContextOwner): Stamp | undefined {
+  const token = tag.startsWith('"') ? base64urlDecoded(tag.slice(1, -1)) : undefined;
+  const context = token === undefined ? undefined : decodeContextToken(token);
+  if (token === undefined || context === undefined || !isContextOf(owner, token)) return undefined;
+  return lastStampOf(context);
+}

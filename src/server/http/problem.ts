@@ -1,0 +1,142 @@
+/**
+ * Problems: every error that a client can get, as `application/problem+json` (RFC 9457).
+ *
+ * A problem is a value. The function that finds a mistake returns one, and server/responses.ts sends it. Codes are a
+ * closed set, so that a client can switch over them; details are sentences for people.
+ */
+import type { Level, Limits } from "../../core/config/limits.js";
+import type { Failure, FailureKind } from "../../core/coordinator/coordinator.js";
+
+/** Status and title of every code. */
+export const PROBLEMS = {
+  "bad-request": { status: 400, title: "Bad request" },
+  unauthorized: { status: 401, title: "A token is needed" },
+  forbidden: { status: 403, title: "Forbidden" },
+  "not-found": { status: 404, title: "Not found" },
+  "method-not-allowed": { status: 405, title: "Method not allowed" },
+  "request-timeout": { status: 408, title: "The request did not arrive in time" },
+  conflict: { status: 409, title: "Does not fit the cluster as it is now" },
+  "type-mismatch": { status: 409, title: "Not an operation of this bucket's type" },
+  "too-many-siblings": { status: 409, title: "Too many concurrent values" },
+  "out-of-range": { status: 409, title: "Out of the range of a counter" },
+  "outdated-context": { status: 409, title: "Changed since the context was read" },
+  fenced: { status: 412, title: "A higher fencing token was here before" },
+  "precondition-failed": { status: 412, title: "The precondition does not hold" },
+  "id-reused": { status: 422, title: "Another operation has this Idempotency-Key" },
+  "too-many-ids": { status: 429, title: "The key remembers too many Idempotency-Keys" },
+  "too-large": { status: 413, title: "Too large" },
+  "uri-too-long": { status: 414, title: "The address is too long" },
+  "unsupported-media-type": { status: 415, title: "Unsupported media type" },
+  "expectation-failed": { status: 417, title: "Expectation failed" },
+  "unknown-host": { status: 421, title: "Not a host of this node" },
+  "headers-too-large": { status: 431, title: "The headers are too large" },
+  internal: { status: 500, title: "Internal error of this node" },
+  "not-built": { status: 501, title: "Not built yet" },
+  unavailable: { status: 503, title: "Too few owners are reachable" },
+  failed: { status: 503, title: "Too many owners refused" },
+  "data-lost": { status: 503, title: "May be lost with the disks of all replicas" },
+  overloaded: { status: 503, title: "Too busy" },
+  draining: { status: 503, title: "This node is stopping" },
+  "clock-skew": { status: 503, title: "This node's clock may be off" },
+  timeout: { status: 504, title: "Too few owners answered in time" },
+  "disk-full": { status: 507, title: "A disk is full" },
+} as const satisfies Record<string, { status: number; title: string }>;
+
+export type ProblemCode = keyof typeof PROBLEMS;
+
+/** What the coordinator knows about a request that did not meet its level. */
+export interface Counts {
+  readonly level: Level;
+  readonly required: number;
+  readonly received: number;
+  readonly alive: number;
+  /** False only if it is certain that the write was not made. */
+  readonly mayHaveApplied: boolean;
+}
+
+export class Problem {
+  constructor(
+    readonly code: ProblemCode,
+    readonly detail: string,
+    /** More headers for the answer: names and values in turn. */
+    readonly headers: readonly string[] = [],
+    readonly counts?: Counts,
+    /** The limits of this node that the request exceeds, by name, so that a client can keep to them. */
+    readonly limits?: Partial<Limits>,
+  ) {}
+
+  get status(): number {
+    return PROBLEMS[this.code].status;
+  }
+
+  /** The body: the members of RFC 9457 first, then ours. */
+  toJson(): string {
+    const { status, title } = PROBLEMS[this.code];
+    const { level, required, received, alive, mayHaveApplied = false } = this.counts ?? {};
+    return JSON.stringify({
+      type: `urn:murmur:problem:${this.code}`,
+      title,
+      status,
+      detail: this.detail,
+      code: this.code,
+      level,
+      required,
+      received,
+      alive,
+      mayHaveApplied,
+      limits: this.limits,
+    });
+  }
+}
+
+export const NO_SUCH_PATH: Problem = new Problem("not-found", "no such path; /openapi.json lists all paths");
+
+export function badRequest(detail: string): Problem {
+  return new Problem("bad-request", detail);
+}
+
+/** The problem of a request that exceeds `limits`. */
+export function beyond(code: ProblemCode, detail: string, limits: Partial<Limits>): Problem {
+  return new Problem(code, detail, [], undefined, limits);
+}
+
+export function methodNotAllowed(method: string | undefined, allowed: string): Problem {
+  return new Problem("method-not-allowed", `${method} is not for this path; it takes ${allowed}`, ["Allow", allowed]);
+}
+
+export function overloaded(detail: string): Problem {
+  return new Problem("overloaded", detail, RETRY_AFTER);
+}
+
+/** The problem that tells a client of a coordinator's failure. */
+export function problemOf(failure: Failure, headers: readonly string[]): Problem {
+  const code = CODE_OF[failure.kind];
+  const detail = code === "too-many-siblings" ? `${failure.detail} (${SIBLINGS_REMEDY})` : failure.detail;
+  return new Problem(code, detail, code === "overloaded" ? [...headers, ...RETRY_AFTER] : headers, failure);
+}
+
+const SIBLINGS_REMEDY = "GET and PUT with Murmur-Context; or `murmur resolve BUCKET KEY`, which does both";
+
+/** In seconds: long enough to relieve the node, and short enough for the timeout of most clients. */
+const RETRY_AFTER = ["Retry-After", "1"];
+
+/** The code of each kind of failure. A level that a bucket cannot have is a wrong parameter like any other. */
+const CODE_OF: Readonly<Record<FailureKind, ProblemCode>> = {
+  unavailable: "unavailable",
+  timeout: "timeout",
+  failed: "failed",
+  "data-lost": "data-lost",
+  overloaded: "overloaded",
+  "clock-skew": "clock-skew",
+  "disk-full": "disk-full",
+  "bad-level": "bad-request",
+  "type-mismatch": "type-mismatch",
+  "too-many-siblings": "too-many-siblings",
+  "too-large": "too-large",
+  "out-of-range": "out-of-range",
+  "outdated-context": "outdated-context",
+  "id-reused": "id-reused",
+  "too-many-ids": "too-many-ids",
+  unmet: "precondition-failed",
+  fenced: "fenced",
+};

@@ -1,0 +1,356 @@
+/**
+ * The reports that the administrative routes answer as JSON.
+ *
+ * A field that a release has offered stays. A new one is optional, because commands ask nodes of earlier releases too.
+ */
+import { z } from "zod";
+import type { Level } from "../../../core/config/limits.js";
+import type { LogLevel } from "../../../core/ports.js";
+import { count, flag, number, report, type TypeOf, text, texts, written } from "./fields.js";
+
+export const NODE = text("The node that answers.");
+export const REPLICATION = z
+  .unknown()
+  .describe("How many owners a key has: a number, or a number for each datacenter.");
+const LEVEL = written<Level>({ description: "The default level: a name such as QUORUM, or a number of owners." });
+export const DATE = z.string().meta({ format: "date-time" });
+const DISK = "low: its disk is getting full. full: it accepts only deletes.";
+const SHORT_DISK = z.enum(["low", "full"]).describe(`${DISK} Left out while there is room.`).optional();
+
+export const LAYOUT_FIELDS = {
+  version: count("Increases with each change."),
+  digest: text("Equal at nodes with equal layouts."),
+};
+
+const LOSS_FIELDS = {
+  nodes: texts("The nodes with a replaced disk."),
+  partitions: count("Partitions in which writes may be lost."),
+  empty: count("Those of them where all owners were empty."),
+};
+
+export const BUCKET_FIELDS = {
+  type: text("As in cluster.yaml."),
+  cells: text("The type of the cells, in a row bucket.").optional(),
+  writes: z.enum(["agreed"]).describe("In buckets on whose writes the owners agree.").optional(),
+  ttlMs: count("How long its values live, if that is limited.").optional(),
+  replication: REPLICATION,
+  placement: count("Its index among the placements of /v1/ring.").optional(),
+  consistency: report("Levels", { read: LEVEL, write: LEVEL }).optional(),
+  hedge: text("The policy of its hedged reads, such as p95.").optional(),
+};
+
+export const INDEX = report("Index", {
+  name: text("MurmurDB."),
+  version: text("The version of this node."),
+  cluster: text("The name of the cluster."),
+  node: NODE,
+  keys: text("The path of a key."),
+  list: text("The path of a bucket's keys."),
+  batch: text("The path of batches."),
+  owners: text("The path of a key's owners."),
+  links: texts("Paths that a browser can open."),
+});
+
+export type NodeStatus = TypeOf<typeof MEMBER>;
+export type NodeState = NodeStatus["state"];
+const MEMBER = report("Member", {
+  node: text("Its id."),
+  state: z.enum(["up", "down"]).describe("Whether it answers this node."),
+  // Left out while no one has heard of the member.
+  membership: z.enum(["alive", "suspect", "dead"]).describe("What the members have agreed on.").optional(),
+  host: text("Where clients and nodes reach it."),
+  http: count("Its port for clients."),
+  peer: count("Its port for other nodes."),
+  url: text("Its address for clients, such as https://a.example:8101.").optional(),
+  rack: text("What fails together."),
+  datacenter: text("As in cluster.yaml."),
+  partitions: count("Partitions that it owns."),
+  rebuilding: count("Those in which its replica is not ready yet.").optional(),
+  clockOffsetMs: z.number().describe("How far its clock is ahead of this node's.").optional(),
+});
+
+export type ProcessStatus = TypeOf<typeof PROCESS>;
+const PROCESS = report("Process", {
+  pid: count("Of this node."),
+  data: text("Its data folder."),
+  memoryBytes: count("Its resident set."),
+  connections: count("Open connections of clients."),
+});
+
+export type SettingDifferenceReport = TypeOf<typeof DIFFERENCE>;
+const DIFFERENCE = report("Difference", {
+  node: text("A running peer."),
+  field: text("The path in cluster.yaml."),
+  // `none`: it is not set. `unknown`: the node does not know the bucket.
+  here: text("The value at this node."),
+  there: text("The value at the peer."),
+});
+
+const HINTS_OF_OWNER = report("HintsOfOwner", {
+  node: text("The owner that they are for."),
+  hints: count("How many."),
+  bytes: count("How large they are."),
+  oldestAgeMs: number("The age of the oldest, if there is one.").optional(),
+  state: z
+    .enum(["waiting", "delivering", "expired"])
+    .describe(
+      "waiting: the owner is down. delivering: it is up. expired: it is down for so long that no more are kept.",
+    ),
+});
+
+export type ClusterStatus = TypeOf<typeof CLUSTER>;
+export const CLUSTER = report("Cluster", {
+  cluster: text("Its name."),
+  self: NODE,
+  version: text("The version of MurmurDB."),
+  partitions: count("Partitions of the ring."),
+  layout: report("Layout", LAYOUT_FIELDS),
+  step: count("Increases with each phase of each change of the layout, from 1.").optional(),
+  phase: text("Of a change of the layout. Left out while there is none.").optional(),
+  durability: text("As in cluster.yaml."),
+  uptimeMs: count("Since the start of this node."),
+  // Clients date their writes by it, and not by their own clock.
+  clockMs: count("This node's clock, in milliseconds since 1970."),
+  rows: count("Rows of this node's own replica."),
+  incarnation: text("The incarnation of this node's store."),
+  refusing: text("Why this node coordinates no requests. Left out when it does.").optional(),
+  dataLoss: report("Loss", LOSS_FIELDS).optional(),
+  differences: z
+    .array(DIFFERENCE)
+    .describe("Where the cluster files of running peers differ from this node's.")
+    .optional(),
+  nodes: z.array(MEMBER),
+  buckets: z.array(report("Bucket", { bucket: text("Its name."), ...BUCKET_FIELDS })),
+  defaults: report("Defaults", BUCKET_FIELDS),
+  process: PROCESS.optional(),
+  // Left out if there are more than 1,000.
+  storedBuckets: texts("Buckets of which this node stores rows, or did.").optional(),
+  clockSkewMsMax: count(
+    "By how much the clocks of nodes may differ. Clients judge the age of a lock by it.",
+  ).optional(),
+  waitsFor: text("Why this node is not ready, as in /health/ready. Left out when it is.").optional(),
+  disk: z.enum(["ok", "low", "full"]).describe(DISK).optional(),
+  certificateEnds: report("CertificateEnds", {
+    nodeMs: count("When this node's certificate ends, in milliseconds since 1970."),
+    authorityMs: count("The same for the authority that has signed it.").optional(),
+  }).optional(),
+  hints: z.array(HINTS_OF_OWNER).describe("The hints that this node keeps, as in /v1/hints.").optional(),
+});
+
+const PLACEMENT = report("Placement", {
+  replication: REPLICATION,
+  owners: z.array(z.array(z.string())).describe("The owners of each partition in preference order."),
+});
+
+export type RingStatus = TypeOf<typeof RING>;
+export const RING = report("Ring", {
+  partitions: count("Partitions of the ring."),
+  layout: report("Layout", LAYOUT_FIELDS),
+  placements: z.array(PLACEMENT),
+  alsoWritten: z.array(PLACEMENT).describe("While the layout changes, writes meet their level here too.").optional(),
+});
+
+const OWNER = report("Owner", {
+  node: text("Its id."),
+  datacenter: text("As in cluster.yaml."),
+  rack: text("As in cluster.yaml."),
+  state: z.enum(["up", "down", "rebuilding"]),
+});
+
+export type OwnersStatus = TypeOf<typeof OWNERS>;
+export const OWNERS = report("Owners", {
+  token: text("The key's token: a signed integer of 64 bits."),
+  partition: count("The key's partition."),
+  owners: z.array(OWNER).describe("In preference order."),
+});
+
+/** Figures with too few samples are left out. */
+const PEER_LATENCY = report("PeerLatency", {
+  node: text("Its id."),
+  samples: count("Answers that were measured."),
+  p50Ms: number("The median of its answers.").optional(),
+  p95Ms: number("The 95th percentile.").optional(),
+  p99Ms: number("The 99th percentile.").optional(),
+  hedgeAfterMs: number("After how long a spare replica is asked in its place.").optional(),
+  overdue: flag("An answer is late at present, so reads ask others first."),
+  unanswered: count("Requests that it has not answered yet."),
+});
+
+export type LatencyReport = TypeOf<typeof LATENCY>;
+export const LATENCY = report("Latency", {
+  node: NODE,
+  hedge: report("HedgeReport", {
+    after: text("The policy of buckets that name none of their own."),
+    budgetPercent: number("How many reads may be hedged."),
+    tokens: number("Hedged reads that may be sent at once."),
+  }),
+  peers: z.array(PEER_LATENCY),
+});
+
+export const HOT_KEY = report("HotKey", {
+  bucket: text("Its bucket."),
+  key: text("The key."),
+  readsPerSecond: number("Reads that this node coordinates."),
+  writesPerSecond: number("The same for writes."),
+  errorPerSecond: number("The sum of both rates may be too small by this much."),
+});
+
+export type TopReport = TypeOf<typeof TOP>;
+export const TOP = report("Top", { node: NODE, keys: z.array(HOT_KEY).describe("The hottest first.") });
+
+export type StampReport = TypeOf<typeof STAMP>;
+const STAMP = report("Stamp", {
+  time: text("When it was written, as in RFC 3339."),
+  timeUs: count("The same in microseconds since 1970."),
+  actor: text("The incarnation of the store that made the stamp."),
+  node: text("The node that has this incarnation now, if one has.").optional(),
+});
+
+const REPLICA = report("Replica", {
+  node: text("An owner of the key."),
+  state: z
+    .enum(["same", "behind", "down", "silent", "refused", "damaged"])
+    .describe(
+      "same: it has all that the others have. behind: it lacks a part of that. Otherwise its copy is not known.",
+    ),
+  rebuilding: flag("It is still fetching this partition, so its answers do not count for a level."),
+  values: z
+    .array(
+      report("ReplicaValue", {
+        contentType: z.string(),
+        value: z.string().meta({ contentEncoding: "base64" }),
+        expiresAt: DATE.optional(),
+      }),
+    )
+    .describe("Several: siblings. None, but `written`: deleted or expired."),
+  written: STAMP.optional(),
+});
+
+export type ReplicasReport = TypeOf<typeof REPLICAS>;
+export const REPLICAS = report("Replicas", {
+  bucket: text("Its bucket."),
+  key: text("The key."),
+  sort: text("The sort key, in a row bucket.").optional(),
+  type: text("The type of the bucket, or that of its cells."),
+  replicas: z.array(REPLICA).describe("In preference order."),
+});
+
+/** Names and times, never a value. */
+export const CONFLICT = report("Conflict", {
+  bucket: text("Its bucket."),
+  key: text("The key."),
+  sort: text("The sort key, in a row bucket.").optional(),
+  kind: z.enum(["stale", "blind", "beaten", "apart"]).describe("See docs/types.md."),
+  at: text("When it was noticed, as in RFC 3339."),
+  lost: STAMP,
+  kept: STAMP,
+});
+
+export type ConflictsReport = TypeOf<typeof CONFLICTS>;
+export const CONFLICTS = report("Conflicts", {
+  node: NODE,
+  conflicts: z.array(CONFLICT).describe("The newest first."),
+});
+
+export type HintsReport = TypeOf<typeof HINTS>;
+export const HINTS = report("Hints", { node: NODE, targets: z.array(HINTS_OF_OWNER) });
+
+export const FLUSHED = report("Flushed", {
+  node: NODE,
+  hints: count("How many there were."),
+  left: count("How many of them are left."),
+  complete: flag("None is left."),
+});
+
+export type RepairReport = TypeOf<typeof REPAIR>;
+export const REPAIR = report("Repair", {
+  node: NODE,
+  begun: flag("Only with POST: whether it has begun this repair.").optional(),
+  state: z.enum(["idle", "running", "done"]),
+  check: flag("It only counts, and repairs nothing."),
+  bucket: text("Only the rows of this bucket.").optional(),
+  scrubbedRows: count("Rows that were checked against their checksums."),
+  scrubbed: number("The same as a share of the store, from 0 to 1."),
+  found: report("Found", {
+    row: count("Rows with a wrong checksum."),
+    stray: count("Impossible keys."),
+    gap: count("Ranges that the disk cannot read."),
+    leaf: count("Sums that differ from the rows."),
+    order: count("Keys out of order."),
+  }),
+  healedRows: count("Damaged rows that were repaired."),
+  damagedRows: count("Damaged rows that could not be repaired."),
+  peers: z.array(
+    report("PeerRepair", {
+      node: text("Its id."),
+      state: z.enum(["waiting", "running", "complete", "broken"]),
+      partitions: count("Shared partitions that are compared."),
+      differing: count("Rows that differed."),
+      pulled: count("Rows that came from it."),
+      pushed: count("Rows that it was sent."),
+    }),
+  ),
+});
+
+export type LogLevelReport = TypeOf<typeof LOG_LEVEL>;
+export const LOG_LEVEL = report("LogLevel", {
+  node: NODE,
+  // Null for a node inside another program, which has a log of its own.
+  level: written<LogLevel | null>({ type: ["string", "null"], description: "The least level that is logged." }),
+});
+
+export const ACCEPTED_LOSS = report("AcceptedLoss", { node: NODE, accepted: report("Accepted", LOSS_FIELDS) });
+
+export const DRAIN = report("Draining", {
+  node: NODE,
+  draining: z.boolean(),
+  drainMsMax: count("It stops after at most this time."),
+  pid: count("The process that ends."),
+});
+
+export const LIVENESS = report("Liveness", { live: z.boolean() });
+
+export type ReadinessReport = TypeOf<typeof READINESS>;
+export const READINESS = report("Readiness", {
+  ready: flag("Whether it takes requests, and its replica is ready."),
+  draining: flag("It is stopping."),
+  sees: texts("The nodes that are up, as it sees them.").optional(),
+  rebuilding: count("Owned partitions in which its replica is not ready yet.").optional(),
+  refusing: text("Why it coordinates no requests. Left out when it does.").optional(),
+  waitsFor: text("What is missing until it is ready.").optional(),
+  disk: SHORT_DISK,
+});
+
+export const SERVING = report("Serving", {
+  serving: flag("Whether it is ready, and reaches quorums."),
+  waitsFor: text("What is missing until it serves.").optional(),
+  disk: SHORT_DISK,
+});
+
+const TOKEN_ID = text("Its name.");
+const ROLES = texts("Such as `read` or `write:carts`.");
+const MISSING = texts("The nodes that have not stored the change yet. They get it from the others later.");
+
+export type TokensReport = TypeOf<typeof TOKENS>;
+export const TOKENS = report("Tokens", {
+  node: NODE,
+  tokens: z.array(
+    report("Token", {
+      id: TOKEN_ID,
+      roles: ROLES,
+      source: z.enum(["file", "cluster"]).describe("The tokens file, or the shared table."),
+      expiresAt: DATE.optional(),
+    }),
+  ),
+  revoked: texts("Ids of revoked tokens. They can never be used again."),
+});
+
+export const CREATED_TOKEN = report("CreatedToken", {
+  node: NODE,
+  id: TOKEN_ID,
+  roles: ROLES,
+  token: text("The token itself. Nodes keep only its hash, so it is never shown again."),
+  missing: MISSING,
+});
+
+export const REVOKED_TOKEN = report("RevokedToken", { node: NODE, id: TOKEN_ID, missing: MISSING });

@@ -1,0 +1,327 @@
+/**
+ * The administrative routes: the state of the cluster, owners of keys, hints, repair, health, metrics and the
+ * description of the API. Each is one declaration (route.ts), and server/admin-app.ts serves them.
+ */
+import { LOG_LEVELS, type Log, type LogLevel } from "../../../core/ports.js";
+import { DURATION_SCHEMA, NEVER_SCHEMA } from "../openapi/schemas.js";
+import { badRequest, overloaded, Problem } from "../problem.js";
+import { quoted, timeoutMsOf } from "../query.js";
+import { written } from "../reports/fields.js";
+import * as reports from "../reports/reports.js";
+import { LOG_ROUTES } from "./cluster-log.js";
+import { LAYOUT_ROUTES } from "./layout.js";
+import { OWNER_ROUTES } from "./owners.js";
+import { PUBSUB_ROUTES } from "./pubsub.js";
+import { ANSWERED, bucketParameter, flagParameter, LIMIT, type Route, route } from "./route.js";
+import { SURVEY_ROUTES } from "./survey.js";
+import { TOKEN_ROUTES } from "./tokens.js";
+
+const NOT_STOPPED_HERE = new Problem(
+  "forbidden",
+  "this node is still starting, or it runs inside another program, which has to stop it",
+);
+const NOT_LOGGED_HERE = new Problem("forbidden", "this node runs inside another program, which keeps its log");
+
+/** In the order of the links on the first page. */
+export const ROUTES: readonly Route[] = [
+  route({
+    method: "GET",
+    path: "/",
+    role: "token",
+    name: "getIndex",
+    summary: "The name of this node and links to the other paths.",
+    answer: { schema: reports.INDEX },
+    handle({ edge }) {
+      const { cluster, version, self } = edge.reports.cluster();
+      return {
+        name: "MurmurDB",
+        version,
+        cluster,
+        node: self,
+        keys: "/v1/buckets/{bucket}/keys/{key}",
+        list: "/v1/buckets/{bucket}/keys",
+        batch: "/v1/batch",
+        owners: "/v1/owners/{bucket}/{key}",
+        links: links(),
+      };
+    },
+  }),
+  // Any token may ask for the next two, because clients learn from them where to send a request.
+  route({
+    method: "GET",
+    path: "/v1/cluster",
+    role: "token",
+    name: "getCluster",
+    summary: "All members as this node sees them.",
+    answer: { schema: reports.CLUSTER },
+    handle: ({ edge }) => edge.reports.cluster(),
+  }),
+  route({
+    method: "GET",
+    path: "/v1/ring",
+    role: "token",
+    name: "getRing",
+    summary: "The owners of every partition.",
+    answer: { schema: reports.RING },
+    handle: ({ edge }) => edge.reports.ring(),
+  }),
+  ...OWNER_ROUTES,
+  ...LAYOUT_ROUTES,
+  ...LOG_ROUTES,
+  route({
+    method: "GET",
+    path: "/v1/latency",
+    role: "metrics",
+    name: "getLatency",
+    summary: "How long peers take to answer this node's reads, and after how long a read is hedged.",
+    answer: { schema: reports.LATENCY },
+    handle: ({ edge }) => edge.reports.latency(),
+  }),
+  route({
+    method: "GET",
+    path: "/v1/hints",
+    role: "metrics",
+    name: "getHints",
+    summary: "The hints that this node keeps, by owner: how many, how large, how old, and how their delivery goes.",
+    answer: { schema: reports.HINTS },
+    handle: ({ edge: { store } }) => ({ node: store.self, targets: store.hints() }),
+  }),
+  route({
+    method: "POST",
+    path: "/v1/hints/flush",
+    role: "admin",
+    name: "flushHints",
+    summary: "Waits until all hints that this node keeps now are delivered or dropped.",
+    subject: "a flush",
+    parameters: {
+      timeout: {
+        description: "How long to wait at most.",
+        schema: DURATION_SCHEMA,
+        parse: ([text], limits) => (text === undefined ? limits.requestDeadlineMsMax : timeoutMsOf(text, limits)),
+      },
+    },
+    answer: {
+      schema: reports.FLUSHED,
+      description: "How many hints there were, how many are left, and whether that is none.",
+    },
+    problems: ["bad-request", "forbidden", "overloaded"],
+    handle: ({ edge: { store }, query }) =>
+      new Promise((resolve) => {
+        const hasBegun = store.flushHints(query.timeout, ({ hints, left }) =>
+          resolve({ node: store.self, hints, left, complete: left === 0 }),
+        );
+        if (!hasBegun) resolve(overloaded("too many requests wait for hints already (hintFlushesPendingMax)"));
+      }),
+  }),
+  route({
+    method: "GET",
+    path: "/v1/repair",
+    role: "metrics",
+    name: "getRepair",
+    summary: "The progress of this node's repair, or the result of its last one.",
+    answer: { schema: reports.REPAIR },
+    handle: ({ edge: { store } }) => ({ node: store.self, ...store.repairStatus() }),
+  }),
+  route({
+    method: "POST",
+    path: "/v1/repair",
+    role: "admin",
+    name: "beginRepair",
+    summary: "Begins a repair: checks all data of this node against its checksums, and compares it with every peer.",
+    subject: "a repair",
+    parameters: {
+      check: flagParameter("check", "true: only count differences and damage, and repair nothing."),
+      bucket: bucketParameter("Only the rows of this bucket."),
+    },
+    answer: {
+      schema: reports.REPAIR,
+      description: "The status, as from GET. `begun` is false if another repair is under way.",
+    },
+    problems: ["bad-request", "forbidden"],
+    handle({ edge: { store }, query }) {
+      const begun = store.repair({ isCheck: query.check, bucket: query.bucket });
+      return { node: store.self, ...store.repairStatus(), begun };
+    },
+  }),
+  route({
+    method: "GET",
+    path: "/v1/log-level",
+    role: "metrics",
+    name: "getLogLevel",
+    summary: "What this node logs.",
+    answer: { schema: reports.LOG_LEVEL },
+    handle: ({ edge, log }) => ({ node: edge.store.self, level: log.level ?? null }),
+  }),
+  route({
+    method: "POST",
+    path: "/v1/log-level",
+    role: "admin",
+    name: "setLogLevel",
+    summary: "Sets what this node logs, until it ends.",
+    parameters: {
+      level: {
+        description: "The least level that is logged.",
+        schema: { enum: LOG_LEVELS },
+        required: true,
+        parse: ([text = ""]) =>
+          LOG_LEVELS.find((level) => level === text) ??
+          badRequest(`level takes ${LOG_LEVELS.join(", ")}, not ${quoted(text)}`),
+      },
+    },
+    answer: { schema: reports.LOG_LEVEL, description: "The new level." },
+    problems: ["bad-request", "forbidden"],
+    handle: ({ edge, log, query: { level } }) => setLevel(log, level) ?? { node: edge.store.self, level },
+  }),
+  // The next two need more than the role metrics, because they show names of keys.
+  route({
+    method: "GET",
+    path: "/v1/top",
+    role: "read",
+    name: "getTop",
+    summary: "The hot keys of this node, with their rates and how far those may be off.",
+    answer: { schema: reports.TOP },
+    handle: ({ edge }) => edge.reports.top(),
+  }),
+  route({
+    method: "GET",
+    path: "/v1/conflicts",
+    role: "read",
+    name: "getConflicts",
+    summary: "The last lost updates through this node: writes that replaced a value which their client had not read.",
+    parameters: {
+      bucket: bucketParameter("Only conflicts in this bucket."),
+      limit: LIMIT,
+    },
+    answer: { schema: reports.CONFLICTS },
+    problems: ["bad-request"],
+    handle: ({ edge, query }) => edge.reports.conflicts(query.bucket, query.limit),
+  }),
+  route({
+    method: "GET",
+    path: "/v1/events",
+    role: "metrics",
+    name: "getEvents",
+    summary: "A live stream of what happens at this node, as Server-Sent Events.",
+    description: "The data of each event is JSON: see the schemas HelloEvent, MemberEvent, StatsEvent and ByeEvent.",
+    subject: "the stream of events",
+    parameters: {
+      stats: {
+        description: "never: no stats events.",
+        schema: NEVER_SCHEMA,
+        parse: ([text]) =>
+          text === undefined || text === "never" ? text : badRequest(`stats takes only never, not ${quoted(text)}`),
+      },
+    },
+    answer: {
+      contentType: "text/event-stream",
+      description: "The events hello (first, once), member, stats (each second), bye (last, when the node stops).",
+    },
+    problems: ["bad-request", "overloaded"],
+    handle: ({ events, request, response, query }) =>
+      events.answer(request, response, query.stats === "never" ? undefined : "stats") ?? ANSWERED,
+  }),
+  route({
+    method: "POST",
+    path: "/v1/data-loss/accept",
+    role: "admin",
+    name: "acceptDataLoss",
+    summary:
+      "Accepts that data is lost because too many disks were replaced at once. Reads of lost keys then answer 404.",
+    answer: { schema: reports.ACCEPTED_LOSS, description: "What was accepted." },
+    problems: ["forbidden"],
+    handle: ({ edge: { store } }) => ({ node: store.self, accepted: store.acceptLoss() }),
+  }),
+  route({
+    method: "POST",
+    path: "/v1/drain",
+    role: "admin",
+    name: "drain",
+    summary: "Stops this node in order: it finishes its requests, refuses new ones, and its process ends.",
+    answer: { schema: reports.DRAIN, description: "It stops, after at most `drainMsMax` milliseconds." },
+    problems: ["forbidden"],
+    handle({ edge, response }) {
+      const stop = edge.reports.stopper();
+      if (stop === undefined) return NOT_STOPPED_HERE;
+      response.once("close", stop);
+      return { node: edge.store.self, draining: true, drainMsMax: edge.limits.drainMsMax, pid: process.pid };
+    },
+  }),
+  route({
+    method: "GET",
+    path: "/health/live",
+    role: "anyone",
+    name: "getLiveness",
+    summary: "Whether the process is alive.",
+    answer: { schema: reports.LIVENESS },
+    handle: () => ({ live: true }),
+  }),
+  // For restarts and upgrades. It stays 200 when peers go down: otherwise one outage would restart all nodes.
+  route({
+    method: "GET",
+    path: "/health/ready",
+    role: "anyone",
+    name: "getReadiness",
+    summary: "Whether this node takes requests, and its replica is ready in all partitions that it owns.",
+    answer: {
+      schema: reports.READINESS,
+      description: "It is ready.",
+      failure: { description: "Not yet, or no longer. `waitsFor` says what is missing.", when: ({ ready }) => !ready },
+    },
+    handle: ({ edge }) => edge.readiness(),
+  }),
+  route({
+    method: "GET",
+    path: "/health/serving",
+    role: "anyone",
+    name: "getServing",
+    summary: "For load balancers: whether this node is ready, and reaches a quorum in at least half of the partitions.",
+    answer: {
+      schema: reports.SERVING,
+      description: "It serves.",
+      failure: { description: "Send requests to other nodes. `waitsFor` says why.", when: ({ serving }) => !serving },
+    },
+    handle({ edge }) {
+      const { draining, disk, ...readiness } = edge.readiness();
+      const waitsFor = draining ? "it is stopping" : (readiness.waitsFor ?? edge.reports.cutOff());
+      return { serving: waitsFor === undefined, waitsFor, disk };
+    },
+  }),
+  route({
+    method: "GET",
+    path: "/metrics",
+    role: "metrics",
+    name: "getMetrics",
+    summary: "Metrics for Prometheus.",
+    answer: { contentType: "text/plain; version=0.0.4; charset=utf-8", description: "Text format." },
+    handle: ({ metrics }) => metrics(),
+  }),
+  route({
+    method: "GET",
+    path: "/openapi.json",
+    role: "token",
+    name: "getDescription",
+    summary: "This description.",
+    answer: { schema: written<object>({ type: "object" }) },
+    handle: ({ openApi }) => openApi(),
+  }),
+  ...SURVEY_ROUTES,
+  ...PUBSUB_ROUTES,
+  ...TOKEN_ROUTES,
+];
+
+/** The paths that a browser can open as they are, and that are not for administrators alone. */
+function links(): string[] {
+  const isLink = ({ method, path, role }: Route) => method === "GET" && role !== "admin" && /^\/[^{]+$/.test(path);
+  return ROUTES.filter(isLink).map(({ path }) => path);
+}
+
+function setLevel(log: Log, level: LogLevel): Problem | undefined {
+  const { level: former } = log;
+  if (former === undefined) return NOT_LOGGED_HERE;
+  // Logged while the more verbose of both levels is set. So each change is in the log, unless that is silent.
+  const sayChange = () => log.info(`the log level is ${level} now, by POST /v1/log-level`, { former });
+  if (LOG_LEVELS.indexOf(level) > LOG_LEVELS.indexOf(former)) sayChange();
+  log.level = level;
+  if (LOG_LEVELS.indexOf(level) < LOG_LEVELS.indexOf(former)) sayChange();
+  return undefined;
+}

@@ -1,0 +1,453 @@
+/**
+ * The body of `POST /v1/batch`, parsed into reads and writes.
+ *
+ *     {"reads": [{"bucket": "users", "key": "ada"}],
+ *      "writes": [{"bucket": "visits", "key": "home", "op": {"add": 1}}], "w": "QUORUM"}
+ *
+ * Options such as levels and timeouts mean the same as the query parameters of a key, and the same code parses them. A
+ * mistake is refused with its place, such as `reads[3].key`. Then no item is carried out.
+ */
+import type { BucketConfig } from "../../../core/config/cluster.js";
+import type { BatchRequest } from "../../../core/coordinator/batch.js";
+import type { ReadRequest, WriteRequest } from "../../../core/coordinator/coordinator.js";
+import { changeIdOf } from "../../../core/coordinator/update.js";
+import type { Op } from "../../../core/crdt/operation.js";
+import { asBuffer, bytesToMapKey, utf8 } from "../../../util/bytes.js";
+import { sentInteger, sentText } from "../../../util/sent-json.js";
+import { parseDurationMs } from "../../../util/text.js";
+import {
+  type Address,
+  BUCKET_NAME_EXPECTED,
+  base64Decoded,
+  base64urlDecoded,
+  isBucketName,
+  keyTrouble,
+} from "../address.js";
+import {
+  clientContextOf,
+  contentTypeToStore,
+  idKeyFrom,
+  idWithStampRefusal,
+  NO_CONTEXT,
+  stampRefusal,
+} from "../headers.js";
+import {
+  checkNames,
+  type Fields,
+  fieldsOf,
+  opOf,
+  parsedJson,
+  postKindOf,
+  postRefusal,
+  putRefusal,
+  refusal,
+  refused,
+  refuseWith,
+} from "../operations.js";
+import { conditionOfItem } from "../preconditions.js";
+import { beyond, Problem } from "../problem.js";
+import {
+  cellRefusal,
+  defaultQuery,
+  FORMER_NAMES,
+  type KeyQuery,
+  type Operation,
+  PARAMETERS,
+  quoted,
+  sortRefusal,
+} from "../query.js";
+import type { Edge } from "../server/edge.js";
+
+/** The fields that only a put may have. */
+const VALUE_FIELDS = ["value", "contentType", "ttl"];
+
+/**
+ * The operation of one write: it puts `value`, carries out `op`, or deletes. `ttlMs` is called only for a put.
+ *
+ * An item with two of these is refused, because a value that was deleted by mistake does not come back. `delete` may be
+ * false or null beside the others, so that a program may fill in every field of every item.
+ */
+function opOfItem(edge: Edge, fields: Fields, place: string, ttlMs: () => number | undefined): Op {
+  const bucket = edge.bucket(fields.bucket as string);
+  const { delete: isDelete } = fields;
+  if (isDelete === true) {
+    refuseExtra(fields, place, [...VALUE_FIELDS, "op"], "a delete has none");
+    return { kind: "delete" };
+  }
+  if (isDelete !== undefined && isDelete !== null && isDelete !== false) {
+    throw refusal(`${place}.delete`, "takes true or false");
+  }
+  return fields.op === undefined ? putOf(edge, fields, place, bucket, ttlMs) : changeOf(edge, fields, place, bucket);
+}
+
+/** `op` is as the body of a POST to the key. */
+function changeOf(edge: Edge, fields: Fields, place: string, bucket: BucketConfig): Op {
+  const kind = postKindOf(bucket);
+  if (kind === undefined) throw refuseWith(postRefusal(bucket, `${place}.op: `));
+  refuseExtra(fields, place, [...VALUE_FIELDS, "stamp"], "an op has none");
+  return opOf(kind, fields.op, `${place}.op`, edge.limits);
+}
+
+function putOf(edge: Edge, fields: Fields, place: string, bucket: BucketConfig, ttlMs: () => number | undefined): Op {
+  const mismatch = putRefusal(bucket, `${place}: `);
+  if (mismatch !== undefined) throw refuseWith(mismatch);
+  const { value: text } = fields;
+  const value = typeof text === "string" ? base64Decoded(text) : undefined;
+  if (value === undefined) throw refusal(`${place}.value`, "takes the bytes in base64, with its padding");
+  const { valueBytesMax } = edge.limits;
+  if (value.length > valueBytesMax) {
+    const detail = `${place}.value: ${value.length} bytes; the limit is ${valueBytesMax}`;
+    throw refuseWith(new Problem("too-large", detail));
+  }
+  const ttl = ttlMs();
+  const expiresAtMs = ttl === undefined ? undefined : edge.wallMs() + ttl;
+  return { kind: "put", contentType: contentTypeOf(edge, fields, place), value, expiresAtMs };
+}
+
+function contentTypeOf(edge: Edge, { contentType }: Fields, place: string): string {
+  if (contentType !== undefined && typeof contentType !== "string") {
+    throw refusal(`${place}.contentType`, "takes a text");
+  }
+  const stored = contentTypeToStore(contentType, edge.limits.contentTypeBytesMax);
+  if (stored instanceof Problem) throw refusal(`${place}.contentType`, stored.detail);
+  return stored;
+}
+
+function refuseExtra(fields: Fields, place: string, names: readonly string[], why: string): void {
+  const extra = names.find((name) => fields[name] !== undefined);
+  if (extra !== undefined) throw refusal(`${place}.${extra}`, why);
+}
+
+/** The fields of a plain increment: `bucket`, `key` and `op`. */
+const PLAIN_FIELDS = 3;
+
+/**
+ * A cache of the plain increments of one batch.
+ *
+ * Large batches often increment few counters many times, so most items differ from an earlier one only in their amount.
+ * They need none of the checks that the earlier one has passed.
+ */
+class Increments {
+  private readonly byBucket = new Map<unknown, Map<unknown, WriteRequest>>();
+
+  /** Remembers the request of an item if it is a plain increment. */
+  keep(item: Fields, request: WriteRequest): void {
+    if (amountOf(item) === undefined) return;
+    const { bucket, key } = item;
+    const byKey = this.byBucket.get(bucket);
+    if (byKey === undefined) this.byBucket.set(bucket, new Map([[key, request]]));
+    else byKey.set(key, request);
+  }
+
+  /** The request of an item that differs from an earlier one at most in its amount; undefined for all others. */
+  like(item: unknown): WriteRequest | undefined {
+    if (typeof item !== "object" || item === null) return undefined;
+    const { bucket, key } = item as Fields;
+    const known = this.byBucket.get(bucket)?.get(key);
+    const by = known === undefined ? undefined : amountOf(item as Fields);
+    if (known === undefined || by === undefined) return undefined;
+    return known.op.kind === "add" && known.op.by === by ? known : { ...known, op: { kind: "add", by } };
+  }
+}
+
+/** The amount of a plain increment; undefined for all other items. */
+function amountOf(item: Fields): number | undefined {
+  const { bucket, key, op } = item;
+  if (typeof bucket !== "string" || typeof key !== "string" || typeof op !== "object" || op === null) return undefined;
+  return fieldCount(op) === 1 && fieldCount(item) === PLAIN_FIELDS ? sentInteger(op, "add") : undefined;
+}
+
+function fieldCount(object: object): number {
+  let count = 0;
+  for (const _ in object) count++;
+  return count;
+}
+
+export interface ParsedBatch {
+  readonly request: BatchRequest;
+  /** False: if one item fails, the answer is an error. */
+  readonly partial: boolean;
+  /** False: siblings are answered as they are, where a bucket has a merge function. */
+  readonly merge: boolean;
+  /** Successful writes are answered without value and context. */
+  readonly isMinimal: boolean;
+  /** Reads are answered with the fields that make an equal value: `expiresAt`, and the `op` of a map. */
+  readonly hasDetails: boolean;
+}
+
+// The known fields of each object; others are refused.
+const READ_OPTIONS = ["r", "hedge", "readRepair", "merge"] as const;
+const BATCH_FIELDS = ["reads", "writes", "w", "timeoutMs", "partial", "return", "details", "repeated", ...READ_OPTIONS];
+const READ_FIELDS = ["bucket", "key", "key64", "sort"];
+const PUT_FIELDS = ["value", "contentType", "context", "stamp", "ttl", "delete"];
+const CONDITIONS = ["ifAbsent", "ifVersion", "fence"];
+const WRITE_FIELDS = [...READ_FIELDS, ...PUT_FIELDS, ...CONDITIONS, "op", "idempotencyKey"];
+
+/** Options of the whole batch, by the operation that they apply to. */
+const OPTIONS_OF = { read: READ_OPTIONS, put: ["w"] } as const;
+
+/** Options of all writes that the headers of the request give. */
+interface HeaderOptions extends Pick<WriteRequest, "takesLatest" | "attempt"> {
+  /** The idempotency key of each write that has none of its own. */
+  readonly idKey: string | undefined;
+}
+
+/** The reads and writes in `body`, or the first mistake in it. */
+export function parseBatch(edge: Edge, body: Uint8Array, headerOptions: HeaderOptions): ParsedBatch | Problem {
+  return refused(() => new BatchParser(edge, withPresentNames(fieldsOf(parsedJson(body), "")), headerOptions).parse());
+}
+
+function withPresentNames(fields: Fields): Fields {
+  return Object.fromEntries(Object.entries(fields).map(([name, value]) => [FORMER_NAMES.get(name) ?? name, value]));
+}
+
+class BatchParser {
+  private readonly queries = new Map<string, KeyQuery>();
+  private readonly deadlineMs: number;
+  private readonly attempt: WriteRequest["attempt"];
+  private readonly increments = new Increments();
+
+  constructor(
+    private readonly edge: Edge,
+    private readonly fields: Fields,
+    private readonly headerOptions: HeaderOptions,
+  ) {
+    checkNames("", fields, BATCH_FIELDS);
+    this.deadlineMs = this.timeoutMs();
+    this.attempt = this.attemptOfAll();
+  }
+
+  parse(): ParsedBatch {
+    const { partial = true, details: hasDetails = false } = this.fields;
+    if (typeof partial !== "boolean") throw refusal("partial", "takes true or false");
+    if (typeof hasDetails !== "boolean") throw refusal("details", "takes true or false");
+    const isMinimal = this.isMinimal();
+    const [reads, writes] = [this.items("reads"), this.items("writes")];
+    const { batchItemsMax } = this.edge;
+    if (reads.length + writes.length > batchItemsMax) {
+      const detail = `${reads.length + writes.length} reads and writes; the limit is ${batchItemsMax} (batchItemsMax)`;
+      throw refuseWith(beyond("too-large", detail, { batchItemsMax }));
+    }
+    // The options are checked even if there is no item that they apply to.
+    if (reads.length === 0) this.queryFor("read", undefined);
+    if (writes.length === 0) this.queryFor("put", undefined);
+    const request = {
+      reads: reads.map((item, index) => this.read(item, `reads[${index}]`)),
+      writes: writes.map((item, index) => this.increments.like(item) ?? this.write(item, `writes[${index}]`)),
+    };
+    checkOnce(request.writes, this.headerOptions.idKey !== undefined);
+    return { request, partial, merge: this.queryFor("read", undefined).merge, isMinimal, hasDetails };
+  }
+
+  /** When the client began this batch, for its writes of registers: see `attemptOf` in server/http/headers.ts. */
+  private attemptOfAll(): WriteRequest["attempt"] {
+    const { attempt } = this.headerOptions;
+    const { repeated } = this.fields;
+    if (repeated === undefined) return attempt;
+    const repeatedMs = typeof repeated === "string" ? parseDurationMs(repeated) : undefined;
+    if (repeatedMs === undefined) throw refusal("repeated", "takes a duration such as 500ms");
+    if (attempt === undefined) throw refusal("repeated", "needs Murmur-Began, which says when the first attempt began");
+    return { ...attempt, repeatedMs };
+  }
+
+  /** Refuses to repeat a write that would count twice. */
+  private attemptOf({ bucket }: Address, isNamed: boolean, place: string): WriteRequest["attempt"] {
+    if (isNamed || this.attempt === undefined) return undefined;
+    const { type, cells = type } = this.edge.bucket(bucket);
+    if (cells === "register") return this.attempt;
+    if (this.attempt.repeatedMs === undefined) return undefined;
+    throw refusal(place, `a write of type ${cells} can only be repeated with an idempotencyKey`);
+  }
+
+  /** `return` means the same as the preference of that name (RFC 7240, section 4.2). */
+  private isMinimal(): boolean {
+    const { return: preference = "representation" } = this.fields;
+    if (preference === "minimal" || preference === "representation") return preference === "minimal";
+    throw refusal("return", "takes minimal or representation");
+  }
+
+  private items(name: "reads" | "writes"): readonly unknown[] {
+    const items = this.fields[name];
+    if (items === undefined && this.fields[name === "reads" ? "writes" : "reads"] !== undefined) return [];
+    if (!Array.isArray(items)) throw refusal(name, "takes a list; a batch has reads, writes or both");
+    return items;
+  }
+
+  private read(item: unknown, place: string): ReadRequest {
+    const fields = fieldsOf(item, place);
+    checkNames(place, fields, READ_FIELDS);
+    const address = this.address(fields, place);
+    const { level, readRepair, hedge } = this.queryFor("read", address.bucket);
+    const sort = this.sort("read", fields, address, place);
+    return { bucket: address.bucket, key: address.key, sort, level, readRepair, hedge, deadlineMs: this.deadlineMs };
+  }
+
+  private write(item: unknown, place: string): WriteRequest {
+    const fields = fieldsOf(item, place);
+    checkNames(place, fields, WRITE_FIELDS);
+    const address = this.address(fields, place);
+    const query = this.queryFor("put", address.bucket);
+    const text = fields.context;
+    if (text !== undefined && typeof text !== "string") throw refusal(`${place}.context`, "takes a text");
+    const { bucket, key } = address;
+    const sort = this.sort("put", fields, address, place);
+    const owner = { bucket, key, sort };
+    const seen = text === undefined ? NO_CONTEXT : clientContextOf(this.edge, owner, text, `${place}.context`);
+    if (seen instanceof Problem) throw refuseWith(seen);
+    const stampUs = this.stampUs(fields, place, query, address.bucket);
+    // A write with a client's stamp can be repeated as it is, and needs no idempotency key.
+    const idKey = idKeyIn(fields, place) ?? (stampUs === undefined ? this.headerOptions.idKey : undefined);
+    const refusedStamp =
+      idWithStampRefusal(idKey, stampUs, `${place}: `) ??
+      stampRefusal(this.edge, stampUs, seen.context, `${place}.stamp`);
+    if (refusedStamp !== undefined) throw refuseWith(refusedStamp);
+    const condition = conditionOfItem(fields, owner, this.edge.bucket(address.bucket), place);
+    if (condition instanceof Problem) throw refuseWith(condition);
+    const { fence } = this.ownQuery("fence", fields.fence, query, address.bucket, place);
+    const { level } = query;
+    const ttlMs = () => this.ownQuery("ttl", fields.ttl, query, address.bucket, place).ttlMs;
+    const op = opOfItem(this.edge, fields, place, ttlMs);
+    const request: WriteRequest = {
+      bucket,
+      key,
+      sort,
+      op,
+      context: seen.context,
+      sawNothing: seen.sawNothing,
+      takesLatest: op.kind === "delete" ? this.headerOptions.takesLatest : undefined,
+      id: idKey === undefined ? undefined : changeIdOf(idKey, op),
+      attempt: this.attemptOf(address, idKey !== undefined || stampUs !== undefined, place),
+      condition,
+      fence,
+      stampUs,
+      level,
+      deadlineMs: this.deadlineMs,
+    };
+    if (idKey === undefined) this.increments.keep(fields, request);
+    return request;
+  }
+
+  private sort(operation: Operation, fields: Fields, { bucket }: Address, place: string): Uint8Array | undefined {
+    const { sort: text } = fields;
+    const sort = text === undefined ? undefined : bytesOfText(text, `${place}.sort`);
+    const wrong = sort === undefined ? undefined : sortRefusal(sort, this.edge.limits.keyBytesMax, `${place}.sort`);
+    const problem = wrong ?? cellRefusal(operation, sort, this.edge.bucket(bucket), `${place}.`);
+    if (problem !== undefined) throw refuseWith(problem);
+    return sort;
+  }
+
+  private stampUs(fields: Fields, place: string, query: KeyQuery, bucket: string): number | undefined {
+    const { stamp } = fields;
+    if (stamp === undefined) return undefined;
+    const sent = typeof stamp === "number" ? (sentInteger(fields, "stamp") ?? sentText(fields, "stamp")) : stamp;
+    return this.ownQuery("stamp", sent, query, bucket, place).stampUs;
+  }
+
+  /** The options of a write that has one of its own. */
+  private ownQuery(name: string, value: unknown, query: KeyQuery, bucket: string, place: string): KeyQuery {
+    if (value === undefined) return query;
+    const own = { ...query };
+    this.take("put", name, value, own, this.edge.bucket(bucket), `${place}.`);
+    return own;
+  }
+
+  private address(fields: Fields, place: string): Address {
+    const { bucket, key, key64 } = fields;
+    if (typeof bucket !== "string") throw refusal(`${place}.bucket`, "takes a bucket's name");
+    if (!isBucketName(bucket)) throw refusal(`${place}.bucket`, `${BUCKET_NAME_EXPECTED}, not ${quoted(bucket)}`);
+    if ((key === undefined) === (key64 === undefined)) throw refusal(place, "takes either key or key64");
+    const name = key === undefined ? "key64" : "key";
+    const bytes = key === undefined ? bytesOfBase64(key64, `${place}.key64`) : bytesOfText(key, `${place}.key`);
+    const trouble = keyTrouble(bytes, this.edge.limits.keyBytesMax);
+    if (trouble !== undefined) throw refusal(`${place}.${name}`, trouble);
+    return { bucket, key: bytes };
+  }
+
+  /**
+   * The batch's options for the items of this bucket; without a bucket, for one that the cluster's file does not name.
+   */
+  private queryFor(operation: "read" | "put", bucket: string | undefined): KeyQuery {
+    const name = `${operation} ${bucket}`;
+    const known = this.queries.get(name);
+    if (known !== undefined) return known;
+    const unknown = bucket === undefined ? undefined : this.edge.unknownBucket(bucket);
+    if (unknown !== undefined) throw refuseWith(unknown);
+    const config = bucket === undefined ? this.edge.config.defaults : this.edge.bucket(bucket);
+    const query = defaultQuery(operation, config, this.edge.limits);
+    for (const option of OPTIONS_OF[operation]) {
+      const value = this.fields[option];
+      if (value !== undefined) this.take(operation, option, value, query, config);
+    }
+    this.queries.set(name, query);
+    return query;
+  }
+
+  /** Parses one option into `query`, as a query parameter. */
+  private take(
+    operation: Operation,
+    name: string,
+    value: unknown,
+    query: KeyQuery,
+    bucket: BucketConfig,
+    place = "",
+  ): void {
+    if (typeof value !== "string" && typeof value !== "number") throw refusal(`${place}${name}`, "takes a text");
+    const problem = PARAMETERS[operation].get(name)?.(query, String(value), bucket, this.edge.limits);
+    if (problem !== undefined) throw refuseWith(new Problem(problem.code, `${place}${problem.detail}`));
+  }
+
+  private timeoutMs(): number {
+    const { requestDeadlineMs, requestDeadlineMsMax } = this.edge.limits;
+    const { timeoutMs = requestDeadlineMs } = this.fields;
+    const isPossible = typeof timeoutMs === "number" && timeoutMs >= 1 && timeoutMs <= requestDeadlineMsMax;
+    if (!isPossible) {
+      const detail = `timeoutMs: takes milliseconds, from 1 to ${requestDeadlineMsMax}`;
+      throw refuseWith(beyond("bad-request", detail, { requestDeadlineMsMax }));
+    }
+    return timeoutMs;
+  }
+}
+
+/** The idempotency key of one write. */
+function idKeyIn({ idempotencyKey: text }: Fields, place: string): string | undefined {
+  if (text === undefined) return undefined;
+  if (typeof text !== "string") throw refusal(`${place}.idempotencyKey`, "takes a text");
+  const idKey = idKeyFrom(text, `${place}.idempotencyKey`);
+  if (idKey instanceof Problem) throw refuseWith(idKey);
+  return idKey;
+}
+
+/**
+ * Refuses two writes of one key. They have no order, so chance would decide which one stays. Increments need no order,
+ * and are allowed unless the batch has an idempotency key (`hasIdKey`): under one key, they would count as one.
+ */
+function checkOnce(writes: readonly WriteRequest[], hasIdKey: boolean): void {
+  const first = new Map<string, number>();
+  const counted = new Set<Uint8Array>();
+  for (const [index, { bucket, key, sort, op }] of writes.entries()) {
+    const isIncrement = op.kind === "add" && !hasIdKey;
+    if (isIncrement && counted.has(key)) continue;
+    const name = `${bucket} ${key.length} ${bytesToMapKey(key)} ${sort === undefined ? "" : bytesToMapKey(sort)}`;
+    const before = first.get(name);
+    if (before === undefined) first.set(name, index);
+    else if (!isIncrement || writes[before]?.op.kind !== "add") {
+      const batch = hasIdKey ? "a batch with an Idempotency-Key" : "a batch";
+      throw refusal(`writes[${index}]`, `the same key as writes[${before}]; ${batch} writes a key once`);
+    }
+    if (isIncrement) counted.add(key);
+  }
+}
+
+/** The UTF-8 of a text. JSON may have half of a surrogate pair, which has no UTF-8. */
+function bytesOfText(text: unknown, place: string): Uint8Array {
+  if (typeof text !== "string") throw refusal(place, "takes a text");
+  const bytes = utf8(text);
+  if (asBuffer(bytes).toString() === text) return bytes;
+  throw refusal(place, "has half of a surrogate pair: it is not Unicode text");
+}
+
+function bytesOfBase64(text: unknown, place: string): Uint8Array {
+  const bytes = typeof text === "string" ? base64urlDecoded(text) : undefined;
+  if (bytes === undefined) throw refusal(place, "takes the key's bytes in base64url without padding");
+  return bytes;
+}

@@ -1,0 +1,242 @@
+/**
+ * `POST /v1/batch`: many reads and writes in one request.
+ *
+ * The answer is 200 even if items fail. Each item has a status of its own, the same as in a request for its key alone.
+ * With `"partial": false`, one failure fails the whole batch, and the answer is the problem with the highest status.
+ * Each item counts as a request under way.
+ */
+import type { IncomingHttpHeaders } from "node:http";
+import type { BatchOutcome } from "../../../core/coordinator/batch.js";
+import type {
+  Failure,
+  ReadOutcome,
+  ReadRequest,
+  WriteOutcome,
+  WriteRequest,
+} from "../../../core/coordinator/coordinator.js";
+import type { ContextOwner } from "../../../core/crdt/causal-context.js";
+import { highestTimeUs } from "../../../core/crdt/causal-context.js";
+import type { Content } from "../../../core/crdt/lattice.js";
+import { editJson, type Fields } from "../../../core/crdt/map-fields.js";
+import { BATCH_PATH, isBatch } from "../address.js";
+import { attemptOf, contextText, idKeyOf } from "../headers.js";
+import { changedValue, isPostKind, JSON_TYPE, typeRefusal } from "../operations.js";
+import { conditionalWriteRefusal } from "../preconditions.js";
+import { badRequest, methodNotAllowed, Problem, problemOf } from "../problem.js";
+import { expectedBytes, readBody } from "../server/body.js";
+import type { Edge } from "../server/edge.js";
+import type { HttpRequest, HttpResponse } from "../server/http-call.js";
+import { refuse, sendProblem, sendText } from "../server/responses.js";
+import { type Answered, mergeReads, siblingOf } from "../sibling-answers.js";
+import { type ParsedBatch, parseBatch } from "./batch-request.js";
+import { resultOf } from "./read-key.js";
+import { deleteOptions, unkeptBody } from "./write-key.js";
+
+/** Answers a batch, now or later. False if the request has another path. */
+export function handleBatch(edge: Edge, request: HttpRequest, response: HttpResponse): boolean {
+  if (!isBatch(request.url as string)) return false;
+  const problem = take(edge, request, response);
+  if (problem !== undefined) refuse(edge, request, response, problem);
+  return true;
+}
+
+/** Begins the request, or returns why it is refused. */
+function take(edge: Edge, request: HttpRequest, response: HttpResponse): Problem | undefined {
+  const { headers, method, url } = request;
+  if (method !== "POST") return methodNotAllowed(method, "POST");
+  if (url !== BATCH_PATH) return badRequest("a batch takes no query parameters; its options are fields of its body");
+  const idKey = idKeyOf(headers);
+  if (idKey instanceof Problem) return idKey;
+  const unsupported = conditionRefusal(headers) ?? unkeptBody(headers) ?? typeRefusal(headers, "a batch");
+  if (unsupported !== undefined) return unsupported;
+  const options = deleteOptions(headers);
+  if (options instanceof Problem) return options;
+  const attempt = attemptOf(headers, { repeatedMs: undefined });
+  if (attempt instanceof Problem) return attempt;
+  const bytesMax = edge.limits.batchBytesMax;
+  const bodyBytes = expectedBytes(headers, bytesMax);
+  const refusal = edge.enter(bodyBytes);
+  if (refusal !== undefined) return refusal;
+  readBody(edge, request, response, { what: "a batch", bytesMax }, (body) => {
+    if (body === undefined) return edge.leave(bodyBytes);
+    const parsed = admitted(edge, allowed(edge, request, parseBatch(edge, body, { idKey, attempt, ...options })));
+    if (!(parsed instanceof Problem)) return run(edge, response, parsed, bodyBytes);
+    edge.leave(bodyBytes);
+    sendProblem(edge, response, parsed);
+  });
+  return undefined;
+}
+
+function conditionRefusal(headers: IncomingHttpHeaders): Problem | undefined {
+  if (conditionalWriteRefusal(headers) === undefined) return undefined;
+  return badRequest("a batch has no conditions in its headers: give each write its own ifAbsent, ifVersion or fence");
+}
+
+/** A token must be for the buckets of all items. */
+function allowed(edge: Edge, request: HttpRequest, parsed: ParsedBatch | Problem): ParsedBatch | Problem {
+  return parsed instanceof Problem ? parsed : (edge.access?.batchRefusal(request, parsed.request) ?? parsed);
+}
+
+/** Counts all items as requests under way. Until its body is parsed, a batch counts as one. */
+function admitted(edge: Edge, parsed: ParsedBatch | Problem): ParsedBatch | Problem {
+  return parsed instanceof Problem ? parsed : (edge.enter(0, itemsOf(parsed) - 1) ?? parsed);
+}
+
+function run(edge: Edge, response: HttpResponse, batch: ParsedBatch, bodyBytes: number): void {
+  const startedMs = performance.now();
+  edge.store.batch(batch.request, (outcome) => {
+    warnOfSiblings(edge, batch, outcome);
+    if (batch.merge) mergeReads(edge, batch.request.reads, outcome.reads, (reads) => finish({ ...outcome, reads }));
+    else finish(outcome);
+  });
+  function finish(outcome: BatchOutcome): void {
+    edge.leave(bodyBytes, itemsOf(batch));
+    record(edge, batch, outcome, startedMs);
+    const failures = [...outcome.reads, ...outcome.writes].map((each) => (each.ok ? undefined : each.failure));
+    const problem = batch.partial ? undefined : worst(failures, outcome.writes);
+    if (problem !== undefined) return sendProblem(edge, response, problem);
+    const { reads, writes } = batch.request;
+    const results = outcome.reads.map((each, index) =>
+      JSON.stringify(readResult(edge, each, reads[index] as ReadRequest, batch.hasDetails)),
+    );
+    const written = new WriteResults(batch.isMinimal, edge.limits.batchAnswerBytesMax);
+    for (const [index, each] of outcome.writes.entries()) {
+      results.push(written.textOf(each, writes[index] as WriteRequest));
+    }
+    const missing = failures.flatMap((failure, index) => (failure?.kind === "timeout" ? index : []));
+    sendText(edge, response, 200, JSON_TYPE, `{"results":[${results.join(",")}],"missing":${JSON.stringify(missing)}}`);
+  }
+}
+
+function warnOfSiblings({ siblingWarnings }: Edge, { request }: ParsedBatch, outcome: BatchOutcome): void {
+  const outcomes = [...outcome.reads, ...outcome.writes];
+  for (const [index, { bucket, key }] of [...request.reads, ...request.writes].entries()) {
+    const itemOutcome = outcomes[index];
+    if (itemOutcome?.ok) siblingWarnings.check(bucket, key, itemOutcome.view);
+  }
+}
+
+/** How many requests a batch counts as. An empty one counts too. */
+function itemsOf({ request }: ParsedBatch): number {
+  return Math.max(1, request.reads.length + request.writes.length);
+}
+
+function record(edge: Edge, { request }: ParsedBatch, outcome: BatchOutcome, startedMs: number): void {
+  for (const [index, { bucket, level }] of request.reads.entries()) {
+    edge.count("read", bucket, level, resultOf(outcome.reads[index] as ReadOutcome));
+  }
+  // Increments of one counter are added up into one write, and share its outcome.
+  const times = new Map<WriteOutcome, number>();
+  for (const written of outcome.writes) times.set(written, (times.get(written) ?? 0) + 1);
+  for (const [index, { bucket, level }] of request.writes.entries()) {
+    const written = outcome.writes[index] as WriteOutcome;
+    const count = times.get(written);
+    if (count === undefined) continue;
+    times.delete(written);
+    edge.count("write", bucket, level, written.ok ? "ok" : written.failure.kind, count);
+  }
+  const buckets = [...request.reads, ...request.writes].map(({ bucket }) => bucket);
+  edge.timeBatch(buckets, startedMs);
+}
+
+function readResult(edge: Edge, outcome: Answered, request: ReadRequest, hasDetails: boolean): object {
+  if (!outcome.ok) return failedResult(outcome.failure);
+  const { contents } = outcome.view;
+  const [content] = contents;
+  const context = contextText(request, outcome.view.context);
+  if (content === undefined) return { status: 404, code: "not-found", context };
+  const jsonOf = hasDetails ? detailed : siblingOf;
+  if (contents.length > 1) return { status: 300, siblings: contents.map(jsonOf), context };
+  const fence = edge.bucket(request.bucket).isAgreed ? highestTimeUs(outcome.view.context) : undefined;
+  return { status: 200, ...jsonOf(content), merged: outcome.isMerged || undefined, context, fence };
+}
+
+/** A value with its expiry, and with the operation that makes an equal map. */
+function detailed(content: Content): object {
+  const { expiresAtMs, fields } = content;
+  const expiresAt = expiresAtMs === undefined ? undefined : new Date(expiresAtMs).toISOString();
+  return { ...siblingOf(content), expiresAt, op: fields === undefined ? undefined : editJson(fields as Fields) };
+}
+
+/** The results of writes as JSON. Increments that are one write share one text, which is made once. */
+class WriteResults {
+  /** The room for values in the answer. Values beyond it are left out, and clients can read them. */
+  private leftBytes: number;
+  private readonly increments = new Map<WriteOutcome, Result>();
+
+  constructor(
+    private readonly isMinimal: boolean,
+    answerBytesMax: number,
+  ) {
+    this.leftBytes = answerBytesMax;
+  }
+
+  textOf(outcome: WriteOutcome, request: WriteRequest): string {
+    const isIncrement = request.op.kind === "add";
+    const known = isIncrement ? this.increments.get(outcome) : undefined;
+    const result = known ?? writeResult(outcome, request, this.isMinimal);
+    if (isIncrement && known === undefined) this.increments.set(outcome, result);
+    if (result.valueBytes > this.leftBytes) return result.short;
+    this.leftBytes -= result.valueBytes;
+    return result.text;
+  }
+}
+
+interface Result {
+  readonly text: string;
+  readonly valueBytes: number;
+  /** The same without the value. */
+  readonly short: string;
+}
+
+/** 200 with the new value for an `op`. 204 for a put or a delete, and for a value that the answer has no room for. */
+function writeResult(outcome: WriteOutcome, request: WriteRequest, isMinimal: boolean): Result {
+  if (!outcome.ok) return withoutValue(failedResult(outcome.failure, request));
+  if (isMinimal) return MINIMAL;
+  const context = contextText(request, outcome.context);
+  // A context is base64url, which needs no escapes.
+  const stored = `{"status":204,"context":"${context}"}`;
+  const short = { text: stored, valueBytes: 0, short: stored };
+  const { kind } = request.op;
+  if (!isPostKind(kind)) return short;
+  const value = changedValue(kind, outcome);
+  const text = JSON.stringify({ status: 200, ...siblingOf({ contentType: JSON_TYPE, value }), context });
+  return { ...short, text, valueBytes: value.length };
+}
+
+function withoutValue(result: object): Result {
+  const text = JSON.stringify(result);
+  return { text, valueBytes: 0, short: text };
+}
+
+const MINIMAL = withoutValue({ status: 204 });
+
+/**
+ * The fields of a problem, without those that are the same for all problems of its code. A write whose condition failed
+ * has the context of the present version.
+ */
+function failedResult(failure: Failure, owner?: ContextOwner): object {
+  const { status, code } = problemOf(failure, []);
+  const { detail, level, required, received, alive, mayHaveApplied } = failure;
+  const context = owner && failure.context ? contextText(owner, failure.context) : undefined;
+  return { status, code, detail, level, required, received, alive, mayHaveApplied, context };
+}
+
+/** The problem of a batch that fails as a whole: that with the highest status. Undefined if no item failed. */
+export function worst(
+  failures: readonly (Failure | undefined)[],
+  writes: readonly WriteOutcome[],
+  placeOf = (index: number) => `results[${index}]`,
+): Problem | undefined {
+  let [highest, at, count]: [Problem | undefined, number, number] = [undefined, 0, 0];
+  const mayHaveApplied = writes.some((write) => write.ok || write.failure.mayHaveApplied);
+  for (const [index, failure] of failures.entries()) {
+    if (failure === undefined) continue;
+    count++;
+    const problem = problemOf({ ...failure, mayHaveApplied }, []);
+    if (highest === undefined || problem.status > highest.status) [highest, at] = [problem, index];
+  }
+  if (highest === undefined) return undefined;
+  const detail = `${count} of ${failures.length} items failed, such as ${placeOf(at)}: ${highest.detail}`;
+  return new Problem(highest.code, detail, highest.headers, highest.counts);
+}

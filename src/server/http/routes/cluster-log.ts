@@ -1,0 +1,119 @@
+/**
+ * The cluster's log: what was done, its recovery, and new buckets.
+ */
+import { isDeepStrictEqual } from "node:util";
+import type { LogApi, Outcome } from "../../../core/cluster-log/log-api.js";
+import { nodeOfStore } from "../../../core/cluster-log/raft-types.js";
+import { type Command, kindOfRows } from "../../../core/cluster-log/state.js";
+import type { BucketConfig } from "../../../core/config/cluster.js";
+import { replicationText } from "../../../core/ring/ring.js";
+import { type ClusterView, factsOf, settingsOf } from "../layout/cluster-view.js";
+import { conflict, decide, logOf, operatorOf, problemOfOutcome } from "../layout/deciding.js";
+import { entriesOf } from "../layout/history.js";
+import { BUCKET_NAME, REPLICATION, setting } from "../layout/parameters.js";
+import { badRequest, Problem } from "../problem.js";
+import { CREATED_BUCKET, LOG, type LogReport } from "../reports/layout-reports.js";
+import { flagParameter, LIMIT, type Route, route } from "./route.js";
+
+export const LOG_ROUTES: readonly Route[] = [
+  route({
+    method: "GET",
+    path: "/v1/log",
+    role: "metrics",
+    name: "getLog",
+    summary: "What was done to the cluster, when and by whom.",
+    parameters: { limit: LIMIT },
+    answer: { schema: LOG },
+    problems: ["bad-request", "unavailable"],
+    handle(call) {
+      const log = logOf(call);
+      return log instanceof Problem ? log : reportOf(call.edge.store.self, log, call.query.limit);
+    },
+  }),
+  route({
+    method: "POST",
+    path: "/v1/log/recover",
+    role: "admin",
+    name: "recoverLog",
+    summary: "Begins a new log from the newest that survives. Refused while most voters answer.",
+    answer: { schema: LOG, description: "The new log." },
+    problems: ["forbidden", "conflict", "unavailable"],
+    async handle(call) {
+      const log = logOf(call);
+      if (log instanceof Problem) return log;
+      const outcome = await new Promise<Outcome>((resolve) => log.recover(operatorOf(call), resolve));
+      return problemOfOutcome(log, outcome) ?? reportOf(call.edge.store.self, log, 1);
+    },
+  }),
+  route({
+    method: "POST",
+    path: "/v1/buckets",
+    role: "admin",
+    name: "createBucket",
+    summary: "Creates a bucket. The parameters are the settings of a bucket in cluster.yaml.",
+    subject: "a bucket",
+    parameters: {
+      name: BUCKET_NAME,
+      type: setting("Default: register."),
+      cells: setting("The type of the cells, in a row bucket."),
+      writes: setting("agreed: a majority agrees on each write."),
+      replication: REPLICATION,
+      read: setting("The default level of reads."),
+      write: setting("The default level of writes."),
+      ttl: setting("How long values live."),
+      coalesce: setting("How long increments of counters wait for others."),
+      clientStamps: flagParameter("clientStamps", "true: clients may set the timestamps of their writes."),
+    },
+    answer: { schema: CREATED_BUCKET, description: "It is there." },
+    problems: ["bad-request", "forbidden", "conflict", "unavailable"],
+    async handle(call) {
+      const { name, read, write, ...others } = call.query;
+      const [readLevel, writeLevel] = [read, write].map((level) => (/^\d+$/.test(level ?? "") ? Number(level) : level));
+      const written = { ...others, consistency: { read: readLevel, write: writeLevel } };
+      // Imported only now, because a node inside another program reads no YAML otherwise.
+      const { newBucket } = await import("../../cluster-file/new-bucket.js");
+      let created = false;
+      const view = await decide(call, (view) => {
+        const rules = { defaults: settingsOf(view, ""), limits: call.edge.limits };
+        const settings = newBucket(written, rules, view.state.topology.old.members);
+        const command = typeof settings === "string" ? badRequest(settings) : creation(view, name, settings);
+        created = command !== undefined;
+        return command;
+      });
+      if (view instanceof Problem) return view;
+      const { type, cells, isAgreed, replication, consistency } = settingsOf(view, name);
+      const writes = isAgreed ? ("agreed" as const) : undefined;
+      return { node: view.self, created, bucket: name, type, cells, writes, replication, consistency };
+    },
+  }),
+];
+
+function reportOf(node: string, log: LogApi, limit: number): LogReport {
+  const entries = entriesOf(log.history()).slice(-limit);
+  return { node, leader: log.leader, voters: log.voters.map(nodeOfStore), entries };
+}
+
+/** Undefined: the bucket is there, with these settings. */
+function creation(view: ClusterView, name: string, settings: BucketConfig): Command | Problem | undefined {
+  const isKnown = view.state.buckets.has(name);
+  const present = settingsOf(view, name);
+  const [was, wanted] = [present, settings].map((each) => replicationText(each.replication));
+  const holder = isKnown || [...view.reports.keys()].find((node) => factsOf(view, node).buckets?.includes(name));
+  const subject = `the bucket ${name} ${isKnown ? "is there" : `has keys already (at ${holder})`}`;
+  if (holder && kindOfRows(present) !== kindOfRows(settings)) {
+    const remedy = "create one with another name; `murmur export` and `murmur import` copy keys";
+    return conflict(`${subject}, of the type ${kindOfRows(present)}, and a type never changes: ${remedy}`);
+  }
+  if (holder && was !== wanted) {
+    const command = `murmur layout set --replication ${wanted}${isKnown ? ` --bucket ${name}` : ""}`;
+    return conflict(`${subject}, with the replication ${was}: \`${command}\` changes that`);
+  }
+  if (!isKnown) return { kind: "bucket", name, settings };
+  const differing = (["consistency", "ttlMs", "clientStamps", "coalesceMs"] as const).filter(
+    (field) => !isDeepStrictEqual(present[field], settings[field]),
+  );
+  if (differing.length === 0) return undefined;
+  const names = differing.join(", ").replaceAll("Ms", "");
+  const remedy = "write the new settings into cluster.yaml, and restart a node with `murmur drain` and `murmur node`";
+  return conflict(`${subject}, and differs in ${names}: ${remedy}`);
+}

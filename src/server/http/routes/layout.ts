@@ -1,0 +1,224 @@
+/**
+ * Changes of the layout. Edits are staged in the cluster's log; the plan shows what they would move; a commit begins it.
+ */
+import { type Command, isBeingRemoved } from "../../../core/cluster-log/state.js";
+import type { NodeId } from "../../../core/ports.js";
+import { differencesOf, type Edit, edited, type Traits, withTraits } from "../../../core/ring/staging.js";
+import type { ClusterView } from "../layout/cluster-view.js";
+import { conflict, decide, look, lookAfresh } from "../layout/deciding.js";
+import { NODES, nameParameter, REPLICATION, requiredName, SOME_NODES, TRAITS } from "../layout/parameters.js";
+import { deadOf, planOf } from "../layout/plan.js";
+import { statusOf } from "../layout/status.js";
+import { COUNT_SCHEMA } from "../openapi/schemas.js";
+import { badRequest, Problem } from "../problem.js";
+import { quoted } from "../query.js";
+import { LAYOUT, type LayoutReport, MEMBERS, PLAN } from "../reports/layout-reports.js";
+import { type Call, type Route, route } from "./route.js";
+
+const CHANGING = {
+  method: "POST",
+  role: "admin",
+  answer: { schema: LAYOUT, description: "The status afterwards." },
+  problems: ["bad-request", "forbidden", "conflict", "unavailable"],
+} as const;
+
+export const LAYOUT_ROUTES: readonly Route[] = [
+  route({
+    method: "GET",
+    path: "/v1/members",
+    role: "token",
+    name: "getMembers",
+    summary: "The addresses of the present members.",
+    answer: { schema: MEMBERS },
+    handle({ edge }) {
+      const { step = 1, nodes } = edge.reports.cluster();
+      return { step, nodes: nodes.map(({ node, host, http }) => ({ node, host, http })) };
+    },
+  }),
+  route({
+    method: "GET",
+    path: "/v1/layout",
+    role: "metrics",
+    name: "getLayout",
+    summary: "The members, what is staged, how far a change has come, and whom it waits for.",
+    answer: { schema: LAYOUT },
+    problems: ["unavailable"],
+    handle: (call) => reported(look(call)),
+  }),
+  route({
+    ...CHANGING,
+    path: "/v1/layout/add",
+    name: "addMembers",
+    summary: "Stages new members. By default they have the rack and the datacenter of their cluster files.",
+    parameters: { node: NODES, ...TRAITS },
+    handle: (call) => stage(call, (view) => call.query.node.map((id) => addition(view, id, traitsOf(call.query)))),
+  }),
+  route({
+    ...CHANGING,
+    path: "/v1/layout/remove",
+    name: "removeMembers",
+    summary: "Stages that members leave. One that has died while it was leaving is given up at once.",
+    parameters: { node: NODES },
+    async handle(call) {
+      const ids = new Set(call.query.node);
+      for (const node of call.query.node) {
+        const view = await decide(call, (view) => {
+          if (!hasDiedLeaving(view, node)) return undefined;
+          ids.delete(node);
+          return view.state.topology.dead?.includes(node) ? undefined : { kind: "left", node, isDead: true };
+        });
+        if (view instanceof Problem) return view;
+      }
+      return stage(call, () => [...ids].map((id) => ({ kind: "remove", id })));
+    },
+  }),
+  route({
+    ...CHANGING,
+    path: "/v1/layout/replace",
+    name: "replaceMember",
+    summary: "Stages that a new node takes the place of a member, with its weight.",
+    parameters: {
+      member: requiredName("member", "The one that leaves."),
+      node: requiredName("node", "The one that comes."),
+      ...TRAITS,
+    },
+    handle(call) {
+      const { member, node, weight } = call.query;
+      if (member === node)
+        return badRequest(`${node} needs no change to get a new disk: start it with an empty folder`);
+      return stage(call, (view) => {
+        const { members } = view.state.staged ?? view.state.topology.old;
+        const capacity = weight ?? members.find(({ id }) => id === member)?.capacity;
+        return [{ kind: "remove", id: member }, addition(view, node, { ...traitsOf(call.query), capacity })];
+      });
+    },
+  }),
+  route({
+    ...CHANGING,
+    path: "/v1/layout/set",
+    name: "setLayout",
+    summary: "Stages another rack, datacenter or weight for members, or another replication.",
+    parameters: {
+      node: SOME_NODES,
+      ...TRAITS,
+      replication: REPLICATION,
+      of: nameParameter("of", "The replication of this bucket and all that share it. Default: that of the defaults."),
+    },
+    handle(call) {
+      const { node: ids, replication, of } = call.query;
+      const traits = traitsOf(call.query);
+      const hasTraits = Object.values(traits).some((trait) => trait !== undefined);
+      if (hasTraits !== ids.length > 0 || (replication === undefined && (!hasTraits || of !== undefined))) {
+        return badRequest("set takes nodes with a rack, a datacenter or a weight; or a replication");
+      }
+      return stage(call, ({ state: { buckets } }) => {
+        const edits = ids.map((id): Edit => ({ kind: "set", id, traits }));
+        if (replication === undefined) return edits;
+        const placement = buckets.get(of ?? "")?.placement;
+        if (placement !== undefined) return [...edits, { kind: "replicate", placement, replication }];
+        return [conflict(`the bucket ${of} has no settings of its own: leave it out, to change those of the defaults`)];
+      });
+    },
+  }),
+  route({
+    method: "GET",
+    path: "/v1/layout/plan",
+    role: "metrics",
+    name: "getPlan",
+    summary: "Who would gain and lose what by the staged changes, and why they cannot be committed.",
+    answer: { schema: PLAN },
+    problems: ["unavailable"],
+    async handle(call) {
+      const view = await lookAfresh(call);
+      return view instanceof Problem ? view : planOf(view).report;
+    },
+  }),
+  route({
+    ...CHANGING,
+    method: "DELETE",
+    path: "/v1/layout/plan",
+    name: "dropPlan",
+    summary: "Drops what is staged.",
+    handle: (call) => reported(decide(call, ({ state }) => state.staged && UNSTAGE)),
+  }),
+  route({
+    ...CHANGING,
+    path: "/v1/layout/commit",
+    name: "commitPlan",
+    summary: "Begins the staged changes. The data move afterwards, while the cluster serves.",
+    parameters: {
+      plan: {
+        description: "The number of the plan: refuse if it is another by now.",
+        schema: COUNT_SCHEMA,
+        parse: ([text]) =>
+          text === undefined || /^\d{1,9}$/.test(text)
+            ? text
+            : badRequest(`plan takes the number that the plan has, not ${quoted(text)}`),
+      },
+    },
+    handle: (call) => reported(decide(call, (view) => commitment(view, call.query.plan))),
+  }),
+  route({
+    ...CHANGING,
+    path: "/v1/layout/cancel",
+    name: "cancelChange",
+    summary: "Drops what is staged, or cancels the change under way as long as that still copies.",
+    handle: (call) => reported(decide(call, ({ state }) => (state.staged ? UNSTAGE : { kind: "cancel" }))),
+  }),
+];
+
+const UNSTAGE: Command = { kind: "stage", wanted: undefined };
+
+async function reported(pending: Promise<ClusterView | Problem>): Promise<LayoutReport | Problem> {
+  const view = await pending;
+  return view instanceof Problem ? view : statusOf(view);
+}
+
+function stage(call: Call, editsFor: (view: ClusterView) => (Edit | Problem)[]): Promise<LayoutReport | Problem> {
+  const choose = (view: ClusterView): Command | Problem | undefined => {
+    const { staged, topology } = view.state;
+    const edits = editsFor(view);
+    const refusal = edits.find((edit) => edit instanceof Problem);
+    if (refusal !== undefined || edits.length === 0) return refusal;
+    // Edits on top of a change that is cancelled later would bring it back.
+    if (topology.new !== undefined) return conflict(UNDER_WAY);
+    const wanted = edited(staged ?? topology.old, edits as Edit[]);
+    if ("refusal" in wanted) return conflict(wanted.refusal);
+    return differencesOf(topology.old, wanted).length > 0 ? { kind: "stage", wanted } : staged && UNSTAGE;
+  };
+  return reported(decide(call, choose));
+}
+
+const UNDER_WAY = "a change is under way: `murmur layout status --wait` awaits its end, `murmur layout cancel` ends it";
+
+function traitsOf(query: Omit<Traits, "capacity"> & { readonly weight: number | undefined }): Traits {
+  return { rack: query.rack, datacenter: query.datacenter, capacity: query.weight };
+}
+
+function addition({ known, state }: ClusterView, id: NodeId, traits: Traits): Edit | Problem {
+  const member = [...state.topology.old.members, ...known].find((each) => each.id === id);
+  if (member !== undefined) return { kind: "add", member: withTraits(member, traits) };
+  return conflict(
+    `${id} has not connected: give it a line in its cluster.yaml, and run \`murmur node ${id}\` on its host`,
+  );
+}
+
+function hasDiedLeaving({ state: { topology }, reports }: ClusterView, node: NodeId): boolean {
+  const isMember = [...topology.old.members, ...(topology.new?.members ?? [])].some(({ id }) => id === node);
+  const isLeaving = isBeingRemoved(topology, node) || (topology.leaving.includes(node) && !isMember);
+  return isLeaving && !reports.has(node);
+}
+
+function commitment(view: ClusterView, number: string | undefined): Command | Problem {
+  if (view.state.topology.new !== undefined) return conflict(UNDER_WAY);
+  const { report, layout } = planOf(view);
+  if (report.changes.length === 0)
+    return conflict("nothing is staged: `murmur layout add`, `remove`, `replace` and `set` do that");
+  if (number !== undefined && Number(number) !== report.number) {
+    return conflict(
+      `the plan is not ${number} any more, and nothing was done: \`murmur layout plan\` shows the present one`,
+    );
+  }
+  if (layout === undefined || report.obstacles.length > 0) return conflict(report.obstacles.join("; "));
+  return { kind: "plan", layout, dead: deadOf(view, layout) };
+}

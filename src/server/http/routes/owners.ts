@@ -1,0 +1,69 @@
+/**
+ * Routes about the owners of a key: who they are, and what each of them holds.
+ */
+import { asBuffer, utf8 } from "../../../util/bytes.js";
+import { reportAddress } from "../address.js";
+import { DURATION_SCHEMA } from "../openapi/schemas.js";
+import { Problem } from "../problem.js";
+import { cellRefusal, sortRefusal, timeoutMsOf } from "../query.js";
+import { OWNERS, REPLICAS } from "../reports/reports.js";
+import { type Route, route } from "./route.js";
+
+/** Each has a second form with the key in base64url: see address.ts. */
+export const OWNER_ROUTES: readonly Route[] = ["", "64"].flatMap((form) => [
+  route({
+    method: "GET",
+    path: `/v1/owners${form}/{bucket}/{key}`,
+    role: "read",
+    name: `getOwners${form}`,
+    summary: "The owners of a key in preference order.",
+    answer: { schema: OWNERS, description: "The key's token, its partition, and its owners." },
+    problems: ["bad-request"],
+    handle({ edge, path }) {
+      const address = reportAddress(path, edge.limits.keyBytesMax);
+      return address instanceof Problem ? address : edge.reports.owners(address.bucket, address.key);
+    },
+  }),
+  route({
+    method: "GET",
+    path: `/v1/replicas${form}/{bucket}/{key}`,
+    role: "read",
+    name: `getReplicas${form}`,
+    summary: "What each owner of a key holds, with the stamp and the writer. Nothing is repaired.",
+    parameters: {
+      sort: {
+        description: "The sort key of a cell. Required in a row bucket, and not allowed in others.",
+        schema: { type: "string", minLength: 1 },
+        parse: ([text], limits) => (text === undefined ? text : (sortRefusal(utf8(text), limits.keyBytesMax) ?? text)),
+      },
+      timeout: {
+        description: "How long to wait for the owners.",
+        schema: DURATION_SCHEMA,
+        parse: ([text], limits) => (text === undefined ? limits.requestDeadlineMs : timeoutMsOf(text, limits)),
+      },
+    },
+    answer: { schema: REPLICAS },
+    problems: ["bad-request", "unavailable", "overloaded"],
+    handle({ edge, path, query }) {
+      const address = reportAddress(path, edge.limits.keyBytesMax);
+      if (address instanceof Problem) return address;
+      const { bucket, key } = address;
+      const sort = query.sort === undefined ? undefined : utf8(query.sort);
+      const refusal = edge.unknownBucket(bucket) ?? cellRefusal("replicas", sort, edge.bucket(bucket)) ?? edge.enter(0);
+      if (refusal !== undefined) return refusal;
+      const { type, cells } = edge.bucket(bucket);
+      const about = {
+        bucket,
+        key: asBuffer(key).toString(),
+        sort: query.sort,
+        type: cells ?? type,
+      };
+      return new Promise((resolve) =>
+        edge.reports.replicas({ bucket, key, sort, deadlineMs: query.timeout }, (replicas) => {
+          edge.leave(0);
+          resolve({ ...about, replicas });
+        }),
+      );
+    },
+  }),
+]);

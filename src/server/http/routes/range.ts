@@ -1,0 +1,152 @@
+/**
+ * Ranges: `GET` and `DELETE` of `/v1/buckets/{bucket}/partitions/{key}`, for the cells of one key of a row bucket.
+ * Cells come in the order of their sort keys, a page with each request.
+ */
+import type { IncomingHttpHeaders } from "node:http";
+import type { WriteOutcome, WriteRequest } from "../../../core/coordinator/coordinator.js";
+import { readLevelBefore } from "../../../core/coordinator/quorum.js";
+import type { LivingCell, RangeOutcome } from "../../../core/coordinator/range.js";
+import { asBuffer } from "../../../util/bytes.js";
+import { timeLeftMs } from "../../../util/request-time.js";
+import { type Address, partitionAddress, splitTarget } from "../address.js";
+import { addTiming, contextText } from "../headers.js";
+import { JSON_TYPE } from "../operations.js";
+import { conditionalWriteRefusal } from "../preconditions.js";
+import { badRequest, methodNotAllowed, Problem } from "../problem.js";
+import { type KeyQuery, ownersCount, parseQuery, quoted } from "../query.js";
+import type { Edge } from "../server/edge.js";
+import type { HttpCall, HttpRequest, HttpResponse } from "../server/http-call.js";
+import { refuse, sendProblem, sendText } from "../server/responses.js";
+import { siblingOf } from "../sibling-answers.js";
+import { worst } from "./batch.js";
+import { sendFailure } from "./read-key.js";
+
+/** The share of the deadline for reading the cells. */
+const READING_SHARE = 0.5;
+
+/**
+ * Deletes a page of cells. Begins the request, or returns why it is refused.
+ *
+ * There is no tombstone for a whole key, because each read of a cell would have to read it too. Instead, a page of
+ * cells is read first, at a level that sees every write that the deletes have to replace. Then each cell is deleted
+ * with the context that was read, so that concurrent writes stay. If a delete fails, the request fails, and a retry
+ * deletes the rest.
+ */
+function deleteRange({ edge, response, address, queryText }: HttpCall): Problem | undefined {
+  const bucket = edge.bucket(address.bucket);
+  const query = parseQuery("range-delete", queryText, bucket, edge.limits);
+  if (query instanceof Problem) return query;
+  const refusal = edge.enter(0);
+  if (refusal !== undefined) return refusal;
+  const startedMs = performance.now();
+  const { from, to, level, hedge } = query;
+  const cellsMax = Math.min(query.keysMax, edge.batchItemsMax);
+  const readLevel = readLevelBefore(level, ownersCount(bucket.replication));
+  const page = { ...address, from, to, cellsMax, level: readLevel, hedge, readRepair: true };
+  edge.store.range({ ...page, deadlineMs: query.deadlineMs * READING_SHARE }, (outcome) => {
+    const finish = (problem?: Problem) => {
+      edge.leave(0);
+      edge.time("batch", address.bucket, startedMs);
+      if (problem !== undefined) sendProblem(edge, response, problem);
+    };
+    if (!outcome.ok) {
+      finish();
+      return sendFailure(edge, response, outcome.failure);
+    }
+    // Each delete counts as a request under way. So far, this request counts as one.
+    const others = Math.max(0, outcome.cells.length - 1);
+    const overload = edge.enter(0, others);
+    if (overload !== undefined) return finish(overload);
+    const deadlineMs = timeLeftMs(query.deadlineMs, performance.now() - startedMs);
+    const writes = outcome.cells.map((cell) => deleteOf(address, cell, { ...query, deadlineMs }));
+    edge.store.batch({ reads: [], writes }, ({ writes: outcomes }) => {
+      edge.leave(0, others);
+      for (const each of outcomes) edge.count("write", address.bucket, level, each.ok ? "ok" : each.failure.kind);
+      const problem = failureOf(writes, outcomes);
+      finish(problem);
+      if (problem === undefined) answer(edge, response, outcome);
+    });
+  });
+  return undefined;
+}
+
+type Found = Extract<RangeOutcome, { ok: true }>;
+
+function deleteOf(
+  address: Address,
+  { sort, view: { context }, found }: Found["cells"][number],
+  { level, deadlineMs }: KeyQuery,
+): WriteRequest {
+  const known = found === undefined ? {} : { found };
+  return { ...address, sort, op: { kind: "delete" }, context, ...known, level, deadlineMs };
+}
+
+function failureOf(writes: readonly WriteRequest[], outcomes: readonly WriteOutcome[]): Problem | undefined {
+  const failures = outcomes.map((each) => (each.ok ? undefined : each.failure));
+  const placeOf = (index: number) => `the cell ${quoted(asBuffer(writes[index]?.sort ?? new Uint8Array()).toString())}`;
+  return worst(failures, outcomes, placeOf);
+}
+
+function answer(edge: Edge, response: HttpResponse, { cells, next }: Found): void {
+  const body = { deleted: cells.length, next: next === undefined ? null : asBuffer(next).toString() };
+  sendText(edge, response, 200, JSON_TYPE, JSON.stringify(body));
+}
+
+/** Answers a request for a range, now or later. False if the request has another path. */
+export function handleRange(edge: Edge, request: HttpRequest, response: HttpResponse): boolean {
+  const { path, queryText } = splitTarget(request.url as string);
+  const address = partitionAddress(path, edge.limits.keyBytesMax);
+  if (address === undefined) return false;
+  const problem =
+    address instanceof Problem
+      ? address
+      : (edge.unknownBucket(address.bucket) ?? take({ edge, request, response, address, queryText }));
+  if (problem !== undefined) refuse(edge, request, response, problem);
+  return true;
+}
+
+/** Begins the request, or returns why it is refused. */
+function take(call: HttpCall): Problem | undefined {
+  const { edge, request, response, address, queryText } = call;
+  const { method, headers } = request;
+  if (method === "DELETE") return headerRefusal(headers) ?? deleteRange(call);
+  if (method !== "GET" && method !== "HEAD") return methodNotAllowed(method, "GET, HEAD, DELETE");
+  const query = parseQuery("range", queryText, edge.bucket(address.bucket), edge.limits);
+  if (query instanceof Problem) return query;
+  const refusal = edge.enter(0);
+  if (refusal !== undefined) return refusal;
+  const startedMs = performance.now();
+  const { from, to, keysMax: cellsMax, level, deadlineMs, hedge, readRepair } = query;
+  edge.store.range({ ...address, from, to, cellsMax, level, deadlineMs, hedge, readRepair }, (outcome) => {
+    edge.leave(0);
+    edge.record("read", address.bucket, level, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
+    if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
+    const next = outcome.next === undefined ? null : asBuffer(outcome.next).toString();
+    const headers: string[] = [];
+    addTiming(headers, outcome.replicas);
+    for (const { view } of outcome.cells) edge.siblingWarnings.check(address.bucket, address.key, view);
+    const cells = outcome.cells.map((cell) => cellOf(address, cell));
+    sendText(edge, response, 200, JSON_TYPE, JSON.stringify({ cells, next }), headers);
+  });
+  return undefined;
+}
+
+/** Refuses headers that are about one cell, and a body: its bounds would be ignored, and too many cells deleted. */
+function headerRefusal(headers: IncomingHttpHeaders): Problem | undefined {
+  for (const name of ["murmur-context", "idempotency-key"]) {
+    if (headers[name] !== undefined) return badRequest(`${name} is for a single cell; delete that cell with ?sort=`);
+  }
+  const { "content-length": length = "0", "transfer-encoding": coding } = headers;
+  if (Number(length) > 0 || coding !== undefined) return badRequest(NO_BODY);
+  return conditionalWriteRefusal(headers);
+}
+
+const NO_BODY = "a delete of cells has no body; choose the cells with the parameters from and to";
+
+/** A cell as JSON, with all its siblings if it has several. */
+function cellOf(address: Address, { sort, view }: LivingCell): unknown {
+  const [content, ...others] = view.contents.map(siblingOf);
+  const cell = { sort: asBuffer(sort).toString() };
+  const context = contextText({ ...address, sort }, view.context);
+  return others.length === 0 ? { ...cell, ...content, context } : { ...cell, siblings: [content, ...others], context };
+}

@@ -1,0 +1,174 @@
+/**
+ * GET and HEAD of a key.
+ *
+ * This is the hot path of the HTTP server: no promise, no URL object, one array of headers.
+ */
+
+import { hash } from "node:crypto";
+import { performance } from "node:perf_hooks";
+import type { Failure, ReadOutcome } from "../../../core/coordinator/coordinator.js";
+import type { ContextOwner } from "../../../core/crdt/causal-context.js";
+import type { Content } from "../../../core/crdt/lattice.js";
+import { asBuffer, textOf } from "../../../util/bytes.js";
+import type { Address } from "../address.js";
+import {
+  acceptsEnvelope,
+  addTiming,
+  contentTypeToSend,
+  ENVELOPE_TYPE,
+  isActive,
+  keyHeaders,
+  startMs,
+  tookMs,
+} from "../headers.js";
+import { unmetStatus } from "../preconditions.js";
+import { Problem, problemOf } from "../problem.js";
+import { type KeyQuery, parseQuery } from "../query.js";
+import type { Edge } from "../server/edge.js";
+import type { HttpCall, HttpResponse } from "../server/http-call.js";
+import { sendProblem, sendTogether } from "../server/responses.js";
+import {
+  type Answered,
+  mergeSiblings,
+  type SiblingsBody,
+  siblingOf,
+  siblingsBody,
+  siblingsType,
+} from "../sibling-answers.js";
+
+type Found = Extract<Answered, { ok: true }>;
+
+/**
+ * The envelope, for `Accept: application/vnd.murmur+json`: the value as JSON, with the replicas that were asked and
+ * what each had. `value` and `contentType` are there only if there is exactly one value.
+ */
+function envelope(address: Address, query: KeyQuery, outcome: Found, context: string): string {
+  const { contents } = outcome.view;
+  const [single] = contents.length === 1 ? contents : [];
+  return JSON.stringify({
+    bucket: address.bucket,
+    key: textOf(address.key),
+    found: contents.length > 0,
+    ...(single === undefined ? {} : siblingOf(single)),
+    siblings: contents.length > 1 ? contents.map(siblingOf) : [],
+    ...(outcome.isMerged ? { merged: true } : {}),
+    context,
+    level: query.level,
+    replicas: outcome.replicas.map((asked) => ({
+      node: asked.node,
+      ms: tookMs(asked) ?? null,
+      askedMs: startMs(asked),
+      role: asked.role,
+      state: asked.state,
+    })),
+    repaired: outcome.repaired,
+    // The same, by its name in release 0.1.0.
+    mended: outcome.repaired,
+  });
+}
+
+/** Begins the request, or returns why it is refused. */
+export function read(call: HttpCall): Problem | undefined {
+  const { edge, response, address, queryText } = call;
+  const query = parseQuery("read", queryText, edge.bucket(address.bucket), edge.limits);
+  if (query instanceof Problem) return query;
+  const refusal = edge.enter(0);
+  if (refusal !== undefined) return refusal;
+  const { level, deadlineMs, hedge, readRepair, sort } = query;
+  const startedMs = performance.now();
+  const finish = (outcome: Answered): void => {
+    edge.leave(0);
+    edge.record("read", address.bucket, level, resultOf(outcome), startedMs);
+    if (outcome.ok) answer(call, query, outcome);
+    else sendFailure(edge, response, outcome.failure);
+  };
+  edge.store.read(
+    { bucket: address.bucket, key: address.key, sort, level, deadlineMs, hedge, readRepair },
+    (outcome) => {
+      if (outcome.ok) edge.siblingWarnings.check(address.bucket, address.key, outcome.view);
+      if (query.merge) mergeSiblings(edge.mergers, address, outcome, finish);
+      else finish(outcome);
+    },
+  );
+  return undefined;
+}
+
+/** `owner`: of a write whose condition failed, for the ETag of the present value. */
+export function sendFailure(edge: Edge, response: HttpResponse, failure: Failure, owner?: ContextOwner): void {
+  const { context, replicas } = failure;
+  const headers = owner && context ? keyHeaders(owner, context, replicas, "", true).list : [];
+  if (headers.length === 0) addTiming(headers, replicas);
+  sendProblem(edge, response, problemOf(failure, headers));
+}
+
+export function resultOf(outcome: ReadOutcome): string {
+  if (!outcome.ok) return outcome.failure.kind;
+  return outcome.view.contents.length > 0 ? "ok" : "not-found";
+}
+
+function answer({ edge, request, response, address }: HttpCall, query: KeyQuery, outcome: Found): void {
+  const { contents, context } = outcome.view;
+  const [content] = contents;
+  const { accept } = request.headers;
+  const isEnvelope = acceptsEnvelope(accept);
+  const owner = { bucket: address.bucket, key: address.key, sort: query.sort };
+  const {
+    context: text,
+    etag,
+    list,
+  } = keyHeaders(owner, context, outcome.replicas, formOf(outcome, accept), edge.bucket(address.bucket).isAgreed);
+  list.push("Vary", "Accept");
+  // Preconditions apply only to what would be answered by 200 (RFC 9110, 13.2.1).
+  const unmet = contents.length === 1 ? unmetStatus(request.headers, etag) : undefined;
+  if (unmet === 304) {
+    sendTogether(edge, response, 304, [...list, ...REVALIDATE]);
+  } else if (unmet === 412) {
+    sendProblem(edge, response, new Problem("precondition-failed", "If-Match does not name the present ETag", list));
+  } else if (isEnvelope) {
+    const body = envelope(address, query, outcome, text);
+    list.push(...REVALIDATE, "Content-Type", ENVELOPE_TYPE, "Content-Length", String(Buffer.byteLength(body)));
+    sendTogether(edge, response, STATUS_OF[Math.min(contents.length, 2)] as number, list, body);
+  } else if (contents.length > 1) {
+    sendSiblings(edge, response, list, siblingsBody(contents, text, etag, accept));
+  } else if (content === undefined) {
+    sendProblem(edge, response, new Problem("not-found", "this key has no value", list));
+  } else {
+    sendContent(edge, response, list, content);
+  }
+}
+
+/** The form of an answer, for its ETag; empty for the plain value. */
+function formOf({ view: { contents }, isMerged }: Found, accept: string | undefined): string {
+  const parts: string[] = [];
+  if (acceptsEnvelope(accept)) parts.push("envelope");
+  // The context does not change when some of the siblings expire.
+  if (contents.length > 1) parts.push(`${contents.length}`, siblingsType(accept));
+  // Another version of a merge function may make another value from the same siblings.
+  const [merged] = isMerged === true ? contents : [];
+  if (merged !== undefined) parts.push(merged.contentType, hash("sha256", merged.value, "base64url"));
+  return parts.join(" ");
+}
+
+/** The status for no value, one value, and several. */
+const STATUS_OF = [404, 200, 300];
+
+function sendSiblings(edge: Edge, response: HttpResponse, headers: string[], siblings: SiblingsBody): void {
+  const { contentType, body } = siblings;
+  headers.push(...REVALIDATE, ...ISOLATE, "Content-Type", contentType, "Content-Length", String(body.length));
+  if (isActive(contentType)) headers.push("Content-Disposition", "attachment");
+  sendTogether(edge, response, 300, headers, body);
+}
+
+function sendContent(edge: Edge, response: HttpResponse, headers: string[], content: Content): void {
+  const contentType = contentTypeToSend(content.contentType);
+  const { value } = content;
+  headers.push(...REVALIDATE, ...ISOLATE, "Content-Type", contentType, "Content-Length", String(value.length));
+  if (isActive(contentType)) headers.push("Content-Disposition", "attachment");
+  sendTogether(edge, response, 200, headers, asBuffer(value));
+}
+
+/** A cache may keep an answer and must ask again before it uses it. */
+const REVALIDATE = ["Cache-Control", "no-cache", "X-Content-Type-Options", "nosniff"];
+
+/** A value opened in a browser runs nothing, and other sites' pages cannot embed it. */
+const ISOLATE = ["Content-Security-Policy", "sandbox", "Cross-Origin-Resource-Policy", "same-origin"];

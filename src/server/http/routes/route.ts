@@ -1,0 +1,162 @@
+/**
+ * The declaration of an administrative route. Everything else follows from it: who may use the route
+ * (access-rules.ts), its description in /openapi.json, its link on the first page, and the answer 405 to other methods.
+ *
+ *     route({
+ *       method: "GET", path: "/v1/hints", role: "metrics",
+ *       name: "getHints", summary: "The hints that this node keeps.",
+ *       answer: { schema: HINTS },
+ *       handle: ({ edge }) => edge.reports.hints(),
+ *     })
+ */
+import type { IncomingMessage, ServerResponse } from "node:http";
+import type { ZodType } from "zod";
+import type { Limits } from "../../../core/config/limits.js";
+import type { Log } from "../../../core/ports.js";
+import { BUCKET_NAME_EXPECTED, isBucketName, splitTarget } from "../address.js";
+import { COUNT_SCHEMA, type Json } from "../openapi/schemas.js";
+import { badRequest, Problem, type ProblemCode } from "../problem.js";
+import { quoted } from "../query.js";
+import type { TypeOf } from "../reports/fields.js";
+import type { Edge } from "../server/edge.js";
+import type { Survey } from "../survey/survey.js";
+import type { Role } from "../tokens.js";
+import type { Events } from "./events.js";
+import type { Subscriptions } from "./subscriptions.js";
+
+/** `anyone`: no token is needed. `token`: any valid one is enough. */
+export type Need = Role | "anyone" | "token";
+
+/** A parameter of the query. */
+export interface Parameter<Value> {
+  readonly description: string;
+  /** Its JSON Schema. Only a parameter of type `array` may be given several times. */
+  readonly schema: Json;
+  readonly required?: true;
+  /** Its value, or what is wrong with it. `texts` is empty if the request does not have the parameter. */
+  parse(texts: readonly string[], limits: Limits): Value | Problem;
+}
+
+/** What the handlers of all routes of a node may use. */
+export interface Services {
+  readonly edge: Edge;
+  readonly events: Events;
+  readonly subscriptions: Subscriptions;
+  readonly survey: Survey;
+  readonly log: Log;
+  /** All metrics in the text format of Prometheus. */
+  metrics(): Promise<string>;
+  /** The description of the API. */
+  openApi(): Json;
+}
+
+export interface Call<Query = unknown> extends Services {
+  readonly request: IncomingMessage;
+  readonly response: ServerResponse;
+  /** The path as it came, not decoded. */
+  readonly path: string;
+  readonly query: Query;
+}
+
+export interface Route<Query = unknown, Schema extends ZodType = ZodType> {
+  /** A route for GET answers HEAD too. */
+  readonly method: "GET" | "POST" | "PUT" | "DELETE";
+  /** As in OpenAPI, such as `/v1/tokens/{id}`. openapi/openapi.ts describes the names in braces. */
+  readonly path: string;
+  /** If the path or the query has a `bucket`, a token with this role in that bucket is enough. */
+  readonly role: Need;
+  /** The name of the operation in generated clients. */
+  readonly name: string;
+  readonly summary: string;
+  readonly description?: string;
+  /** Other parameters are refused. A route without any ignores the query. */
+  readonly parameters?: { readonly [Name in keyof Query]: Parameter<Query[Name]> };
+  /** What the refusal of another parameter calls the request, such as `a flush`. Default: its method and path. */
+  readonly subject?: string;
+  /** What the bytes of its body are, if the handler reads one. */
+  readonly body?: string;
+  readonly answer: Answer<Schema>;
+  /** The refusals that the description names. Default: only that of an unknown host. */
+  readonly problems?: readonly ProblemCode[];
+  /** Why this node does not have the route at all. It is asked before the parameters are. */
+  refusal?(edge: Edge): Problem | undefined;
+  handle(call: Call<Query>): Handled<Schema> | Promise<Handled<Schema>>;
+}
+
+interface Answer<Schema extends ZodType> {
+  readonly description?: string;
+  /** For JSON. */
+  readonly schema?: Schema;
+  /** For a text. */
+  readonly contentType?: string;
+  /** For probes: the same report has the status 503 at these times. */
+  readonly failure?: { readonly description: string; when(report: TypeOf<Schema>): boolean };
+}
+
+/** The handler has begun the answer itself, such as a stream. */
+export const ANSWERED: unique symbol = Symbol("answered");
+
+type Handled<Schema extends ZodType> = TypeOf<Schema> | Problem | typeof ANSWERED;
+
+/** Checks a declaration: the handler gets the values of these parameters, and has to return this answer. */
+export function route<Query, Schema extends ZodType = ZodType<string>>(declared: Route<Query, Schema>): Route {
+  return declared as Route;
+}
+
+/** Matches the paths of a route. A key may be anything, so that its handler can say what is wrong with it. */
+export function patternOf(path: string): RegExp {
+  const source = path.replaceAll(".", "\\.").replace(/\{(\w+)\}/g, (_, name) => (name === "key" ? ".*" : "[^/]*"));
+  return new RegExp(`^${source}$`);
+}
+
+export function parametersOf(route: Route): readonly (readonly [name: string, parameter: Parameter<unknown>])[] {
+  return Object.entries(route.parameters ?? {});
+}
+
+/** The values of a route's parameters in the target of a request line, or the first mistake. */
+export function queryOf(route: Route, target: string, limits: Limits): Record<string, unknown> | Problem {
+  const parameters = parametersOf(route);
+  const names = parameters.map(([name]) => name);
+  const given = new URLSearchParams(splitTarget(target).queryText);
+  if (names.length > 0 && [...given.keys()].some((name) => !names.includes(name))) {
+    const known = names.join(", ").replace(/, (?=\w+$)/, " and ");
+    return badRequest(`${route.subject ?? `${route.method} ${route.path}`} takes no parameter but ${known}`);
+  }
+  const query: Record<string, unknown> = {};
+  for (const [name, parameter] of parameters) {
+    const texts = given.getAll(name);
+    if (texts.length > 1 && parameter.schema.type !== "array") return badRequest(`${name} is given twice`);
+    const value = parameter.parse(texts, limits);
+    if (value instanceof Problem) return value;
+    query[name] = value;
+  }
+  return query;
+}
+
+/** A parameter that is true or false. Default: false. */
+export function flagParameter(name: string, description: string): Parameter<boolean> {
+  return {
+    description,
+    schema: { type: "boolean" },
+    parse: ([text = "false"]) =>
+      text === "true" || text === "false"
+        ? text === "true"
+        : badRequest(`${name} takes true or false, not ${quoted(text)}`),
+  };
+}
+
+export function bucketParameter(description: string): Parameter<string | undefined> {
+  return {
+    description,
+    schema: { type: "string" },
+    parse: ([name]) => (name === undefined || isBucketName(name) ? name : badRequest(BUCKET_NAME_EXPECTED)),
+  };
+}
+
+/** The most items of a list. */
+export const LIMIT: Parameter<number> = {
+  description: "How many at most. Default: 100.",
+  schema: COUNT_SCHEMA,
+  parse: ([text = "100"]) =>
+    /^[1-9]\d{0,5}$/.test(text) ? Number(text) : badRequest(`limit takes a number from 1 on, not ${quoted(text)}`),
+};

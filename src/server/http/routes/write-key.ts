@@ -1,0 +1,227 @@
+/**
+ * PUT, POST and DELETE of a key.
+ */
+import type { IncomingHttpHeaders } from "node:http";
+import { performance } from "node:perf_hooks";
+import type { WriteRequest } from "../../../core/coordinator/coordinator.js";
+import { changeIdOf } from "../../../core/coordinator/update.js";
+import type { ContextOwner } from "../../../core/crdt/causal-context.js";
+import type { Op } from "../../../core/crdt/operation.js";
+import type { Address } from "../address.js";
+import {
+  attemptOf,
+  clientContextOf,
+  contentTypeToStore,
+  idKeyOf,
+  idWithStampRefusal,
+  keyHeaders,
+  NO_CONTEXT,
+  stampRefusal,
+} from "../headers.js";
+import {
+  changedBody,
+  isPostKind,
+  JSON_TYPE,
+  opOf,
+  type PostKind,
+  parsedJson,
+  postKindOf,
+  postRefusal,
+  putRefusal,
+  refused,
+  typeRefusal,
+  type Written,
+} from "../operations.js";
+import { conditionalWriteRefusal, conditionOf } from "../preconditions.js";
+import { badRequest, Problem } from "../problem.js";
+import { type KeyQuery, parseQuery } from "../query.js";
+import { expectedBytes, readBody } from "../server/body.js";
+import type { Edge } from "../server/edge.js";
+import type { HttpCall, HttpResponse } from "../server/http-call.js";
+import { sendProblem, sendTogether } from "../server/responses.js";
+import { sendFailure } from "./read-key.js";
+
+/** Begins the request, or returns why it is refused. */
+export function put(call: HttpCall): Problem | undefined {
+  const { edge, request, response, address, queryText } = call;
+  const { headers } = request;
+  const bucket = edge.bucket(address.bucket);
+  const unsupported = putRefusal(bucket) ?? unkeptBody(headers);
+  if (unsupported !== undefined) return unsupported;
+  const contentType = contentTypeToStore(headers["content-type"], edge.limits.contentTypeBytesMax);
+  if (contentType instanceof Problem) return contentType;
+  const query = parseQuery("put", queryText, bucket, edge.limits);
+  if (query instanceof Problem) return query;
+  const options = headerOptionsOf(edge, address, query, headers);
+  if (options instanceof Problem) return options;
+  const refusedStamp =
+    idWithStampRefusal(options.idKey, query.stampUs) ?? stampRefusal(edge, query.stampUs, options.context);
+  if (refusedStamp !== undefined) return refusedStamp;
+  const bodyBytes = expectedBytes(headers, edge.limits.valueBytesMax);
+  const refusal = edge.enter(bodyBytes);
+  if (refusal !== undefined) return refusal;
+  readBody(edge, request, response, { what: "a value", bytesMax: edge.limits.valueBytesMax }, (value) => {
+    if (value === undefined) return edge.leave(bodyBytes);
+    const expiresAtMs = query.ttlMs === undefined ? undefined : edge.wallMs() + query.ttlMs;
+    write(call, query, options, { kind: "put", contentType, value, expiresAtMs }, bodyBytes);
+  });
+  return undefined;
+}
+
+/** Begins the request, or returns why it is refused. */
+export function post(call: HttpCall): Problem | undefined {
+  const { edge, request, response, address, queryText } = call;
+  const { headers } = request;
+  const bucket = edge.bucket(address.bucket);
+  const kind = postKindOf(bucket);
+  if (kind === undefined) return postRefusal(bucket);
+  const unsupported = conditionalWriteRefusal(headers) ?? unkeptBody(headers) ?? typeRefusal(headers, "an operation");
+  if (unsupported !== undefined) return unsupported;
+  const query = parseQuery("post", queryText, bucket, edge.limits);
+  if (query instanceof Problem) return query;
+  const options = headerOptionsOf(edge, address, query, headers);
+  if (options instanceof Problem) return options;
+  const bytesMax = edge.limits.valueBytesMax;
+  const bodyBytes = expectedBytes(headers, bytesMax);
+  const refusal = edge.enter(bodyBytes);
+  if (refusal !== undefined) return refusal;
+  readBody(edge, request, response, { what: "an operation", bytesMax }, (body) => {
+    if (body === undefined) return edge.leave(bodyBytes);
+    const op = refused(() => opOf(kind, parsedJson(body), "", edge.limits));
+    if (!(op instanceof Problem)) return write(call, query, options, op, bodyBytes);
+    edge.leave(bodyBytes);
+    sendProblem(edge, response, op);
+  });
+  return undefined;
+}
+
+/** Begins the request, or returns why it is refused. A body has no meaning here and is ignored. */
+export function remove(call: HttpCall): Problem | undefined {
+  const { edge, request, address, queryText } = call;
+  const query = parseQuery("delete", queryText, edge.bucket(address.bucket), edge.limits);
+  if (query instanceof Problem) return query;
+  const options = headerOptionsOf(edge, address, query, request.headers);
+  if (options instanceof Problem) return options;
+  const refusedStamp =
+    idWithStampRefusal(options.idKey, query.stampUs) ?? stampRefusal(edge, query.stampUs, options.context);
+  if (refusedStamp !== undefined) return refusedStamp;
+  const deleteOption = deleteOptions(request.headers);
+  if (deleteOption instanceof Problem) return deleteOption;
+  const refusal = edge.enter(0);
+  if (refusal !== undefined) return refusal;
+  write(call, query, { ...options, ...deleteOption }, { kind: "delete" }, 0);
+  return undefined;
+}
+
+function write(
+  { edge, response, address }: HttpCall,
+  query: KeyQuery,
+  { context, sawNothing, takesLatest, attempt, condition, idKey }: HeaderOptions,
+  op: Op,
+  bodyBytes: number,
+): void {
+  const { level, deadlineMs, stampUs, sort, fence } = query;
+  const { bucket, key } = address;
+  const owner = { bucket, key, sort };
+  const startedMs = performance.now();
+  const id = idKey === undefined ? undefined : changeIdOf(idKey, op);
+  // Each field by itself, because V8 adds fields to a copy slowly.
+  const request: WriteRequest = {
+    bucket,
+    key,
+    sort,
+    op,
+    context,
+    sawNothing,
+    takesLatest,
+    attempt,
+    condition,
+    fence,
+    id,
+    stampUs,
+    level,
+    deadlineMs,
+  };
+  edge.store.write(request, (outcome) => {
+    edge.leave(bodyBytes);
+    edge.record("write", address.bucket, level, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
+    if (!outcome.ok) return sendFailure(edge, response, outcome.failure, owner);
+    edge.siblingWarnings.check(address.bucket, address.key, outcome.view);
+    if (isPostKind(op.kind)) answerChanged(edge, response, owner, op.kind, outcome);
+    else answerStored(edge, response, owner, outcome);
+  });
+}
+
+function answerStored(edge: Edge, response: HttpResponse, owner: ContextOwner, outcome: Written): void {
+  const { isAgreed } = edge.bucket(owner.bucket);
+  sendTogether(edge, response, 204, keyHeaders(owner, outcome.context, outcome.replicas, "", isAgreed).list);
+}
+
+/** Answers a POST with the new value. Its ETag is not that of a GET, which answers the value without the context. */
+function answerChanged(
+  edge: Edge,
+  response: HttpResponse,
+  owner: ContextOwner,
+  kind: PostKind,
+  outcome: Written,
+): void {
+  const { context, list } = keyHeaders(owner, outcome.context, outcome.replicas, "change");
+  const body = changedBody(kind, outcome, context);
+  list.push("Content-Type", JSON_TYPE, "Content-Length", String(body.length), ...NO_STORE);
+  sendTogether(edge, response, 200, list, body);
+}
+
+const NO_STORE = ["Cache-Control", "no-store", "X-Content-Type-Options", "nosniff"];
+
+/** Refuses a body that would not be stored as it was sent. */
+export function unkeptBody(headers: IncomingHttpHeaders): Problem | undefined {
+  const coding = headers["content-encoding"];
+  if (coding !== undefined && coding.toLowerCase() !== "identity") {
+    return new Problem(
+      "unsupported-media-type",
+      "Content-Encoding is not stored with a value; send the bytes without it",
+    );
+  }
+  const transfer = headers["transfer-encoding"];
+  if (transfer !== undefined && transfer.toLowerCase() !== "chunked") {
+    return new Problem("not-built", "the only Transfer-Encoding is chunked");
+  }
+  if (headers["content-range"] !== undefined)
+    return badRequest("a PUT replaces the whole value; it has no Content-Range");
+  return undefined;
+}
+
+/** Options of a write that its headers give. */
+interface HeaderOptions extends Pick<WriteRequest, "context" | "sawNothing" | "takesLatest" | "attempt" | "condition"> {
+  readonly idKey: string | undefined;
+}
+
+/**
+ * `Murmur-Delete: latest`: deletes the present value, even if the client has not read it. The context then says only
+ * which writes the delete comes after. So a client can send the context that it remembers of a register with every
+ * delete. In a batch, the header applies to all deletes.
+ */
+export function deleteOptions(headers: IncomingHttpHeaders): Pick<WriteRequest, "takesLatest"> | Problem {
+  const option = headers["murmur-delete"];
+  if (option === undefined) return {};
+  return option === "latest" ? { takesLatest: true } : badRequest("Murmur-Delete takes only latest");
+}
+
+function headerOptionsOf(
+  edge: Edge,
+  address: Address,
+  query: KeyQuery,
+  headers: IncomingHttpHeaders,
+): HeaderOptions | Problem {
+  const text = headers["murmur-context"];
+  const owner = { bucket: address.bucket, key: address.key, sort: query.sort };
+  const seen = text === undefined ? NO_CONTEXT : clientContextOf(edge, owner, String(text), "Murmur-Context");
+  if (seen instanceof Problem) return seen;
+  const idKey = idKeyOf(headers);
+  if (idKey instanceof Problem) return idKey;
+  const attempt = attemptOf(headers, query);
+  if (attempt instanceof Problem) return attempt;
+  const condition = conditionOf(headers, owner, edge.bucket(address.bucket));
+  if (condition instanceof Problem) return condition;
+  return { context: seen.context, sawNothing: seen.sawNothing, idKey, attempt, condition };
+}

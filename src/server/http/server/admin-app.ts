@@ -1,0 +1,106 @@
+/**
+ * Serves the administrative routes (routes/admin.ts) with Express, because none of them has to be fast. Express is
+ * loaded with the first such request: it costs a node more memory and more time to start than the rest of the HTTP
+ * server.
+ *
+ * Unknown paths and errors end in `onUnserved`. So no client gets Express's own error pages, which are HTML and may
+ * show a stack trace.
+ */
+import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Express } from "express";
+import type { Log } from "../../../core/ports.js";
+import { neededFor } from "../access-rules.js";
+import { splitTarget } from "../address.js";
+import { openApi } from "../openapi/openapi.js";
+import { badRequest, methodNotAllowed, NO_SUCH_PATH, Problem } from "../problem.js";
+import { ROUTES } from "../routes/admin.js";
+import { ANSWERED, patternOf, queryOf, type Route, type Services } from "../routes/route.js";
+import { refuse, sendJson, sendText } from "./responses.js";
+
+/** The handler of all requests that are not about data. */
+export function createAdmin(
+  parts: Omit<Services, "openApi">,
+): (request: IncomingMessage, response: ServerResponse) => void {
+  const { reports, limits } = parts.edge;
+  const services = { ...parts, openApi: () => openApi(reports.cluster().version, limits) };
+  let application: Promise<Express> | undefined;
+  return (request, response) => {
+    logAction(services, request);
+    application ??= createApplication(services);
+    const onEnd = (error?: unknown) => onUnserved(services, request, response, error);
+    // Express calls the third argument for a request that no route has answered. Its types do not know it.
+    application.then((app) => (app as unknown as Serve)(request, response, onEnd), onEnd);
+  };
+}
+
+type Serve = (request: IncomingMessage, response: ServerResponse, next: (error?: unknown) => void) => void;
+
+/** Logs who changes something of the cluster itself, such as with a drain or a new token. */
+function logAction({ edge, log }: Services, { method, url = "", headers, socket }: IncomingMessage): void {
+  const isAction = method !== "GET" && method !== "HEAD" && neededFor(method, url)?.role === "admin";
+  if (!isAction) return;
+  const token = edge.access?.tokenOf({ headers })?.id;
+  log.info("administration", { request: `${method} ${url}`, token, address: socket.remoteAddress });
+}
+
+async function createApplication(services: Services): Promise<Express> {
+  const { default: express } = await import("express");
+  const app = express();
+  app.disable("etag").disable("x-powered-by").set("query parser", false);
+  app.use(await hardening());
+  for (const route of ROUTES) {
+    const method = route.method.toLowerCase() as Lowercase<Route["method"]>;
+    app[method](patternOf(route.path), (request, response) => serve(services, route, request, response));
+  }
+  for (const path of new Set(ROUTES.map((route) => route.path))) {
+    const methods = ROUTES.filter((route) => route.path === path).map(({ method }) => method);
+    const allowed = methods.join(", ").replace("GET", "GET, HEAD");
+    app.all(patternOf(path), (request, response) => {
+      refuse(services.edge, request, response, methodNotAllowed(request.method, allowed));
+    });
+  }
+  return app;
+}
+
+async function serve(
+  services: Services,
+  route: Route,
+  request: IncomingMessage,
+  response: ServerResponse,
+): Promise<void> {
+  const { edge } = services;
+  const target = request.url as string;
+  const query = route.refusal?.(edge) ?? queryOf(route, target, edge.limits);
+  const { path } = splitTarget(target);
+  const handled =
+    query instanceof Problem ? query : await route.handle({ ...services, request, response, path, query });
+  if (handled === ANSWERED) return;
+  const { contentType, failure } = route.answer;
+  if (handled instanceof Problem) refuse(edge, request, response, handled);
+  else if (contentType !== undefined) sendText(edge, response, 200, contentType, handled as string);
+  else sendJson(edge, response, failure?.when(handled) ? 503 : 200, handled);
+}
+
+function onUnserved({ edge, log }: Services, request: IncomingMessage, response: ServerResponse, error: unknown): void {
+  if (response.headersSent) response.destroy();
+  else refuse(edge, request, response, problemOfUnserved(request, error, log));
+}
+
+function problemOfUnserved(request: IncomingMessage, error: unknown, log: Log): Problem {
+  if (error === undefined || error === null) return NO_SUCH_PATH;
+  if (error instanceof URIError) return badRequest("the path is not percent-encoded UTF-8");
+  log.warn("internal error in an administrative request", { path: request.url, error: String(error) });
+  return new Problem("internal", "see the log of this node");
+}
+
+/**
+ * Security headers: the answers are JSON and text, so a browser has to load and to run nothing. There is no HSTS: a
+ * browser would then refuse plain HTTP on all ports of this host name, such as localhost.
+ */
+async function hardening(): Promise<ReturnType<typeof import("helmet").default>> {
+  const { default: helmet } = await import("helmet");
+  return helmet({
+    contentSecurityPolicy: { useDefaults: false, directives: { defaultSrc: ["'none'"], frameAncestors: ["'none'"] } },
+    strictTransportSecurity: false,
+  });
+}

@@ -1,0 +1,66 @@
+/**
+ * A port of its own for administration (`nodes[].admin`), so that a firewall can keep it from programs.
+ *
+ * It serves all routes, with the same TLS and tokens. The port for clients then refuses those that need the role admin.
+ */
+import type { Server } from "node:http";
+import { type Server as AcceptingServer, createServer } from "node:net";
+import type { NodeConfig } from "../../../core/config/cluster.js";
+import { listenError } from "../../../util/network.js";
+import { Listener } from "../../system/listener.js";
+import { neededFor } from "../access-rules.js";
+import { NO_SUCH_PATH, Problem } from "../problem.js";
+import type { HttpRequest } from "./http-call.js";
+
+export class AdminPort {
+  private readonly acceptor: AcceptingServer;
+  private readonly listener: Listener;
+
+  /** Connections are handed to `server`, as if they had come on its own port. */
+  constructor(
+    private readonly server: Server,
+    private readonly node: NodeConfig,
+    private readonly configuredPort: number,
+  ) {
+    this.acceptor = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => server.emit("connection", socket));
+    this.acceptor.on("drop", () => server.emit("drop"));
+    this.listener = new Listener(this.acceptor, true);
+  }
+
+  get port(): number | undefined {
+    return this.listener.port;
+  }
+
+  /** The callback for the port for clients: if that one listens, this one listens too. */
+  after(backlog: number, onListening: (error?: Error) => void): (error?: Error) => void {
+    return (error) => (error === undefined ? this.listen(backlog, onListening) : onListening(error));
+  }
+
+  private listen(backlog: number, onListening: (error?: Error) => void): void {
+    const { id, bind } = this.node;
+    const port = this.configuredPort;
+    this.acceptor.maxConnections = this.server.maxConnections;
+    this.listener.listen(bind, port, backlog, (error) => {
+      if (error === undefined) onListening();
+      else onListening(listenError({ node: id, purpose: "administration", field: "admin", bind, port }, error));
+    });
+  }
+
+  /** Why a request is not served; undefined: it is. */
+  refusal({ method, url = "", socket }: HttpRequest): Problem | undefined {
+    if (socket.localPort === this.port) return undefined;
+    const needed = neededFor(method, url);
+    if (needed === undefined) return NO_SUCH_PATH;
+    return needed.role === "admin" ? ELSEWHERE : undefined;
+  }
+
+  /** As the port for clients: `onClosed` is called when all its connections have ended. */
+  close(onClosed: () => void): void {
+    this.listener.close(onClosed);
+  }
+}
+
+const ELSEWHERE = new Problem(
+  "forbidden",
+  "this node takes administration only on the port of its own that the cluster file gives it (nodes[].admin)",
+);

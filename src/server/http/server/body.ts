@@ -1,0 +1,117 @@
+/**
+ * Request bodies: read as a whole, and refused as soon as they exceed their limit.
+ */
+
+import type { IncomingHttpHeaders, ServerResponse } from "node:http";
+import { NO_BYTES } from "../../../util/bytes.js";
+import { Problem } from "../problem.js";
+import type { Edge } from "./edge.js";
+import { FramedRequest } from "./framed-call.js";
+import type { HttpRequest, HttpResponse } from "./http-call.js";
+import { refuse } from "./responses.js";
+
+const PIECES_PER_BLOCK = 1024;
+
+export interface BodyLimit {
+  /** What the body is, as in "a value of 5 bytes". */
+  readonly what: string;
+  readonly bytesMax: number;
+}
+
+/** The largest size that a body may still have: its declared length, or `bytesMax` if that is missing or higher. */
+export function expectedBytes(headers: IncomingHttpHeaders, bytesMax: number): number {
+  const declared = headers["content-length"];
+  return declared === undefined ? bytesMax : Math.min(Number(declared), bytesMax);
+}
+
+/**
+ * Reads the whole body, then calls `done` once: with the bytes, or with undefined when no answer is due any more,
+ * because the client has left or was refused for sending too much.
+ */
+export function readBody(
+  edge: Edge,
+  request: HttpRequest,
+  response: HttpResponse,
+  { what, bytesMax }: BodyLimit,
+  done: (body: Uint8Array | undefined) => void,
+): void {
+  if (request instanceof FramedRequest) return takeBody(edge, request, response, { what, bytesMax }, done);
+  const pieces = new Pieces();
+  let length = 0;
+  const finish = (body: Uint8Array | undefined): void => {
+    request.off("data", onData).off("end", onEnd).off("close", onGone);
+    edge.readingBody.delete(response);
+    done(body);
+  };
+  const refuseLength = (bytes: string): void => {
+    refuse(edge, request, response, tooLarge(what, bytes, bytesMax), length);
+    finish(undefined);
+  };
+  const onData = (chunk: Uint8Array): void => {
+    length += chunk.length;
+    if (length > bytesMax) refuseLength(`${length} or more`);
+    else pieces.add(chunk);
+  };
+  // A client that already has a 408 was told that nothing was done, so nothing may be done.
+  const onEnd = (): void => finish(request.socket.writableEnded ? undefined : pieces.joined());
+  const onGone = (): void => finish(undefined);
+
+  const declared = request.headers["content-length"];
+  if (declared !== undefined && Number(declared) > bytesMax) {
+    refuseLength(declared);
+    return;
+  }
+  if (request.headers.expect?.toLowerCase().includes("100-continue")) (response as ServerResponse).writeContinue();
+  edge.readingBody.add(response);
+  request.on("error", ignore).on("data", onData).on("end", onEnd).on("close", onGone);
+}
+
+/** The body of a request in a frame has arrived with it. */
+function takeBody(
+  edge: Edge,
+  request: FramedRequest,
+  response: HttpResponse,
+  { what, bytesMax }: BodyLimit,
+  done: (body: Uint8Array | undefined) => void,
+): void {
+  const { body } = request;
+  if (body.length <= bytesMax) return done(body);
+  refuse(edge, request, response, tooLarge(what, String(body.length), bytesMax));
+  done(undefined);
+}
+
+function tooLarge(what: string, bytes: string, bytesMax: number): Problem {
+  return new Problem("too-large", `${what} of ${bytes} bytes; the limit is ${bytesMax}`);
+}
+
+/**
+ * The chunks of a body that have arrived.
+ *
+ * Many are joined into one block, because each chunk costs memory of its own: of a body that comes byte by byte, a
+ * hundred times its size.
+ */
+export class Pieces {
+  /** Joined blocks first, then single chunks. */
+  private readonly pieces: Uint8Array[] = [];
+  private blocks = 0;
+
+  get count(): number {
+    return this.pieces.length;
+  }
+
+  add(piece: Uint8Array): void {
+    this.pieces.push(piece);
+    if (this.pieces.length - this.blocks < PIECES_PER_BLOCK) return;
+    this.pieces.push(Buffer.concat(this.pieces.splice(this.blocks)));
+    this.blocks++;
+  }
+
+  joined(): Uint8Array {
+    const [first] = this.pieces;
+    if (first === undefined) return NO_BYTES;
+    return this.pieces.length === 1 ? first : Buffer.concat(this.pieces);
+  }
+}
+
+/** "close" always follows the error of a broken connection. Without a listener the error would end the process. */
+function ignore(): void {}

@@ -1,0 +1,213 @@
+/**
+ * The edge: what all HTTP requests of a node share, such as its store, its limits and the count of requests under way.
+ */
+
+import { performance } from "node:perf_hooks";
+import type { BucketConfig, ClusterConfig } from "../../../core/config/cluster.js";
+import type { Level, Limits } from "../../../core/config/limits.js";
+import type { View } from "../../../core/crdt/lattice.js";
+import type { Labels, Log, Meter } from "../../../core/ports.js";
+import { textOf } from "../../../util/bytes.js";
+import { OnceAMinute } from "../../../util/once-a-minute.js";
+import { Durations } from "../../../util/quantile.js";
+import type { NodeApi, ReadinessReport, Reports } from "../node-api.js";
+import { overloaded, Problem } from "../problem.js";
+import { quoted } from "../query.js";
+import type { Mergers } from "../sibling-answers.js";
+import type { Access } from "./access.js";
+import { BucketMetrics, type Timed } from "./bucket-metrics.js";
+import { FailureLog } from "./failure-log.js";
+import type { HttpResponse } from "./http-call.js";
+import { AnswerBatch, BackPressure } from "./responses.js";
+
+/** The label of all buckets that the cluster's file does not name. Clients may make any number of them. */
+const UNNAMED = "*";
+
+/**
+ * Warns the operator of keys with many siblings, before their writes are refused.
+ *
+ * Clients that never send contexts back make more and more siblings, and notice it only at `siblingsMax`, when their
+ * writes are refused. From `siblingsWarn` on, each request that meets such a key is counted. For each bucket, one a
+ * minute is logged, with what to do.
+ */
+export class SiblingWarnings {
+  /** By bucket, with one entry for all unnamed buckets. */
+  private readonly warnings = new Map<string, OnceAMinute>();
+
+  constructor(
+    private readonly buckets: ClusterConfig["buckets"],
+    private readonly limits: Limits,
+    private readonly meter: Meter,
+    private readonly log: Log,
+    private readonly nowMs: () => number = () => performance.now(),
+  ) {}
+
+  /** Called with what a read or a write found under a key. */
+  check(bucket: string, key: Uint8Array, view: View | undefined): void {
+    const siblings = view?.contents.length ?? 0;
+    if (siblings < this.limits.siblingsWarn) return;
+    const label = this.buckets.has(bucket) ? bucket : UNNAMED;
+    this.meter.count("murmur_siblings_warned_total", { bucket: label });
+    const warnings = this.warnings.get(label) ?? new OnceAMinute();
+    this.warnings.set(label, warnings);
+    if (warnings.count(this.nowMs()) === 0) return;
+    const { siblingsMax } = this.limits;
+    const sentence = `a key of bucket ${bucket} has ${siblings} siblings; more are refused at ${siblingsMax} (siblingsMax)`;
+    this.log.warn(`${sentence}: ${REMEDY}`, { bucket, key: quoted(textOf(key) ?? ""), siblings });
+  }
+}
+
+const REMEDY =
+  "its clients should send the Murmur-Context of their last read with each write; `murmur resolve BUCKET KEY` keeps one value";
+
+/** The value of a counter or gauge for one set of labels. */
+interface Reading {
+  readonly labels: Labels;
+  readonly value: number;
+}
+
+/** A meter that can also be read. */
+export interface ReadableMeter extends Meter {
+  /** All series of a counter or gauge. */
+  readings(name: string): readonly Reading[];
+  /** All metrics in the text format of Prometheus. */
+  text(): Promise<string>;
+}
+
+export class Edge {
+  /** Once true, every answer closes its connection. */
+  draining = false;
+  /** Responses whose request's body is still arriving. The store knows nothing of them yet. */
+  readonly readingBody = new WeakSet<HttpResponse>();
+  /** Undefined: requests need no token. */
+  access: Access | undefined;
+  /** Called with the duration of each answered request, if it is set. */
+  onRecorded: ((durationMs: number) => void) | undefined;
+  /** Of the requests of the present second: see survey/history.ts. */
+  readonly durations = new Durations();
+  readonly backPressure: BackPressure;
+  readonly answerBatch: AnswerBatch;
+  readonly siblingWarnings: SiblingWarnings;
+  readonly failures: FailureLog;
+  private readonly bucketMetrics: BucketMetrics;
+  private requestsPending = 0;
+  private bodyBytesPending = 0;
+
+  constructor(
+    readonly store: NodeApi,
+    readonly reports: Reports,
+    readonly config: ClusterConfig,
+    readonly limits: Limits,
+    readonly meter: Meter,
+    log: Log,
+    readonly wallMs: () => number,
+    readonly mergers: Mergers = NO_MERGERS,
+  ) {
+    this.backPressure = new BackPressure(meter, limits);
+    this.answerBatch = new AnswerBatch(this.backPressure);
+    this.failures = new FailureLog(log);
+    this.bucketMetrics = new BucketMetrics(config.buckets, meter);
+    this.siblingWarnings = new SiblingWarnings(config.buckets, limits, meter, log);
+  }
+
+  bucket(name: string): BucketConfig {
+    return this.config.buckets.get(name) ?? this.config.defaults;
+  }
+
+  /**
+   * The refusal of a request for a bucket whose type this node does not know yet. Without it, the parsers would refuse
+   * a correct request as a mistake.
+   */
+  unknownBucket(name: string): Problem | undefined {
+    const detail = this.store.unknownBucket(name);
+    return detail === undefined ? undefined : new Problem("unavailable", detail);
+  }
+
+  /**
+   * Counts requests that begin, with `bodyBytes` for their bodies. One `leave` with the same figures must follow. If a
+   * limit is reached, it returns a problem instead. It is called before a body is read and before any other work.
+   */
+  enter(bodyBytes: number, requests = 1): Problem | undefined {
+    if (this.requestsPending + requests > this.limits.requestsPendingMax) {
+      return overloaded(`${this.requestsPending} requests are under way (requestsPendingMax)`);
+    }
+    if (this.bodyBytesPending + bodyBytes > this.limits.bodyBytesPendingMax) {
+      return overloaded(`${this.bodyBytesPending} bytes of bodies are under way (bodyBytesPendingMax)`);
+    }
+    this.requestsPending += requests;
+    this.bodyBytesPending += bodyBytes;
+    return undefined;
+  }
+
+  /** Each item of a batch counts as a request. A batch with more than `requestsPendingMax` could never be accepted. */
+  get batchItemsMax(): number {
+    return Math.min(this.limits.batchItemsMax, this.limits.requestsPendingMax);
+  }
+
+  get pending(): number {
+    return this.requestsPending;
+  }
+
+  readiness(): ReadinessReport {
+    const { draining } = this;
+    const report = this.reports.readiness();
+    return { ready: report.waitsFor === undefined && !draining, draining, ...report };
+  }
+
+  /** Sets the gauges that are read only by scrapes. */
+  gauge(): void {
+    this.meter.gauge("murmur_requests_pending", this.requestsPending);
+    this.meter.gauge("murmur_body_bytes_pending", this.bodyBytesPending);
+    this.meter.gauge("murmur_rows", this.store.describe().rows);
+    this.meter.gauge("murmur_rebuilding_partitions", this.store.describe().rebuilding);
+    this.meter.gauge("murmur_build_info", 1, { version: this.reports.cluster().version });
+    this.meter.gauge("murmur_ready", this.readiness().ready ? 1 : 0);
+  }
+
+  leave(bodyBytes: number, requests = 1): void {
+    this.requestsPending -= requests;
+    this.bodyBytesPending -= bodyBytes;
+  }
+
+  /** Records the result and the duration of a request to the store. */
+  record(operation: "read" | "write", bucket: string, level: Level, result: string, startedMs: number): void {
+    this.count(operation, bucket, level, result);
+    this.time(operation, bucket, startedMs);
+  }
+
+  /** Counts a result of a read or a write, alone or in a batch; `times`: for so many keys. */
+  count(operation: "read" | "write", bucket: string, level: Level, result: string, times = 1): void {
+    this.meter.count(COUNTER[operation], { level: String(level), result }, times);
+    this.bucketMetrics.count(bucket, operation, result, times);
+    this.failures.add(result, times);
+  }
+
+  /** Records the duration of a request for one bucket. */
+  time(operation: Timed, bucket: string, startedMs: number): void {
+    this.bucketMetrics.time(bucket, operation, this.timeAll(operation, startedMs));
+  }
+
+  /** Records the duration of a batch, which counts for each of its buckets. */
+  timeBatch(buckets: Iterable<string>, startedMs: number): void {
+    this.bucketMetrics.timeBatch(buckets, this.timeAll("batch", startedMs));
+  }
+
+  private timeAll(operation: Timed, startedMs: number): number {
+    const durationMs = performance.now() - startedMs;
+    this.meter.time("murmur_request_seconds", durationMs, OPERATION[operation]);
+    this.durations.record(durationMs);
+    this.onRecorded?.(durationMs);
+    return durationMs;
+  }
+}
+
+/** For a node without merge functions. */
+const NO_MERGERS: Mergers = { merge: (_bucket, _key, _contents, onMerged) => onMerged() };
+
+const COUNTER = { read: "murmur_reads_total", write: "murmur_writes_total" } as const;
+const OPERATION = {
+  read: { operation: "read" },
+  write: { operation: "write" },
+  batch: { operation: "batch" },
+  list: { operation: "list" },
+} as const;

@@ -1,0 +1,243 @@
+/**
+ * Connections on which clients send requests in frames (util/request-frames.ts) in place of HTTP.
+ *
+ * A client asks for it with `Upgrade: murmur/1` on the port for HTTP, so one address, TLS and tokens serve both. From then
+ * on many requests are under way at once, and each answer leaves when it is ready. The routes are those of HTTP.
+ */
+
+import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
+import type { Socket } from "node:net";
+import { NO_BYTES } from "../../../util/bytes.js";
+import { FrameParser, writeFrames } from "../../../util/frames.js";
+import {
+  CANCEL,
+  decodeRequest,
+  encodeAnswer,
+  FRAMES_PATH,
+  REQUEST_BYTES_MAX,
+  REQUEST_FRAMES,
+  UNDER_WAY_MAX,
+} from "../../../util/request-frames.js";
+import { TransientMap } from "../../../util/transient-map.js";
+import { dueAnswer } from "./client-connection.js";
+import { DRAINING } from "./connections.js";
+import type { Edge } from "./edge.js";
+import { FramedAnswer, FramedRequest, sharedHeaders } from "./framed-call.js";
+import { sendProblem } from "./responses.js";
+
+/** Says that the node takes no more requests on this connection. */
+const LEAVING = encodeAnswer(0, 0, [], NO_BYTES);
+
+/** No request begins while the client has more than this to read. */
+const UNREAD_BYTES_MAX = 1024 * 1024;
+
+type Serve = (request: FramedRequest, response: FramedAnswer) => void;
+
+export class FrameConnections {
+  private readonly open = new Map<Socket, FrameConnection>();
+  private isLeaving = false;
+
+  constructor(
+    private readonly edge: Edge,
+    private readonly serve: Serve,
+    /** Whether a connection ends with its first answer. */
+    private readonly isSpare: (socket: Socket) => boolean,
+  ) {}
+
+  /** Whether a request asks for frames, and may have them. Clients name all protocols that they know. */
+  isFor({ method, url, headers: { upgrade = "" }, socket }: IncomingMessage): boolean {
+    const protocols = method === "GET" && url === FRAMES_PATH ? upgrade.toLowerCase().split(/[\s,]+/) : [];
+    const mayChange = !this.isSpare(socket) && !socket.writableEnded && dueAnswer(socket) === undefined;
+    return mayChange && protocols.includes(REQUEST_FRAMES);
+  }
+
+  /** Whether this socket belongs to such a connection. */
+  has(socket: Socket): boolean {
+    return this.open.has(socket);
+  }
+
+  /** Takes over a connection. `head`: bytes behind the request that were read already. */
+  add({ headers }: IncomingMessage, socket: Socket, head: Buffer): void {
+    const connection = new FrameConnection(socket, sharedHeaders(headers), this.edge, this.serve);
+    this.open.set(socket, connection);
+    socket.on("close", () => this.open.delete(socket));
+    socket.write(`HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${REQUEST_FRAMES}\r\n\r\n`);
+    if (head.length > 0) connection.onData(head);
+    if (this.isLeaving) connection.leave();
+  }
+
+  /** Finishes the requests under way, and takes no more. */
+  leave(): void {
+    this.isLeaving = true;
+    for (const connection of this.open.values()) connection.leave();
+  }
+
+  destroy(): void {
+    for (const socket of this.open.keys()) socket.destroy();
+  }
+}
+
+class FrameConnection {
+  private readonly parser = new FrameParser(REQUEST_BYTES_MAX);
+  private readonly answers = new TransientMap<number, FramedAnswer>();
+  /** Messages that have arrived while there was no room for further answers. */
+  private readonly waiting: Uint8Array[] = [];
+  /** Answers that leave together at the end of this step of the event loop. */
+  private ready: Uint8Array[] = [];
+  private readyBytes = 0;
+  private isLeaving = false;
+  private ending: NodeJS.Timeout | undefined;
+
+  constructor(
+    readonly socket: Socket,
+    private readonly shared: IncomingHttpHeaders,
+    private readonly edge: Edge,
+    private readonly serve: Serve,
+  ) {
+    socket.setNoDelay(true).setTimeout(edge.limits.keepAliveMs);
+    socket.on("data", (chunk: Buffer) => this.onData(chunk));
+    socket.on("error", () => {});
+    socket.on("end", () => this.onEnd());
+    socket.on("drain", () => this.takeWaiting());
+    socket.on("timeout", () => this.onIdle());
+    socket.on("close", () => this.onClosed());
+  }
+
+  /** As an answer of node:http has it. */
+  get req() {
+    return this;
+  }
+
+  get writableLength(): number {
+    return this.socket.writableLength + this.readyBytes;
+  }
+
+  onData(chunk: Buffer): void {
+    const { payloads, malformed } = this.parser.push(chunk);
+    this.waiting.push(...payloads);
+    this.takeWaiting();
+    if (malformed !== undefined) this.socket.destroy();
+  }
+
+  /** Takes the messages that have arrived, as long as there is room for answers. Meanwhile no more are read. */
+  private takeWaiting(): void {
+    const { waiting, socket } = this;
+    let taken = 0;
+    while (taken < waiting.length && !this.isFull) this.onPayload(waiting[taken++] as Uint8Array);
+    waiting.splice(0, taken);
+    if (waiting.length > 0) socket.pause();
+    else if (socket.isPaused()) socket.resume();
+  }
+
+  private get isFull(): boolean {
+    const hasMany = this.answers.size >= UNDER_WAY_MAX || this.writableLength > UNREAD_BYTES_MAX;
+    return hasMany && this.socket.writable;
+  }
+
+  leave(): void {
+    if (this.isLeaving) return;
+    this.isLeaving = true;
+    this.send(LEAVING);
+  }
+
+  /** Nothing was sent or read for `keepAliveMs`. */
+  private onIdle(): void {
+    if (this.answers.size > 0) return;
+    // The client neither reads nor ends the connection.
+    if (this.isLeaving || this.waiting.length > 0) this.socket.destroy();
+    else this.leave();
+  }
+
+  /** The client sends nothing any more. It may still wait for answers. */
+  private onEnd(): void {
+    this.isLeaving = true;
+    if (this.isDone) this.socket.end();
+  }
+
+  onAnswered(id: number, payload: Uint8Array | undefined): void {
+    this.answers.delete(id);
+    if (payload !== undefined) this.send(payload);
+  }
+
+  private onPayload(payload: Uint8Array): void {
+    // What comes after the end of the connection could get no answer, so it is not done.
+    if (!this.socket.writable) return;
+    const message = decodeRequest(payload);
+    if (message === undefined || message.id === 0) return void this.socket.destroy();
+    const { id, method } = message;
+    const known = this.answers.get(id);
+    if (method === CANCEL) return known?.destroy();
+    if (known !== undefined) return void this.socket.destroy();
+    const answer = new FramedAnswer(this, id, method !== "HEAD");
+    this.answers.set(id, answer);
+    // The client did not know yet that this node stops. It learns that nothing was done.
+    if (this.edge.draining) return sendProblem(this.edge, answer, DRAINING);
+    this.serve(new FramedRequest(this.socket, message, this.shared), answer);
+  }
+
+  private send(payload: Uint8Array): void {
+    if (this.ready.length === 0) process.nextTick(() => this.release());
+    this.ready.push(payload);
+    this.readyBytes += payload.length;
+  }
+
+  private release(): void {
+    const { ready, socket } = this;
+    this.ready = [];
+    this.readyBytes = 0;
+    if (!socket.writable) return;
+    writeFrames(socket, ready);
+    if (this.waiting.length > 0) this.takeWaiting();
+    if (this.isLeaving && this.isDone) this.endSoon();
+  }
+
+  private get isDone(): boolean {
+    return this.answers.size === 0 && this.waiting.length === 0;
+  }
+
+  /** The client ends the connection when it has read that the node leaves. This is for one that does not. */
+  private endSoon(): void {
+    this.ending ??= setTimeout(() => {
+      this.ending = undefined;
+      if (this.isDone) this.socket.end();
+    }, this.edge.limits.drainNoticeMs);
+  }
+
+  private onClosed(): void {
+    clearTimeout(this.ending);
+    for (const answer of [...this.answers.values()]) answer.destroy();
+  }
+}
+
+/**
+ * Serves a request that asks for another protocol as an ordinary one, as HTTP allows (RFC 9110, 7.8). Some clients ask
+ * for HTTP/2 with each first request. node:http has let go of the connection by now, so it gets it once more, without the
+ * header. If answers to earlier requests are due on the connection, those come first.
+ */
+export function ignoreUpgrade(
+  request: IncomingMessage,
+  socket: Socket,
+  head: Buffer,
+  speakHttp: (socket: Socket) => void,
+): void {
+  const due = dueAnswer(socket);
+  if (due !== undefined) {
+    socket.on("error", ignore);
+    due.once("close", () => {
+      if (!socket.destroyed) ignoreUpgrade(request, socket, head, speakHttp);
+      socket.off("error", ignore);
+    });
+    return;
+  }
+  const { method, url, httpVersion, rawHeaders } = request;
+  const lines = [`${method} ${url} HTTP/${httpVersion}`];
+  for (let index = 0; index < rawHeaders.length; index += 2) {
+    const [name, value] = [rawHeaders[index] as string, rawHeaders[index + 1] as string];
+    if (name.toLowerCase() !== "upgrade") lines.push(`${name}:${value}`);
+  }
+  socket.unshift(Buffer.concat([Buffer.from(`${lines.join("\r\n")}\r\n\r\n`, "latin1"), head]));
+  speakHttp(socket);
+}
+
+/** While nobody speaks HTTP on a connection, its errors would end the process. "close" always follows them. */
+function ignore(): void {}

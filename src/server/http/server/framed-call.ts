@@ -1,0 +1,149 @@
+/**
+ * A request that came in a frame, and its answer. They have of node:http's objects what the routes about data use, so
+ * that those serve both.
+ */
+
+import type { IncomingHttpHeaders } from "node:http";
+import type { Socket } from "node:net";
+import { NO_BYTES } from "../../../util/bytes.js";
+import { encodeAnswer, type RequestMessage, TEXT_BYTES_MAX } from "../../../util/request-frames.js";
+
+export class FramedRequest {
+  readonly httpVersion = "1.1";
+  readonly method: string;
+  readonly url: string;
+  readonly headers: IncomingHttpHeaders;
+  /** The whole body. */
+  readonly body: Uint8Array;
+
+  /** `shared`: see `sharedHeaders`. */
+  constructor(
+    readonly socket: Socket,
+    { method, path, headers, body }: RequestMessage,
+    shared: IncomingHttpHeaders,
+  ) {
+    this.method = method;
+    this.url = path;
+    this.body = body;
+    const all = { ...shared };
+    for (const name in headers) all[name] = headers[name];
+    all["content-length"] = String(body.length);
+    this.headers = all;
+  }
+}
+
+/** The headers of the request that opened a connection, which hold for all its requests that lack them. */
+export function sharedHeaders({ host, authorization }: IncomingHttpHeaders): IncomingHttpHeaders {
+  return { ...UNSET, host: host || undefined, authorization: authorization || undefined };
+}
+
+/**
+ * The headers that routes look for. All requests have them, mostly undefined: V8 finds the fields of objects that have the
+ * same ones many times faster.
+ */
+const UNSET: IncomingHttpHeaders = {
+  host: undefined,
+  authorization: undefined,
+  "content-type": undefined,
+  "content-length": undefined,
+  accept: undefined,
+  expect: undefined,
+  origin: undefined,
+  "sec-fetch-site": undefined,
+  "content-encoding": undefined,
+  "transfer-encoding": undefined,
+  "content-range": undefined,
+  "if-match": undefined,
+  "if-none-match": undefined,
+  "idempotency-key": undefined,
+  "murmur-began": undefined,
+  "murmur-context": undefined,
+  "murmur-delete": undefined,
+};
+
+/** Headers for browsers and caches, which nobody behind a frame needs, and the length, which the frame has. */
+const OMITTED: ReadonlySet<string> = new Set([
+  "Cache-Control",
+  "Content-Disposition",
+  "Content-Length",
+  "Content-Security-Policy",
+  "Cross-Origin-Resource-Policy",
+  "Vary",
+  "X-Content-Type-Options",
+]);
+
+/** What an answer needs of its connection. */
+interface AnswerWay {
+  readonly req: { readonly socket: Socket };
+  /** Bytes of all its answers that the client has not read yet. */
+  readonly writableLength: number;
+  /** Called once, with the encoded answer; undefined: its client has left, or does not want it any more. */
+  onAnswered(id: number, payload: Uint8Array | undefined): void;
+}
+
+export class FramedAnswer {
+  destroyed = false;
+  writableFinished = false;
+  /** False: the answer says `Connection: close`, because the node stops. */
+  shouldKeepAlive = true;
+  statusCode = 0;
+  private headers: readonly string[] = [];
+  private readonly pieces: Uint8Array[] = [];
+  private readonly closeListeners: Array<() => void> = [];
+
+  constructor(
+    readonly way: AnswerWay,
+    private readonly id: number,
+    /** False for HEAD. */
+    private readonly hasBody: boolean,
+  ) {}
+
+  writeHead(status: number, headers: readonly string[]): void {
+    this.statusCode = status;
+    this.headers = headers;
+  }
+
+  write(piece: Uint8Array | string): void {
+    this.pieces.push(typeof piece === "string" ? Buffer.from(piece) : piece);
+  }
+
+  end(piece?: Uint8Array | string): void {
+    if (this.destroyed) return;
+    if (piece !== undefined) this.write(piece);
+    const only = (this.hasBody ? this.pieces[0] : undefined) ?? NO_BYTES;
+    const body = this.hasBody && this.pieces.length > 1 ? Buffer.concat(this.pieces) : only;
+    this.writableFinished = true;
+    const headers = sentHeaders(this.headers, this.hasBody);
+    if (!this.shouldKeepAlive) headers.push("Connection", "close");
+    this.close(encodeAnswer(this.id, this.statusCode, headers, body));
+  }
+
+  /** The client does not wait for this answer any more. */
+  destroy(): void {
+    if (!this.destroyed) this.close(undefined);
+  }
+
+  once(_event: "close", listener: () => void): void {
+    this.closeListeners.push(listener);
+  }
+
+  private close(payload: Uint8Array | undefined): void {
+    this.destroyed = true;
+    this.way.onAnswered(this.id, payload);
+    for (const listener of this.closeListeners) listener();
+  }
+}
+
+/**
+ * The answer to HEAD keeps the length, which it is asked for. A longer value than a frame can have is left out: a context
+ * may be so long if clients have made up parts of it.
+ */
+function sentHeaders(headers: readonly string[], hasBody: boolean): string[] {
+  const sent: string[] = [];
+  for (let index = 0; index < headers.length; index += 2) {
+    const [name, value] = [headers[index] as string, headers[index + 1] as string];
+    const isOmitted = OMITTED.has(name) && (hasBody || name !== "Content-Length");
+    if (!isOmitted && value.length <= TEXT_BYTES_MAX) sent.push(name, value);
+  }
+  return sent;
+}

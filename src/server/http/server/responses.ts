@@ -1,0 +1,233 @@
+/**
+ * Responses: all answers of the HTTP server are sent from here.
+ *
+ * A refusal is often sent before the request's body has arrived. To close a socket with unread bytes would reset it,
+ * and the client would never see the answer. So the whole answer is sent first. Then the rest of the body is read and
+ * discarded, up to a limit of time and bytes, and only then does the connection end.
+ */
+
+import type { IncomingMessage } from "node:http";
+import type { Socket } from "node:net";
+import type { Limits } from "../../../core/config/limits.js";
+import type { Meter } from "../../../core/ports.js";
+import { isBatch } from "../address.js";
+import type { Problem } from "../problem.js";
+import type { Edge } from "./edge.js";
+import { FramedAnswer, FramedRequest } from "./framed-call.js";
+import type { HttpRequest, HttpResponse } from "./http-call.js";
+
+const PROBLEM_TYPE = "application/problem+json";
+
+/** Sends an answer. `headers` are names and values in turn, with Content-Length if there is a body. */
+export function send(
+  edge: Edge,
+  response: HttpResponse,
+  status: number,
+  headers: string[],
+  body?: Uint8Array | string,
+): void {
+  if (!begin(edge, response, status, headers)) return;
+  response.end(body);
+  edge.backPressure.add(wayOf(response));
+}
+
+/** Sends an answer together with others (`AnswerBatch`). The whole request must have been read. */
+export function sendTogether(
+  edge: Edge,
+  response: HttpResponse,
+  status: number,
+  headers: string[],
+  body?: Uint8Array | string,
+): void {
+  if (begin(edge, response, status, headers)) edge.answerBatch.end(response, body);
+}
+
+/** Writes the head of an answer. False if the client has left. */
+function begin(edge: Edge, response: HttpResponse, status: number, headers: string[]): boolean {
+  if (response.destroyed) return false;
+  if (edge.draining) response.shouldKeepAlive = false;
+  response.writeHead(status, headers);
+  return true;
+}
+
+export function sendText(
+  edge: Edge,
+  response: HttpResponse,
+  status: number,
+  type: string,
+  text: string,
+  headers: readonly string[] = [],
+): void {
+  // Converted to bytes here: a long text would be in memory twice until the client has read it.
+  const body = Buffer.from(text);
+  send(edge, response, status, [...textHeaders(type, body), ...headers], body);
+}
+
+export function sendJson(edge: Edge, response: HttpResponse, status: number, value: unknown): void {
+  sendText(edge, response, status, "application/json", `${JSON.stringify(value, undefined, 2)}\n`);
+}
+
+/** Sends a problem. The whole request must have been read. */
+export function sendProblem(edge: Edge, response: HttpResponse, problem: Problem): void {
+  const body = problem.toJson();
+  send(edge, response, problem.status, [...textHeaders(PROBLEM_TYPE, body), ...problem.headers], body);
+}
+
+/** Refuses a request. `readBytes` of its body were read so far. */
+export function refuse(
+  edge: Edge,
+  request: HttpRequest,
+  response: HttpResponse,
+  problem: Problem,
+  readBytes = 0,
+): void {
+  edge.meter.count("murmur_requests_refused_total", { code: problem.code });
+  edge.failures.add(problem.code);
+  const { batchBytesMax, valueBytesMax } = edge.limits;
+  const discardBytesMax = 2 * (isBatch(request.url as string) ? batchBytesMax : valueBytesMax);
+  const isRead = request instanceof FramedRequest || (readBytes === 0 && endsWithin(request, discardBytesMax));
+  if (isRead) sendProblem(edge, response, problem);
+  else if (!response.destroyed) sendThenClose(edge, request, response, problem, discardBytesMax - readBytes);
+}
+
+/** Sends the whole answer at once, and ends the connection when the rest of the body is discarded. */
+function sendThenClose(
+  edge: Edge,
+  request: IncomingMessage,
+  response: HttpResponse,
+  problem: Problem,
+  discardBytesMax: number,
+): void {
+  const body = problem.toJson();
+  response.shouldKeepAlive = false;
+  response.writeHead(problem.status, [...textHeaders(PROBLEM_TYPE, body), ...problem.headers]);
+  response.write(body);
+  discard(edge, request, discardBytesMax, () => response.end());
+}
+
+/** Whether the body is so small that it can be discarded and the connection kept. */
+function endsWithin(request: IncomingMessage, bytesMax: number): boolean {
+  const { headers } = request;
+  if (headers["transfer-encoding"] !== undefined || headers.expect !== undefined) return false;
+  return Number(headers["content-length"] ?? 0) <= bytesMax;
+}
+
+/** Reads and discards at most `bytesMax` of the body, then calls `done` once. */
+function discard(edge: Edge, request: IncomingMessage, bytesMax: number, done: () => void): void {
+  let leftBytes = bytesMax;
+  const finish = (): void => {
+    clearTimeout(timer);
+    request.off("data", onData).off("end", finish).off("close", finish);
+    done();
+  };
+  const onData = (chunk: Uint8Array): void => {
+    leftBytes -= chunk.length;
+    if (leftBytes < 0) finish();
+  };
+  const timer = setTimeout(finish, edge.limits.lingerMsMax);
+  request.on("data", onData).on("end", finish).on("close", finish);
+}
+
+/** Headers of a text of this node: a browser must not guess another type, and no cache may keep it. */
+function textHeaders(type: string, text: string | Uint8Array): string[] {
+  const length = String(Buffer.byteLength(text));
+  return [
+    "Content-Type",
+    type,
+    "Content-Length",
+    length,
+    "X-Content-Type-Options",
+    "nosniff",
+    "Cache-Control",
+    "no-store",
+  ];
+}
+
+interface PendingAnswer {
+  readonly response: HttpResponse;
+  readonly body: Uint8Array | string | undefined;
+}
+
+/**
+ * Batching of answers: those of one turn of the event loop are written together, in its check phase.
+ *
+ * The loop first polls all sockets, then comes the check phase. To write each answer as soon as it is known would
+ * switch between reading and writing for each request. This way the node reads many requests, then writes many answers.
+ * A lone answer is not delayed, because the check phase is next.
+ */
+export class AnswerBatch {
+  private answers: PendingAnswer[] = [];
+
+  constructor(private readonly backPressure: BackPressure) {}
+
+  /** Ends the answer within this turn of the loop. */
+  end(response: HttpResponse, body: Uint8Array | string | undefined): void {
+    if (this.answers.length === 0) setImmediate(() => this.release());
+    this.answers.push({ response, body });
+  }
+
+  private release(): void {
+    const { answers } = this;
+    this.answers = [];
+    for (const { response, body } of answers) {
+      response.end(body);
+      this.backPressure.add(wayOf(response));
+    }
+  }
+}
+
+/** Where unread bytes are: in an answer of node:http, or in a connection that all its answers share. */
+interface AnswerWay {
+  readonly req: { readonly socket: Socket };
+  readonly writableLength: number;
+}
+
+function wayOf(response: HttpResponse): AnswerWay {
+  return response instanceof FramedAnswer ? response.way : response;
+}
+
+/** Answers with fewer unread bytes are ignored: they will fit into the buffers of the sockets soon. */
+const LEAST_BYTES = 16 * 1024;
+
+/**
+ * Back-pressure: limits the memory for answers that clients do not read.
+ *
+ * All such answers together have a limit. Beyond it, the connection with the oldest one is closed, so that other
+ * clients are not refused because of a slow one. That client may connect again.
+ */
+export class BackPressure {
+  /** Unread answers, the oldest first. Those that were read meanwhile are removed when the next one is added. */
+  private readonly answers = new Set<AnswerWay>();
+
+  constructor(
+    private readonly meter: Meter,
+    private readonly limits: Pick<Limits, "answerBytesPendingMax">,
+  ) {}
+
+  /** Counts an answer that was written to its end. */
+  add(answer: AnswerWay): void {
+    if (bytesLeft(answer) < LEAST_BYTES) return;
+    this.answers.add(answer);
+    let bytes = 0;
+    for (const each of this.answers) {
+      const left = bytesLeft(each);
+      if (left === 0) this.answers.delete(each);
+      bytes += left;
+    }
+    for (const oldest of this.answers) {
+      if (bytes <= this.limits.answerBytesPendingMax || oldest === answer) return;
+      bytes -= bytesLeft(oldest);
+      this.cut(oldest);
+    }
+  }
+
+  private cut(answer: AnswerWay): void {
+    this.answers.delete(answer);
+    this.meter.count("murmur_answers_cut_total");
+    answer.req.socket.destroy();
+  }
+}
+
+function bytesLeft(answer: AnswerWay): number {
+  return answer.req.socket.destroyed ? 0 : answer.writableLength;
+}

@@ -1,0 +1,294 @@
+/**
+ * The HTTP server of a node.
+ *
+ * A request passes pipelining (client-connection.ts), access control (access.ts), admission control (admission.ts) and
+ * the browser guard (browser-guard.ts). Then one of `HANDLERS` answers it, or Express if it is not about data (admin-app.ts).
+ *
+ * Every wait and every amount has a limit: connections, header bytes, the time a request may take to arrive, and the
+ * time that a stopping node waits.
+ */
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
+import type { Socket } from "node:net";
+import type { ClusterConfig, NodeConfig } from "../../../core/config/cluster.js";
+import type { Limits } from "../../../core/config/limits.js";
+import type { Log } from "../../../core/ports.js";
+import { listenError } from "../../../util/network.js";
+import type { Certificate } from "../../system/certificate.js";
+import { Listener } from "../../system/listener.js";
+import type { NodeApi, Reports } from "../node-api.js";
+import { badRequest, Problem } from "../problem.js";
+import { handleBatch } from "../routes/batch.js";
+import { dashboardFile, sendDashboardFile } from "../routes/dashboard.js";
+import { Events } from "../routes/events.js";
+import { handleKey } from "../routes/keys.js";
+import { handleList } from "../routes/list.js";
+import { handleRange } from "../routes/range.js";
+import { Subscriptions } from "../routes/subscriptions.js";
+import type { Mergers } from "../sibling-answers.js";
+import { Survey } from "../survey/survey.js";
+import type { Access } from "./access.js";
+import { createAdmin } from "./admin-app.js";
+import { AdminPort } from "./admin-port.js";
+import { AdmissionControl } from "./admission.js";
+import { Guard } from "./browser-guard.js";
+import { onConnectMethod, onParseError, Pipelining } from "./client-connection.js";
+import { Connections } from "./connections.js";
+import { Edge, type ReadableMeter } from "./edge.js";
+import { FrameConnections, ignoreUpgrade } from "./frame-connection.js";
+import { type FramedAnswer, FramedRequest } from "./framed-call.js";
+import { type Gate, type Guest, GuestConnections } from "./guest.js";
+import type { HttpRequest, HttpResponse } from "./http-call.js";
+import { refuse } from "./responses.js";
+import { useTls } from "./tls-connections.js";
+
+export interface HttpServerOptions {
+  readonly store: NodeApi;
+  readonly reports: Reports;
+  readonly config: ClusterConfig;
+  readonly node: NodeConfig;
+  readonly meter: ReadableMeter;
+  readonly log: Log;
+  readonly limits: Limits;
+  /** The wall clock for expiry, in milliseconds since 1970. Default: `Date.now`. */
+  readonly wallMs?: () => number;
+  /** Undefined: requests need no token. */
+  readonly access?: Access | undefined;
+  /** The merge functions of users. */
+  readonly mergers?: Mergers;
+  /** Undefined: the port speaks plain HTTP. */
+  readonly certificate?: Certificate | undefined;
+  /** Another protocol on the same port. */
+  readonly guest?: (gate: Gate) => Guest;
+}
+
+export interface HttpServer {
+  /** Starts to listen. An error says why that is not possible, and what to do. */
+  listen(onListening: (error?: Error) => void): void;
+  /** The port that it listens on. If the configuration has 0, the system chooses one. */
+  readonly port: number;
+  /** The port for administration, if it has one of its own. */
+  readonly adminPort: number | undefined;
+  /** How many connections of clients are open. */
+  readonly connections: number;
+  /** Takes no new requests, finishes those under way, and ends those that take longer than drainMsMax. */
+  drain(onDrained: () => void): void;
+}
+
+/** The handlers of data, in the order of their use. Express would cost a batch more than its parsing does. */
+const HANDLERS = [handleKey, handleBatch, handleRange, handleList];
+
+const NOT_IN_FRAMES = new Problem("not-found", "requests in frames are for data only: send this one over HTTP");
+
+/** How often node:http looks for requests that take too long to arrive, unless their time is shorter. */
+const CHECK_INTERVAL_MS = 2_000;
+
+export function createHttpServer(options: HttpServerOptions): HttpServer {
+  const { store, reports, config, limits, meter, log, node } = options;
+  const edge = new Edge(store, reports, config, limits, meter, log, options.wallMs ?? Date.now, options.mergers);
+  edge.access = options.access;
+  const admissionControl = new AdmissionControl(limits, meter);
+  const guard = new Guard(node, config.security, config.cluster);
+  const pipelining = new Pipelining(edge);
+  const survey = new Survey(edge, meter);
+  const events = new Events(edge, meter, survey);
+  const subscriptions = new Subscriptions(edge);
+  const metrics = () => scrape(edge, meter, admissionControl.pending, connections.open);
+  const serveRest = createAdmin({ edge, events, subscriptions, survey, log, metrics });
+  const serveFramed = (request: FramedRequest, response: FramedAnswer) => {
+    if (log.debug !== undefined) logAnswer(log, request, response);
+    admit(request, response);
+  };
+  const frames = new FrameConnections(edge, serveFramed, (socket) => connections.isSpare(socket));
+  const guests = new GuestConnections(options.guest, edge, admissionControl, () => connections);
+
+  const server = createServer(serverOptions(limits), onRequest);
+  listenToClients(server, edge, onRequest, frames, guests);
+  const listener = new Listener(server, true);
+  const adminPort = node.admin === undefined ? undefined : new AdminPort(server, node, node.admin);
+  const ports = adminPort === undefined ? [listener] : [listener, adminPort];
+  const connections = new Connections(server, ports, edge, log, [frames, guests]);
+  const add = (socket: Socket) => connections.add(socket);
+  const tls = options.certificate && useTls(server, { certificate: options.certificate, edge, log, guests }, add);
+  if (tls === undefined) server.on("connection", add);
+
+  function onRequest(request: IncomingMessage, response: ServerResponse): void {
+    toOriginForm(request);
+    if (isOver(request)) return;
+    if (log.debug !== undefined) logAnswer(log, request, response);
+    pipelining.add(request, response, admit);
+  }
+
+  function admit(request: HttpRequest, response: HttpResponse): void {
+    if (!isAllowed(edge, request, response)) return;
+    admissionControl.admit(
+      request,
+      response,
+      () => serve(request, response),
+      (problem) => refuse(edge, request, response, problem),
+    );
+  }
+
+  function serve(request: HttpRequest, response: HttpResponse): void {
+    if (connections.isSpare(request.socket)) response.shouldKeepAlive = false;
+    const file = dashboardFile(request);
+    if (file !== undefined) return sendDashboardFile(edge, request, response, file);
+    const refusal =
+      connections.refusal(request) ??
+      guard.refusal(request, edge.access?.tokenOf(request) !== undefined) ??
+      targetRefusal(request.url as string, limits.targetBytesMax) ??
+      adminPort?.refusal(request);
+    if (refusal !== undefined) return refuse(edge, request, response, refusal);
+    if (HANDLERS.some((handle) => handle(edge, request, response))) return;
+    if (request instanceof FramedRequest) refuse(edge, request, response, NOT_IN_FRAMES);
+    else serveRest(request as IncomingMessage, response as ServerResponse);
+  }
+
+  return {
+    listen(onListening) {
+      survey.history.start();
+      const listenToo = adminPort?.after(limits.connectionsPendingMax, onListening) ?? onListening;
+      listen(server, listener, node, limits, log, listenToo);
+    },
+    get port() {
+      return listener.port ?? node.http;
+    },
+    get adminPort() {
+      return adminPort?.port;
+    },
+    get connections() {
+      return connections.open;
+    },
+    drain(onDrained) {
+      edge.draining = true;
+      admissionControl.close();
+      survey.history.stop();
+      events.close();
+      subscriptions.close();
+      edge.failures.close();
+      connections.drain((which) => tls?.close(which), onDrained);
+    },
+  };
+}
+
+/** Sets the gauges that are read at each scrape. The request that reads the metrics is one of those under way. */
+function scrape(edge: Edge, meter: ReadableMeter, admitted: number, connections: number): Promise<string> {
+  edge.gauge();
+  meter.gauge("murmur_requests_admitted", admitted);
+  meter.gauge("murmur_connections", connections);
+  return meter.text();
+}
+
+/** Handles all that a client may send beside ordinary requests. Called before others listen for connections. */
+function listenToClients(
+  server: Server,
+  edge: Edge,
+  onRequest: (request: IncomingMessage, response: ServerResponse) => void,
+  frames: FrameConnections,
+  guests: GuestConnections,
+): void {
+  const [speakHttp] = server.listeners("connection");
+  // A client may end its side of a connection when it has sent its request, and still read the answer (RFC 9112, 9.6).
+  (server as { httpAllowHalfOpen?: boolean }).httpAllowHalfOpen = true;
+  // The handlers of PUT and POST send "100 Continue" themselves, after they have checked everything but the body.
+  server.on("checkContinue", (request, response) => {
+    const takesBody = request.method === "PUT" || request.method === "POST";
+    if (!takesBody && !isOver(request)) response.writeContinue();
+    onRequest(request, response);
+  });
+  // The guard checks all other expectations.
+  server.on("checkExpectation", onRequest);
+  server.on("clientError", (error: Error & { rawPacket?: Buffer }, socket) => {
+    if (!guests.takes(socket as Socket, error.rawPacket)) onParseError(edge, error, socket as Socket);
+  });
+  // Node.js asks this from version 24.9 on. Before that, it lets go of each connection that asks for another protocol.
+  (server as { shouldUpgradeCallback?: FrameConnections["isFor"] }).shouldUpgradeCallback = (request) =>
+    frames.isFor(request);
+  // Their number is limited by headerBytesMax. Otherwise node:http leaves out those after the first thousand, and such a
+  // request would lose the length of its body.
+  server.maxHeadersCount = 0;
+  server.on("upgrade", (request, socket, head) => {
+    if (frames.isFor(request)) frames.add(request, socket as Socket, head);
+    else ignoreUpgrade(request, socket as Socket, head, (again) => speakHttp?.call(server, again));
+  });
+  server.on("connect", (_request, socket) => onConnectMethod(edge, socket as Socket));
+}
+
+/**
+ * Whether a request came after the last answer on its connection, or after the connection's end. Such a request is
+ * ignored. node:http still parses it, and would send its answer before others that are due on the connection.
+ */
+function isOver({ socket }: IncomingMessage): boolean {
+  return socket.writableEnded || socket.destroyed;
+}
+
+/** Whether access control lets a request in. Otherwise it is refused, now or later. */
+function isAllowed(edge: Edge, request: HttpRequest, response: HttpResponse): boolean {
+  const { access } = edge;
+  const problem = access === undefined || dashboardFile(request) !== undefined ? undefined : access.refusal(request);
+  if (problem !== undefined) access?.delay(request, problem, () => refuse(edge, request, response, problem));
+  return problem === undefined;
+}
+
+/** Logs a request once its answer is sent, or its client has left. */
+function logAnswer(log: Log, { method, url: path }: HttpRequest, response: HttpResponse): void {
+  const startedMs = performance.now();
+  response.once("close", () => {
+    const status = response.writableFinished ? response.statusCode : "the client left before its answer";
+    log.debug?.("request", { method, path, status, durationMs: rounded(performance.now() - startedMs) });
+  });
+}
+
+function rounded(durationMs: number): number {
+  return Math.round(durationMs * 1000) / 1000;
+}
+
+function serverOptions(limits: Limits): Parameters<typeof createServer>[0] {
+  return {
+    maxHeaderSize: limits.headerBytesMax,
+    // node:http refuses a longer time for the headers than for the whole request.
+    headersTimeout: Math.min(limits.headersDeadlineMs, limits.bodyDeadlineMs),
+    requestTimeout: limits.bodyDeadlineMs,
+    keepAliveTimeout: limits.keepAliveMs,
+    connectionsCheckingInterval: Math.min(CHECK_INTERVAL_MS, limits.headersDeadlineMs, limits.bodyDeadlineMs),
+    // The guard answers a missing Host itself, with a problem.
+    requireHostHeader: false,
+  };
+}
+
+/**
+ * Clients that are set to use a proxy send the whole URL in the request line. It counts as its path alone, and its host
+ * in place of the Host header (RFC 9112, 3.2.2).
+ */
+function toOriginForm(request: IncomingMessage): void {
+  const { url = "", headers } = request;
+  if (url.startsWith("/")) return;
+  const [, host, path = ""] = /^https?:\/\/([^/?#]*)(.*)$/i.exec(url) ?? [];
+  if (host === undefined) return;
+  headers.host = host;
+  request.url = path.startsWith("/") ? path : `/${path}`;
+}
+
+/** Refuses a request line whose target is no path, or too long. */
+function targetRefusal(target: string, bytesMax: number): Problem | undefined {
+  if (!target.startsWith("/")) return badRequest("the request line needs a path that begins with /");
+  if (target.length <= bytesMax) return undefined;
+  return new Problem("uri-too-long", `the path and its query have at most ${bytesMax} characters (targetBytesMax)`);
+}
+
+function listen(
+  server: Server,
+  listener: Listener,
+  node: NodeConfig,
+  limits: Limits,
+  log: Log,
+  onListening: (error?: Error) => void,
+): void {
+  const { id, bind, http: port } = node;
+  listener.listen(bind, port, limits.connectionsPendingMax, (error) => {
+    if (error !== undefined) {
+      return onListening(listenError({ node: id, purpose: "clients", field: "http", bind, port }, error));
+    }
+    server.on("error", (error) => log.warn("error of the HTTP server", { error: error.message }));
+    onListening();
+  });
+}

@@ -1,0 +1,67 @@
+/**
+ * HTTPS: the connections of the port for clients, when the node has a certificate.
+ *
+ * The HTTP server goes on to listen, but gets a connection only after its TLS handshake. So limits, idle times and
+ * draining work as without TLS. Client certificates are not asked for: clients have tokens.
+ */
+import type { Server } from "node:http";
+import type { Socket } from "node:net";
+import type { Log } from "../../../core/ports.js";
+import { OnceAMinute } from "../../../util/once-a-minute.js";
+import type { Certificate } from "../../system/certificate.js";
+import { handshakeReason, TlsPort } from "../../system/tls.js";
+import { badRequest } from "../problem.js";
+import { endRaw } from "./client-connection.js";
+import type { Edge } from "./edge.js";
+import type { GuestConnections } from "./guest.js";
+
+interface TlsConnectionsOptions {
+  readonly certificate: Certificate;
+  readonly edge: Edge;
+  readonly log: Log;
+  readonly guests: Pick<GuestConnections, "refusesPlain">;
+}
+
+const PLAIN_REFUSED = badRequest("this node speaks https: use an address that begins with https://");
+
+/** Lets the connections of `server` through TLS. `onOpen` gets each one before its first request. */
+export function useTls(
+  server: Server,
+  { certificate, edge, log, guests }: TlsConnectionsOptions,
+  onOpen: (socket: Socket) => void,
+): TlsPort {
+  const serve = server.listeners("connection");
+  const open = (socket: Socket) => {
+    onOpen(socket);
+    for (const listener of serve) listener.call(server, socket);
+  };
+  const failures = new OnceAMinute();
+  const port = new TlsPort({
+    tls: {
+      ...certificate.material,
+      ALPNProtocols: ["http/1.1"],
+      handshakeTimeout: edge.limits.headersDeadlineMs,
+    },
+    allowsPlain: edge.config.security.plainHttp === true,
+    onPlain: open,
+    onSecure: (socket) => {
+      // As the HTTP server sets it for its own connections: see there.
+      socket.allowHalfOpen = true;
+      open(socket);
+    },
+    onPlainRefused: (socket) => {
+      edge.meter.count("murmur_requests_refused_total", { code: PLAIN_REFUSED.code });
+      if (!guests.refusesPlain(socket)) endRaw(edge, socket, PLAIN_REFUSED);
+      socket.resume();
+    },
+    onFailed: (error: NodeJS.ErrnoException, { remoteAddress: address }) => {
+      // Clients may leave at any time.
+      if (error.code === "ECONNRESET" || failures.count(performance.now()) === 0) return;
+      log.warn("a client's TLS handshake failed", { address, reason: handshakeReason(error) });
+    },
+  });
+  certificate.onRenewed((material) => port.renew(material));
+  server.removeAllListeners("connection");
+  server.on("connection", (socket) => port.admit(socket));
+  return port;
+}

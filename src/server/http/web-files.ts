@@ -1,0 +1,113 @@
+/**
+ * The files of the web pages (src/web), for any HTTP server: a node's dashboard and the playground both use them.
+ *
+ * Only files that were found in that folder at the first request are served, so no path of a request reaches the disk.
+ * They hold no data of the cluster.
+ */
+import { hash } from "node:crypto";
+import { readdirSync, readFileSync } from "node:fs";
+import type { IncomingHttpHeaders } from "node:http";
+import { createRequire } from "node:module";
+import { dirname, extname, join, sep } from "node:path";
+import { fileURLToPath } from "node:url";
+
+/** The paths of all files begin with this. */
+export const WEB_PATH = "/web/";
+
+/** A page may load files of its own server, and ask that server. No text can become markup or a script. */
+const POLICY = [
+  "default-src 'none'",
+  ...["script", "style", "font", "img", "connect"].map((kind) => `${kind}-src 'self'`),
+  "base-uri 'none'",
+  "form-action 'none'",
+  "frame-ancestors 'none'",
+  "require-trusted-types-for 'script'",
+  "trusted-types 'none'",
+].join("; ");
+
+const TYPES: Readonly<Record<string, string>> = {
+  ".js": "text/javascript; charset=utf-8",
+  ".css": "text/css; charset=utf-8",
+  ".svg": "image/svg+xml",
+  ".woff2": "font/woff2",
+};
+
+/** Files of npm packages: a module by which the package is found, and the file beside that module. */
+const LIBRARIES: Readonly<Record<string, readonly [module: string, file: string]>> = {
+  "lib/preact.js": ["htm", "../preact/standalone.module.js"],
+  "lib/uplot.js": ["uplot", "uPlot.esm.js"],
+  "lib/uplot.css": ["uplot", "uPlot.min.css"],
+  "lib/geist.woff2": ["@fontsource-variable/geist", "files/geist-latin-wght-normal.woff2"],
+  "lib/geist-mono.woff2": ["@fontsource-variable/geist-mono", "files/geist-mono-latin-wght-normal.woff2"],
+};
+
+export interface WebFile {
+  readonly type: string;
+  readonly body: Buffer;
+  readonly etag: string;
+}
+
+export interface WebPage {
+  readonly title: string;
+  /** Its module and its own style sheets, as paths below src/web, such as `dashboard/main.js`. */
+  readonly script: string;
+  readonly styles: readonly string[];
+}
+
+let places: ReadonlyMap<string, string> | undefined;
+const loaded = new Map<string, WebFile>();
+
+/** The file for the path of a request, such as `/web/parts/style.css`; undefined: there is none. */
+export function webFile(path: string): WebFile | undefined {
+  places ??= findFiles();
+  const place = places.get(path);
+  if (place === undefined) return undefined;
+  const file = loaded.get(path) ?? fileOf(TYPES[extname(place)] as string, readFileSync(place));
+  loaded.set(path, file);
+  return file;
+}
+
+/** The HTML for `/`. Its links are relative, so a proxy may put the server below a path. */
+export function webPage({ title, script, styles }: WebPage): WebFile {
+  const sheets = ["parts/style.css", ...styles].map((path) => `<link rel="stylesheet" href="web/${path}">`);
+  const lines = [
+    "<!doctype html>",
+    '<html lang="en">',
+    '<meta charset="utf-8">',
+    '<meta name="viewport" content="width=device-width, initial-scale=1">',
+    `<title>${title}</title>`,
+    '<link rel="icon" href="web/parts/icon.svg">',
+    ...sheets,
+    `<script type="module" src="web/${script}"></script>`,
+    "<body><noscript>This page needs JavaScript. In a terminal, try: murmur status</noscript></body>",
+    "</html>",
+  ];
+  return fileOf("text/html; charset=utf-8", Buffer.from(`${lines.join("\n")}\n`));
+}
+
+/** The answer with a file. `headers` are names and values in turn. A browser asks each time whether its copy is good. */
+export function webAnswer(
+  { type, body, etag }: WebFile,
+  asked: IncomingHttpHeaders,
+): { readonly status: number; readonly headers: string[]; readonly body?: Buffer } {
+  const headers = ["ETag", etag, "Cache-Control", "no-cache", "Content-Security-Policy", POLICY];
+  if (asked["if-none-match"]?.includes(etag)) return { status: 304, headers };
+  headers.push("Content-Type", type, "Content-Length", String(body.length), "X-Content-Type-Options", "nosniff");
+  return { status: 200, headers, body };
+}
+
+function fileOf(type: string, body: Buffer): WebFile {
+  return { type, body, etag: `"${hash("sha256", body, "base64url").slice(0, 22)}"` };
+}
+
+function findFiles(): Map<string, string> {
+  const folder = fileURLToPath(new URL("../../web/", import.meta.url));
+  const own = readdirSync(folder, { recursive: true, encoding: "utf8" })
+    .filter((name) => extname(name) in TYPES)
+    .map((name) => [WEB_PATH + name.replaceAll(sep, "/"), join(folder, name)] as const);
+  const { resolve } = createRequire(import.meta.url);
+  const libraries = Object.entries(LIBRARIES).map(
+    ([name, [module, file]]) => [WEB_PATH + name, join(dirname(resolve(module)), file)] as const,
+  );
+  return new Map([...own, ...libraries]);
+}

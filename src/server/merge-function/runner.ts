@@ -1,0 +1,259 @@
+/**
+ * Runs the merge functions of users, each file in a thread of its own, with limits on time, memory and results.
+ *
+ * If a merge fails, takes too long or has to wait too long, the caller gets no merged value, and clients get the
+ * siblings.
+ */
+import { pathToFileURL } from "node:url";
+import { Worker } from "node:worker_threads";
+import type { ClusterConfig } from "../../core/config/cluster.js";
+import type { Limits } from "../../core/config/limits.js";
+import type { Content } from "../../core/crdt/lattice.js";
+import type { Log, Meter } from "../../core/ports.js";
+import type { MergeReply, MergeRequest } from "./worker.js";
+
+interface MergerHost {
+  readonly limits: Pick<Limits, "mergeMsMax" | "mergesPendingMax" | "mergeHeapBytesMax" | "valueBytesMax">;
+  readonly meter: Meter;
+  readonly log: Log;
+}
+
+type OnMerged = (content: Content | undefined) => void;
+
+interface Call {
+  readonly order: MergeRequest;
+  readonly onMerged: OnMerged;
+  timer: NodeJS.Timeout;
+}
+
+type Result = "merged" | "failed" | "timeout" | "busy";
+
+const START_MS_MAX = 10_000;
+const REST_MS_MIN = 100;
+const REST_MS_MAX = 10_000;
+const WARNING_INTERVAL_MS = 10_000;
+const MIB = 1024 * 1024;
+
+/**
+ * One merge function and its thread. It merges one key at a time; further calls wait in a queue.
+ *
+ * A call that takes too long ends the thread, because nothing else can stop an endless loop. A new thread is started
+ * after a pause, which doubles as long as the function fails. Otherwise a function that always hangs would cost a
+ * thread for each read.
+ */
+class Merger {
+  private worker: Worker | undefined;
+  private isReady = false;
+  private isClosed = false;
+  private running: Call | undefined;
+  private readonly queue: Call[] = [];
+  /** The timeout for the start of a thread, or the pause before the next start. */
+  private startTimer: NodeJS.Timeout | undefined;
+  private restMs = REST_MS_MIN;
+  private warnedMs = Number.NEGATIVE_INFINITY;
+  private onOpened: ((refusal?: string) => void) | undefined;
+
+  constructor(
+    private readonly host: MergerHost,
+    private readonly file: string,
+  ) {}
+
+  /** Starts the thread. `onOpened` is called once; if the file has no merge function, it gets the place and reason. */
+  open(onOpened: (refusal?: string) => void): void {
+    this.onOpened = onOpened;
+    this.start();
+  }
+
+  /** `onMerged` is called once; without a merged value, with undefined. */
+  merge(order: MergeRequest, onMerged: OnMerged): void {
+    const { limits } = this.host;
+    const hasThread = this.isReady || this.worker !== undefined;
+    if (this.isClosed || !hasThread || this.queue.length >= limits.mergesPendingMax) return this.end(onMerged, "busy");
+    const call: Call = { order, onMerged, timer: setTimeout(() => this.onWaited(call), limits.mergeMsMax) };
+    this.queue.push(call);
+    this.next();
+  }
+
+  close(): void {
+    this.isClosed = true;
+    clearTimeout(this.startTimer);
+    this.stopWorker();
+    this.onOpened = undefined;
+    for (const call of [...this.takeRunning(), ...this.queue.splice(0)]) this.endCall(call, "busy");
+  }
+
+  private start(): void {
+    const { mergeHeapBytesMax } = this.host.limits;
+    const worker = new Worker(new URL("./worker.js", import.meta.url), {
+      workerData: pathToFileURL(this.file).href,
+      argv: [],
+      execArgv: [],
+      env: {},
+      stdout: true,
+      stderr: true,
+      resourceLimits: { maxOldGenerationSizeMb: mergeHeapBytesMax / MIB, maxYoungGenerationSizeMb: 8 },
+    });
+    this.worker = worker;
+    /** Ignores events of a thread that was replaced. */
+    const ifCurrent = (then: () => void) => () => {
+      if (this.worker === worker) then();
+    };
+    worker.on("message", (message: MergeReply) => ifCurrent(() => this.onMessage(message))());
+    worker.on("error", (error: Error) => ifCurrent(() => this.onBroken("failed", `${this.file}: ${error.message}`))());
+    worker.on(
+      "exit",
+      ifCurrent(() => this.onBroken("failed", `${this.file}: its thread ended`)),
+    );
+    // The output of the function goes to stderr, because stdout is for data.
+    for (const stream of [worker.stdout, worker.stderr]) stream.on("data", (chunk) => process.stderr.write(chunk));
+    const sentence = `${this.file}: loading it took longer than ${START_MS_MAX / 1000} s`;
+    this.startTimer = setTimeout(
+      ifCurrent(() => this.onBroken("timeout", sentence)),
+      START_MS_MAX,
+    );
+  }
+
+  private onMessage(message: MergeReply): void {
+    if (!this.isReady) {
+      if (message.kind === "failed") return this.onBroken("failed", message.sentence);
+      clearTimeout(this.startTimer);
+      this.isReady = true;
+      this.worker?.unref();
+      this.reportOpened();
+      return this.next();
+    }
+    const [call] = this.takeRunning();
+    if (call === undefined || message.kind === "ready") return;
+    this.restMs = REST_MS_MIN;
+    if (message.kind === "failed") this.warn(message.sentence);
+    const content = message.kind === "merged" ? this.withinLimit(message.content) : undefined;
+    this.endCall(call, content === undefined ? "failed" : "merged", content);
+    this.next();
+  }
+
+  private withinLimit({ contentType, value }: Content): Content | undefined {
+    const { valueBytesMax } = this.host.limits;
+    if (value.length <= valueBytesMax) return { contentType, value };
+    this.warn(`${this.file}: it returned ${value.length} bytes; the limit is ${valueBytesMax} (valueBytesMax)`);
+    return undefined;
+  }
+
+  private next(): void {
+    if (!this.isReady || this.running !== undefined) return;
+    const call = this.queue.shift();
+    if (call === undefined) return;
+    clearTimeout(call.timer);
+    this.running = call;
+    const { mergeMsMax } = this.host.limits;
+    const sentence = `${this.file}: no answer in ${mergeMsMax} ms (mergeMsMax); its thread is ended`;
+    call.timer = setTimeout(() => this.onBroken("timeout", sentence), mergeMsMax);
+    this.worker?.postMessage(call.order);
+  }
+
+  /** The call has waited too long in the queue. */
+  private onWaited(call: Call): void {
+    this.queue.splice(this.queue.indexOf(call), 1);
+    this.endCall(call, "busy");
+  }
+
+  /** The thread is no longer usable. While the node starts, `open` reports this; later, a new thread is started. */
+  private onBroken(result: Result, sentence: string): void {
+    const [call] = this.takeRunning();
+    this.stopWorker();
+    clearTimeout(this.startTimer);
+    if (this.onOpened !== undefined) {
+      this.reportOpened(sentence);
+    } else {
+      this.warn(sentence);
+      this.startTimer = setTimeout(() => this.start(), this.restMs).unref();
+      this.restMs = Math.min(REST_MS_MAX, 2 * this.restMs);
+    }
+    const waiting = this.queue.splice(0);
+    if (call !== undefined) this.endCall(call, result);
+    for (const each of waiting) this.endCall(each, "busy");
+  }
+
+  private reportOpened(refusal?: string): void {
+    const { onOpened } = this;
+    this.onOpened = undefined;
+    onOpened?.(refusal);
+  }
+
+  private takeRunning(): Call[] {
+    const calls = this.running === undefined ? [] : [this.running];
+    this.running = undefined;
+    return calls;
+  }
+
+  private stopWorker(): void {
+    const { worker } = this;
+    [this.worker, this.isReady] = [undefined, false];
+    worker?.terminate().catch(() => {});
+  }
+
+  private endCall({ timer, onMerged }: Call, result: Result, content?: Content): void {
+    clearTimeout(timer);
+    this.end(onMerged, result, content);
+  }
+
+  private end(onMerged: OnMerged, result: Result, content?: Content): void {
+    this.host.meter.count("murmur_user_merges_total", { result });
+    onMerged(content);
+  }
+
+  /** Logs at most one warning in `WARNING_INTERVAL_MS`. The metric `murmur_user_merges_total` counts all failures. */
+  private warn(sentence: string): void {
+    const nowMs = performance.now();
+    if (nowMs - this.warnedMs < WARNING_INTERVAL_MS) return;
+    this.warnedMs = nowMs;
+    this.host.log.warn(`a merge function failed, and clients get the siblings: ${sentence}`);
+  }
+}
+
+/** A file without a merge function. `sentence` says where and why. */
+export interface MergeRefusal {
+  readonly file: string;
+  readonly sentence: string;
+}
+
+/** The merge functions of all buckets: one thread for each file, even if several buckets use it. */
+export class Mergers {
+  private readonly byFile = new Map<string, Merger>();
+
+  constructor(
+    private readonly config: Pick<ClusterConfig, "buckets" | "defaults">,
+    host: MergerHost,
+  ) {
+    for (const { mergeFile } of [...config.buckets.values(), config.defaults]) {
+      if (mergeFile !== undefined) this.byFile.set(mergeFile, new Merger(host, mergeFile));
+    }
+  }
+
+  /** Starts all threads. `onOpened` is called once, with the files that are refused. */
+  open(onOpened: (refusals: readonly MergeRefusal[]) => void): void {
+    let left = this.byFile.size;
+    const refusals: MergeRefusal[] = [];
+    if (left === 0) return onOpened(refusals);
+    for (const [file, merger] of this.byFile) {
+      merger.open((sentence) => {
+        if (sentence !== undefined) refusals.push({ file, sentence });
+        left--;
+        if (left === 0) onOpened(refusals);
+      });
+    }
+  }
+
+  /** `onMerged` is called once, possibly before this method returns; without a merged value, with undefined. */
+  merge(bucket: string, key: string, contents: readonly Content[], onMerged: (content?: Content) => void): void {
+    const { mergeFile } = this.config.buckets.get(bucket) ?? this.config.defaults;
+    const merger = mergeFile === undefined ? undefined : this.byFile.get(mergeFile);
+    // A stored value is often a view of a larger buffer, and all of that would be copied to the thread.
+    const copies = () => contents.map(({ contentType, value }) => ({ contentType, value: new Uint8Array(value) }));
+    if (merger === undefined) onMerged();
+    else merger.merge({ bucket, key, contents: copies() }, onMerged);
+  }
+
+  close(): void {
+    for (const merger of this.byFile.values()) merger.close();
+  }
+}

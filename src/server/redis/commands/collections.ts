@@ -1,0 +1,90 @@
+/**
+ * What the commands on hashes, sets and sorted sets have in common.
+ */
+import type { Collection } from "../../../core/crdt/redis-value.js";
+import { matchesGlob } from "../../../util/glob.js";
+import { integer, options, type Pairs, SYNTAX } from "../arguments.js";
+import { type Args, EDITS, type KeyCommand, onKey, READS, reading } from "../command.js";
+import { Refusal, type Reply } from "../reply.js";
+
+export function sizeOf(type: Collection): KeyCommand {
+  return reading(2, (draft) => draft.entries(type).size);
+}
+
+export function removeFrom(type: Collection): KeyCommand {
+  return onKey(-3, EDITS, (names) => (draft) => {
+    return draft.edit({ kind: "remove", type, entries: names.map((name) => [name, undefined]) });
+  });
+}
+
+export function cursorOf(text: string): number {
+  if (!/^[0-9]{1,20}$/.test(text)) throw new Refusal("ERR invalid cursor");
+  return Number(text);
+}
+
+/** The `COUNT` of a scan. */
+export function countOf(given: readonly string[] | undefined): number {
+  const count = integer(given?.[0] ?? "10");
+  if (count < 1) throw SYNTAX;
+  return count;
+}
+
+/** A key is read whole, so one page has all its entries, as Redis answers for small keys. */
+export function scanOf(type: Collection, wordsOf: (entry: Pairs[0]) => readonly string[]): KeyCommand {
+  return onKey(-3, READS, ([cursor, ...rest]) => {
+    cursorOf(cursor);
+    const { MATCH: match, COUNT: count } = options(rest, { MATCH: 1, COUNT: 1 });
+    countOf(count);
+    const matches = ([name]: Pairs[0]) => match === undefined || matchesGlob(match[0], name);
+    return (draft) => ["0", [...draft.entries(type)].filter(matches).flatMap(wordsOf)];
+  });
+}
+
+/** At most `count` different items, at random. */
+export function sample<Item>(all: Iterable<Item>, count: number): Item[] {
+  const items = [...all];
+  const taken = Math.min(count, items.length);
+  for (let index = 0; index < taken; index++) {
+    const other = index + Math.floor(Math.random() * (items.length - index));
+    [items[index], items[other]] = [items[other] as Item, items[index] as Item];
+  }
+  return items.slice(0, taken);
+}
+
+/** An answer with repeated entries has no other bound. */
+const REPEATED_BYTES_MAX = 16 * 1024 * 1024;
+const TOO_MANY = new Refusal("ERR value is out of range");
+
+function sampleWithRepeats(entries: Pairs, count: number): Pairs {
+  const drawn: Pairs = [];
+  for (let bytes = 0; drawn.length < count && entries.length > 0; ) {
+    const entry = entries[Math.floor(Math.random() * entries.length)] as Pairs[0];
+    bytes += entry[0].length + entry[1].length + 64;
+    if (bytes > REPEATED_BYTES_MAX) throw TOO_MANY;
+    drawn.push(entry);
+  }
+  return drawn;
+}
+
+/** Random entries; with a negative count they may repeat. With `option` the reply has their texts too. */
+export function randomOf(type: Collection, option?: { name: string; reply: (entries: Pairs) => Reply }): KeyCommand {
+  return onKey(-2, READS, (args: Args) => {
+    if (args.length === 0) return (draft) => sample(draft.entries(type).keys(), 1)[0] ?? null;
+    const count = integer(args[0]);
+    const hasOption = args.length === 2 && args[1].toUpperCase() === option?.name;
+    if (args.length > 1 && !hasOption) throw SYNTAX;
+    if (count < -Number.MAX_SAFE_INTEGER) throw TOO_MANY;
+    return (draft) => {
+      const entries = draft.entries(type);
+      const drawn = count < 0 ? sampleWithRepeats([...entries], -count) : sample(entries, count);
+      return hasOption && option ? option.reply(drawn) : drawn.map(([name]) => name);
+    };
+  });
+}
+
+/** The count of a pop; undefined: none was given. */
+export function popCount([count, ...rest]: readonly string[]): number | undefined {
+  if (rest.length > 0) throw SYNTAX;
+  if (count === undefined || /^(0|[1-9][0-9]{0,17})$/.test(count)) return count === undefined ? count : Number(count);
+  throw new Refusal("ERR value is out of range, must be positive");
+}

@@ -1,0 +1,172 @@
+/**
+ * Commands about the connection and the node: what clients send when they connect, and the choice of levels.
+ */
+
+import { matchesGlob } from "../../../util/glob.js";
+import { ownersCount } from "../../http/query.js";
+import { integer, options, SYNTAX, wrongCount } from "../arguments.js";
+import type { Args, Commands } from "../command.js";
+import { BUCKETS_LEVELS, levelsIn } from "../levels.js";
+import { mapOf, OK, type Protocol, quoted, Refusal, type Reply, status } from "../reply.js";
+import type { Session } from "../session.js";
+
+/** The release of Redis whose commands these are. Libraries choose by it what they send. */
+const REDIS_VERSION = "7.0.0";
+
+async function hello(session: Session, [version, ...rest]: readonly string[]): Promise<Reply> {
+  if (version !== undefined && version !== "2" && version !== "3")
+    throw new Refusal("NOPROTO unsupported protocol version");
+  const { AUTH: auth, SETNAME: name } = options(rest, { AUTH: 2, SETNAME: 1 });
+  if (auth !== undefined) await session.logIn(auth[1]);
+  session.allow("token");
+  if (version !== undefined) session.protocol = Number(version) as Protocol;
+  if (name !== undefined) session.name = checkedName(name[0]);
+  const { protocol: proto, id } = session;
+  const facts = {
+    server: "murmurdb",
+    version: REDIS_VERSION,
+    proto,
+    id,
+    mode: "standalone",
+    role: "master",
+    modules: [],
+  };
+  return mapOf(Object.entries(facts));
+}
+
+function checkedName(name: string): string {
+  if (/^[!-~]{0,1024}$/.test(name)) return name;
+  throw new Refusal("ERR Client names cannot contain spaces, newlines or special characters.");
+}
+
+function ping(session: Session, [text, ...rest]: readonly string[]): Reply {
+  if (rest.length > 0) throw wrongCount("PING");
+  return session.isOnlySubscriber ? ["pong", text ?? ""] : (text ?? status("PONG"));
+}
+
+function select(session: Session, [text]: Args): Reply {
+  const db = integer(text);
+  if (!session.node.keyspace.has(db)) throw new Refusal("ERR DB index is out of range");
+  session.db = db;
+  return OK;
+}
+
+function client(session: Session, [subcommand, ...args]: Args): Reply {
+  const name = subcommand.toUpperCase();
+  if (name === "ID") return session.id;
+  if (name === "GETNAME") return session.name || null;
+  if (name === "SETNAME" && args.length === 1) session.name = checkedName(args[0]);
+  else if (name !== "SETINFO") throw unknownSubcommand("CLIENT", subcommand, "ID, GETNAME, SETNAME and SETINFO");
+  return OK;
+}
+
+export function unknownSubcommand(command: string, given: string, known: string): Refusal {
+  return new Refusal(`ERR unknown subcommand ${quoted(given)}: ${command} has ${known} here`);
+}
+
+function info({ node: { edge } }: Session, wanted: readonly string[]): Reply {
+  const sections = {
+    Server: {
+      redis_version: REDIS_VERSION,
+      redis_mode: "standalone",
+      server_name: "murmurdb",
+      murmurdb_node: edge.store.self,
+      uptime_in_seconds: Math.floor(process.uptime()),
+    },
+    Memory: { used_memory: process.memoryUsage.rss(), maxmemory_policy: "noeviction" },
+    Persistence: { loading: 0 },
+    Replication: { role: "master" },
+    Cluster: { cluster_enabled: 0 },
+  };
+  const names = wanted.map((name) => name.toLowerCase());
+  const isAll = names.length === 0 || names.some((name) => ["all", "default", "everything"].includes(name));
+  const shown = Object.entries(sections).filter(([name]) => isAll || names.includes(name.toLowerCase()));
+  const linesOf = (fields: object) => Object.entries(fields).map(([name, value]) => `${name}:${value}\r\n`);
+  return shown.map(([name, fields]) => `# ${name}\r\n${linesOf(fields).join("")}`).join("\r\n");
+}
+
+/** What tools ask for, in Redis' words: each write goes to a log on disk, and no key is dropped to make room. */
+const SETTINGS = { save: "", appendonly: "yes", maxmemory: "0", "maxmemory-policy": "noeviction" };
+
+function config(_session: Session, [subcommand, ...patterns]: Args): Reply {
+  if (subcommand.toUpperCase() !== "GET") {
+    throw new Refusal(
+      `ERR CONFIG ${subcommand.slice(0, 20).toUpperCase()} is not supported: settings are in cluster.yaml`,
+    );
+  }
+  return mapOf(Object.entries(SETTINGS).filter(([name]) => patterns.some((each) => matchesGlob(each, name))));
+}
+
+/** Without arguments it tells the levels; `default` is that of each bucket. */
+function level(session: Session, args: readonly string[]): Reply {
+  const { read = "default", write = "default" } = session.levels;
+  if (args.length === 0) return mapOf(Object.entries({ r: String(read), w: String(write) }));
+  const { levels, rest } = levelsIn(args, session.levels);
+  if (rest.length > 0) throw new Refusal(`${SYNTAX.text}: MURMUR.LEVEL takes r=LEVEL and w=LEVEL, such as r=ONE w=ALL`);
+  session.levels = levels;
+  return OK;
+}
+
+/** Writes are answered when their level is met, so there is nothing to wait for. No more copies are known later. */
+function wait({ written, node }: Session, [wanted, timeout]: Args): Reply {
+  integer(timeout);
+  if (written !== undefined) written.wasAsked = true;
+  const replicas = (written?.copies ?? ownersCount(node.edge.config.defaults.replication)) - 1;
+  if (integer(wanted) <= replicas) return replicas;
+  throw new Refusal(
+    `ERR a write has failed, or its level has waited for ${replicas} replicas; for more use MURMUR.LEVEL w=ALL`,
+  );
+}
+
+function time({ node }: Session): Reply {
+  const nowUs = Math.floor(node.edge.wallMs() * 1000);
+  return [String(Math.floor(nowUs / 1e6)), String(nowUs % 1e6)];
+}
+
+/** A command that changes the session, and answers OK. */
+const doing =
+  (change: (session: Session) => void) =>
+  (session: Session): Reply => {
+    change(session);
+    return OK;
+  };
+
+const readAt = (read: "ONE" | undefined) =>
+  doing((session) => {
+    session.levels = { ...session.levels, read };
+  });
+
+function reset(session: Session): Reply {
+  session.end();
+  Object.assign(session, { protocol: 2, db: 0, name: "", levels: BUCKETS_LEVELS });
+  return status("RESET");
+}
+
+async function auth(session: Session, args: readonly string[]): Promise<Reply> {
+  if (args.length > 2) throw SYNTAX;
+  await session.logIn(args.at(-1) as string);
+  return OK;
+}
+
+const ALWAYS = { inMulti: "runs", isOpen: true, isForSubscribers: true, lane: "alone" } as const;
+
+export const CONNECTION_COMMANDS: Commands = {
+  HELLO: { arity: -1, run: hello, isOpen: true, lane: "alone" },
+  AUTH: { arity: -2, run: auth, isOpen: true, lane: "alone" },
+  PING: { arity: -1, run: ping, inMulti: "queued", isForSubscribers: true },
+  ECHO: { arity: 2, run: (_session, [text]) => text, inMulti: "queued" },
+  TIME: { arity: 1, run: time, inMulti: "queued" },
+  QUIT: { arity: -1, run: doing((session) => session.client.leave()), ...ALWAYS },
+  RESET: { arity: 1, run: reset, ...ALWAYS },
+  SELECT: { arity: 2, run: select },
+  CLIENT: { arity: -2, run: client },
+  INFO: { arity: -1, run: info },
+  ROLE: { arity: 1, run: () => ["master", 0, []] },
+  CONFIG: { arity: -2, run: config },
+  // Clients take an empty answer for "no descriptions", and go on.
+  COMMAND: { arity: -1, run: (_session, [subcommand]) => (/^docs$/i.test(subcommand) ? mapOf([]) : []) },
+  READONLY: { arity: 1, run: readAt("ONE") },
+  READWRITE: { arity: 1, run: readAt(undefined) },
+  "MURMUR.LEVEL": { arity: -1, run: level },
+  WAIT: { arity: 3, run: wait, lane: "alone" },
+};

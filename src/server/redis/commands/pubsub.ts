@@ -1,0 +1,99 @@
+/**
+ * Publish and subscribe, on the channels that all clients of the cluster share (core/pubsub/pubsub.ts).
+ */
+import { nameOf } from "../../../core/crdt/encoding.js";
+import { bytesOfText } from "../../../core/crdt/redis-value.js";
+import { type Published, scopeOf } from "../../../core/pubsub/pubsub.js";
+import { bytesToMapKey } from "../../../util/bytes.js";
+import type { Args, Commands, SessionCommand } from "../command.js";
+import { push, Refusal, type Reply, several } from "../reply.js";
+import type { Session, TopicKind } from "../session.js";
+import { unknownSubcommand } from "./connection.js";
+
+/** The name as a text, if the session may use it so. */
+function allowed(session: Session, role: "read" | "write", name: string): string {
+  const text = session.node.keyspace.textOf(name, "channel");
+  session.allow(role, scopeOf(text));
+  return text;
+}
+
+function publish(session: Session, [name, message]: Args): Promise<Reply> {
+  const { store, limits } = session.node.edge;
+  const channel = allowed(session, "write", name);
+  if (message.length > limits.valueBytesMax) {
+    throw new Refusal(`ERR a message has at most ${limits.valueBytesMax} bytes (valueBytesMax)`);
+  }
+  const messages = [{ channel, bytes: bytesOfText(message) }];
+  return new Promise((resolve) => store.pubsub.publish(messages, ({ receivers }) => resolve(receivers[0] ?? 0)));
+}
+
+function listen(session: Session, kind: TopicKind, name: string, text: string): (() => void) | undefined {
+  const scope = scopeOf(text);
+  const onMessage = ({ channel, bytes }: Published) => {
+    // The token may have been revoked since.
+    if (session.refusalOf("read", scope) !== undefined) return session.client.leave();
+    const head = kind === "channel" ? ["message", name] : ["pmessage", name, nameOf(channel)];
+    session.client.push(push([...head, bytesToMapKey(bytes)]));
+  };
+  return session.node.edge.store.pubsub.subscribe({ kind, name: text }, { onMessage });
+}
+
+const subscribe = (kind: TopicKind, word: string): SessionCommand => ({
+  arity: -2,
+  lane: "alone",
+  isForSubscribers: true,
+  run(session, names) {
+    if (names.some((name) => /^__key(space|event)[@*]/.test(name))) {
+      throw new Refusal("ERR keyspace notifications are not supported: nothing would come on this channel");
+    }
+    const own = session.subscriptions[kind];
+    const fresh = [...new Set(names)].filter((name) => !own.has(name));
+    const texts = fresh.map((name) => allowed(session, "read", name));
+    const ends = fresh.map((name, index) => listen(session, kind, name, texts[index] as string));
+    if (ends.includes(undefined)) {
+      for (const end of ends) end?.();
+      throw new Refusal("TRYAGAIN this node has too many subscriptions (subscribedItemsMax, patternBytesMax)");
+    }
+    // In the order of `fresh`.
+    let taken = 0;
+    const confirm = (name: string) => {
+      if (!own.has(name)) own.set(name, ends[taken++] as () => void);
+      return push([word, name, session.subscribed]);
+    };
+    return several(names.map(confirm));
+  },
+});
+
+const unsubscribe = (kind: TopicKind, word: string): SessionCommand => ({
+  arity: -1,
+  lane: "alone",
+  isForSubscribers: true,
+  run(session, given) {
+    const own = session.subscriptions[kind];
+    const names = given.length > 0 ? given : [...own.keys()];
+    const confirm = (name: string) => {
+      own.get(name)?.();
+      own.delete(name);
+      return push([word, name, session.subscribed]);
+    };
+    return names.length === 0 ? push([word, null, session.subscribed]) : several(names.map(confirm));
+  },
+});
+
+/** Counts the subscribers of all nodes: programs wait for as many answers as NUMSUB says. */
+async function pubsub(session: Session, [subcommand, ...names]: Args): Promise<Reply> {
+  const { pubsub } = session.node.edge.store;
+  if (subcommand.toUpperCase() !== "NUMSUB") throw unknownSubcommand("PUBSUB", subcommand, "NUMSUB");
+  const channels = names.map((name) => allowed(session, "read", name));
+  const counts = await new Promise<readonly number[]>((resolve) => pubsub.count(channels, resolve));
+  return names.flatMap((name, index) => [name, counts[index] ?? 0]);
+}
+
+export const PUBSUB_COMMANDS: Commands = {
+  PUBLISH: { arity: 3, run: publish, lane: "messages", inMulti: "queued" },
+  SUBSCRIBE: subscribe("channel", "subscribe"),
+  PSUBSCRIBE: subscribe("pattern", "psubscribe"),
+  UNSUBSCRIBE: unsubscribe("channel", "unsubscribe"),
+  PUNSUBSCRIBE: unsubscribe("pattern", "punsubscribe"),
+  PUBSUB: { arity: -2, run: pubsub, lane: "alone" },
+};

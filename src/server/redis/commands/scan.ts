@@ -1,0 +1,83 @@
+/**
+ * SCAN: the keys of a database, a page at a time.
+ *
+ * Keys are listed in the order of their tokens, and the cursor is the first 52 bits of the next token. So it needs no
+ * state, any node goes on from it, and a key that exists throughout comes exactly once. Clients that read the cursor as a
+ * double keep all its digits.
+ */
+
+import type { ListPosition } from "../../../core/coordinator/list.js";
+import { orderedToken } from "../../../core/replica/rows.js";
+import { bytesToMapKey, NO_BYTES, textOf } from "../../../util/bytes.js";
+import { matchesGlob } from "../../../util/glob.js";
+import { tokenOf } from "../../../util/hash.js";
+import { options } from "../arguments.js";
+import { type Args, READS, type SessionCommand } from "../command.js";
+import type { Draft } from "../draft.js";
+import type { Levels } from "../levels.js";
+import type { Reply } from "../reply.js";
+import type { Session } from "../session.js";
+import { countOf, cursorOf } from "./collections.js";
+
+const DROPPED_BITS = 12n;
+const END = 2 ** 52;
+/** COUNT is a hint, and a page costs much the same up to this many keys. */
+const PAGE_KEYS_MIN = 100;
+
+const cursorAt = (token: bigint) => Number(token >> DROPPED_BITS);
+
+interface Page {
+  readonly bucket: string;
+  readonly keys: readonly Uint8Array[];
+  /** All keys before this cursor are listed. */
+  readonly end: number;
+}
+
+async function pageOf(session: Session, bucket: string, cursor: number, keysMax: number): Promise<Page> {
+  const keys: Uint8Array[] = [];
+  let after: ListPosition | undefined = { token: BigInt(cursor) << DROPPED_BITS, key: NO_BYTES, sort: NO_BYTES };
+  while (after !== undefined && cursorAt(after.token) === cursor) {
+    const page = await session.node.store.list(bucket, after, keysMax, session.levels.read);
+    for (const key of page.keys) keys.push(key);
+    after = page.next;
+  }
+  return { bucket, keys, end: after === undefined ? END : cursorAt(after.token) };
+}
+
+async function scan(session: Session, [cursorText, ...rest]: Args): Promise<Reply> {
+  const { keyspace, edge } = session.node;
+  const { db, levels } = session;
+  const cursor = cursorOf(cursorText);
+  const { MATCH: [pattern] = ["*"], COUNT: count, TYPE: type } = options(rest, { MATCH: 1, COUNT: 1, TYPE: 1 });
+  const keysMax = Math.min(Math.max(PAGE_KEYS_MIN, countOf(count)), edge.limits.listKeysMax);
+  const buckets = keyspace.bucketsWith(db, /^[^*?[\\]*/.exec(pattern)?.[0] ?? "");
+  for (const bucket of buckets) {
+    session.allow("read", bucket);
+    keyspace.kindOf(bucket);
+  }
+  if (cursor >= END) return ["0", []];
+  const pages = await Promise.all(buckets.map((bucket) => pageOf(session, bucket, cursor, keysMax)));
+  const end = Math.min(END, ...pages.map((page) => page.end));
+  const found = pages.map(({ bucket, keys }) => {
+    const names = keys
+      .filter((key) => cursorAt(orderedToken(tokenOf(key))) < end && textOf(key) !== undefined)
+      .map(bytesToMapKey)
+      .filter((name) => keyspace.bucketOf(db, name) === bucket && matchesGlob(pattern, name));
+    // The store does not know when an agreed key expires.
+    const isListed = type === undefined && keyspace.kindOf(bucket) !== "agreed";
+    return isListed ? names : having(session, names, levels, type?.[0].toLowerCase());
+  });
+  return [String(end % END), (await Promise.all(found)).flat()];
+}
+
+/** The keys that have a value, of this type or any. */
+async function having(session: Session, names: string[], levels: Levels, type: string | undefined): Promise<string[]> {
+  if (names.length === 0) return names;
+  const work = ({ value }: Draft) => Number(value !== undefined && (type ?? value.type) === value.type);
+  const steps = names.map((key) => ({ key, use: READS, work }));
+  const has = await session.perform({ steps, join: (replies) => replies }, { name: "SCAN", levels, bytes: 0 });
+  if (!Array.isArray(has)) throw has;
+  return names.filter((_, index) => has[index] === 1);
+}
+
+export const SCAN: SessionCommand = { arity: -2, run: scan, lane: "alone" };

@@ -1,0 +1,169 @@
+/**
+ * Commands on strings, and on the integers in them.
+ */
+import type { Edit } from "../../../core/crdt/redis-value.js";
+import { expiry, int64, integer, oneOf, options, pairs, TIME_UNITS, type TimeUnit, wrongCount } from "../arguments.js";
+import {
+  type Args,
+  type Commands,
+  DECIDES,
+  EDITS,
+  OVERWRITES,
+  onEachKey,
+  onKey,
+  type Plan,
+  READS,
+  REPLACES,
+  reading,
+  type Work,
+} from "../command.js";
+import { checkLength, type Draft, type Later } from "../draft.js";
+import { OK, Refusal } from "../reply.js";
+
+type SetEdit = Extract<Edit, { kind: "set" }>;
+
+const PLAIN = { expiresAtMs: undefined, keepsExpiry: false, answersOld: false };
+const TIMES = { EX: 1, PX: 1, EXAT: 1, PXAT: 1 };
+
+function set(draft: Draft, text: string, how: Omit<SetEdit, "kind" | "text"> = PLAIN): Later {
+  const { expiresAtMs, keepsExpiry, answersOld } = how;
+  return draft.edit({ kind: "set", text, expiresAtMs, keepsExpiry, answersOld }, answersOld ? orNull : ok);
+}
+
+const ok = () => OK;
+const orNull = (text: string | undefined) => text ?? null;
+
+function planSet([key, text, ...rest]: Args): Plan {
+  const given = options(rest, { ...TIMES, KEEPTTL: 0, GET: 0, NX: 0, XX: 0, IFEQ: 1, IFNE: 1 });
+  const condition = oneOf(given, "NX", "XX", "IFEQ", "IFNE");
+  const unit = oneOf(given, ...TIME_UNITS, "KEEPTTL");
+  const atMs = unit === undefined || unit === "KEEPTTL" ? undefined : expiry("SET", unit, given[unit]?.[0] as string);
+  const [keepsExpiry, answersOld] = [unit === "KEEPTTL", given.GET !== undefined];
+  const write: Work = (draft) => set(draft, text, { expiresAtMs: atMs?.(draft.nowMs), keepsExpiry, answersOld });
+  if (condition === undefined) {
+    const use = answersOld || keepsExpiry ? { ...REPLACES, reads: answersOld } : OVERWRITES;
+    return { steps: [{ key, use, work: write }] };
+  }
+  const work: Work = (draft) => {
+    if (holds(draft, condition, given[condition]?.[0])) return write(draft);
+    return answersOld ? orNull(draft.string()) : null;
+  };
+  return { steps: [{ key, use: DECIDES, work }], name: `SET ${condition}` };
+}
+
+function holds(draft: Draft, condition: "NX" | "XX" | "IFEQ" | "IFNE", text?: string): boolean {
+  if (condition === "NX" || condition === "XX") return (draft.value === undefined) === (condition === "NX");
+  return (draft.string() === text) === (condition === "IFEQ");
+}
+
+const setWithExpiry = (unit: TimeUnit) =>
+  onKey(4, OVERWRITES, ([time, text], name) => {
+    const atMs = expiry(name, unit, time);
+    return (draft) => set(draft, text, { ...PLAIN, expiresAtMs: atMs(draft.nowMs) });
+  });
+
+function getAndExpire(args: Args): Work {
+  const given = options(args, { ...TIMES, PERSIST: 0 });
+  const unit = oneOf(given, ...TIME_UNITS, "PERSIST");
+  return (draft) => {
+    const text = draft.string();
+    if (text === undefined || unit === undefined) return orNull(text);
+    const atMs = unit === "PERSIST" ? undefined : expiry("GETEX", unit, given[unit]?.[0] as string)(draft.nowMs);
+    return draft.edit({ kind: "expire", atMs, when: atMs === undefined ? "some" : "always" }, () => text);
+  };
+}
+
+function planDeleteIf([key, ...rest]: readonly string[]): Plan {
+  const given = options(rest, { IFEQ: 1, IFNE: 1 });
+  const condition = oneOf(given, "IFEQ", "IFNE");
+  const work: Work = (draft) =>
+    condition === undefined || holds(draft, condition, given[condition]?.[0]) ? draft.edit({ kind: "delete" }) : 0;
+  return { steps: [{ key: key as string, use: condition === undefined ? REPLACES : DECIDES, work }] };
+}
+
+/** Replaces the string, keeps its expiry, and answers the new length. */
+function rewrite(draft: Draft, text: string): Later {
+  set(draft, text, { ...PLAIN, keepsExpiry: true });
+  return text.length;
+}
+
+function setRange([offsetText, part]: Args): Work {
+  const offset = integer(offsetText);
+  if (offset < 0) throw new Refusal("ERR offset is out of range");
+  return (draft) => {
+    const text = draft.string() ?? "";
+    if (part === "") return text.length;
+    checkLength(offset + part.length, draft.valueBytesMax);
+    return rewrite(draft, text.slice(0, offset).padEnd(offset, "\0") + part + text.slice(offset + part.length));
+  };
+}
+
+const getRange = onKey(4, READS, (args) => {
+  const [first, last] = [integer(args[0]), integer(args[1])];
+  return (draft) => {
+    const text = draft.string() ?? "";
+    const index = (given: number) => Math.max(0, given < 0 ? text.length + given : given);
+    return last < 0 && first < 0 && first > last ? "" : text.slice(index(first), index(last) + 1);
+  };
+});
+
+function add(by: string): Work {
+  return (draft) => draft.edit({ kind: "add", type: "string", name: "", by }, (sum) => BigInt(sum as string));
+}
+
+function negated(text: string): string {
+  if (BigInt(int64(text)) === -(2n ** 63n)) throw new Refusal("ERR decrement would overflow");
+  return String(-BigInt(text));
+}
+
+export const STRING_COMMANDS: Commands = {
+  GET: reading(2, (draft) => orNull(draft.string())),
+  STRLEN: reading(2, (draft) => draft.string()?.length ?? 0),
+  GETRANGE: getRange,
+  SUBSTR: getRange,
+  MGET: onEachKey(
+    READS,
+    (draft) => (draft.value?.type === "string" ? orNull(draft.string()) : null),
+    (texts) => texts,
+  ),
+  SET: { arity: -3, plan: planSet },
+  SETEX: setWithExpiry("EX"),
+  PSETEX: setWithExpiry("PX"),
+  GETSET: { arity: 3, plan: ([key, text]) => planSet([key, text, "GET"]) },
+  GETEX: onKey(-2, { ...READS, writes: true }, getAndExpire),
+  MSET: {
+    arity: -3,
+    plan: (args, name) => ({
+      steps: pairs(args, wrongCount(name)).map(([key, text]) => ({
+        key,
+        use: OVERWRITES,
+        bytes: text.length,
+        work: (draft) => set(draft, text),
+      })),
+      join: ok,
+    }),
+  },
+  INCR: onKey(2, EDITS, () => add("1")),
+  DECR: onKey(2, EDITS, () => add("-1")),
+  INCRBY: onKey(3, EDITS, ([by]) => add(int64(by))),
+  DECRBY: onKey(3, EDITS, ([by]) => add(negated(by))),
+  SETNX: onKey(3, DECIDES, ([text]) => (draft) => {
+    if (draft.value !== undefined) return 0;
+    set(draft, text);
+    return 1;
+  }),
+  GETDEL: onKey(2, DECIDES, () => (draft) => {
+    const text = orNull(draft.string());
+    return draft.edit({ kind: "delete" }, () => text);
+  }),
+  DELEX: { arity: -2, plan: planDeleteIf },
+  DELIFEQ: { arity: 3, plan: ([key, text]) => planDeleteIf([key, "IFEQ", text]) },
+  APPEND: onKey(
+    3,
+    DECIDES,
+    ([more]) =>
+      (draft) =>
+        rewrite(draft, (draft.string() ?? "") + more),
+  ),
+  SETRANGE: onKey(4, DECIDES, setRange),
+};

@@ -1,0 +1,74 @@
+/**
+ * A draft: one key while commands work on it. They look at its value and add edits, which are then stored together.
+ */
+import {
+  type Answer,
+  applyEdit,
+  type Edit,
+  type Editable,
+  type Value,
+  type ValueType,
+} from "../../core/crdt/redis-value.js";
+import { NOT_AN_INTEGER } from "./arguments.js";
+import { Refusal, type Reply } from "./reply.js";
+
+const WRONG_TYPE = new Refusal("WRONGTYPE Operation against a key holding the wrong kind of value");
+const NO_ENTRIES: ReadonlyMap<string, string> = new Map();
+
+/** A reply, or one that is known when the edits are stored. */
+export type Later = Reply | (() => Reply);
+
+export class Draft implements Editable {
+  readonly edits: Edit[] = [];
+  /** One for each edit. The answers of the owner that has made them replace these. */
+  answers: readonly Answer[];
+  /** The edits that have changed the value. */
+  readonly changes: Edit[] = [];
+  private readonly ownAnswers: Answer[] = [];
+
+  /** `value`: undefined too if the key was not read, because no command looks at it. */
+  constructor(
+    public value: Value | undefined,
+    readonly nowMs: number,
+    readonly valueBytesMax: number,
+  ) {
+    this.answers = this.ownAnswers;
+  }
+
+  /** Empty if the key has no value. */
+  entries(type: ValueType): ReadonlyMap<string, string> {
+    if (this.value !== undefined && this.value.type !== type) throw WRONG_TYPE;
+    return this.value?.entries ?? NO_ENTRIES;
+  }
+
+  string(): string | undefined {
+    return this.entries("string").get("");
+  }
+
+  /** `toReply` gets the text of the edit's answer; by default that is a count. */
+  edit(edit: Edit, toReply: (text: string | undefined) => Reply = Number): () => Reply {
+    if (edit.kind === "set") checkLength(edit.text.length, this.valueBytesMax);
+    const index = this.edits.push(edit) - 1;
+    const own = applyEdit(this, edit, this.nowMs);
+    this.ownAnswers.push(own);
+    const isIdle = own.text === "0" && (edit.kind === "delete" || edit.kind === "expire" || edit.kind === "remove");
+    if (own.status === "done" && !isIdle) this.changes.push(edit);
+    return () => {
+      const { status, text } = this.answers[index] as Answer;
+      return status === "done" ? toReply(text) : refusalOf(status, edit);
+    };
+  }
+}
+
+export function checkLength(bytes: number, bytesMax: number): void {
+  if (bytes > bytesMax)
+    throw new Refusal(`ERR string exceeds maximum allowed size of ${bytesMax} bytes (valueBytesMax)`);
+}
+
+function refusalOf(status: Answer["status"], edit: Edit): Refusal {
+  const type = "type" in edit ? edit.type : undefined;
+  if (status === "wrong-type") return WRONG_TYPE;
+  if (type === "zset") return new Refusal("ERR resulting score is not a number (NaN)");
+  if (status === "overflow") return new Refusal("ERR increment or decrement would overflow");
+  return type === "hash" ? new Refusal("ERR hash value is not an integer") : NOT_AN_INTEGER;
+}

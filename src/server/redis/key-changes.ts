@@ -1,0 +1,154 @@
+/**
+ * Runs the commands of one key against its bucket: reads it if they look at it, lets them work on a draft, and stores that.
+ *
+ *   redis      the edits go to an owner, which makes them and answers each. A plain SET is a put
+ *   agreed     the new value is written if the key is still as it was read; otherwise all begins again
+ *   register   the new value is written; a new expiry alone loses to any newer value
+ */
+import type { Level } from "../../core/config/limits.js";
+import { failureBeforeSending } from "../../core/coordinator/coordinator.js";
+import { EMPTY_CONTEXT, highestTimeUs, lastStampOf } from "../../core/crdt/causal-context.js";
+import type { Content, View } from "../../core/crdt/lattice.js";
+import type { Op } from "../../core/crdt/operation.js";
+import { contentOf, jsonOf, stringValue, unlessExpired, type Value, valueIn } from "../../core/crdt/redis-value.js";
+import type { Edge } from "../http/server/edge.js";
+import type { Step } from "./command.js";
+import { Draft, type Later } from "./draft.js";
+import type { Target } from "./keyspace.js";
+import { caught, Refusal, type Reply } from "./reply.js";
+import { type Store, StoreRefusal } from "./store.js";
+
+/** The steps of a command or a transaction on one key. */
+export interface Job {
+  readonly steps: readonly Step[];
+  /** The levels at which the key is read before the steps, and written after them; undefined: it is not. */
+  readonly read: Level | undefined;
+  readonly write: Level | undefined;
+  /** The steps are taken only if the key has this version. */
+  readonly watched: string | undefined;
+  /** The id of its connection. */
+  readonly session: number;
+  readonly bytes: number;
+}
+
+const UNREAD: View = { contents: [], context: EMPTY_CONTEXT };
+/** The longest first pause after another node was faster; it grows with each try. */
+const PAUSE_MS = 2;
+
+export class KeyChanges {
+  constructor(
+    private readonly store: Store,
+    private readonly edge: Pick<Edge, "limits" | "wallMs">,
+  ) {}
+
+  /** For each job the replies of its steps; undefined: its watched key has changed. All jobs have the same levels. */
+  async make(target: Target, jobs: readonly Job[]): Promise<(Reply[] | undefined)[]> {
+    const { read, write } = jobs[0] as Job;
+    const untilMs = performance.now() + this.edge.limits.requestDeadlineMs;
+    for (let tries = 1; ; tries++) {
+      const view = read === undefined ? UNREAD : await this.store.read(target, read);
+      const draft = this.draftOf(view);
+      const replies = jobs.map(({ steps, watched }) => {
+        const hasChanged = watched !== undefined && (draft.changes.length > 0 || watched !== versionIn(view, draft));
+        return hasChanged ? undefined : steps.map((step) => take(step, draft));
+      });
+      try {
+        if (write !== undefined && draft.edits.length > 0) await this.save(target, write, draft, view);
+        return replies.map((later) => later?.map((reply) => (typeof reply === "function" ? reply() : reply)));
+      } catch (thrown) {
+        if (!(thrown instanceof StoreRefusal && thrown.failure.kind === "unmet")) throw thrown;
+        if (performance.now() > untilMs) throw new Refusal("TRYAGAIN others changed this key all the time");
+        await new Promise((resolve) => setTimeout(resolve, Math.random() * PAUSE_MS * Math.min(tries, 8)));
+      }
+    }
+  }
+
+  /** For WATCH, of an agreed key. */
+  async versionOf(target: Target): Promise<string> {
+    const view = await this.store.read(target, "QUORUM");
+    return versionIn(view, this.draftOf(view));
+  }
+
+  private draftOf({ contents: [content] }: View): Draft {
+    const nowMs = Math.floor(this.edge.wallMs());
+    const value = content && valueIn(content);
+    if (content !== undefined && value === undefined) {
+      throw new Refusal(`WRONGTYPE this key was written over HTTP, and is no valid ${content.contentType}`);
+    }
+    return new Draft(unlessExpired(value, nowMs), nowMs, this.edge.limits.valueBytesMax);
+  }
+
+  private save(target: Target, level: Level, draft: Draft, view: View): Promise<unknown> | undefined {
+    if (target.kind === "redis") return this.saveEdits(target, level, draft);
+    if (target.kind === "register") return this.saveRegister(target, level, draft, view);
+    // Nothing else frees the room of an agreed key that has expired.
+    const hasExpired = draft.value === undefined && view.contents.length > 0;
+    return draft.changes.length === 0 && !hasExpired ? undefined : this.saveAgreed(target, level, draft, view);
+  }
+
+  private async saveEdits(target: Target, level: Level, draft: Draft): Promise<void> {
+    const { edits, nowMs } = draft;
+    const isPlain = edits.every((edit) => edit.kind === "set" && !edit.keepsExpiry && !edit.answersOld);
+    const last = edits.at(-1);
+    const op: Op =
+      isPlain && last?.kind === "set"
+        ? put(contentOf(stringValue(last.text, last.expiresAtMs)))
+        : { kind: "edit-redis", nowMs, edits };
+    const { answers = draft.answers } = await this.store.write(target, level, { op, context: EMPTY_CONTEXT });
+    if (answers.length !== edits.length) throw new Refusal("ERR an owner has answered other edits than these");
+    draft.answers = answers;
+  }
+
+  /** An agreed register has no expiry of its own, so that is a part of the value. */
+  private saveAgreed(target: Target, level: Level, { value }: Draft, { contents, context }: View): Promise<unknown> {
+    const { valueBytesMax } = this.edge.limits;
+    const isPlain = (value: Value) => value.type === "string" && value.expiresAtMs === undefined;
+    const op = value === undefined ? DELETE : put(isPlain(value) ? contentOf(value) : jsonOf(value));
+    if (op.kind === "put" && op.value.length > valueBytesMax) {
+      const detail = `the key would have ${op.value.length} bytes; an agreed one has at most ${valueBytesMax} (valueBytesMax)`;
+      throw new StoreRefusal(failureBeforeSending("too-large", level, detail));
+    }
+    const version = contents.length === 0 ? undefined : lastStampOf(context);
+    const condition = version === undefined ? ABSENT : { kind: "versions" as const, versions: [version] };
+    return this.store.write(target, level, { op, context, condition });
+  }
+
+  private saveRegister(target: Target, level: Level, draft: Draft, view: View): Promise<unknown> | undefined {
+    const { value, changes, nowMs } = draft;
+    const {
+      context,
+      contents: [content],
+    } = view;
+    // A delete is written even if nothing was found: the read may have missed a value.
+    const isReplaced = draft.edits.some(({ kind }) => kind === "delete") || changes.some(({ kind }) => kind === "set");
+    if (isReplaced) {
+      if (value === undefined) return this.store.write(target, level, { op: DELETE, context });
+      const { ttlMs } = target.settings;
+      const expiresAtMs = value.expiresAtMs ?? (ttlMs === undefined ? undefined : nowMs + ttlMs);
+      return this.store.write(target, level, { op: put({ ...contentOf(value), expiresAtMs }), context });
+    }
+    if (content === undefined || changes.length === 0) return undefined;
+    const op = value === undefined ? DELETE : put({ ...content, expiresAtMs: value.expiresAtMs });
+    return this.store.write(target, level, { op, context, stampUs: highestTimeUs(context) + 1 });
+  }
+}
+
+const DELETE: Op = { kind: "delete" };
+const ABSENT = { kind: "absent" } as const;
+
+function put({ contentType, value, expiresAtMs }: Content): Op {
+  return { kind: "put", contentType, value, expiresAtMs };
+}
+
+function take({ work }: Step, draft: Draft): Later {
+  try {
+    return work(draft);
+  } catch (thrown) {
+    return caught(thrown);
+  }
+}
+
+/** A key that expires changes too. */
+function versionIn({ context }: View, { value }: Draft): string {
+  return `${highestTimeUs(context)} ${value !== undefined}`;
+}

@@ -1,0 +1,81 @@
+/**
+ * The queue of each key at this node. Commands that come while one is under way wait, and then share one read and one
+ * write. So a connection's commands on a key keep their order, and a hot key costs few round trips.
+ */
+import type { Limits } from "../../core/config/limits.js";
+import { TransientMap } from "../../util/transient-map.js";
+import type { Job, KeyChanges } from "./key-changes.js";
+import type { Target } from "./keyspace.js";
+import { caught, type Refusal, type Reply } from "./reply.js";
+import { StoreRefusal } from "./store.js";
+
+interface Waiting {
+  readonly job: Job;
+  readonly resolve: (replies: Reply[] | undefined) => void;
+  readonly reject: (refusal: Refusal) => void;
+}
+
+export class KeyQueue {
+  private readonly queues = new TransientMap<string, Waiting[]>();
+
+  constructor(
+    private readonly changes: KeyChanges,
+    private readonly limits: Pick<Limits, "valueBytesMax">,
+  ) {}
+
+  /** One reply for each step; undefined: the watched key has changed. Rejects if the key could not be read or written. */
+  add(target: Target, job: Job): Promise<Reply[] | undefined> {
+    return new Promise((resolve, reject) => {
+      const queue = this.queues.get(target.id);
+      if (queue !== undefined) return void queue.push({ job, resolve, reject });
+      const first = [{ job, resolve, reject }];
+      this.queues.set(target.id, first);
+      // The rest of a pipeline may have more for this key.
+      queueMicrotask(() => this.work(target, first));
+    });
+  }
+
+  versionOf(target: Target): Promise<string> {
+    return this.changes.versionOf(target);
+  }
+
+  private async work(target: Target, queue: Waiting[]): Promise<void> {
+    while (queue.length > 0) await this.run(target, this.takeAlike(queue));
+    this.queues.delete(target.id);
+  }
+
+  /** Takes the first job, and those that need the same of the store. None overtakes a job of its own connection. */
+  private takeAlike(queue: Waiting[]): Waiting[] {
+    if (queue.length === 1) return queue.splice(0);
+    const { job: first } = queue[0] as Waiting;
+    const taken: Waiting[] = [];
+    const passed = new Set<number>();
+    let bytes = 0;
+    for (const waiting of queue.splice(0)) {
+      const { job } = waiting;
+      const isAlike = job.read === first.read && job.write === first.write && !passed.has(job.session);
+      if (job === first || (isAlike && bytes + job.bytes <= this.limits.valueBytesMax)) {
+        taken.push(waiting);
+        bytes += job.bytes;
+      } else {
+        queue.push(waiting);
+        passed.add(job.session);
+      }
+    }
+    return taken;
+  }
+
+  private async run(target: Target, together: readonly Waiting[]): Promise<void> {
+    try {
+      const jobs = together.map(({ job }) => job);
+      const replies = await this.changes.make(target, jobs);
+      for (const [index, { resolve }] of together.entries()) resolve(replies[index]);
+    } catch (thrown) {
+      const refusal = caught(thrown);
+      const isTooLarge = refusal instanceof StoreRefusal && refusal.failure.kind === "too-large";
+      // No command is refused for the size of the others.
+      if (isTooLarge && together.length > 1) for (const waiting of together) await this.run(target, [waiting]);
+      else for (const { reject } of together) reject(refusal);
+    }
+  }
+}

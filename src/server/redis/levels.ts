@@ -1,0 +1,48 @@
+/**
+ * Consistency levels that a connection or one command chooses, as in `MURMUR.WITH w=ALL SET k v`.
+ */
+import type { BucketConfig } from "../../core/config/cluster.js";
+import { LEVEL_NAMES, type Level } from "../../core/config/limits.js";
+import { quorumOf } from "../../core/coordinator/quorum.js";
+import { ownersCount } from "../http/query.js";
+import { quoted, Refusal } from "./reply.js";
+
+/** Undefined: that of the bucket. */
+export interface Levels {
+  readonly read: Level | undefined;
+  readonly write: Level | undefined;
+}
+
+export const BUCKETS_LEVELS: Levels = { read: undefined, write: undefined };
+
+/** `levels` as the first words change them, and the words after those. */
+export function levelsIn(words: readonly string[], levels: Levels): { levels: Levels; rest: readonly string[] } {
+  const chosen = { ...levels };
+  let index = 0;
+  for (; /^[rw]=/i.test(words[index] ?? ""); index++) {
+    const word = (words[index] as string).toUpperCase();
+    const use = word.startsWith("R") ? "read" : "write";
+    chosen[use] = levelOf(word.slice(2), use);
+  }
+  return { levels: chosen, rest: words.slice(index) };
+}
+
+function levelOf(text: string, use: keyof Levels): Level | undefined {
+  if (text === "DEFAULT") return undefined;
+  if (/^[1-9][0-9]{0,2}$/.test(text)) return Number(text);
+  const names = LEVEL_NAMES.filter((name) => use === "write" || name !== "ANY");
+  const level = names.find((name) => name === text);
+  if (level !== undefined) return level;
+  throw new Refusal(`ERR ${quoted(text)} is no level to ${use} at: use ${names.join(", ")}, a number, or default`);
+}
+
+/** The fewest nodes that have a write once it is answered. */
+export function copiesAt(level: Level, { replication, isAgreed }: BucketConfig): number {
+  const owners = ownersCount(replication);
+  if (isAgreed || level === "QUORUM") return quorumOf(owners);
+  if (typeof level === "number") return level;
+  if (level === "LOCAL_QUORUM" || level === "EACH_QUORUM") {
+    return quorumOf(typeof replication === "number" ? owners : Math.min(...Object.values(replication)));
+  }
+  return { ALL: owners, THREE: 3, TWO: 2, ONE: 1, LOCAL_ONE: 1, ANY: 1 }[level];
+}

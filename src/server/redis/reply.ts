@@ -1,0 +1,139 @@
+/**
+ * Replies to Redis' clients, and their form in RESP2 and RESP3. Texts are binary strings, one character for each byte.
+ */
+import { nameOf } from "../../core/crdt/encoding.js";
+
+export type Protocol = 2 | 3;
+
+/** A string is a bulk string, a number an integer, and null "no value". */
+export type Reply = string | number | bigint | null | Refusal | Shaped | readonly Reply[];
+
+/**
+ * An error reply, which commands throw. Its first word is a code. Clients compare Redis' own sentences, so these are kept.
+ * It is no `Error`, whose stack would cost more than a command does.
+ */
+export class Refusal {
+  constructor(readonly text: string) {}
+}
+
+/** A reply whose form depends on the protocol. */
+class Shaped {
+  constructor(
+    readonly textIn: (protocol: Protocol) => string,
+    readonly items: readonly Reply[] = [],
+  ) {}
+}
+
+/** A command may name one large value many times. */
+const REPLY_BYTES_MAX = 64 * 1024 * 1024;
+
+export function checkReplyBytes(bytes: number): void {
+  if (bytes <= REPLY_BYTES_MAX) return;
+  throw new Refusal(
+    `ERR the reply has more than ${REPLY_BYTES_MAX} bytes: ask for less at once; any changes were made`,
+  );
+}
+
+/** The fewest bytes around a bulk string. */
+const FRAME_BYTES = 6;
+
+/** About the bytes of a reply, without encoding it. */
+export function sizeOf(reply: Reply): number {
+  if (typeof reply === "string") return reply.length + FRAME_BYTES;
+  const items: readonly Reply[] = reply instanceof Shaped ? reply.items : Array.isArray(reply) ? reply : [];
+  return items.reduce<number>((bytes, item) => bytes + sizeOf(item), 0);
+}
+
+/** Throws a refusal if the reply is too large. */
+export function encodeReply(reply: Reply, protocol: Protocol): string {
+  if (typeof reply === "string") return `$${reply.length}\r\n${reply}\r\n`;
+  if (typeof reply !== "object") return `:${reply}\r\n`;
+  if (reply === null) return protocol === 2 ? "$-1\r\n" : "_\r\n";
+  if (reply instanceof Shaped) return reply.textIn(protocol);
+  if (reply instanceof Refusal) return `-${reply.text.replace(/[\r\n]/g, " ")}\r\n`;
+  return `*${reply.length}\r\n${encodeAll(reply, protocol)}`;
+}
+
+function encodeAll(replies: readonly Reply[], protocol: Protocol): string {
+  let text = "";
+  for (const reply of replies) {
+    text += encodeReply(reply, protocol);
+    checkReplyBytes(text.length);
+  }
+  return text;
+}
+
+export function status(text: string): Reply {
+  const line = `+${text}\r\n`;
+  return new Shaped(() => line);
+}
+
+export const OK: Reply = status("OK");
+
+/** What EXEC answers when a watched key has changed. */
+export const NO_ARRAY: Reply = new Shaped((protocol) => (protocol === 2 ? "*-1\r\n" : "_\r\n"));
+
+/** RESP2 has arrays in place of all other aggregates. */
+function aggregate(sign: string, count: number, items: readonly Reply[]): Reply {
+  return new Shaped(
+    (protocol) => `${protocol === 2 ? `*${items.length}` : sign + count}\r\n${encodeAll(items, protocol)}`,
+    items,
+  );
+}
+
+type Pair = readonly [Reply, Reply];
+
+function flat(pairs: Iterable<Pair>): Reply[] {
+  const items: Reply[] = [];
+  for (const [first, second] of pairs) items.push(first, second);
+  return items;
+}
+
+export function mapOf(pairs: Iterable<Pair>): Reply {
+  const items = flat(pairs);
+  return aggregate("%", items.length / 2, items);
+}
+
+export function setOf(members: readonly string[]): Reply {
+  return aggregate("~", members.length, members);
+}
+
+/** A message that no command has asked for. */
+export function push(items: readonly Reply[]): Reply {
+  return aggregate(">", items.length, items);
+}
+
+/** An array of pairs in RESP3, and a flat one in RESP2. */
+export function pairsOf(pairs: readonly Pair[]): Reply {
+  return new Shaped((protocol) => encodeReply(protocol === 2 ? flat(pairs) : pairs, protocol), pairs);
+}
+
+/** Several replies to one command. */
+export function several(replies: readonly Reply[]): Reply {
+  return new Shaped((protocol) => encodeAll(replies, protocol));
+}
+
+export function doubleText(value: number): string {
+  return Number.isFinite(value) ? String(value) : value > 0 ? "inf" : "-inf";
+}
+
+export function double(value: number): Reply {
+  const text = doubleText(value);
+  return new Shaped((protocol) => (protocol === 2 ? encodeReply(text, 2) : `,${text}\r\n`));
+}
+
+/** A refusal with a sentence of the node, which may have any characters. */
+export function refusalWith(code: string, sentence: string): Refusal {
+  return new Refusal(`${code} ${nameOf(sentence)}`);
+}
+
+/** A client's text in a refusal. */
+export function quoted(text: string): string {
+  return `'${text.slice(0, 128)}'`;
+}
+
+/** The reply for what a command has thrown. Anything but a refusal is a fault of the node. */
+export function caught(thrown: unknown): Refusal {
+  if (thrown instanceof Refusal) return thrown;
+  throw thrown;
+}

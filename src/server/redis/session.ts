@@ -1,0 +1,263 @@
+/**
+ * A session: what one connection has chosen and may do, and the way of its commands from their words to their replies.
+ */
+import type { Level, Limits } from "../../core/config/limits.js";
+import type { Need } from "../http/routes/route.js";
+import type { Edge } from "../http/server/edge.js";
+import { bounded, type Call, joined, type Plan, STEPS_MAX, type Step, type Use } from "./command.js";
+import { commandOf } from "./commands/table.js";
+import { checkLength } from "./draft.js";
+import type { KeyQueue } from "./key-queue.js";
+import type { Keyspace, Target } from "./keyspace.js";
+import { BUCKETS_LEVELS, copiesAt, type Levels, levelsIn } from "./levels.js";
+import type { Request } from "./parser.js";
+import { caught, checkReplyBytes, type Protocol, Refusal, type Reply, refusalWith, sizeOf, status } from "./reply.js";
+import type { Store } from "./store.js";
+
+/** What all sessions of a node share. */
+export interface RedisNode {
+  readonly edge: Edge;
+  readonly keyspace: Keyspace;
+  readonly store: Store;
+  readonly queue: KeyQueue;
+  /** The connections that wait for room, the oldest first. Each is called to try again. */
+  readonly line: Set<() => void>;
+}
+
+/** The connection, as commands use it. */
+interface Client {
+  push(message: Reply): void;
+  /** Takes no more commands, and ends when those under way are answered. */
+  leave(): void;
+}
+
+export type TopicKind = "channel" | "pattern";
+
+/** Until a connection has shown a token that it needs, its requests are this small. */
+const OPEN_BYTES_MAX = 16 * 1024;
+/** Beside the largest value, the commands on one key have room for names and options. */
+const SPARE_BYTES = 16 * 1024;
+const QUEUED = status("QUEUED");
+const WEAK: readonly Level[] = ["ONE", "LOCAL_ONE", 1];
+
+function keyBytesMax({ valueBytesMax, keyBytesMax }: Limits): number {
+  return valueBytesMax + keyBytesMax + SPARE_BYTES;
+}
+
+export class Session {
+  protocol: Protocol = 2;
+  db = 0;
+  name = "";
+  levels: Levels = BUCKETS_LEVELS;
+  /** From MULTI to EXEC. It is spoiled by a command that could not be queued. */
+  transaction: { readonly calls: Call[]; bytes: number; isSpoiled: boolean } | undefined;
+  watch: { readonly target: Target; readonly version: string } | "refused" | undefined;
+  /** The function that ends each subscription, by its name. */
+  readonly subscriptions: Readonly<Record<TopicKind, Map<string, () => void>>> = {
+    channel: new Map(),
+    pattern: new Map(),
+  };
+  /** The fewest nodes that have any of the writes that WAIT asks about. The first write after a WAIT begins anew. */
+  written: { readonly copies: number; wasAsked: boolean } | undefined;
+  /** The password, as the header that has a token in HTTP. */
+  private headers: { authorization?: string } = {};
+
+  constructor(
+    readonly node: RedisNode,
+    readonly client: Client,
+    readonly id: number,
+  ) {}
+
+  get subscribed(): number {
+    return this.subscriptions.channel.size + this.subscriptions.pattern.size;
+  }
+
+  /** In RESP2 a subscriber could not tell messages from replies, so it sends few commands. */
+  get isOnlySubscriber(): boolean {
+    return this.protocol === 2 && this.subscribed > 0;
+  }
+
+  get requestBytesMax(): number {
+    const { access, config, limits } = this.node.edge;
+    const isLetIn = access === undefined || config.security.anonymous || this.headers.authorization !== undefined;
+    return isLetIn ? Math.max(limits.batchBytesMax, keyBytesMax(limits)) : OPEN_BYTES_MAX;
+  }
+
+  /** Finds the command of a request. What this session may not send now is refused. */
+  prepare(request: Request): Call | Refusal {
+    try {
+      const call = this.callOf(request);
+      const { command, name } = call;
+      if (!("run" in command && command.isOpen)) this.allow("token");
+      if (this.isOnlySubscriber && !("run" in command && command.isForSubscribers)) {
+        const allowed = "only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context";
+        throw new Refusal(`ERR Can't execute '${name.toLowerCase()}': ${allowed}`);
+      }
+      return call;
+    } catch (thrown) {
+      return this.refuse(caught(thrown));
+    }
+  }
+
+  private callOf({ words: all, bytes }: Request): Call {
+    if (all.length === 0) {
+      this.allow("token");
+      throw new Refusal(`ERR a command has at most ${this.requestBytesMax} bytes (batchBytesMax)`);
+    }
+    const isWith = all[0]?.toUpperCase() === "MURMUR.WITH";
+    const { levels, rest: words } = isWith ? levelsIn(all.slice(1), this.levels) : { levels: this.levels, rest: all };
+    const name = words[0]?.toUpperCase() ?? "";
+    const command = name === "" && isWith ? undefined : commandOf(name, words);
+    if (command === undefined || (isWith && ("run" in command || this.transaction !== undefined))) {
+      throw new Refusal("ERR MURMUR.WITH takes levels and a command on keys, outside MULTI; see MURMUR.LEVEL");
+    }
+    const queuedBytes = name === "EXEC" && this.transaction?.isSpoiled === false ? this.transaction.bytes : 0;
+    return { name, command, args: words.slice(1) as never, levels, bytes: bytes + queuedBytes };
+  }
+
+  /** A refusal before the command has run or was queued. */
+  refuse(refusal: Refusal): Refusal {
+    if (this.transaction !== undefined) this.transaction.isSpoiled = true;
+    return refusal;
+  }
+
+  /** Whether this call only joins the transaction. */
+  queues({ command }: Call): boolean {
+    return this.transaction !== undefined && !("run" in command && command.inMulti === "runs");
+  }
+
+  /** Runs a call, or queues it. Never throws or rejects with a refusal. */
+  run(call: Call): Reply | Promise<Reply> {
+    const { command, args, name } = call;
+    if (this.queues(call)) return this.enqueue(call);
+    this.node.edge.meter.count("murmur_redis_commands_total", { command: name });
+    try {
+      const reply = "plan" in command ? this.perform(command.plan(args, name), call) : command.run(this, args);
+      return reply instanceof Promise ? reply.catch(caught) : reply;
+    } catch (thrown) {
+      return caught(thrown);
+    }
+  }
+
+  private enqueue(call: Call): Reply {
+    const transaction = this.transaction as NonNullable<Session["transaction"]>;
+    const { batchBytesMax } = this.node.edge.limits;
+    if ("run" in call.command && call.command.inMulti !== "queued") {
+      return this.refuse(new Refusal(`ERR ${call.name} is not allowed inside a transaction`));
+    }
+    transaction.bytes += call.bytes;
+    if (transaction.bytes > batchBytesMax) {
+      return this.refuse(new Refusal(`ERR a transaction has at most ${batchBytesMax} bytes (batchBytesMax)`));
+    }
+    transaction.calls.push(call);
+    return QUEUED;
+  }
+
+  /** Takes the steps of one command, key by key. None is taken if any is not allowed. */
+  async perform(plan: Plan, { name, levels, bytes }: Pick<Call, "name" | "levels" | "bytes">): Promise<Reply> {
+    const steps = bounded(plan.steps);
+    const targets = steps.map(({ key, use }) => this.target(key, use, plan.name ?? name));
+    for (const step of steps) checkLength(step.bytes ?? 0, this.node.edge.limits.valueBytesMax);
+    const take = (step: Step, index: number) =>
+      this.submit(targets[index] as Target, [step], { levels, bytes: steps.length === 1 ? bytes : (step.bytes ?? 0) });
+    if (steps.length === 1) return joined(plan, (await take(steps[0] as Step, 0)) ?? []);
+    const replies: Reply[] = [];
+    let replyBytes = 0;
+    while (replies.length < steps.length) {
+      const from = replies.length;
+      const some = steps.slice(from, from + STEPS_MAX);
+      const outcomes = await Promise.all(some.map((step, index) => take(step, from + index).catch(caught)));
+      for (const outcome of outcomes) replies.push(outcome instanceof Refusal ? outcome : (outcome?.[0] as Reply));
+      for (const reply of replies.slice(from)) replyBytes += sizeOf(reply);
+      checkReplyBytes(replyBytes);
+    }
+    return joined(plan, replies);
+  }
+
+  /** Where a key lies. Throws a refusal if this session cannot use it so. */
+  target(key: string, use: Use, command: string): Target {
+    const target = this.node.keyspace.target(this.db, key, use, command);
+    if (use.reads) this.allow("read", target.bucket);
+    if (use.writes) this.allow("write", target.bucket);
+    return target;
+  }
+
+  /** Takes these steps on one key as one change. See `KeyQueue.add`. */
+  submit(
+    target: Target,
+    steps: readonly Step[],
+    { levels, bytes }: Pick<Call, "levels" | "bytes">,
+    watched?: string,
+  ): Promise<Reply[] | undefined> {
+    const { kind, settings } = target;
+    const bytesMax = keyBytesMax(this.node.edge.limits);
+    if (bytes > bytesMax) throw new Refusal(`ERR one change of a key has at most ${bytesMax} bytes (valueBytesMax)`);
+    const write = steps.some(({ use }) => use.writes) ? (levels.write ?? settings.consistency.write) : undefined;
+    const looks = steps.some(({ use }) => use.looks || (kind === "register" && !use.isBlind));
+    let read = looks ? (levels.read ?? settings.consistency.read) : undefined;
+    // A write must not rest on a read that is weaker than itself.
+    if (kind === "agreed" && (write ?? watched) !== undefined) read = "QUORUM";
+    else if (read !== undefined && WEAK.includes(read) && write !== undefined && write !== "ANY") read = write;
+    const replies = this.node.queue.add(target, { steps, read, write, watched, session: this.id, bytes });
+    if (write !== undefined) {
+      this.noteCopies(copiesAt(write, settings));
+      replies.catch(() => this.noteCopies(1));
+    }
+    return replies;
+  }
+
+  private noteCopies(copies: number): void {
+    const { written } = this;
+    if (written === undefined || written.wasAsked || copies < written.copies)
+      this.written = { copies, wasAsked: false };
+  }
+
+  /** Why the token does not allow this; undefined: it does. `bucket` undefined: for all buckets. */
+  refusalOf(role: Need, bucket?: string): Refusal | undefined {
+    const { access } = this.node.edge;
+    const { headers } = this;
+    const problem =
+      role === "token" ? access?.refusal(anyRequest(headers)) : access?.rolesRefusal({ headers }, [{ role, bucket }]);
+    if (problem === undefined) return undefined;
+    if (headers.authorization === undefined) return new Refusal("NOAUTH Authentication required.");
+    const code = problem.code === "forbidden" ? "NOPERM" : problem.code === "unauthorized" ? "NOAUTH" : "TRYAGAIN";
+    return refusalWith(code, problem.detail);
+  }
+
+  allow(role: Need, bucket?: string): void {
+    const refusal = this.refusalOf(role, bucket);
+    if (refusal !== undefined) throw refusal;
+  }
+
+  /** The password is a token; any user name goes with it. A node without tokens takes any. */
+  async logIn(password: string): Promise<void> {
+    const { access } = this.node.edge;
+    const request = anyRequest({ authorization: `Bearer ${/^[!-~]+$/.test(password) ? password : "-"}` });
+    const problem = access?.refusal(request);
+    if (problem !== undefined) {
+      await new Promise<void>((resolve) => access?.delay(request, problem, resolve));
+      const code = problem.code === "unauthorized" ? "WRONGPASS invalid username-password pair:" : "TRYAGAIN";
+      throw refusalWith(code, problem.detail);
+    }
+    this.headers = request.headers;
+  }
+
+  forgetTransaction(): void {
+    [this.transaction, this.watch] = [undefined, undefined];
+  }
+
+  /** Gives up the token, the transaction and all subscriptions. */
+  end(): void {
+    for (const own of Object.values(this.subscriptions)) {
+      for (const unsubscribe of own.values()) unsubscribe();
+      own.clear();
+    }
+    this.forgetTransaction();
+    this.headers = {};
+  }
+}
+
+/** A request that any valid token may make. */
+function anyRequest(headers: { authorization?: string }) {
+  return { method: "POST", url: "/v1/batch", headers };
+}

@@ -1,0 +1,144 @@
+/**
+ * The node's reads and writes, for commands. Those of one step of the event loop go as batches, which share their messages
+ * to other nodes. A failure is thrown as the refusal that Redis' clients understand.
+ */
+import type { Level } from "../../core/config/limits.js";
+import type { BatchOutcome, BatchRequest } from "../../core/coordinator/batch.js";
+import type {
+  Failure,
+  ReadOutcome,
+  ReadRequest,
+  WriteOutcome,
+  WriteRequest,
+} from "../../core/coordinator/coordinator.js";
+import type { ListOutcome, ListPosition } from "../../core/coordinator/list.js";
+import { nameOf } from "../../core/crdt/encoding.js";
+import type { View } from "../../core/crdt/lattice.js";
+import { resultOf } from "../http/routes/read-key.js";
+import type { Edge } from "../http/server/edge.js";
+import type { Target } from "./keyspace.js";
+import { Refusal } from "./reply.js";
+
+/** Some clients repeat a command after these codes, so they are only for commands that have done nothing. */
+const CODES: Partial<Record<Failure["kind"], string>> = {
+  unavailable: "NOREPLICAS",
+  failed: "NOREPLICAS",
+  timeout: "TRYAGAIN",
+  overloaded: "TRYAGAIN",
+  "clock-skew": "TRYAGAIN",
+  "disk-full": "MISCONF",
+};
+
+export class StoreRefusal extends Refusal {
+  constructor(readonly failure: Failure) {
+    const { kind, detail, mayHaveApplied } = failure;
+    const sentence = nameOf(detail);
+    super(
+      mayHaveApplied
+        ? `ERR timeout: ${sentence}; the write may have been applied`
+        : `${CODES[kind] ?? "ERR"} ${sentence}`,
+    );
+  }
+}
+
+/** Collects requests until the event loop has read all sockets. */
+class Gathering<Request, Outcome> {
+  private waiting: { readonly request: Request; readonly done: (outcome: Outcome) => void }[] = [];
+
+  constructor(
+    private readonly itemsMax: number,
+    private readonly one: (request: Request, done: (outcome: Outcome) => void) => void,
+    private readonly many: (requests: Request[], done: (outcomes: readonly Outcome[]) => void) => void,
+  ) {}
+
+  ask(request: Request): Promise<Outcome> {
+    if (this.waiting.length === 0) setImmediate(() => this.release());
+    return new Promise((done) => this.waiting.push({ request, done }));
+  }
+
+  private release(): void {
+    const { waiting } = this;
+    this.waiting = [];
+    if (waiting.length === 1 && waiting[0]) return this.one(waiting[0].request, waiting[0].done);
+    while (waiting.length > 0) {
+      const batch = waiting.splice(0, this.itemsMax);
+      const requests = batch.map(({ request }) => request);
+      this.many(requests, (outcomes) => {
+        for (const [index, { done }] of batch.entries()) done(outcomes[index] as Outcome);
+      });
+    }
+  }
+}
+
+type Change = Pick<WriteRequest, "op" | "context" | "condition" | "stampUs">;
+
+export class Store {
+  private readonly reads: Gathering<ReadRequest, ReadOutcome>;
+  /** A batch ends with its slowest item. Puts wait for no single owner, so they do not go with the writes that do. */
+  private readonly puts: Gathering<WriteRequest, WriteOutcome>;
+  private readonly updates: Gathering<WriteRequest, WriteOutcome>;
+
+  constructor(private readonly edge: Edge) {
+    const { store, batchItemsMax } = edge;
+    const batch = (request: Partial<BatchRequest>, done: (outcome: BatchOutcome) => void) =>
+      store.batch({ reads: [], writes: [], ...request }, done);
+    const gatherWrites = () =>
+      new Gathering<WriteRequest, WriteOutcome>(
+        batchItemsMax,
+        (request, done) => store.write(request, done),
+        (writes, done) => batch({ writes }, (outcome) => done(outcome.writes)),
+      );
+    this.reads = new Gathering(
+      batchItemsMax,
+      (request, done) => store.read(request, done),
+      (reads, done) => batch({ reads }, (outcome) => done(outcome.reads)),
+    );
+    this.puts = gatherWrites();
+    this.updates = gatherWrites();
+  }
+
+  async read({ bucket, key, settings: { hedge } }: Target, level: Level): Promise<View> {
+    const { edge } = this;
+    const startedMs = performance.now();
+    const request = { bucket, key, level, deadlineMs: edge.limits.requestDeadlineMs, hedge, readRepair: true };
+    let outcome = await this.reads.ask(request);
+    // The value had no room beside the others of its batch.
+    if (!outcome.ok && outcome.failure.kind === "too-large") {
+      outcome = await new Promise((done) => edge.store.read(request, done));
+    }
+    edge.record("read", bucket, level, resultOf(outcome), startedMs);
+    if (!outcome.ok) throw new StoreRefusal(outcome.failure);
+    return outcome.view;
+  }
+
+  /** No other write of this key may be under way from here. */
+  async write(target: Target, level: Level, change: Change): Promise<Extract<WriteOutcome, { ok: true }>> {
+    const { edge } = this;
+    const { bucket, key, kind } = target;
+    const { op, context, condition, stampUs } = change;
+    const startedMs = performance.now();
+    const deadlineMs = edge.limits.requestDeadlineMs;
+    const request = { bucket, key, op, context, condition, stampUs, takesLatest: true, level, deadlineMs };
+    const outcome = await (kind === "agreed" || op.kind === "edit-redis" ? this.updates : this.puts).ask(request);
+    edge.record("write", bucket, level, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
+    if (!outcome.ok) throw new StoreRefusal(outcome.failure);
+    return outcome;
+  }
+
+  async list(
+    bucket: string,
+    after: ListPosition,
+    keysMax: number,
+    chosen: Level | undefined,
+  ): Promise<Extract<ListOutcome, { ok: true }>> {
+    const { edge } = this;
+    const { hedge, consistency } = edge.bucket(bucket);
+    const startedMs = performance.now();
+    const level = chosen ?? consistency.read;
+    const request = { bucket, after, keysMax, level, hedge, deadlineMs: edge.limits.requestDeadlineMs };
+    const outcome = await new Promise<ListOutcome>((done) => edge.store.list(request, done));
+    edge.time("list", bucket, startedMs);
+    if (!outcome.ok) throw new StoreRefusal(outcome.failure);
+    return outcome;
+  }
+}

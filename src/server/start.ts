@@ -1,0 +1,469 @@
+/**
+ * Starts a node in this process.
+ *
+ * The steps: the store (finds another process with the same data directory, and damage), the layout (refuses a cluster
+ * file that disagrees with the stored data), the port for peers, the state of the cluster if the store lacks it
+ * (joining.ts), the node itself, the HTTP port, and then a short wait until the node is ready. If a step fails,
+ * everything opened before it is closed again.
+ */
+import { readFileSync } from "node:fs";
+import { resolve } from "node:path";
+import { readStateRecord, type StateRecord } from "../core/cluster-log/records.js";
+import {
+  type BucketConfig,
+  type ClusterConfig,
+  clientUrl,
+  type NodeConfig,
+  tlsFilesOf,
+} from "../core/config/cluster.js";
+import type { Limits } from "../core/config/limits.js";
+import { PeerSettings } from "../core/membership/peer-settings.js";
+import { sharedSettingsOf } from "../core/membership/shared-settings.js";
+import { asAnnounced, peersOf, wishOf } from "../core/node/live-config.js";
+import { Member } from "../core/node/node.js";
+import type { Clock, Log, NodeId, Random, Storage, Transport, World } from "../core/ports.js";
+import { lastEndOf } from "../core/replica/hybrid-clock.js";
+import { holdsRows } from "../core/replica/rows.js";
+import type { Layout } from "../core/ring/layout.js";
+import { layoutSpecOf, replicationText } from "../core/ring/ring.js";
+import { asStored, bucketMisfit, noteRedisRules, noteSpelling, openLayout, otherCluster } from "./data-directory.js";
+import { createHttpServer, type HttpServer } from "./http/server/server.js";
+import { askForState } from "./joining.js";
+import { Mergers } from "./merge-function/runner.js";
+import { redisGuest } from "./redis/redis.js";
+import { MUST_REJOIN, startRejoining } from "./rejoining.js";
+import { type Host, reportsOf } from "./status.js";
+import { StorageOpenError } from "./storage/errors.js";
+import { openStorage, type SqliteStorage } from "./storage/storage.js";
+import { Certificate } from "./system/certificate.js";
+import { RealClock } from "./system/clock.js";
+import { PromMeter } from "./system/meter.js";
+import { RealRandom } from "./system/random.js";
+import { type OpenAccess, openAccess, readTokens } from "./tokens-file.js";
+import { type Facts, type Refusal, remedyOf } from "./transport/handshake.js";
+import { PeerSecurity } from "./transport/peer-security.js";
+import { TcpTransport } from "./transport/transport.js";
+
+/** File descriptors that clients do not get: for the store and its threads, for peers, and for modules loaded later. */
+const RESERVED_FILES = 256;
+/** If the process may open only few files, this share of them is reserved. */
+const RESERVED_SHARE = 0.5;
+
+/**
+ * How many client connections fit into the file descriptors of this process, at most `connectionsMax`.
+ *
+ * If clients could take all descriptors, idle connections would cut the node off from its cluster: it could neither
+ * dial a peer nor run a checkpoint. `limits` is the text of /proc/self/limits; empty on other systems.
+ */
+export function connectionsWithin(connectionsMax: number, limits: string = ownLimits()): number {
+  const [, text] = /^Max open files +(\d+)/m.exec(limits) ?? [];
+  if (text === undefined) return connectionsMax;
+  const files = Number(text);
+  return Math.min(connectionsMax, files - Math.min(RESERVED_FILES, Math.floor(files * RESERVED_SHARE)));
+}
+
+function ownLimits(): string {
+  try {
+    return readFileSync("/proc/self/limits", "utf8");
+  } catch {
+    return "";
+  }
+}
+
+export interface StartOptions {
+  readonly config: ClusterConfig;
+  /** The id of this node in the cluster file. */
+  readonly id: string;
+  /** The data directory of this node alone. */
+  readonly dataDir: string;
+  /** Only for the very first start of a cluster: the node does not wait for data from nodes that are not up. */
+  readonly newCluster: boolean;
+  readonly log: Log;
+  /** Where `config` was read, for the first line of the log. */
+  readonly file?: string;
+  /** For tests of wrong clocks: added to the wall clock. */
+  readonly wallOffsetMs?: number;
+  /** For tests of power cuts: replaces the kernel's boot id. */
+  readonly bootId?: string;
+  /** For tests of network faults: wraps the transport. */
+  readonly wrapTransport?: (transport: Transport, clock: Clock, random: Random) => Transport;
+}
+
+export interface RunningNode {
+  readonly httpUrl: string;
+  readonly peerPort: number;
+  /** Why the node is not ready, in the words of `/health/ready`; undefined: it is ready. */
+  waitsFor(): string | undefined;
+  /** Calls `fn` once, as soon as the node is ready; never if it stops before. */
+  onReady(fn: () => void): void;
+  /** Finishes running requests and stops, then calls back once. */
+  stop(onStopped: () => void): void;
+  /** Calls `fn` when an operator asks the node to stop (`POST /v1/drain`). Without it, such requests are refused. */
+  onStopRequest(fn: () => void): void;
+  /** Calls `fn` at most once, when the node cannot continue. */
+  onFatal(fn: (message: string) => void): void;
+}
+
+export type StartOutcome =
+  | { readonly ok: true; readonly running: RunningNode }
+  | { readonly ok: false; readonly message: string };
+
+const VERSION: string = JSON.parse(readFileSync(new URL("../../../package.json", import.meta.url), "utf8")).version;
+
+/** Starts one node. `onOutcome` comes once; the message of a failure is a sentence with a remedy. */
+export function startNode(options: StartOptions, onOutcome: (outcome: StartOutcome) => void): void {
+  startRejoining((mayRejoin, onEnd) => new Starting(options, mayRejoin, onEnd).begin(), onOutcome);
+}
+
+class Starting {
+  private readonly clock: RealClock;
+  private readonly random = new RealRandom();
+  private readonly meter = new PromMeter();
+  private readonly limits: Limits;
+  /** The cluster file, with the bucket names that the store uses: see `asStored`. */
+  private config: ClusterConfig;
+  private storage: SqliteStorage | undefined;
+  private transport: TcpTransport | undefined;
+  private certificate: Certificate | undefined;
+  private readonly mergers: Mergers;
+  private access: OpenAccess | undefined;
+  private isOver = false;
+  private isClosing = false;
+  /** Stops the HTTP server and the node, once they run. */
+  private leave: (onLeft: () => void) => void = (onLeft) => onLeft();
+  private onStopRequest: (() => void) | undefined;
+  private fatal: { message: string | undefined; onFatal: ((message: string) => void) | undefined } = {
+    message: undefined,
+    onFatal: undefined,
+  };
+
+  constructor(
+    private readonly options: StartOptions,
+    private readonly mayRejoin: boolean,
+    private readonly onOutcome: (outcome: StartOutcome) => void,
+  ) {
+    this.clock = new RealClock(options.wallOffsetMs ?? 0);
+    this.config = options.config;
+    this.limits = options.config.limits;
+    this.mergers = new Mergers(this, { limits: this.limits, meter: this.meter, log: options.log });
+  }
+
+  get buckets(): ClusterConfig["buckets"] {
+    return this.config.buckets;
+  }
+
+  get defaults(): BucketConfig {
+    return this.config.defaults;
+  }
+
+  begin(): void {
+    const { config, id, dataDir, file, log } = this.options;
+    log.info(`MurmurDB ${VERSION} starts node ${id} of the cluster ${config.cluster}`, { file, data: dataDir });
+    const node = config.nodes.find((each) => each.id === id);
+    if (node === undefined) {
+      return this.fail(
+        `there is no node ${id} in the cluster file; it has ${config.nodes.map((each) => each.id).join(", ")}`,
+      );
+    }
+    const { tls, tokensFile } = config.security;
+    let key = "tls";
+    try {
+      this.certificate = tls && new Certificate(tlsFilesOf(tls, id), this.clock, log, this.meter);
+      key = "tokensFile";
+      // Only a check: a node that cannot serve leaves its store as it was.
+      if (tokensFile !== undefined) readTokens(tokensFile);
+    } catch (error) {
+      return this.fail(`security.${key}: ${(error as Error).message}`);
+    }
+    this.mergers.open(([refusal]) => {
+      if (refusal === undefined) this.openStore(node);
+      else this.fail(refusal.sentence);
+    });
+  }
+
+  private openStore(node: NodeConfig): void {
+    const { dataDir, log } = this.options;
+    const { config } = this;
+    try {
+      const storage = openStorage({
+        dir: dataDir,
+        durability: config.durability,
+        limits: this.limits,
+        log,
+        meter: this.meter,
+        // Nodes on one machine usually share its disk, so each store leaves room there for the logs of the others.
+        stores: config.nodes.filter(({ host }) => host === node.host).length,
+      });
+      this.storage = storage;
+      log.info(lastRunText(storage));
+      const other = otherCluster(storage, config.cluster);
+      if (other !== undefined) return this.fail(`${other} (data directory ${dataDir})`);
+      this.settleNames(storage);
+      this.openLayout(node, true);
+    } catch (error) {
+      if (!(error instanceof StorageOpenError)) throw error;
+      this.fail(error.message);
+    }
+  }
+
+  private settleNames(storage: Storage): void {
+    const { config, log } = this.options;
+    this.config = asStored(storage, config);
+    if (config.dataWarning !== undefined) log.warn(config.dataWarning);
+    const changedRules = noteRedisRules(storage, config);
+    if (changedRules !== undefined) log.warn(changedRules);
+    if (this.config === config) return noteSpelling(storage);
+    for (const [name, former] of config.formerBuckets ?? []) {
+      const remedy = `write "${former}" to keep it so, or "${name}" for a new bucket of that name`;
+      log.warn(`the bucket ${name} of the cluster file stays ${former}, as an earlier release read it; ${remedy}`);
+    }
+  }
+
+  /** `mayAsk`: a node without a state of the cluster's log asks its peers for one, and then comes here again. */
+  private openLayout(node: NodeConfig, mayAsk: boolean): void {
+    const storage = this.storage as SqliteStorage;
+    openLayout(storage, layoutSpecOf(this.config), (opened) => {
+      const refusal = opened.ok ? bucketMisfit(storage, this.config, opened.layout) : opened.message;
+      if (opened.ok && refusal === undefined) this.listen(node, opened.layout, mayAsk);
+      else this.fail(`${refusal} (data directory ${this.options.dataDir})`);
+    });
+  }
+
+  private listen(node: NodeConfig, layout: Layout, mayAsk: boolean): void {
+    const { log } = this.options;
+    const { config, clock, random, meter, limits } = this;
+    const storage = this.storage as SqliteStorage;
+    const security = new PeerSecurity(config, node.id, this.certificate);
+    try {
+      security.open(clock, log);
+    } catch (error) {
+      return this.fail((error as Error).message);
+    }
+    const record = readStateRecord(storage);
+    const wish = record && wishOf(config, layout, record.state);
+    if (wish !== undefined) log.warn(wish);
+    const announced = asAnnounced(config, layout, record?.state);
+    const peerSettings = new PeerSettings(node.id, sharedSettingsOf(announced, node), log);
+    const isAsking = mayAsk && record === undefined;
+    this.announce(peerSettings, node, record, isAsking);
+    const peers = peersOf(config, record?.state);
+    const options = { self: node.id, bind: node.bind, port: node.peer, peers, facts: factsOf(announced, layout) };
+    const shared = { secret: config.security.secret, security, limits, clock, random, log, meter };
+    const onVerdict = (refusal: Refusal) => this.onVerdict(refusal);
+    const transport = TcpTransport.listen({ ...options, ...shared, peerSettings, onVerdict }, (error) => {
+      if (error !== undefined) this.fail(error.message);
+      else if (isAsking) this.ask(node, layout, peerSettings);
+      else this.join(node, layout, peerSettings);
+    });
+    this.transport = transport;
+  }
+
+  /** Tells later handshakes how much of the cluster's log this node knows. */
+  private announce(to: PeerSettings, node: NodeConfig, record: StateRecord | undefined, mayAsk = false): void {
+    const bornStep = record?.bornStep ?? (holdsRows(this.storage as SqliteStorage) ? 1 : 0);
+    const { rack, datacenter } = node;
+    const step = record?.state.topology.step ?? 0;
+    to.own = { ...to.own, standing: { rack, datacenter, step, bornStep, isAsking: mayAsk && bornStep === 0 } };
+    to.departures = record?.state.departures ?? {};
+  }
+
+  private ask(node: NodeConfig, layout: Layout, peerSettings: PeerSettings): void {
+    const transport = this.transport as TcpTransport;
+    const parts = { world: this.worldWith(transport), limits: this.limits, peerSettings, layout };
+    askForState({ ...parts, hasTriedAll: () => transport.hasTriedAll, isCancelled: () => this.isOver }, (hasAsked) => {
+      if (this.isOver) return;
+      this.announce(peerSettings, node, undefined);
+      if (!hasAsked) return this.join(node, layout, peerSettings);
+      // The connections were made without comparing the layouts, so all are made anew.
+      this.transport = undefined;
+      transport.close(() => this.openLayout(node, false));
+    });
+  }
+
+  private worldWith(transport: Transport): World {
+    const { clock, random, meter } = this;
+    const storage = this.storage as SqliteStorage;
+    return { clock, random, transport, meter, log: this.options.log, storage, bootId: this.options.bootId ?? bootId() };
+  }
+
+  private join(node: NodeConfig, layout: Layout, peerSettings: PeerSettings): void {
+    const { log, newCluster, wrapTransport } = this.options;
+    const { clock, random, meter, limits } = this;
+    const tcp = this.transport as TcpTransport;
+    const onState = (record: StateRecord) => {
+      this.announce(peerSettings, node, record);
+      const { departures } = record.state;
+      // A node that has handed over its rows learns of that over its connections, and may be added again.
+      const mayStay = (peer: NodeId) => !departures[peer]?.isDead || !peerSettings.isBarred(peer);
+      tcp.setPeers(peersOf(this.config, record.state), mayStay);
+    };
+    const member = new Member(this.worldWith(wrapTransport?.(tcp, clock, random) ?? tcp), {
+      ...{ config: this.config, layout, self: node.id, newCluster, peerSettings },
+      ...{ hasLog: true, onState, onFatal: (message: string) => this.onFatal(message) },
+    });
+    const { config } = member;
+    const connectionsMax = connectionsWithin(limits.connectionsMax);
+    try {
+      this.access = openAccess(config.security, member.tokens(), { clock, meter, log });
+    } catch (error) {
+      return this.fail((error as Error).message);
+    }
+    const http: HttpServer = createHttpServer({
+      store: member,
+      reports: reportsOf(
+        member,
+        config,
+        this.host(member, () => http.connections),
+      ),
+      config,
+      node,
+      meter,
+      log,
+      limits: { ...limits, connectionsMax },
+      mergers: this.mergers,
+      access: this.access.access,
+      certificate: this.certificate,
+      guest: redisGuest,
+      wallMs: () => clock.wallMs(),
+    });
+    http.listen((error) => {
+      if (error !== undefined) return this.fail(error.message);
+      this.leave = (onLeft) => http.drain(() => member.stop(onLeft));
+      peerSettings.onOtherLayout = () => {
+        const isEmpty = member.log?.state === undefined && !holdsRows(this.storage as SqliteStorage);
+        if (this.mayRejoin && isEmpty) clock.after(0, () => this.onFatal(MUST_REJOIN));
+      };
+      // With --new-cluster the node is not ready before its peers have had `startSettleMs` to object: see `Bootstrap`.
+      const patienceMs = (newCluster ? 2 : 1) * limits.startSettleMs;
+      member.start(() => this.awaitReadiness(member, http, node, clock.nowMs() + patienceMs));
+    });
+  }
+
+  private host(member: Member, connections: () => number): Host {
+    const data = resolve(this.options.dataDir);
+    return {
+      version: VERSION,
+      describe: () => {
+        return { pid: process.pid, data, memoryBytes: process.memoryUsage.rss(), connections: connections() };
+      },
+      waitsFor: () => this.waitsFor(member),
+      disk: () => this.storage?.disk,
+      roomBytes: () => this.storage?.roomBytes,
+      certificateEnds: () => this.certificate?.ends,
+      stopper: () => this.onStopRequest,
+    };
+  }
+
+  /** Why the node is not ready. Anybody may ask for it, so the settings that differ are named in the log only. */
+  private waitsFor(member: Member): string | undefined {
+    if (this.transport?.isSuspect !== true) return member.waitsFor();
+    return `the other nodes refuse ${member.self}, and none has accepted it: its log says why`;
+  }
+
+  /**
+   * Waits a short time before it reports the start. When a whole cluster starts, its nodes are ready within
+   * milliseconds, and so its clients can write at once. A node that its peers refuse waits until it is clear whether it
+   * must stop.
+   */
+  private awaitReadiness(member: Member, http: HttpServer, node: NodeConfig, untilMs: number): void {
+    if (this.isOver) return;
+    const isSuspect = this.transport?.isSuspect === true;
+    const isSettling = member.waitsFor() !== undefined && member.describe().refusing === undefined;
+    if (isSuspect || (isSettling && this.clock.nowMs() < untilMs)) {
+      this.clock.after(READINESS_CHECK_MS, () => this.awaitReadiness(member, http, node, untilMs));
+      return;
+    }
+    this.isOver = true;
+    this.onOutcome({
+      ok: true,
+      running: {
+        httpUrl: clientUrl(this.config.security, { host: node.host, http: http.port }),
+        peerPort: (this.transport as TcpTransport).port,
+        waitsFor: () => this.waitsFor(member),
+        onReady: (fn) => this.awaitReady(member, fn),
+        stop: (onStopped) => this.leave(() => this.close(onStopped)),
+        onStopRequest: (fn) => {
+          this.onStopRequest = fn;
+        },
+        onFatal: (fn) => {
+          this.fatal.onFatal = fn;
+          if (this.fatal.message !== undefined) fn(this.fatal.message);
+        },
+      },
+    });
+  }
+
+  private awaitReady(member: Member, onReady: () => void): void {
+    if (this.isClosing) return;
+    if (this.waitsFor(member) === undefined) onReady();
+    else this.clock.after(READY_CHECK_MS, () => this.awaitReady(member, onReady));
+  }
+
+  private onVerdict(refusal: Refusal): void {
+    const { field, ours, theirs, peer } = refusal;
+    this.onFatal(`${peer} refuses this node: ${field} is ${ours} here and ${theirs} there; ${remedyOf(refusal)}`);
+  }
+
+  private onFatal(message: string): void {
+    if (this.isClosing) return;
+    if (!this.isOver) return this.fail(message);
+    this.fatal.message = message;
+    this.fatal.onFatal?.(message);
+  }
+
+  private fail(message: string): void {
+    if (this.isOver) return;
+    this.isOver = true;
+    this.leave(() => this.close(() => this.onOutcome({ ok: false, message })));
+  }
+
+  private close(onClosed: () => void): void {
+    this.isClosing = true;
+    this.access?.close();
+    this.mergers.close();
+    this.certificate?.close();
+    const closeStorage = () => {
+      if (this.storage === undefined) onClosed();
+      else this.storage.close(onClosed);
+    };
+    if (this.transport === undefined) closeStorage();
+    else this.transport.close(closeStorage);
+  }
+}
+
+const READINESS_CHECK_MS = 10;
+const READY_CHECK_MS = 100;
+
+/** The settings on which all members must agree, the most helpful one for an error message first. */
+export function factsOf(config: ClusterConfig, layout: Layout): Facts {
+  const textOf = ({ type, cells, replication }: BucketConfig) =>
+    `${cells === undefined ? type : `${type} of ${cells}`}/${replicationText(replication)}`;
+  const defaults = textOf(config.defaults);
+  // A bucket with the default settings may be in one file and not in the other.
+  const named = [...config.buckets]
+    .map(([name, bucket]) => [name, textOf(bucket)])
+    .filter(([, text]) => text !== defaults);
+  const schema = named.map((each) => each.join("=")).sort();
+  return [
+    ["cluster", config.cluster],
+    ["partitions", String(config.partitions)],
+    ["replication", replicationText(config.defaults.replication)],
+    ["buckets", [...schema, `*=${defaults}`].join(" ")],
+    ["layout", layout.digest],
+  ];
+}
+
+function lastRunText(storage: Storage): string {
+  const end = lastEndOf(storage);
+  if (end === undefined) return "the data directory is new";
+  return end === "stopped" ? "the last run was stopped in order" : "the last run was killed, or lost its power";
+}
+
+/** Changes with every start of the kernel. On systems without this file, it changes with every start of the process. */
+function bootId(): string {
+  try {
+    return readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim();
+  } catch {
+    return `unknown-${process.pid}-${Date.now()}`;
+  }
+}

@@ -1,0 +1,302 @@
+/**
+ * The reports about a node: those of /v1/cluster, /v1/ring, the probes of health and similar routes.
+ */
+
+import {
+  type BucketConfig,
+  type ClusterConfig,
+  clientUrl,
+  type NodeConfig,
+  type SecurityConfig,
+} from "../core/config/cluster.js";
+import { hedgePolicyText } from "../core/config/hedge-policy.js";
+import type { LostUpdate } from "../core/coordinator/lost-updates.js";
+import { quorumOf } from "../core/coordinator/quorum.js";
+import type { Member } from "../core/node/node.js";
+import type { ReplicaCopy } from "../core/node/replicas.js";
+import type { NodeId } from "../core/ports.js";
+import type { Layout } from "../core/ring/layout.js";
+import { PHASES } from "../core/ring/topology.js";
+import { hasBit } from "../util/bytes.js";
+import { tokenOf } from "../util/hash.js";
+import type { StoreFacts } from "./http/layout/cluster-view.js";
+import type {
+  ClusterStatus,
+  ConflictsReport,
+  LatencyReport,
+  NodeStatus,
+  OwnersStatus,
+  ProcessStatus,
+  ReplicasReport,
+  Reports,
+  RingStatus,
+  StampReport,
+  TopReport,
+} from "./http/node-api.js";
+import { siblingOf } from "./http/sibling-answers.js";
+
+/** The process in which a node runs. */
+export interface Host {
+  readonly version: string;
+  describe(): ProcessStatus;
+  /** Why the node is not ready; undefined: it is. */
+  waitsFor(): string | undefined;
+  disk(): ClusterStatus["disk"];
+  /** By how much its rows may still grow. */
+  roomBytes(): number | undefined;
+  certificateEnds(): ClusterStatus["certificateEnds"];
+  stopper: Reports["stopper"];
+}
+
+export function reportsOf(member: Member, config: ClusterConfig, host: Host): Reports {
+  const { self } = member;
+  const startedMs = performance.now();
+  if (member.log !== undefined) member.log.facts = () => JSON.stringify(storeFacts(member, host));
+  return {
+    cluster: () => clusterStatus(member, config, self, host, performance.now() - startedMs),
+    clusterLog: () => member.log,
+    ring: () => ringStatus(member),
+    owners: (bucket, key) => ownersStatus(member, bucket, key),
+    replicas: (request, done) => member.replicas(request, (copies) => done(copies.map(replicaReport))),
+    latency: () => latencyReport(member, config, self),
+    conflicts: (bucket, itemsMax) => conflictsReport(member, self, bucket, itemsMax),
+    top: () => topReport(member, self),
+    readiness: () => {
+      const { rebuilding, refusing } = member.describe();
+      const sees = member.ring.members.map(({ id }) => id).filter((id) => member.opinionOf(id).alive);
+      const disk = host.disk();
+      return { sees, rebuilding, refusing, waitsFor: host.waitsFor(), disk: disk === "ok" ? undefined : disk };
+    },
+    cutOff: () => cutOff(member, config),
+    roomBytes: host.roomBytes,
+    stopper: host.stopper,
+  };
+}
+
+function storeFacts(member: Member, host: Host): StoreFacts {
+  const bytes = member.partitionBytes().map((partitions) => partitions.reduce((sum, each) => sum + each, 0));
+  return { bytes, freeBytes: host.roomBytes(), buckets: shortList(member.storedBuckets()) };
+}
+
+/**
+ * Why a load balancer should not use this node: in most partitions of the default replication it reaches no quorum of
+ * ready owners. A lower share would not do: with two of five nodes down, the others still serve most keys, and must
+ * get the requests. Where the default levels are local, only the owners in its own datacenter count.
+ */
+export function cutOff(member: Member, { defaults }: ClusterConfig): string | undefined {
+  const { ring, self } = member;
+  const isLocal = Object.values(defaults.consistency).every((level) => String(level).startsWith("LOCAL_"));
+  const counts = (node: NodeId) => !isLocal || ring.datacenterOf(node) === ring.datacenterOf(self);
+  // No bucket has this name, so it has the defaults.
+  const placement = ring.placementOf("");
+  let served = 0;
+  for (let partition = 0; partition < ring.partitions; partition++) {
+    const owners = ring.ownersOf(placement, partition).filter(counts);
+    const up = owners.filter((node) => ownerState(member, node, placement, partition) === "up");
+    if (up.length >= quorumOf(owners.length)) served++;
+  }
+  if (2 * served >= ring.partitions) return undefined;
+  const down = ring.members.map(({ id }) => id).filter((id) => counts(id) && !member.opinionOf(id).alive);
+  const cause = down.length === 0 ? "too few of their owners are ready" : `it does not reach ${down.join(", ")}`;
+  return `${self} has a quorum in ${served} of ${ring.partitions} partitions; ${cause}`;
+}
+
+function clusterStatus(
+  member: Member,
+  config: ClusterConfig,
+  self: NodeId,
+  host: Host,
+  uptimeMs: number,
+): ClusterStatus {
+  const { rows, incarnation, refusing, clockMs } = member.describe();
+  const { version: layoutVersion, digest } = member.ring.layout;
+  const { step, phase, leaving } = member.ring.topology;
+  const dataLoss = member.lostData();
+  const differences = member
+    .settingDifferences()
+    .map(({ node, field, ours, theirs }) => ({ node, field, here: ours, there: theirs }));
+  return {
+    cluster: config.cluster,
+    self,
+    version: host.version,
+    partitions: config.partitions,
+    layout: { version: layoutVersion, digest },
+    step,
+    phase: phase !== "stable" ? phase : leaving.length > 0 ? "hand-over" : undefined,
+    durability: config.durability,
+    uptimeMs: Math.round(uptimeMs),
+    clockMs,
+    rows,
+    incarnation,
+    refusing,
+    differences: differences.length === 0 ? undefined : differences,
+    dataLoss: dataLoss.partitions === 0 ? undefined : dataLoss,
+    nodes: nodesOf(member, config).map((node) => nodeStatus(member, node, config.security)),
+    buckets: [...config.buckets].map(([bucket, facts]) => ({ bucket, ...bucketStatus(member, bucket, facts) })),
+    defaults: bucketStatus(member, "", config.defaults),
+    process: host.describe(),
+    storedBuckets: shortList(member.storedBuckets()),
+    clockSkewMsMax: config.limits.clockSkewMsMax,
+    waitsFor: host.waitsFor(),
+    disk: host.disk(),
+    certificateEnds: host.certificateEnds(),
+    hints: member.hints(),
+  };
+}
+
+/** Clients choose the names of buckets, and the answer must stay small. */
+const STORED_BUCKETS_SHOWN = 1000;
+
+function shortList(names: readonly string[] | undefined): readonly string[] | undefined {
+  return names === undefined || names.length > STORED_BUCKETS_SHOWN ? undefined : [...names].sort();
+}
+
+/** The members in the order of the cluster file, each with the rack and the datacenter that the layout gives it. */
+function nodesOf({ ring }: Member, config: ClusterConfig): NodeConfig[] {
+  return config.nodes.flatMap((node) => {
+    const placed = ring.members.find(({ id }) => id === node.id);
+    return placed === undefined ? [] : { ...node, rack: placed.rack, datacenter: placed.datacenter };
+  });
+}
+
+function bucketStatus({ ring }: Member, bucket: string, settings: BucketConfig): ClusterStatus["defaults"] {
+  const { type, cells, isAgreed, ttlMs, consistency, hedge } = settings;
+  const placement = ring.placementOf(bucket);
+  const replication = ring.layout.placements[placement]?.replication;
+  const writes = isAgreed ? "agreed" : undefined;
+  return { type, cells, writes, ttlMs, replication, placement, consistency, hedge: hedgePolicyText(hedge.after) };
+}
+
+function nodeStatus(member: Member, node: NodeConfig, security: SecurityConfig): NodeStatus {
+  const { id, rack, datacenter } = node;
+  const { host, http, peer } = member.addressOf(id) ?? node;
+  const { alive, membership, clockOffsetMs } = member.opinionOf(id);
+  return {
+    node: id,
+    state: alive ? "up" : "down",
+    membership,
+    host,
+    http,
+    peer,
+    url: clientUrl(security, { host, http }),
+    rack,
+    datacenter,
+    partitions: ownedPartitions(member, id).length,
+    rebuilding: rebuildingOf(member, id),
+    clockOffsetMs: clockOffsetMs === undefined ? undefined : Math.round(clockOffsetMs * 10) / 10,
+  };
+}
+
+function ringStatus(member: Member): RingStatus {
+  const { layout, topology } = member.ring;
+  const { partitions, version, digest } = layout;
+  const other = PHASES[topology.phase].held.map((name) => topology[name]).find((each) => each !== layout);
+  const placementsOf = ({ placements, owners }: Layout) =>
+    placements.map(({ replication }, index) => ({ replication, owners: owners[index] ?? [] }));
+  return {
+    partitions,
+    layout: { version, digest },
+    placements: placementsOf(layout),
+    alsoWritten: other && placementsOf(other),
+  };
+}
+
+function latencyReport(member: Member, config: ClusterConfig, self: NodeId): LatencyReport {
+  const { after, budgetPercent } = config.defaults.hedge;
+  const { tokens, peers } = member.latency();
+  const hedge = { after: hedgePolicyText(after), budgetPercent, tokens: rounded(tokens) as number };
+  return { node: self, hedge, peers: peers.map((peer) => ({ ...peer, ...timesOf(peer) })) };
+}
+
+function conflictsReport(member: Member, self: NodeId, bucket: string | undefined, itemsMax: number): ConflictsReport {
+  const conflicts = member.lostUpdates(bucket, itemsMax).map(({ key, sort, atMs, lost, kept, ...named }) => ({
+    ...named,
+    key: Buffer.from(key).toString("utf8"),
+    ...(sort.length === 0 ? {} : { sort: Buffer.from(sort).toString("utf8") }),
+    at: new Date(atMs).toISOString(),
+    lost: stampReport(lost),
+    kept: stampReport(kept),
+  }));
+  return { node: self, conflicts };
+}
+
+function replicaReport({ contents, written, ...copy }: ReplicaCopy): ReplicasReport["replicas"][number] {
+  const values = contents.map((content) => ({
+    ...siblingOf(content),
+    expiresAt: content.expiresAtMs === undefined ? undefined : new Date(content.expiresAtMs).toISOString(),
+  }));
+  return { ...copy, values, written: written && stampReport(written) };
+}
+
+function stampReport({ stamp, node }: LostUpdate["lost"]): StampReport {
+  const { timeUs, actor } = stamp;
+  const microseconds = String(timeUs % 1000).padStart(3, "0");
+  const time = new Date(Math.floor(timeUs / 1000)).toISOString().replace("Z", `${microseconds}Z`);
+  return { time, timeUs, actor: actor.toString(16).padStart(16, "0"), node };
+}
+
+/** Keys further down are not reliable, because they are counted in a sketch (util/heavy-hitters.ts). */
+const TOP_KEYS = 100;
+
+function topReport(member: Member, self: NodeId): TopReport {
+  const keys = member.hotKeys(TOP_KEYS).map(({ bucket, key, ...rates }) => ({
+    bucket,
+    key: Buffer.from(key).toString("utf8"),
+    readsPerSecond: rounded(rates.readsPerSecond) as number,
+    writesPerSecond: rounded(rates.writesPerSecond) as number,
+    errorPerSecond: rounded(rates.errorPerSecond) as number,
+  }));
+  return { node: self, keys };
+}
+
+type LatencyTimes = Pick<LatencyReport["peers"][number], "p50Ms" | "p95Ms" | "p99Ms" | "hedgeAfterMs">;
+
+function timesOf({ p50Ms, p95Ms, p99Ms, hedgeAfterMs }: LatencyTimes): LatencyTimes {
+  const times = { p50Ms: rounded(p50Ms), p95Ms: rounded(p95Ms), p99Ms: rounded(p99Ms) };
+  return { ...times, hedgeAfterMs: rounded(hedgeAfterMs) };
+}
+
+/** Rounds to three decimal places. */
+function rounded(value: number | undefined): number | undefined {
+  return value === undefined ? undefined : Math.round(value * 1000) / 1000;
+}
+
+function ownersStatus(member: Member, bucket: string, key: Uint8Array): OwnersStatus {
+  const { ring } = member;
+  const token = tokenOf(key);
+  const placement = ring.placementOf(bucket);
+  const partition = ring.partitionOf(token);
+  const owners = ring.ownersOf(placement, partition).map((node) => {
+    const rack = ring.members.find(({ id }) => id === node)?.rack ?? "";
+    return { node, datacenter: ring.datacenterOf(node), rack, state: ownerState(member, node, placement, partition) };
+  });
+  return { token: String(token), partition, owners };
+}
+
+function ownerState(
+  member: Member,
+  node: NodeId,
+  placement: number,
+  partition: number,
+): OwnersStatus["owners"][number]["state"] {
+  if (!member.opinionOf(node).alive) return "down";
+  const readyPartitions = member.readyPartitionsOf(node);
+  if (readyPartitions === undefined || readyPartitions.length === 0) return "up";
+  return hasBit(readyPartitions[placement] as Uint8Array, partition) ? "up" : "rebuilding";
+}
+
+function rebuildingOf(member: Member, node: NodeId): number | undefined {
+  const readyPartitions = member.readyPartitionsOf(node);
+  if (readyPartitions === undefined) return undefined;
+  if (readyPartitions.length === 0) return 0;
+  return ownedPartitions(member, node).filter(
+    ({ placement, partition }) => !hasBit(readyPartitions[placement] as Uint8Array, partition),
+  ).length;
+}
+
+function ownedPartitions(member: Member, node: NodeId): { placement: number; partition: number }[] {
+  const { ring } = member;
+  return Array.from({ length: ring.placements }, (_, placement) =>
+    ring.ownedBy(node, placement).map((partition) => ({ placement, partition })),
+  ).flat();
+}

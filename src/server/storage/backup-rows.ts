@@ -1,0 +1,280 @@
+/**
+ * The rows of a backup: what has changed in a store since earlier backups, and the store that they give together.
+ *
+ * A backup file is a store.db with some of the rows. An increment has those that are new or changed; a row that is gone
+ * is there with an empty value. The state at a time is the newest value of each row in the files up to then:
+ *
+ *     full        a=1 b=2 c=3
+ *     increment       b=5 c=    d=4
+ *     the state   a=1 b=5       d=4
+ *
+ * All files are in the order of the keys, so they are read side by side, a slice of each in memory. Only keys and
+ * digests are compared. Hash trees are left out, because a node builds them anew. So are the records of the store's
+ * identity: a restored store must begin a new incarnation, and may belong to another cluster.
+ *
+ * Records of agreement are in a backup, because an acknowledged change of an agreed bucket may be in no row yet. They
+ * are restored as records: only a majority of the owners can tell whether their state was decided (core/replica/acceptor.ts).
+ */
+import { type Row, type Storage, StorageDamage } from "../../core/ports.js";
+import { bucketOfRow, isSoundRecord, keyOfRow, ownKey, SPACE } from "../../core/replica/rows.js";
+import { readSlice } from "../../core/replica/slice.js";
+import { asBuffer, compareBytes, equalBytes } from "../../util/bytes.js";
+import { DIGEST_BYTES } from "../../util/hash.js";
+import { errorCode } from "./errors.js";
+import { type Connection, connectReader, writeStore } from "./open.js";
+import { Table } from "./table.js";
+
+/** A damaged row. The key is in base64, because it may be any bytes. */
+export interface DamagedRow {
+  readonly bucket: string;
+  readonly key: string;
+}
+
+export interface Copied {
+  /** Rows of the store, or of the restored one. Hints and records of agreement are copied too, but not counted. */
+  readonly rows: number;
+  /** Those of them that were written. */
+  readonly written: number;
+  /** Rows that are gone since the earlier backup. */
+  readonly gone: number;
+  /** The number of damaged rows, which were left out, and the first of them. */
+  readonly damaged: number;
+  readonly firstDamaged: readonly DamagedRow[];
+  /** Parts of a file that could not be read. The number of their rows is unknown. */
+  readonly gaps: number;
+}
+
+/** A part of a file in which rows may be missing, because it cannot be read. */
+interface Gap {
+  readonly from: Uint8Array;
+  readonly to: Uint8Array;
+}
+
+const STEP = { rowsMax: 512, bytesMax: 1024 * 1024 };
+const DAMAGED_LISTED_MAX = 100;
+/** Small: there may be dozens of files, and each is read once from its start to its end. */
+const CACHE_KIB = 1024;
+
+const SPACES = [SPACE.self, SPACE.rows, SPACE.hints, SPACE.agreements].map((space) => ({
+  from: Uint8Array.of(space),
+  to: Uint8Array.of(space + 1),
+}));
+const END = Uint8Array.of(SPACE.agreements + 1);
+/** The records of the store's identity: the name of its cluster, and its clock with the actor of the incarnation. */
+const OF_THIS_STORE = [ownKey("cluster"), ownKey("mint")];
+/** The digest of a row. The node's own records are few, and some have no digest, so their whole values are compared. */
+const DIGEST = `CASE WHEN key < x'0${SPACE.rows}' THEN value ELSE coalesce(substr(value, 1, ${DIGEST_BYTES}), x'') END`;
+
+/** Writes into the new file `target` what has changed in `store` since the `earlier` files, the oldest first. */
+export function copyChanges(store: string, earlier: readonly string[], target: string): Copied {
+  const isFull = earlier.length === 0;
+  return withReaders([store, ...earlier], ([from, ...files]) => {
+    const table = new Table(from as Connection, isFull ? "value" : DIGEST);
+    // Takes a snapshot, because the node may write meanwhile.
+    table.open();
+    const known = new Cursor(newest(files.map((file) => rowsIn(new Table(file, DIGEST)))));
+    return writeStore(target, "DELETE", (to) => {
+      const copy = new Copy(to);
+      for (const item of walk(table)) {
+        if ("to" in item) {
+          copy.gaps++;
+          known.passTo(item.from, (key) => copy.remove(key));
+          // The rows in the gap cannot be read. So their values in earlier backups stay valid.
+          known.passTo(item.to, () => {});
+          continue;
+        }
+        if (OF_THIS_STORE.some((key) => equalBytes(key, item.key))) continue;
+        known.passTo(item.key, (key) => copy.remove(key));
+        const before = known.take(item.key);
+        copy.count(item.key);
+        if (before !== undefined && equalBytes(before, item.value)) continue;
+        copy.put(item.key, isFull ? item.value : readable(() => table.get(item.key)));
+      }
+      known.passTo(END, (key) => copy.remove(key));
+      return copy.result();
+    });
+  });
+}
+
+/** Writes the store that the files of a backup give together, the oldest first, into the new file `target`. */
+export function copyState(files: readonly string[], target: string): Copied {
+  return withReaders(files, (readers) =>
+    writeStore(target, "WAL", (to) => {
+      const copy = new Copy(to);
+      const onGap = () => {
+        copy.gaps++;
+      };
+      for (const { key, value } of newest(readers.map((file) => rowsIn(new Table(file), onGap)))) {
+        copy.count(key);
+        copy.put(key, value);
+      }
+      return copy.result();
+    }),
+  );
+}
+
+/** Reads single records of a backup before it is restored. */
+export function withBackup<Result>(
+  files: readonly string[],
+  read: (storage: Pick<Storage, "durable" | "scan">) => Result,
+): Result {
+  return withReaders(files, (readers) => {
+    const tables = readers.map((file) => new Table(file));
+    return read({
+      durable: (key) => {
+        const value = tables.map((table) => table.get(key)).findLast((each) => each !== undefined);
+        return value?.length === 0 ? undefined : value;
+      },
+      scan: (from, to, rowsMax) => {
+        const rows = tables.map((table) => table.scan(from, to, rowsMax, Number.POSITIVE_INFINITY).values());
+        return [...newest(rows)].slice(0, rowsMax);
+      },
+    });
+  });
+}
+
+function withReaders<Result>(files: readonly string[], use: (readers: readonly Connection[]) => Result): Result {
+  const readers: Connection[] = [];
+  try {
+    for (const file of files) readers.push(openReader(file));
+    return use(readers);
+  } finally {
+    for (const reader of readers) reader.close();
+  }
+}
+
+/** Opens a file to read it. SQLite's errors do not name the file, so this one does. */
+function openReader(file: string): Connection {
+  try {
+    const reader = connectReader(file);
+    reader.pragma(`cache_size = -${CACHE_KIB}`);
+    return reader;
+  } catch (error) {
+    const message = `${file} cannot be read: ${(error as Error).message}`;
+    throw Object.assign(new Error(message, { cause: error }), { code: errorCode(error) });
+  }
+}
+
+/** All rows but those of the hash trees, in order, and the gaps between them. */
+function* walk(table: Table): Generator<Row | Gap> {
+  for (const { from, to } of SPACES) {
+    for (let next: Uint8Array | undefined = from; next !== undefined; ) {
+      const slice = readSlice(table, next, to, STEP);
+      if (slice.gapFrom !== undefined || slice.hasDisorder) yield { from: slice.gapFrom ?? next, to: slice.next ?? to };
+      yield* slice.rows;
+      next = slice.next;
+    }
+  }
+}
+
+function* rowsIn(table: Table, onGap: () => void = () => {}): Generator<Row> {
+  for (const item of walk(table)) {
+    if ("to" in item) onGap();
+    else yield item;
+  }
+}
+
+/** The newest value of each row that is not gone. The newest file comes last. */
+function* newest(files: readonly Iterator<Row>[]): Generator<Row> {
+  const next = (file: Iterator<Row>) => file.next().value as Row | undefined;
+  const heads = files.map(next);
+  for (;;) {
+    let least: Row | undefined;
+    for (const head of heads) {
+      if (head !== undefined && (least === undefined || compareBytes(head.key, least.key) <= 0)) least = head;
+    }
+    if (least === undefined) return;
+    for (const [index, head] of heads.entries()) {
+      if (head !== undefined && equalBytes(head.key, least.key)) heads[index] = next(files[index] as Iterator<Row>);
+    }
+    if (least.value.length > 0) yield least;
+  }
+}
+
+/** A position in a sequence of rows, which are in the order of their keys. */
+class Cursor {
+  private row: Row | undefined;
+
+  constructor(private readonly rows: Iterator<Row>) {
+    this.step();
+  }
+
+  /** Passes all rows before `key`. */
+  passTo(key: Uint8Array, onPassed: (key: Uint8Array) => void): void {
+    while (this.row !== undefined && compareBytes(this.row.key, key) < 0) {
+      onPassed(this.row.key);
+      this.step();
+    }
+  }
+
+  /** The value of the row at this position, if it has this key. */
+  take(key: Uint8Array): Uint8Array | undefined {
+    if (this.row === undefined || !equalBytes(this.row.key, key)) return undefined;
+    const { value } = this.row;
+    this.step();
+    return value;
+  }
+
+  private step(): void {
+    this.row = this.rows.next().value as Row | undefined;
+  }
+}
+
+/** Writes rows into a new file, and checks each against its digest. Only rows of buckets are counted. */
+class Copy {
+  gaps = 0;
+  private rows = 0;
+  private written = 0;
+  private gone = 0;
+  private damaged = 0;
+  private readonly firstDamaged: DamagedRow[] = [];
+  private readonly table: Table;
+  private readonly insertGone;
+
+  constructor(to: Connection) {
+    this.table = new Table(to);
+    this.insertGone = to.prepare<[Uint8Array]>("REPLACE INTO rows (key, value) VALUES (?, x'')");
+  }
+
+  count(key: Uint8Array): void {
+    if (isOfBucket(key)) this.rows++;
+  }
+
+  /** `value`: undefined if it could not be read. */
+  put(key: Uint8Array, value: Uint8Array | undefined): void {
+    if (value !== undefined && (key[0] === SPACE.self || isSoundRecord(key, value))) {
+      this.table.put(key, value);
+      if (isOfBucket(key)) this.written++;
+      return;
+    }
+    // A damaged hint is dropped, as a node does. So is a record of agreement: the other owners have theirs.
+    if (!isOfBucket(key)) return;
+    this.damaged++;
+    if (this.firstDamaged.length === DAMAGED_LISTED_MAX) return;
+    this.firstDamaged.push({ bucket: bucketOfRow(key), key: asBuffer(keyOfRow(key)).toString("base64") });
+  }
+
+  remove(key: Uint8Array): void {
+    this.insertGone.run(key);
+    if (isOfBucket(key)) this.gone++;
+  }
+
+  result(): Copied {
+    const { rows, written, gone, damaged, firstDamaged, gaps } = this;
+    return { rows, written, gone, damaged, firstDamaged, gaps };
+  }
+}
+
+/** Whether a key is that of a row, and not of a hint or a record. */
+function isOfBucket(key: Uint8Array): boolean {
+  return key[0] === SPACE.rows;
+}
+
+function readable(read: () => Uint8Array | undefined): Uint8Array | undefined {
+  try {
+    return read();
+  } catch (error) {
+    if (!(error instanceof StorageDamage)) throw error;
+    return undefined;
+  }
+}

@@ -1,0 +1,52 @@
+/**
+ * The size of each bucket in a store: its rows, with tombstones, and the bytes of their keys and values.
+ *
+ * The whole store is read for it, even while a node uses the store. A running count would make every write slower.
+ */
+import { ALL_ROWS, bucketOfRow } from "../../core/replica/rows.js";
+import { cacheFile } from "./cache-file.js";
+import { formatOf, hasLargeTable } from "./format.js";
+import { type Connection, connectReader } from "./open.js";
+import { JOINED } from "./table.js";
+
+export interface BucketSize {
+  readonly bucket: string;
+  readonly rows: number;
+  readonly bytes: number;
+}
+
+/** Throws if the file cannot be read. */
+export function bucketSizesIn(store: string): BucketSize[] {
+  cacheFile(store);
+  const reader = connectReader(store);
+  try {
+    if (!hasLargeTable(formatOf(reader))) return sizesOf(reader, "rows");
+    try {
+      return sizesOf(
+        reader,
+        "(SELECT key, value FROM rows WHERE typeof(value) = 'blob' UNION ALL SELECT key, value FROM large)",
+      );
+    } catch {
+      // A damaged page stays in `large` after its rows were repaired. The slower way through the keys does not meet it.
+      return sizesOf(reader, JOINED);
+    }
+  } finally {
+    reader.close();
+  }
+}
+
+function sizesOf(reader: Connection, source: string): BucketSize[] {
+  // The sums are made here: for GROUP BY, SQLite would sort a copy of all values in a temporary file.
+  const rows = reader.prepare<[Uint8Array, Uint8Array], [Uint8Array, number]>(
+    `SELECT key, length(value) FROM ${source} WHERE key >= ? AND key < ?`,
+  );
+  const sizes = new Map<string, { bucket: string; rows: number; bytes: number }>();
+  for (const [key, valueBytes] of rows.raw().iterate(ALL_ROWS.from, ALL_ROWS.to)) {
+    const bucket = bucketOfRow(key);
+    const size = sizes.get(bucket) ?? { bucket, rows: 0, bytes: 0 };
+    size.rows++;
+    size.bytes += key.length + valueBytes;
+    sizes.set(bucket, size);
+  }
+  return [...sizes.values()].sort((a, b) => (a.bucket < b.bucket ? -1 : 1));
+}

@@ -1,0 +1,159 @@
+/**
+ * Checkpoints: when the write-ahead log is copied into the database file.
+ *
+ * Writes continue during the first passes, so the log grows meanwhile, and such a pass cannot empty it. Once little is
+ * left, the next group waits for one last pass, and then writes over the log from its start. So a group seldom waits
+ * for more than a short pass. If writers are faster than the passes, they have to wait at twice the limit. The log is
+ * never larger than that and one group, unless another process reads the files.
+ */
+import { fdatasync } from "node:fs";
+import { Worker } from "node:worker_threads";
+import { assert } from "../../util/assert.js";
+import type { PassResult } from "./checkpoint-worker.js";
+import { diskBroken, hasNoRoom } from "./errors.js";
+import type { StoreFiles } from "./open.js";
+import { LogAhead } from "./read-ahead/log-ahead.js";
+
+/** A frame is a page and its header; the log's own header comes before the first. */
+const FRAME_HEADER_BYTES = 24;
+const LOG_HEADER_BYTES = 32;
+/** The last pass, for which the next group waits, starts when at most this share of the limit is left. */
+const HELD_PART = 1 / 8;
+/** When the log has reached the limit times this factor, no group starts before a pass has ended. */
+export const HELD_AT_LIMITS = 2;
+/** After this many passes, the next group waits for the last pass, however much is left: the writers are too fast. */
+const PASSES_MAX = 4;
+
+/** Starts the passes, and holds back the next group while it must wait for one. */
+export class Folding {
+  /**
+   * `due`: the last pass starts when the running group ends. `held`: the last pass is running, and no group may start.
+   */
+  private phase: "idle" | "passing" | "due" | "held" | "closed" = "idle";
+  private passes = 0;
+  private groupUnderWay = false;
+  private heldGroup: (() => void) | undefined;
+  private startAtBytes: number;
+  private bytes = 0;
+  private worker: Worker | undefined;
+  private readonly ahead: LogAhead;
+
+  constructor(
+    private readonly files: StoreFiles,
+    private readonly logBytesMax: number,
+    private readonly gate: Int32Array,
+  ) {
+    this.startAtBytes = logBytesMax;
+    this.ahead = new LogAhead(files.logFile);
+  }
+
+  /** The used bytes of the log. */
+  logBytes(): number {
+    return this.bytes;
+  }
+
+  /** Calls `start` when a group may be written: at once, or after a pass. */
+  beforeGroup(start: () => void): void {
+    assert(!this.groupUnderWay && this.heldGroup === undefined, "one group at a time");
+    const isFull = this.phase === "passing" && this.bytes > HELD_AT_LIMITS * this.logBytesMax;
+    if (this.phase === "held" || isFull) {
+      this.heldGroup = start;
+    } else {
+      this.groupUnderWay = true;
+      start();
+    }
+  }
+
+  /** The group is durable, or has failed. `frames`: the length of the log. */
+  afterGroup(frames: number): void {
+    this.groupUnderWay = false;
+    this.bytes = this.bytesOf(frames);
+    this.ahead.moveTo(this.bytes);
+    if (this.phase === "idle" && this.bytes > this.startAtBytes) {
+      this.passes = 0;
+      this.pass("passing");
+    } else if (this.phase === "due") {
+      this.pass("held");
+    }
+  }
+
+  /** The next group is followed by a pass, however short the log is. */
+  passSoon(): void {
+    this.startAtBytes = 0;
+  }
+
+  /** Ends the worker thread, after the running pass. */
+  close(onClosed: () => void): void {
+    this.phase = "closed";
+    if (this.worker === undefined) {
+      onClosed();
+    } else {
+      this.worker.ref();
+      this.worker.once("exit", onClosed);
+      this.worker.postMessage("end");
+    }
+  }
+
+  private pass(phase: "passing" | "held"): void {
+    this.phase = phase;
+    this.passes += 1;
+    if (phase === "held") this.ahead.moveTo(0);
+    this.worker ??= this.startWorker();
+    // Keeps the process alive: a group may wait for this pass.
+    this.worker.ref();
+    this.worker.postMessage(phase);
+  }
+
+  private startWorker(): Worker {
+    const workerData = { file: this.files.file, gate: this.gate };
+    const worker = new Worker(new URL("./checkpoint-worker.js", import.meta.url), { workerData });
+    worker.on("message", (result: PassResult) => {
+      // A full disk and a reader in another process are temporary. Any other error is not.
+      const isTemporary = result.error === "" || hasNoRoom(result.error) || /BUSY|LOCKED/.test(result.error);
+      if (!isTemporary) throw diskBroken(this.files.file, result.error);
+      if (this.phase === "closed") return;
+      worker.unref();
+      this.onPass(result);
+    });
+    return worker;
+  }
+
+  private onPass({ frames, copied, error }: PassResult): void {
+    if (this.phase === "held") {
+      this.release(error === "" && frames === copied);
+    } else {
+      // SQLite syncs the database only in the last pass. Most of that work is done here, while no group waits.
+      fdatasync(this.files.databaseFile, (failure) => {
+        // The file may be closed by now. Closing syncs it too, and meets the same failure.
+        if (this.phase === "closed") return;
+        if (failure !== null) throw diskBroken(this.files.file, failure);
+        this.onPassSynced(error === "" ? copied : undefined);
+      });
+    }
+  }
+
+  private onPassSynced(copied: number | undefined): void {
+    const leftBytes = copied === undefined ? 0 : this.bytes - this.bytesOf(copied);
+    const isShort = leftBytes <= this.logBytesMax * HELD_PART || this.passes >= PASSES_MAX;
+    if (!isShort && this.heldGroup === undefined) {
+      this.pass("passing");
+    } else if (this.groupUnderWay) {
+      this.phase = "due";
+    } else {
+      this.pass("held");
+    }
+  }
+
+  private release(complete: boolean): void {
+    this.phase = "idle";
+    // After an incomplete pass the next one starts when the log has grown by the limit again, not after every group.
+    this.startAtBytes = complete ? this.logBytesMax : this.bytes + this.logBytesMax;
+    const group = this.heldGroup;
+    this.heldGroup = undefined;
+    if (group !== undefined) this.beforeGroup(group);
+  }
+
+  private bytesOf(frames: number): number {
+    return frames === 0 ? 0 : LOG_HEADER_BYTES + frames * (FRAME_HEADER_BYTES + this.files.pageBytes);
+  }
+}

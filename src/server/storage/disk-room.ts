@@ -1,0 +1,176 @@
+/**
+ * The free room of a store, and the reserve of it that is kept for deletes.
+ *
+ * A delete needs room before it gives any back: for its tombstone, and for the log. So rows may grow only while more
+ * than the reserve is free. Deletes, and the records that the node itself needs, go on into the reserve, and a full
+ * disk can be emptied.
+ *
+ * Free room is what the file system has, and the free pages in store.db, less what the files take even without new
+ * rows: the database grows when the log is copied into it, and the log grows up to its limit.
+ */
+import { existsSync, type StatsFs, statfsSync } from "node:fs";
+import { dirname, resolve } from "node:path";
+import type { Limits } from "../../core/config/limits.js";
+import type { Log, Meter } from "../../core/ports.js";
+
+const MIB = 1024 * 1024;
+/** The largest shares of a disk that the reserve and the log may take, so that a small disk has room for data. */
+const RESERVE_PART = 1 / 20;
+const LOG_PART = 1 / 40;
+/** The first warning comes when less than this share is free; on a large disk, when less than these bytes are free. */
+const LOW_PART = 1 / 10;
+const LOW_BYTES_MAX = 1024 * MIB;
+/**
+ * A row that grows by no more than this may use half of the reserve. Some removals need it: one from a set may add an
+ * actor to the row, and counters grow by a byte now and then.
+ */
+const SMALL_GROWTH_BYTES = 64;
+/** The shortest time between two looks at a full disk. Each look takes some microseconds, and refusals may be many. */
+const LOOK_PAUSE_MS = 5;
+/** After rows have grown by this share of the reserve, the disk is looked at again: other programs may use it too. */
+const CLAIMED_PART = 1 / 8;
+
+/** The sizes of a store's files. */
+export interface Space {
+  readonly databaseBytes: number;
+  readonly logBytes: number;
+  /** Free pages in the database. */
+  readonly freeBytes: number;
+  /** How much the files will grow even without new writes. It includes the rows that wait for the disk. */
+  readonly growthBytes: number;
+}
+
+/** `low`: it is getting full. `full`: only deletes are accepted. */
+export type DiskState = "ok" | "low" | "full";
+
+interface FileSystem {
+  readonly bytes: number;
+  readonly freeBytes: number;
+}
+
+/** The limits of one of `stores` stores on the disk of `dir`: on a small disk their logs are shorter. */
+export function limitsOnDisk(dir: string, limits: Limits, stores: number): Limits {
+  const disk = fileSystemOf(dir);
+  if (disk === undefined) return limits;
+  return { ...limits, walBytesMax: Math.min(limits.walBytesMax, Math.ceil((disk.bytes * LOG_PART) / stores)) };
+}
+
+export class DiskRoom {
+  /** As of the last look at the disk, less the growth of rows since then. */
+  private freeBytes = Number.POSITIVE_INFINITY;
+  private reserveBytes = 0;
+  private lookedMs = 0;
+  /** Growth of rows since the last look. */
+  private claimedBytes = 0;
+  /** The growth that was refused last. The disk counts as full until there is room for it. */
+  private refusedBytes = 0;
+  private isLow = false;
+  private isFull = false;
+
+  /** `othersBytes`: how much other stores on this disk may grow without new rows. */
+  constructor(
+    private readonly dir: string,
+    private readonly limits: Pick<Limits, "diskReserveBytes">,
+    private readonly othersBytes: number,
+    private readonly log?: Log,
+    private readonly meter?: Meter,
+  ) {}
+
+  get state(): DiskState {
+    return this.isFull ? "full" : this.isLow ? "low" : "ok";
+  }
+
+  /** By how much rows may still grow; undefined: the disk does not tell. */
+  get roomBytes(): number | undefined {
+    return Number.isFinite(this.freeBytes) ? Math.max(0, Math.floor(this.freeBytes - this.reserveBytes)) : undefined;
+  }
+
+  /** See `Storage.claimRoom`. Before a refusal it looks at the disk again: a delete may just have made room. */
+  claim(bytes: number, measure: () => Space): boolean {
+    if (bytes <= 0) return true;
+    if (this.claimedBytes > this.reserveBytes * CLAIMED_PART) this.look(measure());
+    if (this.take(bytes)) return true;
+    if (performance.now() - this.lookedMs > LOOK_PAUSE_MS) {
+      this.look(measure());
+      if (this.take(bytes)) return true;
+    }
+    this.refusedBytes = bytes;
+    this.onFull();
+    return false;
+  }
+
+  look(space: Space): void {
+    this.lookedMs = performance.now();
+    this.claimedBytes = 0;
+    this.meter?.gauge("murmur_store_bytes", space.databaseBytes, { file: "database" });
+    this.meter?.gauge("murmur_store_bytes", space.logBytes, { file: "log" });
+    this.meter?.gauge("murmur_store_free_bytes", space.freeBytes);
+    const disk = fileSystemOf(this.dir);
+    if (disk === undefined) return;
+    this.meter?.gauge("murmur_disk_free_bytes", disk.freeBytes);
+    this.reserveBytes = Math.min(this.limits.diskReserveBytes, disk.bytes * RESERVE_PART);
+    this.freeBytes = disk.freeBytes + space.freeBytes - space.growthBytes - this.othersBytes;
+    if (this.freeBytes < this.reserveBytes) this.onFull();
+    else if (this.isFull && this.freeBytes >= 2 * this.reserveBytes + this.refusedBytes) this.onRoomAgain();
+    this.warnIfLow(Math.max(2 * this.reserveBytes, Math.min(LOW_BYTES_MAX, disk.bytes * LOW_PART)));
+  }
+
+  private take(bytes: number): boolean {
+    const keptBytes = bytes <= SMALL_GROWTH_BYTES ? this.reserveBytes / 2 : this.reserveBytes;
+    if (this.freeBytes - bytes < keptBytes) return false;
+    this.freeBytes -= bytes;
+    this.claimedBytes += bytes;
+    return true;
+  }
+
+  /** Warns once, until there is clearly more room: free room goes up and down with each checkpoint. */
+  private warnIfLow(lowBytes: number): void {
+    if (this.freeBytes > 1.5 * lowBytes) this.isLow = false;
+    if (this.isLow || this.freeBytes >= lowBytes) return;
+    this.isLow = true;
+    this.log?.warn(
+      "the disk is getting full: delete data or make the disk larger, before only deletes are accepted",
+      this.facts(),
+    );
+  }
+
+  private onFull(): void {
+    if (this.isFull) return;
+    this.isFull = true;
+    this.isLow = true;
+    const { log, freeBytes, reserveBytes } = this;
+    // Even the reserve may be used up: by other programs, or by a release that kept none.
+    const sentence =
+      freeBytes > 0
+        ? "the disk is full: this node refuses writes that need more room, and still accepts deletes; delete data or make the disk larger"
+        : `the disk is full, and even deletes may fail: first remove ${Math.ceil((reserveBytes - freeBytes) / MIB)} MiB of other files from it, or make it larger by as much`;
+    (log?.error ?? log?.warn)?.call(log, sentence, this.facts());
+  }
+
+  private onRoomAgain(): void {
+    this.isFull = false;
+    this.log?.info("the disk has room again: this node accepts all writes", this.facts());
+  }
+
+  private facts(): Record<string, unknown> {
+    const [freeBytes, reserveBytes] = [this.freeBytes, this.reserveBytes].map((bytes) =>
+      Math.max(0, Math.floor(bytes)),
+    );
+    return { directory: this.dir, freeBytes, reserveBytes };
+  }
+}
+
+/** The file system of a folder, or of its nearest parent that exists. Undefined: it does not tell its size. */
+export function fileSystemOf(dir: string): FileSystem | undefined {
+  const path = resolve(dir);
+  if (!existsSync(path)) return path === dirname(path) ? undefined : fileSystemOf(dirname(path));
+  try {
+    // Blocks are counted in `frsize`, which older releases of Node.js lack. In a folder that Docker Desktop shares,
+    // `bsize` is 256 times as large.
+    const { bavail, blocks, bsize, frsize }: StatsFs & { frsize?: number } = statfsSync(path);
+    const blockBytes = frsize || bsize;
+    return blocks === 0 ? undefined : { bytes: blocks * blockBytes, freeBytes: bavail * blockBytes };
+  } catch {
+    return undefined;
+  }
+}

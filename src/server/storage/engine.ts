@@ -1,0 +1,191 @@
+/**
+ * The storage engine: SQLite writes on the event loop, and the thread pool syncs its log.
+ *
+ * A group is one transaction at synchronous=NORMAL, which only hands the bytes to the operating system. Then the log is
+ * synced in the thread pool, and after that the group is durable. Meanwhile a second connection keeps the state before
+ * the group open: this is the durable view, without a copy of any row. Keys that are not in the group are read through
+ * the writing connection, whose page cache stays valid. With durability `os` only checkpoints sync, and a group counts
+ * as durable when it is written.
+ *
+ * The alternative is a thread that commits at synchronous=FULL. It is slower and needs more CPU, because each group
+ * goes to the thread and back, and all reads use a connection whose cache is emptied by every group. Thread compared
+ * with this engine (rows of 100 B, 2 cores, Node 20): rows per second 0.71 (0.66 - 0.78) for one writer, 0.84 for 16,
+ * 0.82 (0.72 - 0.85) for 64, 0.85 for 256; CPU per row 1.48, 1.25, 1.27, 1.16. Its event loop lags less with 256
+ * writers: p99 5.1 ms instead of 7.5 ms.
+ */
+
+import { fdatasync, fstatSync } from "node:fs";
+import type { Durability } from "../../core/config/cluster.js";
+import type { Limits } from "../../core/config/limits.js";
+import type { Log, Row, StorageError, Write } from "../../core/ports.js";
+import { Folding, HELD_AT_LIMITS } from "./checkpoint.js";
+import type { Space } from "./disk-room.js";
+import { diskBroken } from "./errors.js";
+import { closeFiles, connect, openFiles, type StoreFiles } from "./open.js";
+import { Table } from "./table.js";
+
+/** Stores the rows, one group at a time. The queue, its order and the latest view are in storage.ts. */
+export interface StorageEngine {
+  /** The durable value. `isPending`: the group that is being written may contain this key. */
+  read(key: Uint8Array, isPending: boolean): Uint8Array | undefined;
+  /** Durable rows; see `Storage.scan`. */
+  scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax: number): Row[];
+  /** Makes the rows durable, all or none; one group at a time, keys distinct. `mustSync`: see `Write`. */
+  write(rows: Iterable<Write>, onDone: (error?: StorageError) => void, mustSync?: boolean): void;
+  /** See `Storage.identity`. */
+  identity(): string;
+  /** Bytes in the log. */
+  logBytes(): number;
+  space(): Space;
+  /** Whether `shrink` has something to do. */
+  canShrink(): boolean;
+  /** Gives some free pages back to the file system. No group may be running. */
+  shrink(onDone: () => void): void;
+  /** For tests: with `true` the file cannot grow, as on a full disk. */
+  setFull(isFull: boolean): void;
+  /** Runs a checkpoint and closes the files. No group may be running. */
+  close(onClosed: () => void): void;
+}
+
+const PAGES_MAX = 0xfffffffe;
+/** SQLite's number of this kind of auto-vacuum. */
+const INCREMENTAL = 2;
+/** Small: this connection serves few reads, and its cache is emptied by every group. */
+const BEFORE_CACHE_KIB = 1024;
+/** The store keeps this share of its pages free: later writes need them, and giving them back costs writes. */
+const FREE_PART_KEPT = 1 / 8;
+/** What is given back in one step: less than a millisecond on the event loop. */
+const SHRINK_BYTES = 128 * 1024;
+
+export class SyncedLogEngine implements StorageEngine {
+  private readonly files: StoreFiles;
+  /** For writes, and for reads of keys that are not in the group being synced: its page cache stays warm. */
+  private readonly written: Table;
+  /** The state before the group that is being synced. */
+  private readonly before: Table;
+  private readonly checkpoints: Folding;
+  private readonly logFileBytes: number;
+  /** False in files of earlier versions: there free pages are only used again. */
+  private givesBack: boolean;
+  private isSyncing = false;
+  private isFull = false;
+
+  constructor(
+    dir: string,
+    private readonly durability: Durability,
+    limits: Limits,
+    /** See read-ahead/gate.ts. */
+    gate: Int32Array,
+    log?: Log,
+  ) {
+    this.logFileBytes = HELD_AT_LIMITS * limits.walBytesMax;
+    this.files = openFiles(dir, this.logFileBytes, log);
+    this.givesBack = this.files.writer.pragma("auto_vacuum", { simple: true }) === INCREMENTAL;
+    this.written = new Table(this.files.writer);
+    const reader = connect(this.files.file);
+    reader.pragma(`cache_size = -${BEFORE_CACHE_KIB}`);
+    this.before = new Table(reader);
+    this.checkpoints = new Folding(this.files, limits.walBytesMax, gate);
+    // A killed process may have left a long log; it was synced at opening.
+    this.checkpoints.afterGroup(this.written.logFrames());
+    this.written.open();
+  }
+
+  read(key: Uint8Array, isPending: boolean): Uint8Array | undefined {
+    return (isPending && this.isSyncing ? this.before : this.written).get(key);
+  }
+
+  scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax: number): Row[] {
+    return (this.isSyncing ? this.before : this.written).scan(from, to, rowsMax, bytesMax);
+  }
+
+  write(rows: Iterable<Write>, onDone: (error?: StorageError) => void, mustSync = false): void {
+    this.checkpoints.beforeGroup(() => this.writeGroup(rows, onDone, mustSync || this.durability === "group"));
+  }
+
+  identity(): string {
+    return this.files.identity;
+  }
+
+  logBytes(): number {
+    return this.checkpoints.logBytes();
+  }
+
+  space(): Space {
+    const { all, free } = this.written.pages();
+    const databaseBytes = fstatSync(this.files.databaseFile).size;
+    const logBytes = fstatSync(this.files.logFile).size;
+    if (this.isFull) return { databaseBytes, logBytes, freeBytes: 0, growthBytes: Number.POSITIVE_INFINITY };
+    const { pageBytes } = this.files;
+    const growthBytes = Math.max(0, all * pageBytes - databaseBytes) + Math.max(0, this.logFileBytes - logBytes);
+    return { databaseBytes, logBytes, freeBytes: free * pageBytes, growthBytes };
+  }
+
+  canShrink(): boolean {
+    return this.givesBack && (this.sparePages() > 0 || this.isCutDue());
+  }
+
+  shrink(onDone: () => void): void {
+    this.checkpoints.beforeGroup(() => {
+      const spare = this.sparePages();
+      // Not synced: the next sync of the log includes it.
+      const error = spare > 0 ? this.written.giveBack(Math.min(spare, SHRINK_BYTES / this.files.pageBytes)) : undefined;
+      // A damaged page would fail each step. Nothing has changed, and the free pages are still used again.
+      if (error?.kind === "io") this.givesBack = false;
+      if (spare <= 0) this.checkpoints.passSoon();
+      this.written.close();
+      const frames = this.written.logFrames();
+      this.written.open();
+      this.checkpoints.afterGroup(frames);
+      onDone();
+    });
+  }
+
+  setFull(isFull: boolean): void {
+    this.isFull = isFull;
+    this.files.writer.pragma(`max_page_count = ${isFull ? 1 : PAGES_MAX}`);
+  }
+
+  close(onClosed: () => void): void {
+    this.checkpoints.close(() => {
+      this.before.connection.close();
+      this.written.close();
+      closeFiles(this.files);
+      this.files.lock.close();
+      onClosed();
+    });
+  }
+
+  /** Free pages beyond those that the store keeps. */
+  private sparePages(): number {
+    const { all, free } = this.written.pages();
+    return Math.floor(free - all * FREE_PART_KEPT);
+  }
+
+  /** Whether the file is longer than its pages: a checkpoint cuts it. */
+  private isCutDue(): boolean {
+    return fstatSync(this.files.databaseFile).size > this.written.pages().all * this.files.pageBytes;
+  }
+
+  private writeGroup(rows: Iterable<Write>, onDone: (error?: StorageError) => void, mustSync: boolean): void {
+    if (mustSync) this.before.open();
+    const error = this.written.apply(rows);
+    const frames = this.written.logFrames();
+    this.written.open();
+    const end = () => {
+      this.before.close();
+      this.isSyncing = false;
+      this.checkpoints.afterGroup(frames);
+      onDone(error);
+    };
+    if (error !== undefined || !mustSync) {
+      end();
+    } else {
+      this.isSyncing = true;
+      fdatasync(this.files.logFile, (failure) => {
+        if (failure !== null) throw diskBroken(this.files.file, failure);
+        end();
+      });
+    }
+  }
+}

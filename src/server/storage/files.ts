@@ -1,0 +1,99 @@
+/**
+ * Atomic replacement of the files of a store.
+ *
+ * The new file is written beside the old one (`store.db.salvaged` for `store.db`) and synced. Then it is renamed over
+ * the old one, and the directory is synced. A crash leaves one of the two. An incomplete new file is removed at the
+ * next start.
+ */
+import {
+  chmodSync,
+  chownSync,
+  closeSync,
+  existsSync,
+  fsyncSync,
+  openSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
+import { dirname } from "node:path";
+
+/** Appended to the name of the database file, for the files beside it. */
+export type Suffix = "" | "-wal" | "-shm" | "-name";
+const SUFFIXES: readonly Suffix[] = ["", "-wal", "-shm", "-name"];
+
+/** The path of the new file that will replace `file`. */
+export function copyOf(file: string, suffix: Suffix = ""): string {
+  return `${file}.salvaged${suffix}`;
+}
+
+/** Removes an incomplete copy, which may be as large as the store. */
+export function removeCopy(file: string): void {
+  for (const suffix of SUFFIXES) rmSync(copyOf(file, suffix), { force: true });
+}
+
+/** Replaces the file with its copy, which must be synced. The copy gets the owner and the mode of the database. */
+export function putInPlace(file: string, suffix: Suffix = ""): void {
+  const { mode, uid, gid } = statSync(file);
+  // Only root can change the owner of a file. SQLite does the same for its log.
+  if (process.geteuid?.() === 0) chownSync(copyOf(file, suffix), uid, gid);
+  chmodSync(copyOf(file, suffix), mode);
+  renameSync(copyOf(file, suffix), file + suffix);
+  syncDirectory(dirname(file));
+}
+
+export function syncFile(path: string): void {
+  syncPath(path, "r+");
+}
+
+/** Makes the names in a directory durable, where the system offers that: Windows and some shared folders do not. */
+export function syncDirectory(path: string): void {
+  if (process.platform === "win32") return;
+  try {
+    syncPath(path, "r");
+  } catch (error) {
+    if (!NOT_OFFERED.test((error as NodeJS.ErrnoException).code ?? "")) throw error;
+  }
+}
+
+const NOT_OFFERED = /^(EINVAL|ENOTSUP)$/;
+
+function syncPath(path: string, flags: "r" | "r+"): void {
+  const file = openSync(path, flags);
+  try {
+    fsyncSync(file);
+  } finally {
+    closeSync(file);
+  }
+}
+
+/**
+ * The identity of the store in `file`: the inode and the creation time of the file. See `Storage.identity`.
+ *
+ * A copy cannot have both of these. Only a backup that is written into the existing file has both, and that is found by
+ * the peers (core/membership/peer-incarnations.ts).
+ *
+ * A file that the store itself has copied (renew.ts) lacks nothing, so it keeps the identity of the first file.
+ * `store.db-name` lists that identity, and then the files that have it. In a directory that was copied from outside,
+ * the database is not in the list.
+ */
+export function nameOf(file: string): string {
+  const own = creationTimeOf(file);
+  const noted = `${file}-name`;
+  const [identity, ...files] = existsSync(noted) ? readFileSync(noted, "utf8").split("\n") : [];
+  return identity !== undefined && files.includes(own) ? identity : own;
+}
+
+/** Gives the copy of `file` the same identity. Until the copy replaces `file`, both have it. */
+export function shareName(file: string): void {
+  writeFileSync(copyOf(file, "-name"), [nameOf(file), creationTimeOf(file), creationTimeOf(copyOf(file))].join("\n"));
+  syncFile(copyOf(file, "-name"));
+  putInPlace(file, "-name");
+}
+
+function creationTimeOf(file: string): string {
+  const { ino, birthtimeNs } = statSync(file, { bigint: true });
+  return `${ino} ${birthtimeNs}`;
+}

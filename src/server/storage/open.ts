@@ -1,0 +1,282 @@
+/**
+ * Opening a data directory: creates it if it is missing, locks it, and checks that its files are MurmurDB's.
+ *
+ *     <dir>/store.db       the rows, in WAL mode: see format.ts
+ *     <dir>/store.db-wal   the write-ahead log: commits since the last checkpoint
+ *     <dir>/store.db-shm   the index of the log
+ *     <dir>/lock.db        an empty database, locked while the process runs; its size is a mark: see suspect-mark.ts
+ *     <dir>/store.db-name  the identity of a store that was copied into new files: see files.ts
+ *     <dir>/store.db.salvaged   a new file that is not complete yet: see files.ts
+ *
+ * The lock is a lock of the kernel, taken by SQLite, so it ends with the process, even after kill -9. It has a file of
+ * its own, because an exclusive lock of store.db would block this node's second connection too.
+ *
+ * SQLite reads the log that a killed process left as committed, though it may never have been synced. So the log is
+ * synced here, before any answer depends on it. The directory is synced too, so that no file loses its name.
+ */
+import {
+  accessSync,
+  appendFileSync,
+  closeSync,
+  constants,
+  existsSync,
+  fstatSync,
+  mkdirSync,
+  openSync,
+  statSync,
+} from "node:fs";
+import { createRequire } from "node:module";
+import { dirname, join, resolve } from "node:path";
+import type Sqlite from "better-sqlite3";
+import type { Log } from "../../core/ports.js";
+import { diskBroken, errorCode, IS_DAMAGED, isFailedSync, openErrorOf, StorageOpenError } from "./errors.js";
+import { nameOf, removeCopy, syncDirectory, syncFile } from "./files.js";
+import {
+  APPLICATION_ID,
+  choosePages,
+  createTables,
+  FIRST_FORMAT,
+  formatOf,
+  NEWEST_FORMAT,
+  schemaOf,
+} from "./format.js";
+import { renewIfSuspect } from "./renew.js";
+import { markSuspect } from "./suspect-mark.js";
+
+export type Connection = Sqlite.Database;
+
+/** The files of an open data directory. */
+export interface StoreFiles {
+  /** The path of store.db. */
+  readonly file: string;
+  /** Has the lock of the directory until it is closed. */
+  readonly lock: Connection;
+  /** The only connection that writes. */
+  readonly writer: Connection;
+  /** A file descriptor of the log, to sync it and read ahead. The log stays the same file while a connection is open. */
+  readonly logFile: number;
+  /**
+   * A file descriptor of store.db, to sync it. It is closed after all connections: closing any descriptor of a file
+   * releases all locks that this process has on it.
+   */
+  readonly databaseFile: number;
+  /** A file descriptor of the log's index, closed as late for the same reason. */
+  readonly indexFile: number;
+  /** See `Storage.identity`. */
+  readonly identity: string;
+  readonly pageBytes: number;
+}
+
+/** Short, because no other process should use these files, and waiting would block the event loop. */
+const BUSY_MS_MAX = 50;
+/** Longer, because a process that only reads has no event loop to keep free. */
+const READER_BUSY_MS_MAX = 10_000;
+/** SQLite's index of the log grows by this size for every 4096 frames; the first part has room for a few less. */
+const INDEX_PART_BYTES = 32 * 1024;
+const INDEX_PART_FRAMES = 4096;
+
+const require = createRequire(import.meta.url);
+
+/** Opens `dir`. The file of the log keeps a size of up to `logFileBytes`. Throws `StorageOpenError`. */
+export function openFiles(dir: string, logFileBytes: number, log?: Log): StoreFiles {
+  const path = resolve(dir);
+  const file = join(path, "store.db");
+  const undo: Array<() => void> = [];
+  try {
+    const lock = lockDirectory(path);
+    undo.push(() => lock.close());
+    removeCopy(file);
+    syncLeftLog(file);
+    renewIfSuspect(file, log);
+    const writer = connect(file);
+    undo.push(() => closeLast(writer));
+    prepare(writer, file);
+    writer.pragma(`journal_size_limit = ${logFileBytes}`);
+    const logFile = openSync(`${file}-wal`, "r+");
+    undo.push(() => closeSync(logFile));
+    syncDirectory(path);
+    const databaseFile = openSync(file, "r+");
+    undo.unshift(() => closeSync(databaseFile));
+    const indexFile = openSync(`${file}-shm`, "a");
+    undo.unshift(() => closeSync(indexFile));
+    const pageBytes = Number(writer.pragma("page_size", { simple: true }));
+    reserveIndex(indexFile, logFileBytes / pageBytes);
+    return { file, lock, writer, logFile, databaseFile, indexFile, identity: nameOf(file), pageBytes };
+  } catch (error) {
+    if (isFailedSync(error)) markSuspect(file);
+    for (const step of undo.reverse()) step();
+    throw openErrorOf(path, error);
+  }
+}
+
+/** Closes all but the lock. No other connection of this process may be open. */
+export function closeFiles({ writer, logFile, databaseFile, indexFile }: StoreFiles): void {
+  // Closing the last connection removes the log.
+  closeLast(writer);
+  for (const file of [logFile, databaseFile, indexFile]) closeSync(file);
+}
+
+/** Syncs the log of the former process. This also reports a failure of the disk that no earlier sync has reported. */
+function syncLeftLog(file: string): void {
+  try {
+    if (existsSync(`${file}-wal`)) syncFile(`${file}-wal`);
+  } catch (error) {
+    if (!isFailedSync(error)) throw error;
+    markSuspect(file);
+  }
+}
+
+/** Locks a directory until the connection is closed, and creates it if it is missing. SQLITE_BUSY: it is in use. */
+export function lockDirectory(path: string): Connection {
+  makeDirectory(path);
+  const lock = lockOf(join(path, "lock.db"));
+  try {
+    lock.exec("PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE");
+    return lock;
+  } catch (error) {
+    lock.close();
+    throw error;
+  }
+}
+
+/** Nothing is ever stored in the lock file, so a damaged one can be deleted. */
+function lockOf(file: string): Connection {
+  try {
+    return connect(file);
+  } catch (error) {
+    if (!/^SQLITE_(NOTADB|CORRUPT)/.test(errorCode(error))) throw error;
+    throw new StorageOpenError(`${file} should be empty and is not: delete that file alone, nothing is kept in it`);
+  }
+}
+
+/**
+ * Opens a connection to a store.
+ *
+ * `synchronous = NORMAL`: SQLite syncs only where a power cut could damage the database, that is around a checkpoint
+ * and when the log starts anew (half a millisecond once in `walBytesMax`). The engine syncs the commits. Automatic
+ * checkpoints are off, because they would block the event loop. `fullfsync` is for macOS, where a plain sync leaves the
+ * data in the cache of the drive.
+ */
+export function connect(file: string): Connection {
+  // Loaded here, so that a missing native part becomes an error with a remedy.
+  const Database = require("better-sqlite3") as typeof Sqlite;
+  const connection = new Database(file, { timeout: BUSY_MS_MAX });
+  try {
+    connection.exec("PRAGMA synchronous = NORMAL; PRAGMA wal_autocheckpoint = 0; PRAGMA fullfsync = ON");
+    return connection;
+  } catch (error) {
+    connection.close();
+    throw error;
+  }
+}
+
+/**
+ * Closes the last connection to a store.
+ *
+ * Closing runs a checkpoint, but does not report a failed sync. So the checkpoint runs here first. After a failure the
+ * connection stays open: closing it would sync once more, succeed, and remove the log.
+ */
+export function closeLast(writer: Connection): void {
+  try {
+    writer.pragma("wal_checkpoint(PASSIVE)");
+  } catch (error) {
+    if (isFailedSync(error)) throw diskBroken(writer.name, error);
+  }
+  writer.close();
+}
+
+/** Creates the tables in a new file, and refuses the files of other programs and formats. */
+function prepare(writer: Connection, file: string): void {
+  const application = writer.pragma("application_id", { simple: true });
+  const format = formatOf(writer);
+  const schema = writer.prepare<[], string>("SELECT sql FROM sqlite_schema").pluck().all();
+  const isNew = application === 0 && format === 0 && schema.length === 0;
+  if (!isNew && application !== APPLICATION_ID) {
+    throw new StorageOpenError(`${file} belongs to another program: name another data directory, or move it away`);
+  }
+  if (!isNew && !(format >= FIRST_FORMAT && format <= NEWEST_FORMAT)) {
+    throw new StorageOpenError(
+      `${file} has format ${format}, this version reads up to ${NEWEST_FORMAT}: start the version of MurmurDB that wrote it`,
+    );
+  }
+  if (!isNew && schema.join() !== schemaOf(format).join()) {
+    throw new StorageOpenError(`the data directory ${dirname(file)} ${IS_DAMAGED}`);
+  }
+  if (isNew) choosePages(writer, NEWEST_FORMAT);
+  if (writer.pragma("journal_mode = WAL", { simple: true }) !== "wal") {
+    throw new StorageOpenError(
+      `${file} lies on a file system without shared memory: name a data directory on a local disk`,
+    );
+  }
+  writer.pragma("cell_size_check = ON");
+  if (isNew) createTables(writer, NEWEST_FORMAT);
+  // Creates the log, which a file that was written by VACUUM INTO does not have yet.
+  else writer.exec("SELECT 1 FROM sqlite_schema");
+}
+
+/**
+ * Writes a complete new store, and syncs it.
+ *
+ * A log would need space for all rows once more, and a journal on disk is of no use: after an error the file is written
+ * anew. `mode`: WAL for a store that a node opens, and DELETE for a backup, which may lie on a disk that is only read.
+ */
+export function writeStore<Result>(
+  file: string,
+  mode: "WAL" | "DELETE",
+  write: (to: Connection) => Result,
+  format = mode === "WAL" ? NEWEST_FORMAT : FIRST_FORMAT,
+): Result {
+  const to = connect(file);
+  try {
+    choosePages(to, format);
+    to.pragma("journal_mode = MEMORY");
+    createTables(to, format);
+    to.exec("BEGIN IMMEDIATE");
+    const result = write(to);
+    to.exec("COMMIT");
+    to.pragma(`journal_mode = ${mode}`);
+    return result;
+  } finally {
+    to.close();
+    syncFile(file);
+  }
+}
+
+/**
+ * Opens a store to read it only, also while a node uses it. Another process may have it locked for a moment, when it
+ * opens or closes the store.
+ */
+export function connectReader(file: string): Connection {
+  const Database = require("better-sqlite3") as typeof Sqlite;
+  const reader = new Database(file, { readonly: true, fileMustExist: true, timeout: READER_BUSY_MS_MAX });
+  reader.pragma("cell_size_check = ON");
+  return reader;
+}
+
+/**
+ * Gives the log's index its full size at once. SQLite would let it grow after a commit is in the log: on a full disk
+ * such a commit fails, but is there after a restart.
+ */
+function reserveIndex(file: number, frames: number): void {
+  const parts = 1 + Math.ceil(frames / INDEX_PART_FRAMES);
+  appendFileSync(file, Buffer.alloc(Math.max(0, parts * INDEX_PART_BYTES - fstatSync(file).size)));
+}
+
+/**
+ * Creates the directory, with its parents, and syncs their names. One level at a time, because Node's `recursive` never
+ * ends where no directory can be created, as in /proc.
+ */
+function makeDirectory(path: string): void {
+  const found = statSync(path, { throwIfNoEntry: false });
+  // A drive that Windows does not have is its own parent.
+  if (found === undefined && dirname(path) !== path) makeDirectory(dirname(path));
+  try {
+    if (found?.isDirectory() !== true) mkdirSync(path);
+  } catch (error) {
+    // Another node on this machine may just have created the common parent.
+    if (!statSync(path, { throwIfNoEntry: false })?.isDirectory()) throw error;
+  }
+  if (found === undefined) syncDirectory(dirname(path));
+  // Checked here for a clear error: SQLite would not say why it cannot open a file.
+  accessSync(path, constants.R_OK | constants.W_OK | constants.X_OK);
+}

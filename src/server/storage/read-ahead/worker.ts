@@ -1,0 +1,78 @@
+/**
+ * A thread that reads ahead (read-ahead.ts). It answers each order, and its start, with how long it waited for the disk.
+ */
+import { parentPort, workerData } from "node:worker_threads";
+import { StorageDamage } from "../../../core/ports.js";
+import { assert } from "../../../util/assert.js";
+import { connectReader } from "../open.js";
+import { Table } from "../table.js";
+import { throughGate } from "./gate.js";
+import { diskWaitMs } from "./slow-reads.js";
+
+export interface ThreadData {
+  readonly file: string;
+  /** See gate.ts. */
+  readonly gate: Int32Array;
+}
+
+interface ThreadScan {
+  readonly from: string;
+  readonly to: string;
+  readonly rowsMax: number;
+  readonly bytesMax: number;
+}
+
+/** A `Read` of ports.ts, with a character for each byte. */
+export type ThreadRead = string | ThreadScan;
+export type ThreadOrder = readonly ThreadRead[] | "end";
+
+/** A scan goes in steps, because a checkpoint waits for each of them. */
+const STEP_ROWS = 16;
+/** Small: the pages are wanted in the kernel's cache. */
+const CACHE_KIB = 256;
+
+const port = parentPort;
+assert(port !== null, "this file runs as a worker thread of the storage");
+const { file, gate } = workerData as ThreadData;
+const connection = connectReader(file);
+connection.pragma(`cache_size = -${CACHE_KIB}`);
+const table = new Table(connection);
+
+function get(key: string): number {
+  const startedMs = performance.now();
+  const bytes = table.get(Buffer.from(key, "latin1"))?.length ?? 0;
+  return diskWaitMs(performance.now() - startedMs, 1, bytes);
+}
+
+function scan({ from, to, rowsMax, bytesMax }: ThreadScan): number {
+  const [startedMs, end] = [performance.now(), Buffer.from(to, "latin1")];
+  let [position, count, bytes] = [Buffer.from(from, "latin1"), 0, 0];
+  while (count < rowsMax && bytes < bytesMax) {
+    const rows = throughGate(gate, () =>
+      table.scan(position, end, Math.min(STEP_ROWS, rowsMax - count), bytesMax - bytes),
+    );
+    const last = rows.at(-1);
+    if (last === undefined) break;
+    position = Buffer.concat([last.key, Uint8Array.of(0)]);
+    count += rows.length;
+    for (const { value } of rows) bytes += value.length;
+  }
+  return diskWaitMs(performance.now() - startedMs, count, bytes);
+}
+
+function waitOf(read: ThreadRead): number {
+  try {
+    return typeof read === "string" ? throughGate(gate, () => get(read)) : scan(read);
+  } catch (error) {
+    // The event loop meets the same damage, and knows what to do.
+    if (error instanceof StorageDamage) return 0;
+    throw error;
+  }
+}
+
+port.on("message", (order: ThreadOrder) => {
+  if (order !== "end") return port.postMessage(order.reduce((sum, read) => sum + waitOf(read), 0));
+  connection.close();
+  port.close();
+});
+port.postMessage(0);

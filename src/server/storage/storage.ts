@@ -1,0 +1,319 @@
+/**
+ * The port Storage on SQLite, with group commit.
+ *
+ * Commits that come while the disk is busy are collected in the next group: one transaction and one sync for all of
+ * them. The more writers there are, the more share the cost of a sync. Of several writes to one key in a group only the
+ * last is kept: a group is atomic, so the others are never visible.
+ *
+ * - `latest` looks through the groups, the newest first, and then reads the engine.
+ * - `durable` and `scan` read only the engine. They change a whole group at a time, just before its first callback.
+ * - When a group fails, all later ones fail too, and `latest` returns to the durable state.
+ */
+import { join } from "node:path";
+import type { Durability } from "../../core/config/cluster.js";
+import type { Limits } from "../../core/config/limits.js";
+import type { Log, Meter, Read, Row, Storage, StorageError, Write } from "../../core/ports.js";
+import { assert } from "../../util/assert.js";
+import { bytesToMapKey } from "../../util/bytes.js";
+import { HELD_AT_LIMITS } from "./checkpoint.js";
+import { DiskRoom, type DiskState, limitsOnDisk, type Space } from "./disk-room.js";
+import { type StorageEngine, SyncedLogEngine } from "./engine.js";
+import { newGate } from "./read-ahead/gate.js";
+import { ReadAhead } from "./read-ahead/read-ahead.js";
+import { diskWaitMs } from "./read-ahead/slow-reads.js";
+import { copyInThread, takeCopy } from "./rebuild.js";
+
+/**
+ * The largest group, as a share of the log: so that one group can neither fill the log nor block the event loop for
+ * long.
+ */
+const GROUP_PART_OF_LOG = 1 / 8;
+/** How often the store looks at the free room of its disk. */
+const LOOK_MS = 500;
+/** The pause between two steps of giving free pages back, which take less than a millisecond each. */
+const SHRINK_PAUSE_MS = 25;
+
+interface OpenOptions {
+  readonly dir: string;
+  readonly durability: Durability;
+  readonly limits: Limits;
+  /** Gets lines about a full disk, and about steps that take long. */
+  readonly log?: Log;
+  readonly meter?: Meter;
+  /** How many stores share the disk, this one included. Default 1. */
+  readonly stores?: number;
+}
+
+/** Opens or creates the store in `dir`, and locks it. Throws `StorageOpenError`. */
+export function openStorage(options: OpenOptions): SqliteStorage {
+  const { dir, durability, log, meter, stores = 1 } = options;
+  const limits = limitsOnDisk(dir, options.limits, stores);
+  const [file, gate] = [join(dir, "store.db"), newGate()];
+  const open = () => new SyncedLogEngine(dir, durability, limits, gate, log);
+  const ahead = new ReadAhead({ file, gate, threadsMax: limits.readThreadsMax, log, meter });
+  const room = new DiskRoom(dir, limits, (stores - 1) * HELD_AT_LIMITS * limits.walBytesMax, log, meter);
+  return new SqliteStorage(open(), ahead, limits, { file, open, room, log });
+}
+
+/** The file of the engine, the way to open it again, and the free room on its disk. */
+interface Store {
+  readonly file: string;
+  readonly open: () => StorageEngine;
+  readonly room: DiskRoom;
+  readonly log?: Log | undefined;
+}
+
+/** Commits that go to the disk together. */
+class Group {
+  /** The last write of each key, by `bytesToMapKey`. */
+  readonly rows = new Map<string, Write>();
+  readonly callbacks: Array<(error?: StorageError) => void> = [];
+  bytes = 0;
+  mustSync = false;
+
+  add(write: Write): void {
+    if (write.mustSync) this.mustSync = true;
+    const mapKey = bytesToMapKey(write.key);
+    const replaced = this.rows.get(mapKey);
+    if (replaced !== undefined) this.bytes -= bytesOf(replaced);
+    this.rows.set(mapKey, write);
+    this.bytes += bytesOf(write);
+  }
+}
+
+export class SqliteStorage implements Storage {
+  /** The oldest first. Only the first one may be in the engine's hands. */
+  private groups: Group[] = [];
+  /** `due`: the engine gets the first group when the inputs that are ready now have run. */
+  private phase: "idle" | "due" | "writing" | "rebuilding" | "closed" = "idle";
+  private onClosed: (() => void) | undefined;
+  private onRebuilt: ((rows: number | undefined) => void) | undefined;
+  /** A step of giving free pages back comes before the next group. */
+  private isShrinkDue = false;
+  private nextLook: NodeJS.Timeout | undefined;
+
+  /** Without a `store`, a rebuild does nothing, and the free room is not measured. */
+  constructor(
+    private engine: StorageEngine,
+    /** Public for tests, which tell it of slow reads. */
+    readonly ahead: ReadAhead,
+    private readonly limits: Limits,
+    private readonly store?: Store,
+  ) {
+    if (store !== undefined) this.watchDisk(store.room);
+  }
+
+  latest(key: Uint8Array): Uint8Array | undefined {
+    if (this.groups.length > 0) {
+      const mapKey = bytesToMapKey(key);
+      for (let index = this.groups.length - 1; index >= 0; index--) {
+        const write = this.groups[index]?.rows.get(mapKey);
+        if (write !== undefined) return write.value;
+      }
+    }
+    return this.read(key, false);
+  }
+
+  durable(key: Uint8Array): Uint8Array | undefined {
+    const isPending = this.phase === "writing" && this.groups[0]?.rows.has(bytesToMapKey(key));
+    return this.read(key, isPending === true);
+  }
+
+  scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax = Number.POSITIVE_INFINITY): Row[] {
+    assert(Number.isSafeInteger(rowsMax) && rowsMax >= 0, "a scan needs a limit of rows");
+    const startedMs = performance.now();
+    const rows = this.engine.scan(from, to, rowsMax, bytesMax);
+    const bytes = rows.reduce((sum, { value }) => sum + value.length, 0);
+    this.ahead.onScan(from, diskWaitMs(performance.now() - startedMs, rows.length, bytes));
+    return rows;
+  }
+
+  isSlow(read?: Read): boolean {
+    return this.ahead.isSlow(read) && this.phase !== "closed";
+  }
+
+  readAhead(reads: readonly Read[], onCached: () => void): boolean {
+    return this.isSlow() && this.ahead.read(reads, () => this.phase === "closed" || onCached());
+  }
+
+  commit(batch: readonly Write[], onDone: (error?: StorageError) => void): void {
+    assert(this.phase !== "closed", "commit after close");
+    const group = this.groupFor(batch);
+    for (const write of batch) group.add(write);
+    group.callbacks.push(onDone);
+  }
+
+  release(): void {
+    if (this.phase !== "idle") return;
+    if (this.onRebuilt !== undefined) return this.beginRebuild(this.onRebuilt);
+    if (this.isShrinkDue) return this.shrink();
+    if (this.groups.length === 0) return;
+    this.phase = "due";
+    // So that the turns of other sockets that are ready now can join this group.
+    setImmediate(() => this.writeFirst());
+  }
+
+  rebuild(onDone: (rows: number | undefined) => void): void {
+    assert(this.onRebuilt === undefined, "one rebuild at a time");
+    this.onRebuilt = onDone;
+  }
+
+  get file(): string | undefined {
+    return this.store?.file;
+  }
+
+  get disk(): DiskState {
+    return this.store?.room.state ?? "ok";
+  }
+
+  /** See `DiskRoom.roomBytes`. */
+  get roomBytes(): number | undefined {
+    return this.store?.room.roomBytes;
+  }
+
+  identity(): string {
+    return this.engine.identity();
+  }
+
+  claimRoom(bytes: number): boolean {
+    return this.store === undefined || this.store.room.claim(bytes, this.measure);
+  }
+
+  /** Bytes of keys and values that wait for the disk, each key once. */
+  pendingBytes(): number {
+    return this.groups.reduce((sum, group) => sum + group.bytes, 0);
+  }
+
+  /** For tests: bytes of the log that are not in the database file yet. */
+  walBytes(): number {
+    return this.engine.logBytes();
+  }
+
+  /** Finishes pending commits, runs a checkpoint, closes the files and releases the lock. `onClosed` comes later. */
+  close(onClosed: () => void): void {
+    assert(this.onClosed === undefined, "close is called once");
+    this.onClosed = onClosed;
+    // A barrier: closes after all pending commits, or at once if there are none.
+    this.commit([], () => {});
+    this.release();
+  }
+
+  /** For tests: with `true` the file cannot grow, as on a full disk. */
+  setFull(isFull: boolean): void {
+    this.engine.setFull(isFull);
+    this.store?.room.look(this.measure());
+  }
+
+  private read(key: Uint8Array, isPending: boolean): Uint8Array | undefined {
+    const startedMs = performance.now();
+    const value = this.engine.read(key, isPending);
+    this.ahead.onGet(key, diskWaitMs(performance.now() - startedMs, 1, value?.length ?? 0));
+    return value;
+  }
+
+  /** The threads that read ahead end first: only the last connection to a store removes its log. */
+  private closeEngine(onClosed: () => void): void {
+    this.ahead.pause((resume) =>
+      this.engine.close(() => {
+        onClosed();
+        resume();
+      }),
+    );
+  }
+
+  private groupFor(batch: readonly Write[]): Group {
+    const last = this.groups.at(-1);
+    // A barrier has no rows: it may even join the group that is being written.
+    if (last !== undefined && batch.length === 0) return last;
+    const isOpen = last !== undefined && !(this.phase === "writing" && this.groups.length === 1);
+    if (isOpen && this.hasRoom(last, batch)) return last;
+    const group = new Group();
+    this.groups.push(group);
+    return group;
+  }
+
+  private hasRoom(group: Group, batch: readonly Write[]): boolean {
+    return (
+      group.rows.size + batch.length <= this.limits.commitRowsMax &&
+      group.bytes < this.limits.walBytesMax * GROUP_PART_OF_LOG
+    );
+  }
+
+  private writeFirst(): void {
+    const group = this.groups[0];
+    assert(group !== undefined, "there is a group to write");
+    this.phase = "writing";
+    if (group.rows.size === 0) this.onWritten(undefined);
+    else this.engine.write(group.rows.values(), (error) => this.onWritten(error), group.mustSync);
+  }
+
+  private onWritten(error: StorageError | undefined): void {
+    const done = error === undefined ? this.groups.splice(0, 1) : this.groups.splice(0);
+    this.phase = "idle";
+    for (const group of done) for (const onDone of group.callbacks) onDone(error);
+    this.proceed();
+  }
+
+  /** Writes the next group, or closes if that was requested and no group waits. */
+  private proceed(): void {
+    this.release();
+    if (this.phase !== "idle" || this.onClosed === undefined) return;
+    this.phase = "closed";
+    clearTimeout(this.nextLook);
+    this.closeEngine(this.onClosed);
+  }
+
+  /** Measures the free room from time to time, and gives free pages back between the groups. */
+  private watchDisk(room: DiskRoom): void {
+    room.look(this.measure());
+    this.isShrinkDue = this.engine.canShrink();
+    this.nextLook = setTimeout(() => this.watchDisk(room), this.isShrinkDue ? SHRINK_PAUSE_MS : LOOK_MS).unref();
+    if (this.isShrinkDue) this.release();
+  }
+
+  private readonly measure = (): Space => {
+    const space = this.engine.space();
+    return { ...space, growthBytes: space.growthBytes + this.pendingBytes() };
+  };
+
+  private shrink(): void {
+    this.isShrinkDue = false;
+    this.phase = "writing";
+    this.engine.shrink(() => {
+      this.phase = "idle";
+      this.proceed();
+    });
+  }
+
+  private beginRebuild(onDone: (rows: number | undefined) => void): void {
+    const { store } = this;
+    this.phase = "rebuilding";
+    const finish = (rows: number | undefined) => {
+      this.onRebuilt = undefined;
+      this.phase = "idle";
+      onDone(rows);
+      this.proceed();
+    };
+    if (store === undefined) {
+      setImmediate(() => finish(undefined));
+      return;
+    }
+    copyInThread(store.file, (copied) => {
+      if ("error" in copied) {
+        store.log?.warn("the rows could not be copied into a new file", { file: store.file, error: copied.error });
+        return finish(undefined);
+      }
+      this.closeEngine(() => {
+        const isReplaced = takeCopy(store.file);
+        if (!isReplaced)
+          store.log?.warn("the new file is not used: another process, such as a backup, reads the old one");
+        this.engine = store.open();
+        finish(isReplaced ? copied.rows : undefined);
+      });
+    });
+  }
+}
+
+function bytesOf({ key, value }: Write): number {
+  return key.length + (value?.length ?? 0);
+}

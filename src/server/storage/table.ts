@@ -1,0 +1,216 @@
+/**
+ * The rows of a store in SQLite's tables.
+ *
+ * `rows` is a tree in the order of the keys, and so of their hashes: a new row may fall on any page. A full page is
+ * split, which writes its neighbours too. With few rows on a page that happens all the time, so format 3 keeps large
+ * values in a second table, where new ones are appended and old ones are changed in their place:
+ *
+ *     rows    a = "small"   b = 2   c = 1
+ *     large   1 = (c, "long …")   2 = (b, "long …")
+ *
+ * Small values stay in `rows`, where a scan finds many of them on one page.
+ *
+ * An id counts only if its row in `large` has the same key. So a flipped bit in an id or a key cannot show, change or
+ * delete the value of another key. The row then reads as empty, which fails its checksum, and is repaired like any other.
+ */
+import { type Row, StorageDamage, type StorageError, type Write } from "../../core/ports.js";
+import { compareBytes } from "../../util/bytes.js";
+import { commitErrorOf, damageOf } from "./errors.js";
+import { formatOf, hasLargeTable } from "./format.js";
+import type { Connection } from "./open.js";
+
+/** At this size a new row writes twice as much in `rows` as in `large`, and a page still has about ten rows. */
+const SMALL_BYTES_MAX = 256;
+
+/** Both tables as one. */
+export const JOINED = `(SELECT key, CASE typeof(value)
+  WHEN 'integer' THEN coalesce((SELECT value FROM large WHERE id = rows.value AND key = rows.key), x'')
+  ELSE value END AS value FROM rows)`;
+
+/**
+ * The rows in a file of any format, through one connection.
+ *
+ * The connection always has a transaction open, because a new snapshot costs several file locks, and a read within one
+ * costs none. `open` moves it to the newest state. A read that SQLite cannot answer is `StorageDamage`, never "absent".
+ */
+export class Table {
+  private readonly getValue;
+  private readonly getRange;
+  private readonly large: LargeValues | undefined;
+  private readonly replace;
+  private readonly remove;
+  private readonly touch;
+  private readonly begin;
+  private readonly beginWrite;
+  private readonly commit;
+  private readonly rollback;
+  private readonly logState;
+  private readonly pageCount;
+  private readonly freePageCount;
+
+  /** `scanned`: the SQL expression that a scan returns as the value of a row. */
+  constructor(
+    readonly connection: Connection,
+    scanned = "value",
+  ) {
+    this.large = hasLargeTable(formatOf(connection)) ? new LargeValues(connection) : undefined;
+    const rows = this.large === undefined ? "rows" : JOINED;
+    this.getValue = connection.prepare<[Uint8Array], Uint8Array>(`SELECT value FROM ${rows} WHERE key = ?`).pluck();
+    this.getRange = connection.prepare<[Uint8Array, Uint8Array, number], Row>(
+      `SELECT key, ${scanned} AS value FROM ${rows} WHERE key >= ? AND key < ? ORDER BY key LIMIT ?`,
+    );
+    this.replace = connection.prepare<[Uint8Array, Uint8Array]>("REPLACE INTO rows (key, value) VALUES (?, ?)");
+    this.remove = connection.prepare<[Uint8Array]>("DELETE FROM rows WHERE key = ?");
+    this.touch = connection.prepare<[]>("SELECT 1 FROM sqlite_schema");
+    this.begin = connection.prepare<[]>("BEGIN");
+    this.beginWrite = connection.prepare<[]>("BEGIN IMMEDIATE");
+    this.commit = connection.prepare<[]>("COMMIT");
+    this.rollback = connection.prepare<[]>("ROLLBACK");
+    this.logState = connection.prepare<[], [number, number, number]>("PRAGMA wal_checkpoint(NOOP)").raw();
+    this.pageCount = connection.prepare<[], number>("PRAGMA page_count").pluck();
+    this.freePageCount = connection.prepare<[], number>("PRAGMA freelist_count").pluck();
+  }
+
+  /** A copy of the value, or undefined when there is no such row. Throws `StorageDamage`, as `scan` does. */
+  get(key: Uint8Array): Uint8Array | undefined {
+    try {
+      return soundBytes(this.getValue.get(key));
+    } catch (error) {
+      throw damageOf(error);
+    }
+  }
+
+  /** The rows with `from` <= key < `to` in the order of unsigned bytes; see `Storage.scan`. */
+  scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax: number): Row[] {
+    try {
+      const rows: Row[] = [];
+      let bytes = 0;
+      for (const row of this.getRange.iterate(from, to, rowsMax)) {
+        soundBytes(row.key);
+        soundBytes(row.value);
+        // SQLite compares keys only to find the first row and the end. In a damaged tree any key may be between them.
+        const last = rows.at(-1)?.key;
+        const isInOrder = last === undefined ? compareBytes(from, row.key) <= 0 : compareBytes(last, row.key) < 0;
+        if (!isInOrder) throw new StorageDamage("the keys of the store are out of order", true);
+        rows.push(row);
+        bytes += row.value.length;
+        if (bytes >= bytesMax) break;
+      }
+      return rows;
+    } catch (error) {
+      throw damageOf(error);
+    }
+  }
+
+  /** Takes a snapshot of the newest state; all reads are of it until `close` or the next `open`. */
+  open(): void {
+    this.close();
+    this.begin.run();
+    this.touch.get();
+  }
+
+  /** Ends the snapshot, so that checkpoints can pass it. Rolls back writes that are not committed. */
+  close(): void {
+    // Not COMMIT: that would fail again if a read has met damage.
+    if (this.connection.inTransaction) this.rollback.run();
+  }
+
+  /** Writes the rows in one transaction. The operating system then has the bytes; the disk only after a sync. */
+  apply(rows: Iterable<Write>): StorageError | undefined {
+    const writes = [...rows];
+    const error = this.transact(() => this.putAll(writes, this.large));
+    if (this.large === undefined || !error?.detail.startsWith("SQLITE_CORRUPT")) return error;
+    // A repair must not fail because the old value cannot be read. So once more, as in format 1: the large values that
+    // these rows had stay in the file until a rebuild.
+    return this.transact(() => this.putAll(writes, undefined));
+  }
+
+  /** Writes one row, or deletes it, within the caller's transaction. */
+  put(key: Uint8Array, value: Uint8Array | undefined): void {
+    this.putWith(this.large, key, value);
+  }
+
+  private putAll(writes: readonly Write[], large: LargeValues | undefined): void {
+    for (const { key, value, format } of writes) {
+      if (format !== undefined && format > formatOf(this.connection))
+        this.connection.pragma(`user_version = ${format}`);
+      this.putWith(large, key, value);
+    }
+  }
+
+  private putWith(large: LargeValues | undefined, key: Uint8Array, value: Uint8Array | undefined): void {
+    if (large?.take(key, value)) return;
+    if (value === undefined) this.remove.run(key);
+    else this.replace.run(key, value);
+  }
+
+  /** Moves pages from the end of the file to free places, and cuts it. Only in files with auto-vacuum. */
+  giveBack(pages: number): StorageError | undefined {
+    return this.transact(() => this.connection.exec(`PRAGMA incremental_vacuum(${pages})`));
+  }
+
+  /** The number of pages, and how many of them are free. */
+  pages(): { readonly all: number; readonly free: number } {
+    return { all: this.pageCount.get() ?? 0, free: this.freePageCount.get() ?? 0 };
+  }
+
+  private transact(change: () => void): StorageError | undefined {
+    this.close();
+    try {
+      this.beginWrite.run();
+      change();
+      this.commit.run();
+      return undefined;
+    } catch (error) {
+      this.close();
+      return commitErrorOf(this.connection.name, error);
+    }
+  }
+
+  /** The number of frames in the log. Only to be called without an open snapshot. */
+  logFrames(): number {
+    return this.logState.get()?.[1] ?? 0;
+  }
+}
+
+/** A flipped bit in a row's header can turn its bytes into text or a number. */
+function soundBytes<Bytes extends Uint8Array | undefined>(found: Bytes): Bytes {
+  if (found !== undefined && !(found instanceof Uint8Array)) throw new StorageDamage("a stored row has a wrong type");
+  return found;
+}
+
+/** The changes of the table `large`. OR FAIL spares SQLite a journal for each statement: an error ends the transaction. */
+class LargeValues {
+  private readonly putUnlessLarge;
+  private readonly update;
+  private readonly insert;
+  private readonly refer;
+  private readonly delete;
+
+  constructor(connection: Connection) {
+    const ofKey = "id = (SELECT value FROM rows WHERE key = ?) AND key = ?";
+    this.putUnlessLarge = connection.prepare<[Uint8Array, Uint8Array]>(
+      `INSERT OR FAIL INTO rows (key, value) VALUES (?, ?)
+        ON CONFLICT (key) DO UPDATE SET value = excluded.value WHERE typeof(value) <> 'integer'`,
+    );
+    this.update = connection.prepare<[Uint8Array, Uint8Array, Uint8Array]>(
+      `UPDATE OR FAIL large SET value = ? WHERE ${ofKey}`,
+    );
+    this.insert = connection.prepare<[Uint8Array, Uint8Array]>("INSERT OR FAIL INTO large (key, value) VALUES (?, ?)");
+    this.refer = connection.prepare<[Uint8Array]>("REPLACE INTO rows (key, value) VALUES (?, last_insert_rowid())");
+    this.delete = connection.prepare<[Uint8Array, Uint8Array]>(`DELETE FROM large WHERE ${ofKey}`);
+  }
+
+  /** False: the caller has yet to write the row into `rows`, or to delete it. Its large value is gone then. */
+  take(key: Uint8Array, value: Uint8Array | undefined): boolean {
+    if (value !== undefined && value.length > SMALL_BYTES_MAX) {
+      if (this.update.run(value, key, key).changes > 0) return true;
+      this.insert.run(key, value);
+      this.refer.run(key);
+      return true;
+    }
+    if (value !== undefined && this.putUnlessLarge.run(key, value).changes > 0) return true;
+    this.delete.run(key, key);
+    return false;
+  }
+}

@@ -1,0 +1,65 @@
+/**
+ * The certificate of a node. Its files are read again when they change, so that it can be renewed without a restart.
+ */
+import type { TlsFiles } from "../../core/config/cluster.js";
+import type { Cancel, Clock, Log, Meter } from "../../core/ports.js";
+import { followFiles } from "./secret-files.js";
+import { type CertificateEnds, endsOf, readTlsFiles, type TlsMaterial } from "./tls.js";
+
+export class Certificate {
+  private current: TlsMaterial;
+  private currentEnds: CertificateEnds;
+  private readonly stopFollowing: Cancel;
+  private readonly listeners: ((material: TlsMaterial) => void)[] = [];
+
+  /** Throws an error with the remedy if the files cannot be used. */
+  constructor(
+    private readonly files: TlsFiles,
+    clock: Clock,
+    private readonly log: Log,
+    private readonly meter: Meter,
+  ) {
+    this.current = readTlsFiles(files);
+    this.currentEnds = this.measure();
+    this.stopFollowing = followFiles(clock, Object.values(files), () => this.readAgain(), log);
+  }
+
+  get material(): TlsMaterial {
+    return this.current;
+  }
+
+  get ends(): CertificateEnds {
+    return this.currentEnds;
+  }
+
+  /** Calls `fn` with each new certificate. */
+  onRenewed(fn: (material: TlsMaterial) => void): void {
+    this.listeners.push(fn);
+  }
+
+  close(): void {
+    this.stopFollowing();
+  }
+
+  /** The files are replaced one after the other, so a pair that does not fit yet is normal for a moment. */
+  private readAgain(): void {
+    const { cert } = this.files;
+    try {
+      this.current = readTlsFiles(this.files);
+    } catch (error) {
+      return this.log.warn(`the new certificate is not used, and the old one stays: ${(error as Error).message}`);
+    }
+    this.currentEnds = this.measure();
+    for (const listener of this.listeners) listener(this.current);
+    this.log.info("the node uses its new certificate", { cert });
+  }
+
+  /** All nodes mostly got their certificates on one day, so they also end on one day: an alert comes before that. */
+  private measure(): CertificateEnds {
+    const ends = endsOf(this.current);
+    const { nodeMs, authorityMs } = ends;
+    this.meter.gauge("murmur_certificate_expires_seconds", Math.min(nodeMs, authorityMs ?? nodeMs) / 1000);
+    this.meter.gauge("murmur_authority_expires_seconds", (authorityMs ?? 0) / 1000);
+    return ends;
+  }
+}

@@ -1,0 +1,134 @@
+/**
+ * One TCP connection: first the handshake, with a deadline, then frames. Both ends use this class; link.ts (the end
+ * that dialled) and acceptor.ts do the rest.
+ *
+ * Frames go from the dialler to the acceptor only. Both ends send a pulse, an empty frame, at every tick. An end that
+ * has received nothing for `peerSilenceMsMax` closes the connection: TCP alone keeps a connection to a vanished machine
+ * for a quarter of an hour, and may wait two minutes after a partition before it tries again. Silence is counted in
+ * ticks, not in milliseconds, so that a pause of this process does not count as silence of the peer.
+ *
+ * Invariants:
+ * - Before the handshake has ended, at most one small message is kept in memory.
+ * - Malformed bytes close this connection, and affect no other.
+ * - `onClosed` comes last, exactly once.
+ */
+import type { Socket } from "node:net";
+import type { Limits } from "../../core/config/limits.js";
+import type { Cancel, Clock } from "../../core/ports.js";
+import { FrameParser, packFrames, writeFrames } from "../../util/frames.js";
+import type { AcceptedEnd, Handshake, HandshakeEnd, RefusedEnd } from "./handshake.js";
+
+const PULSE = Buffer.concat(packFrames([new Uint8Array(0)]));
+
+export interface ConnectionEvents {
+  onAccepted(end: AcceptedEnd): void;
+  onRefused(end: RefusedEnd): void;
+  /** All frames of one read of the socket, which had `chunkBytes` bytes. */
+  onFrames(frames: readonly Uint8Array[], chunkBytes: number): void;
+  /** The socket's buffer was full, and is empty again. */
+  onWritten(): void;
+  /** `malformed`: the error in the received bytes, if that was the reason. */
+  onClosed(malformed: string | undefined): void;
+}
+
+export class Connection {
+  private readonly parser: FrameParser;
+  private readonly cancelDeadline: Cancel;
+  private phase: "handshake" | "accepted" | "ending" = "handshake";
+  private malformed: string | undefined;
+  private silentTicks = 0;
+
+  constructor(
+    private readonly socket: Socket,
+    private readonly handshake: Handshake,
+    clock: Clock,
+    private readonly limits: Limits,
+    private readonly events: ConnectionEvents,
+  ) {
+    this.parser = new FrameParser(limits.handshakeBytesMax);
+    this.cancelDeadline = clock.after(limits.handshakeDeadlineMs, () => this.onLate());
+    socket.on("drain", () => events.onWritten());
+    socket.on("data", (chunk: Buffer) => this.onData(chunk));
+    // Every error is followed by "close", which handles it.
+    socket.on("error", () => {});
+    socket.on("close", () => {
+      this.cancelDeadline();
+      events.onClosed(this.malformed);
+    });
+    const opening = handshake.open();
+    if (opening.length > 0) this.write(opening);
+  }
+
+  /** Bytes that the kernel has not taken yet. */
+  get waitingBytes(): number {
+    return this.socket.writableLength;
+  }
+
+  /** Writes these payloads as frames with one system call. */
+  write(payloads: readonly Uint8Array[]): void {
+    writeFrames(this.socket, payloads);
+  }
+
+  /** Called every `pingIntervalMs`. */
+  tick(): void {
+    if (this.phase !== "accepted") return;
+    this.silentTicks++;
+    if (this.silentTicks * this.limits.pingIntervalMs > this.limits.peerSilenceMsMax) this.destroy();
+    else this.socket.write(PULSE);
+  }
+
+  destroy(): void {
+    this.phase = "ending";
+    this.socket.destroy();
+  }
+
+  /** An error, so that the end that dialled can name the port. A refused peer may also be late to close. */
+  private onLate(): void {
+    if (this.phase === "handshake") this.socket.destroy(new Error("no answer; is this port open between the hosts?"));
+    else this.destroy();
+  }
+
+  private onData(chunk: Buffer): void {
+    if (this.phase === "ending") return;
+    this.silentTicks = 0;
+    const { payloads, malformed } = this.parser.push(chunk);
+    let next = 0;
+    while (this.phase === "handshake" && next < payloads.length) this.onHandshake(payloads[next++] as Uint8Array);
+    if (this.isAccepted()) {
+      const frames = payloads.slice(next).filter((payload) => payload.length > 0);
+      if (frames.length > 0) this.events.onFrames(frames, chunk.length);
+    }
+    if (malformed !== undefined) this.onMalformed(malformed);
+  }
+
+  private onHandshake(message: Uint8Array): void {
+    const { say, end } = this.handshake.onMessage(message);
+    if (say.length > 0) this.write(say);
+    if (end !== undefined) this.onHandshakeEnd(end);
+  }
+
+  private onHandshakeEnd(end: HandshakeEnd): void {
+    if (end.kind === "accepted") {
+      this.phase = "accepted";
+      this.cancelDeadline();
+      this.parser.payloadBytesMax = this.limits.frameBytesMax;
+      this.events.onAccepted(end);
+    } else if (end.kind === "refused") {
+      // The last message must still arrive. The deadline stays, in case the peer does not read it.
+      this.phase = "ending";
+      this.socket.end();
+      this.events.onRefused(end);
+    } else {
+      this.onMalformed(end.detail);
+    }
+  }
+
+  private onMalformed(detail: string): void {
+    this.malformed ??= detail;
+    this.destroy();
+  }
+
+  private isAccepted(): boolean {
+    return this.phase === "accepted";
+  }
+}

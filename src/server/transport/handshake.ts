@@ -1,0 +1,573 @@
+/**
+ * The handshake of two nodes. It checks the node ids, the secret, and the settings on which all members must agree.
+ *
+ *     dialler   hello   proof   facts
+ *     acceptor  hello   facts   welcome         or, after the hello: refused
+ *
+ * This is a pure state machine over messages; connection.ts connects it to a socket.
+ *
+ * - A hello names both nodes, which reveals a wrong address, and the sender's process, which reveals two nodes with the
+ *   same id. Its format is the same in every version of the protocol: later ones may only add fields at the end.
+ * - Every message after the hello is sealed: see `sealMessage`. Each side proves that it knows the secret before it
+ *   sees the other's facts. This keeps strangers out. Only TLS helps against changes of packets on the way.
+ * - Each side compares the facts itself, and names the first one that differs. Beside the facts, nodes tell each other
+ *   their settings one by one, with all buckets. An older release does not understand that, and gets one fact that
+ *   stands for all buckets.
+ * - The facts end with the names of the sender's abilities, if both hellos say that they understand that.
+ * - If the two disagree, one of them is probably misconfigured: the one that no member has accepted yet, otherwise the
+ *   one that started later. So a hello says how long its sender runs, and whether a member has accepted it ("settled").
+ */
+import { createHash, createHmac, timingSafeEqual } from "node:crypto";
+import { deflateRawSync, inflateRawSync } from "node:zlib";
+import type { PeerSettings } from "../../core/membership/peer-settings.js";
+import {
+  conflictOf,
+  newReplicationIn,
+  parseSettings,
+  type SharedSettings,
+  settingsText,
+} from "../../core/membership/shared-settings.js";
+import { ABILITIES, type Ability, type NodeId } from "../../core/ports.js";
+import { assert, unreachable } from "../../util/assert.js";
+import { MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
+import type { Random } from "../../util/seeded-random.js";
+
+/** The settings on which two nodes must agree, in the order in which they are compared: the most helpful one first. */
+export type Facts = ReadonlyArray<readonly [field: string, value: string]>;
+
+/** The first field in which two nodes differ. An operator can act on it; "handshake failed" would not help. */
+export interface Difference {
+  readonly field: string;
+  readonly ours: string;
+  readonly theirs: string;
+}
+
+/** A peer that refused, or was refused, and the reason. */
+export interface Refusal extends Difference {
+  readonly peer: NodeId;
+}
+
+const FACTS_MAX = 255;
+const PRINTED_CHARACTERS_MAX = 256;
+/** The part of a longer value that is shown; a hash replaces the rest. */
+const SHOWN_CHARACTERS = 200;
+const SHOWN_HASH_DIGITS = 32;
+
+/**
+ * Shortens long values, so that the facts fit into a message. They end in a hash, so that different values stay
+ * different.
+ */
+export function abridged(facts: Facts): Facts {
+  return facts.map(([field, value]) => {
+    if (value.length <= PRINTED_CHARACTERS_MAX) return [field, value];
+    const hash = createHash("sha256").update(value).digest("hex").slice(0, SHOWN_HASH_DIGITS);
+    return [field, `${value.slice(0, SHOWN_CHARACTERS)}… ${hash}`];
+  });
+}
+
+/** The first field that differs, in our order; then any field that only the peer has. */
+export function firstDifference(ours: Facts, theirs: Facts): Difference | undefined {
+  const theirValues = new Map(theirs);
+  for (const [field, value] of ours) {
+    const theirValue = theirValues.get(field) ?? "(absent)";
+    if (theirValue !== value) return { field, ours: value, theirs: theirValue };
+  }
+  const ourFields = new Set(ours.map(([field]) => field));
+  for (const [field, value] of theirs) {
+    if (!ourFields.has(field)) return { field, ours: "(absent)", theirs: value };
+  }
+  return undefined;
+}
+
+export function writeFacts(facts: Facts): Uint8Array {
+  assert(facts.length <= FACTS_MAX, "the number of facts must fit into one byte");
+  const writer = new Writer().u8(facts.length);
+  for (const [field, value] of facts) writer.text(field).text(value);
+  return writer.finish();
+}
+
+function readFacts(reader: Reader): Facts {
+  const facts: Array<readonly [string, string]> = [];
+  for (let left = reader.u8(); left > 0; left--) facts.push([reader.text(), reader.text()]);
+  return facts;
+}
+
+/** The fact that stands for all buckets, for older releases. */
+const BUCKETS = "buckets";
+/** The facts that an empty node takes from the cluster. */
+const ADOPTED = ["replication", "layout"];
+/** Unpacked. Compressed, the settings of 1000 buckets take about 4 KiB of a message. */
+const SETTINGS_BYTES_MAX = 1024 * 1024;
+
+/** The facts and settings for a peer that understands settings. */
+export function writeSettings(facts: Facts, settings: SharedSettings): Uint8Array {
+  const others = writeFacts(facts.filter(([field]) => field !== BUCKETS));
+  return new Writer()
+    .raw(others)
+    .long(deflateRawSync(settingsText(settings)))
+    .finish();
+}
+
+function readSettings(reader: Reader): SharedSettings {
+  const packed = reader.long();
+  try {
+    return parseSettings(inflateRawSync(packed, { maxOutputLength: SETTINGS_BYTES_MAX }).toString());
+  } catch (error) {
+    if (error instanceof MalformedBytes) throw error;
+    throw new MalformedBytes("settings that cannot be unpacked");
+  }
+}
+
+/** The end of the facts. */
+export function writeAbilities(names: readonly string[] = ABILITIES): Uint8Array {
+  const writer = new Writer().u16(names.length);
+  for (const name of names) writer.text(name);
+  return writer.finish();
+}
+
+/** Leaves out names that only later releases know. */
+function readAbilities(reader: Reader): ReadonlySet<Ability> {
+  const names = new Set<string>();
+  for (let left = reader.u16(); left > 0; left--) names.add(reader.text());
+  return new Set(ABILITIES.filter((ability) => names.has(ability)));
+}
+
+/** The difference that helps an operator most. If the layouts differ, a setting of a bucket may be the reason. */
+function mostHelpful(
+  difference: Difference | undefined,
+  ours: SharedSettings,
+  theirs: SharedSettings,
+): Difference | undefined {
+  if (difference === undefined) return conflictOf(ours, theirs);
+  if (difference.field !== "layout") return difference;
+  return conflictOf(ours, theirs) ?? newReplicationIn(ours, theirs) ?? difference;
+}
+
+/** The refusal as a sentence for the log. */
+export function refusalSentence({ peer, field, ours, theirs }: Refusal): string {
+  const remedy = REMEDIES[field];
+  const sentence = `no connection with ${peer}: ${field} is "${ours}" here and "${theirs}" there`;
+  return remedy === undefined ? sentence : `${sentence}; ${remedy}`;
+}
+
+/** What to do about a field that is not the same on both sides. Fields without a line here are in the cluster file. */
+const REMEDIES: Readonly<Record<string, string>> = {
+  certificate:
+    "`murmur certs` makes certificates that fit together, with `--new-ca` if the authority has expired: copy its folders to all hosts",
+  "data folder": "a node that was removed has missed deletes: move its data directory away, and start it again",
+  "node id": "start each node once, at the address that the cluster file has for it",
+};
+
+export function remedyOf({ field }: Refusal): string {
+  return REMEDIES[field] ?? "make the cluster files agree";
+}
+
+/** Makes text from a stranger safe for a log and a terminal. */
+export function printable(text: string): string {
+  return text.slice(0, PRINTED_CHARACTERS_MAX).replace(/[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/gu, "?");
+}
+
+const SEAL_BYTES = 32;
+const LABEL = "murmur handshake";
+
+type Role = "dialler" | "acceptor";
+
+/** The parts of a seal besides the body of the message. */
+export interface Sealed {
+  readonly diallerHello: Uint8Array;
+  readonly acceptorHello: Uint8Array;
+  readonly sender: Role;
+  readonly kind: number;
+}
+
+/**
+ * Builds a message of kind, body and seal. The seal proves that the sender knows the cluster's secret, without showing
+ * it.
+ *
+ * It is an HMAC-SHA256 over both hellos (with both ids and both nonces), the sender's role, the kind and the body. The
+ * nonces make every seal new. The role prevents that a seal is sent back to its sender as a proof. Without a secret the
+ * seal is empty.
+ */
+export function sealMessage(secret: Uint8Array | undefined, sealed: Sealed, body: Uint8Array): Uint8Array {
+  return new Writer()
+    .u8(sealed.kind)
+    .raw(body)
+    .raw(sealOf(secret, sealed, body))
+    .finish();
+}
+
+/** The body of a sealed message; undefined: the sender does not know the secret. */
+export function unsealMessage(
+  secret: Uint8Array | undefined,
+  sealed: Sealed,
+  message: Uint8Array,
+): Uint8Array | undefined {
+  const bodyEnd = message.length - (secret === undefined ? 0 : SEAL_BYTES);
+  if (bodyEnd < 1) return undefined;
+  const body = message.subarray(1, bodyEnd);
+  return timingSafeEqual(message.subarray(bodyEnd), sealOf(secret, sealed, body)) ? body : undefined;
+}
+
+function sealOf(secret: Uint8Array | undefined, sealed: Sealed, body: Uint8Array): Uint8Array {
+  if (secret === undefined) return NO_BYTES;
+  const { diallerHello, acceptorHello, sender, kind } = sealed;
+  const input = new Writer().text(LABEL).text(sender).u8(kind).long(diallerHello).long(acceptorHello).long(body);
+  return createHmac("sha256", secret).update(input.finish()).digest();
+}
+
+const PROTOCOL = 5;
+const INSTANCE_BYTES = 8;
+const NONCE_BYTES = 16;
+const SECURED = 1;
+const SETTLED = 2;
+/** The abilities that earlier releases look for in the hello. No ability gets a bit any more. */
+const ABILITY_BITS: ReadonlyMap<Ability, number> = new Map([
+  ["disk-news", 4],
+  ["settings", 8],
+  ["tokens", 16],
+  ["tls", 32],
+  ["agreement", 64],
+]);
+/** The sender names its abilities. A bit, because earlier releases ignore that, and refuse a longer hello. */
+const NAMES_ABILITIES = 128;
+
+const KIND = { hello: 1, proof: 2, facts: 3, welcome: 4, refused: 5 } as const;
+type Awaited = "hello" | "proof" | "facts" | "welcome" | "nothing";
+
+/** The data of this node for all its handshakes. */
+export interface Party {
+  readonly self: NodeId;
+  /** A random id of this process. */
+  readonly instance: Uint8Array;
+  readonly facts: Facts;
+  /** Undefined: they do not fit into a message, and only the facts are compared. */
+  readonly settings?: SharedSettings | undefined;
+  /** Seals the messages; undefined: they have no seal. */
+  readonly secret: Uint8Array | undefined;
+  /** Whether this node takes connections with TLS. */
+  readonly hasTls?: boolean;
+  /** Secrets that a dialler may use instead, while a secret is introduced or replaced; undefined in it: none. */
+  readonly otherSecrets?: readonly (Uint8Array | undefined)[];
+  /** Why the connection itself is not good enough for this peer: it has no TLS, or the certificate of another node. */
+  objectionTo?(peer: NodeId): Difference | undefined;
+  /** How long this process has run. */
+  ageMs(): number;
+  /** Whether a member has ever accepted this node. */
+  isSettled(): boolean;
+  /** The acceptor's last check: the reason to refuse a peer that has passed all others. */
+  admit(peer: NodeId, instance: Uint8Array, settings?: SharedSettings): Difference | undefined;
+  /** What the cluster's log has to say about a peer. */
+  readonly log?: Pick<PeerSettings, "isAdopting" | "isBarred" | "onOtherLayout"> | undefined;
+}
+
+export type HandshakeEnd = AcceptedEnd | RefusedEnd | { readonly kind: "broken"; readonly detail: string };
+
+export interface AcceptedEnd {
+  readonly kind: "accepted";
+  readonly peer: NodeId;
+  readonly instance: Uint8Array;
+  /** Those abilities of the peer that this release knows. */
+  readonly abilities: ReadonlySet<Ability>;
+  /** Undefined: the peer did not tell them. */
+  readonly settings: SharedSettings | undefined;
+}
+
+export interface RefusedEnd {
+  readonly kind: "refused";
+  readonly refusal: Refusal;
+  /** The peer was accepted before this node, or is older: this node is probably the misconfigured one. */
+  readonly bySenior: boolean;
+}
+
+interface Step {
+  /** Messages to send, in order. */
+  readonly say: readonly Uint8Array[];
+  /** Undefined: the handshake continues. */
+  readonly end: HandshakeEnd | undefined;
+}
+
+interface Hello {
+  readonly protocol: number;
+  readonly from: NodeId;
+  readonly to: NodeId;
+  readonly instance: Uint8Array;
+  readonly isSecured: boolean;
+  readonly isSettled: boolean;
+  readonly namesAbilities: boolean;
+  /** Those that have a bit. */
+  readonly abilities: ReadonlySet<Ability>;
+  readonly ageMs: number;
+}
+
+export function newInstance(random: Random): Uint8Array {
+  return randomBytes(random, INSTANCE_BYTES);
+}
+
+export class Handshake {
+  private readonly role: Role;
+  private readonly nonce: Uint8Array;
+  private readonly ageMs: number;
+  private awaits: Awaited = "hello";
+  /** The acceptor learns from the proof which of its secrets the dialler uses. */
+  private secret: Uint8Array | undefined;
+  private them: Hello | undefined;
+  private theirSettings: SharedSettings | undefined;
+  private theirFacts: Facts = [];
+  private namedAbilities: ReadonlySet<Ability> | undefined;
+  /** Both hellos as they were sent: every seal covers them. */
+  private diallerHello = NO_BYTES;
+  private acceptorHello = NO_BYTES;
+
+  /** `dialled`: the peer that this node has dialled; undefined for the acceptor. */
+  constructor(
+    private readonly party: Party,
+    private readonly dialled: NodeId | undefined,
+    random: Random,
+  ) {
+    this.role = dialled === undefined ? "acceptor" : "dialler";
+    this.nonce = randomBytes(random, NONCE_BYTES);
+    this.secret = party.secret;
+    this.ageMs = Math.floor(party.ageMs());
+  }
+
+  /** The first messages to send: only the dialler has one. */
+  open(): readonly Uint8Array[] {
+    if (this.dialled === undefined) return [];
+    this.diallerHello = this.hello(this.dialled);
+    return [this.diallerHello];
+  }
+
+  onMessage(message: Uint8Array): Step {
+    assert(this.awaits !== "nothing", "no message is handled after the end");
+    try {
+      const kind = new Reader(message).u8();
+      if (kind === KIND.refused) return this.onRefused(message);
+      if (kind !== KIND[this.awaits]) return this.broken(`a message of kind ${kind} instead of ${this.awaits}`);
+      switch (this.awaits) {
+        case "hello":
+          return this.onHello(message);
+        case "proof":
+          return this.onProof(message);
+        case "facts":
+          return this.onFacts(message);
+        case "welcome":
+          return this.onWelcome(message);
+        default:
+          return unreachable(this.awaits);
+      }
+    } catch (error) {
+      if (error instanceof MalformedBytes) return this.broken(error.message);
+      throw error;
+    }
+  }
+
+  private onHello(message: Uint8Array): Step {
+    const them = readHello(message);
+    this.them = them;
+    const reply: Uint8Array[] = [];
+    if (this.role === "dialler") {
+      this.acceptorHello = message;
+    } else {
+      this.diallerHello = message;
+      const candidates = this.candidates(them);
+      if (candidates.length > 0) this.secret = candidates[0];
+      this.acceptorHello = this.hello(them.from);
+      reply.push(this.acceptorHello);
+    }
+    const difference = this.differenceWith(them);
+    if (difference !== undefined) return this.refuse(difference, reply);
+    if (this.role === "acceptor") return this.await("proof", reply);
+    return this.await("facts", [this.seal(KIND.proof, NO_BYTES)]);
+  }
+
+  /** The secrets that a dialler with this hello may use. */
+  private candidates({ isSecured }: Hello): (Uint8Array | undefined)[] {
+    const { secret, otherSecrets = [] } = this.party;
+    return [secret, ...otherSecrets].filter((each) => (each !== undefined) === isSecured);
+  }
+
+  private differenceWith({ protocol, from, to, isSecured }: Hello): Difference | undefined {
+    const { self } = this.party;
+    const { secret } = this;
+    const expected = this.dialled ?? from;
+    if (protocol !== PROTOCOL) return { field: "protocol", ours: String(PROTOCOL), theirs: String(protocol) };
+    if (from !== expected) return { field: "node id", ours: expected, theirs: from };
+    if (to !== self) return { field: "node id", ours: self, theirs: to };
+    const objection = this.party.objectionTo?.(from);
+    if (objection !== undefined) return objection;
+    if (isSecured === (secret !== undefined)) return undefined;
+    const [ours, theirs] = isSecured ? ["no secret", "a secret"] : ["a secret", "no secret"];
+    return { field: "secret", ours, theirs };
+  }
+
+  private onProof(message: Uint8Array): Step {
+    const isProof = (secret: Uint8Array | undefined) => {
+      this.secret = secret;
+      return this.unseal(KIND.proof, message) !== undefined;
+    };
+    if (!this.candidates(this.other()).some(isProof)) return this.refuseSecret();
+    return this.await("facts", [this.seal(KIND.facts, this.ownFacts())]);
+  }
+
+  private onFacts(message: Uint8Array): Step {
+    const body = this.unseal(KIND.facts, message);
+    if (body === undefined) return this.refuseSecret();
+    this.readTheirs(new Reader(body));
+    const difference = this.factsDifference();
+    if (difference !== undefined) return this.refuse(difference);
+    if (this.role === "dialler") return this.await("welcome", [this.seal(KIND.facts, this.ownFacts())]);
+    const { from, instance } = this.other();
+    const objection = this.party.admit(from, instance, this.theirSettings);
+    if (objection !== undefined) return this.refuse(objection);
+    return this.accept([this.seal(KIND.welcome, NO_BYTES)]);
+  }
+
+  /** This node's settings, if both nodes tell them. */
+  private sharedSettings(): SharedSettings | undefined {
+    return this.other().abilities.has("settings") ? this.party.settings : undefined;
+  }
+
+  private ownFacts(): Uint8Array {
+    const settings = this.sharedSettings();
+    const facts = settings === undefined ? writeFacts(this.party.facts) : writeSettings(this.party.facts, settings);
+    return this.other().namesAbilities ? Buffer.concat([facts, writeAbilities(this.ownAbilities())]) : facts;
+  }
+
+  private ownAbilities(): Ability[] {
+    const { settings, hasTls } = this.party;
+    return ABILITIES.filter((each) => (each !== "settings" || settings !== undefined) && (each !== "tls" || hasTls));
+  }
+
+  private readTheirs(reader: Reader): void {
+    this.theirFacts = readFacts(reader);
+    if (this.sharedSettings() !== undefined) this.theirSettings = readSettings(reader);
+    if (this.other().namesAbilities) this.namedAbilities = readAbilities(reader);
+    reader.end();
+  }
+
+  private factsDifference(): Difference | undefined {
+    const { facts, log } = this.party;
+    const { theirFacts, theirSettings } = this;
+    const settings = this.sharedSettings();
+    if (settings === undefined || theirSettings === undefined) return firstDifference(facts, theirFacts);
+    const others = facts.filter(([field]) => field !== BUCKETS);
+    if (log?.isAdopting(theirSettings)) {
+      const kept = (all: Facts) => all.filter(([field]) => !ADOPTED.includes(field));
+      return firstDifference(kept(others), kept(theirFacts));
+    }
+    const first = firstDifference(others, theirFacts);
+    if (ADOPTED.includes(first?.field ?? "") && (theirSettings.standing?.step ?? 0) > 0) log?.onOtherLayout();
+    const difference = mostHelpful(first, settings, theirSettings);
+    if (difference !== undefined || !log?.isBarred(this.other().from, theirSettings)) return difference;
+    return { field: "data folder", ours: "expected to be new", theirs: "from before the node was removed" };
+  }
+
+  /** The facts are compared again, because this node may have stopped asking for a layout meanwhile. */
+  private onWelcome(message: Uint8Array): Step {
+    if (this.unseal(KIND.welcome, message) === undefined) return this.refuseSecret();
+    const difference = this.factsDifference();
+    return difference === undefined ? this.accept([]) : this.refuse(difference);
+  }
+
+  /** The peer refuses this node. Its `ours` is our `theirs`. */
+  private onRefused(message: Uint8Array): Step {
+    if (this.them === undefined) return this.broken("a refusal before a hello");
+    const reader = new Reader(message);
+    reader.u8();
+    const difference = { field: reader.text(), theirs: reader.text(), ours: reader.text() };
+    reader.end();
+    return this.end([], this.refused(difference));
+  }
+
+  private refuse(difference: Difference, before: readonly Uint8Array[] = []): Step {
+    const end = this.refused(difference);
+    const { field, ours, theirs } = end.refusal;
+    const message = new Writer().u8(KIND.refused).text(field).text(ours).text(theirs).finish();
+    return this.end([...before, message], end);
+  }
+
+  private refuseSecret(): Step {
+    return this.refuse({ field: "secret", ours: "a secret", theirs: "a different secret" });
+  }
+
+  private refused({ field, ours, theirs }: Difference): RefusedEnd {
+    const { from, isSettled, ageMs } = this.other();
+    const peer = printable(this.dialled ?? from);
+    const refusal = { peer, field: printable(field), ours: printable(ours), theirs: printable(theirs) };
+    return { kind: "refused", refusal, bySenior: isSettled || ageMs > this.ageMs };
+  }
+
+  private accept(say: readonly Uint8Array[]): Step {
+    const { from, instance } = this.other();
+    const abilities = this.namedAbilities ?? this.other().abilities;
+    return this.end(say, { kind: "accepted", peer: from, instance, abilities, settings: this.theirSettings });
+  }
+
+  private broken(detail: string): Step {
+    return this.end([], { kind: "broken", detail });
+  }
+
+  private end(say: readonly Uint8Array[], end: HandshakeEnd): Step {
+    this.awaits = "nothing";
+    return { say, end };
+  }
+
+  private await(next: Awaited, say: readonly Uint8Array[]): Step {
+    this.awaits = next;
+    return { say, end: undefined };
+  }
+
+  private other(): Hello {
+    assert(this.them !== undefined, "every step but the first follows a hello");
+    return this.them;
+  }
+
+  private hello(to: NodeId): Uint8Array {
+    const { self, instance } = this.party;
+    const abilities = this.ownAbilities().reduce((bits, each) => bits | (ABILITY_BITS.get(each) ?? 0), NAMES_ABILITIES);
+    const flags = abilities | (this.secret === undefined ? 0 : SECURED) | (this.party.isSettled() ? SETTLED : 0);
+    const writer = new Writer().u8(KIND.hello).u16(PROTOCOL).text(self).text(to);
+    return writer.raw(instance).raw(this.nonce).u8(flags).u53(this.ageMs).finish();
+  }
+
+  private seal(kind: number, body: Uint8Array): Uint8Array {
+    return sealMessage(this.secret, this.sealed(this.role, kind), body);
+  }
+
+  private unseal(kind: number, message: Uint8Array): Uint8Array | undefined {
+    const sender = this.role === "dialler" ? "acceptor" : "dialler";
+    return unsealMessage(this.secret, this.sealed(sender, kind), message);
+  }
+
+  private sealed(sender: Role, kind: number): Sealed {
+    return { diallerHello: this.diallerHello, acceptorHello: this.acceptorHello, sender, kind };
+  }
+}
+
+function readHello(message: Uint8Array): Hello {
+  const reader = new Reader(message);
+  reader.u8();
+  const protocol = reader.u16();
+  const from = reader.text();
+  const to = reader.text();
+  const instance = reader.raw(INSTANCE_BYTES);
+  reader.raw(NONCE_BYTES);
+  const flags = reader.u8();
+  const ageMs = reader.u53();
+  if (protocol === PROTOCOL) reader.end();
+  return {
+    protocol,
+    from,
+    to,
+    instance,
+    isSecured: (flags & SECURED) !== 0,
+    isSettled: (flags & SETTLED) !== 0,
+    namesAbilities: (flags & NAMES_ABILITIES) !== 0,
+    abilities: new Set([...ABILITY_BITS].flatMap(([ability, bit]) => ((flags & bit) !== 0 ? ability : []))),
+    ageMs,
+  };
+}
+
+function randomBytes(random: Random, length: number): Uint8Array {
+  return Uint8Array.from({ length }, () => random.u32() >>> 24);
+}

@@ -1,0 +1,267 @@
+/**
+ * The port Transport over TCP: a link to each peer for sending (link.ts), and an acceptor for receiving (acceptor.ts).
+ *
+ * The frames that a turn has released are written in the check phase of the event loop. So all inputs of one poll
+ * phase, perhaps a hundred socket reads, share one write for each peer. The system call costs more than all the rest of
+ * a small message.
+ *
+ * Senders never get an error. After a lost connection, with a full queue or for an unknown peer, the frame just does
+ * not arrive.
+ */
+
+import type { Limits } from "../../core/config/limits.js";
+import type { PeerSettings } from "../../core/membership/peer-settings.js";
+import type { SharedSettings } from "../../core/membership/shared-settings.js";
+import type { Ability, Cancel, Clock, Lane, Log, Meter, NodeId, Transport } from "../../core/ports.js";
+import { assert } from "../../util/assert.js";
+import type { Random } from "../../util/seeded-random.js";
+import { Acceptor } from "./acceptor.js";
+import {
+  abridged,
+  type Facts,
+  newInstance,
+  type Refusal,
+  writeAbilities,
+  writeFacts,
+  writeSettings,
+} from "./handshake.js";
+import { Link, type LinkContext, type Peer } from "./link.js";
+import { PeerSecurity } from "./peer-security.js";
+import { PeerVerdicts } from "./peer-verdicts.js";
+
+/** Room for the parts of a message beside the settings: its kind and its seal. */
+const SEAL_ROOM = 64;
+/** Of nodes that are connected without being members. */
+const VISITORS_MAX = 256;
+const TOO_LONG =
+  "the settings of the buckets do not fit into a message of handshakeBytesMax: only nodes with the same buckets can join, and other differences are not told; raise this limit on all nodes";
+
+export interface TcpTransportOptions {
+  readonly self: NodeId;
+  readonly bind: string;
+  /** 0: any free port; see `port`. */
+  readonly port: number;
+  /** May contain this node itself, which is ignored. */
+  readonly peers: readonly Peer[];
+  /** The settings on which all members must agree. */
+  readonly facts: Facts;
+  /** All settings that matter to peers; without it only the facts are compared. */
+  readonly peerSettings?: PeerSettings | undefined;
+  readonly secret: Uint8Array | undefined;
+  /** Default: no TLS, and all peers have `secret`. */
+  readonly security?: PeerSecurity;
+  readonly limits: Limits;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Log;
+  readonly meter: Meter;
+  /** Called at most once: this node's configuration is wrong. It should stop, and name the field. */
+  onVerdict(refusal: Refusal): void;
+}
+
+/** For tests. Operators have metrics. */
+export interface TransportStatistics {
+  readonly framesSent: number;
+  readonly bytesSent: number;
+  readonly framesReceived: number;
+  readonly bytesReceived: number;
+  readonly framesDropped: number;
+  readonly handshakesRefused: number;
+  readonly connectionsMalformed: number;
+  /** Whether this node has a connection to each peer. */
+  readonly peersConnected: ReadonlyMap<NodeId, boolean>;
+}
+
+export class TcpTransport implements Transport {
+  private readonly context: LinkContext;
+  private readonly acceptor: Acceptor;
+  private readonly links = new Map<NodeId, Link>();
+  /** The nodes that are no members. They have a link as long as they stay connected to this node. */
+  private readonly visitors = new Set<NodeId>();
+  private readonly peerSettings: PeerSettings | undefined;
+  private receiver: ((from: NodeId, frames: readonly Uint8Array[]) => void) | undefined;
+  /** Links with frames of the current turn. */
+  private queued: Link[] = [];
+  /** Links with released frames. */
+  private ready: Link[] = [];
+  private flushing: NodeJS.Immediate | undefined;
+  private cancelTick: Cancel | undefined;
+  private isClosed = false;
+  /** Frames for unknown peers. */
+  private framesDropped = 0;
+
+  private constructor(options: TcpTransportOptions) {
+    const { self, secret, clock, random, limits, log, meter, peerSettings } = options;
+    this.peerSettings = peerSettings;
+    const facts = abridged(options.facts);
+    assert(
+      2 * writeFacts(facts).length <= limits.handshakeBytesMax,
+      "the facts must fit into a message of the handshake",
+    );
+    const settings = peerSettings?.own;
+    const roomBytes = limits.handshakeBytesMax - SEAL_ROOM - writeAbilities().length;
+    const fits = settings !== undefined && writeSettings(facts, settings).length <= roomBytes;
+    if (settings !== undefined && !fits) log.warn(TOO_LONG);
+    const startMs = clock.nowMs();
+    const peerVerdicts = new PeerVerdicts(clock, limits, log, options.onVerdict);
+    const party = {
+      self,
+      instance: newInstance(random),
+      facts,
+      get settings() {
+        return fits ? peerSettings?.own : undefined;
+      },
+      log: peerSettings,
+      secret,
+      ageMs: () => clock.nowMs() - startMs,
+      isSettled: () => peerVerdicts.isSettled,
+      admit: (peer: NodeId, instance: Uint8Array, theirs?: SharedSettings) => {
+        const mayVisit = peerSettings?.mayVisit(theirs) === true && peer !== self && this.visitors.size < VISITORS_MAX;
+        return this.acceptor.objectionTo(peer, instance, new Set([...this.links.keys(), ...(mayVisit ? [peer] : [])]));
+      },
+    };
+    const onSettings = (peer: NodeId, theirs: SharedSettings | undefined) => {
+      peerSettings?.learn(peer, theirs);
+      const { host, peer: port } = theirs?.address ?? {};
+      if (host === undefined || port === undefined) return;
+      if (this.links.has(peer)) return this.links.get(peer)?.learn({ host, port });
+      this.visitors.add(peer);
+      this.links.set(
+        peer,
+        new Link({ id: peer, host, port, datacenter: theirs?.standing?.datacenter ?? "" }, this.context),
+      );
+    };
+    const security =
+      options.security ??
+      new PeerSecurity({ cluster: "", nodes: [], security: { secret, allowedHosts: [], allowedOrigins: [] } }, self);
+    this.context = { party, security, clock, random, limits, log, meter, peerVerdicts, onSettings };
+    this.acceptor = new Acceptor(
+      this.context,
+      (from, frames) => this.receiver?.(from, frames),
+      (by) => this.links.get(by)?.onDialled(),
+    );
+  }
+
+  /** Begins to listen, and then dials the peers. After an error the transport is closed. */
+  static listen(options: TcpTransportOptions, onListening: (error?: Error) => void): TcpTransport {
+    const transport = new TcpTransport(options);
+    transport.acceptor.listen(options.bind, options.port, (error) => {
+      if (error === undefined && !transport.isClosed) {
+        transport.setPeers(options.peers);
+        transport.tick();
+      }
+      onListening(error);
+    });
+    return transport;
+  }
+
+  get port(): number {
+    return this.acceptor.port;
+  }
+
+  get hasTriedAll(): boolean {
+    return [...this.links.values()].every((link) => link.isTried);
+  }
+
+  /**
+   * Replaces the list of members. Links to members whose address has not changed stay open, and so do those to former
+   * members that `mayStay`.
+   */
+  setPeers(peers: readonly Peer[], mayStay: (node: NodeId) => boolean = () => false): void {
+    assert(!this.isClosed, "a closed transport has no peers");
+    const { self } = this.context.party;
+    const wanted = new Map(peers.filter(({ id }) => id !== self).map((peer) => [peer.id, peer]));
+    for (const [id, link] of this.links) {
+      const peer = wanted.get(id);
+      if (peer === undefined && mayStay(id)) this.visitors.add(id);
+      else if (peer?.host === link.peer.host && peer.port === link.peer.port) this.visitors.delete(id);
+      else this.unlink(id, peer === undefined);
+    }
+    for (const [id, peer] of wanted) if (!this.links.has(id)) this.links.set(id, new Link(peer, this.context));
+    this.acceptor.keepOnly(new Set(this.links.keys()));
+  }
+
+  send(to: NodeId, bytes: Uint8Array, lane: Lane = "small"): void {
+    assert(to !== this.context.party.self, "a node does not send to itself");
+    assert(bytes.length > 0, "a frame holds at least one byte");
+    const link = this.links.get(to);
+    if (link === undefined) {
+      this.framesDropped++;
+      return;
+    }
+    link.send(bytes, lane);
+    if (!this.queued.includes(link)) this.queued.push(link);
+  }
+
+  onReceive(receiver: (from: NodeId, frames: readonly Uint8Array[]) => void): void {
+    assert(this.receiver === undefined, "a transport has one receiver");
+    this.receiver = receiver;
+  }
+
+  can(to: NodeId, ability: Ability): boolean {
+    return this.links.get(to)?.can(ability) === true;
+  }
+
+  release(): void {
+    if (this.queued.length === 0) return;
+    for (const link of this.queued) {
+      link.release();
+      if (!this.ready.includes(link)) this.ready.push(link);
+    }
+    this.queued = [];
+    this.flushing ??= setImmediate(() => this.flush());
+  }
+
+  /** A peer refused this node, and none has accepted it: `onVerdict` is called unless that changes. */
+  get isSuspect(): boolean {
+    return this.context.peerVerdicts.isSuspect;
+  }
+
+  statistics(): TransportStatistics {
+    const links = [...this.links.values()];
+    const sum = (count: (link: Link) => number): number => links.reduce((total, link) => total + count(link), 0);
+    return {
+      framesSent: sum((link) => link.framesSent),
+      bytesSent: sum((link) => link.bytesSent),
+      framesReceived: this.acceptor.framesReceived,
+      bytesReceived: this.acceptor.bytesReceived,
+      framesDropped: this.framesDropped + sum((link) => link.framesDropped),
+      handshakesRefused: this.context.peerVerdicts.handshakesRefused,
+      connectionsMalformed: this.acceptor.connectionsMalformed,
+      peersConnected: new Map(links.map((link) => [link.peer.id, link.connected])),
+    };
+  }
+
+  /** Writes released frames, as far as the kernel takes them at once, and closes. */
+  close(onClosed: () => void): void {
+    assert(!this.isClosed, "a transport is closed once");
+    this.isClosed = true;
+    this.flush();
+    this.cancelTick?.();
+    this.context.peerVerdicts.close();
+    this.context.security.close();
+    for (const link of this.links.values()) link.close();
+    this.acceptor.close(onClosed);
+  }
+
+  private unlink(node: NodeId, isGone: boolean): void {
+    this.links.get(node)?.close();
+    this.links.delete(node);
+    this.visitors.delete(node);
+    if (isGone) this.peerSettings?.forget(node);
+  }
+
+  private flush(): void {
+    if (this.flushing !== undefined) clearImmediate(this.flushing);
+    this.flushing = undefined;
+    for (const link of this.ready) link.flush();
+    this.ready = [];
+  }
+
+  private tick(): void {
+    this.cancelTick = this.context.clock.after(this.context.limits.pingIntervalMs, () => this.tick());
+    for (const node of this.visitors) if (!this.acceptor.has(node)) this.unlink(node, true);
+    for (const link of this.links.values()) link.tick();
+    this.acceptor.tick();
+  }
+}

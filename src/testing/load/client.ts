@@ -1,0 +1,46 @@
+/**
+ * Sends the load through `MurmurClient`, as a program does: the client chooses the node, hedges and retries.
+ */
+import { type Bucket, type GetOptions, MurmurClient, MurmurError, type PutOptions } from "../../client/client.js";
+import { scanStart } from "./mix.js";
+import { keyName, type LoadPlan } from "./plan.js";
+import { type Ended, type LoadRequest, NO_VALUE, type Sender } from "./sender.js";
+
+export class ClientSender implements Sender {
+  private readonly client: MurmurClient;
+  private readonly bucket: Bucket;
+  private readonly reading: GetOptions;
+  private readonly writing: PutOptions;
+
+  constructor({ urls, token, ca, bucket, readLevel, writeLevel, timeoutMs }: LoadPlan, hedge: string | undefined) {
+    this.client = new MurmurClient({ nodes: urls, timeoutMs, ...(token && { token }), ...(ca && { ca }) });
+    this.bucket = this.client.bucket(bucket);
+    this.reading = { ...(readLevel && { consistency: readLevel }), ...(hedge && { hedge }) };
+    this.writing = { ...(writeLevel && { consistency: writeLevel }) };
+  }
+
+  get hedges(): number {
+    return this.client.stats().hedgesSent;
+  }
+
+  ask({ rank, value, scanKeys }: LoadRequest, _restMs: number, ended: Ended): void {
+    const key = keyName(rank);
+    const onError = (error: unknown) => ended(error instanceof MurmurError ? error.code : String(error));
+    if (scanKeys !== undefined) this.scan(rank, scanKeys).then(() => ended(undefined), onError);
+    else if (value === undefined) {
+      this.bucket.get(key, this.reading).then((got) => ended(got.found ? undefined : NO_VALUE, got.replicas), onError);
+    } else this.bucket.put(key, value, this.writing).then(() => ended(undefined), onError);
+  }
+
+  close(): void {
+    void this.client.close();
+  }
+
+  /** A listing has no values, so a batch reads them. */
+  private async scan(rank: number, limit: number): Promise<void> {
+    const { name: bucket } = this.bucket;
+    const { consistency, hedge } = this.reading;
+    const { keys } = await this.bucket.keys({ after: scanStart(bucket, rank), limit, consistency });
+    await this.client.batch({ reads: keys.map((key) => ({ bucket, key })), consistency, hedge, partial: false });
+  }
+}

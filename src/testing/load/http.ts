@@ -1,0 +1,342 @@
+/**
+ * The HTTP client of the load generator. `LoadHttpClient` sends requests over pooled connections, and reports for each
+ * whether it succeeded, or the code of its error.
+ *
+ * It does not use node:http, because a client of node:http needs more CPU than its server. On a machine that both
+ * share, the client would limit the result.
+ */
+import { connect, type Socket } from "node:net";
+import { connect as connectTls } from "node:tls";
+import { parseServerTiming } from "../../client/values.js";
+import { scanStart } from "./mix.js";
+import { keyName, type LoadPlan } from "./plan.js";
+import { type Ended, type LoadRequest, NO_ANSWER, NO_VALUE, type Sender, type Trouble } from "./sender.js";
+
+export interface Answer {
+  readonly status: number;
+  /** Whether the node closes the connection after this answer. */
+  readonly isLast: boolean;
+  /** The beginning of the body, if the answer is an error; all of it, if that was asked for. */
+  readonly text: string;
+  /** Its `Server-Timing`, if that tells of a hedge. */
+  readonly timing?: string;
+}
+
+const TEXT_CHARACTERS_MAX = 4096;
+const HEAD_BYTES_MAX = 65_536;
+const HEAD_END = "\r\n\r\n";
+const HEDGED_TIMING = /\r\nserver-timing: *([^\r]*"(?:hedge|late) [^\r]*)/i;
+
+/** The missing part of a body: a number of bytes, chunks, or everything until the connection ends. */
+type Rest = number | "chunks" | "all";
+
+/** Reads the answers of HTTP/1.1 from a connection. The next request is sent only after the last answer. */
+export class AnswerReader {
+  /** Whether the body of a success is wanted too. */
+  keepsBody = false;
+  private head = "";
+  private status = 0;
+  private isLast = false;
+  private rest: Rest = 0;
+  private text = "";
+  private timing: string | undefined;
+  /** The part of a chunked body that is not read yet, and the missing length of the current chunk. */
+  private chunks = "";
+  private chunkLeft = 0;
+
+  /** The answer that is complete with this piece; undefined if more is to come, null if it is not HTTP. */
+  read(piece: Buffer): Answer | undefined | null {
+    if (this.status !== 0) return this.readBody(piece.toString("latin1"));
+    this.head += piece.toString("latin1");
+    const end = this.head.indexOf(HEAD_END);
+    if (end < 0) return this.head.length > HEAD_BYTES_MAX ? null : undefined;
+    const body = this.head.slice(end + HEAD_END.length);
+    if (!this.readHead(this.head.slice(0, end + 2))) return null;
+    return this.readBody(body);
+  }
+
+  /** The connection has ended: this completes an answer without a length. */
+  end(): Answer | undefined {
+    return this.rest === "all" ? this.whole() : undefined;
+  }
+
+  private readHead(head: string): boolean {
+    if (!head.startsWith("HTTP/1.1 ")) return false;
+    this.status = Number(head.slice(9, 12));
+    this.isLast = /\r\nconnection: *close\r\n/i.test(head);
+    this.timing = HEDGED_TIMING.exec(head)?.[1];
+    const length = /\r\ncontent-length: *(\d+)\r\n/i.exec(head)?.[1];
+    if (this.status === 204 || this.status === 304) this.rest = 0;
+    else if (length !== undefined) this.rest = Number(length);
+    else this.rest = /\r\ntransfer-encoding: *chunked\r\n/i.test(head) ? "chunks" : "all";
+    return this.status >= 200;
+  }
+
+  private readBody(body: string): Answer | undefined {
+    if (this.rest === "chunks") return this.readChunks(body);
+    this.keep(body);
+    if (this.rest === "all") return undefined;
+    this.rest -= body.length;
+    return this.rest > 0 ? undefined : this.whole();
+  }
+
+  private readChunks(body: string): Answer | undefined {
+    this.chunks += body;
+    for (;;) {
+      const taken = Math.min(this.chunkLeft, this.chunks.length);
+      this.keep(this.chunks.slice(0, taken));
+      this.chunkLeft -= taken;
+      this.chunks = this.chunks.slice(taken);
+      // A line break before the size belongs to the previous chunk.
+      const line = /^(?:\r\n)?([0-9a-f]+)[^\r\n]*\r\n/i.exec(this.chunks);
+      if (this.chunkLeft > 0 || line === null) return undefined;
+      this.chunkLeft = Number.parseInt(line[1] as string, 16);
+      if (this.chunkLeft === 0) return this.chunks.endsWith(HEAD_END) ? this.whole() : undefined;
+      this.chunks = this.chunks.slice(line[0].length);
+    }
+  }
+
+  private keep(part: string): void {
+    if (this.keepsBody || (this.status >= 300 && this.text.length < TEXT_CHARACTERS_MAX)) this.text += part;
+  }
+
+  private whole(): Answer {
+    const { status, isLast, rest, text, timing } = this;
+    Object.assign(this, { head: "", status: 0, isLast: false, rest: 0, text: "", chunks: "", chunkLeft: 0 });
+    const answer = { status, isLast: isLast || rest === "all", text };
+    return timing === undefined ? answer : { ...answer, timing };
+  }
+}
+
+/** One request of HTTP. */
+interface Question {
+  readonly head: string;
+  readonly body?: Buffer;
+  /** Takes the body of a success, and returns the request that follows. */
+  readonly next?: (text: string) => Question | undefined;
+}
+
+interface Waiting {
+  answered(answer: Answer): void;
+  /** The connection ended without an answer. `code` is the network error, or "no-http". */
+  lost(code: string, hadAnswered: boolean): void;
+}
+
+/** A connection to one node, for one request at a time. */
+class Connection {
+  private readonly socket: Socket;
+  private readonly reader = new AnswerReader();
+  private waiting: Waiting | undefined;
+  private hadAnswered = false;
+  private code = "ECONNRESET";
+
+  /** `onOpened` is called once, also if the connection fails. */
+  constructor({ host, port, tls }: Target, onOpened: () => void) {
+    this.socket = tls === undefined ? connect({ host, port }) : connectTls({ host, port, ...tls });
+    this.socket.setNoDelay(true);
+    const opened = () => {
+      this.socket.off("connect", opened).off("close", opened);
+      onOpened();
+    };
+    this.socket.on("connect", opened).on("close", opened);
+    this.socket.on("data", (piece) => this.onPiece(piece));
+    this.socket.on("error", (error: NodeJS.ErrnoException) => {
+      this.code = error.code ?? "network";
+    });
+    this.socket.on("close", () => this.onClosed());
+  }
+
+  get isOpen(): boolean {
+    return this.socket.writable;
+  }
+
+  ask({ head, body, next }: Question, waiting: Waiting): void {
+    this.reader.keepsBody = next !== undefined;
+    this.waiting = waiting;
+    this.socket.write(body === undefined ? head : head + body.toString("latin1"), "latin1");
+  }
+
+  /** Closes the connection. A request that still waits gets no callback. */
+  close(): void {
+    this.waiting = undefined;
+    this.socket.destroy();
+  }
+
+  private onPiece(piece: Buffer): void {
+    const answer = this.reader.read(piece);
+    if (answer === null) {
+      this.code = "no-http";
+      this.socket.destroy();
+    } else if (answer !== undefined) this.onAnswer(answer);
+  }
+
+  private onClosed(): void {
+    const answer = this.reader.end();
+    if (answer !== undefined) return this.onAnswer(answer);
+    const { waiting } = this;
+    this.waiting = undefined;
+    waiting?.lost(this.code, this.hadAnswered);
+  }
+
+  private onAnswer(answer: Answer): void {
+    const { waiting } = this;
+    this.waiting = undefined;
+    this.hadAnswered = true;
+    if (answer.isLast) this.socket.destroy();
+    waiting?.answered(answer);
+  }
+}
+
+/** Errors of a connection that the node has closed. */
+const CLOSED: ReadonlySet<string> = new Set(["ECONNRESET", "EPIPE"]);
+
+/** A node, and its idle connections, the most recently used last. */
+interface Target {
+  readonly host: string;
+  readonly port: number;
+  /** Undefined: without TLS. */
+  readonly tls: { readonly ca: string | undefined } | undefined;
+  /** The header lines of all requests. */
+  readonly headers: string;
+  readonly idle: Connection[];
+  /** How many connections are being opened. */
+  opening: number;
+}
+
+/** Opening a connection takes longer than a request. If too many were opened at once, all of them would be late. */
+const OPENING_MAX = 32;
+
+export class LoadHttpClient implements Sender {
+  readonly hedges = 0;
+  private readonly targets: readonly Target[];
+  private readonly bucket: string;
+  private readonly path: string;
+  /** The options of reads, as a batch takes them. */
+  private readonly reading: object;
+  private readonly readQuery: string;
+  private readonly writeQuery: string;
+
+  constructor({ urls, ca, token, bucket, readLevel, writeLevel, deadlineMs }: LoadPlan, hedge: string | undefined) {
+    const timeout = deadlineMs === undefined ? undefined : `${deadlineMs}ms`;
+    this.bucket = bucket;
+    this.path = `/v1/buckets/${bucket}/keys`;
+    this.reading = { r: readLevel, hedge, timeoutMs: deadlineMs };
+    this.readQuery = queryOf({ r: readLevel, hedge, timeout });
+    this.writeQuery = queryOf({ w: writeLevel, timeout });
+    const authorization = token === undefined ? "" : `Authorization: Bearer ${token}\r\n`;
+    this.targets = urls.map((url) => {
+      const { protocol, hostname, port, host } = new URL(url);
+      const tls = protocol === "https:" ? { ca } : undefined;
+      return {
+        host: hostname.replace(/^\[|\]$/g, ""),
+        port: Number(port || (tls === undefined ? 80 : 443)),
+        tls,
+        headers: `Host: ${host}\r\n${authorization}`,
+        idle: [],
+        opening: 0,
+      };
+    });
+  }
+
+  /** Whether a connection to this node is idle or may be opened now. */
+  hasRoom(target: number): boolean {
+    const { idle, opening } = this.targets[target] as Target;
+    return idle.length > 0 || opening < OPENING_MAX;
+  }
+
+  ask(request: LoadRequest, restMs: number, ended: Ended): void {
+    const target = this.targets[request.target] as Target;
+    let connection: Connection | undefined;
+    const timer = setTimeout(() => {
+      connection?.close();
+      ended(NO_ANSWER);
+    }, restMs);
+    const end: Ended = (trouble, replicas) => {
+      clearTimeout(timer);
+      ended(trouble, replicas);
+    };
+    const send = (question: Question) => {
+      connection = idleConnection(target) ?? open(target);
+      const used = connection;
+      used.ask(question, {
+        answered: (answer) => {
+          if (!answer.isLast) target.idle.push(used);
+          if (answer.status === 200 && question.next !== undefined) {
+            const next = question.next(answer.text);
+            return next === undefined ? end("bad-answer") : send(next);
+          }
+          end(troubleOf(answer), answer.timing === undefined ? undefined : parseServerTiming(answer.timing));
+        },
+        // The node may close a connection while it is idle. That is no error: the request is sent again on another one.
+        lost: (code, hadAnswered) => (hadAnswered && CLOSED.has(code) ? send(question) : end(code)),
+      });
+    };
+    send(this.questionOf(request, target));
+  }
+
+  close(): void {
+    for (const { idle } of this.targets) for (const connection of idle) connection.close();
+  }
+
+  private questionOf({ rank, value, scanKeys }: LoadRequest, { headers }: Target): Question {
+    if (scanKeys !== undefined) return this.scanOf(rank, scanKeys, headers);
+    const path = `${this.path}/${keyName(rank)}`;
+    if (value === undefined) return { head: `GET ${path}${this.readQuery} HTTP/1.1\r\n${headers}\r\n` };
+    return withBody(`PUT ${path}${this.writeQuery}`, headers, value);
+  }
+
+  /** A listing has no values, so a batch reads them. */
+  private scanOf(rank: number, limit: number, headers: string): Question {
+    const { bucket, path, readQuery, reading } = this;
+    const query = `${readQuery === "" ? "?" : `${readQuery}&`}limit=${limit}&after=${scanStart(bucket, rank)}`;
+    const next = (text: string) => {
+      const { keys } = fieldsIn(Buffer.from(text, "latin1").toString());
+      if (!Array.isArray(keys)) return undefined;
+      const batch = { reads: keys.map((key) => ({ bucket, key })), partial: false, ...reading };
+      return withBody(
+        "POST /v1/batch",
+        `${headers}Content-Type: application/json\r\n`,
+        Buffer.from(JSON.stringify(batch)),
+      );
+    };
+    return { head: `GET ${path}${query} HTTP/1.1\r\n${headers}\r\n`, next };
+  }
+}
+
+function withBody(methodAndPath: string, headers: string, body: Buffer): Question {
+  return { head: `${methodAndPath} HTTP/1.1\r\n${headers}Content-Length: ${body.length}\r\n\r\n`, body };
+}
+
+/** The most recently used connection. So those that are not needed stay idle until the node closes them. */
+function idleConnection({ idle }: Target): Connection | undefined {
+  for (let last = idle.pop(); last !== undefined; last = idle.pop()) if (last.isOpen) return last;
+  return undefined;
+}
+
+function open(target: Target): Connection {
+  target.opening++;
+  return new Connection(target, () => target.opening--);
+}
+
+function queryOf(parameters: Readonly<Record<string, string | undefined>>): string {
+  const given = Object.entries(parameters).flatMap(([name, value]) =>
+    value === undefined ? [] : `${name}=${encodeURIComponent(value)}`,
+  );
+  return given.length === 0 ? "" : `?${given.join("&")}`;
+}
+
+function troubleOf({ status, text }: Answer): Trouble {
+  if (status === 404) return NO_VALUE;
+  if (status >= 200 && status < 300) return undefined;
+  const { code } = fieldsIn(text);
+  return typeof code === "string" ? code : `status ${status}`;
+}
+
+/** None if the text is not JSON. */
+function fieldsIn(text: string): Readonly<Record<string, unknown>> {
+  try {
+    return JSON.parse(text) ?? {};
+  } catch {
+    return {};
+  }
+}

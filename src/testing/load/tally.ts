@@ -1,0 +1,50 @@
+/**
+ * The results of one side of a run, while it runs. All histograms exist from the start, so that a request only adds to
+ * numbers.
+ */
+import type { Replica } from "../../client/options.js";
+import { Histogram, type LoadReport } from "./report.js";
+import { hedgesAmong, NO_VALUE, SILENT, type Trouble } from "./sender.js";
+
+export class Tally {
+  readonly waits = new Histogram();
+  /** The time of its turns so far, and the generator's CPU time in them. */
+  turnsMs = 0;
+  cpuMicros = 0;
+  private readonly readRounds: readonly Histogram[];
+  private readonly writes = new Histogram();
+  private readonly errors = new Map<string, number>();
+  private answered = 0;
+  private missing = 0;
+  private nodeHedges = 0;
+
+  constructor(rounds: number) {
+    this.readRounds = Array.from({ length: rounds }, () => new Histogram());
+  }
+
+  /** `round` is undefined for a write. */
+  record(round: number | undefined, latencyMs: number, trouble: Trouble, replicas?: readonly Replica[]): void {
+    if (trouble === undefined || trouble === NO_VALUE) {
+      this.answered++;
+      if (trouble === NO_VALUE) this.missing++;
+      if (round !== undefined && replicas !== undefined) this.nodeHedges += hedgesAmong(replicas);
+    } else {
+      this.errors.set(trouble, (this.errors.get(trouble) ?? 0) + 1);
+      if (!SILENT.has(trouble)) return;
+    }
+    (round === undefined ? this.writes : (this.readRounds[round] as Histogram)).record(latencyMs);
+  }
+
+  report(overrunMs: number, clientHedges: number, loopLagMs: number): LoadReport {
+    const { answered, missing, nodeHedges, cpuMicros } = this;
+    return {
+      readRounds: this.readRounds.map((reads) => reads.toCounts()),
+      writes: this.writes.toCounts(),
+      waits: this.waits.toCounts(),
+      errors: [...this.errors],
+      seconds: (this.turnsMs + overrunMs) / 1000,
+      overrunSeconds: overrunMs / 1000,
+      ...{ answered, missing, nodeHedges, clientHedges, cpuMicros, loopLagMs },
+    };
+  }
+}

@@ -1,0 +1,31 @@
+/** No value of a request reaches an assertion. requests.long.ts sends all of them. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { NO_BYTES, utf8 } from "../../../src/util/bytes.js";
+import { REQUEST_BYTES_MAX } from "../../../src/util/request-frames.js";
+import { sweep, withNodes } from "./sweep.js";
+
+test("nodes answer the extremes of parameters, headers, fields and frames, and serve on", (context) =>
+  withNodes(context, async (sender) => {
+    const get = { method: "GET", target: "/v1/buckets/register/keys/none", headers: {}, body: NO_BYTES };
+    assert.equal(await sender.overHttp({ ...get, target: `${get.target}?hedge=600h` }), 404);
+    const body = utf8(
+      JSON.stringify({ reads: [{ bucket: "b", key: "k" }], hedge: `min(${Array(140_000).fill("1s")})` }),
+    );
+    const headers = { "content-type": "application/json" };
+    assert.equal(await sender.overHttp({ method: "POST", target: "/v1/batch", headers, body }), 400);
+    assert.equal(
+      await sender.overHttp({ ...get, method: "POST", target: "/v1/tokens?id=a&role=read&ttl=2501999792h" }),
+      400,
+    );
+
+    const most = Object.fromEntries(Array.from({ length: 255 }, (_, index) => [`${index}`.padEnd(250, "x"), ""]));
+    const long = "a".repeat(REQUEST_BYTES_MAX - 100);
+    assert.equal(await sender.inFrame({ ...get, headers: most }), 404);
+    assert.equal(await sender.inFrame({ ...get, headers: { "": "", "if-none-match": long } }), 404);
+    assert.equal(await sender.inFrame({ ...get, target: "" }), 400);
+    assert.equal(await sender.inFrame({ ...get, target: `/${long}` }), 414);
+    assert.equal(await sender.inFrame({ ...get, method: "PUT", body: utf8(long) }), 204);
+
+    await sweep(context, sender, 0.05);
+  }));

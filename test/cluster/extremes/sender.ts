@@ -1,0 +1,87 @@
+/** Sends requests to one node, over HTTP or in frames, and says with which status each was answered. */
+import { once } from "node:events";
+import { Agent, request as httpRequest } from "node:http";
+import type { Socket } from "node:net";
+import { FrameParser, packFrames } from "../../../src/util/frames.js";
+import {
+  type AnswerMessage,
+  decodeAnswer,
+  encodeRequest,
+  FRAMES_PATH,
+  REQUEST_BYTES_MAX,
+  REQUEST_FRAMES,
+  requestBytes,
+} from "../../../src/util/request-frames.js";
+import type { Request } from "./requests.js";
+
+/** The status of a request whose connection has ended without an answer. */
+export const NO_ANSWER = 0;
+
+export class Sender {
+  private readonly agent: Agent;
+  private readonly waiting = new Map<number, (status: number) => void>();
+  private socket: Socket | undefined;
+  /** Ids begin at their upper end. */
+  private lastId = 2 ** 32;
+
+  /** With more connections at once than a node lets wait, the kernel drops some, and they take seconds. */
+  constructor(
+    private readonly port: number,
+    maxSockets = 32,
+  ) {
+    this.agent = new Agent({ keepAlive: true, maxSockets });
+  }
+
+  async openFrames(): Promise<void> {
+    const headers = { Connection: "Upgrade", Upgrade: REQUEST_FRAMES };
+    const asked = httpRequest({ host: "127.0.0.1", port: this.port, path: FRAMES_PATH, headers }).end();
+    const [, socket] = (await once(asked, "upgrade")) as [unknown, Socket];
+    const parser = new FrameParser(2 ** 28);
+    socket.on("data", (chunk: Buffer) => {
+      for (const payload of parser.push(chunk).payloads) {
+        const { id, status } = decodeAnswer(payload) as AnswerMessage;
+        this.waiting.get(id)?.(status);
+        this.waiting.delete(id);
+      }
+    });
+    socket.on("close", () => {
+      for (const resolve of this.waiting.values()) resolve(NO_ANSWER);
+    });
+    this.socket = socket.setNoDelay(true);
+  }
+
+  /** Undefined: neither way can carry this request. */
+  send(request: Request, prefersFrames: boolean): Promise<number> | undefined {
+    const { target, headers, body } = request;
+    const isData = /^\/v1\/(buckets|batch)/.test(target);
+    const fitsFrame = isData && requestBytes(target, Object.entries(headers).flat(), body) <= REQUEST_BYTES_MAX;
+    const fitsHttp = Object.values(headers).every((value) => /^[\x20-\xff]*$/.test(value));
+    if (fitsFrame && this.socket !== undefined && (prefersFrames || !fitsHttp)) return this.inFrame(request);
+    return fitsHttp ? this.overHttp(request) : undefined;
+  }
+
+  inFrame({ method, target, headers, body }: Request): Promise<number> {
+    const id = --this.lastId;
+    const payload = encodeRequest(id, method, target, Object.entries(headers).flat(), body);
+    for (const frame of packFrames([payload])) this.socket?.write(frame);
+    return new Promise((resolve) => this.waiting.set(id, resolve));
+  }
+
+  overHttp({ method, target, headers, body }: Request): Promise<number> {
+    const { port, agent } = this;
+    return new Promise((resolve) => {
+      const options = { host: "127.0.0.1", port, agent, method, path: target, headers, maxHeaderSize: 2 ** 24 };
+      const request = httpRequest(options, (response) => {
+        response.on("error", () => {}).on("close", () => resolve(response.statusCode as number));
+        if (response.headers["content-type"] === "text/event-stream") response.destroy();
+        else response.resume();
+      });
+      request.on("error", () => resolve(NO_ANSWER)).end(body);
+    });
+  }
+
+  close(): void {
+    this.agent.destroy();
+    this.socket?.destroy();
+  }
+}

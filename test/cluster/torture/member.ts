@@ -1,0 +1,124 @@
+/**
+ * A node of a torture run, with the clock error and the boot id that it starts with. Faults overlap in a storm, so each
+ * can be applied in any state.
+ */
+import { cpSync, renameSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { fileURLToPath } from "node:url";
+import type { ClusterConfig } from "../../../src/core/config/cluster.js";
+import type { TestNode } from "../../../src/testing/test-node.js";
+
+const PROCESS_FILE = fileURLToPath(new URL("./node-process.js", import.meta.url));
+
+export class Member {
+  readonly id: string;
+  readonly url: string;
+  readonly dataDir: string;
+  /** See synced.ts. */
+  readonly noteFile: string;
+  /** Used from the next start on. */
+  wallOffsetMs = 0;
+  private readonly copyDir: string;
+  private boots = 1;
+  /** Of the present process; "ending" from the moment at which its end is expected. */
+  private run: { phase: "starting" | "ready" | "ending" } = { phase: "ending" };
+  private started: Promise<string | undefined> | undefined;
+
+  constructor(
+    private readonly node: TestNode,
+    private readonly config: ClusterConfig,
+    /** Called when the process ended by itself. */
+    private readonly onCrash: (how: string) => void,
+  ) {
+    this.id = node.id;
+    this.url = node.url;
+    this.dataDir = node.folder;
+    this.noteFile = join(dirname(config.data), `${node.id}.synced`);
+    this.copyDir = join(dirname(config.data), `${node.id}.copy`);
+  }
+
+  get isUp(): boolean {
+    return this.run.phase !== "ending";
+  }
+
+  /** Whether the node can answer. */
+  get isRunning(): boolean {
+    return this.run.phase === "ready" && this.node.state === "running";
+  }
+
+  /** Starts the node, unless it is up. Returns why it could not start; undefined when it is ready. */
+  async start(): Promise<string | undefined> {
+    while (!this.isUp && this.node.state !== "down") await this.node.ended();
+    if (!this.isUp) this.started = this.launch();
+    return this.started;
+  }
+
+  /** kill -9. Works for paused processes too. */
+  async kill(): Promise<void> {
+    this.run.phase = "ending";
+    if (this.node.state !== "down") await this.node.kill();
+  }
+
+  /** Stops the node as an operator does. */
+  async stop(): Promise<void> {
+    this.run.phase = "ending";
+    if (this.node.state !== "down") await this.node.drain();
+  }
+
+  pause(): void {
+    this.node.signal("SIGSTOP");
+  }
+
+  resume(): void {
+    this.node.signal("SIGCONT");
+  }
+
+  wipe(): void {
+    this.node.wipe();
+  }
+
+  /** Keeps a copy of the data of a stopped node. */
+  save(): void {
+    cpSync(this.dataDir, this.copyDir, { recursive: true });
+  }
+
+  /** Puts that copy in the place of the data, as from a backup. */
+  restore(): void {
+    this.wipe();
+    renameSync(this.copyDir, this.dataDir);
+  }
+
+  /** The next start sees another boot id, as after a reboot. */
+  reboot(): void {
+    this.boots++;
+  }
+
+  private async launch(): Promise<string | undefined> {
+    const { node, config, wallOffsetMs } = this;
+    const run: Member["run"] = { phase: "starting" };
+    this.run = run;
+    node.launch = {
+      processFile: PROCESS_FILE,
+      argv: [this.noteFile],
+      config,
+      wallOffsetMs,
+      bootId: `boot ${this.boots}`,
+    };
+    const starting = node.start();
+    node.onEnd((how) => {
+      // A node that refuses to start is killed by `start`. Any other end that nobody asked for is a crash.
+      const isCrash = run.phase === "ready" || (run.phase === "starting" && how !== "SIGKILL");
+      if (isCrash) this.onCrash(`${this.id} ended by itself: ${how}\n${node.lastLines}`);
+      if (run.phase === "ready") run.phase = "ending";
+    });
+    try {
+      await starting;
+      if (run.phase === "starting") run.phase = "ready";
+      return undefined;
+    } catch (error) {
+      const wasKilled = run.phase === "ending";
+      run.phase = "ending";
+      return wasKilled ? undefined : (error as Error).message;
+    }
+  }
+}

@@ -1,0 +1,55 @@
+/**
+ * Simulates a loss of power after a node was killed: bytes of its log that were not synced are cut off or
+ * overwritten.
+ *
+ * Synced bytes stay. How far the log was synced is known from the notes of synced.ts, and from SQLite's index: a
+ * checkpoint syncs the frames that it copies.
+ */
+import { closeSync, existsSync, ftruncateSync, openSync, readFileSync, rmSync, writeSync } from "node:fs";
+import { join } from "node:path";
+import { below, happens, type Random } from "../../../src/util/seeded-random.js";
+import { foldedFrames, frameBytesOf, framesOfLog, LOG_HEADER_BYTES, markOfIndex, saltsOfLog } from "./log-files.js";
+import { readNote } from "./synced.js";
+
+/** Disks lose whole blocks. */
+const BLOCK_BYTES = 512;
+
+/** Damages the end of the log in `dir` that was not synced. Returns its length in bytes. */
+export function losePower(random: Random, dir: string, noteFile: string): number {
+  const [file, indexFile] = [join(dir, "store.db-wal"), join(dir, "store.db-shm")];
+  if (!existsSync(file)) return 0;
+  const log = readFileSync(file);
+  if (log.length < LOG_HEADER_BYTES) return 0;
+  const durableBytes = LOG_HEADER_BYTES + durableFrames(log, indexFile, noteFile) * frameBytesOf(log);
+  const endBytes = LOG_HEADER_BYTES + framesOfLog(log) * frameBytesOf(log);
+  // The index is in memory, which a loss of power clears.
+  rmSync(indexFile, { force: true });
+  if (endBytes <= durableBytes) return 0;
+  const descriptor = openSync(file, "r+");
+  if (happens(random, 0.5)) {
+    ftruncateSync(descriptor, durableBytes + below(random, endBytes - durableBytes));
+  } else {
+    for (let at = durableBytes; at < endBytes; at += BLOCK_BYTES) {
+      if (happens(random, 0.5))
+        writeSync(descriptor, garbage(random, Math.min(BLOCK_BYTES, endBytes - at)), 0, null, at);
+    }
+  }
+  closeSync(descriptor);
+  return endBytes - durableBytes;
+}
+
+/** Zeroes, as in a block that was never written, or random bytes. */
+function garbage(random: Random, length: number): Buffer {
+  const bytes = Buffer.alloc(length);
+  if (happens(random, 0.5)) for (let at = 0; at < length; at++) bytes[at] = below(random, 256);
+  return bytes;
+}
+
+function durableFrames(log: Buffer, indexFile: string, noteFile: string): number {
+  const salts = saltsOfLog(log);
+  const note = readNote(noteFile);
+  const noted = note?.salts === salts ? note.frames : 0;
+  const index = existsSync(indexFile) ? readFileSync(indexFile) : Buffer.alloc(0);
+  const isOfThisLog = index.length > 0 && markOfIndex(index).salts === salts;
+  return Math.max(noted, isOfThisLog ? foldedFrames(index) : 0);
+}

@@ -1,0 +1,59 @@
+/** Reads the rows of running nodes directly from their database files. */
+import { createRequire } from "node:module";
+import { join } from "node:path";
+import type Sqlite from "better-sqlite3";
+import { type NodeId, type Row, StorageDamage } from "../../../src/core/ports.js";
+import { ALL_ROWS, stateOfRecord } from "../../../src/core/replica/rows.js";
+import { Table } from "../../../src/server/storage/table.js";
+import { differingRow } from "../../../src/sim/invariants.js";
+import type { TorturedCluster } from "./cluster.js";
+
+const require = createRequire(import.meta.url);
+
+/** Why the replicas are not equal; undefined if all owners have the same bytes, and each row matches its checksum. */
+export function apart(cluster: TorturedCluster): string | undefined {
+  const stored = new Map<NodeId, readonly Row[]>();
+  for (const id of cluster.ids) {
+    const rows = readableRows(cluster.member(id).dataDir);
+    if (rows === undefined || rows.some(isDamaged)) return `${id} still has a row that does not fit its checksum`;
+    stored.set(id, rows);
+  }
+  return differingRow(stored, cluster.layout);
+}
+
+/** Whether a row in the file does not match its checksum. */
+export function isRotten(dataDir: string): boolean {
+  const rows = readableRows(dataDir);
+  return rows === undefined || rows.some(isDamaged);
+}
+
+/** Undefined if SQLite cannot read the file. */
+function readableRows(dataDir: string): Row[] | undefined {
+  try {
+    return rowsOf(dataDir);
+  } catch (error) {
+    if (error instanceof StorageDamage) return undefined;
+    if (error instanceof Error && "code" in error && String(error.code).startsWith("SQLITE_")) return undefined;
+    throw error;
+  }
+}
+
+function rowsOf(dataDir: string): Row[] {
+  const Database = require("better-sqlite3") as typeof Sqlite;
+  const database = new Database(join(dataDir, "store.db"), { readonly: true });
+  try {
+    return new Table(database).scan(ALL_ROWS.from, ALL_ROWS.to, Number.MAX_SAFE_INTEGER, Number.POSITIVE_INFINITY);
+  } finally {
+    database.close();
+  }
+}
+
+function isDamaged({ key, value }: Row): boolean {
+  try {
+    stateOfRecord(key, value);
+    return false;
+  } catch (error) {
+    if (error instanceof StorageDamage) return true;
+    throw error;
+  }
+}

@@ -1,0 +1,128 @@
+/** The promises to users of earlier releases: their nodes work beside ours, their data open, their clients go on. */
+import assert from "node:assert/strict";
+import { describe, type TestContext, test } from "node:test";
+import { isDeepStrictEqual } from "node:util";
+import fc from "fast-check";
+import { MurmurClient } from "../../../src/client/client.js";
+import * as codec from "../../../src/core/rpc/codec.js";
+import type { Message } from "../../../src/core/rpc/messages.js";
+import type * as clusterFile from "../../../src/server/cluster-file/cluster-file.js";
+import type { ClusterTop } from "../../../src/server/http/reports/survey-reports.js";
+import type { TestNode } from "../../../src/testing/test-node.js";
+import * as bytes from "../../../src/util/bytes.js";
+import { murmur } from "../../cli/harness.js";
+import { until } from "../../process-cluster.js";
+import { createCluster } from "../../unstarted-cluster.js";
+import { bucketsOf, Program } from "./program.js";
+import { fileOf, moduleOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
+
+/** How many rounds each program makes, at least, in each state of the cluster. */
+const ROUNDS = 3;
+
+/** Starts three nodes of a release, and three programs. */
+async function startOld(context: TestContext, release: Release) {
+  const { hasAgreement } = release;
+  const buckets = {
+    ...bucketsOf("old", hasAgreement, 3),
+    ...bucketsOf("ours", hasAgreement, 3),
+    ...bucketsOf("single", hasAgreement, 1),
+  };
+  const { cluster, nodes } = await createCluster({ buckets });
+  context.after(() => cluster.stop());
+  const { loadClusterFile } = await moduleOf<typeof clusterFile>(release, "cluster-file.js");
+  const config = loadClusterFile(cluster.file);
+  assert.ok(!Array.isArray(config), `${release.commit} refuses the cluster file: ${JSON.stringify(config)}`);
+  for (const node of nodes) node.launch = { processFile: fileOf(release, "node-process.js"), config };
+  await cluster.start();
+
+  const { MurmurClient: OldClient } = await moduleOf<{ MurmurClient: typeof MurmurClient }>(release, "client.js");
+  const programOf = (name: string, Client: typeof MurmurClient) => {
+    const db = new Client({ nodes: cluster.urls });
+    context.after(() => db.close());
+    return new Program(db, name, hasAgreement);
+  };
+  const working = [programOf("old", OldClient), programOf("ours", MurmurClient)];
+  // Its keys have one replica, so no repair can hide that a node has not opened its own data.
+  const single = programOf("single", OldClient);
+  return { cluster, nodes, working, single };
+}
+
+/** Lets programs work in turn for as long as `change` takes, and for some rounds after it. */
+async function underLoad(programs: readonly Program[], change = async () => {}): Promise<void> {
+  let isChanged = false;
+  const work = async () => {
+    for (let left = ROUNDS; left > 0; left -= isChanged ? 1 : 0) {
+      for (const program of programs) await program.round();
+    }
+  };
+  await Promise.all([change().finally(() => (isChanged = true)), work()]);
+}
+
+async function assertAllUnderstood({ id, url }: TestNode): Promise<void> {
+  const metrics = await (await fetch(`${url}/metrics`)).text();
+  assert.match(metrics, /murmur_malformed_frames_total/);
+  assert.doesNotMatch(metrics, /^murmur_malformed_frames_total\S* [1-9]/m, `${id} did not understand a message`);
+}
+
+/** The dashboard of an upgraded node names the peers that cannot tell it anything. */
+async function assertOldOnesNamed({ url }: TestNode, nodes: readonly TestNode[]): Promise<void> {
+  const old = nodes.flatMap(({ id, launch }) => (launch === undefined ? [] : { node: id, why: "unable" }));
+  await until(
+    async () => (await (await fetch(`${url}/v1/cluster/top`)).json()) as ClusterTop,
+    ({ missing }) => isDeepStrictEqual(missing, old),
+  );
+}
+
+for (const release of RELEASES) {
+  describe(`the release ${release.commit}`, { skip: reasonToSkip(release) ?? false }, () => {
+    test("its messages are read, and written again with the same bytes", async () => {
+      const old = await moduleOf<typeof codec>(release, "codec.js");
+      const { Writer } = await moduleOf<typeof bytes>(release, "bytes.js");
+      const { anyMessage } = await moduleOf<{ anyMessage: fc.Arbitrary<Message> }>(release, "any-message.js");
+      for (const message of fc.sample(anyMessage, { numRuns: 2000, seed: 1 })) {
+        const [theirs, ours] = [new Writer(), new bytes.Writer()];
+        old.writeMessage(theirs, message);
+        codec.writeMessage(ours, codec.readMessage(new bytes.Reader(theirs.finish())));
+        assert.deepEqual(ours.finish(), theirs.finish(), message.kind);
+      }
+    });
+
+    test("its nodes are upgraded one by one under load, with their data and their clients", async (context) => {
+      const { cluster, nodes, working, single } = await startOld(context, release);
+      const programs = [...working, single];
+      const { launch } = nodes[2] as TestNode;
+      await underLoad(programs);
+      for (const node of nodes) {
+        // One node leaves its files as a crash does.
+        await underLoad(working, () => (node.id === "n2" ? cluster.kill(node.id) : cluster.drain(node.id)));
+        node.launch = undefined;
+        await underLoad(working, () => cluster.start(node.id));
+        for (const program of programs) await program.check();
+        await single.round();
+        await assertOldOnesNamed(node, nodes);
+        await Promise.all(nodes.map(assertAllUnderstood));
+      }
+      const run = (words: string) => murmur([...words.split(" "), "--node", cluster.urls[2] as string]);
+      const { stdout } = await until(
+        () => run("log"),
+        ({ code }) => code === 0,
+      );
+      assert.equal(stdout.match(/the log begins/g)?.length, 1, stdout);
+      // From its first change on, the cluster cannot go back.
+      assert.equal((await run("bucket create tags --type set")).code, 0);
+      await cluster.drain("n3");
+      (nodes[2] as TestNode).launch = launch;
+      await assert.rejects(cluster.start("n3"), /has format 2/);
+      // Node by node the stores get the newest format, also with keys that no other node has.
+      for (const node of [nodes[2], nodes[0]] as TestNode[]) {
+        if (node.state === "running") await underLoad(working, () => cluster.drain(node.id));
+        const upgraded = await murmur(["upgrade-store", node.id, "--config", cluster.file]);
+        assert.match(upgraded.stdout, /has format 3 now/, upgraded.stderr);
+        node.launch = undefined;
+        await underLoad(working, () => cluster.start(node.id));
+        for (const program of programs) await program.check();
+      }
+      context.diagnostic(programs.map(({ rounds, failures }) => `${rounds} rounds, ${failures} repeated`).join("; "));
+    });
+  });
+}

@@ -1,0 +1,212 @@
+/** The log on simulated clusters: founding, changes of the layout, voters, buckets and recovery. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { LogApi, Outcome } from "../../../src/core/cluster-log/log-api.js";
+import { nodeOfStore } from "../../../src/core/cluster-log/raft-types.js";
+import type { ClusterState, Command } from "../../../src/core/cluster-log/state.js";
+import type { Replication } from "../../../src/core/config/cluster.js";
+import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
+import { layoutFor } from "../../../src/sim/topologies.js";
+import { putOf, readOf, write } from "../replica/tombstone-cluster.js";
+
+function founded(options: Partial<SimClusterOptions> = {}): SimCluster {
+  const cluster = new SimCluster({ seed: 1, hasLog: true, ...options });
+  cluster.startAll();
+  settle(cluster);
+  return cluster;
+}
+
+const running = (cluster: SimCluster) => cluster.ids.filter((id) => cluster.runs(id));
+const logOf = (cluster: SimCluster, id: string) => cluster.member(id).log as LogApi;
+const stateOf = (cluster: SimCluster, id: string) => logOf(cluster, id).state as ClusterState;
+const votersOf = (cluster: SimCluster, id: string) => logOf(cluster, id).voters.map(nodeOfStore).sort();
+const kindsOf = ({ history }: ClusterState) =>
+  history.flatMap((each) => ("decision" in each ? each.decision.kind : []));
+
+/** Runs until nothing moves any more, and all nodes that run have the same state. */
+function settle(cluster: SimCluster): void {
+  const isStable = (id: string) =>
+    logOf(cluster, id).state?.topology.leaving.length === 0 && !stateOf(cluster, id).change;
+  cluster.runUntil(() => running(cluster).every(isStable));
+  cluster.run(12_000);
+  const [first, ...others] = running(cluster).map((id) => JSON.stringify(stateOf(cluster, id).history));
+  for (const other of others) assert.equal(other, first);
+}
+
+function resultOf<Result>(cluster: SimCluster, call: (done: (result: Result) => void) => void): Result {
+  const results: Result[] = [];
+  call((result) => results.push(result));
+  cluster.runUntil(() => results.length > 0);
+  return results[0] as Result;
+}
+
+function propose(cluster: SimCluster, at: string, command: Command): Outcome {
+  const { revision } = stateOf(cluster, at);
+  return resultOf(cluster, (done) => logOf(cluster, at).propose(command, revision, "ada", done));
+}
+
+function planOf(
+  cluster: SimCluster,
+  at: string,
+  members: string[],
+  dead: string[] = [],
+  replication?: Replication,
+): Command {
+  const { old } = stateOf(cluster, at).topology;
+  return { kind: "plan", layout: layoutFor(cluster.config, old, { members, replication }), dead };
+}
+
+test("a cluster founds one log, and keeps it when all nodes lose their power", () => {
+  const cluster = founded({ nodes: 4, durability: "os" });
+  const { logId } = stateOf(cluster, "n4");
+  assert.deepEqual(votersOf(cluster, "n4"), ["n1", "n2", "n3"]);
+  for (const id of cluster.ids) cluster.crash(id);
+  for (const id of cluster.ids) cluster.losePower(id, 1000);
+  cluster.startAll();
+  assert.equal(resultOf<ClusterState | undefined>(cluster, (done) => logOf(cluster, "n4").read(done))?.logId, logId);
+});
+
+test("there is no log before all members run, and the node says who is missing", () => {
+  const cluster = new SimCluster({ seed: 1, hasLog: true });
+  for (const id of ["n1", "n2"]) cluster.start(id);
+  cluster.run(10_000);
+  assert.equal(logOf(cluster, "n1").state, undefined);
+  assert.match(logOf(cluster, "n1").whyNoState, /start or upgrade n3$/);
+});
+
+test("nothing is changed while a member has gone back to an earlier release", () => {
+  const cluster = founded();
+  cluster.network.old.add("n3");
+  const bucket = { kind: "bucket", name: "tags", settings: cluster.config.defaults } as const;
+  const message = "an earlier release runs on n3: upgrade it first";
+  assert.deepEqual(propose(cluster, "n2", bucket), { kind: "refused", message });
+  cluster.network.old.clear();
+  assert.deepEqual(propose(cluster, "n2", bucket), { kind: "done" });
+});
+
+test("a leader is elected though a round trip takes longer than the election timer", () => {
+  const place = (index: number) => ({ datacenter: `dc${index}`, rack: "r" });
+  const cluster = founded({ place, distanceMs: 250, limits: { pingIntervalMs: 100, peerSilenceMsMax: 5000 } });
+  assert.deepEqual(propose(cluster, "n2", { kind: "stage", wanted: undefined }), { kind: "done" });
+});
+
+test("members come and go, and the voters follow", () => {
+  const cluster = founded({ nodes: 5, spares: 2 });
+  assert.match(cluster.member("n5").waitsFor() ?? "", /murmur layout add n5/);
+  assert.deepEqual(propose(cluster, "n5", planOf(cluster, "n5", [...cluster.ids])), { kind: "done" });
+  settle(cluster);
+  assert.deepEqual(votersOf(cluster, "n1"), cluster.ids);
+  assert.equal(cluster.member("n5").waitsFor(), undefined);
+  assert.ok(cluster.member("n1").opinionOf("n5").alive);
+  propose(cluster, "n2", planOf(cluster, "n2", ["n3", "n4", "n5"]));
+  settle(cluster);
+  assert.deepEqual(votersOf(cluster, "n3"), ["n3", "n4", "n5"]);
+  assert.deepEqual(
+    cluster.member("n3").config.nodes.map(({ id }) => id),
+    ["n3", "n4", "n5"],
+  );
+});
+
+test("a voter that leaves stays one until its successor answers", () => {
+  const cluster = founded({ nodes: 4, spares: 1 });
+  cluster.crash("n4");
+  propose(cluster, "n1", planOf(cluster, "n1", ["n1", "n2", "n4"]));
+  cluster.run(10_000);
+  assert.deepEqual(votersOf(cluster, "n1"), ["n1", "n2", "n3"]);
+});
+
+test("of two operators who act at once, one is told that the state has changed", () => {
+  const cluster = founded({ nodes: 5, spares: 2 });
+  const outcomes: string[] = [];
+  for (const [at, added] of Object.entries({ n2: "n4", n3: "n5" })) {
+    const plan = planOf(cluster, at, ["n1", "n2", "n3", added]);
+    logOf(cluster, at).propose(plan, stateOf(cluster, at).revision, "ada", ({ kind }) => outcomes.push(kind));
+  }
+  settle(cluster);
+  assert.deepEqual(outcomes.sort(), ["done", "stale"]);
+});
+
+test("a dead leader is replaced, and told so when it comes back", () => {
+  const cluster = founded({ nodes: 4, spares: 1 });
+  cluster.crash("n1");
+  assert.deepEqual(propose(cluster, "n2", planOf(cluster, "n2", ["n2", "n3", "n4"], ["n1"])), { kind: "done" });
+  settle(cluster);
+  assert.deepEqual(votersOf(cluster, "n2"), ["n2", "n3", "n4"]);
+  cluster.startAll(5000);
+  assert.ok(cluster.logLines.some((line) => line.includes("n1 n1 was removed from the cluster as dead")));
+});
+
+/** n1 and n2 are in dc1, and the others in dc2. */
+const TWO_DATACENTERS = {
+  nodes: 4,
+  spares: 1,
+  partitions: 2,
+  place: (index: number) => ({ datacenter: index < 2 ? "dc1" : "dc2", rack: `r${index}` }),
+};
+
+for (const [what, before, members, after] of [
+  ["the only owner in its datacenter is replaced", 3, ["n1", "n2", "n4"], 3],
+  ["the only replica of a datacenter is replaced", { dc1: 2, dc2: 1 }, ["n1", "n2", "n4"], { dc1: 2, dc2: 1 }],
+  ["a whole datacenter is removed", { dc1: 2, dc2: 1 }, ["n1", "n2"], { dc1: 2 }],
+] as const) {
+  test(`${what} as dead`, () => {
+    const cluster = founded({ ...TWO_DATACENTERS, replication: before });
+    assert.ok(write(cluster, "n1", "key", putOf("value")).ok);
+    cluster.crash("n3");
+    propose(cluster, "n1", planOf(cluster, "n1", [...members], ["n3"], after));
+    settle(cluster);
+    assert.equal(readOf(cluster, "n1", "key", "ALL"), "value");
+  });
+}
+
+test("a change that waits for a dead newcomer can be cancelled", () => {
+  const cluster = founded({ nodes: 4, spares: 1, bucket: { isAgreed: true } });
+  assert.ok(write(cluster, "n1", "key", putOf("value")).ok);
+  cluster.crash("n4");
+  propose(cluster, "n2", planOf(cluster, "n2", [...cluster.ids]));
+  cluster.run(10_000);
+  assert.equal(stateOf(cluster, "n2").topology.phase, "copy");
+  assert.deepEqual(propose(cluster, "n2", { kind: "cancel" }), { kind: "done" });
+  assert.ok(stateOf(cluster, "n2").topology.aboveUs > 0);
+  assert.equal(propose(cluster, "n2", { kind: "cancel" }).kind, "refused");
+  propose(cluster, "n2", { kind: "left", node: "n4", isDead: true });
+  settle(cluster);
+});
+
+test("a voter that loses its disk votes as another store", () => {
+  const cluster = founded();
+  const before = logOf(cluster, "n1").voters;
+  cluster.crash("n2");
+  cluster.wipe("n2");
+  cluster.startAll();
+  settle(cluster);
+  const { stores } = stateOf(cluster, "n2").topology;
+  assert.deepEqual([...logOf(cluster, "n1").voters].sort(), Object.values(stores));
+  assert.ok(!before.some((voter) => voter === stores.n2));
+  assert.deepEqual(kindsOf(stateOf(cluster, "n2")), ["found", "disk"]);
+});
+
+test("when most voters have lost their disks and all members run, a new log goes on with the newest state", () => {
+  const cluster = founded();
+  propose(cluster, "n3", { kind: "bucket", name: "tags", settings: { ...cluster.config.defaults, type: "set" } });
+  for (const id of ["n1", "n2"]) cluster.crash(id);
+  for (const id of ["n1", "n2"]) cluster.wipe(id);
+  cluster.startAll();
+  settle(cluster);
+  assert.equal(cluster.member("n1").config.buckets.get("tags")?.type, "set");
+  assert.deepEqual(kindsOf(stateOf(cluster, "n1")), ["found", "bucket", "recover", "disk", "disk"]);
+});
+
+test("recovery is refused while a majority answers, and former voters join the new log", () => {
+  const cluster = founded();
+  const recover = () => resultOf<Outcome>(cluster, (done) => logOf(cluster, "n3").recover("ada", done));
+  assert.equal(recover().kind, "refused");
+  for (const id of ["n1", "n2"]) cluster.crash(id);
+  assert.deepEqual(propose(cluster, "n3", { kind: "stage", wanted: undefined }), { kind: "no-majority" });
+  assert.deepEqual(recover(), { kind: "done" });
+  assert.deepEqual(propose(cluster, "n3", { kind: "stage", wanted: undefined }), { kind: "done" });
+  cluster.startAll();
+  settle(cluster);
+  assert.deepEqual(kindsOf(stateOf(cluster, "n1")), ["found", "recover", "stage"]);
+  assert.deepEqual(votersOf(cluster, "n1"), cluster.ids);
+});

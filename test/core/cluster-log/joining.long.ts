@@ -1,0 +1,140 @@
+/** Nodes with real sockets and disks, whose cluster files and folders differ from the cluster that they meet. */
+import assert from "node:assert/strict";
+import { cpSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import type { ClusterConfig } from "../../../src/core/config/cluster.js";
+import { parseClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
+import { type RunningNode, type StartOutcome, startNode } from "../../../src/server/start.js";
+import { freePorts } from "../../../src/testing/processes.js";
+import { murmur } from "../../cli/harness.js";
+import { until } from "../../process-cluster.js";
+import { createStore, headerOf } from "../../server/storage/storage-real.js";
+
+const succeeds = (attempt: () => Promise<unknown>) =>
+  until(
+    () => attempt().then(() => "", String),
+    (error) => error === "",
+  );
+
+/** Up to five nodes in this process. Each start has a cluster file of its own. */
+async function hosts(context: TestContext) {
+  const folder = mkdtempSync(join(tmpdir(), "murmur-joining-"));
+  const ports = await freePorts(10);
+  const running = new Map<number, RunningNode>();
+  const dirOf = (n: number) => join(folder, `n${n}`);
+  const line = (n: number) => `  - { id: n${n}, host: 127.0.0.1, http: ${ports[n - 1]}, peer: ${ports[n + 4]} }\n`;
+  const tryStart = async (n: number, nodes: number[], more = "") => {
+    const text = `cluster: test\npartitions: 8\ndurability: os\nnodes:\n${nodes.map(line).join("")}${more}`;
+    const config = parseClusterFile(text, join(folder, "cluster.yaml")) as ClusterConfig;
+    const options = { config, id: `n${n}`, dataDir: dirOf(n), newCluster: false, log: { info() {}, warn() {} } };
+    const outcome = await new Promise<StartOutcome>((resolve) => startNode(options, resolve));
+    if (outcome.ok) running.set(n, outcome.running);
+    return outcome.ok ? "" : outcome.message;
+  };
+  const start = async (n: number, nodes: number[], more = "") => assert.equal(await tryStart(n, nodes, more), "");
+  const stop = async (n: number) => {
+    await new Promise<void>((resolve) => running.get(n)?.stop(resolve));
+    running.delete(n);
+  };
+  const run = async (n: number, words: string) => {
+    const { code, stdout, stderr } = await murmur([...words.split(" "), "--node", `127.0.0.1:${ports[n - 1]}`]);
+    assert.equal(code, 0, `${words}: ${stdout}${stderr}`);
+    return stdout;
+  };
+  const ready = () =>
+    succeeds(async () =>
+      assert.deepEqual(
+        [...running.values()].flatMap((it) => it.waitsFor() ?? []),
+        [],
+      ),
+    );
+  const found = async (nodes: number[], more = "") => {
+    await Promise.all(nodes.map((n) => start(n, nodes, more)));
+    await ready();
+    for (const n of nodes) await succeeds(() => run(n, "log"));
+  };
+  const change = async (n: number, ...edits: string[]) => {
+    for (const edit of edits) await run(n, `layout ${edit}`);
+    await run(n, "layout commit --wait");
+  };
+  context.after(async () => {
+    await Promise.all([...running.keys()].map(stop));
+    rmSync(folder, { recursive: true });
+  });
+  return { dirOf, tryStart, start, stop, run, ready, found, change, running };
+}
+
+test("one node grows to three whose files lack each other, and old files undo nothing", async (context) => {
+  const { dirOf, start, stop, run, ready, found, change, running } = await hosts(context);
+  const files = [[1], [1, 2], [1, 3]];
+  createStore(dirOf(1), 1);
+  await found([1], "defaults: { replication: 1 }\n");
+  await run(1, "put users ada 1");
+  await stop(1);
+  assert.equal(headerOf(dirOf(1)).format, 1, "earlier releases can open it until the first change");
+  for (const [at, file] of files.entries()) await start(at + 1, file, "defaults: { replication: 1 }\n");
+  await succeeds(async () => assert.match(running.get(2)?.waitsFor() ?? "", /murmur layout add n2/));
+  await change(1, "add n2", "add n3", "set --replication 3");
+  await run(2, "bucket create visits --type counter");
+  // Only the node that was asked is sure to know the bucket by now.
+  for (const { httpUrl } of running.values()) {
+    await succeeds(async () =>
+      assert.match(await (await fetch(`${httpUrl}/v1/cluster`)).text(), /"bucket": ?"visits"/),
+    );
+  }
+  await run(3, "add visits ada 42");
+  for (const n of [1, 2, 3]) await stop(n);
+  assert.equal(headerOf(dirOf(1)).format, 2);
+  rmSync(dirOf(1), { recursive: true });
+  await Promise.all(files.map((file, at) => start(at + 1, file, "defaults: { replication: 1 }\n")));
+  await succeeds(async () => assert.match(await run(1, "get visits ada --consistency ALL"), /42/));
+  await ready();
+  assert.match(await run(1, "get users ada --consistency ALL"), /1/);
+});
+
+test("a node that was replaced is refused with its old folder or a copy, and welcome with an empty one", async (context) => {
+  const { dirOf, tryStart, start, stop, run, found, change } = await hosts(context);
+  await found([1, 2, 3]);
+  await run(1, "put users ada 1 --consistency ALL");
+  await stop(3);
+  await start(4, [1, 2, 4]);
+  await change(1, "replace n3 n4");
+  cpSync(dirOf(3), dirOf(5), { recursive: true });
+  const refusal = /removed.*move its data directory away/;
+  const impatient = "limits: { handshakeVerdictMs: 500 }\n";
+  assert.match(await tryStart(3, [1, 2, 3], impatient), refusal);
+  rmSync(dirOf(3), { recursive: true });
+  cpSync(dirOf(5), dirOf(3), { recursive: true });
+  assert.match(await tryStart(3, [1, 2, 3], impatient), refusal);
+  rmSync(dirOf(3), { recursive: true });
+  await start(3, [1, 2, 3]);
+  await change(1, "add n3");
+  assert.match(await run(3, "get users ada --consistency ALL"), /1/);
+});
+
+test("new nodes that start before the members join when they meet them", async (context) => {
+  const { start, stop, run, found, change, running } = await hosts(context);
+  await found([1]);
+  await run(1, "put users ada 1");
+  await stop(1);
+  await Promise.all([2, 3].map((n) => start(n, [1, 2, 3])));
+  await start(1, [1, 2, 3]);
+  for (const n of [2, 3]) await succeeds(async () => assert.match(running.get(n)?.waitsFor() ?? "", /layout add/));
+  await change(1, "add n2", "add n3", "set --replication 3");
+  assert.match(await run(3, "get users ada --consistency ALL"), /1/);
+});
+
+test("a file may name a bucket that was made, but not with another type", async (context) => {
+  const { tryStart, start, stop, run, found } = await hosts(context);
+  await found([1]);
+  await run(1, "bucket create visits --type counter");
+  await stop(1);
+  assert.match(
+    await tryStart(1, [1], "buckets: { visits: { type: map } }\n"),
+    /visits was made as counter.*remove it from/,
+  );
+  await start(1, [1], "buckets: { visits: { type: counter } }\n");
+  await run(1, "add visits ada 42");
+});

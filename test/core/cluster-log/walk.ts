@@ -1,0 +1,185 @@
+/**
+ * A random walk over what can happen to a Raft group: lost, doubled and late messages, cuts, crashes, lost disks and
+ * changes of voters. It checks the paper's safety properties (figure 3), and that reads are linearizable.
+ */
+import { Raft } from "../../../src/core/cluster-log/raft.js";
+import type { Entry, Input, Message, PersistentState, StoreId } from "../../../src/core/cluster-log/raft-types.js";
+import { below, happens, pick, SeededRandom } from "../../../src/util/seeded-random.js";
+
+/** Commands are numbers. The state is the last entry that was applied. */
+type State = Entry<number> | undefined;
+type Stored = PersistentState<number, State>;
+export type Sent = Message<number, State>;
+
+interface Member {
+  raft: Raft<number, State>;
+  disk: Stored;
+  /** What waits for the disk. */
+  turns: { write: Stored | undefined; messages: readonly Sent[] }[];
+}
+
+const isSame = (a: State, b: State) => a?.term === b?.term && a?.command === b?.command;
+
+export class Group {
+  readonly members = new Map<string, Member>();
+  messages: Sent[] = [];
+  /** The committed entries by index, each with the term in which that was first known. */
+  readonly committed: { entry: Entry<number>; knownInTerm: number }[] = [];
+  readonly leaders = new Map<number, StoreId>();
+  /** The highest index that a leader has told its clients. */
+  acknowledged = 0;
+  reads = 0;
+  violation: string | undefined;
+  private disks = 0;
+
+  constructor(
+    readonly nodes: readonly string[],
+    readonly founders: readonly string[],
+    private readonly RaftClass = Raft,
+  ) {
+    for (const node of nodes) this.wipe(node);
+  }
+
+  at(node: string): Member {
+    return this.members.get(node) as Member;
+  }
+
+  wipe(node: string): void {
+    const snapshot = { index: 0, term: 0, configuration: { founders: this.founders }, state: undefined };
+    this.open(node, `${node}/${++this.disks}`, { currentTerm: 0, votedFor: undefined, snapshot, log: [] });
+  }
+
+  restart(node: string): void {
+    this.open(node, this.at(node).raft.store, this.at(node).disk);
+  }
+
+  private open(node: string, store: StoreId, disk: Stored): void {
+    const raft = new this.RaftClass(disk, { store, nodes: () => this.nodes, entriesMax: 2 });
+    this.members.set(node, { raft, disk, turns: [] });
+  }
+
+  step(node: string, input: Input<number, State>): void {
+    const { raft, turns } = this.at(node);
+    const { write, messages, installed, committed, reads } = raft.step(input);
+    turns.push({ write, messages });
+    if (raft.commitIndex > raft.lastIndex) this.fail(`${node} has committed more than it has`);
+    if (raft.role === "leader") this.checkLeader(raft);
+    if (installed && !isSame(installed.state, this.committed[installed.index]?.entry)) this.fail("a foreign snapshot");
+    for (const entry of committed) {
+      this.committed[entry.index] ??= { entry, knownInTerm: raft.currentTerm };
+      if (!isSame(this.committed[entry.index]?.entry, entry)) this.fail(`two entries ${entry.index} are committed`);
+    }
+    if (raft.role === "leader") this.acknowledged = Math.max(this.acknowledged, raft.commitIndex);
+    this.reads += reads.length;
+    // The id of a read is what was acknowledged when it began.
+    for (const { id, index } of reads) if (index < id) this.fail(`a read saw ${index} after ${id}`);
+  }
+
+  private checkLeader(raft: Raft<number, State>): void {
+    const known = this.leaders.get(raft.currentTerm);
+    if (known !== undefined)
+      return known === raft.store ? undefined : this.fail(`two leaders: ${known}, ${raft.store}`);
+    this.leaders.set(raft.currentTerm, raft.store);
+    this.committed.forEach(({ entry, knownInTerm }, index) => {
+      const isOwed = knownInTerm < raft.currentTerm && index > raft.snapshot.index;
+      if (isOwed && !isSame(raft.entryAt(index), entry)) this.fail(`the leader ${raft.store} lacks entry ${index}`);
+    });
+  }
+
+  private fail(violation: string): void {
+    this.violation ??= violation;
+  }
+
+  /** The disk has finished so many turns, and their messages leave. */
+  sync(node: string, count = Number.POSITIVE_INFINITY): void {
+    const member = this.at(node);
+    for (const { write, messages } of member.turns.splice(0, count)) {
+      member.disk = write ?? member.disk;
+      this.messages.push(...messages);
+    }
+  }
+
+  /** Begins an election without a trial. */
+  campaign(node: string): void {
+    const { store, currentTerm } = this.at(node).raft;
+    this.step(node, { kind: "received", message: { kind: "timeout-now", from: store, to: node, term: currentTerm } });
+  }
+
+  /** Delivers all messages between these nodes, and loses the others. */
+  settle(nodes = this.nodes, passes = (_: Sent) => true): void {
+    for (;;) {
+      for (const node of nodes) this.sync(node);
+      const message = this.messages.shift();
+      if (message === undefined) return;
+      if (nodes.includes(message.to) && passes(message)) this.step(message.to, { kind: "received", message });
+    }
+  }
+
+  /** A log survives only while fewer than half of the founders are empty. */
+  mayLose(node: string): boolean {
+    const isEmpty = ({ disk }: Member) => disk.snapshot.index + disk.log.length === 0;
+    const empty = this.founders.filter((each) => each === node || isEmpty(this.at(each)));
+    return !this.founders.includes(node) || empty.length * 2 < this.founders.length;
+  }
+}
+
+const STEPS = 2000;
+
+export function walk(seed: number, RaftClass = Raft): Group {
+  const random = new SeededRandom(seed);
+  const any = <Item>(...items: Item[]) => pick(random, items);
+  // Rare mistakes need a walk with much of one kind of trouble.
+  const trouble = any("all", "all", "voters", "disks");
+  const often = (kind: string, ...weights: number[]) =>
+    trouble === "all" ? any(...weights) : trouble === kind ? Math.max(...weights) : 0;
+  const nodes = ["a", "b", "c", "d", "e"].slice(0, trouble === "voters" ? 5 : any(3, 4, 5));
+  const group = new Group(nodes, nodes.slice(0, trouble === "voters" ? 4 : any(1, 2, 3, 3, 4, 5)), RaftClass);
+  const [loss, doubling, newestFirst] = [any(0, 0.05, 0.3), any(0, 0.1), any(0, 0.4, 0.8)];
+  const stores = () => nodes.map((node) => group.at(node).raft.store);
+  let cut = new Set<string>();
+  let serial = 0;
+
+  const atLeader = (input: () => Input<number, State>) => () => {
+    const leaders = nodes.filter((node) => group.at(node).raft.role === "leader");
+    if (leaders.length > 0) group.step(any(...leaders), input());
+  };
+  const toggleVoter = (): Input<number, State> => {
+    const { configuration } = group.at(any(...nodes)).raft;
+    const lost = "voters" in configuration ? configuration.voters.find((each) => !stores().includes(each)) : undefined;
+    return { kind: "toggle-voter", store: lost ?? any(...stores()) };
+  };
+  const compact = (node: string) => {
+    const { raft } = group.at(node);
+    group.step(node, { kind: "compact", index: raft.commitIndex, state: raft.entryAt(raft.commitIndex) });
+  };
+  const deliver = () => {
+    const { messages } = group;
+    if (messages.length === 0) return;
+    const at = happens(random, newestFirst) ? messages.length - 1 : below(random, messages.length);
+    const message = messages[at] as Sent;
+    if (!happens(random, doubling)) messages.splice(at, 1);
+    const from = message.from.slice(0, 1);
+    if (from !== message.to && (happens(random, loss) || cut.has(from) !== cut.has(message.to))) return;
+    group.step(message.to, { kind: "received", message });
+  };
+  const events: [weight: number, happen: (node: string) => void][] = [
+    [any(10, 30), (node) => group.step(node, { kind: "timeout" })],
+    [any(0, 5, 20), (node) => group.campaign(node)],
+    [40, atLeader(() => ({ kind: "beat", to: nodes }))],
+    [30, atLeader(() => ({ kind: "propose", command: ++serial }))],
+    [10, atLeader(() => ({ kind: "read", id: group.acknowledged }))],
+    [often("voters", 0, 20, 50), atLeader(toggleVoter)],
+    [10, compact],
+    [often("disks", 1, 5), (node) => group.restart(node)],
+    [often("disks", 0, 1, 4), (node) => group.mayLose(node) && group.wipe(node)],
+    [10, () => (cut = new Set(happens(random, 0.5) ? [] : nodes.filter(() => happens(random, 0.4))))],
+    [250, (node) => group.sync(node, 1 + below(random, group.at(node).turns.length + 1))],
+    [600, deliver],
+  ];
+  const drawn = events.flatMap(([weight, happen]) => Array.from({ length: weight }, () => happen));
+  for (let step = 0; step < STEPS && group.violation === undefined; step++) {
+    pick(random, drawn)(pick(random, nodes));
+    if (group.messages.length > 60) group.messages.splice(0, 20);
+  }
+  return group;
+}

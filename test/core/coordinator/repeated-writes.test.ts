@@ -1,0 +1,145 @@
+/** Repeated writes of registers on virtual time: a second attempt replaces what is older than the call, and nothing newer. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
+import type { WriteRequest } from "../../../src/core/coordinator/coordinator.js";
+import { EMPTY_CONTEXT, highestTimeUs } from "../../../src/core/crdt/causal-context.js";
+import type { Op } from "../../../src/core/crdt/operation.js";
+import { SimCluster } from "../../../src/sim/sim-cluster.js";
+import { utf8 } from "../../../src/util/bytes.js";
+
+const TIMED = { bucket: "b", key: utf8("ada"), deadlineMs: 2000, level: "QUORUM" } as const;
+const DELETE: Op = { kind: "delete" };
+const put = (value: string): Op => ({ kind: "put", contentType: "", value: utf8(value), expiresAtMs: undefined });
+
+function clusterOf(seed: string, limits = {}, shape = {}) {
+  const cluster = new SimCluster({ seed, bucket: { type: "register" }, limits, ...shape });
+  cluster.startAll();
+  // What the store's own start has stamped lies behind.
+  cluster.run(5000);
+  const write = (at: string, op: Op, attempt?: WriteRequest["attempt"]) =>
+    cluster.write(at, { ...TIMED, op, context: EMPTY_CONTEXT, attempt });
+  const read = () => {
+    const outcome = cluster.read("n1", { ...TIMED, hedge: DEFAULT_HEDGE, readRepair: true });
+    assert.ok(outcome.ok);
+    return outcome.view.contents.map(({ value }) => Buffer.from(value).toString()).join();
+  };
+  const nowUs = () => Math.floor(cluster.clock.wallMs() * 1000);
+  return { cluster, write, read, nowUs };
+}
+
+test("a repeated write replaces an older value, and is made once", () => {
+  const { cluster, write, read, nowUs } = clusterOf("older");
+  write("n1", put("old"));
+  cluster.run(1000);
+  const begunUs = nowUs();
+  for (const [at, repeatedMs] of [
+    ["n2", 500],
+    ["n3", 1000],
+  ] as const) {
+    cluster.run(500);
+    assert.ok(write(at, put("new"), { begunUs, repeatedMs }).ok);
+    assert.equal(read(), "new");
+  }
+});
+
+test("a repeated write or delete leaves what another client has written since", () => {
+  for (const op of [put("first"), DELETE]) {
+    const { cluster, write, read, nowUs } = clusterOf("newer");
+    write("n1", put("old"));
+    cluster.run(1000);
+    const begunUs = nowUs();
+    assert.ok(write("n1", op, { begunUs, repeatedMs: undefined }).ok);
+    cluster.run(500);
+    write("n2", put("second"));
+    const outcome = write("n3", op, { begunUs, repeatedMs: 500 });
+    assert.ok(outcome.ok);
+    assert.equal(read(), "second");
+    // The client has not read the newer value, so a delete with this context leaves it.
+    assert.ok(cluster.write("n1", { ...TIMED, op: DELETE, context: outcome.context }).ok);
+    assert.equal(read(), "second");
+  }
+});
+
+test("a first attempt that comes late does not replace what its client has written since", () => {
+  const { cluster, write, read, nowUs } = clusterOf("late");
+  const begunUs = nowUs();
+  cluster.run(600);
+  assert.ok(write("n2", put("one"), { begunUs, repeatedMs: 600 }).ok);
+  assert.ok(write("n2", put("two"), { begunUs: nowUs(), repeatedMs: undefined }).ok);
+  cluster.run(300);
+  write("n3", put("one"), { begunUs, repeatedMs: undefined });
+  assert.equal(read(), "two");
+});
+
+test("a write that is repeated so late that a later delete may be forgotten does not bring the key back", () => {
+  const { cluster, write, read, nowUs } = clusterOf("forgotten", { carrierAgeMaxMs: 2000, clockSkewMsMax: 200 });
+  const begunUs = nowUs();
+  cluster.run(1000);
+  assert.ok(write("n2", DELETE).ok);
+  cluster.run(5000);
+  const outcome = write("n3", put("old"), { begunUs, repeatedMs: 6000 });
+  assert.ok(!outcome.ok);
+  assert.equal(read(), "");
+});
+
+/** More than two clocks differ. */
+const AHEAD_MS = 220;
+
+/**
+ * A killed owner goes on with stamps that are ahead of the time, and writes "old". `stranger` owns no replica of the key,
+ * so it sees that stamp only when the time has passed it. Then "old" looks like a value from after the next call began.
+ */
+function clusterWithStampAhead(seed: string) {
+  const { cluster, write, read, nowUs } = clusterOf(seed, {}, { nodes: 5, replication: 3 });
+  const first = write("n1", put("first"));
+  assert.ok(first.ok);
+  const owners = first.replicas.map(({ node }) => node);
+  const stranger = cluster.ids.find((id) => !owners.includes(id)) as string;
+  const killed = owners[0] as string;
+  assert.ok(write(killed, put("second")).ok);
+  cluster.crash(killed);
+  cluster.start(killed);
+  cluster.run(300);
+  const old = write(killed, put("old"));
+  assert.ok(old.ok);
+  const aheadMs = (highestTimeUs(old.context) - nowUs()) / 1000;
+  assert.ok(aheadMs > AHEAD_MS, `${aheadMs} ms ahead`);
+  cluster.run(aheadMs - AHEAD_MS);
+  return { cluster, write, read, owners, stranger, begunUs: nowUs() };
+}
+
+test("a write whose owners answer late is not acknowledged below an earlier one with a stamp that was ahead", () => {
+  const { cluster, write, read, owners, stranger, begunUs } = clusterWithStampAhead("slow owners");
+  for (const owner of owners) cluster.network.pause(owner);
+  cluster.clock.after(AHEAD_MS + 10, () => {
+    for (const owner of owners) cluster.network.resume(owner);
+  });
+  const attempt = { begunUs, repeatedMs: undefined };
+  const outcome = cluster.write(stranger, {
+    ...TIMED,
+    deadlineMs: 1000,
+    op: put("new"),
+    context: EMPTY_CONTEXT,
+    attempt,
+  });
+  assert.ok(!outcome.ok && outcome.failure.mayHaveApplied);
+  assert.match(outcome.failure.detail, /send it again/);
+  assert.ok(write(stranger, put("new"), { begunUs, repeatedMs: AHEAD_MS + 10 }).ok);
+  assert.equal(read(), "new");
+});
+
+test("a repeated write replaces an earlier one whose stamp was ahead, which only the owners have noticed", () => {
+  const { cluster, write, read, stranger, begunUs } = clusterWithStampAhead("stranger");
+  cluster.run(AHEAD_MS + 10);
+  assert.ok(write(stranger, put("new"), { begunUs, repeatedMs: AHEAD_MS + 10 }).ok);
+  assert.equal(read(), "new");
+});
+
+test("owners of an earlier release are not asked about their clocks: the stamp alone decides", () => {
+  const { cluster, write, read, owners, stranger, begunUs } = clusterWithStampAhead("stranger");
+  for (const owner of owners) cluster.network.lacking.set(owner, ["clock-check"]);
+  cluster.run(AHEAD_MS + 10);
+  assert.ok(write(stranger, put("new"), { begunUs, repeatedMs: AHEAD_MS + 10 }).ok);
+  assert.equal(read(), "old");
+});

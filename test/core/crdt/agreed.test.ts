@@ -1,0 +1,68 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import fc from "fast-check";
+import { type Agreed, agreed, NOTHING } from "../../../src/core/crdt/agreed.js";
+import { contextUpTo } from "../../../src/core/crdt/causal-context.js";
+import { KnownChanges, NO_CHANGES } from "../../../src/core/crdt/known-changes.js";
+import { utf8 } from "../../../src/util/bytes.js";
+import { at, stamp } from "./arbitraries.js";
+import { joinLaws } from "./laws.js";
+
+const bytes = (length: number) =>
+  fc.uint8Array({ minLength: length, maxLength: length }).map((each) => Buffer.from(each));
+const known = fc.record(
+  { id: bytes(16), body: bytes(8), version: stamp, untilMs: fc.nat() },
+  { noNullPrototype: true },
+);
+
+/** Of one cell: under one ballot there is one state, so its other parts follow from the ballot. */
+const state: fc.Arbitrary<Agreed | undefined> = fc.option(
+  stamp.map((ballot) => {
+    const isGone = ballot.timeUs % 3 === 0;
+    const content = isGone ? NOTHING : { tombstone: false, contentType: "text/plain", value: utf8(`${ballot.timeUs}`) };
+    return { ...content, stamp: ballot, version: ballot, fence: ballot.timeUs % 2, known: NO_CHANGES };
+  }),
+  { nil: undefined },
+);
+
+joinLaws(agreed, state);
+
+const LOCK: Agreed = {
+  ...{ stamp: at(9, 3n), version: at(7, 2n), tombstone: false, contentType: "text/plain", value: utf8("hi") },
+  ...{ fence: 5, known: NO_CHANGES },
+};
+
+test("every state of an agreed register is decoded as it was", () => {
+  fc.assert(
+    fc.property(fc.array(known, { maxLength: 3 }), fc.nat(), (changes, fence) => {
+      const written = { ...LOCK, fence, known: KnownChanges.of(...changes) };
+      assert.deepEqual(agreed.decode(agreed.encode(written)), written);
+    }),
+  );
+});
+
+test("the encoding of an agreed register never changes", () => {
+  const time = (us: number) => us.toString(16).padStart(16, "0");
+  const golden = `0802${time(9)}${time(3)}${time(7)}${time(2)}${time(5)}`;
+  const change = { id: new Uint8Array(16).fill(1), body: new Uint8Array(8).fill(2), version: at(7, 2n), untilMs: 6 };
+  assert.equal(
+    Buffer.from(agreed.encode(LOCK)).toString("hex"),
+    `${golden}0a${Buffer.from("text/plainhi").toString("hex")}`,
+  );
+  const withKnown = Buffer.from(agreed.encode({ ...LOCK, known: KnownChanges.of(change) })).toString("hex");
+  const entry = `01${"01".repeat(16)}${"02".repeat(8)}${time(6)}${time(7)}${time(2)}`;
+  assert.equal(withKnown, `0806${golden.slice(4)}${entry}0a${Buffer.from("text/plainhi").toString("hex")}`);
+});
+
+test("a client sees the version and not the ballot, so a confirmed state keeps its ETag", () => {
+  const confirmed = { ...LOCK, stamp: at(20, 1n) };
+  assert.deepEqual(agreed.view(confirmed, 0).context, contextUpTo(at(7, 2n)));
+  assert.equal(agreed.merge(LOCK, confirmed), confirmed);
+});
+
+test("a tombstone is dead once the ids of its changes are forgotten", () => {
+  const id = { id: new Uint8Array(16), body: new Uint8Array(8) };
+  const gone = { ...LOCK, ...NOTHING, known: KnownChanges.of({ ...id, version: at(1), untilMs: 100 }) };
+  assert.ok(!agreed.isDead(gone, 99) && agreed.isDead(gone, 100));
+  assert.equal(gone.known.find({ ...id, body: new Uint8Array(8).fill(1) }), "other-body");
+});

@@ -1,0 +1,34 @@
+/** A request that waits for the node keeps what is left of its time. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { EarlyRequests } from "../../../src/core/node/early-requests.js";
+import { SimClock } from "../../../src/sim/clock.js";
+
+test("a request that waited begins with the rest of its time, and with a millisecond if all of it is over", () => {
+  const clock = new SimClock();
+  const node = clock.nodeClock();
+  const early = new EarlyRequests(node);
+  const begun: number[] = [];
+  const add = () => early.add({ deadlineMs: 1000 }, ({ deadlineMs }) => begun.push(deadlineMs));
+  add();
+  clock.runUntil(100);
+  early.beginAll();
+  add();
+  clock.runUntil(600);
+  add();
+  node.pause();
+  clock.runUntil(5000);
+  node.resume();
+  clock.runUntil(5001);
+  assert.deepEqual(begun, [900, 500, 1]);
+});
+
+test("a batch without items, such as the delete of an empty range, does not wait for the node", () => {
+  const clock = new SimClock();
+  let isBegun = false;
+  new EarlyRequests(clock.nodeClock()).add({ reads: [], writes: [] }, () => {
+    isBegun = true;
+  });
+  clock.runUntil(1);
+  assert.ok(isBegun);
+});

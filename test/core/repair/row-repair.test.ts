@@ -1,0 +1,119 @@
+/** Repair of damaged rows, on virtual time: with writes in the meantime, and with disks that fail to store the row. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
+import type { Level } from "../../../src/core/config/limits.js";
+import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
+import { StorageDamage } from "../../../src/core/ports.js";
+import { ALL_ROWS, keyOfRow } from "../../../src/core/replica/rows.js";
+import { SimCluster } from "../../../src/sim/sim-cluster.js";
+import { equalBytes, utf8 } from "../../../src/util/bytes.js";
+
+function counters(seed: string): SimCluster {
+  const limits = { syncIntervalMs: 3_000_000, hintRowsMax: 0, healRetryMs: 100 };
+  const cluster = new SimCluster({ seed, nodes: 3, bucket: { type: "counter" }, limits });
+  cluster.startAll();
+  return cluster;
+}
+
+function add(cluster: SimCluster, at: string, key: Uint8Array, by: number, level: Level = "QUORUM"): void {
+  const op = { kind: "add", by } as const;
+  const outcome = cluster.write(at, { bucket: "b", key, op, context: EMPTY_CONTEXT, level, deadlineMs: 1000 });
+  assert.ok(outcome.ok, outcome.ok ? "" : outcome.failure.detail);
+}
+
+const ONE = { bucket: "b", level: "ONE", deadlineMs: 1000, hedge: DEFAULT_HEDGE, readRepair: true } as const;
+
+function countAt(cluster: SimCluster, at: string, key: Uint8Array, level: Level = "ONE"): number {
+  const outcome = cluster.read(at, { ...ONE, key, level });
+  assert.ok(outcome.ok, outcome.ok ? "" : outcome.failure.detail);
+  return Number(/-?\d+/.exec(Buffer.from(outcome.view.contents[0]?.value ?? []).toString())?.[0] ?? 0);
+}
+
+/** Reads of this row fail while `isFailing` of the returned object is true. */
+function flaky(cluster: SimCluster, node: string, row: Uint8Array): { isFailing: boolean } {
+  const storage = cluster.storage(node);
+  const fault = { isFailing: false };
+  for (const view of ["latest", "durable"] as const) {
+    const read = storage[view].bind(storage);
+    storage[view] = (key) => {
+      if (fault.isFailing && equalBytes(key, row)) throw new StorageDamage("a read that failed");
+      return read(key);
+    };
+  }
+  return fault;
+}
+
+const sumAt = (cluster: SimCluster, node: string, name: string) => cluster.meter(node).sum(name);
+const repairedAt = (cluster: SimCluster, node: string) => sumAt(cluster, node, "murmur_repaired_rows_total");
+const incarnationsOf = (cluster: SimCluster, node: string) => sumAt(cluster, node, "murmur_incarnations_total");
+
+test("a repair does not overwrite a write that was acknowledged while the other owners were read", () => {
+  const cluster = counters("read again");
+  for (const key of ["ada", "bob"]) add(cluster, "n1", utf8(key), 5, "ALL");
+  const [first, second] = cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 2) as [Uint8Array, Uint8Array];
+  const key = keyOfRow(second);
+  const fault = flaky(cluster, "n1", second);
+  cluster.disk("n1").damage(first);
+  fault.isFailing = true;
+  for (const each of [keyOfRow(first), key]) cluster.member("n1").read({ ...ONE, key: each }, () => {});
+  cluster.run(1);
+  fault.isFailing = false;
+  cluster.runUntil(() => repairedAt(cluster, "n1") === 1);
+  // The read of the second row is on its way to n3, which replies late.
+  cluster.network.pause("n3");
+  cluster.run(50);
+  add(cluster, "n1", key, 1);
+  fault.isFailing = true;
+  cluster.network.resume("n3");
+  cluster.run(100);
+  fault.isFailing = false;
+  assert.equal(incarnationsOf(cluster, "n1"), 1);
+  assert.equal(countAt(cluster, "n1", key), 6);
+  add(cluster, "n1", key, 1);
+  assert.equal(countAt(cluster, "n2", key, "ALL"), 7);
+  // Now the row is changed and damaged in the same incarnation.
+  cluster.disk("n1").damage(second);
+  countAt(cluster, "n1", key);
+  cluster.runUntil(() => repairedAt(cluster, "n1") === 2);
+  assert.equal(incarnationsOf(cluster, "n1"), 2);
+  assert.equal(countAt(cluster, "n1", key), 7);
+});
+
+test("a row that the disk does not store renews the incarnation only once, however often it is tried again", () => {
+  const cluster = counters("refused");
+  add(cluster, "n1", utf8("ada"), 5, "ALL");
+  const [row] = cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 1) as [Uint8Array];
+  cluster.disk("n1").damage(row);
+  const storage = cluster.storage("n1");
+  const commit = storage.commit.bind(storage);
+  let refusals = 0;
+  storage.commit = (batch, onDone) => {
+    const isRefused = refusals < 3 && batch.some(({ key }) => equalBytes(key, row));
+    if (isRefused) refusals++;
+    commit(isRefused ? [] : batch, (error) => onDone(isRefused ? { kind: "io", detail: "a bad page" } : error));
+  };
+  for (let second = 0; second < 10; second++) {
+    assert.equal(countAt(cluster, "n1", utf8("ada")), 5);
+    cluster.run(1000);
+  }
+  assert.deepEqual([refusals, repairedAt(cluster, "n1")], [3, 1]);
+  assert.equal(incarnationsOf(cluster, "n1"), 1);
+  add(cluster, "n1", utf8("ada"), 1);
+  assert.equal(countAt(cluster, "n2", utf8("ada"), "ALL"), 6);
+});
+
+test("the log names the first damaged row with its place, and sums up the others once a minute", () => {
+  const cluster = counters("damage in the log");
+  for (const key of ["ada", "bob", "eve"]) add(cluster, "n1", utf8(key), 5, "ALL");
+  const rows = cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 3);
+  for (const row of rows) cluster.disk("n1").damage(row);
+  for (const row of rows) countAt(cluster, "n1", keyOfRow(row), "QUORUM");
+  cluster.runUntil(() => repairedAt(cluster, "n1") === 3);
+  const lines = () => cluster.logLines.filter((line) => line.includes("damaged") && !line.includes("incarnation"));
+  assert.deepEqual(lines().length, 1, lines().join("\n"));
+  assert.match(lines()[0] as string, /n1 a stored row of bucket b is damaged/);
+  cluster.run(180_000);
+  assert.equal(lines().length, 2);
+  assert.match(lines()[1] as string, /in the last minute 3 damaged rows were found, and 3 were replaced/);
+});

@@ -1,0 +1,48 @@
+/** Tombstone collection in a store with many deletes and expiring values, on virtual time. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
+import { entriesGoneAfterMs } from "../../../src/core/replica/entry-age.js";
+import { ALL_ROWS } from "../../../src/core/replica/rows.js";
+import { clusterOf, DELETE, putOf, rowsOf, write } from "../replica/tombstone-cluster.js";
+
+test("when more rows expire than regular slices could collect, slices come sooner, and the store does not grow", () => {
+  const limits = { reapIntervalMs: 1000, scanRowsMax: 16 };
+  const cluster = clusterOf({ seed: "dying", nodes: 3, partitions: 4, limits });
+  // In regular slices each owner would check 16 rows a second, and 40 come.
+  for (let count = 0; count < 1200; count++) {
+    assert.ok(write(cluster, "n1", `key ${count}`, putOf("brief", cluster.clock.wallMs() + 100)).ok);
+    cluster.run(25);
+  }
+  const rows = rowsOf(cluster, "n2");
+  assert.ok(rows < 400, `${rows} rows`);
+});
+
+test("the search for tombstones reads a slice in pieces, and still all of it", (t) => {
+  const cluster = clusterOf({ seed: "pieces", nodes: 1, partitions: 1, limits: { reapIntervalMs: 1000 } });
+  for (let count = 0; count < 600; count++) assert.ok(write(cluster, "n1", `key ${count}`, putOf("x"), "ONE").ok);
+  const scans = t.mock.method(cluster.disk("n1"), "scan");
+  cluster.run(3000);
+  const counts = scans.mock.calls.map(({ result }) => result?.length ?? 0);
+  assert.equal(Math.max(...counts), 128);
+  assert.ok(counts.reduce((sum, count) => sum + count) >= 600);
+});
+
+test("tombstones behind an unreadable row are collected", () => {
+  const cluster = clusterOf({ seed: "unreadable", nodes: 3, partitions: 1 });
+  const [leader, ...others] = cluster.member("n1").ring.ownersOf(0, 0) as [string, ...string[]];
+  // No other owner has this row, so it cannot be repaired.
+  cluster.network.partition([[leader], others]);
+  assert.ok(write(cluster, leader, "lone", putOf("x"), "ONE").ok);
+  const [lone] = cluster.disk(leader).keys(ALL_ROWS.from, ALL_ROWS.to, 1);
+  cluster.disk(leader).damage(lone as Uint8Array);
+  cluster.network.heal();
+  cluster.run(3000);
+  for (let count = 0; count < 40; count++) assert.ok(write(cluster, "n1", `key ${count}`, DELETE, "ALL").ok);
+  cluster.run(10_000);
+  for (const other of others) assert.equal(rowsOf(cluster, other), 0);
+});
+
+test("by default a node collects more than a hundred rows a second, though each waits for hours", () => {
+  assert.ok(DEFAULT_LIMITS.reapRowsMax / (entriesGoneAfterMs(DEFAULT_LIMITS) / 1000) > 100);
+});

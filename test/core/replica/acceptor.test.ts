@@ -1,0 +1,154 @@
+/** The rules of an acceptor, one by one. */
+import assert from "node:assert/strict";
+import { beforeEach, test } from "node:test";
+import { type Agreed, agreed } from "../../../src/core/crdt/agreed.js";
+import { NO_CHANGES } from "../../../src/core/crdt/known-changes.js";
+import { type AnyLattice, latticeNamed } from "../../../src/core/crdt/registry.js";
+import type { Stamp } from "../../../src/core/crdt/stamp.js";
+import { Acceptor, ALL_AGREEMENTS } from "../../../src/core/replica/acceptor.js";
+import { encodeRecord, encodeRow } from "../../../src/core/replica/rows.js";
+import type { AgreementAnswer } from "../../../src/core/rpc/agreement-messages.js";
+import { SimDisk } from "../../../src/sim/disk.js";
+import { SimMeter } from "../../../src/sim/meter.js";
+import { SimStorage } from "../../../src/sim/storage.js";
+import { utf8 } from "../../../src/util/bytes.js";
+
+const ROW = encodeRow({ placement: 0, token: 1n, bucket: "b", key: utf8("k"), sort: new Uint8Array(0) });
+const SANE_US = 1000;
+const at = (timeUs: number, actor = 1n): Stamp => ({ timeUs, actor });
+
+let disk: SimDisk;
+let storage: SimStorage;
+let acceptor: Acceptor;
+let isMember: boolean;
+/** The writing of the disk, which the tests finish. */
+let written: (() => void)[];
+
+beforeEach(() => {
+  written = [];
+  isMember = true;
+  const after = (_delayMs: number, fn: () => void) => {
+    written.push(fn);
+    return () => {};
+  };
+  disk = new SimDisk();
+  storage = new SimStorage({ clock: { after }, disk, commitMs: 1 });
+  acceptor = new Acceptor({
+    world: { storage, meter: new SimMeter() },
+    latticeOf: () => latticeNamed("agreed") as AnyLattice,
+    replica: { isOwnAndReady: () => true, holds: () => true, hasRoomFor: () => true, onDamaged: () => {} },
+    hybridClock: { observe: () => {}, latestSaneUs: () => SANE_US },
+    entryAges: { isClockOff: false, passedMs: 0 },
+    isConfirmed: () => true,
+    bucketRefusal: () => undefined,
+    isMember: () => isMember,
+  });
+});
+
+function flush(): void {
+  storage.release();
+  for (let write = written.shift(); write !== undefined; write = written.shift()) write();
+}
+
+function answerOf(ask: (onDone: (answers: AgreementAnswer[]) => void) => void): AgreementAnswer {
+  let answer: AgreementAnswer | undefined;
+  ask(([first]) => {
+    answer = first;
+  });
+  flush();
+  assert.ok(answer !== undefined);
+  return answer;
+}
+
+const prepare = (ballot: Stamp | undefined) =>
+  answerOf((onDone) => acceptor.prepare({ kind: "prepare", rows: [{ row: ROW, ballot }] }, onDone));
+
+function stateOf(stamp: Stamp): Uint8Array {
+  const content = { tombstone: false, contentType: "", value: utf8(`${stamp.timeUs}`), fence: 0, known: NO_CHANGES };
+  return agreed.encode({ ...content, stamp, version: stamp } satisfies Agreed);
+}
+
+const accept = (stamp: Stamp, next?: Stamp) =>
+  answerOf((onDone) =>
+    acceptor.accept({ kind: "accept", proposals: [{ row: ROW, state: stateOf(stamp), next }] }, onDone),
+  ).status;
+
+function decide(stamp: Stamp): void {
+  storage.commit([{ key: ROW, value: encodeRecord(ROW, stateOf(stamp)) }], () => {});
+  flush();
+}
+
+test("nothing is accepted below a promise, also not below the one that came with an accept", () => {
+  assert.equal(prepare(at(10)).status, "ok");
+  assert.deepEqual([prepare(at(10)).status, prepare(at(9)).above], ["behind", at(10)]);
+  assert.deepEqual([accept(at(9)), accept(at(10), at(20))], ["behind", "ok"]);
+  assert.equal(accept(at(10), at(20)), "ok", "the same again");
+  assert.deepEqual([accept(at(19)), prepare(at(20)).status, accept(at(20))], ["behind", "behind", "ok"]);
+});
+
+test("an answer leaves when its promise is durable, and a store that has lost something meanwhile says so", () => {
+  const statuses: string[] = [];
+  const request = { kind: "prepare", rows: [{ row: ROW, ballot: at(10) }] } as const;
+  acceptor.prepare(request, (answers) => statuses.push(...answers.map(({ status }) => status)));
+  assert.deepEqual(statuses, []);
+  isMember = false;
+  flush();
+  assert.deepEqual(statuses, ["not-member"]);
+});
+
+test("an accepted state is told as undecided until the row has it", () => {
+  accept(at(10));
+  const { isDecided, state } = prepare(undefined);
+  assert.deepEqual([isDecided, Buffer.from(state ?? [])], [false, Buffer.from(stateOf(at(10)))]);
+  decide(at(10));
+  assert.equal(prepare(undefined).isDecided, true);
+  decide(at(12));
+  assert.equal(accept(at(11)), "behind");
+});
+
+test("no ballot up to the floor is taken, also after a restart, nor one from the future", () => {
+  acceptor.raiseFloor(50, () => {});
+  flush();
+  assert.deepEqual([prepare(at(50)).status, accept(at(50)), prepare(at(51)).status], ["behind", "behind", "ok"]);
+  assert.equal(prepare(at(SANE_US + 1)).status, "clock-skew");
+});
+
+test("after all clocks were ahead and have been set back, a cell can still be changed", () => {
+  acceptor.raiseFloor(SANE_US + 500, () => {});
+  flush();
+  assert.deepEqual(prepare(at(SANE_US)).above?.timeUs, SANE_US + 500);
+  assert.equal(prepare(at(SANE_US + 501)).status, "ok");
+  assert.equal(accept(at(SANE_US + 501), at(SANE_US + 502)), "ok");
+});
+
+test("a store that is no member takes over a record though its own one is damaged", () => {
+  accept(at(10));
+  const [{ key } = { key: ROW }] = storage.scan(ALL_AGREEMENTS.from, ALL_AGREEMENTS.to, 1);
+  disk.flip(key, 0);
+  assert.equal(prepare(at(11)).status, "damaged");
+  acceptor.takeOver([{ row: ROW, promised: at(20), accepted: undefined }], () => {});
+  flush();
+  assert.deepEqual(prepare(at(15)).above, at(20));
+});
+
+test("a record is deleted below the floor, once the row has its state; an undecided one is to be settled", () => {
+  const keys = () => storage.scan(ALL_AGREEMENTS.from, ALL_AGREEMENTS.to, 9).map(({ key }) => key);
+  accept(at(10));
+  assert.deepEqual(acceptor.prune(keys()), [], "the promise still counts");
+  acceptor.raiseFloor(20, () => {});
+  flush();
+  assert.deepEqual(acceptor.prune(keys()).length, 1);
+  assert.equal(acceptor.mayForget(ROW, at(10)), false);
+  decide(at(10));
+  assert.deepEqual(acceptor.prune(keys()), []);
+  flush();
+  assert.deepEqual([keys().length, acceptor.mayForget(ROW, at(10)), acceptor.mayForget(ROW, at(21))], [0, true, false]);
+});
+
+test("a state that was copied is told to proposers, but is no vote for a ballot below the promise", () => {
+  prepare(at(20));
+  acceptor.copy([{ row: ROW, promised: at(10), accepted: stateOf(at(10)) }], () => {});
+  flush();
+  assert.deepEqual(prepare(undefined).state, stateOf(at(10)));
+  assert.equal(accept(at(10)), "behind");
+});

@@ -1,0 +1,55 @@
+/** A node that may open only few files keeps enough of them for itself. */
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { connect, type Socket } from "node:net";
+import { createInterface } from "node:readline";
+import { test } from "node:test";
+import { connectionsWithin } from "../../src/server/start.js";
+import { MAIN_FILE, ProcessCluster } from "../process-cluster.js";
+
+const FILES = 400;
+const VALUE = Buffer.alloc(100_000, "x");
+
+test("clients get the file descriptors that the node does not need itself", () => {
+  const limits = (files: string) =>
+    `Max processes             96356      96356     processes\nMax open files    ${files}`;
+  assert.equal(connectionsWithin(10_000, limits("1024                 524288               files")), 768);
+  assert.equal(connectionsWithin(10_000, limits("300                  300                  files")), 150);
+  assert.equal(connectionsWithin(100, limits("1024                 524288               files")), 100);
+  assert.equal(connectionsWithin(10_000, limits("unlimited            unlimited            files")), 10_000);
+  assert.equal(connectionsWithin(10_000, ""), 10_000);
+});
+
+test("a node with very many idle connections can still run a checkpoint", async (context) => {
+  if (process.platform !== "linux") return context.skip("only Linux tells a process what it may open");
+  const cluster = await ProcessCluster.create({
+    nodes: 1,
+    lines: ["limits: { walBytesMax: 1048576, headersDeadlineMs: 60000 }"],
+  });
+  const argv = [MAIN_FILE, "node", "n1", "--config", cluster.file, "--json"];
+  const limited = `ulimit -n ${FILES}; exec "$0" "$@"`;
+  const child = spawn("sh", ["-c", limited, process.execPath, ...argv], { stdio: ["ignore", "pipe", "ignore"] });
+  const ended = once(child, "close");
+  const idle: Socket[] = [];
+  try {
+    await once(createInterface({ input: child.stdout }), "line");
+    const put = (index: number) => cluster.put("n1", "b", `key ${index}`, VALUE);
+    assert.equal((await put(0)).status, 204);
+    const { port, hostname } = new URL(cluster.url("n1"));
+    let isFull = false;
+    while (!isFull) {
+      const socket = connect(Number(port), hostname).on("close", () => (isFull = true));
+      idle.push(socket.resume());
+      // One after the other: a connection beyond the kernel's queue looks open to its client, but is not.
+      await once(socket, "connect");
+      socket.on("error", () => {});
+    }
+    for (let index = 1; index <= 30; index++) assert.equal((await put(index)).status, 204);
+  } finally {
+    for (const socket of idle) socket.destroy();
+    child.kill("SIGKILL");
+    await ended;
+    await cluster.close();
+  }
+});

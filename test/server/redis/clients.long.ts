@@ -1,0 +1,83 @@
+/** ioredis and node-redis on a cluster of three, also while a node is killed. */
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { test } from "node:test";
+import { Redis } from "ioredis";
+import { createClient, WatchError } from "redis";
+import { startCluster } from "../../../src/testing/start-cluster.js";
+
+test("ioredis and node-redis", async (context) => {
+  const cluster = await startCluster({
+    buckets: { exact: { writes: "agreed" } },
+    redis: { rules: [{ keys: "x:*", bucket: "exact" }] },
+    limits: { requestDeadlineMs: 4000, peerSilenceMsMax: 4000, publishWaitMs: 4000 },
+  });
+  const [first, second, third] = cluster.nodes.map(({ redisUrl }) => redisUrl) as [string, string, string];
+  const [io, listener] = [new Redis(cluster.redisUrl), new Redis(third)];
+  const others = await Promise.all([first, second].map((url) => createClient({ url }).connect()));
+  const node = others[1] as (typeof others)[0];
+  context.after(() => {
+    for (const client of [io, listener]) client.disconnect();
+    for (const client of others) client.destroy();
+    return cluster.stop();
+  });
+
+  await context.test("each reads what the other has written at another node", async () => {
+    await io.pipeline().set("a", Buffer.of(0, 255), "EX", 100).hset("h", { n: 1 }).zadd("z", 1.5, "m").exec();
+    assert.deepEqual(await node.multi().hIncrBy("h", "n", 2).hGetAll("h").exec(), [3, { n: "3" }]);
+    assert.deepEqual(await node.zRangeWithScores("z", 0, -1), [{ value: "m", score: 1.5 }]);
+    assert.deepEqual([await io.getBuffer("a"), await io.hgetall("h")], [Buffer.of(0, 255), { n: "3" }]);
+    const keys: string[] = [];
+    for await (const page of node.scanIterator()) keys.push(...page);
+    assert.deepEqual(keys.sort(), ["a", "h", "z"]);
+  });
+
+  await context.test("a message reaches a subscriber of another node", async () => {
+    await listener.subscribe("news");
+    const heard = once(listener, "message");
+    assert.deepEqual({ ...(await node.pubSubNumSub("news")) }, { news: 1 });
+    assert.deepEqual([await node.publish("news", "hello"), await heard], [1, ["news", "hello"]]);
+    listener.disconnect();
+  });
+
+  await context.test("WATCH lets no increment get lost between two nodes", async () => {
+    const count = async (client: typeof node) => {
+      for (let made = 0; made < 8; ) {
+        await client.watch("x:n");
+        const next = Number(await client.get("x:n")) + 1;
+        const exec = client.multi().set("x:n", next).exec();
+        made += await exec.then(
+          () => 1,
+          (error) => (error instanceof WatchError ? 0 : Promise.reject(error)),
+        );
+      }
+    };
+    await Promise.all(others.map(count));
+    assert.equal(await io.get("x:n"), "16");
+  });
+
+  await context.test("while a node is killed, each increment that was answered counts once", async () => {
+    const keys = ["k1", "k2", "k3", "k4", "k5", "k6", "x:1", "x:2"];
+    let [answered, unknown, rounds] = [0, 0, 0];
+    let killed: Promise<void> | undefined;
+    const count = (client: Redis | typeof node, key: string) =>
+      client.incr(key).then(
+        () => answered++,
+        ({ message }: Error) =>
+          message.includes("may have been applied") ? unknown++ : assert.match(message, /^(TRY|NOREP)/),
+      );
+    const round = () => Promise.all(keys.flatMap((key) => [count(io, key), count(node, key)]));
+    while (rounds++ < 12) {
+      if (rounds === 5) killed = cluster.kill("n3");
+      await round();
+    }
+    await killed;
+    const before = answered;
+    await round();
+    assert.equal(answered - before, 2 * keys.length);
+    await cluster.start("n3");
+    const counts = (await io.call("MURMUR.WITH", "r=ALL", "MGET", ...keys)) as string[];
+    const sum = counts.reduce((all, each) => all + Number(each), 0);
+    assert.ok(answered <= sum && sum <= answered + unknown, `${sum} of ${answered} and ${unknown} more`);
+  });
+});

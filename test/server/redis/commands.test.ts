@@ -1,0 +1,224 @@
+/** What commands do here and not in Redis, on a node in this process. compare.long.ts has what they do in both. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
+import { parseClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
+import { noteRedisRules } from "../../../src/server/data-directory.js";
+import { SimCluster } from "../../../src/sim/sim-cluster.js";
+import { eventually } from "../../eventually.js";
+import { nodeFor, type RawClient, type Shown } from "./harness.js";
+
+async function scanned(client: RawClient, options: string): Promise<string[]> {
+  const keys: string[] = [];
+  let cursor = "0";
+  do {
+    const [next, page] = (await client.ask(`SCAN ${cursor} ${options}`)) as [string, string[]];
+    assert.ok(Number.isSafeInteger(Number(next)));
+    keys.push(...page);
+    cursor = next;
+  } while (cursor !== "0");
+  return keys.sort();
+}
+
+test("commands on a node of its own", async (context) => {
+  const { open, url } = await nodeFor(context, "limits: { valueBytesMax: 2048, stateBytesMax: 65536 }");
+  const [client, other] = [await open(), await open()];
+
+  await context.test("strings expire in each kind of bucket", async () => {
+    for (const key of ["s", "x:s", "r:s"]) {
+      await client.expect(
+        [`SET ${key} a EX 100`, "+OK"],
+        [`SET ${key} b KEEPTTL GET`, "a"],
+        [`TTL ${key}`, /^(9\d|100)$/],
+        [`PERSIST ${key}`, 1],
+        [`EXPIREAT ${key} 4000000000`, 1],
+        [`PEXPIRETIME ${key}`, 4_000_000_000_000],
+        [`GET ${key}`, "b"],
+        [`PEXPIRE ${key} 1`, 1],
+      );
+      while ((await client.ask(`GET ${key}`)) !== null);
+      await client.expect([`DEL ${key}`, 0]);
+      assert.equal((await fetch(`${url}/v1/buckets/exact/keys/${key}`)).status, 404);
+      await client.expect([`EXPIRE ${key} 5`, 0], [`DEL ${key}`, 0], [`SET ${key} c`, "+OK"], [`DEL ${key} ${key}`, 1]);
+    }
+  });
+
+  await context.test("what could lose a write is refused with its remedy, and changes nothing", async () => {
+    const commands = ["SET k v NX", "SET k v XX", "SETNX k v", "GETDEL k", "APPEND k v", "HSETNX k f v", "SPOP k"];
+    for (const command of [...commands, "ZADD k GT 1 m", "ZPOPMIN k", "DELIFEQ k v", "WATCH k"]) {
+      await other.expect([command, /^-ERR [A-Z ]+ needs an agreed bucket.*writes: agreed/]);
+    }
+    await other.expect(
+      ["MULTI", "+OK"],
+      ["SET k v", "+QUEUED"],
+      ["EXEC", /^-EXECABORT/],
+      ["INCR r:k", /^-ERR INCR needs the type redis, and the bucket plain is a register/],
+      ["EVAL return 0", /^-ERR EVAL is not supported: scripts/],
+      ["LPUSH k v", /^-ERR LPUSH is not supported: lists/],
+      ["FLUSHALL", /use SCAN$/],
+      ["CONFIG SET a b", /^-ERR CONFIG SET is not supported/],
+      ["SUBSCRIBE __keyevent@0__:expired", /^-ERR keyspace notifications/],
+      ["nonsense\r\n+OK", "-ERR unknown command 'nonsense  +OK'"],
+      [["MSET", "k", "v", "", "v"], /1 to 1024 bytes of UTF-8/],
+      [["SET", "\xff", "v"], /1 to 1024 bytes of UTF-8/],
+      [["SET", "k", "v".repeat(2049)], /valueBytesMax/],
+      [["MSET", "k", "v", "l", "v".repeat(2049)], /valueBytesMax/],
+      ["SET k v EX 999999999999", /invalid expire time/],
+      ["EXISTS k r:k", 0],
+    );
+  });
+
+  await context.test("a lock in an agreed bucket has one holder", async () => {
+    const tries = await Promise.all([client, other].map((each, index) => each.ask(`SET x:lock ${index} NX PX 60000`)));
+    const holder = tries.indexOf("+OK");
+    assert.equal(tries[1 - holder], null);
+    await client.expect(
+      [`DELIFEQ x:lock ${1 - holder}`, 0],
+      [`DELEX x:lock IFEQ ${holder}`, 1],
+      ["GETDEL x:lock", null],
+    );
+  });
+
+  await context.test("a transaction has one key, and does nothing if the watched key has changed", async () => {
+    const exec = async (...commands: string[]) => (await client.pipeline(["MULTI", ...commands, "EXEC"])).at(-1);
+    assert.deepEqual(await exec("INCR n", "EXPIRE n 100 NX", "SADD n a", "PING", "GET n"), [
+      1,
+      1,
+      "-WRONGTYPE Operation against a key holding the wrong kind of value",
+      "+PONG",
+      "1",
+    ]);
+    assert.match(String(await exec("SET a 1", "SET b 1")), /^-CROSSSLOT .*multi: ordered/);
+    assert.match(String(await exec("SET a 1", "GET")), /^-EXECABORT/);
+    assert.match(String(await exec("GET n", "DEL n")), /^-ERR MULTI with a read before a write needs an agreed bucket/);
+    assert.deepEqual(await exec("GET x:n", "DEL x:n"), [null, 0]);
+    await client.expect(["EXISTS a b n", 1], ["WATCH x:w", "+OK"]);
+    await other.expect(["SET x:w 5", "+OK"], ["DEL x:w", 1]);
+    assert.equal(await exec("INCR x:w"), null);
+    await client.expect(["WATCH x:w", "+OK"]);
+    assert.deepEqual(await exec("INCR x:w"), [1]);
+    await client.expect(["WATCH x:w", "+OK"]);
+    assert.match(String(await exec("INCR x:other")), /^-CROSSSLOT/);
+  });
+
+  await context.test("a key that is full refuses only the commands that it has no room for", async () => {
+    const adds = Array.from({ length: 80 }, (_, index) => ["HSET", "full", `f${index}`, "v".repeat(900)]);
+    const replies = await client.pipeline(adds);
+    const taken = replies.filter((reply) => reply === 1).length;
+    assert.match(String(replies[taken]), /^-ERR the key would have \d+ bytes.*stateBytesMax/);
+    await client.expect(["HLEN full", 71], ["HDEL full f0", 1]);
+    assert.equal(taken, 71);
+  });
+
+  await context.test("reads of one command or transaction end when their replies are too large", async () => {
+    const long = (index: number) => String(index).padEnd(2000, "m");
+    await client.pipeline(Array.from({ length: 30 }, (_, index) => ["SADD", "wide", long(index)]));
+    const wide = Array.from({ length: 1200 }, () => "wide");
+    await client.expect([["SUNION", ...wide], /^-ERR the reply has more than/], ["SCARD wide", 30], ["DEL wide", 1]);
+  });
+
+  await context.test("SCAN has each key once, from all buckets of its database", async () => {
+    const keys = Array.from({ length: 360 }, (_, index) => `${["scan", "x:scan", "r:scan"][index % 3]}${index}`).sort();
+    await client.expect([["MSET", ...keys.flatMap((key) => [key, "v"])], "+OK"], ["SADD scans a", 1]);
+    await client.expect(["SET x:scan-gone v PX 1", "+OK"]);
+    while ((await client.ask("GET x:scan-gone")) !== null);
+    // A change of an agreed bucket is listed only when its owner has heard that it is decided.
+    await eventually(async () => (await scanned(client, "MATCH x:scan*")).length === 120);
+    assert.deepEqual(await scanned(client, "MATCH *scan* TYPE string"), keys);
+    assert.deepEqual(await scanned(client, "MATCH x:scan*"), keys.slice(240));
+    assert.deepEqual(await scanned(client, "TYPE set"), ["scans"]);
+    await other.expect(["SELECT 2", "-ERR DB index is out of range"], ["SELECT 1", "+OK"], ["SET x:own v", "+OK"]);
+    assert.deepEqual(await scanned(other, "COUNT 1"), ["x:own"]);
+    await other.expect(["RESET", "+RESET"], ["GET x:own", null]);
+  });
+
+  await context.test("a connection or one command chooses its level", async () => {
+    await other.expect(
+      ["MURMUR.LEVEL w=two", "+OK"],
+      ["READONLY", "+OK"],
+      ["MURMUR.LEVEL", ["r", "ONE", "w", "TWO"]],
+      ["SET level v", /^-ERR .*TWO/],
+      ["MURMUR.WITH w=ALL SET level v", "+OK"],
+      ["MURMUR.WITH r=3 GET level", /^-ERR /],
+      ["MURMUR.WITH r=ANY GET level", /is no level to read at/],
+      ["MURMUR.WITH w=ONE", /takes levels and a command/],
+      ["WAIT 0 0", 0],
+      ["WAIT 1 0", /has waited for 0 replicas/],
+      ["MURMUR.LEVEL r=default w=default", "+OK"],
+      ["DEL level", 1],
+    );
+  });
+
+  await context.test("HTTP sees the same keys, and can copy a collection", async () => {
+    const at = (key: string) => `${url}/v1/buckets/redis/keys/${key}`;
+    await client.expect(["SET text 41", "+OK"], ["INCR text", 42], [["HSET", "hash", "a", "\xc3\xa4", "b", "\xff"], 2]);
+    assert.equal(await (await fetch(at("text"))).text(), "42");
+    const hash = await fetch(at("hash"));
+    const body = await hash.text();
+    assert.equal(body, '{"type":"hash","entries":[["a","ä"],["b",{"base64":"/w=="}]]}');
+    const headers = { "content-type": hash.headers.get("content-type") as string };
+    assert.equal((await fetch(at("copy"), { method: "PUT", headers, body })).status, 204);
+    assert.equal((await fetch(at("hash"), { method: "DELETE" })).status, 204);
+    await client.expect(["HGETALL copy", ["a", "\xc3\xa4", "b", "\xff"]], ["EXISTS hash", 0]);
+  });
+
+  await context.test("messages reach subscribers in RESP2 and RESP3, after the writes before them", async () => {
+    const [old, modern] = [await open(), await open()];
+    await old.expect(
+      ["SUBSCRIBE news", ["subscribe", "news", 1]],
+      ["GET k", /only \(P\|S\)SUB/],
+      ["PING", ["pong", ""]],
+    );
+    await modern.expect(["HELLO 3", /proto,3/], ["PSUBSCRIBE n*", [">", "psubscribe", "n*", 1]]);
+    const sent: Promise<Shown[]> = client.pipeline(["SET told 1", "PUBLISH news \xff", "PUBSUB NUMSUB news"]);
+    assert.deepEqual(await modern.next(), [">", "pmessage", "n*", "news", "\xff"]);
+    await modern.expect(["GET told", "1"], ["PUNSUBSCRIBE", [">", "punsubscribe", "n*", 0]]);
+    assert.deepEqual(
+      [await old.next(), await sent],
+      [
+        ["message", "news", "\xff"],
+        ["+OK", 2, ["news", 1]],
+      ],
+    );
+    old.socket.destroy();
+    while ((await client.ask("PUBLISH news again")) !== 0);
+  });
+});
+
+test("with multi: ordered a transaction of several keys runs as a pipeline", async (context) => {
+  const client = await (await nodeFor(context, "  multi: ordered")).open();
+  const replies = await client.pipeline(["MULTI", "SET a 1", "INCR x:b", "PUBLISH c m", "MGET a x:b", "EXEC"]);
+  assert.deepEqual(replies.at(-1), ["+OK", 1, 0, ["1", "1"]]);
+});
+
+test("a node warns once when rules have changed over stored rows", () => {
+  const cluster = new SimCluster({ seed: 1, nodes: 1, replication: 1 });
+  cluster.startAll();
+  const noted = (prefix: string) => {
+    const redis = { rules: [{ db: 0, prefix, bucket: "b" }], isMultiOrdered: false };
+    const warning = noteRedisRules(cluster.storage("n1"), { ...cluster.config, redis });
+    cluster.run(100);
+    return warning;
+  };
+  assert.equal(noted("a"), undefined);
+  const key = { bucket: "b", key: Uint8Array.of(97), context: EMPTY_CONTEXT };
+  cluster.write("n1", { ...key, op: { kind: "delete" }, level: "ONE", deadlineMs: 1000 });
+  assert.match(String(noted("c")), /^redis.rules were 0\/a\* in b, and are 0\/c\* in b: keys stay/);
+  assert.equal(noted("c"), undefined);
+});
+
+test("rules that cannot work are mistakes of the cluster file", () => {
+  const mistakeOf = (rules: string) => {
+    const head = "cluster: c\nnodes: [{ id: n1, host: 127.0.0.1, http: 1, peer: 2 }]\nbuckets: { tags: { type: set } }";
+    const read = parseClusterFile(`${head}\nredis: { rules: [${rules}] }`, "cluster.yaml");
+    return Array.isArray(read) ? read.map(({ key, sentence }) => `${key}: ${sentence}`).join() : "";
+  };
+  assert.match(mistakeOf('{ keys: "*:lock", bucket: a }'), /^redis.rules\[0\].keys: expected the beginning of keys/);
+  assert.match(
+    mistakeOf('{ keys: "t*", bucket: tags }'),
+    /bucket: expected a bucket of type redis or register, found set/,
+  );
+  assert.match(mistakeOf("{ db: 1, bucket: redis }"), /the two would share their keys/);
+  assert.match(mistakeOf('{ keys: "a*", bucket: a }, { keys: "ab*", bucket: b }'), /rules\[0\] takes them all/);
+  assert.equal(mistakeOf('{ keys: "ab*", bucket: b }, { keys: "a*", bucket: a }, { db: 1, bucket: c }'), "");
+});

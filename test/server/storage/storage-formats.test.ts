@@ -1,0 +1,256 @@
+/** The table of large values of format 3, its damage, and the way from the earlier formats to it. */
+import assert from "node:assert/strict";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, test } from "node:test";
+import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
+import { StorageDamage, type Write } from "../../../src/core/ports.js";
+import { ALL_ROWS, encodeRecord, encodeRow, isSoundRecord, orderedToken } from "../../../src/core/replica/rows.js";
+import { copyChanges, copyState } from "../../../src/server/storage/backup-rows.js";
+import { bucketSizesIn } from "../../../src/server/storage/bucket-sizes.js";
+import { connect } from "../../../src/server/storage/open.js";
+import { openStorage, type SqliteStorage } from "../../../src/server/storage/storage.js";
+import { upgradeStore } from "../../../src/server/storage/upgrade.js";
+import { NO_BYTES } from "../../../src/util/bytes.js";
+import { tokenOf } from "../../../src/util/hash.js";
+import { murmur, temporaryFolder } from "../../cli/harness.js";
+import { barrier, commit } from "./storage-harness.js";
+import { close, createStore, FORMATS, headerOf } from "./storage-real.js";
+
+const ROWS = 300;
+const INDEXES = Array.from({ length: ROWS }, (_, index) => index);
+const [SMALL, LARGE] = [100, 1000];
+/** The first byte of a leaf page of `rows`, and of one of `large`. */
+const [ROWS_LEAF, LARGE_LEAF] = [0x0a, 0x0d];
+
+const open = (dir: string) => openStorage({ dir, durability: "os", limits: DEFAULT_LIMITS });
+
+function rowAt(index: number): Uint8Array {
+  const key = Buffer.from(`key ${index}`);
+  return encodeRow({ placement: 0, token: orderedToken(tokenOf(key)), bucket: "b", key, sort: NO_BYTES });
+}
+
+function putAt(index: number, bytes = LARGE): Write {
+  return { key: rowAt(index), value: encodeRecord(rowAt(index), Buffer.alloc(bytes, `state ${index} `)) };
+}
+
+/** Opens the store for `use`, and closes it. */
+async function using<Result>(dir: string, use: (storage: SqliteStorage) => Result): Promise<Awaited<Result>> {
+  const storage = open(dir);
+  try {
+    return await use(storage);
+  } finally {
+    await close(storage);
+  }
+}
+
+async function write(storage: SqliteStorage, batch: readonly Write[]): Promise<void> {
+  const outcome = commit(storage, batch);
+  await barrier(storage);
+  assert.equal(outcome.error, undefined);
+}
+
+/** A closed store with large values. In format 3 that of row `index` has the id `index` + 1. */
+async function filled(format = 3, dir = temporaryFolder()): Promise<string> {
+  const batch = INDEXES.map((index) => putAt(index));
+  await using(createStore(dir, format), (storage) => write(storage, batch));
+  return dir;
+}
+
+/** Runs a statement on a closed store; returns the first column of its first row. */
+function sql(dir: string, text: string, ...values: unknown[]): unknown {
+  const connection = connect(join(dir, "store.db"));
+  const statement = connection.prepare(text);
+  const result = statement.reader ? statement.pluck().get(...values) : statement.run(...values);
+  connection.close();
+  return result;
+}
+
+function stateOf(storage: SqliteStorage, index: number): "sound" | "damaged" | "absent" {
+  try {
+    const value = storage.durable(rowAt(index));
+    return value === undefined ? "absent" : isSoundRecord(rowAt(index), value) ? "sound" : "damaged";
+  } catch (error) {
+    assert.ok(error instanceof StorageDamage);
+    return "damaged";
+  }
+}
+
+const unsound = (storage: SqliteStorage) => INDEXES.filter((index) => stateOf(storage, index) !== "sound");
+
+function rebuild(storage: SqliteStorage): Promise<number | undefined> {
+  return new Promise((resolve) => {
+    storage.rebuild(resolve);
+    storage.release();
+  });
+}
+
+/** Destroys the page of this kind that has the key of row `index`. */
+function spoilPage(dir: string, kind: number, index: number): void {
+  const [file, { pageBytes }] = [readFileSync(join(dir, "store.db")), headerOf(dir)];
+  for (let at = 0; at < file.length; at += pageBytes) {
+    const page = file.subarray(at, at + pageBytes);
+    if (page[0] === kind && page.includes(Buffer.from(rowAt(index)))) page.fill(0xff);
+  }
+  writeFileSync(join(dir, "store.db"), file);
+}
+
+describe("large values", () => {
+  test("none is left behind when its row is overwritten, becomes small, or is deleted", async () => {
+    const dir = await filled();
+    const changes = [putAt(0, 3 * LARGE), putAt(1, SMALL), { key: rowAt(2), value: undefined }, putAt(ROWS, SMALL)];
+    await using(dir, async (storage) => {
+      await write(storage, changes);
+      for (const { key, value } of changes) assert.deepEqual(storage.durable(key), value);
+    });
+    assert.equal(sql(dir, "SELECT count(*) FROM large"), ROWS - 2);
+  });
+
+  test("new ones take less than half as much of the log as in format 1", async () => {
+    const logBytes = async (format: number) =>
+      using(await filled(format), async (storage) => {
+        for (let index = ROWS; index < ROWS + 50; index += 5) {
+          await write(
+            storage,
+            [0, 1, 2, 3, 4].map((more) => putAt(index + more)),
+          );
+        }
+        return storage.walBytes();
+      });
+    assert.ok((await logBytes(3)) < (await logBytes(1)) / 2);
+  });
+
+  for (const [name, repair] of [
+    ["a large value", putAt(0)],
+    ["a small value", putAt(0, SMALL)],
+    ["a delete", { key: rowAt(0), value: undefined }],
+  ] as const) {
+    test(`a row with the id of another one is damaged, and its repair by ${name} leaves the other alone`, async () => {
+      const dir = await filled();
+      sql(dir, "UPDATE rows SET value = 2 WHERE key = ?", rowAt(0));
+      await using(dir, async (storage) => {
+        assert.deepEqual([unsound(storage), stateOf(storage, 0)], [[0], "damaged"]);
+        assert.equal(storage.scan(ALL_ROWS.from, ALL_ROWS.to, 2 * ROWS).length, ROWS);
+        await write(storage, [repair]);
+        assert.deepEqual(storage.durable(rowAt(0)), repair.value);
+        assert.deepEqual(storage.durable(rowAt(1)), putAt(1).value);
+      });
+    });
+  }
+
+  test("a rebuild finds the value of a row with a wrong id, and brings no deleted value back", async () => {
+    const dir = await filled();
+    sql(dir, "UPDATE rows SET value = 9999 WHERE key IN (?, ?)", rowAt(0), rowAt(1));
+    await using(dir, async (storage) => {
+      await write(storage, [{ key: rowAt(1), value: undefined }]);
+      assert.equal(await rebuild(storage), ROWS - 1);
+      assert.deepEqual([unsound(storage), stateOf(storage, 1)], [[1], "absent"]);
+    });
+    assert.equal(sql(dir, "SELECT count(*) FROM large"), ROWS - 1);
+  });
+
+  test("a rebuild loses none to an unreadable page of keys", async () => {
+    const dir = await filled();
+    spoilPage(dir, ROWS_LEAF, 7);
+    await using(dir, async (storage) => {
+      assert.ok(unsound(storage).length > 20);
+      assert.equal(await rebuild(storage), ROWS);
+      assert.deepEqual(unsound(storage), []);
+    });
+  });
+
+  test("those on an unreadable page are damaged, can be written again, and cost a rebuild no others", async () => {
+    const dir = await filled();
+    spoilPage(dir, LARGE_LEAF, 100);
+    await using(dir, async (storage) => {
+      const lost = unsound(storage);
+      assert.ok(lost.includes(100) && lost.length <= 3 && lost.every((index) => stateOf(storage, index) === "damaged"));
+      await write(storage, [putAt(ROWS), putAt(100)]);
+      await rebuild(storage);
+      assert.deepEqual(
+        unsound(storage),
+        lost.filter((index) => index !== 100),
+      );
+    });
+  });
+
+  test("new ones are stored although the last page is unreadable, and buckets are counted after the repair", async () => {
+    const dir = await filled();
+    spoilPage(dir, LARGE_LEAF, ROWS - 1);
+    await using(dir, async (storage) => {
+      await write(
+        storage,
+        [...unsound(storage), ROWS].map((index) => putAt(index)),
+      );
+      assert.deepEqual([unsound(storage), stateOf(storage, ROWS)], [[], "sound"]);
+    });
+    assert.equal(bucketSizesIn(join(dir, "store.db"))[0]?.rows, ROWS + 1);
+  });
+});
+
+describe("formats", () => {
+  test("a store keeps its tables and pages through a change of the cluster and a rebuild", async () => {
+    for (const [format, expected] of [
+      [1, { format: 2, pageBytes: 8192 }],
+      [3, { format: 3, pageBytes: 4096 }],
+    ] as const) {
+      const dir = await filled(format);
+      await using(dir, async (storage) => {
+        await write(storage, [{ ...putAt(0), format: 2 }]);
+        assert.equal(await rebuild(storage), ROWS);
+      });
+      assert.deepEqual([headerOf(dir), await using(dir, unsound)], [expected, []]);
+    }
+  });
+
+  for (const format of FORMATS) {
+    test(`the backups of format ${format} have format 1, and are restored in format 3`, async () => {
+      const [dir, full, increment, restored] = [await filled(format), ...[1, 2, 3].map(temporaryFolder)] as string[];
+      const fileOf = (folder?: string) => join(folder as string, "store.db");
+      copyChanges(fileOf(dir), [], fileOf(full));
+      await using(dir as string, (storage) =>
+        write(storage, [putAt(0, 2 * LARGE), { key: rowAt(1), value: undefined }]),
+      );
+      const { written, gone } = copyChanges(fileOf(dir), [fileOf(full)], fileOf(increment));
+      assert.deepEqual([written, gone], [1, 1]);
+      copyState([fileOf(full), fileOf(increment)], fileOf(restored));
+      assert.deepEqual([headerOf(full as string).format, headerOf(restored as string).format], [1, 3]);
+      assert.equal(sql(restored as string, "SELECT count(*) FROM large"), ROWS - 1);
+      await using(restored as string, (storage) => {
+        assert.deepEqual([unsound(storage), storage.durable(rowAt(0))], [[1], putAt(0, 2 * LARGE).value]);
+      });
+    });
+  }
+});
+
+describe("the upgrade of a store", () => {
+  const identityOf = (dir: string) => using(dir, (storage) => storage.identity());
+
+  test("keeps all rows and the identity, and goes on after a node that it has to leave out", async () => {
+    const data = temporaryFolder();
+    const dir = await filled(2, join(data, "n2"));
+    const identity = await identityOf(dir);
+    const upgrade = (...nodes: string[]) => murmur(["upgrade-store", ...nodes, "--data", data]);
+    const { code, stdout, stderr } = await upgrade("n1", "n2");
+    assert.equal(code, 1);
+    assert.match(stderr, /n1 is not upgraded: there is no .*store\.db/);
+    assert.match(stdout, /^n2 has format 3 now, 1 MiB; it had format 2/);
+    assert.deepEqual(headerOf(dir), { format: 3, pageBytes: 4096 });
+    assert.deepEqual([await identityOf(dir), await using(dir, unsound)], [identity, []]);
+    assert.equal((await upgrade("n2")).stdout, "n2 has format 3 already\n");
+  });
+
+  test("leaves a store as it is that is in use, read by a backup, or damaged", async () => {
+    const dir = await filled(1);
+    const identity = await identityOf(dir);
+    await using(dir, () => assert.throws(() => upgradeStore(dir), /is in use by another process/));
+    const reader = connect(join(dir, "store.db"));
+    reader.exec("SELECT 1 FROM rows");
+    assert.throws(() => upgradeStore(dir), /such as a backup/);
+    reader.close();
+    spoilPage(dir, ROWS_LEAF, 7);
+    assert.throws(() => upgradeStore(dir), /is damaged: start the node/);
+    assert.ok(!readdirSync(dir).some((name) => name.includes("salvaged")));
+    assert.deepEqual([headerOf(dir).format, await identityOf(dir)], [1, identity]);
+  });
+});

@@ -1,0 +1,85 @@
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
+import type { Refusal } from "../../../src/server/transport/handshake.js";
+import { PeerVerdicts } from "../../../src/server/transport/peer-verdicts.js";
+import { SimClock } from "../../../src/sim/clock.js";
+
+const CLUSTER: Refusal = { peer: "n2", field: "cluster", ours: "a", theirs: "b" };
+const NODE_ID: Refusal = { peer: "n3", field: "node id", ours: "n1 of process aa", theirs: "n1 of process bb" };
+
+function peerVerdicts(): { clock: SimClock; peerVerdicts: PeerVerdicts; warnings: string[]; verdicts: Refusal[] } {
+  const clock = new SimClock();
+  const warnings: string[] = [];
+  const verdicts: Refusal[] = [];
+  const log = { info: () => {}, warn: (sentence: string) => void warnings.push(sentence) };
+  const subject = new PeerVerdicts(clock, DEFAULT_LIMITS, log, (refusal) => void verdicts.push(refusal));
+  return { clock, peerVerdicts: subject, warnings, verdicts };
+}
+
+function refuse(subject: PeerVerdicts, refusal: Refusal, bySenior = true): void {
+  subject.onRefused({ kind: "refused", refusal, bySenior });
+}
+
+describe("the verdicts of peers", () => {
+  test("a node that a senior peer refuses, and no peer accepts, gives up once after a while", () => {
+    const { clock, peerVerdicts: subject, verdicts } = peerVerdicts();
+    refuse(subject, CLUSTER);
+    clock.runUntil(DEFAULT_LIMITS.handshakeVerdictMs - 1);
+    refuse(subject, CLUSTER);
+    assert.deepEqual(verdicts, []);
+    clock.runUntil(DEFAULT_LIMITS.handshakeVerdictMs);
+    assert.deepEqual(verdicts, [CLUSTER]);
+    refuse(subject, CLUSTER);
+    clock.runUntil(100_000);
+    assert.equal(verdicts.length, 1);
+  });
+
+  test("a node that any peer accepts, before or after a refusal, does not give up", () => {
+    for (const isAcceptedFirst of [true, false]) {
+      const { clock, peerVerdicts: subject, verdicts, warnings } = peerVerdicts();
+      if (isAcceptedFirst) subject.onAccepted("n4");
+      refuse(subject, CLUSTER);
+      if (!isAcceptedFirst) subject.onAccepted("n4");
+      refuse(subject, CLUSTER);
+      clock.runUntil(100_000);
+      assert.deepEqual(verdicts, []);
+      assert.ok(warnings.length > 0);
+    }
+  });
+
+  test("a node that only a younger peer refuses does not give up", () => {
+    const { clock, peerVerdicts: subject, verdicts } = peerVerdicts();
+    refuse(subject, CLUSTER, false);
+    clock.runUntil(100_000);
+    assert.deepEqual(verdicts, []);
+  });
+
+  test("after a conflict of node ids there is time to notice that the other connection is dead", () => {
+    const { clock, peerVerdicts: subject, verdicts } = peerVerdicts();
+    refuse(subject, NODE_ID);
+    clock.runUntil(DEFAULT_LIMITS.handshakeVerdictMs + 500);
+    assert.deepEqual(verdicts, []);
+    clock.runUntil(10_000);
+    assert.deepEqual(verdicts, [NODE_ID]);
+  });
+
+  test("there is no verdict after close", () => {
+    const { clock, peerVerdicts: subject, verdicts } = peerVerdicts();
+    refuse(subject, CLUSTER);
+    subject.close();
+    clock.runUntil(100_000);
+    assert.deepEqual(verdicts, []);
+  });
+
+  test("repeated refusals are logged ever more rarely, and from the beginning after an acceptance", () => {
+    const { peerVerdicts: subject, warnings } = peerVerdicts();
+    for (let dial = 0; dial < 1000; dial++) refuse(subject, CLUSTER);
+    assert.equal(warnings.length, 10);
+    assert.equal(warnings[0], 'no connection with n2: cluster is "a" here and "b" there');
+    subject.onAccepted("n2");
+    refuse(subject, CLUSTER);
+    assert.equal(warnings.length, 11);
+    assert.equal(subject.handshakesRefused, 1001);
+  });
+});

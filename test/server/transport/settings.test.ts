@@ -1,0 +1,186 @@
+/** The settings that nodes tell each other as they connect: which differences keep them apart, and which are only told. */
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+import type { ClusterConfig } from "../../../src/core/config/cluster.js";
+import { PeerSettings } from "../../../src/core/membership/peer-settings.js";
+import {
+  differencesOf,
+  parseSettings,
+  type SharedSettings,
+  settingsText,
+  sharedSettingsOf,
+} from "../../../src/core/membership/shared-settings.js";
+import { computeLayout, type Layout } from "../../../src/core/ring/layout.js";
+import { layoutSpecOf } from "../../../src/core/ring/ring.js";
+import { parseClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
+import { factsOf } from "../../../src/server/start.js";
+import { Handshake, type HandshakeEnd, newInstance, type Party } from "../../../src/server/transport/handshake.js";
+import { SimRandom } from "../../../src/sim/random.js";
+
+const random = new SimRandom("settings");
+
+function configOf(lines: string): ClusterConfig {
+  const nodes = ["n1", "n2"].map((id, at) => `{ id: ${id}, host: 127.0.0.1, http: ${at + 1}, peer: ${at + 11} }`);
+  return parseClusterFile(`cluster: test\npartitions: 1\nnodes: [${nodes}]\n${lines}`, "cluster.yaml") as ClusterConfig;
+}
+
+const settingsIn = (lines: string): SharedSettings => sharedSettingsOf(configOf(lines));
+
+/** A node with these lines in its cluster file. An older release tells no settings. */
+function party(self: string, lines: string, isOlder = false): Party {
+  const config = configOf(lines);
+  return {
+    self,
+    instance: newInstance(random),
+    facts: factsOf(config, computeLayout(undefined, layoutSpecOf(config)) as Layout),
+    settings: isOlder ? undefined : sharedSettingsOf(config),
+    secret: undefined,
+    ageMs: () => 0,
+    isSettled: () => false,
+    admit: () => undefined,
+  };
+}
+
+/** How the handshake ends for the dialler, and for the acceptor. */
+function meet(one: Party, two: Party): HandshakeEnd[] {
+  const [dialler, acceptor] = [new Handshake(one, two.self, random), new Handshake(two, undefined, random)];
+  const ends = new Map<Handshake, HandshakeEnd>();
+  let [messages, hearer] = [dialler.open(), acceptor];
+  while (messages.length > 0) {
+    const replies: Uint8Array[] = [];
+    for (const message of messages) {
+      if (ends.has(hearer)) continue;
+      const { say, end } = hearer.onMessage(message);
+      replies.push(...say);
+      if (end !== undefined) ends.set(hearer, end);
+    }
+    [messages, hearer] = [replies, hearer === dialler ? acceptor : dialler];
+  }
+  return [dialler, acceptor].map((each) => ends.get(each) as HandshakeEnd);
+}
+
+function refusals(ends: readonly HandshakeEnd[]): string[] {
+  return ends.map((end) => {
+    if (end.kind !== "refused") return end.kind;
+    const { field, ours, theirs } = end.refusal;
+    return `${field}: ${ours}, ${theirs}`;
+  });
+}
+
+const CARTS = "buckets: { carts: { type: siblings } }\n";
+const ACCEPTED = ["accepted", "accepted"];
+
+describe("settings in a handshake", () => {
+  test("a bucket that only one node knows is no reason to refuse, and both learn the other's settings", () => {
+    const ends = meet(party("n1", CARTS), party("n2", ""));
+    assert.deepEqual(refusals(ends), ACCEPTED);
+    const told = ends.map((end) => (end.kind === "accepted" ? end.settings : undefined));
+    assert.deepEqual(told, [settingsIn(""), settingsIn(CARTS)]);
+  });
+
+  test("a bucket that both know must have the same type, cells and replication", () => {
+    const others = "{ type: row, cells: set }, visits: { type: counter }";
+    const cases = [
+      ["type: map", "type: siblings", "type: map, siblings"],
+      ["type: row", "type: row, cells: set", "cells: register, set"],
+      ["replication: 1", "replication: 2", "replication: 1, 2"],
+    ];
+    for (const [here, there, expected] of cases) {
+      const file = (carts: string | undefined) => `buckets: { aisles: ${others}, carts: { ${carts} } }\n`;
+      const [one] = refusals(meet(party("n1", file(here)), party("n2", file(there))));
+      assert.equal(one, `buckets.carts.${expected}`);
+    }
+    assert.deepEqual(refusals(meet(party("n1", "defaults: { type: set }\n"), party("n2", ""))), [
+      "defaults.type: set, register",
+      "defaults.type: register, set",
+    ]);
+  });
+
+  test("a bucket with a replication of its own is named, not the digest of the layout", () => {
+    const ends = meet(party("n1", "buckets: { logs: { replication: 1 } }\n"), party("n2", ""));
+    assert.deepEqual(refusals(ends), [
+      "buckets.logs.replication: 1, of no bucket",
+      "buckets.logs.replication: of no bucket, 1",
+    ]);
+  });
+
+  test("an older release compares all buckets as one, as before", () => {
+    for (const isDialler of [true, false]) {
+      const pair = (lines: string) => [party("n1", lines), party("n2", CARTS, true)] as const;
+      const meetAs = ([one, two]: readonly [Party, Party]) => refusals(isDialler ? meet(one, two) : meet(two, one));
+      assert.deepEqual(meetAs(pair(CARTS)), ACCEPTED);
+      assert.match(meetAs(pair("")).join(), /^buckets: .*carts=siblings/);
+    }
+  });
+});
+
+describe("differences between two nodes", () => {
+  const told = (here: string, there: string) =>
+    differencesOf(settingsIn(here), settingsIn(there)).map(({ field, ours, theirs }) => `${field}: ${ours}, ${theirs}`);
+
+  test("are named by their path in the file", () => {
+    assert.deepEqual(told("durability: os\n", "limits: { valueBytesMax: 5 }\n"), [
+      "durability: os, group",
+      "limits.valueBytesMax: 1048576, 5",
+    ]);
+    assert.deepEqual(told("buckets: { users: { ttl: 90s } }\n", ""), ["buckets.users.ttl: 90s, none"]);
+    assert.deepEqual(told(CARTS, ""), ["buckets.carts: siblings, unknown"]);
+    assert.deepEqual(told("buckets: { users: {} }\n", ""), []);
+  });
+
+  test("a line that all buckets inherit is told once", () => {
+    const [here, there] = [CARTS, `consistency: { read: ONE }\n${CARTS}`];
+    assert.deepEqual(told(here, there), ["defaults.consistency.read: QUORUM, ONE"]);
+  });
+
+  test("settings survive the way to a peer, which checks them", () => {
+    const settings = settingsIn("buckets: { users: { type: set }, a.b: { type: row, ttl: 2h } }\n");
+    assert.deepEqual(parseSettings(settingsText(settings)), settings);
+    for (const text of [
+      "",
+      "[]",
+      "null",
+      '{"node":{},"defaults":{}}',
+      settingsText(settings).replace("2h", "\\u001b"),
+    ]) {
+      assert.throws(() => parseSettings(text), { name: "MalformedBytes" }, text);
+    }
+  });
+});
+
+describe("what a node knows of its peers' settings", () => {
+  const warnings: string[] = [];
+  const log = { info() {}, warn: (sentence: string) => void warnings.push(sentence) };
+  const everybody = () => true;
+
+  test("a bucket is refused until all running nodes know it, wherever it is asked for", () => {
+    for (const [self, lines] of [
+      ["n1", CARTS],
+      ["n3", ""],
+    ] as const) {
+      const known = new PeerSettings(self, settingsIn(lines), log);
+      known.learn(self === "n1" ? "n3" : "n1", settingsIn(self === "n1" ? "" : CARTS));
+      known.learn("n2", settingsIn(CARTS));
+      const refusal = "n3 does not know the bucket carts yet: give it the same cluster.yaml and restart it";
+      assert.equal(known.refusalOf("carts", everybody), refusal);
+      assert.equal(known.refusalOf("users", everybody), undefined);
+      // A node that is down needs not know it; n3 itself cannot tell who else runs.
+      assert.equal(known.refusalOf("carts", () => false) === undefined, self === "n1");
+      if (self === "n1") known.learn("n3", settingsIn(CARTS));
+      else known.learn("n1", settingsIn(""));
+      known.learn("n2", undefined);
+      assert.equal(known.refusalOf("carts", everybody), undefined);
+    }
+  });
+
+  test("a difference is logged once, not with every connection", () => {
+    warnings.length = 0;
+    const known = new PeerSettings("n1", settingsIn(""), log);
+    for (const lines of ["durability: os\n", "durability: os\n", "", "durability: os\n"]) {
+      known.learn("n2", settingsIn(lines));
+    }
+    const sentence = "n2 has another setting: durability is group here and os there";
+    assert.deepEqual(warnings, [sentence, sentence]);
+    assert.deepEqual(known.differences(), [{ node: "n2", field: "durability", ours: "group", theirs: "os" }]);
+  });
+});

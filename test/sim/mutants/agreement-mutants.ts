@@ -1,0 +1,172 @@
+/**
+ * Defects of agreements. Most are mistakes that others have made: see the table in docs/agreement.md. The walk over
+ * interleavings (src/sim/agreement-walk.ts) must kill them.
+ */
+
+import type { Mutant } from "./mutant.js";
+
+const PROPOSAL = "core/coordinator/proposer.js";
+const JUDGE = "core/coordinator/agreed-change.js";
+const ACCEPTOR = "core/replica/acceptor.js";
+const COORDINATOR = "core/coordinator/agreement.js";
+const JOIN = "core/repair/agreement-join.js";
+
+export interface AgreementMutant extends Mutant {
+  /** A walk that kills it. Undefined: no walk of the record does. */
+  readonly killedBy: { readonly nodes: number; readonly seed: number } | undefined;
+}
+
+export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
+  {
+    name: "reads-do-not-settle",
+    defect: "a read answers a state that may not be decided",
+    killedBy: { nodes: 5, seed: 71 },
+    edits: [{ file: COORDINATOR, find: "if (isDecided)\n", replace: "if (true)\n" }],
+  },
+  {
+    name: "too-few-decide",
+    defect: "a state counts as decided though one owner less than a majority has accepted it",
+    killedBy: { nodes: 3, seed: 82 },
+    edits: [{ file: PROPOSAL, find: "owners >= majority", replace: "owners >= majority - 1" }],
+  },
+  {
+    name: "refusals-do-not-settle",
+    defect: "a condition fails on a state that may not be decided",
+    killedBy: { nodes: 5, seed: 400 },
+    edits: [{ file: PROPOSAL, find: "if (isDecided && !this.isSent)", replace: "if (true)" }],
+  },
+  {
+    name: "confirmed-is-a-new-version",
+    defect: "a state that is only confirmed gets a new version",
+    killedBy: { nodes: 5, seed: 3 },
+    edits: [
+      { file: JUDGE, find: "{ ...current, stamp: ballot }", replace: "{ ...current, stamp: ballot, version: ballot }" },
+    ],
+  },
+  {
+    name: "reads-of-rows-alone",
+    defect: "a read does not ask what owners have accepted",
+    killedBy: { nodes: 3, seed: 21 },
+    edits: [
+      {
+        file: ACCEPTOR,
+        find: 'return onAnswer(this.present(row, "durable"));',
+        replace: 'return onAnswer({ ...OK, state: this.rowState(row, "durable").state, isDecided: true });',
+      },
+    ],
+  },
+  {
+    name: "retry-over-newer",
+    defect: "a change that may have been made is made again over a newer one",
+    killedBy: { nodes: 3, seed: 5 },
+    edits: [
+      {
+        file: JUDGE,
+        find: "const { version, op, upTo, condition, id } = request;",
+        replace:
+          "const { op, upTo, condition, id } = request;\n    const version = compareStamps(current?.version ?? NO_VERSION, request.version) > 0 ? moment.ballot : request.version;",
+      },
+    ],
+  },
+  {
+    name: "retry-says-refused",
+    defect: "a second attempt says that the condition fails, though the first attempt may be made",
+    killedBy: { nodes: 3, seed: 32 },
+    edits: [
+      { file: PROPOSAL, find: "if (isDecided && !this.isSent)", replace: "if (isDecided)" },
+      { file: JUDGE, find: 'isSent && request.id === undefined && isReplaced ? "unknown" : ', replace: "" },
+    ],
+  },
+  {
+    name: "ordinary-writes-beside",
+    defect: "some writes are merged into the rows without an agreement",
+    killedBy: { nodes: 5, seed: 2 },
+    edits: [
+      {
+        file: PROPOSAL,
+        find: "begin(promised) {",
+        replace:
+          'begin(promised) {\n        const { op, condition, version } = this.waiting[0].request;\n        if (op?.kind === "delete" && condition.kind === "always") {\n            const state = { ...confirmed(undefined, version), version };\n            this.spread(agreed.encode(state));\n            return this.finish(new Map(this.waiting.map((each) => [each, { status: "done", version, state }])));\n        }',
+      },
+    ],
+  },
+  {
+    name: "undecided-in-rows",
+    defect: "an accepted state is stored in the row, from where syncs move it to others",
+    killedBy: { nodes: 5, seed: 71 },
+    edits: [
+      {
+        file: ACCEPTOR,
+        find: "this.commit([this.write(row, { promised, state, accepted })], () => OK, onAnswer);",
+        replace:
+          "this.commit([this.write(row, { promised, state, accepted }), { key: row, value: encodeRecord(row, state) }], () => OK, onAnswer);",
+      },
+    ],
+  },
+  {
+    name: "pruned-promise-is-forgotten",
+    defect: "a record is deleted while its promise still counts",
+    killedBy: { nodes: 5, seed: 614 },
+    edits: [{ file: ACCEPTOR, find: "if (promised.timeUs > this.floorUs)\n", replace: "if (false)\n" }],
+  },
+  {
+    name: "new-disk-without-floor",
+    defect: "an owner with a new disk takes part at once",
+    killedBy: { nodes: 5, seed: 103 },
+    edits: [{ file: JOIN, find: "if (isFirstStore())", replace: "if (true)" }],
+  },
+  {
+    name: "floor-is-not-told",
+    defect: "the others do not refuse the ballots that an owner with a new disk may have promised",
+    killedBy: { nodes: 5, seed: 61 },
+    edits: [{ file: JOIN, find: "acceptor.raiseFloor(floorUs, ", replace: "acceptor.raiseFloor(0, " }],
+  },
+  {
+    name: "rows-by-version",
+    defect: "rows are ordered by the version of their content, and not by the ballot that decided them",
+    killedBy: { nodes: 5, seed: 9683 },
+    edits: [
+      {
+        file: PROPOSAL,
+        find: "this.spread(state);",
+        replace: "this.spread(agreed.encode({ ...next, stamp: next.version }));",
+      },
+      {
+        file: ACCEPTOR,
+        find: "return compareStamps(stampOf(accepted), decided) <= 0 ?",
+        replace:
+          'const row_ = this.rowState(row, "latest").accepted;\n            return compareStamps(accepted?.version ?? NO_STAMP, row_?.version ?? NO_STAMP) <= 0 ?',
+      },
+    ],
+  },
+  {
+    name: "kept-promise-answers",
+    defect: "a condition is refused from what the proposer remembers of the last change",
+    killedBy: { nodes: 3, seed: 152 },
+    edits: [{ file: PROPOSAL, find: "this.look(promised);", replace: "this.finish(answers);" }],
+  },
+  {
+    name: "together-on-one-state",
+    defect: "changes that are decided together are all made on the state before them",
+    killedBy: { nodes: 5, seed: 3 },
+    edits: [{ file: JUDGE, find: "judge(state, request, moment)", replace: "judge(current, request, moment)" }],
+  },
+  {
+    name: "answers-of-a-lost-state",
+    defect: "a second attempt gives the answers of the first, whose state another one has replaced",
+    killedBy: { nodes: 5, seed: 10 },
+    edits: [
+      {
+        file: PROPOSAL,
+        find: "current !== undefined && compareStamps(sent.ballot, current.stamp) === 0",
+        replace: "current !== undefined",
+      },
+    ],
+  },
+  {
+    name: "accepts-below-promise",
+    defect: "an owner accepts a state under a lower ballot than it has promised",
+    killedBy: { nodes: 5, seed: 10 },
+    edits: [{ file: ACCEPTOR, find: "if (compareStamps(ballot, limit) < 0)", replace: "if (false)" }],
+  },
+];

@@ -1,0 +1,200 @@
+/** Defects of the coordinator: planning, counting, answering, read repair, requests. */
+import type { Script } from "../../../src/sim/script/script.js";
+import { type Mutant, withFault } from "./mutant.js";
+
+const TALLY = "core/coordinator/quorum.js";
+const WRITE = "core/coordinator/write.js";
+const REPEATED = "core/coordinator/repeated-write.js";
+const PLAN = "core/coordinator/quorum.js";
+const ASK = "core/coordinator/quorum-request.js";
+const MENDING = "core/coordinator/read-repair.js";
+const RPC = "core/rpc/rpc.js";
+
+export const READ_MUTANTS: readonly Mutant[] = [
+  {
+    name: "read-answers-early",
+    defect:
+      "a read is answered before enough owners store its value durably, and the next read may return an older one",
+    edits: [
+      {
+        file: MENDING,
+        find: "this.repairs ? this.tally.isEnough() : this.tally.isAnswered()",
+        replace: "this.tally.isAnswered()",
+      },
+    ],
+  },
+  {
+    name: "mend-skipped",
+    defect: "a read repair counts as done, but is never sent",
+    edits: [
+      {
+        file: MENDING,
+        find: "this.calls.send(node, {",
+        replace:
+          "this.tally.onStored(node, merged, true);\n        this.decide();\n        if (entries.length === 0) this.calls.send(node, {",
+      },
+    ],
+  },
+  {
+    name: "read-merges-nothing",
+    defect: "a read returns the first answer, and not the merge of all answers",
+    edits: [
+      {
+        file: TALLY,
+        find: "this.join = this.lattice.merge(this.join, held);",
+        replace: "if (this.join === this.lattice.bottom) this.join = held;",
+      },
+    ],
+  },
+];
+
+export const WRITE_MUTANTS: readonly Mutant[] = [
+  {
+    name: "delete-takes-the-later",
+    defect: "a delete of what its client has read gets a new stamp, and removes later writes too",
+    edits: [
+      {
+        file: "core/coordinator/coordinator.js",
+        find: "return seen === undefined ? undefined : stampAfter(seen);",
+        replace: "return undefined;",
+      },
+    ],
+  },
+  {
+    name: "one-ack-is-enough",
+    defect: "a write is acknowledged when one owner stores it, whatever its level",
+    edits: [
+      {
+        file: TALLY,
+        find: "this.count(group, this.acknowledged) >= group.needed",
+        replace: "this.count(group, this.acknowledged) >= Math.min(1, group.needed)",
+      },
+    ],
+  },
+  {
+    name: "refusals-count",
+    defect: "an owner that refused a write counts as one that stores it",
+    needs: withFault("failing disk", "damage"),
+    edits: [
+      {
+        file: WRITE,
+        find: 'if (result.status !== "ok" && result.status !== "superseded")\n        return result.status;',
+        replace: "",
+      },
+    ],
+  },
+  {
+    name: "beaten-counts",
+    defect: "a superseded write is acknowledged, and not sent again with a higher stamp",
+    edits: [{ file: WRITE, find: "supersededByUs === 0 || isFinal", replace: "supersededByUs >= 0 || isFinal" }],
+  },
+  {
+    name: "beaten-sent-again-as-it-was",
+    defect: "the second round of a superseded write gets no higher stamp than the newer write",
+    edits: [
+      { file: WRITE, find: "this.stampAndSend(supersededByUs);", replace: "this.stampAndSend(0);" },
+      { file: WRITE, find: "this.parts.hybridClock.observe(by);", replace: "" },
+    ],
+  },
+  {
+    name: "late-write-is-new",
+    defect: "a write that comes late is stamped as a new one, above what its client has written since",
+    edits: [{ file: REPEATED, find: "hybridClock.nowMs() - sentMs > LATE_SHARE * deadlineMs", replace: "false" }],
+  },
+  {
+    name: "repeated-write-is-skipped",
+    defect: "a repeated write is acknowledged and not made, although the present value may be older",
+    edits: [
+      { file: REPEATED, find: 'return isLate(clocks, request) ? "unknown" : "older";', replace: 'return "newer";' },
+    ],
+  },
+  {
+    name: "rounds-mixed-up",
+    defect: "replies to the first round of a write count for its second round",
+    edits: [{ file: WRITE, find: "if (round === this.round)", replace: "if (round <= this.round)" }],
+  },
+  {
+    name: "quorum-is-half",
+    defect: "a quorum is half of the owners, rounded down, so two quorums may have no owner in common",
+    edits: [
+      { file: PLAN, find: "return Math.floor(count / 2) + 1;", replace: "return Math.max(1, Math.floor(count / 2));" },
+    ],
+  },
+  {
+    name: "unacknowledged-is-not-applied",
+    defect: "a write that was sent but not acknowledged is reported as not applied",
+    edits: [
+      {
+        file: WRITE,
+        find: "mayHaveApplied: this.wasSent ||",
+        replace: "mayHaveApplied: (this.wasSent && received > 0) ||",
+      },
+    ],
+  },
+];
+
+const hasDatacenters = ({ shape }: Script) => shape.datacenters > 1;
+
+export const DATACENTER_MUTANTS: readonly Mutant[] = [
+  {
+    name: "local-quorum-counts-remote-owners",
+    defect: "owners of another datacenter count toward LOCAL_QUORUM and LOCAL_ONE",
+    needs: hasDatacenters,
+    edits: [
+      {
+        file: PLAN,
+        find: "return [{ owners: ranked(near, here), needed: neededOf(near.length) }];",
+        replace: "return [{ owners: ranked(owners, here), needed: neededOf(near.length) }];",
+      },
+    ],
+  },
+  {
+    name: "relay-answers-for-all",
+    defect: "a relay's acknowledgement counts for all owners to which it should forward the write",
+    needs: hasDatacenters,
+    edits: [
+      {
+        file: "core/coordinator/datacenter-relay.js",
+        find: "this.learn(reply);",
+        replace:
+          'this.learn(reply);\n        if (from === this.relay && reply?.kind === "merge-reply")\n            for (const other of this.deliveries)\n                if (other !== delivery)\n                    this.onReply(other, reply);',
+      },
+    ],
+  },
+];
+
+export const ASK_MUTANTS: readonly Mutant[] = [
+  {
+    name: "deadline-off",
+    defect: "nothing happens when an operation's deadline has passed",
+    edits: [{ file: ASK, find: "this.after(deadlineMs, onDeadline);", replace: "" }],
+  },
+  {
+    name: "answers-of-another-question",
+    defect: "request ids repeat so soon that a late reply is taken for the reply to another request",
+    edits: [{ file: RPC, find: "const ID_LIMIT = 2 ** 32;", replace: "const ID_LIMIT = 4;" }],
+  },
+  {
+    name: "repeated-ack-counts-twice",
+    defect: "an acknowledgement that arrives twice counts as two owners",
+    needs: withFault("duplication"),
+    edits: [
+      {
+        file: RPC,
+        find: "this.calls.delete(id);",
+        replace: 'if (reply?.kind !== "merge-reply")\n            this.calls.delete(id);',
+      },
+      {
+        file: TALLY,
+        find: "acknowledged = new Set();\n    refused",
+        replace: "acknowledged = Object.assign([], { add(node) { this.push(node); }, has: () => true });\n    refused",
+      },
+      {
+        file: TALLY,
+        find: "return count(group.owners, ({ node }) => nodes.has(node));",
+        replace:
+          "return Array.isArray(nodes) ? nodes.filter((each) => group.owners.some(({ node }) => node === each)).length : count(group.owners, ({ node }) => nodes.has(node));",
+      },
+    ],
+  },
+];

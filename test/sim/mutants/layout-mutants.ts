@@ -1,0 +1,181 @@
+/**
+ * Defects of changes of the layout and of the cluster's log; cluster-log/raft-mutants.ts has those of Raft itself. Most
+ * need several rare things to meet, so each names a directed test that fails with it, in place of a seed.
+ */
+import type { Mutant } from "./mutant.js";
+
+export interface LayoutMutant extends Mutant {
+  /** A file of `test/`, and words of the name of one of its tests. */
+  readonly killedBy: readonly [file: string, words: string];
+}
+
+const COPYING = "core/rebalance/copying.js";
+const LEADER = "core/cluster-log/next-command.js";
+const PROPOSER = "core/coordinator/proposer.js";
+
+const GUARDS = "core/cluster-log/guards.test";
+const MOVES = "core/rebalance/moves.test";
+const REQUESTS = "core/coordinator/moving-keys.test";
+
+export const LAYOUT_MUTANTS: readonly LayoutMutant[] = [
+  {
+    name: "writes-to-one-layout",
+    defect: "while a partition moves, only the owners that are asked get its writes",
+    edits: [{ file: "core/ring/ring.js", find: "isInBoth && this.isMoving(placement, partition)", replace: "false" }],
+    killedBy: [REQUESTS, "a write needs a majority of the old owners and one of the new"],
+  },
+  {
+    name: "accepts-in-one-layout",
+    defect: "a change of an agreed cell is decided by the asked owners alone",
+    edits: [{ file: PROPOSER, find: "this.askAll(held, ", replace: "this.askAll(held.slice(0, 1), " }],
+    killedBy: [REQUESTS, "an agreed write needs a majority"],
+  },
+  {
+    name: "answers-before-it-moves",
+    defect: "a read answers a value that the owners of the other layout do not hold",
+    edits: [{ file: "core/coordinator/quorum.js", find: "(isEmpty || this.alsoHeld.every(isHeld))", replace: "true" }],
+    killedBy: [REQUESTS, "only when the new owners hold it too"],
+  },
+  {
+    name: "takes-old-steps",
+    defect: "an owner serves the requests of any step",
+    edits: [
+      {
+        file: "core/rpc/rpc.js",
+        find: "step !== this.topology.step && !this.isNear",
+        replace: "false && !this.isNear",
+      },
+    ],
+    killedBy: [REQUESTS, "has missed the whole change"],
+  },
+  {
+    name: "keeps-its-old-plan",
+    defect: "a request counts the owners of an earlier step, though its frames carry the present one",
+    edits: [
+      { file: "core/coordinator/quorum-request.js", find: "this.parts.ring.step !== this.step", replace: "false" },
+    ],
+    killedBy: [REQUESTS, "a write that began before the change"],
+  },
+  {
+    name: "asks-before-it-copies",
+    defect: "reads go over to the new owners before these have copied their partitions",
+    edits: [{ file: LEADER, find: 'if (phase === "copy")', replace: "if (false)" }],
+    killedBy: [GUARDS, "has missed a write"],
+  },
+  {
+    name: "copies-from-one",
+    defect: "a new owner copies from one old owner, which may lack a write that a majority holds",
+    edits: [{ file: COPYING, find: "readiness.isCovered(placement, partition, met)", replace: "met.ready.size > 0" }],
+    killedBy: [GUARDS, "has missed a write"],
+  },
+  {
+    name: "copies-from-a-majority",
+    defect: "a new owner does without an old one that is out of reach, and may be the only one with a write at ONE",
+    edits: [{ file: COPYING, find: "!dead?.includes(source)", replace: "this.parts.isAlive(source)" }],
+    killedBy: [GUARDS, "the only owner of a write at ONE"],
+  },
+  {
+    name: "leaves-a-reader-behind",
+    defect: "writes leave an old owner out that still takes itself for asked",
+    edits: [{ file: LEADER, find: 'phase === "copy" || phase === "pause"', replace: "false" }],
+    killedBy: [GUARDS, "as long as it may answer at ONE"],
+  },
+  {
+    name: "copies-early",
+    defect: "a new owner copies from an old one that still takes writes which the new owners do not get",
+    edits: [{ file: "core/repair/sync-scope.js", find: "(scope?.step ?? FIRST_STEP) === ring.step", replace: "true" }],
+    killedBy: [GUARDS, "after the copying has begun"],
+  },
+  {
+    name: "copies-no-records",
+    defect: "a new owner copies the rows of agreed cells, but not what the old owners have accepted",
+    edits: [{ file: COPYING, find: "!hasAgreements() ||", replace: "true ||" }],
+    killedBy: [MOVES, "a majority has accepted, and no row has"],
+  },
+  {
+    name: "copy-is-a-vote",
+    defect: "an owner says that it has accepted a state which it has only copied, under a ballot that it must refuse",
+    edits: [{ file: "core/replica/acceptor.js", find: "before.isCopy ? NO_STAMP", replace: "false ? NO_STAMP" }],
+    killedBy: ["core/replica/acceptor.test", "copied"],
+  },
+  {
+    name: "copies-are-a-majority",
+    defect: "a state counts as decided because a majority has copied it",
+    edits: [{ file: PROPOSER, find: "(isTheirs && owners >= majority)", replace: "owners >= majority" }],
+    killedBy: ["core/coordinator/agreed-cells.test", "copied"],
+  },
+  {
+    name: "keeps-cancelled-copies",
+    defect: "what was copied for a cancelled change counts for the next",
+    edits: [
+      {
+        file: "core/replica/readiness.js",
+        find: "if (version !== before.version)",
+        replace: "if (before.version === 0)",
+      },
+    ],
+    killedBy: [MOVES, "slept through a cancel"],
+  },
+  {
+    name: "begins-with-old-rows",
+    defect: "a new owner keeps what it has of a partition from an earlier time",
+    edits: [
+      { file: "core/rebalance/moves.js", find: "!readiness.isEmptied && readiness.isNewcomer(", replace: "false && (" },
+    ],
+    killedBy: [MOVES, "slept through a cancel"],
+  },
+  {
+    name: "leaves-without-hand-over",
+    defect: "a former owner deletes rows that no present owner has",
+    edits: [
+      {
+        file: "core/rebalance/hand-over.js",
+        find: "sync.run({ peer, isCheck: false, bucket: undefined, move }, ",
+        replace: "((drop) => drop(synced.push(...partitions.all)))(",
+      },
+    ],
+    killedBy: [MOVES, "hands over what only it has"],
+  },
+  {
+    name: "waits-for-nobody",
+    defect: "the next phase begins although a majority of the owners may still be in the one before the last",
+    edits: [{ file: LEADER, find: "[...lacking(old, isHere, dead), ...lacking(next, isHere)]", replace: "[]" }],
+    killedBy: [GUARDS, "no phase ends"],
+  },
+  {
+    name: "begins-below-old-ballots",
+    defect: "after a change, ballots may be lower than those that only former owners know",
+    edits: [
+      { file: LEADER, find: 'topology.phase === "pause" ? highestOldBallotUs(topology, reports) : 0', replace: "0" },
+    ],
+    killedBy: [GUARDS, "from a fast clock"],
+  },
+  {
+    name: "names-no-revision",
+    defect: "a decision takes effect on another state than the one that it was made for",
+    edits: [{ file: "core/cluster-log/state.js", find: "decision.after !== state.revision", replace: "false" }],
+    killedBy: [GUARDS, "two leaders"],
+  },
+  {
+    name: "enters-no-disks",
+    defect: "what a node has reported counts although its disk is lost",
+    edits: [
+      { file: LEADER, find: "store !== topology.stores[node]", replace: "false" },
+      { file: LEADER, find: "report.store === stores[node]", replace: "true" },
+    ],
+    killedBy: [GUARDS, "another disk"],
+  },
+  {
+    name: "speaks-before-its-disk",
+    defect: "a message of Raft leaves before what it says is on disk",
+    edits: [
+      {
+        file: "core/cluster-log/driver.js",
+        find: "this.world.storage.commit(this.writes(), ",
+        replace:
+          "for (const message of messages.splice(0)) this.host.send({ logId, message });\nthis.world.storage.commit(this.writes(), ",
+      },
+    ],
+    killedBy: [GUARDS, "as its vote leaves"],
+  },
+];

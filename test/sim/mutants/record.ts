@@ -1,0 +1,24 @@
+/** The record of the last hunt (killed.json). */
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import type { Kill } from "./hunt.js";
+import type { Mutant } from "./mutant.js";
+
+const ROOT = fileURLToPath(new URL("../../../../", import.meta.url));
+const RECORD_FILE = join(ROOT, "test", "sim", "mutants", "killed.json");
+
+export type Kills = ReadonlyMap<string, Kill>;
+
+export function readKills(): Kills {
+  return new Map(Object.entries(JSON.parse(readFileSync(RECORD_FILE, "utf8")) as Record<string, Kill>));
+}
+
+/** Writes the record, in the order of the mutants. */
+export function writeKills(kills: Kills, mutants: readonly Mutant[]): void {
+  const kept = mutants.flatMap(({ name }) => {
+    const kill = kills.get(name);
+    return kill === undefined ? [] : [[name, kill] as const];
+  });
+  writeFileSync(RECORD_FILE, `${JSON.stringify(Object.fromEntries(kept), undefined, 2)}\n`);
+}

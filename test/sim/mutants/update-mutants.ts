@@ -1,0 +1,180 @@
+/**
+ * Defects of updates: the merges of their types, the owner that makes an update, and the coordinator that asks for
+ * it.
+ */
+import { type Mutant, withChangesOf, withFault } from "./mutant.js";
+
+const SIBLINGS = "core/crdt/siblings.js";
+const CAUSAL = "core/crdt/dot-store.js";
+const SET = "core/crdt/set.js";
+const SHARDS = "core/crdt/counter.js";
+const EDITS = "core/crdt/map.js";
+const WITH_IDS = "core/crdt/idempotency.js";
+const APPLIER = "core/replica/apply-update.js";
+const REPLICA = "core/replica/replica.js";
+const COORDINATOR = "core/coordinator/update.js";
+
+export const LATTICE_MUTANTS: readonly Mutant[] = [
+  {
+    name: "merge-drops-a-sibling",
+    defect: "a merge keeps only the last of concurrent values",
+    needs: withChangesOf("siblings"),
+    edits: [
+      {
+        file: SIBLINGS,
+        find: "merge: (a, b) => mergeCausal(VALUES, a, b),",
+        replace: `merge: (a, b) => {
+        const merged = mergeCausal(VALUES, a, b);
+        return merged === a ? a : { ...merged, store: merged.store.slice(-1) };
+    },`,
+      },
+    ],
+  },
+  {
+    name: "answer-covers-the-unread",
+    defect: "the context after a put without a context covers all earlier values that the same owner made",
+    needs: withChangesOf("siblings"),
+    edits: [
+      {
+        file: CAUSAL,
+        find: "const seen = joinContexts(context, contextOfDot(stamp));",
+        replace: "const seen = joinContexts(context, contextUpTo(stamp));",
+      },
+    ],
+  },
+  {
+    name: "remove-takes-the-unseen",
+    defect: "a removal from a set removes all that its owner has of the element, and not only what its client has read",
+    needs: withChangesOf("set"),
+    edits: [
+      {
+        file: SET,
+        find: "const seen = isEmptyContext(context) ? state.context : context;",
+        replace: "const seen = joinContexts(state.context, context);",
+      },
+    ],
+  },
+  {
+    name: "field-removal-takes-the-unseen",
+    defect: "the removal of a map's field removes all that its owner has of it, and not only what its client has read",
+    needs: withChangesOf("map"),
+    edits: [
+      {
+        file: EDITS,
+        find: "bring(kind, text, store, seen);",
+        replace: "bring(kind, text, store, joinContexts(seen, held));",
+      },
+    ],
+  },
+  {
+    name: "counter-delete-takes-the-unseen",
+    defect: "the delete of a counter removes all that its owners have of it, and not only what its client has read",
+    needs: withChangesOf("counter"),
+    edits: [
+      {
+        file: SHARDS,
+        find: "seen === undefined || shard.total.timeUs <= seenUs(seen, shard)",
+        replace: "true",
+      },
+    ],
+  },
+  {
+    name: "larger-sum-wins",
+    defect: "of an actor's two sums the larger one wins, and not the later one, so decrements are undone",
+    needs: withChangesOf("counter"),
+    edits: [
+      {
+        file: SHARDS,
+        find: "    if (a.timeUs !== b.timeUs)\n        return a.timeUs < b.timeUs ? -1 : 1;\n",
+        replace: "",
+      },
+    ],
+  },
+  {
+    name: "reset-takes-the-unseen",
+    defect: "a reset removes additions of an actor that it has not seen",
+    needs: withChangesOf("counter"),
+    edits: [
+      {
+        file: SHARDS,
+        find: "const base = later(a.base, b.base);",
+        replace: "const base = later(a.base, b.base) && total;",
+      },
+    ],
+  },
+  {
+    name: "blind-delete-takes-nothing",
+    defect: "a delete of siblings without a context removes nothing",
+    needs: withChangesOf("siblings"),
+    edits: [{ file: SIBLINGS, find: "return present;", replace: "return context;" }],
+  },
+];
+
+export const MINTING_MUTANTS: readonly Mutant[] = [
+  {
+    name: "counts-on-a-stale-shard",
+    defect: "an update starts from the durable state, and not from the pending commit",
+    needs: withChangesOf("counter"),
+    edits: [
+      {
+        file: REPLICA,
+        find: "const record = this.parts.world.storage.latest(row);",
+        replace: "const record = this.parts.world.storage.durable(row);",
+      },
+    ],
+  },
+  {
+    name: "minted-before-durable",
+    defect: "an update is acknowledged before it is durable at its owner",
+    needs: withChangesOf("siblings", "counter", "set"),
+    edits: [
+      {
+        file: APPLIER,
+        find: "replica.commit(row, stored, state, onCommitted);",
+        replace: "replica.commit(row, stored, state, () => { });\n        onCommitted();",
+      },
+    ],
+  },
+  {
+    name: "minted-over-damage",
+    defect: "an owner that cannot read a row updates it as if it were empty",
+    needs: (script) => withFault("damage")(script) && withChangesOf("siblings", "counter", "set")(script),
+    edits: [
+      {
+        file: APPLIER,
+        find: "const stored = this.parts.replica.latestRow(request.row);",
+        replace: "const stored = this.parts.replica.latestRow(request.row) ?? { record: undefined, state: undefined };",
+      },
+    ],
+  },
+  {
+    name: "reads-nothing-first",
+    defect: "a delete removes what one owner has, without reading the others first",
+    needs: withChangesOf("counter", "set"),
+    edits: [
+      {
+        file: COORDINATOR,
+        find: "if (id !== undefined || lattice.readsFirst(op, context))",
+        replace: "if (id !== undefined)",
+      },
+    ],
+  },
+  {
+    name: "silent-minter-replaced",
+    defect: "when an owner is silent, another one is asked for the same update although it has no id",
+    needs: withChangesOf("counter"),
+    edits: [
+      {
+        file: COORDINATOR,
+        find: "if (this.isRepeatable)\n            this.calls.after(",
+        replace: "this.calls.after(",
+      },
+    ],
+  },
+  {
+    name: "mints-of-one-id-both-count",
+    defect: "two updates with one id, made at owners that did not know of each other, both count",
+    needs: ({ steps }) => steps.some(({ deed }) => "change" in deed && deed.change.isNamed),
+    edits: [{ file: WITH_IDS, find: "const { rename, seenIn } = inner;", replace: "return state;" }],
+  },
+];
