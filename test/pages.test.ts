@@ -38,7 +38,7 @@ const KINDS = { count: "counter", gauge: "gauge", time: "histogram" } as const;
 
 test("the table of metrics has each metric that the code uses, with its kind and labels, and no others", () => {
   const sources = readdirSync(new URL("src/", ROOT), { recursive: true, encoding: "utf8" })
-    .filter((name) => name.endsWith(".ts") && !/^(real\/metrics\.ts$|sim\/|load\/|cli\/)/.test(name))
+    .filter((name) => name.endsWith(".ts") && !/^(server\/system\/metrics\.ts$|sim\/|testing\/load\/|cli\/)/.test(name))
     .map((name) => pageText(`src/${name}`));
   const counted = sources.flatMap((text) => [...text.matchAll(/"(murmur_\w+)"/g)].map(([, name]) => name as string));
   assert.deepEqual([...new Set(counted)].toSorted(), Object.keys(METRICS).toSorted());

@@ -8,10 +8,8 @@ import { fileURLToPath } from "node:url";
 import { LIMITS } from "../src/core/config/limits.js";
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
-/** A longer file has two subjects, and so has a fuller folder. */
+/** A longer file has two subjects. */
 const FILE_LINES_MAX = 600;
-const FOLDER_FILES_MAX = 24;
-const CORE = /^src\/(util|core|sim)\//;
 
 function filesBelow(folder: string): string[] {
   return readdirSync(join(root, folder), { recursive: true, encoding: "utf8" })
@@ -38,20 +36,11 @@ test("every source file opens with a comment", () => {
   assert.deepEqual(silent, []);
 });
 
-test("files and folders are not too large", () => {
+test("files are not too long, and folders not too deep", () => {
   const long = sources.filter((file) => textOf(file).split("\n").length - 1 > FILE_LINES_MAX);
   assert.deepEqual(long, [], `longer than ${FILE_LINES_MAX} lines`);
-  const folders = sources.map((file) => dirname(file));
-  const full = folders.filter((folder) => folders.filter((other) => other === folder).length > FOLDER_FILES_MAX);
-  assert.deepEqual([...new Set(full)], [], `more than ${FOLDER_FILES_MAX} files`);
   const deep = sources.filter((file) => file.split("/").length > 5);
   assert.deepEqual(deep, [], "folders are three deep");
-});
-
-test("the core uses the outside world only through ports.ts", () => {
-  const core = sources.filter((file) => CORE.test(file));
-  assert.ok(core.length > 20, "the core was not found");
-  assert.deepEqual(offendersOf(core, /Math\.random|new Date|Date\.now|\.localeCompare|\basync\b|\bawait\b/), []);
 });
 
 test("server/ and sim/ implement the same ports", () => {

@@ -222,3 +222,12 @@ export interface World {
   readonly log: Log;
   readonly bootId: string;
 }
+
+/** A member and its address. */
+export interface PeerAddress {
+  readonly id: NodeId;
+  readonly host: string;
+  readonly port: number;
+  /** A label of the sent bytes: traffic between datacenters may be slow, and costs money. */
+  readonly datacenter?: string;
+}

@@ -2,8 +2,8 @@
  * Access control of a node: reads its tokens file, and reads it again whenever it changes.
  */
 import type { SecurityConfig } from "../core/config/cluster.js";
+import type { SharedTokens } from "../core/node/node-api.js";
 import type { Cancel, Clock, Log, Meter } from "../core/ports.js";
-import type { SharedTokens } from "./http/node-api.js";
 import { Access } from "./http/server/access.js";
 import { parseTokens, type TokenRecord } from "./http/tokens.js";
 import { followFiles, readSecret } from "./system/secret-files.js";

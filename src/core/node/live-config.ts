@@ -5,12 +5,11 @@
  * things the file is only a wish. Addresses, limits and the other settings of buckets come from the file.
  */
 
-import type { Peer } from "../../server/transport/link.js";
 import { nodesOf } from "../cluster-log/next-command.js";
 import { type ClusterState, kindOfRows, type LoggedBucket } from "../cluster-log/state.js";
 import type { BucketConfig, ClusterConfig, NodeConfig, Replication } from "../config/cluster.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
-import type { NodeId } from "../ports.js";
+import type { NodeId, PeerAddress } from "../ports.js";
 import type { Layout } from "../ring/layout.js";
 import { replicationText } from "../ring/ring.js";
 import { PHASES, type Topology } from "../ring/topology.js";
@@ -89,7 +88,7 @@ export function asAnnounced(file: ClusterConfig, first: Layout, state: ClusterSt
 }
 
 /** The nodes to dial: the members, at the addresses of the file, or else at those that they have reported. */
-export function peersOf(file: ClusterConfig, state: ClusterState | undefined): Peer[] {
+export function peersOf(file: ClusterConfig, state: ClusterState | undefined): PeerAddress[] {
   const placed = state && [...state.topology.old.members, ...(state.topology.new?.members ?? [])];
   return (state ? nodesOf(state.topology) : file.nodes.map(({ id }) => id)).flatMap((id) => {
     const address = file.nodes.find((node) => node.id === id) ?? state?.addresses[id];

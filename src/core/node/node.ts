@@ -5,7 +5,6 @@
  * its callbacks come after that turn.
  */
 
-import type { NodeApi, SharedTokens } from "../../server/http/node-api.js";
 import { unreachable } from "../../util/assert.js";
 import type { ClusterLog } from "../cluster-log/cluster-log.js";
 import type { LogApi } from "../cluster-log/log-api.js";
@@ -42,6 +41,7 @@ import { Turn } from "../turn.js";
 import { EarlyRequests, type Timed } from "./early-requests.js";
 import { LiveConfig } from "./live-config.js";
 import { apiOf, openLog } from "./log-wiring.js";
+import type { NodeApi, SharedTokens } from "./node-api.js";
 import { PeerSurvey } from "./peer-survey.js";
 import { type ReplicaCopy, type ReplicasRequest, readReplicas } from "./replicas.js";
 import { type MemberOptions, type MemberParts, openParts } from "./wiring.js";

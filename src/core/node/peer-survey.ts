@@ -1,13 +1,14 @@
 /**
  * Carries questions for reports to peers, and their answers back. What is asked and answered is in http/survey/.
  */
-import type { PeerAnswer, PeerQuestion, PeersApi } from "../../server/http/node-api.js";
+
 import type { Peers } from "../membership/peers.js";
 import type { NodeId } from "../ports.js";
 import type { Ring } from "../ring/ring.js";
 import type { MessageOf } from "../rpc/messages.js";
 import type { Rpc } from "../rpc/rpc.js";
 import type { Turn } from "../turn.js";
+import type { PeerAnswer, PeerQuestion, PeersApi } from "./node-api.js";
 
 export class PeerSurvey implements PeersApi {
   answer: PeersApi["answer"] = () => "";

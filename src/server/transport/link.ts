@@ -15,7 +15,7 @@ import { lookup } from "node:dns";
 import type { LookupFunction } from "node:net";
 import type { Limits } from "../../core/config/limits.js";
 import type { SharedSettings } from "../../core/membership/shared-settings.js";
-import type { Ability, Cancel, Clock, Lane, Log, Meter, NodeId } from "../../core/ports.js";
+import type { Ability, Cancel, Clock, Lane, Log, Meter, NodeId, PeerAddress } from "../../core/ports.js";
 import { LaneQueue, laneBytes } from "../../core/rpc/lanes.js";
 import { FRAME_HEADER_BYTES } from "../../util/frames.js";
 import { isConnectError } from "../../util/network.js";
@@ -68,15 +68,6 @@ const WRITE_BYTES = 256 * 1024;
 /** The peer's TLS refuses the key that was made of the secret. */
 const WRONG_PSK = /unknown psk identity|bad record mac|decrypt error/;
 
-/** A member and its address. */
-export interface Peer {
-  readonly id: NodeId;
-  readonly host: string;
-  readonly port: number;
-  /** A label of the sent bytes: traffic between datacenters may be slow, and costs money. */
-  readonly datacenter?: string;
-}
-
 /** The parts that both directions of a transport use. */
 export interface LinkContext {
   readonly party: Party;
@@ -108,14 +99,14 @@ export class Link {
   private readonly queue: LaneQueue;
   private readonly labels: { readonly datacenter: string };
   /** The address that the peer itself has told, if any, then that of the cluster file. They are tried in turn. */
-  private addresses: readonly Pick<Peer, "host" | "port">[];
+  private addresses: readonly Pick<PeerAddress, "host" | "port">[];
   private nextAddress = 0;
   private failingSinceMs: number | undefined;
   private readonly way: DialledWay;
   private readonly lookup = patientLookup(() => this.connection !== undefined);
 
   constructor(
-    readonly peer: Peer,
+    readonly peer: PeerAddress,
     private readonly context: LinkContext,
   ) {
     this.addresses = [peer];
@@ -139,7 +130,7 @@ export class Link {
   }
 
   /** The peer has told its own address, which may differ from that in this node's cluster file. */
-  learn(address: Pick<Peer, "host" | "port">): void {
+  learn(address: Pick<PeerAddress, "host" | "port">): void {
     if (this.isConnected || (address.host === this.addresses[0]?.host && address.port === this.addresses[0].port))
       return;
     this.addresses = [address, this.peer];
@@ -199,7 +190,7 @@ export class Link {
     const { party, security, random, clock, limits, log, peerVerdicts } = this.context;
     const { id } = this.peer;
     const way = this.way.current;
-    const { host, port } = this.addresses[this.nextAddress % this.addresses.length] as Peer;
+    const { host, port } = this.addresses[this.nextAddress % this.addresses.length] as PeerAddress;
     log.debug?.("dials a peer", { peer: id, host, port, failures: this.failures });
     const socket = security.connect(way, { host, port, lookup: this.lookup });
     socket.once("error", (error) => this.onFailed(`${host}:${port}`, error, way));

@@ -12,7 +12,7 @@
 import type { Limits } from "../../core/config/limits.js";
 import type { PeerSettings } from "../../core/membership/peer-settings.js";
 import type { SharedSettings } from "../../core/membership/shared-settings.js";
-import type { Ability, Cancel, Clock, Lane, Log, Meter, NodeId, Transport } from "../../core/ports.js";
+import type { Ability, Cancel, Clock, Lane, Log, Meter, NodeId, PeerAddress, Transport } from "../../core/ports.js";
 import { assert } from "../../util/assert.js";
 import type { Random } from "../../util/seeded-random.js";
 import { Acceptor } from "./acceptor.js";
@@ -25,7 +25,7 @@ import {
   writeFacts,
   writeSettings,
 } from "./handshake.js";
-import { Link, type LinkContext, type Peer } from "./link.js";
+import { Link, type LinkContext } from "./link.js";
 import { PeerSecurity } from "./peer-security.js";
 import { PeerVerdicts } from "./peer-verdicts.js";
 
@@ -42,7 +42,7 @@ export interface TcpTransportOptions {
   /** 0: any free port; see `port`. */
   readonly port: number;
   /** May contain this node itself, which is ignored. */
-  readonly peers: readonly Peer[];
+  readonly peers: readonly PeerAddress[];
   /** The settings on which all members must agree. */
   readonly facts: Facts;
   /** All settings that matter to peers; without it only the facts are compared. */
@@ -167,7 +167,7 @@ export class TcpTransport implements Transport {
    * Replaces the list of members. Links to members whose address has not changed stay open, and so do those to former
    * members that `mayStay`.
    */
-  setPeers(peers: readonly Peer[], mayStay: (node: NodeId) => boolean = () => false): void {
+  setPeers(peers: readonly PeerAddress[], mayStay: (node: NodeId) => boolean = () => false): void {
     assert(!this.isClosed, "a closed transport has no peers");
     const { self } = this.context.party;
     const wanted = new Map(peers.filter(({ id }) => id !== self).map((peer) => [peer.id, peer]));

@@ -22,19 +22,17 @@ import type {
 import type { ListOutcome, ListRequest } from "../../../src/core/coordinator/list.js";
 import type { RangeOutcome, RangeRequest } from "../../../src/core/coordinator/range.js";
 import { type AnyLattice, latticeNamed } from "../../../src/core/crdt/registry.js";
+import type { Condition, NodeApi, SharedTokens } from "../../../src/core/node/node-api.js";
 import type { Log } from "../../../src/core/ports.js";
 import type { RepairOrder, RepairStatus } from "../../../src/core/repair/repair.js";
 import type { LossSummary } from "../../../src/core/replica/lost-data.js";
 import type {
   ClusterStatus,
-  Condition,
   ConflictsReport,
   LatencyReport,
-  NodeApi,
   OwnersStatus,
   Reports,
   RingStatus,
-  SharedTokens,
   TopReport,
 } from "../../../src/server/http/node-api.js";
 import { Access } from "../../../src/server/http/server/access.js";

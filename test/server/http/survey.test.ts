@@ -1,7 +1,7 @@
 /** Reports about all nodes through one, and the files of the dashboard. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import type { PeerAnswer } from "../../../src/server/http/node-api.js";
+import type { PeerAnswer } from "../../../src/core/node/node-api.js";
 import type { ClusterConflicts, ClusterTop, Overview } from "../../../src/server/http/reports/survey-reports.js";
 import type { Edge } from "../../../src/server/http/server/edge.js";
 import { History } from "../../../src/server/http/survey/history.js";

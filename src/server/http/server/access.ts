@@ -7,9 +7,9 @@
  */
 import type { IncomingMessage } from "node:http";
 import type { BatchRequest } from "../../../core/coordinator/batch.js";
+import type { SharedTokens } from "../../../core/node/node-api.js";
 import type { Meter } from "../../../core/ports.js";
 import { type Needed, neededFor } from "../access-rules.js";
-import type { SharedTokens } from "../node-api.js";
 import { NO_SUCH_PATH, Problem } from "../problem.js";
 import { hashOfToken, parseToken, type Role, type TokenRecord } from "../tokens.js";
 

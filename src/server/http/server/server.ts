@@ -11,11 +11,12 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { Socket } from "node:net";
 import type { ClusterConfig, NodeConfig } from "../../../core/config/cluster.js";
 import type { Limits } from "../../../core/config/limits.js";
+import type { NodeApi } from "../../../core/node/node-api.js";
 import type { Log } from "../../../core/ports.js";
 import { listenError } from "../../../util/network.js";
 import type { Certificate } from "../../system/certificate.js";
 import { Listener } from "../../system/listener.js";
-import type { NodeApi, Reports } from "../node-api.js";
+import type { Reports } from "../node-api.js";
 import { badRequest, Problem } from "../problem.js";
 import { handleBatch } from "../routes/batch.js";
 import { dashboardFile, sendDashboardFile } from "../routes/dashboard.js";

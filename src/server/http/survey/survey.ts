@@ -3,7 +3,7 @@
  * over their own connections, so it needs neither a token nor their ports for clients.
  */
 import type { ZodType } from "zod";
-import type { PeerAnswer, PeerQuestion } from "../node-api.js";
+import type { PeerAnswer, PeerQuestion } from "../../../core/node/node-api.js";
 import type { TypeOf } from "../reports/fields.js";
 import { CONFLICTS, TOP } from "../reports/reports.js";
 import {

@@ -1,0 +1,88 @@
+/**
+ * What a node offers to the protocols that serve its clients.
+ *
+ * Every callback is called exactly once, perhaps before the call returns.
+ */
+import type { BatchOutcome, BatchRequest } from "../coordinator/batch.js";
+import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../coordinator/coordinator.js";
+import type { ListOutcome, ListRequest } from "../coordinator/list.js";
+import type { RangeOutcome, RangeRequest } from "../coordinator/range.js";
+import type { MemberChange } from "../membership/peers.js";
+import type { NodeId } from "../ports.js";
+import type { PubSubApi } from "../pubsub/pubsub.js";
+import type { FlushOutcome, HintStatus } from "../repair/hint-delivery.js";
+import type { RepairOrder, RepairStatus } from "../repair/repair.js";
+import type { LossSummary } from "../replica/lost-data.js";
+
+/** The table of access tokens that all nodes share: lines as in a tokens file, and the ids of revoked tokens. */
+export interface SharedTokens {
+  lines(): readonly string[];
+  revokedIds(): readonly string[];
+  /** Whether peers may have tokens that this node has not heard of since its start. */
+  isBehind(): boolean;
+  /** False: the table is full. `done` gets the nodes that have not stored the change yet. */
+  add(line: string, done: (missing: readonly NodeId[]) => void): boolean;
+  revoke(id: string, done: (missing: readonly NodeId[]) => void): void;
+  /** Sets the one listener for changes. */
+  follow(onChanged: () => void): void;
+}
+
+export interface PeerQuestion {
+  readonly subject: string;
+  readonly bucket: string | undefined;
+  readonly itemsMax: number;
+}
+
+export type PeerAnswer = { readonly json: string } | { readonly missing: "down" | "silent" | "unable" };
+
+/** How nodes ask each other for reports: see server/http/survey/survey.ts. */
+export interface PeersApi {
+  /** This node too, if it is a member. */
+  members(): readonly { readonly node: NodeId; readonly isUp: boolean }[];
+  ask(node: NodeId, question: PeerQuestion, timeoutMs: number, done: (answer: PeerAnswer) => void): void;
+  /** Set by the one who answers the questions of peers. It returns JSON. */
+  answer: (question: PeerQuestion) => string;
+}
+
+/** What the HTTP server asks of the node itself: see `Member` in core/node/node.ts. */
+export interface NodeApi {
+  readonly self: NodeId;
+  read(request: ReadRequest, done: (outcome: ReadOutcome) => void): void;
+  write(request: WriteRequest, done: (outcome: WriteOutcome) => void): void;
+  batch(request: BatchRequest, done: (outcome: BatchOutcome) => void): void;
+  list(request: ListRequest, done: (outcome: ListOutcome) => void): void;
+  range(request: RangeRequest, done: (outcome: RangeOutcome) => void): void;
+  /** Why this node does not know the type of a bucket: only peers' cluster files name it. Undefined: it knows it. */
+  unknownBucket(bucket: string): string | undefined;
+  hints(): readonly HintStatus[];
+  /** Begins a repair; false when one is under way. */
+  repair(order: RepairOrder): boolean;
+  repairStatus(): RepairStatus;
+  /**
+   * Waits until all hints kept here are delivered. False when too many requests wait already: then `done` is never
+   * called.
+   */
+  flushHints(timeoutMs: number, done: (outcome: FlushOutcome) => void): boolean;
+  /**
+   * Accepts that data is lost with replaced disks, so that reads answer "not found" again. Returns what was accepted.
+   */
+  acceptLoss(): LossSummary;
+  tokens(): SharedTokens;
+  readonly pubsub: PubSubApi;
+  readonly peers: PeersApi;
+  describe(): Condition;
+  /** The one listener for changes of members. */
+  onMemberChange: (node: NodeId, change: MemberChange) => void;
+}
+
+/** The part of a node's state that costs nothing to read. */
+export interface Condition {
+  /** Rows of its own replica. */
+  readonly rows: number;
+  /** Owned partitions in which this node's replica is not ready yet. */
+  readonly rebuilding: number;
+  /** Why the node coordinates no requests at present; undefined when it does. */
+  readonly refusing: string | undefined;
+  /** The latest stamp that a client may choose, in milliseconds since 1970. */
+  readonly latestSaneMs: number;
+}

@@ -1,0 +1,83 @@
+/** Which folders of src/ may import which, and which must be deterministic. What is not listed here is forbidden. */
+import assert from "node:assert/strict";
+import { readdirSync, readFileSync } from "node:fs";
+import { posix } from "node:path";
+import { test } from "node:test";
+
+const MAY_IMPORT: Record<string, readonly string[]> = {
+  util: [],
+  core: ["util"],
+  sim: ["core", "util"],
+  server: ["core", "util"],
+  client: ["core/crdt", "core/ring", "util"],
+  testing: ["server", "client", "core", "util"],
+  // A browser loads only the files of web/. The pages take types, and nothing else, from `#built/`.
+  web: [],
+  cli: ["testing", "web", "sim", "server", "client", "core", "util"],
+  "index.ts": ["server", "core"],
+};
+/** A part of the core may import the parts in the rows above its own. */
+const CORE_ROWS = [
+  ["config", "ports"],
+  ["crdt", "ring", "turn"],
+  ["rpc"],
+  ["membership", "replica"],
+  ["coordinator", "repair", "cluster-log", "pubsub"],
+  ["rebalance"],
+  ["node"],
+];
+/** The simulator runs these folders, so the world reaches them only through core/ports.ts. */
+const PURE = ["core", "sim", "util"];
+const PURE_PACKAGES = ["murmurhash3js", "node:zlib"];
+const IMPURE =
+  /Math\.random|new Date|Date\.now|\.localeCompare|\bset(Timeout|Interval|Immediate)\(|new Promise|\basync\b|\bawait\b/;
+
+const partOf = (path: string) => (path.split("/")[1] ?? "").replace(/\.[jt]s$/, "");
+const rowOf = (path: string) => CORE_ROWS.findIndex((row) => row.includes(partOf(path)));
+
+/** `file` is a path below src/. */
+function faultsOf(file: string, text: string): string[] {
+  const top = file.split("/")[0] as string;
+  const allowed = MAY_IMPORT[top];
+  if (allowed === undefined || (top === "core" && rowOf(file) < 0)) return [`${file} is in no layer`];
+  const mayImport = (target: string, statement: string): boolean => {
+    if (target.startsWith("#built/")) return top === "web" && statement.startsWith("import type ");
+    if (!target.startsWith(".")) {
+      return PURE.includes(top) ? PURE_PACKAGES.includes(target) : top !== "web" || !target.startsWith("node:");
+    }
+    const path = posix.join(posix.dirname(file), target);
+    if (!path.startsWith(`${top}/`)) return allowed.some((folder) => path.startsWith(`${folder}/`));
+    return top !== "core" || partOf(path) === partOf(file) || rowOf(path) < rowOf(file);
+  };
+  const faults = [...text.matchAll(/(?:^(?:import|export) [^";]*?from |^import |\bimport\(\s*)"([^"]+)"/gm)]
+    .filter(([statement, target]) => !mayImport(target as string, statement))
+    .map(([, target]) => `${file} imports ${target}`);
+  return PURE.includes(top) && IMPURE.test(text) ? [...faults, `${file} goes around the ports`] : faults;
+}
+
+test("every source file imports only what its layer may, and pure folders use only the ports", () => {
+  const src = new URL("../../src/", import.meta.url);
+  const files = readdirSync(src, { recursive: true, encoding: "utf8" }).filter((name) => name.endsWith(".ts"));
+  assert.ok(files.length > 100, "the sources were not found");
+  assert.deepEqual(
+    files.flatMap((file) => faultsOf(file, readFileSync(new URL(file, src), "utf8"))),
+    [],
+  );
+});
+
+test("the rule finds imports that go up or sideways, unknown folders, and the world in the core", () => {
+  const offenders: [file: string, text: string][] = [
+    ["util/a.ts", 'import { Raft } from "../core/cluster-log/raft.js";'],
+    ["util/a.ts", 'export { plural } from "../web/parts/words.js";'],
+    ["core/repair/a.ts", 'import type {\n  Write,\n} from "../coordinator/write.js";'],
+    ["sim/a.ts", 'import "../server/start.js";'],
+    ["client/a.ts", 'const { Node } = await import("../core/node/node.js");'],
+    ["core/ring/a.ts", 'import { readFileSync } from "node:fs";'],
+    ["web/a.ts", 'import { start } from "#built/server/start.js";'],
+    ["core/cluster-log/a.ts", "const now = Date.now();"],
+    ["core/node/a.ts", "setTimeout(tick, 10);"],
+    ["core/unlisted/a.ts", ""],
+    ["unlisted/a.ts", ""],
+  ];
+  for (const [file, text] of offenders) assert.equal(faultsOf(file, text).length, 1, `${file}: ${text}`);
+});
