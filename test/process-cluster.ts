@@ -6,7 +6,6 @@ import { writeFileSync } from "node:fs";
 import { type IncomingHttpHeaders, type IncomingMessage, request } from "node:http";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { inspect } from "node:util";
 import { agentFor } from "../src/client/connection/pool.js";
 import { Forked } from "../src/testing/processes.js";
 import type { TestCluster } from "../src/testing/test-cluster.js";
@@ -42,7 +41,7 @@ export const TYPED_BUCKETS = [
   "  scores: { type: row, cells: counter }",
 ];
 
-const UNTIL_MS = 120_000;
+const COMMAND_MS_MAX = 120_000;
 const AGENT = { keepAlive: true, maxSockets: 64 };
 
 export class ProcessCluster {
@@ -71,7 +70,7 @@ export class ProcessCluster {
   }
 
   static async create(options: ProcessClusterOptions): Promise<ProcessCluster> {
-    const { cluster, nodes } = await createCluster({ nodes: options.nodes, deadlineMs: UNTIL_MS });
+    const { cluster, nodes } = await createCluster({ nodes: options.nodes, deadlineMs: COMMAND_MS_MAX });
     return new ProcessCluster(cluster, nodes, options);
   }
 
@@ -132,7 +131,7 @@ export class ProcessCluster {
     const nodesSeen = async (): Promise<{ node: string; state: string; rebuilding?: number }[]> =>
       JSON.parse(String((await this.call("GET", id, "/v1/cluster")).body)).nodes;
     const isThere = (node: { state: string; rebuilding?: number }) => node.state === "up" && node.rebuilding === 0;
-    await until(nodesSeen, (nodes) => nodes.every((node) => !running.includes(node.node) || isThere(node)));
+    await eventually(nodesSeen, (nodes) => nodes.every((node) => !running.includes(node.node) || isThere(node)));
   }
 
   /** Starts a node and waits until it is ready. Rejects with its last lines if it does not become ready. */
@@ -230,17 +229,4 @@ export async function eachOf<Item>(
     for (let index = next++; index < items.length; index = next++) await work(items[index] as Item, index);
   };
   await Promise.all(Array.from({ length: atOnce }, worker));
-}
-
-/** Repeats a request until its answer is accepted. After two minutes it fails and shows the last answer. */
-export async function until<Result>(ask: () => Promise<Result>, isDone: (result: Result) => boolean): Promise<Result> {
-  const endsAt = Date.now() + UNTIL_MS;
-  let result = await ask();
-  if (isDone(result)) return result;
-  await eventually(async () => {
-    if (Date.now() > endsAt) throw new Error(`still not as expected: ${inspect(result)}`);
-    result = await ask();
-    return isDone(result);
-  }, Number.POSITIVE_INFINITY);
-  return result;
 }

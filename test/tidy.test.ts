@@ -78,10 +78,29 @@ test("nothing is left for later, and nothing is switched off", () => {
   assert.deepEqual(offendersOf(everything, /\b(test|it|describe)\.(only|todo)\(/), []);
 });
 
+/** The torture runs by the clock, because its faults last for a time. The other two are the tools of all tests. */
+const KEEPS_TIME = /^test\/(cluster\/torture\/|eventually\.ts|run\.ts)/;
+const tests = everything.filter((file) => file.startsWith("test/") && !KEEPS_TIME.test(file));
+
 test("no test sleeps", () => {
-  // The torture runs by the clock: its faults last for a time.
-  const tests = everything.filter((file) => file.startsWith("test/") && !file.startsWith("test/cluster/torture/"));
   assert.deepEqual(offendersOf(tests, /setTimeout[^;]*from "node:timers\/promises"|setTimeout\(\s*resolve/), []);
+});
+
+test("no loop of a test waits without a deadline", () => {
+  // A loop that does not count its rounds, with the lines that are indented below it and the condition of a `do`.
+  const loop = /^( *)(?:for \(.* of .*\) )?(?:while \(|do |for \([^;\n]*; ?;).*(?:\n+\1 .*)*(?:\n\1\} while .*)?/gm;
+  const waits = /\bawait\b|\.(step|run)\(/;
+  // A load in the background ends when its test says so.
+  const ends = /deadline|performance\.now\(\)|^ *while \(!(this\.)?is(Over|Stopped)\)/;
+  // The program of the upgrades runs in a project of its own, where it cannot import the helpers.
+  const endless = tests
+    .filter((file) => file !== "test/cluster/upgrade/program.ts")
+    .flatMap((file) =>
+      (textOf(file).match(loop) ?? [])
+        .filter((text) => waits.test(text) && !ends.test(text))
+        .map((text) => `${file}: ${text.trim().split("\n")[0]}`),
+    );
+  assert.deepEqual(endless, [], "use `eventually` or `Deadline` of test/eventually.ts");
 });
 
 test("each wrapped library is imported by one module", () => {

@@ -6,7 +6,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
 import { freePorts } from "../../src/testing/processes.js";
-import { until } from "../../test/process-cluster.js";
+import { eventually } from "../../test/eventually.js";
 import { type Closable, temporaryFolder } from "../shared/closing.js";
 import { versionOf } from "../shared/programs.js";
 
@@ -54,7 +54,7 @@ export class EtcdCluster implements Closable {
   /** The port of the leader, which answers fastest. Waits until there is one. */
   async leaderPort(): Promise<number> {
     let found: number | undefined;
-    await until(
+    await eventually(
       async () => {
         const all = await Promise.all(this.ports.map(statusOf));
         const index = all.findIndex((status) => status?.leader !== undefined && status.leader === idOf(status));

@@ -10,7 +10,7 @@ import { after, before, type TestContext, test } from "node:test";
 import { disturb } from "../../src/cli/bench/own-cluster.js";
 import { scanStart } from "../../src/testing/load/mix.js";
 import { startCluster, type TestCluster } from "../../src/testing/start-cluster.js";
-import { until } from "../process-cluster.js";
+import { eventually } from "../eventually.js";
 import { type Asked, FakeNode, murmur, problem, reply, start, temporaryFolder } from "./harness.js";
 
 const SHORT = ["--seconds", "1", "--rate", "100", "--keys", "20"];
@@ -125,7 +125,8 @@ test("a stall pauses one node again and again, and leaves it running", async () 
   const ending = new AbortController();
   const disturbing = disturb(cluster, "stall", ending.signal);
   const states = async () => cluster.nodes.map(({ state }) => state).join();
-  for (const last of ["paused", "running", "paused"]) await until(states, (all) => all === `running,running,${last}`);
+  for (const last of ["paused", "running", "paused"])
+    await eventually(states, (all) => all === `running,running,${last}`);
   ending.abort();
   await disturbing;
   assert.equal(await states(), "running,running,running");

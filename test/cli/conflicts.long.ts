@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import type { ConflictsReport, StampReport } from "../../src/server/http/node-api.js";
-import { ProcessCluster, until } from "../process-cluster.js";
+import { eventually } from "../eventually.js";
+import { ProcessCluster } from "../process-cluster.js";
 import { murmur, problem, reply, startThree } from "./harness.js";
 
 function stamped(second: number, node?: string): StampReport {
@@ -81,7 +82,7 @@ test("a real cluster counts and lists a lost update, and does not show its value
       "murmur-context": context,
     });
     const counts = async () => String((await cluster.call("GET", "n3", "/metrics")).body);
-    await until(counts, (text) => text.includes('murmur_lost_updates_total{kind="stale"} 1\n'));
+    await eventually(counts, (text) => text.includes('murmur_lost_updates_total{kind="stale"} 1\n'));
     const { code, out } = await cluster.command(["conflicts", "--json", "--bucket", "users"]);
     assert.equal(code, 0);
     assert.doesNotMatch(out, /secret/);

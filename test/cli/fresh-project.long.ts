@@ -61,9 +61,8 @@ async function whileUp(work: () => void): Promise<string> {
     });
   }
   try {
-    while (!output.includes("Ctrl-C stops all")) {
-      await Promise.race([once(up.stdout, "data"), ended.then(() => assert.fail(`murmur up has ended:\n${output}`))]);
-    }
+    await eventually(() => output.includes("Ctrl-C stops all") || up.exitCode !== null);
+    assert.equal(up.exitCode, null, `murmur up has ended:\n${output}`);
     // On a busy machine a node may report its start before it is ready (startSettleMs).
     for (const [url] of output.matchAll(/http:\S+(?= +peer )/g)) {
       await eventually(() => seesAllReady(url).catch(() => false));

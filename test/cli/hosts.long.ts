@@ -1,11 +1,10 @@
 /** A cluster that `murmur init --hosts` has made runs, and goes on while its authority is replaced. */
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Readable } from "node:stream";
 import { after, test } from "node:test";
 import { freePorts } from "../../src/testing/processes.js";
+import { eventually } from "../eventually.js";
 import { type Running, start, temporaryFolder } from "./harness.js";
 
 const HOSTS = ["127.0.0.2", "127.0.0.3", "127.0.0.4"];
@@ -30,7 +29,7 @@ class HostNode {
 
   /** Waits until its log has this so often. */
   async logs(text: RegExp, times = 1): Promise<void> {
-    while (this.count(text) < times) await once(this.running.process.stderr as Readable, "data");
+    await eventually(() => this.count(text) >= times);
   }
 
   async restart(): Promise<void> {

@@ -8,6 +8,7 @@ import type { ServerResponse } from "node:http";
 import { join } from "node:path";
 import { afterEach, beforeEach, test } from "node:test";
 import { Sender } from "../../src/cli/import/sender.js";
+import { Deadline } from "../eventually.js";
 import { type BatchItem, clusterFile, FakeNode, murmur, problem, start, temporaryFolder } from "./harness.js";
 
 const folder = temporaryFolder();
@@ -157,7 +158,7 @@ test("a silent node does not hold up the records that the others get", async (co
   });
   let stored = 0;
   const work = async () => {
-    while (stored < 40) {
+    for (const deadline = new Deadline(); stored < 40; deadline.check()) {
       assert.deepEqual(await sender.store([{ bucket: "users", key: "ada", value: "x" }]), [undefined]);
       if (++stored === 40) for (const response of unanswered) response.end('{"results":[{"status":204}]}');
     }

@@ -8,6 +8,7 @@ import { apply, type ClusterState, type Command, positionOf } from "../../src/co
 import { computeLayout, type Layout } from "../../src/core/ring/layout.js";
 import { firstTopology } from "../../src/core/ring/topology.js";
 import type { StoreFacts } from "../../src/server/http/layout/cluster-view.js";
+import { Deadline } from "../eventually.js";
 import { configOf, startEdge } from "../server/http/harness.js";
 import { murmur } from "./harness.js";
 
@@ -41,7 +42,7 @@ class InstantLog implements LogApi {
   }
 
   finish(): void {
-    while (this.enter({ kind: "next", aboveUs: 0 }));
+    for (const deadline = new Deadline(); this.enter({ kind: "next", aboveUs: 0 }); deadline.check());
     for (const node of this.state.topology.leaving) this.enter({ kind: "left", node });
   }
 
@@ -177,7 +178,7 @@ test("a leaver that has died is given up by a second remove", async (context) =>
   const { log, run, json } = await start(context);
   await run("layout replace n3 n4");
   await run("layout commit");
-  while (log.enter({ kind: "next", aboveUs: 0 }));
+  for (const deadline = new Deadline(); log.enter({ kind: "next", aboveUs: 0 }); deadline.check());
   log.stores.delete("n3");
   assert.match(await run("layout status"), /waits for n3, which does not answer: .*`murmur layout remove n3`/);
   assert.match(await run("layout remove n3"), /^0 given up as dead: n3/);
@@ -193,7 +194,7 @@ test("a leaver that dies while the data move is given up the same way", async (c
   log.stores.delete("n3");
   for (let time = 0; time < 2; time++) assert.match(await run("layout remove n3"), /^0 given up as dead: n3/);
   assert.deepEqual(log.state.topology.dead, ["n3"]);
-  while (log.enter({ kind: "next", aboveUs: 0 }));
+  for (const deadline = new Deadline(); log.enter({ kind: "next", aboveUs: 0 }); deadline.check());
   assert.equal(log.state.departures.n3?.isDead, true);
 });
 

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { test } from "node:test";
+import { Deadline } from "../eventually.js";
 import { MAIN_FILE, ProcessCluster } from "../process-cluster.js";
 
 test("each line is JSON with no field twice, from the first one with the version to the reason of a failure", async () => {
@@ -43,7 +44,7 @@ test("the log level is set while the node runs: requests are logged as long as i
   try {
     const lines = createInterface({ input: node.stderr })[Symbol.asyncIterator]();
     const next = async (isIt: (line: Record<string, unknown>) => boolean) => {
-      for (;;) {
+      for (const deadline = new Deadline(); ; deadline.check()) {
         const { value } = await lines.next();
         const line = JSON.parse(value);
         if (isIt(line)) return line;

@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type ClientRequest, request } from "node:http";
 import { after, before, describe, test } from "node:test";
-import { ProcessCluster, until } from "../process-cluster.js";
+import { eventually } from "../eventually.js";
+import { ProcessCluster } from "../process-cluster.js";
 import { FakeNode, murmur, problem, reply, startThree } from "./harness.js";
 
 describe("the commands of operators with three fake nodes", () => {
@@ -132,7 +133,7 @@ test("drain stops a real node in order, and what it stored is there after the ne
     assert.ok(isRunning(shown.pid) && shown.memoryBytes > 0 && shown.connections > 0, JSON.stringify(shown));
     const slow = await beginPut(cluster.url("n1"), "slow");
     const stopping = cluster.command(["drain", "n1"]);
-    await until(
+    await eventually(
       () =>
         fetch(`${cluster.url("n1")}/health/live`).then(
           () => true,

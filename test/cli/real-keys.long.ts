@@ -6,7 +6,7 @@ import { join } from "node:path";
 import type { Readable } from "node:stream";
 import { after, before, test } from "node:test";
 import { startCluster } from "../../src/testing/start-cluster.js";
-import { until } from "../process-cluster.js";
+import { eventually } from "../eventually.js";
 import { murmur, start, temporaryFolder } from "./harness.js";
 
 let cluster: Awaited<ReturnType<typeof startCluster>>;
@@ -76,7 +76,7 @@ test("get --replicas shows the copies of every type", async () => {
     assert.equal((await run(write)).code, 0, write);
     const look = () => run(`get ${read} --replicas`);
     // An agreed change reaches the rows a moment after its answer.
-    const { stdout } = await until(look, ({ stderr, stdout }) => {
+    const { stdout } = await eventually(look, ({ stderr, stdout }) => {
       return stderr.endsWith("all owners hold the same\n") && !stdout.includes("(nothing)");
     });
     const rows = stdout.trim().split("\n").slice(1);
@@ -133,11 +133,11 @@ test("after kill -9 the command ends too, and a later try gets the lock", async 
   // After a renewal the holder has certainly finished starting its command.
   const version = async () => JSON.parse((await run("get locks killed --json")).stdout).context;
   const first = await version();
-  await until(version, (present) => present !== first);
+  await eventually(version, (present) => present !== first);
   killed.process.kill("SIGKILL");
   assert.doesNotMatch((await killed.ended).stdout, /never/);
   const again = () => murmur(["lock", "locks", "killed", "--config", cluster.file, "--", "true"]);
-  assert.equal((await until(again, ({ code }) => code !== 75)).code, 0);
+  assert.equal((await eventually(again, ({ code }) => code !== 75)).code, 0);
 });
 
 test("lock refuses what it cannot do as asked", async () => {
@@ -155,13 +155,13 @@ test("lock refuses what it cannot do as asked", async () => {
 
 test("an owner that is down is named, and so is the node that keeps its hint", async () => {
   await cluster.kill("n3");
-  const { code, stderr } = await until(
+  const { code, stderr } = await eventually(
     () => run("get visits ada --replicas --timeout 300ms"),
     (ran) => ran.stderr.includes("is down"),
   );
   assert.deepEqual([code, stderr], [4, "visits/ada: n3 is down; the others hold the same\n"]);
   // The write may go through another node, which notices the loss later.
-  await until(
+  await eventually(
     () => run("put users ada x --trace"),
     (ran) => /keeps? it for n3/.test(ran.stderr),
   );

@@ -9,7 +9,8 @@ import { createServer } from "node:net";
 import { join } from "node:path";
 import { after, afterEach, before, test } from "node:test";
 import { runtimeTrouble } from "../../src/cli/commands/node.js";
-import { ProcessCluster, until } from "../process-cluster.js";
+import { eventually } from "../eventually.js";
+import { ProcessCluster } from "../process-cluster.js";
 import { type Running, start } from "./harness.js";
 
 let cluster: ProcessCluster;
@@ -24,7 +25,7 @@ afterEach(async () => {
   for (const { process } of begun.splice(0)) process.kill("SIGKILL");
   // Its nodes stop in order, and have their ports and folders until then.
   const pids = nodePids.splice(0);
-  await until(
+  await eventually(
     async () => pids.filter(isAlive),
     (alive) => alive.length === 0,
   );
@@ -48,7 +49,7 @@ async function up(...words: string[]): Promise<{ running: Running; ready: Ready[
   const expected = words.includes("--playground") ? 4 : 3;
   // Killed after each test: the nodes of a failed test would keep the ports of the next one.
   begun.push(running);
-  await until(async () => lines().length >= expected || running.process.exitCode !== null, Boolean);
+  await eventually(async () => lines().length >= expected || running.process.exitCode !== null, Boolean);
   if (running.process.exitCode !== null) assert.fail((await running.ended).stderr);
   const ready = lines().map((line) => JSON.parse(line) as Ready);
   const playground = expected > 3 ? ready.shift()?.http : undefined;
@@ -81,7 +82,7 @@ test("a node that dies is reported, and the others go on until they are stopped"
     talk += text;
   });
   const restart = `n2 has stopped by itself (SIGKILL); the others go on. To start it again: murmur node n2 --config ${cluster.file} --data ${data}`;
-  await until(
+  await eventually(
     async () => talk,
     (text) => text.includes(restart),
   );
@@ -127,7 +128,7 @@ test("the nodes stop by themselves when murmur up is killed, also one that the p
   const headers = { "Content-Type": "application/json" };
   assert.equal((await fetch(`${playground}/api/act`, { method: "POST", headers, body })).status, 200);
   running.process.kill("SIGKILL");
-  await until(
+  await eventually(
     async () => ready.filter(({ pid }) => isAlive(pid)),
     (alive) => alive.length === 0,
   );

@@ -5,6 +5,7 @@ import { afterEach, beforeEach, test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
 import { REAL_WORLD } from "../../src/client/world.js";
 import { contextUpTo, encodeContextToken } from "../../src/core/crdt/causal-context.js";
+import { eventually } from "../eventually.js";
 import { type Asked, FakeCluster, type FakeNode, problem, reply } from "./fake-cluster.js";
 
 let cluster: FakeCluster;
@@ -77,8 +78,10 @@ test("a put whose answer is lost is sent again with its id, so it cannot replace
   cluster.buckets = [{ bucket: "jobs", type: "register", writes: "agreed", replication: 3 }];
   const jobs = db.bucket("jobs");
   // Until the client has learned the bucket, it does not repeat a put whose outcome is unknown.
-  do await jobs.put("daily", 1);
-  while (cluster.asked.at(-1)?.headers["idempotency-key"] === undefined);
+  await eventually(async () => {
+    await jobs.put("daily", 1);
+    return cluster.asked.at(-1)?.headers["idempotency-key"] !== undefined;
+  });
   let lost = 0;
   onWrite = () => ++lost > 1;
   const before = version;

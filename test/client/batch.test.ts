@@ -4,7 +4,7 @@ import { afterEach, beforeEach, test } from "node:test";
 import { MurmurClient, type MurmurError } from "../../src/client/client.js";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
 import { REAL_WORLD } from "../../src/client/world.js";
-import { until } from "../server/system/until.js";
+import { Deadline, eventually } from "../eventually.js";
 import { CONTEXT, FakeCluster, type FakeNode, problem, reply } from "./fake-cluster.js";
 
 let cluster: FakeCluster;
@@ -130,7 +130,7 @@ test("items of a batch may be cells, and their contexts are kept apart from thos
     return cluster.asked[0]?.headers["murmur-context"];
   };
   // Until the client has learned the cluster, it sends no contexts.
-  while ((await contextSentFor("whole")) === undefined);
+  await eventually(async () => (await contextSentFor("whole")) !== undefined);
   assert.equal(await contextSentFor("k"), undefined);
   const wrong = db.batch({ reads: [cell("")] });
   await assert.rejects(wrong, { name: "BadRequestError", message: /a sort key is a string that is not empty/ });
@@ -156,7 +156,7 @@ test("a batch of reads is repeated at another node; one with writes only if noth
   good.instead = (_asked, response) => reply(response, 200, { results: [{ status: 204, context: CONTEXT }] });
   const untilBadIsAsked = async (call: () => Promise<unknown>) => {
     bad.asked.length = 0;
-    while (bad.asked.length === 0) await call();
+    for (const deadline = new Deadline(); bad.asked.length === 0; deadline.check()) await call();
   };
   bad.instead = (_asked, response) => response.destroy() !== undefined;
   await untilBadIsAsked(() => db.batch(read));
@@ -174,7 +174,8 @@ test("after an error that is not the node's fault, the node still gets requests"
   const asksFirst = async (deed: FakeNode["instead"], signal?: AbortSignal) => {
     first.instead = (asked, response) => asked.method === "POST" && deed(asked, response);
     first.asked.length = 0;
-    while (first.asked.length === 0) await db.batch(signal === undefined ? {} : { signal }).catch(() => {});
+    for (const deadline = new Deadline(); first.asked.length === 0; deadline.check())
+      await db.batch(signal === undefined ? {} : { signal }).catch(() => {});
     second.asked.length = 0;
     first.asked.length = 0;
     await db.bucket("b").get("k");
@@ -187,7 +188,7 @@ test("after an error that is not the node's fault, the node still gets requests"
     cluster.lookedAt = 0;
     db = new MurmurClient({ nodes: cluster.urls, hedge: "never", limits });
     const isFirst = () => asksFirst((_asked, response) => reply(response, 200, { results: [] }));
-    while (!((await isFirst()) && (await isFirst()) && cluster.lookedAt >= 2));
+    await eventually(async () => (await isFirst()) && (await isFirst()) && cluster.lookedAt >= 2);
   };
   await begin();
   for (const [status, code] of [
@@ -243,11 +244,11 @@ test("a batch ends at its deadline, when its caller aborts it, or when the clien
   await assert.rejects(db.batch({ ...write, timeoutMs: 200 }), { name: "TimeoutError", mayHaveApplied: true });
   const stop = new AbortController();
   const aborted = db.batch({ ...write, signal: stop.signal });
-  await until(() => cluster.asked.length >= 2);
+  await eventually(() => cluster.asked.length >= 2);
   stop.abort(new Error("no longer wanted"));
   await assert.rejects(aborted, /no longer wanted/);
   const closed = assert.rejects(db.batch(write), { name: "ClosedError", mayHaveApplied: true });
-  await until(() => cluster.asked.length >= 3);
+  await eventually(() => cluster.asked.length >= 3);
   await db.close();
   await closed;
   await assert.rejects(db.batch(write), { name: "ClosedError" });

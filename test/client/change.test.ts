@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { afterEach, beforeEach, test } from "node:test";
 import { ConnectionError, MurmurClient, type MurmurError, TimeoutError } from "../../src/client/client.js";
+import { eventually } from "../eventually.js";
 import { type Asked, CONTEXT, FakeCluster, problem, reply } from "./fake-cluster.js";
 
 let cluster: FakeCluster;
@@ -121,8 +122,10 @@ test("contexts are remembered and sent automatically only in a bucket of registe
   const users = db.bucket("users");
   await users.get("k");
   // Until the client has learned the types of buckets, it sends no context.
-  do await users.addTo("k", "v");
-  while (last().headers["murmur-context"] === undefined);
+  await eventually(async () => {
+    await users.addTo("k", "v");
+    return last().headers["murmur-context"] !== undefined;
+  });
   const before = asked.length;
   for (const bucket of ["carts", "visits", "tags", "profiles"].map((name) => db.bucket(name))) {
     await bucket.get("k");
@@ -142,7 +145,7 @@ test("contexts are also remembered for cells that are registers, after writes, r
     await db.bucket(bucket).put("k", 1, { sort });
     return last().headers["murmur-context"];
   };
-  while ((await sentFor("lines", "written")) === undefined);
+  await eventually(async () => (await sentFor("lines", "written")) !== undefined);
   assert.equal(await sentFor("lines", "other"), undefined);
   for (let count = 0; count < 2; count++) assert.equal(await sentFor("baskets", "written"), undefined);
   const cells = [{ sort: "listed", value: "", contentType: "text/plain", context: CONTEXT }];

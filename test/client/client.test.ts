@@ -13,7 +13,7 @@ import {
 } from "../../src/client/client.js";
 import { REAL_WORLD } from "../../src/client/world.js";
 import { contextUpTo, encodeContextToken } from "../../src/core/crdt/causal-context.js";
-import { until } from "../server/system/until.js";
+import { Deadline, eventually } from "../eventually.js";
 import { type Asked, CONTEXT, FakeCluster, hedgedByHand, IMPATIENT, LONG_MS, problem, reply } from "./fake-cluster.js";
 import { OVER_HTTP } from "./frame-gateway.js";
 
@@ -38,15 +38,16 @@ async function learned(
   await db.close();
   db = new MurmurClient({ nodes: given, ...options }, world);
   const first = cluster.preference[0] as string;
-  do {
+  await eventually(async () => {
     for (const node of cluster.nodes) node.asked.length = 0;
     for (let count = 0; count < 4; count++) await db.bucket("b").get(`${count}`);
-  } while (cluster.node(first).asked.length !== cluster.asked.length);
+    return cluster.node(first).asked.length === cluster.asked.length;
+  });
   cluster.node(first).asked.length = 0;
 }
 
 async function asksUntil(isSo: () => boolean): Promise<void> {
-  while (!isSo()) await db.bucket("b").get("k");
+  for (const deadline = new Deadline(); !isSo(); deadline.check()) await db.bucket("b").get("k");
 }
 
 const who = (asked: readonly Asked[]) => asked.map(({ node, method }) => `${node} ${method}`);
@@ -57,7 +58,7 @@ const whoFor = (key: string) => who(cluster.asked.filter(({ path }) => path.ends
 async function hedgedRead(hedge: () => void, ...silent: readonly string[]): Promise<void> {
   const read = db.bucket("b").get("k");
   for (const node of silent) {
-    await until(() => whoFor("k").includes(`${node} GET`));
+    await eventually(() => whoFor("k").includes(`${node} GET`));
     // One round trip later the client has read what the node has answered, if anything.
     await (await fetch(`${cluster.urls[0]}/v1/cluster`)).arrayBuffer();
     hedge();
@@ -304,7 +305,7 @@ test("writes are not hedged, and neither are reads when hedging is off", async (
     await learned({ ...options, limits: { hedgeUnmeasuredMs: 1, hedgeMsMin: 1, ...options.limits } });
     cluster.node("n1").instead = () => true;
     await assert.rejects(call(), { name: "TimeoutError", code: "timeout" });
-    await until(() => whoFor("silent").length > 0);
+    await eventually(() => whoFor("silent").length > 0);
     assert.equal(whoFor("silent").length, 1);
     cluster.node("n1").instead = () => false;
   }
@@ -333,7 +334,7 @@ test("a write that counts once is sent to another node when the first one seems 
     await learned(byHand.options, cluster.urls, byHand.world);
     cluster.node("n1").instead = () => true;
     const written = db.bucket("b").put("k", 1, options);
-    await until(() => whoFor("k").length > 0);
+    await eventually(() => whoFor("k").length > 0);
     byHand.hedge();
     await written;
     assert.deepEqual(whoFor("k"), ["n1 PUT", "n2 PUT"]);
@@ -363,7 +364,7 @@ test("an aborted call rejects with the signal's reason, and its connection is cl
   cluster.node("n1").instead = () => true;
   const stop = new AbortController();
   const call = db.bucket("b").get("k", { signal: stop.signal });
-  await until(() => cluster.node("n1").asked.length === 1);
+  await eventually(() => cluster.node("n1").asked.length === 1);
   const [held] = [...cluster.node("n1").sockets].slice(-1);
   const closed = held === undefined ? undefined : once(held, "close");
   stop.abort(new Error("no longer wanted"));
@@ -523,7 +524,7 @@ test("closing the client ends the calls under way, and refuses later ones", asyn
   await learned();
   cluster.node("n1").instead = () => true;
   const put = db.bucket("b").put("k", 1);
-  await until(() => cluster.node("n1").asked.length === 1);
+  await eventually(() => cluster.node("n1").asked.length === 1);
   const rejected = assert.rejects(put, { name: "ClosedError", mayHaveApplied: true });
   await db.close();
   await rejected;
@@ -584,7 +585,7 @@ test(
       .bucket("b")
       .put("sent", 1, { timeoutMs: LONG_MS })
       .catch(() => {});
-    await until(() => whoFor("sent").length === 1);
+    await eventually(() => whoFor("sent").length === 1);
     await db.bucket("b").put("waiting", 1, { timeoutMs: LONG_MS });
     assert.deepEqual([whoFor("sent"), whoFor("waiting")], [["n1 PUT"], ["n2 PUT"]]);
     await db.close();

@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
-import { ProcessCluster, until } from "../process-cluster.js";
+import { eventually } from "../eventually.js";
+import { ProcessCluster } from "../process-cluster.js";
 
 let cluster: ProcessCluster;
 let db: MurmurClient;
@@ -27,7 +28,7 @@ const coordinatorOf = async (key: string) => {
 
 test("once the ring is learned, each request goes to the first owner of its key", async () => {
   for (const key of keys) await db.bucket("users").put(key, { key });
-  await until(
+  await eventually(
     async () => {
       const coordinators = await Promise.all(keys.map(coordinatorOf));
       const firsts = await Promise.all(keys.map(firstOwnerOf));
@@ -50,7 +51,7 @@ test("when a node is killed, no read fails, and it gets requests again when it i
   for (const key of keys) assert.deepEqual((await db.bucket("users").get(key)).value, { key });
   for (const key of keys) await db.bucket("users").put(key, { key, again: true });
   await cluster.start(lost);
-  await until(
+  await eventually(
     () => coordinatorOf("key 0"),
     (node) => node === lost,
   );
@@ -66,7 +67,7 @@ test("when a node is paused, no read fails, and no write once the pause was noti
   } finally {
     cluster.signal(paused, "SIGCONT");
   }
-  await until(
+  await eventually(
     () => coordinatorOf("key 0"),
     (node) => node === paused,
   );

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { afterEach, beforeEach, test } from "node:test";
 import { ClosedError, MurmurClient, type MurmurError, OverloadedError, TimeoutError } from "../../src/client/client.js";
 import { REAL_WORLD } from "../../src/client/world.js";
-import { until } from "../server/system/until.js";
+import { eventually } from "../eventually.js";
 import { CONTEXT, FakeCluster, reply } from "./fake-cluster.js";
 
 interface Item {
@@ -109,7 +109,7 @@ test("while a request is under way, the next sum grows; increments with other op
   held = [];
   const hits = db.bucket("hits");
   const first = hits.add("a", 1);
-  await until(() => batches.length === 1);
+  await eventually(() => batches.length === 1);
   const others = [hits.add("a", 2), hits.add("a", 3), hits.add("a", 4, { idempotencyKey: true })];
   const most = Number.MAX_SAFE_INTEGER;
   others.push(hits.add("b", most), hits.add("b", -most));
@@ -136,7 +136,7 @@ test("waiting increments are limited in number and time, and fail when the clien
   held = [];
   const hits = db.bucket("hits");
   const first = hits.add("a", 1);
-  await until(() => batches.length === 1);
+  await eventually(() => batches.length === 1);
   const late = hits.add("a", 1, { timeoutMs: 20 });
   await assert.rejects(late, (error: MurmurError) => error instanceof TimeoutError && !error.mayHaveApplied);
   const waiting = Array.from({ length: 999 }, () => hits.add("a", 1));
@@ -163,7 +163,7 @@ test("after half of its timeout, a window takes no more increments, so that each
   held = [];
   const hits = db.bucket("hits");
   const all = [hits.add("a", 1, { timeoutMs: 8000 })];
-  await until(() => batches.length === 1);
+  await eventually(() => batches.length === 1);
   all.push(hits.add("a", 2, { timeoutMs: 8000 }));
   nowMs = 3900;
   all.push(hits.add("a", 3, { timeoutMs: 8000 }));

@@ -6,8 +6,8 @@ import type { HttpOutcome, HttpRequest, Sent } from "../../src/client/connection
 import { PendingRequest, Pool } from "../../src/client/connection/pool.js";
 import { CLIENT_LIMITS, type ClientLimits } from "../../src/client/limits.js";
 import { REAL_WORLD } from "../../src/client/world.js";
+import { eventually } from "../eventually.js";
 import { startEdge, type TestEdge } from "../server/http/harness.js";
-import { until } from "../server/system/until.js";
 
 const GET: HttpRequest = { method: "GET", path: "/v1/buckets/b/keys/k", headers: [], body: undefined };
 const ROUNDS_MAX = 100;
@@ -54,7 +54,7 @@ test("a node is found to be back while its connection with frames is open", asyn
   const health = () => endpoint.health(REAL_WORLD.nowMs());
   endpoint.judge({ kind: "broken", wasSent: false });
   assert.equal(health(), HEALTH.out);
-  await until(() => {
+  await eventually(() => {
     endpoint.probe(REAL_WORLD.nowMs());
     return health() !== HEALTH.out;
   });
@@ -65,7 +65,7 @@ test("when a connection breaks, the requests that were kept back count as not se
   const pool = await framedPool();
   edge.store.held = [];
   const outcomes = Array.from({ length: 200 }, () => ask(pool, { method: "PUT", body: new Uint8Array(1) }));
-  await until(() => edge.store.held?.length === 128);
+  await eventually(() => edge.store.held?.length === 128);
   pool.destroy();
   const sent = (await Promise.all(outcomes)).map((outcome) => outcome.kind === "broken" && outcome.wasSent);
   assert.deepEqual([sent.indexOf(false), sent.lastIndexOf(true)], [128, 127]);

@@ -5,6 +5,7 @@ import { BadRequestError, MurmurClient } from "../../src/client/client.js";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
 import { KnownNodes } from "../../src/client/nodes.js";
 import { REAL_WORLD } from "../../src/client/world.js";
+import { Deadline, eventually } from "../eventually.js";
 import { FakeCluster } from "./fake-cluster.js";
 
 let cluster: FakeCluster;
@@ -21,10 +22,11 @@ afterEach(async () => {
 
 /** Sends reads until the ring is learned: then all of them go to the same owner, in the client's datacenter. */
 async function learned(client: MurmurClient, owner: string): Promise<void> {
-  do {
+  await eventually(async () => {
     for (const node of cluster.nodes) node.asked.length = 0;
     for (let count = 0; count < 4; count++) await client.bucket("b").get(`${count}`);
-  } while (cluster.node(owner).asked.length !== cluster.asked.length);
+    return cluster.node(owner).asked.length === cluster.asked.length;
+  });
   for (const node of cluster.nodes) node.asked.length = 0;
 }
 
@@ -44,7 +46,7 @@ test("an unknown datacenter is an error that names the known ones", async () => 
   db = new MurmurClient({ nodes: cluster.urls, datacenter: "dc3" });
   const client = db;
   const refused = async () => {
-    for (;;) await client.bucket("b").get("k");
+    for (const deadline = new Deadline(); ; deadline.check()) await client.bucket("b").get("k");
   };
   await assert.rejects(refused, (error) => {
     assert.ok(error instanceof BadRequestError);

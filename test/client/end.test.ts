@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { afterEach, beforeEach, test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
 import { type ClientWorld, REAL_WORLD } from "../../src/client/world.js";
-import { until } from "../server/system/until.js";
+import { eventually } from "../eventually.js";
 import { FakeCluster, problem } from "./fake-cluster.js";
 
 let cluster: FakeCluster;
@@ -41,12 +41,12 @@ test("the wait between two attempts of a batch ends when the caller aborts it, o
   const db = new MurmurClient({ nodes: cluster.urls, limits }, world);
   const stop = new AbortController();
   const aborted = db.batch({ signal: stop.signal });
-  await until(() => waiting.has(waitMs));
+  await eventually(() => waiting.has(waitMs));
   stop.abort(new Error("no longer wanted"));
   assert.deepEqual([...waiting], []);
   await assert.rejects(aborted, /no longer wanted/);
   const closed = assert.rejects(db.batch({}), { name: "ClosedError" });
-  await until(() => waiting.has(waitMs));
+  await eventually(() => waiting.has(waitMs));
   await db.close();
   assert.deepEqual([...waiting], []);
   await closed;
@@ -75,8 +75,8 @@ test("a client that is closed while it learns the ring leaves no connection open
   cluster.answer = () => cluster.lookedAt++;
   const db = new MurmurClient({ nodes: cluster.urls }, world);
   await db.bucket("b").get("k");
-  await until(() => cluster.lookedAt === 1);
+  await eventually(() => cluster.lookedAt === 1);
   await db.close();
-  await until(() => cluster.nodes.every(({ sockets }) => sockets.size === 0));
+  await eventually(() => cluster.nodes.every(({ sockets }) => sockets.size === 0));
   assert.equal(cluster.lookedAt, 1);
 });

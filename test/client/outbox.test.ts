@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SimRandom } from "../../src/sim/random.js";
 import { below, happens } from "../../src/util/seeded-random.js";
+import { Deadline } from "../eventually.js";
 
 const { Outbox, applyOnce } = await import(new URL("../../../examples/outbox.js", import.meta.url).href);
 
@@ -56,7 +57,7 @@ class Buckets {
   }
 
   private async update(key: string, change: Change, turn: () => Promise<void>): Promise<unknown> {
-    for (;;) {
+    for (const deadline = new Deadline(); ; deadline.check()) {
       await turn();
       const read = this.values.get(key);
       const next = await change(read && JSON.parse(read.value));

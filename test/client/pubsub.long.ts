@@ -8,7 +8,6 @@ import { test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
 import { startCluster } from "../../src/testing/start-cluster.js";
 import { eventually } from "../eventually.js";
-import { until } from "../process-cluster.js";
 
 test("publish and subscribe", async (context) => {
   const tokens = {
@@ -117,7 +116,7 @@ test("publish and subscribe", async (context) => {
       return "";
     };
     for (const fault of ["cut", "pause", "kill"] as const) {
-      const id = await until(holder, (found) => found !== "");
+      const id = await eventually(holder, (found) => found !== "");
       const others = cluster.nodes.filter((node) => node.id !== id);
       gaps.clear();
       heard.clear();

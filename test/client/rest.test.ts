@@ -5,7 +5,7 @@ import type { ServerResponse } from "node:http";
 import { afterEach, beforeEach, test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
 import { type ClientWorld, REAL_WORLD } from "../../src/client/world.js";
-import { until } from "../server/system/until.js";
+import { Deadline, eventually } from "../eventually.js";
 import { CONTEXT, FakeCluster, type FakeNode, IMPATIENT, LONG_MS, problem, reply } from "./fake-cluster.js";
 
 let cluster: FakeCluster;
@@ -51,7 +51,8 @@ test("a node that is silent, breaks connections or stops gets no more batches, p
   ] as const) {
     await fresh();
     bad.instead = deed;
-    while (bad.asked.length < times) await batch(deed === silent ? 20 : undefined).catch(() => {});
+    for (const deadline = new Deadline(); bad.asked.length < times; deadline.check())
+      await batch(deed === silent ? 20 : undefined).catch(() => {});
     for (let count = 0; count < 6; count++) {
       await batch();
       await db.bucket("b").keys();
@@ -63,7 +64,7 @@ test("a node that is silent, breaks connections or stops gets no more batches, p
 
 test("a node that refuses connections gets no more batches; one that answers with errors does", async () => {
   bad.instead = (_asked, response) => problem(response, 504, "timeout");
-  while (bad.asked.length < 5) await batch();
+  for (const deadline = new Deadline(); bad.asked.length < 5; deadline.check()) await batch();
   const nodes = cluster.urls.toReversed();
   cluster.isKnown = false;
   await bad.stop();
@@ -104,12 +105,13 @@ test("when a node seems lost, its request is sent to another node during the cal
     () => db.bucket("b").range("k", { timeoutMs: LONG_MS }),
   ]) {
     await fresh(IMPATIENT);
-    while (bad.asked.length === 0) await call();
+    for (const deadline = new Deadline(); bad.asked.length === 0; deadline.check()) await call();
   }
   await fresh();
   const { idempotencyKey: _, ...unnamed } = named;
   const write = async () => {
-    while (bad.asked.length === 0) await db.batch({ writes: [unnamed], timeoutMs: 400 });
+    for (const deadline = new Deadline(); bad.asked.length === 0; deadline.check())
+      await db.batch({ writes: [unnamed], timeoutMs: 400 });
   };
   await assert.rejects(write, { name: "TimeoutError", mayHaveApplied: true });
   assert.equal(bad.asked.length, 1);
@@ -158,13 +160,13 @@ test("a silent node delays only one of several callers, not all of them one afte
   bad.instead = silent;
   let answered = 0;
   const work = async (): Promise<void> => {
-    for (;;) {
+    for (const deadline = new Deadline(); ; deadline.check()) {
       await batch(60_000);
       answered++;
     }
   };
   const workers = [work(), work()].map((worker) => assert.rejects(worker, { name: "ClosedError" }));
-  await until(() => answered >= 30);
+  await eventually(() => answered >= 30);
   assert.equal(bad.asked.length, 1);
   await db.close();
   await Promise.all(workers);
@@ -175,10 +177,11 @@ test("after a partition, each owner gets a request for cells once, and each node
   db = new MurmurClient({ nodes: cluster.urls, limits: { ...limits, retryTokensMax: 0, retryPercent: 0 } });
   const rows = db.bucket("b");
   // Once the client has learned the ring, it sends requests to the first owner.
-  do {
+  await eventually(async () => {
     for (const node of cluster.nodes) node.asked.length = 0;
     for (const value of [1, 2, 3, 4]) await rows.put("k", value).catch(() => {});
-  } while (cluster.node("n1").asked.length < 4);
+    return cluster.node("n1").asked.length >= 4;
+  });
   const refuses: Deed = (_asked, response) => problem(response, 503, "unavailable");
   for (const id of ["n1", "n2"]) cluster.node(id).instead = refuses;
   for (let count = 0; count < 6; count++) {
@@ -221,6 +224,6 @@ test("if a node sends the cluster too slowly, the client asks another one", asyn
   };
   db = new MurmurClient({ nodes: cluster.urls, limits: { refreshTimeoutMs: 20 } });
   await batch();
-  await until(() => cluster.lookedAt === 2);
+  await eventually(() => cluster.lookedAt === 2);
   assert.ok(isCut);
 });

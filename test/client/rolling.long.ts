@@ -24,7 +24,7 @@ async function roll(cluster: ProcessCluster, db: MurmurClient) {
     pending.add(asked);
     void asked.then(() => pending.delete(asked));
   };
-  while (operations < KEYS) {
+  for (let begun = 0; begun < KEYS; begun += PENDING_MAX) {
     while (operations < KEYS && pending.size < PENDING_MAX) start();
     await Promise.all(pending);
   }

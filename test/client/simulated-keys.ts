@@ -15,6 +15,7 @@ import type { ClockError, NodeClock } from "../../src/sim/clock.js";
 import { SimRandom } from "../../src/sim/random.js";
 import { SimCluster } from "../../src/sim/sim-cluster.js";
 import { utf8 } from "../../src/util/bytes.js";
+import { Deadline } from "../eventually.js";
 
 const BUCKET = "locks";
 const PLACE = { bucket: BUCKET, deadlineMs: 2000, level: "QUORUM" } as const;
@@ -44,9 +45,10 @@ export class SimLocks {
       isSettled = true;
     };
     promise.then(settle, settle);
+    const deadline = new Deadline();
     for (await setImmediate(); !isSettled; await setImmediate()) {
       this.hasNews = false;
-      while (!this.hasNews) this.cluster.clock.step();
+      for (; !this.hasNews; deadline.check()) this.cluster.clock.step();
     }
     return promise;
   }

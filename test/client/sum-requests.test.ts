@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { afterEach, beforeEach, test } from "node:test";
 import { type AddResult, MurmurClient, type MurmurError } from "../../src/client/client.js";
 import { REAL_WORLD } from "../../src/client/world.js";
-import { until } from "../server/system/until.js";
+import { eventually } from "../eventually.js";
 import { CONTEXT, FakeCluster, problem, reply } from "./fake-cluster.js";
 
 interface Item {
@@ -87,8 +87,10 @@ const WAYS = { many, summed };
 /** Waits until the client has learned the cluster: then it sends the contexts of registers. */
 async function untilLearned(): Promise<void> {
   const write = { bucket: "texts", key: "k", op: { add: 1 } };
-  do await db.batch({ writes: [write] });
-  while (batches.at(-1)?.writes[0]?.context === undefined);
+  await eventually(async () => {
+    await db.batch({ writes: [write] });
+    return batches.at(-1)?.writes[0]?.context !== undefined;
+  });
 }
 
 const keysTo = (count: number) => Array.from({ length: count }, (_, index) => `page ${index}`);
@@ -102,7 +104,7 @@ for (const [name, way] of Object.entries(WAYS)) {
       const parts = most === 1000 ? 3 : 5;
       const all = way(keysTo(most * parts));
       for (let answered = 0; answered < parts; answered++) {
-        await until(() => batches.length === Math.min(parts, answered + LIMITS.sumRequestsMax));
+        await eventually(() => batches.length === Math.min(parts, answered + LIMITS.sumRequestsMax));
         // Any other batch that was sent arrives before these answers.
         await Promise.all(cluster.urls.map((url) => fetch(`${url}/health/ready`)));
         assert.equal(batches.length, Math.min(parts, answered + LIMITS.sumRequestsMax));

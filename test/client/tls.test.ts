@@ -9,7 +9,7 @@ import { ConnectionError, MurmurClient } from "../../src/client/client.js";
 import { Pool } from "../../src/client/connection/pool.js";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
 import { makeAuthority, makeCertificate } from "../certificates.js";
-import { until } from "../server/system/until.js";
+import { Deadline, eventually } from "../eventually.js";
 import { FakeCluster } from "./fake-cluster.js";
 import { OVER_HTTP } from "./frame-gateway.js";
 
@@ -32,7 +32,8 @@ test("it reaches all nodes over https, also those that it learns, and keeps its 
   const users = db.bucket("users");
   await users.put("ada", 1);
   const first = cluster.node("n1");
-  while (first.asked.length < 5) assert.equal((await users.get("ada")).value, 1);
+  for (const deadline = new Deadline(); first.asked.length < 5; deadline.check())
+    assert.equal((await users.get("ada")).value, 1);
   assert.ok(first.sockets.size < first.asked.length);
   await db.close();
 });
@@ -58,7 +59,7 @@ test("it resumes its TLS session when a node has closed an idle connection", OVE
   await get();
   assert.equal(resumed.length, 1);
   last?.end();
-  while (resumed.length < 2) await get();
+  for (const deadline = new Deadline(); resumed.length < 2; deadline.check()) await get();
   assert.deepEqual(resumed, [false, true]);
   assert.equal(unexpected, 0, "the end of TLS is no answer");
   pool.destroy();
@@ -84,7 +85,7 @@ test("where certificates are not checked, a request that was sent does not count
   const { asked } = cluster.node("n1");
   asked.length = 0;
   const sent = pool.send({ method: "POST", path: "/", headers: [], body: undefined }, () => {});
-  await until(() => asked.length > 0);
+  await eventually(() => asked.length > 0);
   assert.equal(sent.destroy(), true);
   process.env.NODE_TLS_REJECT_UNAUTHORIZED = former;
   pool.destroy();

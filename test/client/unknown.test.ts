@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { afterEach, beforeEach, test } from "node:test";
 import { MurmurClient, type MurmurError } from "../../src/client/client.js";
 import { type ClientWorld, REAL_WORLD } from "../../src/client/world.js";
-import { until } from "../server/system/until.js";
+import { eventually } from "../eventually.js";
 import { type Asked, CONTEXT, FakeCluster, problem, reply } from "./fake-cluster.js";
 import { OVER_HTTP } from "./frame-gateway.js";
 
@@ -63,7 +63,7 @@ test("a put or delete of a register is repeated, and each attempt says when the 
   cluster.clockMs = Date.now() + 3_600_000;
   const users = db.bucket("b");
   await users.get("k");
-  await until(() => cluster.lookedAt >= 2);
+  await eventually(() => cluster.lookedAt >= 2);
   await users.get("k");
   for (const call of [() => users.put("k", 1), () => users.delete("k")]) {
     written = [];
@@ -132,7 +132,7 @@ test("if the deadline comes before the retry was sent, the error is about the fi
   deeds = [(_asked, response) => held.push(response) > 0];
   const held: { destroy(): unknown }[] = [];
   const put = db.bucket("b").put("k", 1, { ...named, timeoutMs: 100 });
-  await until(() => held.length === 1);
+  await eventually(() => held.length === 1);
   const silent = assert.rejects(db.bucket("b").get("silent"), { name: "ClosedError" });
   held[0]?.destroy();
   await assert.rejects(put, { name: "TimeoutError", mayHaveApplied: true });
@@ -164,7 +164,7 @@ test("if the client is closed between two attempts, the error is about the first
 test("a batch of puts and deletes of registers is repeated, and says how long after its first attempt", async () => {
   cluster.clockMs = Date.now();
   await db.bucket("b").get("k");
-  await until(() => cluster.lookedAt >= 2);
+  await eventually(() => cluster.lookedAt >= 2);
   await db.bucket("b").get("k");
   const writes = [{ bucket: "b", key: "p", value: 1 }, { bucket: "b", key: "d", delete: true }, item] as const;
   const done: (typeof deeds)[number] = (_asked, response) =>

@@ -5,7 +5,8 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import Database from "better-sqlite3";
 import { SPACE } from "../../src/core/replica/rows.js";
-import { type Answer, eachOf, ProcessCluster, until } from "../process-cluster.js";
+import { eventually } from "../eventually.js";
+import { type Answer, eachOf, ProcessCluster } from "../process-cluster.js";
 
 const KEYS = 24;
 const lines = [
@@ -31,13 +32,13 @@ async function done(argv: readonly string[]): Promise<string> {
 /** A change under a condition. Until an owner takes part in agreements again, it may be refused with 503. */
 function change(id: string, key: string, value: string, headers: object, query = ""): Promise<Answer> {
   const send = () => cluster.call("PUT", id, `/v1/buckets/jobs/keys/${key}${query}`, Buffer.from(value), headers);
-  return until(send, ({ status }) => status !== 503);
+  return eventually(send, ({ status }) => status !== 503);
 }
 
 async function valuesOf(id: string): Promise<Record<string, string>> {
   const found: Record<string, string> = {};
   await eachOf(keys, 8, async (key) => {
-    const { status, body } = await until(
+    const { status, body } = await eventually(
       () => cluster.get(id, "jobs", key),
       (answer) => answer.status !== 503 && answer.status !== 504,
     );
@@ -61,7 +62,7 @@ test("records are imported into agreed buckets, and an export gives them back", 
     writeFileSync(file, `${written.join("\n")}\n`);
     await done(["import", file, "--bucket", bucket as string]);
     // A change of an agreed bucket is listed only when its owners have heard that it is decided.
-    const exported = await until(
+    const exported = await eventually(
       async () => (await done(["export", bucket as string])).trimEnd().split("\n"),
       (found) => found.length >= KEYS,
     );
@@ -86,7 +87,7 @@ test("a restore of all nodes has what was acknowledged, knows no later version, 
   await cluster.startAll();
   assert.deepEqual(await valuesOf("n3"), all("one"));
   // Nobody reads the key, so the nodes have to settle it by themselves.
-  await until(
+  await eventually(
     () => cluster.call("GET", "n1", "/v1/buckets/jobs/keys?r=ALL"),
     ({ body }) => body.includes("only-accepted"),
   );
@@ -123,7 +124,7 @@ test("when all owners of a key have lost their disks, only the operator can say 
   await cluster.killAll();
   for (const id of ["n1", "n2", "n3"]) wipe(id);
   await cluster.startAll();
-  const found = await until(
+  const found = await eventually(
     async () => {
       const answers = new Map<string, Answer>();
       for (const key of keys) answers.set(key, await cluster.get("n4", "jobs", key));

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { startCluster, type TestCluster } from "../../src/testing/start-cluster.js";
-import { until } from "../process-cluster.js";
+import { eventually } from "../eventually.js";
 
 const DC1 = ["a1", "a2", "a3"];
 const DC2 = ["b1", "b2", "b3"];
@@ -45,7 +45,7 @@ async function get(id: string, key: string, query = ""): Promise<string> {
 async function sees(id: string, down: number): Promise<void> {
   const look = async (): Promise<{ nodes: { state: string }[] }> =>
     (await fetch(`${cluster.node(id).url}/v1/cluster`)).json() as Promise<{ nodes: { state: string }[] }>;
-  await until(look, ({ nodes }) => nodes.filter(({ state }) => state === "down").length === down);
+  await eventually(look, ({ nodes }) => nodes.filter(({ state }) => state === "down").length === down);
 }
 
 /** The status and counts of a refused request. */
@@ -81,7 +81,7 @@ test("both sides of a cut serve LOCAL_QUORUM and refuse levels that need the oth
   await cluster.heal();
   for (const [key, value] of Object.entries({ left: "in dc1", right: "in dc2", both: "in dc2, later" })) {
     for (const id of [...DC1, ...DC2]) {
-      const text = await until(
+      const text = await eventually(
         () => get(id, key, "r=LOCAL_ONE"),
         (found) => found === value,
       );

@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { test } from "node:test";
-import { ProcessCluster, until } from "../process-cluster.js";
+import { eventually } from "../eventually.js";
+import { ProcessCluster } from "../process-cluster.js";
 
 const DISK_BYTES = 3 * 1024 * 1024;
 const VALUE = Buffer.alloc(100_000, "x");
@@ -27,7 +28,7 @@ test("a full disk answers puts with 507 and still reads, and accepts them again 
       if (answer.status === 204) stored.push(key);
       return answer;
     };
-    const full = await until(fill, ({ status }) => status !== 204);
+    const full = await eventually(fill, ({ status }) => status !== 204);
     assert.equal(full.status, 507, String(full.body));
     assert.equal(JSON.parse(String(full.body)).code, "disk-full");
     assert.ok(stored.length > 5);
@@ -40,7 +41,7 @@ test("a full disk answers puts with 507 and still reads, and accepts them again 
         key,
       );
     assert.equal((await fill()).status, 204);
-    await until(fill, ({ status }) => status !== 204);
+    await eventually(fill, ({ status }) => status !== 204);
     const grown = spawnSync("mount", ["-o", `remount,size=${4 * DISK_BYTES}`, folder]);
     assert.equal(grown.status, 0, String(grown.stderr));
     assert.equal((await fill()).status, 204);

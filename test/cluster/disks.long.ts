@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { after, test } from "node:test";
-import { eachOf, ProcessCluster, until } from "../process-cluster.js";
+import { eventually } from "../eventually.js";
+import { eachOf, ProcessCluster } from "../process-cluster.js";
 
 const KEYS = 400;
 const cluster: ProcessCluster = await ProcessCluster.create({ nodes: 5, lines: ["durability: os"] });
@@ -33,7 +34,7 @@ test("no key is lost when five disks are replaced one after the other, each afte
   await cluster.startAll();
   await fill();
   for (const id of cluster.ids) {
-    await until(
+    await eventually(
       () => cluster.command(["ok-to-stop", id, "--disk"]),
       ({ code }) => code === 0,
     );
@@ -63,14 +64,14 @@ test("when too many disks are replaced at once, the loss is reported until it is
   for (const id of ["n1", "n2", "n3"]) wipe(id);
   await cluster.startAll();
   // The last node to be ready has no loss to report: for it the others are no longer empty.
-  const told = await until(
+  const told = await eventually(
     () => cluster.command(["status"]),
     ({ out }) => /writes may be lost in \d+ partitions: the disks of n[123], n[123].* were replaced/.test(out),
   );
   assert.match(told.out, /murmur accept-data-loss/);
   const before = await statuses();
   assert.deepEqual(Object.keys(before), ["200", "503"]);
-  const { body } = await until(
+  const { body } = await eventually(
     () => cluster.get("n1", "users", `ghost ${Math.random()}`),
     ({ status }) => status === 503,
   );

@@ -15,7 +15,8 @@ import { createWriteStream } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { type Answer, eachOf, MAIN_FILE, ProcessCluster, until } from "../process-cluster.js";
+import { eventually } from "../eventually.js";
+import { type Answer, eachOf, MAIN_FILE, ProcessCluster } from "../process-cluster.js";
 
 export interface Drill {
   readonly records: number;
@@ -64,13 +65,13 @@ async function importUnderFire({ cluster, lines, say }: Step): Promise<void> {
   const ended = once(importing, "close");
   const rowsOf = async (id: string) => JSON.parse(String((await cluster.call("GET", id, "/v1/cluster")).body)).rows;
   // Each node owns three fifths of the keys, so it has half of them half-way through the import.
-  await until(
+  await eventually(
     () => rowsOf(VICTIM),
     (rows) => rows >= lines.size * 0.3,
   );
   await cluster.kill(VICTIM);
   say(`${VICTIM} was killed with -9 half-way`);
-  await until(
+  await eventually(
     () => rowsOf("n1"),
     (rows) => rows >= lines.size * 0.4,
   );
@@ -93,7 +94,7 @@ async function readAllAt({ cluster, lines, say }: Step, level: string, at: strin
 
 /** Retries until the request is not refused: a node on a slow machine may shed load. */
 function served(ask: () => Promise<Answer>): Promise<Answer> {
-  return until(ask, ({ status }) => status !== 503);
+  return eventually(ask, ({ status }) => status !== 503);
 }
 
 /** All other nodes are stopped, so the answers come from this node's own disk. */

@@ -5,7 +5,6 @@
  * As a drill: `MURMUR_WALK_KEYS=300000 npm run test:long -- members.long`
  */
 import assert from "node:assert/strict";
-import { EventEmitter, once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -15,6 +14,7 @@ import type { LayoutReport, PlanReport } from "../../src/server/http/reports/lay
 import { backupsIn } from "../../src/server/storage/backup-folder.js";
 import { startCluster, type TestCluster } from "../../src/testing/start-cluster.js";
 import { murmur } from "../cli/harness.js";
+import { eventually } from "../eventually.js";
 import { eachOf } from "../process-cluster.js";
 import { createCluster } from "../unstarted-cluster.js";
 
@@ -22,7 +22,6 @@ const KEYS = Number(process.env.MURMUR_WALK_KEYS ?? 3000);
 const IS_DRILL = process.env.MURMUR_WALK_KEYS !== undefined;
 /** A drill measures the load alone for so many requests before each change. */
 const CALM_REQUESTS = 4000;
-const requests = new EventEmitter();
 const PARTITIONS = 64;
 const BATCH = 500;
 const PATIENT = { consistency: "ALL", timeoutMs: 30_000 } as const;
@@ -82,7 +81,6 @@ function load(db: MurmurClient, timesMs: number[]): () => Promise<number> {
     const startedMs = performance.now();
     return request.finally(() => {
       timesMs.push(performance.now() - startedMs);
-      requests.emit("answered");
     });
   };
   const work = async () => {
@@ -137,7 +135,7 @@ async function change(context: TestContext, cluster: TestCluster, edit: string, 
   const { number, moved }: PlanReport = JSON.parse(await command(cluster, "layout plan --json"));
   if (IS_DRILL) {
     timesMs.length = 0;
-    while (timesMs.length < CALM_REQUESTS) await once(requests, "answered");
+    await eventually(() => timesMs.length >= CALM_REQUESTS);
     context.diagnostic(`before ${edit}: ${latencyOf(timesMs)}`);
   }
   const [before, startedMs] = [await totals(), performance.now()];

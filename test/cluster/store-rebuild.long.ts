@@ -7,7 +7,8 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { connect } from "../../src/server/storage/open.js";
-import { eachOf, ProcessCluster, until } from "../process-cluster.js";
+import { eventually } from "../eventually.js";
+import { eachOf, ProcessCluster } from "../process-cluster.js";
 
 const KEYS = Array.from({ length: 1500 }, (_, index) => `key-${index}`);
 const BUCKET = "b";
@@ -52,8 +53,8 @@ test("`murmur repair` rebuilds a store with keys out of order, and then every ow
     const first = await cluster.command(["repair"]);
     assert.equal(first.code, 1, "the damage is reported although the rebuild has begun");
     const metrics = async () => String((await cluster.call("GET", "n2", "/metrics")).body);
-    await until(metrics, (text) => text.includes('murmur_store_rebuilds_total{end="complete"} 1'));
-    const second = await until(
+    await eventually(metrics, (text) => text.includes('murmur_store_rebuilds_total{end="complete"} 1'));
+    const second = await eventually(
       () => cluster.command(["repair"]),
       ({ code }) => code === 0,
     );

@@ -4,7 +4,8 @@
  */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { eachOf, ProcessCluster, until } from "../process-cluster.js";
+import { eventually } from "../eventually.js";
+import { eachOf, ProcessCluster } from "../process-cluster.js";
 
 const KEYS = Array.from({ length: 40 }, (_, index) => `key ${index}`);
 const LIMITS = { carrierAgeMaxMs: 1000, hintAgeMsMax: 1000, clockSkewMsMax: 300, reapIntervalMs: 50 };
@@ -31,14 +32,14 @@ async function change(at: string, method: "PUT" | "DELETE"): Promise<void> {
   await eachOf(KEYS, 8, async (key) => {
     const path = `/v1/buckets/b/keys/${encodeURIComponent(key)}?w=QUORUM`;
     const ask = () => cluster.call(method, at, path, method === "PUT" ? Buffer.from(key) : undefined);
-    const { status } = await until(ask, (answer) => !RETRIED.includes(answer.status));
+    const { status } = await eventually(ask, (answer) => !RETRIED.includes(answer.status));
     assert.equal(status, 204);
   });
 }
 
 /** Waits until every owner has only the one living row. Then a read at ALL must find no other. */
 async function allCollected(): Promise<void> {
-  await until(rowsOfAll, (rows) => rows.every((count) => count === 1));
+  await eventually(rowsOfAll, (rows) => rows.every((count) => count === 1));
   await eachOf(KEYS, 8, async (key) => assert.equal((await cluster.get("n2", "b", key, "?r=ALL")).status, 404));
   assert.equal(String((await cluster.get("n2", "b", LIVING, "?r=ALL")).body), "for ever");
   assert.deepEqual(await rowsOfAll(), [1, 1, 1]);

@@ -4,6 +4,7 @@ import { statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { MurmurClient, SiblingsError } from "../../src/client/client.js";
+import { Deadline } from "../eventually.js";
 import { ProcessCluster, TYPED_BUCKETS } from "../process-cluster.js";
 
 let cluster: ProcessCluster;
@@ -167,7 +168,9 @@ test("deleteCells deletes the cells of a key within the bounds, page after page,
   const some = await timelines.deleteCells("eve", { from: "15", to: "20", consistency: "ALL" });
   assert.deepEqual(some, { deleted: 5, next: undefined });
   let [deleted, from]: [number, string | undefined] = [0, undefined];
+  const deadline = new Deadline();
   do {
+    deadline.check();
     const page = await timelines.deleteCells("eve", { limit: 8, ...(from === undefined ? {} : { from }) });
     deleted += page.deleted;
     from = page.next;

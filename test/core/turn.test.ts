@@ -5,6 +5,7 @@ import { Turn } from "../../src/core/turn.js";
 import { SimClock } from "../../src/sim/clock.js";
 import { SimMeter } from "../../src/sim/meter.js";
 import { SimRandom } from "../../src/sim/random.js";
+import { Deadline } from "../eventually.js";
 
 /** A turn whose ports record what is called, in order. */
 function traced(): { turn: Turn; trace: string[]; clock: SimClock; receive: () => void } {
@@ -60,7 +61,7 @@ test("frames of one read are one turn; a timer and a finished commit are turns o
   turn.run(() => turn.world.storage.commit([], () => trace.push("durable")));
   turn.world.clock.after(5, () => trace.push("timer"));
   trace.splice(0);
-  while (clock.step());
+  for (const deadline = new Deadline(); clock.step(); deadline.check());
   assert.deepEqual(trace, ["durable", "release commits", "release sends", "timer", "release commits", "release sends"]);
 });
 

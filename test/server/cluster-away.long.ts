@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { test } from "node:test";
 import type { HintsReport } from "../../src/server/http/node-api.js";
-import { eachOf, ProcessCluster, until } from "../process-cluster.js";
+import { eventually } from "../eventually.js";
+import { eachOf, ProcessCluster } from "../process-cluster.js";
 
 test("a node whose data directory was deleted catches up before it is ready", async () => {
   const other = await ProcessCluster.create({ nodes: 3 });
@@ -22,7 +23,7 @@ test("a node whose data directory was deleted catches up before it is ready", as
     await eachOf(keys, 16, async (key) => {
       assert.equal(String((await other.get("n2", "b", key, "?r=ONE")).body), `of ${key}`);
     });
-    await until(
+    await eventually(
       () => other.get("n2", "b", "key 0", "?r=QUORUM"),
       ({ status }) => status === 503,
     );
@@ -47,7 +48,7 @@ async function missAndReturn(cluster: ProcessCluster): Promise<void> {
   const hintsOfN1 = async (): Promise<HintsReport> =>
     JSON.parse(String((await cluster.call("GET", "n1", "/v1/hints")).body));
   await cluster.kill("n3");
-  await until(nodesOfN1, (nodes) => nodes.some(({ node, state }) => node === "n3" && state === "down"));
+  await eventually(nodesOfN1, (nodes) => nodes.some(({ node, state }) => node === "n3" && state === "down"));
   const keys = Array.from({ length: 50 }, (_, index) => `hinted ${index}`);
   for (const [index, key] of keys.entries()) {
     const level = index % 2 === 0 ? "QUORUM" : "ANY";

@@ -5,7 +5,8 @@ import { connect } from "node:net";
 import { dirname, join } from "node:path";
 import { after, before, test } from "node:test";
 import { freePorts } from "../../src/testing/processes.js";
-import { eachOf, ProcessCluster, until } from "../process-cluster.js";
+import { eventually } from "../eventually.js";
+import { eachOf, ProcessCluster } from "../process-cluster.js";
 import { Described } from "./http/described.js";
 
 const MIB = 1024 * 1024;
@@ -139,7 +140,7 @@ test("the data directory of a stopped node can be opened again at once", async (
   assert.equal(await cluster.kill("n3", "SIGTERM"), 0);
   mkdirSync(cluster.dataOf("n3"), { recursive: true });
   await cluster.start("n3");
-  await until(
+  await eventually(
     () => cluster.put("n3", "b", "back", "x", "?w=ALL"),
     ({ status }) => status === 204,
   );

@@ -6,6 +6,7 @@ import { connect, type Socket } from "node:net";
 import { createInterface } from "node:readline";
 import { test } from "node:test";
 import { connectionsWithin } from "../../src/server/start.js";
+import { Deadline } from "../eventually.js";
 import { MAIN_FILE, ProcessCluster } from "../process-cluster.js";
 
 const FILES = 400;
@@ -38,7 +39,7 @@ test("a node with very many idle connections can still run a checkpoint", async 
     assert.equal((await put(0)).status, 204);
     const { port, hostname } = new URL(cluster.url("n1"));
     let isFull = false;
-    while (!isFull) {
+    for (const deadline = new Deadline(); !isFull; deadline.check()) {
       const socket = connect(Number(port), hostname).on("close", () => (isFull = true));
       idle.push(socket.resume());
       // One after the other: a connection beyond the kernel's queue looks open to its client, but is not.

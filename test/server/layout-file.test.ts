@@ -8,6 +8,7 @@ import { asStored, noteSpelling, type OpenedLayout, openLayout } from "../../src
 import { SimClock } from "../../src/sim/clock.js";
 import { SimDisk } from "../../src/sim/disk.js";
 import { SimStorage } from "../../src/sim/storage.js";
+import { Deadline } from "../eventually.js";
 
 const members = ["n1", "n2", "n3"].map((id) => ({ id, rack: id, datacenter: "dc1", capacity: 1 }));
 const SPEC: LayoutSpec = { partitions: 16, members, placements: [{ replication: 3 }] };
@@ -24,7 +25,7 @@ class Folder {
     openLayout(this.storage, spec, (result) => {
       opened = result;
     });
-    while (opened === undefined) assert.ok(this.clock.step());
+    for (const deadline = new Deadline(); opened === undefined; deadline.check()) assert.ok(this.clock.step());
     return opened;
   }
 

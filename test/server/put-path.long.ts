@@ -8,6 +8,7 @@ import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { loadClusterFile, startNode } from "../../src/index.js";
 import { freePorts } from "../../src/testing/processes.js";
+import { eventually } from "../eventually.js";
 
 const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
 const SILENT = { info() {}, warn() {}, error() {} };
@@ -44,7 +45,7 @@ test("a PUT takes the way that the docs describe", async () => {
   try {
     const put = () =>
       fetch(`http://127.0.0.1:${ports[0]}/v1/buckets/users/keys/ada?w=ALL`, { method: "PUT", body: "Ada" });
-    while ((await put()).status !== 204);
+    await eventually(put, ({ status }) => status === 204);
     await session.post("Profiler.takePreciseCoverage");
     assert.equal((await put()).status, 204);
     const { result } = await session.post("Profiler.takePreciseCoverage");

@@ -10,6 +10,7 @@ import type { Layout } from "../../src/core/ring/layout.js";
 import { parseClusterFile } from "../../src/server/cluster-file/cluster-file.js";
 import { factsOf, type RunningNode, type StartOutcome, startNode } from "../../src/server/start.js";
 import { freePorts } from "../../src/testing/processes.js";
+import { Deadline } from "../eventually.js";
 
 const folder = mkdtempSync(join(tmpdir(), "murmur-start-"));
 after(() => rmSync(folder, { recursive: true }));
@@ -129,7 +130,7 @@ test("a node that the others refuse is never ready", async () => {
     outcome = each;
   });
   const reasons = new Set<string>();
-  while (outcome === undefined) {
+  for (const deadline = new Deadline(); outcome === undefined; deadline.check()) {
     const answer = await fetch(`http://127.0.0.1:${ports[2]}/health/ready`).catch(() => undefined);
     const body = (await answer?.json().catch(() => undefined)) as { waitsFor?: string } | undefined;
     if (answer !== undefined) reasons.add(`${answer.status} ${body?.waitsFor}`);

@@ -5,7 +5,8 @@ import { existsSync } from "node:fs";
 import { createServer } from "node:net";
 import { after, afterEach, before, test } from "node:test";
 import { startCluster, type TestCluster } from "../../src/testing/start-cluster.js";
-import { eachOf, until } from "../process-cluster.js";
+import { eventually } from "../eventually.js";
+import { eachOf } from "../process-cluster.js";
 
 let cluster: TestCluster;
 
@@ -50,7 +51,7 @@ async function get(id: string, level: string, key = "k"): Promise<string> {
 
 /** At first such a write times out. Once the node has noticed that too few others are up, it refuses the write. */
 async function refuses(id: string, level: string): Promise<void> {
-  const answered = await until(
+  const answered = await eventually(
     () => put(id, level, "refused", "x", BRIEF),
     ({ status }) => status !== 504,
   );
@@ -80,7 +81,7 @@ test("a cut in one direction does not affect the other direction", async () => {
   // The timeout is not brief, because a busy n1 would refuse a write whose sender has given up.
   assert.notEqual((await put("n2", "TWO", "k", "second", "2s")).status, 204);
   // What n2 has sent arrives.
-  await until(
+  await eventually(
     () => get("n1", "ONE"),
     (value) => value === "second",
   );
@@ -106,7 +107,7 @@ test("a paused node does not answer, and continues where it was", async () => {
   await cluster.resume("n2");
   assert.equal(cluster.node("n2").state, "running");
   // The writes during the pause waited in its sockets.
-  await until(
+  await eventually(
     () => get("n2", "ONE"),
     (value) => value === "meanwhile",
   );
@@ -166,7 +167,7 @@ test("a slow node answers late, other nodes do not, and heal ends it", async () 
 test("a node that is slow at times answers some requests in time and others not", async () => {
   await cluster.slow("n3", { percent: 50, delayMs: 60_000 });
   const outcomes = new Set<boolean>();
-  await until(
+  await eventually(
     async () => outcomes.add((await put("n1", "ALL", "k", "x", BRIEF)).status === 204),
     (seen) => seen.size === 2,
   );

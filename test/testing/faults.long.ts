@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { startCluster, type TestCluster } from "../../src/testing/start-cluster.js";
 import { below, SeededRandom, shuffled } from "../../src/util/seeded-random.js";
-import { eachOf, until } from "../process-cluster.js";
+import { eventually } from "../eventually.js";
+import { eachOf } from "../process-cluster.js";
 import { SEED } from "../seed.js";
 
 /** With the fixed seed these have every kind of fault. */
@@ -75,6 +76,6 @@ test("under any combination of faults, no write that was acknowledged at QUORUM 
       return [answer.status, await answer.text()] as const;
     };
     // ALL is refused while a busy node counts as down.
-    assert.deepEqual(await until(read, ([, text]) => !text.includes('"unavailable"')), [200, key]);
+    assert.deepEqual(await eventually(read, ([, text]) => !text.includes('"unavailable"')), [200, key]);
   });
 });

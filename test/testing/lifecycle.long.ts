@@ -9,7 +9,7 @@ import { after, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { inspect } from "node:util";
 import { type ClusterOptions, startCluster, type TestCluster } from "../../src/testing/start-cluster.js";
-import { until } from "../process-cluster.js";
+import { eventually } from "../eventually.js";
 
 const CARELESS_FILE = fileURLToPath(new URL("./careless.js", import.meta.url));
 
@@ -37,7 +37,7 @@ function leftBy({ nodes, file }: TestCluster): Left {
 }
 
 async function gone({ pids, folder }: Left): Promise<void> {
-  await until(
+  await eventually(
     async () => pids.some(isAlive) || existsSync(folder),
     (isThere) => !isThere,
   );

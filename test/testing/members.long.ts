@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
 import { startCluster } from "../../src/testing/start-cluster.js";
 import { murmur } from "../cli/harness.js";
-import { until } from "../process-cluster.js";
+import { eventually } from "../eventually.js";
 
 test("a test cluster adds, replaces and removes nodes, gets more copies, and gains and loses a datacenter", async (context) => {
   const limits = { pingIntervalMs: 500, peerSilenceMsMax: 5000, requestDeadlineMs: 20_000 };
@@ -49,13 +49,13 @@ test("a test cluster adds, replaces and removes nodes, gets more copies, and gai
   // The newcomer reaches too few old owners, so the change cannot end.
   await cluster.partition(["far"], ["n3", "n4"]);
   await command(`layout commit --node ${cluster.node("n2").url}`);
-  await until(
+  await eventually(
     () => command("layout status"),
     (text) => text.includes("waits for far"),
   );
   const mayStop = async (...ids: string[]) => (await murmur(["ok-to-stop", ...ids, "--config", cluster.file])).stdout;
   // It is also waited for before it has heard of the change, and until then it is not ready.
-  await until(
+  await eventually(
     () => mayStop("n3"),
     (text) => text.includes("QUORUM goes on"),
   );

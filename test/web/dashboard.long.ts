@@ -6,7 +6,7 @@ import { MurmurClient } from "../../src/client/client.js";
 import type { Overview } from "../../src/server/http/reports/survey-reports.js";
 import { startCluster } from "../../src/testing/start-cluster.js";
 import type { TestCluster } from "../../src/testing/test-cluster.js";
-import { until } from "../process-cluster.js";
+import { Deadline, eventually } from "../eventually.js";
 import { openTab, skip, startBrowser, type Tab } from "./browser.js";
 
 const MARKUP = `<img src=x onerror="alert(1)"><script>alert(2)</script>`;
@@ -110,7 +110,8 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     const headers = { authorization: `Bearer ${cluster.tokens.admin}` };
     const readAt = async (url: string) => (await fetch(`${url}/v1/buckets/users/keys/ada`, { headers })).text();
     const load = async () => {
-      while (!isSeen) await Promise.all([...cluster.urls.map(readAt), db.bucket("visits").add("about", 1)]);
+      for (const deadline = new Deadline(); !isSeen; deadline.check())
+        await Promise.all([...cluster.urls.map(readAt), db.bucket("visits").add("about", 1)]);
     };
     await Promise.all([seen, load()]);
     await sees("64 with all copies");
@@ -312,7 +313,7 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
 
   async "a change of the layout is shown from its plan to its end"({ cluster, ask, go, sees, look, assertQuiet }) {
     const post = (path: string) =>
-      until(
+      eventually(
         () => ask("POST", `/v1/layout/${path}`),
         ({ ok }) => ok,
       );

@@ -4,13 +4,13 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type IncomingMessage, request } from "node:http";
-import type { Readable } from "node:stream";
 import { after, before, describe, test } from "node:test";
 import type { Browser, Locator, Page } from "playwright-core";
 import { LESSONS } from "../../src/cli/lessons/course/all.js";
 import type { Scene } from "../../src/cli/playground/api.js";
 import { type Running, start } from "../cli/harness.js";
-import { ProcessCluster, until } from "../process-cluster.js";
+import { eventually } from "../eventually.js";
+import { ProcessCluster } from "../process-cluster.js";
 import { openTab, skip, startBrowser, type Tab } from "./browser.js";
 
 /** What comes true in each step, as a learner would pick it. */
@@ -68,7 +68,7 @@ async function send(verb: "Write" | "Read", level: string, outcome: RegExp): Pro
     await page.locator('.asks button[aria-disabled="false"]').first().waitFor();
     return page.locator(".outcome").innerText();
   };
-  await until(attempt, (text) => outcome.test(text));
+  await eventually(attempt, (text) => outcome.test(text));
 }
 
 /** Clicks a fault, and waits until it is in effect: only then its cure can be clicked. */
@@ -89,11 +89,9 @@ describe("the playground", { skip }, () => {
       output += text;
     });
     browser = await startBrowser();
-    while (!output.includes("Ctrl-C stops") && up.process.exitCode === null) {
-      await Promise.race([once(up.process.stdout as Readable, "data"), up.ended]);
-    }
+    await eventually(() => output.includes("Ctrl-C stops") || up.process.exitCode !== null);
     url = /open (http:\/\/127\.0\.0\.1:\d+) in a browser/.exec(output)?.[1] ?? assert.fail(output);
-    await until(
+    await eventually(
       () => cluster.put("n1", "users", "ada", "mine"),
       ({ status }) => status === 204,
     );
@@ -187,7 +185,7 @@ describe("the playground", { skip }, () => {
     await button("Read with hedging").waitFor();
     assert.ok((await lessonStates()).includes("slow"));
     await page.getByRole("link", { name: "Lessons" }).first().click();
-    await until(lessonStates, (states) => states.every((state) => state === "up"));
+    await eventually(lessonStates, (states) => states.every((state) => state === "up"));
   });
 
   for (const { name, title } of LESSONS) {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import type { TestContext } from "node:test";
 import { freePorts } from "../../../src/testing/processes.js";
 import { happens, pick, SeededRandom, shuffled } from "../../../src/util/seeded-random.js";
-import { until } from "../../process-cluster.js";
+import { eventually } from "../../eventually.js";
 import { SEED } from "../../seed.js";
 import { clusterFile, Nodes } from "./cluster.js";
 import { bucketsOf, type Input, inputsOf, isHuge, type Operation, operations, requestOf } from "./requests.js";
@@ -79,7 +79,7 @@ async function sweepOne(operation: Operation, times: number, random: SeededRando
   const all = bucketsOf(operation);
   // A route without buckets is swept whatever it answers, so it needs no second try.
   const isFinal = (status: Status) => all.length === 1 || !TRY_AGAIN.includes(status ?? 0);
-  const usual = await Promise.all(all.map((bucket) => until(() => send(operation, bucket, []), isFinal)));
+  const usual = await Promise.all(all.map((bucket) => eventually(() => send(operation, bucket, []), isFinal)));
   const buckets = all.filter((_, index) => isTaken(usual[index]) || all.length === 1);
   assert.ok(buckets.length > 0, `${operation.method} ${operation.path} took no ordinary request: ${usual}`);
   const inputs = new Map(buckets.map((bucket) => [bucket, inputsOf(operation, bucket, times >= 1)]));

@@ -18,7 +18,8 @@ import { text } from "node:stream/consumers";
 import { after, before, describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { newAuthority, newNodeCertificate } from "../../../src/cli/setup/certificates.js";
-import { MAIN_FILE, until } from "../../process-cluster.js";
+import { eventually } from "../../eventually.js";
+import { MAIN_FILE } from "../../process-cluster.js";
 import type { Question } from "./load.js";
 import { HostNetwork, networkTrouble } from "./network.js";
 
@@ -87,7 +88,7 @@ describe("five hosts", { skip: trouble }, () => {
 
   const roundsDone = async (more: number) => {
     const { rounds: before } = await ask<{ rounds: number }>({ kind: "rounds" });
-    await until(
+    await eventually(
       () => ask<{ rounds: number; faults: string[] }>({ kind: "rounds" }),
       ({ rounds }) => rounds > before + more,
     );
@@ -146,7 +147,7 @@ describe("five hosts", { skip: trouble }, () => {
     network.cut("h2");
     await roundsDone(500);
     network.mend("h2");
-    await until(
+    await eventually(
       () => command("hints", "--json", "--token-file", "admin.token"),
       ({ code, out }) => code === 0 && !/"hints": *[1-9]/.test(out),
     );
@@ -166,7 +167,7 @@ describe("five hosts", { skip: trouble }, () => {
     await stop("h3");
     network.move("h3", "10.77.0.42");
     assert.equal((await start("h3")).type, "ready");
-    await until(
+    await eventually(
       () => command("status", "--json", "--token-file", "admin.token"),
       ({ out }) => !/"state": *"(down|suspect)"/.test(out),
     );

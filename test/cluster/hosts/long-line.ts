@@ -9,6 +9,7 @@ import { once } from "node:events";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { eventually } from "../../eventually.js";
 
 export interface LineQuality {
   /** One way. */
@@ -33,10 +34,10 @@ export class LongLine {
     const [near, far] = LINE_ENDS;
     const socket = join(folder, "vde");
     const hub = start(["vde_switch", "--hub", "--tap", near, "--sock", socket]);
-    while (!existsSync(join(socket, "ctl"))) {
+    await eventually(() => {
       if (hub.exitCode !== null) throw new Error("vde_switch has ended");
-      await new Promise((resume) => setTimeout(resume, 10));
-    }
+      return existsSync(join(socket, "ctl"));
+    });
     const { delayMs, jitterMs, lossPercent } = quality;
     const options = ["-d", `${delayMs}+${jitterMs}`, "-l", String(lossPercent)];
     const filter = start(["wirefilter", "-v", `${socket}:tap://${far}`, ...options]);

@@ -18,7 +18,8 @@ import { factsOf } from "../../../src/server/start.js";
 import { Handshake, newInstance, type Party } from "../../../src/server/transport/handshake.js";
 import { FrameParser, packFrames } from "../../../src/util/frames.js";
 import { below, happens, SeededRandom } from "../../../src/util/seeded-random.js";
-import { eachOf, ProcessCluster, TYPED_BUCKETS, until } from "../../process-cluster.js";
+import { eventually } from "../../eventually.js";
+import { eachOf, ProcessCluster, TYPED_BUCKETS } from "../../process-cluster.js";
 import { FrameGarbage } from "./garbage-frames.js";
 import { HttpGarbage, verdictOn } from "./garbage-http.js";
 import { GoodClient } from "./good-client.js";
@@ -269,7 +270,7 @@ class Fuzz {
       const amounts = await Promise.all(GAUGES.map(async (name) => [name, await this.scale.metric(name)] as const));
       return amounts.flatMap(([name, amount]) => (amount === 0 ? [] : `${name} is ${amount} after the last request`));
     };
-    const complaints = await until(left, ({ length }) => length === 0 || performance.now() > untilMs);
+    const complaints = await eventually(left, ({ length }) => length === 0 || performance.now() > untilMs);
     this.complaints.push(...complaints);
   }
 
@@ -285,7 +286,7 @@ class Fuzz {
     const { body } = await this.cluster.call("GET", TARGET, "/v1/cluster");
     const { uptimeMs }: { uptimeMs: number } = JSON.parse(String(body));
     if (!(uptimeMs > 0)) this.complaints.push("the node does not report its uptime");
-    await until(
+    await eventually(
       () => this.cluster.call("GET", TARGET, "/health/ready"),
       ({ status }) => status === 200,
     );

@@ -1,6 +1,7 @@
 /** Measures a node's process: its metrics, and its memory after a full garbage collection. */
 import { existsSync, readFileSync, rmSync } from "node:fs";
-import { type ProcessCluster, until } from "../../process-cluster.js";
+import { eventually } from "../../eventually.js";
+import type { ProcessCluster } from "../../process-cluster.js";
 import { WEIGHT_FILE, type Weight } from "./weigh.js";
 
 const MIB = 1024 * 1024;
@@ -25,7 +26,7 @@ export class Scale {
   async heldMiB(): Promise<number> {
     rmSync(this.file, { force: true });
     this.cluster.signal(this.node, "SIGUSR2");
-    await until(
+    await eventually(
       async () => existsSync(this.file),
       (isThere) => isThere,
     );

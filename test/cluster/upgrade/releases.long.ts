@@ -11,7 +11,7 @@ import type { ClusterTop } from "../../../src/server/http/reports/survey-reports
 import type { TestNode } from "../../../src/testing/test-node.js";
 import * as bytes from "../../../src/util/bytes.js";
 import { murmur } from "../../cli/harness.js";
-import { until } from "../../process-cluster.js";
+import { eventually } from "../../eventually.js";
 import { createCluster } from "../../unstarted-cluster.js";
 import { bucketsOf, Program } from "./program.js";
 import { fileOf, moduleOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
@@ -67,7 +67,7 @@ async function assertAllUnderstood({ id, url }: TestNode): Promise<void> {
 /** The dashboard of an upgraded node names the peers that cannot tell it anything. */
 async function assertOldOnesNamed({ url }: TestNode, nodes: readonly TestNode[]): Promise<void> {
   const old = nodes.flatMap(({ id, launch }) => (launch === undefined ? [] : { node: id, why: "unable" }));
-  await until(
+  await eventually(
     async () => (await (await fetch(`${url}/v1/cluster/top`)).json()) as ClusterTop,
     ({ missing }) => isDeepStrictEqual(missing, old),
   );
@@ -103,7 +103,7 @@ for (const release of RELEASES) {
         await Promise.all(nodes.map(assertAllUnderstood));
       }
       const run = (words: string) => murmur([...words.split(" "), "--node", cluster.urls[2] as string]);
-      const { stdout } = await until(
+      const { stdout } = await eventually(
         () => run("log"),
         ({ code }) => code === 0,
       );

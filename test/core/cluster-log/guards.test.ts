@@ -16,6 +16,7 @@ import { SimRandom } from "../../../src/sim/random.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { SimStorage } from "../../../src/sim/storage.js";
 import { layoutFor } from "../../../src/sim/topologies.js";
+import { Deadline } from "../../eventually.js";
 import { putOf, readOf, write } from "../replica/tombstone-cluster.js";
 
 const OLD = ["n1", "n2", "n3"];
@@ -208,7 +209,7 @@ test("a voter that is killed as its vote leaves does not vote again in that term
     const before = votes.length;
     driver.receive({ logId: "log", message: { ...request, from: `${candidate}/1`, to: "a" } });
     storage.release();
-    while (votes.length === before && clock.step());
+    for (const deadline = new Deadline(); votes.length === before && clock.step(); deadline.check());
     storage.crash("lost");
   }
   assert.deepEqual(

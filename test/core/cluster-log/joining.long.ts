@@ -9,11 +9,11 @@ import { parseClusterFile } from "../../../src/server/cluster-file/cluster-file.
 import { type RunningNode, type StartOutcome, startNode } from "../../../src/server/start.js";
 import { freePorts } from "../../../src/testing/processes.js";
 import { murmur } from "../../cli/harness.js";
-import { until } from "../../process-cluster.js";
+import { eventually } from "../../eventually.js";
 import { createStore, headerOf } from "../../server/storage/storage-real.js";
 
 const succeeds = (attempt: () => Promise<unknown>) =>
-  until(
+  eventually(
     () => attempt().then(() => "", String),
     (error) => error === "",
   );

@@ -5,6 +5,7 @@
 import { Raft } from "../../../src/core/cluster-log/raft.js";
 import type { Entry, Input, Message, PersistentState, StoreId } from "../../../src/core/cluster-log/raft-types.js";
 import { below, happens, pick, SeededRandom } from "../../../src/util/seeded-random.js";
+import { Deadline } from "../../eventually.js";
 
 /** Commands are numbers. The state is the last entry that was applied. */
 type State = Entry<number> | undefined;
@@ -107,7 +108,7 @@ export class Group {
 
   /** Delivers all messages between these nodes, and loses the others. */
   settle(nodes = this.nodes, passes = (_: Sent) => true): void {
-    for (;;) {
+    for (const deadline = new Deadline(); ; deadline.check()) {
       for (const node of nodes) this.sync(node);
       const message = this.messages.shift();
       if (message === undefined) return;

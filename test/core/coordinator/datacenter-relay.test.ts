@@ -5,6 +5,7 @@ import type { WriteRequest } from "../../../src/core/coordinator/coordinator.js"
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
+import { Deadline } from "../../eventually.js";
 import {
   type Crossing,
   countsOf,
@@ -111,7 +112,8 @@ test("a relay that was late once, as after a lost packet, is chosen again when i
   for (let round = 0; round < 40; round++) assert.equal(put(cluster, "n1", "before", "ALL"), "ok");
   cluster.network.pause("n2");
   const crossings = watchCrossings(cluster);
-  while (relayedTo(crossings, "n2") === 0) assert.equal(put(cluster, "n1", "during", "EACH_QUORUM"), "ok");
+  for (const deadline = new Deadline(); relayedTo(crossings, "n2") === 0; deadline.check())
+    assert.equal(put(cluster, "n1", "during", "EACH_QUORUM"), "ok");
   cluster.network.resume("n2");
   cluster.run(2 * FAR_MS);
   for (let round = 0; round < 10; round++) assert.equal(put(cluster, "n1", "after", "EACH_QUORUM"), "ok");

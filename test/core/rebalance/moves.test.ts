@@ -10,6 +10,7 @@ import type { SimCluster, SimClusterOptions } from "../../../src/sim/sim-cluster
 import { topologiesOfChange, type Wanted } from "../../../src/sim/topologies.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { tokenOf } from "../../../src/util/hash.js";
+import { Deadline } from "../../eventually.js";
 import { clusterOf, DELETE, putOf, readOf, rowsOf, WAIT_MS, write } from "../replica/tombstone-cluster.js";
 
 const KEYS = Array.from({ length: 40 }, (_, index) => `key ${index}`);
@@ -51,7 +52,9 @@ class Changing {
 
   /** Goes through the phases up to this one. Each ends when all nodes that run have done their part. */
   goTo(phase: Phase): this {
+    const deadline = new Deadline();
     do {
+      deadline.check();
       if (this.topology.phase === "copy") this.awaitCopies();
       const next = this.coming.shift() as Topology;
       const ballots = this.topology.phase === "pause" ? this.reports().map((each) => each.highestBallotUs) : [];

@@ -8,6 +8,7 @@ import { SimDisk } from "../../../src/sim/disk.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { SimStorage } from "../../../src/sim/storage.js";
 import { MalformedBytes } from "../../../src/util/bytes.js";
+import { Deadline } from "../../eventually.js";
 
 const log = { info() {}, warn() {} };
 const nothing = () => {};
@@ -57,7 +58,7 @@ test("a table survives a restart, ignores a later format, and takes nothing of o
   table.merge(Uint8Array.of(9, 1), nothing);
   table.revoke("a", nothing);
   storage.release();
-  while (clock.step());
+  for (const deadline = new Deadline(); clock.step(); deadline.check());
   storage.crash();
   const opened = tableOn(disk);
   assert.deepEqual([opened.lines, opened.revokedIds], [[], ["a"]]);
@@ -72,7 +73,7 @@ test("a change that could not be stored says so, and is stored when it is repeat
   for (let time = 0; time < 2; time++) {
     table.revoke("a", (isStored) => void stored.push(isStored));
     storage.release();
-    while (clock.step());
+    for (const deadline = new Deadline(); clock.step(); deadline.check());
   }
   assert.deepEqual(stored, [false, true]);
   storage.crash();

@@ -14,6 +14,7 @@ import { SimMeter } from "../../../src/sim/meter.js";
 import { SimRandom } from "../../../src/sim/random.js";
 import { SimStorage } from "../../../src/sim/storage.js";
 import { SimNetwork } from "../../../src/sim/transport.js";
+import { Deadline } from "../../eventually.js";
 
 /** The hybrid clock of one store, over many processes. */
 class ClockBench {
@@ -63,7 +64,7 @@ class ClockBench {
         isStopped = true;
       }),
     );
-    while (!isStopped) assert.ok(this.clock.step());
+    for (const deadline = new Deadline(); !isStopped; deadline.check()) assert.ok(this.clock.step());
     return this.crash();
   }
 
@@ -80,7 +81,7 @@ class ClockBench {
         answer = { stamp };
       }),
     );
-    while (answer === undefined) assert.ok(this.clock.step());
+    for (const deadline = new Deadline(); answer === undefined; deadline.check()) assert.ok(this.clock.step());
     return answer.stamp;
   }
 

@@ -5,6 +5,7 @@ import type { Op } from "../../../src/core/crdt/operation.js";
 import { ALL_ROWS } from "../../../src/core/replica/rows.js";
 import type { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { bytesToMapKey } from "../../../src/util/bytes.js";
+import { Deadline } from "../../eventually.js";
 import { clusterOf, DELETE, putOf, readOf, rowsOfAll, write } from "./tombstone-cluster.js";
 
 function untilAllReady(cluster: SimCluster): void {
@@ -74,7 +75,10 @@ test("a disk that was restored while the whole cluster was down is recognized by
   const cluster = clusterOf({ seed: "all down", partitions: 1, bucket: { type: "counter" }, limits });
   const keys = Array.from({ length: 20 }, (_, each) => `k${each}`);
   const addAll = (by: number) => {
-    for (const key of keys) while (!write(cluster, "n3", key, { kind: "add", by }, "QUORUM").ok) cluster.run(10);
+    for (const key of keys) {
+      const isWritten = () => write(cluster, "n3", key, { kind: "add", by }, "QUORUM").ok;
+      for (const deadline = new Deadline(); !isWritten(); deadline.check()) cluster.run(10);
+    }
   };
   const restartAll = (meanwhile: () => void) => {
     cluster.run(1000);

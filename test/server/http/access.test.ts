@@ -6,7 +6,7 @@ import { openApi } from "../../../src/server/http/openapi/openapi.js";
 import { Access } from "../../../src/server/http/server/access.js";
 import { hashOfToken, newToken, parseTokens, ROLES, type Role, tokenLine } from "../../../src/server/http/tokens.js";
 import { PromMeter } from "../../../src/server/system/meter.js";
-import { until } from "../system/until.js";
+import { eventually } from "../../eventually.js";
 import type { Description } from "./described.js";
 import { type Answer, FakeStore, NOW_MS, startEdge, type TestEdge } from "./harness.js";
 
@@ -264,8 +264,15 @@ test("a stream of events ends when its token is revoked", async () => {
   const stream = (body as ReadableStream<Uint8Array>).getReader();
   await stream.read();
   own.store.tokens().revoke("metrics", () => {});
-  while (!(await stream.read()).done);
-  await own.stop();
+  try {
+    // Each read returns soon, with a heartbeat if the stream goes on.
+    await eventually(
+      () => stream.read(),
+      ({ done }) => done,
+    );
+  } finally {
+    await own.stop();
+  }
 });
 
 test("a wrong order for a token says what is expected", async () => {
@@ -288,7 +295,7 @@ test("a stopping node finishes the requests on its port for administration too",
   own.store.held = held;
   const { port, adminPort } = own.server;
   const answer = fetch(`http://127.0.0.1:${adminPort}/v1/buckets/users/keys/a`);
-  await until(() => held.length > 0);
+  await eventually(() => held.length > 0);
   let isStopped = false;
   const stopped = own.stop().then(() => {
     isStopped = true;
@@ -298,7 +305,7 @@ test("a stopping node finishes the requests on its port for administration too",
       () => false,
       () => true,
     );
-  while (!(await isClosed()));
+  await eventually(isClosed);
   assert.ok(!isStopped);
   for (const answerNow of held) answerNow();
   assert.equal((await answer).status, 404);

@@ -12,7 +12,7 @@ import {
   type Work,
   workOf,
 } from "../../../src/server/http/server/admission.js";
-import { until } from "../system/until.js";
+import { eventually } from "../../eventually.js";
 import { startEdge } from "./harness.js";
 
 const LIMITS = { admissionWaitMs: 100, refusalHoldMsMax: 500, requestDeadlineMs: 2000, requestsPendingMax: 1000 };
@@ -126,14 +126,14 @@ test("a node with many pending requests begins none for a client that has left",
     edge.store.held = held;
     const ask = (key: string) => edge.ask("GET", `/v1/buckets/b/keys/${key}`);
     const asked = Array.from({ length: many }, () => ask("held"));
-    await until(() => held.length === many);
+    await eventually(() => held.length === many);
     for (let request = 0; request < 20; request++) {
       const socket = connect(edge.server.port, "127.0.0.1");
       socket.write("GET /v1/buckets/b/keys/left HTTP/1.1\r\nHost: localhost\r\n\r\n", () => socket.destroy());
       await once(socket, "close");
     }
     asked.push(ask("stayed"));
-    await until(() => held.length > many);
+    await eventually(() => held.length > many);
     const keys = edge.store.reads.slice(many).map(({ key }) => Buffer.from(key).toString());
     assert.deepEqual(keys, ["stayed"]);
     for (const answer of held) answer();

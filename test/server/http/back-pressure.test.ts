@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { after, before, test } from "node:test";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
-import { until } from "../system/until.js";
+import { eventually } from "../../eventually.js";
 import { startEdge, type TestEdge } from "./harness.js";
 
 const MIB = 1024 * 1024;
@@ -25,7 +25,7 @@ async function askAndWait(): Promise<Socket> {
   socket.pause().on("error", () => {});
   const asked = edge.store.reads.length;
   socket.write("GET /v1/buckets/b/keys/k HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
-  await until(() => edge.store.reads.length > asked);
+  await eventually(() => edge.store.reads.length > asked);
   return socket;
 }
 
@@ -41,7 +41,7 @@ async function bytesFrom(socket: Socket): Promise<number> {
 test("beyond the limit, only the connection with the oldest unread answer is closed", async () => {
   const [first, second] = [await askAndWait(), await askAndWait()];
   const cut = () => edge.meter.readings("murmur_answers_cut_total")[0]?.value;
-  await until(() => cut() !== 0);
+  await eventually(() => cut() !== 0);
   assert.ok((await bytesFrom(first)) < ANSWER_BYTES);
   assert.ok((await bytesFrom(second)) > ANSWER_BYTES);
   assert.equal((await edge.ask("GET", "/v1/buckets/b/keys/k")).body.length, ANSWER_BYTES);

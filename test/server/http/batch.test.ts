@@ -6,7 +6,7 @@ import { after, before, beforeEach, test } from "node:test";
 import type { Failure, FailureKind } from "../../../src/core/coordinator/coordinator.js";
 import { contextUpTo } from "../../../src/core/crdt/causal-context.js";
 import { contextText } from "../../../src/server/http/headers.js";
-import { until } from "../system/until.js";
+import { eventually } from "../../eventually.js";
 import { ACTOR, type Answer, NOW_MS, startEdge, type TestEdge } from "./harness.js";
 
 const BATCH_BYTES_MAX = 70_000;
@@ -413,7 +413,7 @@ test("each item counts as a request under way, and in the metrics", async () => 
   };
   busy.store.held = [];
   const first = ask(["a", "b"]);
-  await until(() => busy.store.held?.length === 2);
+  await eventually(() => busy.store.held?.length === 2);
   const refused = await ask(["c", "d"]);
   assert.deepEqual([refused.status, refused.json.code, refused.headers["retry-after"]], [503, "overloaded", "1"]);
   for (const answer of busy.store.held) answer();

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { mock, test } from "node:test";
 import { FailureLog } from "../../../src/server/http/server/failure-log.js";
-import { until } from "../system/until.js";
+import { eventually } from "../../eventually.js";
 import { bodyOf, startEdge, type TestEdge } from "./harness.js";
 
 const ADA = "/v1/buckets/users/keys/ada";
@@ -31,14 +31,14 @@ test("when all connections are in use, monitors are answered, and others are tol
   );
   assert.match((await edge.ask("GET", "/metrics")).body.toString(), /^murmur_connections_refused_total 2$/m);
   for (const socket of idle) socket.destroy();
-  while ((await edge.ask("GET", ADA)).status !== 404);
+  await eventually(async () => (await edge.ask("GET", ADA)).status === 404);
   await edge.stop();
 });
 
 test("connections beyond all room are cut, and counted too", async () => {
   const edge = await startEdge({ limits: { connectionsMax: 1 } });
   const idle = await withIdle(edge, 60);
-  await until(() => edge.meter.readings("murmur_connections_refused_total")[0]?.value === 27);
+  await eventually(() => edge.meter.readings("murmur_connections_refused_total")[0]?.value === 27);
   for (const socket of idle) socket.destroy();
   await edge.stop();
 });

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { type IncomingHttpHeaders, type IncomingMessage, request } from "node:http";
 import { EventParser } from "../../../src/cli/shared/event-stream.js";
 import type { EventData } from "../../../src/server/http/routes/events.js";
-import { until } from "../system/until.js";
+import { eventually } from "../../eventually.js";
 
 interface Heard {
   readonly name: string;
@@ -49,13 +49,13 @@ export class EventListener {
   async next<Name extends keyof EventData>(name: Name): Promise<EventData[Name]> {
     const index = this.taken.get(name) ?? 0;
     const all = () => this.heard.filter((event) => event.name === name);
-    await until(() => all().length > index);
+    await eventually(() => all().length > index);
     this.taken.set(name, index + 1);
     return all()[index]?.data as EventData[Name];
   }
 
   async over(): Promise<void> {
-    await until(() => this.isOver);
+    await eventually(() => this.isOver);
   }
 
   /** Stops reading, so that unread events pile up at the node. */

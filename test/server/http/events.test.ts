@@ -1,7 +1,7 @@
 /** The stream of events: its events, its listeners, and how it ends. */
 import assert from "node:assert/strict";
 import { afterEach, beforeEach, describe, test } from "node:test";
-import { until } from "../system/until.js";
+import { Deadline, eventually } from "../../eventually.js";
 import { EventListener } from "./event-listener.js";
 import { NOW_MS, startEdge, type TestEdge } from "./harness.js";
 
@@ -98,7 +98,7 @@ describe("the stream of events", () => {
     edge.meter.gauge("murmur_hints_pending", 7);
     let answered = 0;
     const totals = new Map<string, number>();
-    while (answered < 3 || totals.get("mends") === undefined) {
+    for (const deadline = new Deadline(); answered < 3 || totals.get("mends") === undefined; deadline.check()) {
       const { perSecond, requests, intervalMs, hintsPending, rows, node } = await listener.next("stats");
       answered += requests.answered;
       assert.equal(requests.p99Ms !== undefined, requests.answered > 0);
@@ -130,7 +130,7 @@ describe("the stream of events", () => {
 
   test("with stats=never it has no stats, and comments as a heartbeat", async () => {
     const listener = await listen("?stats=never");
-    await until(() => (listener.text.match(/^:$/gm) ?? []).length >= 3);
+    await eventually(() => (listener.text.match(/^:$/gm) ?? []).length >= 3);
     assert.deepEqual(
       listener.heard.map(({ name }) => name),
       ["hello"],
@@ -143,7 +143,7 @@ describe("the stream of events", () => {
     await first.next("stats");
     assert.equal(listeners(), 2);
     first.close();
-    await until(() => listeners() === 1);
+    await eventually(() => listeners() === 1);
     let isAsked = false;
     edge.store.describe = () => {
       isAsked = true;
@@ -151,7 +151,7 @@ describe("the stream of events", () => {
     };
     const beats = () => (second.text.match(/^:$/gm) ?? []).length;
     const from = beats();
-    await until(() => beats() > from + 3);
+    await eventually(() => beats() > from + 3);
     assert.equal(isAsked, false);
     assert.equal((await (await listen()).next("stats")).node, "n1");
     assert.equal(isAsked, true);
@@ -165,7 +165,7 @@ describe("the stream of events", () => {
     assert.match(String(refused.json.detail), /eventListenersMax/);
     assert.equal(refused.headers["retry-after"], "1");
     opened[0]?.close();
-    await until(() => listeners() === 2);
+    await eventually(() => listeners() === 2);
     await (await listen()).next("hello");
   });
 
@@ -218,7 +218,7 @@ describe("streams that nobody reads", () => {
     const name = "n".repeat(100_000);
     for (let count = 1; dropped() === 0; count++) {
       edge.store.onMemberChange(name, "up");
-      await until(() => quick.heard.filter((event) => event.name === "member").length === count);
+      await eventually(() => quick.heard.filter((event) => event.name === "member").length === count);
     }
     assert.equal(dropped(), 1);
     assert.equal(edge.meter.readings("murmur_event_listeners")[0]?.value, 1);
@@ -232,7 +232,15 @@ describe("streams that nobody reads", () => {
     slow.pause();
     const name = "n".repeat(1024 * 1024);
     for (let count = 0; count < 30; count++) edge.store.onMemberChange(name, "up");
-    await edge.stop();
-    slow.close();
+    let isStopped = false;
+    const stopped = edge.stop().then(() => {
+      isStopped = true;
+    });
+    try {
+      await eventually(() => isStopped);
+    } finally {
+      slow.close();
+      await stopped;
+    }
   });
 });

@@ -7,7 +7,7 @@ import { after, before, test } from "node:test";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { FrameParser, packFrames } from "../../../src/util/frames.js";
 import { type AnswerMessage, CANCEL, decodeAnswer, encodeRequest } from "../../../src/util/request-frames.js";
-import { until } from "../system/until.js";
+import { Deadline, eventually } from "../../eventually.js";
 import { NOW_MS, startEdge, type TestEdge } from "./harness.js";
 
 const ADA = "/v1/buckets/users/keys/ada";
@@ -39,7 +39,7 @@ class Framed {
   }
 
   async answerTo(id: number): Promise<AnswerMessage> {
-    for (;;) {
+    for (const deadline = new Deadline(); ; deadline.check()) {
       const answer = this.answers.find((each) => each.id === id);
       if (answer !== undefined) return answer;
       await new Promise<void>((resolve) => {
@@ -139,7 +139,7 @@ test("a request that was cancelled before its turn is not served", async () => {
   const cancelled = framed.send("PUT", ADA, [], Buffer.from("late"));
   framed.send(CANCEL, "", [], NO_BODY, cancelled);
   const last = framed.send("GET", ADA);
-  await until(() => edge.store.held?.length === 41);
+  await eventually(() => edge.store.held?.length === 41);
   release(edge);
   await framed.answerTo(last);
   assert.equal(edge.store.writes.length, length);
@@ -154,11 +154,11 @@ test("while a client does not read its answers, no more of its requests begin", 
   const framed = await connect(large.server.port);
   framed.socket.pause();
   for (let count = 0; count < 300; count++) framed.send("GET", ADA);
-  await until(() => store.reads.length > 0);
+  await eventually(() => store.reads.length > 0);
   for (let round = 0; round < 50; round++) await new Promise(setImmediate);
   assert.ok(store.reads.length < 300, `${store.reads.length} requests have begun`);
   framed.socket.resume();
-  await until(() => framed.answers.length === 300);
+  await eventually(() => framed.answers.length === 300);
   framed.socket.destroy();
   await large.stop();
 });
@@ -178,7 +178,7 @@ test("an answer with a header that is too long for a frame comes without it", as
 test("a connection above the limit does not change to frames: its client learns the reason", async () => {
   const full = await startEdge({ limits: { connectionsMax: 1 } });
   const first = dial(full.server.port, "127.0.0.1");
-  await until(() => full.server.connections === 1);
+  await eventually(() => full.server.connections === 1);
   const headers = { Connection: "Upgrade", Upgrade: "murmur/1" };
   const refused = await full.ask("GET", "/v1/frames", { headers });
   assert.deepEqual([refused.status, refused.json.code], [503, "overloaded"]);
@@ -194,7 +194,7 @@ test("an idle connection is closed, even if its client does not end it", async (
   const [frame] = packFrames([encodeRequest(1, "GET", ADA, [], NO_BODY)]) as [Buffer];
   socket.write(frame.subarray(0, 20));
   await once(socket.resume(), "end");
-  await until(() => idle.server.connections === 0);
+  await eventually(() => idle.server.connections === 0);
   socket.destroy();
   await idle.stop();
 });

@@ -6,7 +6,7 @@ import { connect } from "node:net";
 import { test } from "node:test";
 import { createHttpServer } from "../../../src/server/http/server/server.js";
 import { PromMeter } from "../../../src/server/system/meter.js";
-import { until } from "../system/until.js";
+import { eventually } from "../../eventually.js";
 import { bodyOf, configOf, FakeStore, startEdge } from "./harness.js";
 
 const ADA = "/v1/buckets/users/keys/ada";
@@ -21,7 +21,7 @@ test("draining finishes the requests under way, then closes", async () => {
   live.resume();
   await once(live, "end");
   const answered = draining.ask("GET", ADA, { headers: { connection: "keep-alive" } });
-  await until(() => draining.store.held?.length === 1);
+  await eventually(() => draining.store.held?.length === 1);
   const stopped = draining.stop();
   // The port is still open, and new clients are told that the node stops.
   const listener = await draining.ask("GET", "/v1/events");
@@ -39,7 +39,7 @@ test("draining ends requests that take too long", async () => {
   const draining = await startEdge({ limits: { drainMsMax: 20 } });
   draining.store.held = [];
   const cut = assert.rejects(draining.ask("GET", ADA), { code: "ECONNRESET" });
-  await until(() => draining.store.held?.length === 1);
+  await eventually(() => draining.store.held?.length === 1);
   await draining.stop();
   await cut;
   for (const answer of draining.store.held) answer();
@@ -74,7 +74,7 @@ test("all bodies under way together have a limit, and each leaves room when it i
     edge.store.held = [];
     const put = (body: string) => edge.ask("PUT", "/v1/buckets/b/keys/k", { body });
     const pending = [put("x".repeat(bytes)), put("x".repeat(bytes))];
-    await until(() => edge.store.held?.length === 2);
+    await eventually(() => edge.store.held?.length === 2);
     const refused = await put("x".repeat(bytes));
     assert.equal(refused.status, 503);
     assert.equal(refused.json.code, "overloaded");
@@ -97,7 +97,7 @@ test("draining sends a 503 on idle connections, and a request that crosses it ha
     text += chunk;
   });
   socket.write(put);
-  await until(() => text.includes("204 No Content"));
+  await eventually(() => text.includes("204 No Content"));
   const stopped = edge.stop();
   // Sent before the 503 is read, as by a client that does not know yet that the node stops.
   socket.write(put);
@@ -114,10 +114,10 @@ test("while the server drains, its port stays open, and each new connection has 
   const edge = await startEdge({ limits: { drainNoticeMs: 500 } });
   edge.store.held = [];
   const first = edge.ask("GET", ADA, { headers: { connection: "keep-alive" } });
-  await until(() => edge.store.held?.length === 1);
+  await eventually(() => edge.store.held?.length === 1);
   const stopped = edge.stop();
   const late = edge.ask("PUT", ADA, { body: "x", headers: { connection: "keep-alive" } });
-  await until(() => edge.store.held?.length === 2);
+  await eventually(() => edge.store.held?.length === 2);
   for (const answer of edge.store.held) answer();
   assert.equal((await late).status, 204);
   assert.equal((await late).headers.connection, "close");
@@ -161,7 +161,7 @@ test("pipelined reads run side by side, and requests behind a change wait for it
   const socket = connect(edge.server.port, "127.0.0.1");
   socket.write(`${request("GET").repeat(2)}${put}${request("DELETE")}${request("GET").repeat(3)}`);
   for (const sideBySide of [2, 1, 1, 3]) {
-    await until(() => edge.store.held?.length === sideBySide);
+    await eventually(() => edge.store.held?.length === sideBySide);
     for (const answer of edge.store.held.splice(0)) answer();
   }
   socket.destroy();
@@ -186,8 +186,10 @@ test("requests pipelined behind an answer that the client does not wait for stop
   const left = await startEdge();
   const gauge = (name: string) => left.meter.readings(name)[0]?.value;
   const scrapeUntil = async (isThere: () => boolean): Promise<void> => {
-    do await left.ask("GET", "/metrics");
-    while (!isThere());
+    await eventually(async () => {
+      await left.ask("GET", "/metrics");
+      return isThere();
+    });
   };
   left.store.held = [];
   const key = "/v1/buckets/users/keys/ada HTTP/1.1\r\nHost: localhost\r\n";
@@ -195,7 +197,7 @@ test("requests pipelined behind an answer that the client does not wait for stop
   const events = "GET /v1/events HTTP/1.1\r\nHost: localhost\r\n\r\n".repeat(3);
   const socket = connect(left.server.port, "127.0.0.1").on("error", () => {});
   socket.write(`PUT ${key}Content-Length: 3\r\n\r\nabc`);
-  await until(() => left.store.held?.length === 1);
+  await eventually(() => left.store.held?.length === 1);
   for (const answer of left.store.held.splice(0)) answer();
   socket.write(`${reads}${events}PUT ${key}Content-Length: 3\r\n\r\nabc${reads}`);
   await scrapeUntil(() => gauge("murmur_event_listeners") === 3);

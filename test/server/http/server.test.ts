@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { after, before, beforeEach, test } from "node:test";
-import { until } from "../system/until.js";
+import { eventually } from "../../eventually.js";
 import { bodyOf, startEdge, type TestEdge } from "./harness.js";
 
 const ADA = "/v1/buckets/users/keys/ada";
@@ -261,7 +261,7 @@ async function firstAnswer([method, path, ...headers]: readonly string[]): Promi
 test("one request too many is refused before any work, and a later one is served", async () => {
   edge.store.held = [];
   const pending = [edge.ask("GET", ADA), edge.ask("PUT", ADA, { body: "x" })];
-  await until(() => edge.store.held?.length === 2);
+  await eventually(() => edge.store.held?.length === 2);
   const asked = edge.store.writes.length;
   for (const [method, sent] of [
     ["GET", {}],
@@ -293,7 +293,7 @@ test("the requests of clients that leave stop counting, whenever that happens", 
     for (const [index, bytes] of leaving.entries()) {
       const socket = connect(edge.server.port, "127.0.0.1");
       socket.write(bytes);
-      if (index === 1) await until(() => edge.store.held?.length !== 0);
+      if (index === 1) await eventually(() => edge.store.held?.length !== 0);
       else await once(socket, "connect");
       socket.resetAndDestroy();
     }

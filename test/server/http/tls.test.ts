@@ -12,7 +12,7 @@ import type { Clock } from "../../../src/core/ports.js";
 import { Certificate } from "../../../src/server/system/certificate.js";
 import { SimMeter } from "../../../src/sim/meter.js";
 import { makeAuthority, makeCertificate } from "../../certificates.js";
-import { until } from "../system/until.js";
+import { eventually } from "../../eventually.js";
 import { bodyOf, startEdge, type TestEdge } from "./harness.js";
 
 const folder = mkdtempSync(join(tmpdir(), "murmur-tls-"));
@@ -93,11 +93,11 @@ test("connections over TLS are kept, may be half-closed, and count toward connec
   half.end(GET);
   assert.match(await answer, /^HTTP\/1.1 404 /);
   const other = await dial(edge);
-  await until(() => edge.server.connections === 2);
+  await eventually(() => edge.server.connections === 2);
   assert.equal(await statusOf(edge.server.port, ADA), 503);
   assert.equal(await statusOf(edge.server.port, "/health/live", { Host: "10.1.2.3:8101" }), 200);
   for (const socket of [kept, other]) socket.destroy();
-  await until(() => edge.server.connections === 0);
+  await eventually(() => edge.server.connections === 0);
   await edge.stop();
 });
 

@@ -10,6 +10,7 @@ import { contentOf, siblingsOf } from "../../../src/server/merge-function/contra
 import { type MergeRefusal, Mergers } from "../../../src/server/merge-function/runner.js";
 import { PromMeter } from "../../../src/server/system/meter.js";
 import { utf8 } from "../../../src/util/bytes.js";
+import { eventually } from "../../eventually.js";
 import { configOf } from "../http/harness.js";
 
 const folder = mkdtempSync(join(tmpdir(), "murmur-merge-"));
@@ -174,7 +175,7 @@ test("a function that takes too much time or memory is ended and started again, 
   const opened = await open("hangs.js", text, { mergeMsMax: 400, mergeHeapBytesMax: 8 * 1024 * 1024 });
   const merged = async (): Promise<void> => {
     // Until the next thread has started, there is no merged value.
-    while ((await opened.merge([json([0]), json([0])])) === undefined) await new Promise(setImmediate);
+    await eventually(async () => (await opened.merge([json([0]), json([0])])) !== undefined);
   };
   await merged();
   const hanging = opened.merge([json([1]), json([0])]);

@@ -58,7 +58,8 @@ test("ioredis and node-redis", async (context) => {
 
   await context.test("while a node is killed, each increment that was answered counts once", async () => {
     const keys = ["k1", "k2", "k3", "k4", "k5", "k6", "x:1", "x:2"];
-    let [answered, unknown, rounds] = [0, 0, 0];
+    let answered = 0;
+    let unknown = 0;
     let killed: Promise<void> | undefined;
     const count = (client: Redis | typeof node, key: string) =>
       client.incr(key).then(
@@ -67,7 +68,7 @@ test("ioredis and node-redis", async (context) => {
           message.includes("may have been applied") ? unknown++ : assert.match(message, /^(TRY|NOREP)/),
       );
     const round = () => Promise.all(keys.flatMap((key) => [count(io, key), count(node, key)]));
-    while (rounds++ < 12) {
+    for (let rounds = 1; rounds <= 12; rounds++) {
       if (rounds === 5) killed = cluster.kill("n3");
       await round();
     }

@@ -5,13 +5,15 @@ import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { parseClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
 import { noteRedisRules } from "../../../src/server/data-directory.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
-import { eventually } from "../../eventually.js";
+import { Deadline, eventually } from "../../eventually.js";
 import { nodeFor, type RawClient, type Shown } from "./harness.js";
 
 async function scanned(client: RawClient, options: string): Promise<string[]> {
   const keys: string[] = [];
   let cursor = "0";
+  const deadline = new Deadline();
   do {
+    deadline.check();
     const [next, page] = (await client.ask(`SCAN ${cursor} ${options}`)) as [string, string[]];
     assert.ok(Number.isSafeInteger(Number(next)));
     keys.push(...page);
@@ -36,7 +38,7 @@ test("commands on a node of its own", async (context) => {
         [`GET ${key}`, "b"],
         [`PEXPIRE ${key} 1`, 1],
       );
-      while ((await client.ask(`GET ${key}`)) !== null);
+      await eventually(async () => (await client.ask(`GET ${key}`)) === null);
       await client.expect([`DEL ${key}`, 0]);
       assert.equal((await fetch(`${url}/v1/buckets/exact/keys/${key}`)).status, 404);
       await client.expect([`EXPIRE ${key} 5`, 0], [`DEL ${key}`, 0], [`SET ${key} c`, "+OK"], [`DEL ${key} ${key}`, 1]);
@@ -121,7 +123,7 @@ test("commands on a node of its own", async (context) => {
     const keys = Array.from({ length: 360 }, (_, index) => `${["scan", "x:scan", "r:scan"][index % 3]}${index}`).sort();
     await client.expect([["MSET", ...keys.flatMap((key) => [key, "v"])], "+OK"], ["SADD scans a", 1]);
     await client.expect(["SET x:scan-gone v PX 1", "+OK"]);
-    while ((await client.ask("GET x:scan-gone")) !== null);
+    await eventually(async () => (await client.ask("GET x:scan-gone")) === null);
     // A change of an agreed bucket is listed only when its owner has heard that it is decided.
     await eventually(async () => (await scanned(client, "MATCH x:scan*")).length === 120);
     assert.deepEqual(await scanned(client, "MATCH *scan* TYPE string"), keys);
@@ -181,7 +183,7 @@ test("commands on a node of its own", async (context) => {
       ],
     );
     old.socket.destroy();
-    while ((await client.ask("PUBLISH news again")) !== 0);
+    await eventually(async () => (await client.ask("PUBLISH news again")) === 0);
   });
 });
 

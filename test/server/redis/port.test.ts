@@ -86,7 +86,7 @@ test("the port of a node of its own", async (context) => {
   await context.test("a long pipeline leaves room for the command of another connection", async () => {
     const other = await open();
     const replies = client.pipeline(Array.from({ length: 1000 }, () => "INCR turns"));
-    while ((await other.ask("GET turns")) === null);
+    await eventually(async () => (await other.ask("GET turns")) !== null);
     assert.ok(Number(await other.ask("GET turns")) < 1000);
     assert.equal((await replies).at(-1), 1000);
   });
@@ -110,7 +110,7 @@ test("the port of a node of its own", async (context) => {
     const slow = await open();
     await slow.expect(["SUBSCRIBE c", ["subscribe", "c", 1]]);
     slow.socket.pause();
-    while ((await client.ask(["PUBLISH", "c", "m".repeat(500_000)])) !== 0);
+    await eventually(async () => (await client.ask(["PUBLISH", "c", "m".repeat(500_000)])) === 0);
     slow.socket.resume();
     await slow.closed;
   });
@@ -134,7 +134,10 @@ test("EXEC needs room as other commands do, and one that is refused ends its tra
   const [client, upload] = [await open(), await open()];
   // An upload takes the only room until its body has come.
   upload.socket.write("PUT /v1/buckets/plain/keys/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\n");
-  await eventually(async () => /requestsPendingMax/.test(String(await client.ask("GET k"))));
+  // A command that came before the upload would take the room, and the upload would be refused.
+  const metrics = async () => (await fetch(`${url}/metrics`)).text();
+  await eventually(metrics, (text) => /^murmur_requests_pending 1$/m.test(text));
+  await client.expect(["GET k", /^-TRYAGAIN .*requestsPendingMax/]);
   await client.expect(["MULTI", "+OK"], ["INCR k", "+QUEUED"], ["EXEC", /^-TRYAGAIN .*requestsPendingMax/]);
   upload.socket.write("v");
   await upload.next();

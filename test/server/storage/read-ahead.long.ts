@@ -8,6 +8,7 @@ import { DEFAULT_LIMITS, type Limits, MIB } from "../../../src/core/config/limit
 import type { Read } from "../../../src/core/ports.js";
 import { openStorage } from "../../../src/server/storage/storage.js";
 import { utf8 } from "../../../src/util/bytes.js";
+import { Deadline } from "../../eventually.js";
 
 const keyOf = (index: number) => utf8(`key ${index}`);
 
@@ -59,7 +60,7 @@ test("the log stays within its limit while threads read all the time", async (co
     for (slowDown(); !isOver; slowDown()) await scan();
   };
   const readers = Array.from({ length: 6 }, scanning);
-  while (scans < 30) await scan();
+  for (const deadline = new Deadline(); scans < 30; deadline.check()) await scan();
   for (let first = 500; first < 12_000; first += 50) {
     await write(first, 50);
     mostBytes = Math.max(mostBytes, storage.walBytes());

@@ -11,7 +11,7 @@ import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { StorageDamage } from "../../../src/core/ports.js";
 import { commitErrorOf, DiskBroken, StorageOpenError } from "../../../src/server/storage/errors.js";
 import { openStorage, type SqliteStorage } from "../../../src/server/storage/storage.js";
-import { until } from "../system/until.js";
+import { Deadline, eventually } from "../../eventually.js";
 import { barrier, commit, put, remove, text } from "./storage-harness.js";
 import { close, filesOf, headerOf, makeTemporaryDirectory, TIGHT_LIMITS, writeFiles } from "./storage-real.js";
 
@@ -37,7 +37,9 @@ function rows(storage: SqliteStorage): Map<string, string> {
 /** Overwrites rows until a checkpoint has run and the log starts anew. The row `last` has the number of the newest. */
 async function writeUntilFolded(storage: SqliteStorage): Promise<number> {
   let highest = 0;
+  const deadline = new Deadline();
   for (let number = 0; ; number++) {
+    deadline.check();
     commit(storage, [put(`${number % 50}`.padEnd(900, "-"), `${number}`), put("last", `${number}`)]);
     await barrier(storage);
     if (storage.walBytes() < highest / 2) return number;
@@ -113,7 +115,7 @@ describe("processes", () => {
   test("kill -9 loses no acknowledged row, and leaves no lock", async () => {
     const dir = newDirectory();
     const { child, lines, nextLine } = start("write", dir);
-    while (lines.length < 1000) await nextLine();
+    for (const deadline = new Deadline(); lines.length < 1000; deadline.check()) await nextLine();
     assert.throws(
       () => open(dir),
       (error) =>
@@ -176,10 +178,10 @@ describe("a store in its directory", () => {
     const sizeOf = () => statSync(join(dir, "store.db")).size;
     const value = Buffer.alloc(50_000, 1);
     for (let row = 0; row < 12; row++) commit(storage, [{ key: text(`${row}`.padStart(2, "0")), value }]);
-    await until(() => sizeOf() > 5 * value.length);
+    await eventually(() => sizeOf() > 5 * value.length);
     // The rest stands at the end of the file, and has to move.
     for (let row = 0; row < 10; row++) commit(storage, [remove(`${row}`.padStart(2, "0"))]);
-    await until(() => sizeOf() < 4 * value.length);
+    await eventually(() => sizeOf() < 4 * value.length);
     assert.deepEqual([...rows(storage).keys()], ["10", "11"]);
     assert.ok(value.equals(storage.durable(text("11")) ?? Buffer.alloc(0)));
     await close(storage);

@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, test } from "node:test";
 import { fileURLToPath } from "node:url";
+import { Deadline } from "../../eventually.js";
 import { assertWhole, brokenStore, open } from "./storage-broken.js";
 import { close, makeTemporaryDirectory } from "./storage-real.js";
 
@@ -18,7 +19,8 @@ test("a store with the mark stays complete and keeps its identity, at whatever s
   const name = await brokenStore(dir);
   const left = new Set<string>();
   let steps = 1;
-  for (; ; steps++) {
+  for (const deadline = new Deadline(); ; steps++) {
+    deadline.check();
     const { signal, stderr } = spawnSync(process.execPath, [CHILD, "killed", dir, `${steps}`], { encoding: "utf8" });
     assert.equal(stderr, "");
     if (signal === null) break;

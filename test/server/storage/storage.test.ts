@@ -8,6 +8,7 @@ import { StorageDamage } from "../../../src/core/ports.js";
 import { SimClock } from "../../../src/sim/clock.js";
 import { SimDisk } from "../../../src/sim/disk.js";
 import { SimStorage } from "../../../src/sim/storage.js";
+import { Deadline } from "../../eventually.js";
 import { storageSuite } from "./storage.suite.js";
 import { barrier, commit, type Harness, put, remove, text } from "./storage-harness.js";
 import { RealHarness } from "./storage-real.js";
@@ -29,7 +30,7 @@ function simulated(groupOnItsWay: "lost" | "kept"): Harness {
     },
     async settle() {
       const done = barrier(storage);
-      while (clock.step());
+      for (const deadline = new Deadline(); clock.step(); deadline.check());
       await done;
     },
     crash() {

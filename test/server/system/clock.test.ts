@@ -6,10 +6,10 @@ import { RealClock } from "../../../src/server/system/clock.js";
 import { RealRandom } from "../../../src/server/system/random.js";
 import { SIM_EPOCH_MS, SimClock } from "../../../src/sim/clock.js";
 import { SimRandom } from "../../../src/sim/random.js";
+import { Deadline, eventually } from "../../eventually.js";
 import { clockSuite } from "./clock.suite.js";
-import { until } from "./until.js";
 
-clockSuite({ name: "real", open: () => ({ clock: new RealClock(), until }) });
+clockSuite({ name: "real", open: () => ({ clock: new RealClock(), until: eventually }) });
 
 clockSuite({
   name: "simulated",
@@ -17,7 +17,8 @@ clockSuite({
     const world = new SimClock();
     const clock = world.nodeClock({ driftPpm: 200, offsetMs: -5000 });
     const run = async (condition: () => boolean): Promise<void> => {
-      while (!condition()) assert.ok(world.step(), "time came to its end");
+      for (const deadline = new Deadline(); !condition(); deadline.check())
+        assert.ok(world.step(), "time came to its end");
     };
     return { clock, until: run };
   },
@@ -34,7 +35,7 @@ test("real: a delay that has passed is due at once, and one beyond the timers of
   const cancels = [2 ** 31, Number.MAX_SAFE_INTEGER].map((delayMs) => clock.after(delayMs, () => events.push("far")));
   clock.after(-1, () => events.push("passed"));
   clock.after(5, () => events.push("near"));
-  await until(() => events.includes("near"));
+  await eventually(() => events.includes("near"));
   for (const cancel of cancels) cancel();
   assert.deepEqual(events, ["passed", "near"]);
 });
@@ -51,7 +52,7 @@ test("real: after a pause of the process, waiting input comes before overdue tim
   client.write("waits in the kernel");
   const pauseEndMs = clock.nowMs() + 20;
   while (clock.nowMs() < pauseEndMs);
-  await until(() => events.length === 2);
+  await eventually(() => events.length === 2);
   client.destroy();
   server.close();
   assert.deepEqual(events, ["input", "timer"]);

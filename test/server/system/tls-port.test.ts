@@ -6,7 +6,7 @@ import { after, test } from "node:test";
 import { connect as connectTls, type TLSSocket } from "node:tls";
 import { newAuthority, newNodeCertificate } from "../../../src/cli/setup/certificates.js";
 import { TlsPort } from "../../../src/server/system/tls.js";
-import { until } from "./until.js";
+import { eventually } from "../../eventually.js";
 
 const authority = await newAuthority("test");
 const issued = await newNodeCertificate(authority, { cluster: "test", id: "n1", hosts: [] });
@@ -54,11 +54,11 @@ test("a connection that does not finish its handshake is closed", async () => {
 test("closing the port ends handshakes under way, and leaves open connections to their owner", async () => {
   const { tlsPort, port, secure } = await open(60_000);
   const client = connectTls({ port, host: "127.0.0.1", ca: authority.cert });
-  await until(() => secure.length > 0);
+  await eventually(() => secure.length > 0);
   const [socket] = secure as [TLSSocket];
   const late = beginHandshake(port);
   const [below] = (await once(servers.at(-1) as Server, "connection")) as [Socket];
-  await until(() => below.bytesRead > 0);
+  await eventually(() => below.bytesRead > 0);
   tlsPort.close("silent");
   assert.ok(!below.destroyed);
   tlsPort.close();

@@ -6,7 +6,7 @@ import { PeerSettings } from "../../../src/core/membership/peer-settings.js";
 import { sharedSettingsOf } from "../../../src/core/membership/shared-settings.js";
 import { parseClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
 import { freePorts } from "../../../src/testing/processes.js";
-import { until } from "../system/until.js";
+import { eventually } from "../../eventually.js";
 import { closeAll, exchange, HOST, isConnected, listen, TEST_LIMITS } from "./tcp.js";
 
 after(closeAll);
@@ -22,10 +22,10 @@ test("a peer tells its new address when it connects, and a failed dial is logged
   const own = settingsOf("n1");
   const limits = { ...TEST_LIMITS, peerSilenceMsMax: 20 };
   const n1 = await listen("n1", { limits, peerSettings: own, peers: [{ id: "n2", host: HOST, port: former }] });
-  await until(() => n1.warnings.length > 0);
+  await eventually(() => n1.warnings.length > 0);
   const peers = [{ id: "n1", host: HOST, port: n1.port }];
   const n2 = await listen("n2", { limits, peerSettings: settingsOf("n2"), port: present, peers });
-  await until(() => isConnected(n1, "n2"));
+  await eventually(() => isConnected(n1, "n2"));
   await exchange(n1, n2);
   assert.deepEqual(own.addressOf("n2"), { host: HOST, http, peer: present });
   assert.deepEqual(

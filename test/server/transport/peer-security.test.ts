@@ -12,7 +12,7 @@ import { RealClock } from "../../../src/server/system/clock.js";
 import { PeerSecurity } from "../../../src/server/transport/peer-security.js";
 import { SimMeter } from "../../../src/sim/meter.js";
 import { utf8 } from "../../../src/util/bytes.js";
-import { until } from "../system/until.js";
+import { eventually } from "../../eventually.js";
 import { closeAll, connected, exchange, isConnected, listen, type Member, wire } from "./tcp.js";
 
 const OPEN = { secret: undefined, allowedHosts: [], allowedOrigins: [] };
@@ -67,7 +67,7 @@ describe("nodes with a secret", () => {
     await connected([one, two]);
     const stranger = await member("n3", { secret: utf8("a guess of the secret"), plainPeers: false });
     wire([one, two, stranger]);
-    await until(() => stranger.verdicts.length > 0);
+    await eventually(() => stranger.verdicts.length > 0);
     assert.equal(stranger.verdicts[0]?.field, "secret");
     await exchange(one, two);
     assert.deepEqual([one.verdicts, two.verdicts], [[], []]);
@@ -82,7 +82,7 @@ describe("nodes with a secret", () => {
     const write = (index: number, content: string) => {
       writeFileSync(files[index] as string, content, { mode: 0o600 });
       const before = logged.length;
-      return until(() => logged.length > before);
+      return eventually(() => logged.length > before);
     };
     const [old, both, swapped, fresh] = [
       "the old secret of all",
@@ -112,7 +112,7 @@ describe("nodes with a secret", () => {
 
   test("refuse one without a secret by name", async () => {
     const [one, two] = await pair({ secret: SECRET, plainPeers: false }, {});
-    await until(() => two.warnedOf("secret") !== undefined && one.warnedOf("TLS") !== undefined);
+    await eventually(() => two.warnedOf("secret") !== undefined && one.warnedOf("TLS") !== undefined);
     assert.equal(two.warnedOf("secret")?.facts.theirs, "a secret");
     assert.equal(one.warnedOf("TLS")?.facts.theirs, "none");
   });
@@ -204,7 +204,7 @@ describe("nodes with certificates", () => {
       await connected(members);
       const stranger = await certified("n3", ...(await issue()));
       wire([...members, stranger]);
-      await until(() => stranger.verdicts.length > 0 && members[0].warnedOf("certificate") !== undefined);
+      await eventually(() => stranger.verdicts.length > 0 && members[0].warnedOf("certificate") !== undefined);
       assert.equal(stranger.verdicts[0]?.field, "certificate");
       assert.match(String(members[0].warnedOf("certificate")?.facts.theirs), theirs);
       assert.deepEqual([members[0].verdicts, members[1].verdicts], [[], []]);

@@ -6,6 +6,7 @@ import { laneBytes } from "../../../src/core/rpc/lanes.js";
 import { SimClock } from "../../../src/sim/clock.js";
 import { SimRandom } from "../../../src/sim/random.js";
 import { CALM, SimNetwork } from "../../../src/sim/transport.js";
+import { Deadline } from "../../eventually.js";
 import type { Fleet } from "./transport.suite.js";
 
 export type Wrap = (inner: Transport, clock: SimClock, id: NodeId) => Transport;
@@ -24,7 +25,8 @@ export async function simulatedFleet(
   return {
     transport: (id) => ports.get(id) as Transport,
     until: async (condition) => {
-      while (!condition()) assert.ok(clock.step(), `nothing more happens: ${condition}`);
+      for (const deadline = new Deadline(); !condition(); deadline.check())
+        assert.ok(clock.step(), `nothing more happens: ${condition}`);
     },
     crash: async (id) => network.detach(id),
     restart: async (id) => void ports.set(id, attach(id)),

@@ -8,7 +8,7 @@ import { SimRandom } from "../../../src/sim/random.js";
 import { NO_BYTES, utf8 } from "../../../src/util/bytes.js";
 import { packFrames } from "../../../src/util/frames.js";
 import { introduce, knock, partyOf } from "../../cluster/torture/hostile-peer.js";
-import { until } from "../system/until.js";
+import { eventually } from "../../eventually.js";
 import {
   close,
   closeAll,
@@ -58,7 +58,7 @@ describe("strangers on the peer port", () => {
     const [one, two] = (await cluster(["n1", "n2"])) as [Member, Member];
     for (const [index, [, bytes]] of garbage.entries()) {
       await shownTheDoor(one.port, bytes);
-      await until(() => one.transport.statistics().connectionsMalformed === index + 1);
+      await eventually(() => one.transport.statistics().connectionsMalformed === index + 1);
       await exchange(two, one);
       await exchange(one, two);
     }
@@ -69,7 +69,7 @@ describe("strangers on the peer port", () => {
   test("malformed bytes from a member close only that connection", async () => {
     const [one, two, three] = (await cluster(["n1", "n2", "n3"])) as [Member, Member, Member];
     await close(three);
-    await until(() => !isConnected(one, "n3"));
+    await eventually(() => !isConnected(one, "n3"));
     const socket = await silentMember("n3", one);
     socket.write(damaged);
     await once(socket, "close");
@@ -90,9 +90,9 @@ describe("strangers on the peer port", () => {
     const strangers = await Promise.all(Array.from({ length: 12 }, () => knock(one.port)));
     let left = strangers.length;
     for (const socket of strangers) socket.resume().on("close", () => left--);
-    await until(() => left === 4);
+    await eventually(() => left === 4);
     wire([one, two]);
-    await until(() => isConnected(two, "n1"));
+    await eventually(() => isConnected(two, "n1"));
     await exchange(two, one);
     for (const socket of strangers) socket.destroy();
   });
@@ -119,7 +119,7 @@ describe("a node that dials another", () => {
       const [one, two] = (await cluster(["n1", "n2"], { secret })) as [Member, Member];
       const newcomer = await listen("n3", changes);
       wire([one, two, newcomer]);
-      await until(() => newcomer.verdicts.length > 0 && one.warnedOf(field) !== undefined);
+      await eventually(() => newcomer.verdicts.length > 0 && one.warnedOf(field) !== undefined);
       assert.equal(newcomer.verdicts[0]?.field, field);
       const [here, there] = [newcomer.warnedOf(field)?.facts, one.warnedOf(field)?.facts];
       assert.ok(here !== undefined && there !== undefined);
@@ -135,7 +135,7 @@ describe("a node that dials another", () => {
     const [one, two] = (await cluster(["n1", "n2"], { limits })) as [Member, Member];
     const double = await listen("n2", { limits });
     double.transport.setPeers([{ id: "n1", host: HOST, port: one.port }]);
-    await until(() => double.verdicts.length > 0);
+    await eventually(() => double.verdicts.length > 0);
     assert.equal(double.verdicts[0]?.field, "node id");
     assert.equal(one.warnedOf("node id")?.facts.peer, "n2");
     await exchange(two, one);
@@ -148,7 +148,7 @@ describe("a node that dials another", () => {
     const { port } = silent.address() as AddressInfo;
     const one = await listen("n1", { limits: { ...TEST_LIMITS, handshakeDeadlineMs: 10, peerSilenceMsMax: 20 } });
     one.transport.setPeers([{ id: "n2", host: HOST, port }]);
-    await until(() => one.warnings.length > 0);
+    await eventually(() => one.warnings.length > 0);
     silent.close();
     assert.equal(
       one.warnings[0]?.sentence,
@@ -160,7 +160,7 @@ describe("a node that dials another", () => {
     const [one] = (await cluster(["n1", "n2"])) as [Member, Member];
     const foreigner = await listen("n9", { limits: { ...TEST_LIMITS, peerSilenceMsMax: 100, pingIntervalMs: 50 } });
     foreigner.transport.setPeers([{ id: "n1", host: HOST, port: one.port }]);
-    await until(() => foreigner.verdicts.length > 0);
+    await eventually(() => foreigner.verdicts.length > 0);
     assert.deepEqual(foreigner.verdicts[0], { peer: "n1", field: "node id", ours: "n9", theirs: "one of n2" });
   });
 
@@ -169,7 +169,7 @@ describe("a node that dials another", () => {
     const facts = FACTS.map((fact) => (fact[0] === "cluster" ? (["cluster", "x"] as const) : fact));
     const stranger = { ...partyOf("n2", newInstance(random), facts, undefined), isSettled: () => true };
     await assert.rejects(introduce(stranger, alone.id, alone.port, random));
-    await until(() => alone.warnedOf("cluster") !== undefined);
+    await eventually(() => alone.warnedOf("cluster") !== undefined);
     // A silent connection is closed later than a verdict would come.
     await shownTheDoor(alone.port, NO_BYTES);
     assert.deepEqual(alone.verdicts, []);
@@ -181,7 +181,7 @@ describe("a node that dials another", () => {
       { id: "n2", host: HOST, port: two.port },
       { id: "n3", host: HOST, port: two.port },
     ]);
-    await until(() => one.warnedOf("node id") !== undefined && two.warnedOf("node id") !== undefined);
+    await eventually(() => one.warnedOf("node id") !== undefined && two.warnedOf("node id") !== undefined);
     assert.equal(
       one.warnedOf("node id")?.sentence,
       'no connection with n3: node id is "n3" here and "n2" there; start each node once, at the address that the cluster file has for it',
@@ -196,7 +196,7 @@ describe("a node that dials another", () => {
     one.transport.setPeers([{ id: "n2", host: HOST, port: two.port }]);
     const stale = await silentMember("n2", one);
     two.transport.setPeers([{ id: "n1", host: HOST, port: one.port }]);
-    await until(() => isConnected(two, "n1"));
+    await eventually(() => isConnected(two, "n1"));
     assert.ok(one.warnedOf("node id") !== undefined, "it was refused while the old one might have lived");
     await exchange(two, one);
     assert.deepEqual(two.verdicts, []);
@@ -224,11 +224,11 @@ describe("a node that dials another", () => {
     assert.ok(address !== null && typeof address === "object");
     two.transport.setPeers([{ id: "n1", host: HOST, port: one.port }]);
     one.transport.setPeers([{ id: "n2", host: HOST, port: address.port }]);
-    await until(() => isConnected(one, "n2"));
+    await eventually(() => isConnected(one, "n2"));
     isDead = true;
-    await until(() => !isConnected(one, "n2"));
+    await eventually(() => !isConnected(one, "n2"));
     isDead = false;
-    await until(() => isConnected(one, "n2"));
+    await eventually(() => isConnected(one, "n2"));
     await exchange(one, two);
   });
 });

@@ -7,7 +7,7 @@ import { RealRandom } from "../../../src/server/system/random.js";
 import type { Refusal } from "../../../src/server/transport/handshake.js";
 import { TcpTransport, type TcpTransportOptions } from "../../../src/server/transport/transport.js";
 import { SimMeter } from "../../../src/sim/meter.js";
-import { until } from "../system/until.js";
+import { eventually } from "../../eventually.js";
 
 export const HOST = "127.0.0.1";
 
@@ -89,7 +89,7 @@ export function isConnected(member: Member, to: NodeId): boolean {
 }
 
 export async function connected(members: readonly Member[]): Promise<void> {
-  await until(() => members.every((one) => members.every((two) => one === two || isConnected(one, two.id))));
+  await eventually(() => members.every((one) => members.every((two) => one === two || isConnected(one, two.id))));
 }
 
 /** Members of these names that can all send to each other. */
@@ -118,6 +118,6 @@ export async function exchange(from: Member, to: Member): Promise<void> {
   const before = to.received.length;
   from.transport.send(to.id, Buffer.from("are you there?"));
   from.transport.release();
-  await until(() => to.received.length > before);
+  await eventually(() => to.received.length > before);
   assert.equal(to.received.at(-1)?.from, from.id);
 }

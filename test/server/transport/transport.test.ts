@@ -5,7 +5,7 @@ import type { NodeId } from "../../../src/core/ports.js";
 import type { Link } from "../../../src/server/transport/link.js";
 import { TcpTransport } from "../../../src/server/transport/transport.js";
 import { SimMeter } from "../../../src/sim/meter.js";
-import { until } from "../system/until.js";
+import { eventually } from "../../eventually.js";
 import { simulatedFleet } from "./sim-fleet.js";
 import {
   close,
@@ -47,19 +47,21 @@ async function realFleet(ids: readonly NodeId[], limits: Limits): Promise<Fleet>
       transport.setPeers(ids.map((id) => ({ id, host: HOST, port: ports.get(id) as number })));
     }
     const all = [...transports.values()];
-    await until(() => all.every((transport) => [...transport.statistics().peersConnected.values()].every(Boolean)));
+    await eventually(() =>
+      all.every((transport) => [...transport.statistics().peersConnected.values()].every(Boolean)),
+    );
   };
   const stop = (transport: TcpTransport): Promise<void> => new Promise((resolve) => transport.close(resolve));
   await Promise.all(ids.map(start));
   await connect();
   return {
     transport: (id) => transports.get(id) as TcpTransport,
-    until,
+    until: eventually,
     crash: async (id) => {
       await stop(transports.get(id) as TcpTransport);
       transports.delete(id);
       const others = [...transports.values()];
-      await until(() => others.every((transport) => transport.statistics().peersConnected.get(id) === false));
+      await eventually(() => others.every((transport) => transport.statistics().peersConnected.get(id) === false));
     },
     restart: async (id) => {
       await start(id);
@@ -81,7 +83,7 @@ describe("the transport over TCP", () => {
       one.transport.send("n2", Buffer.from(`turn ${turn}`));
       one.transport.release();
     }
-    await until(() => two.received.length > 0);
+    await eventually(() => two.received.length > 0);
     assert.equal(two.received.length, 1);
     assert.equal(two.received[0]?.frames.length, 100);
     const { framesSent, bytesSent } = one.transport.statistics();
@@ -96,11 +98,11 @@ describe("the transport over TCP", () => {
     const at = (peer: Member, datacenter: string) => ({ id: peer.id, host: "127.0.0.1", port: peer.port, datacenter });
     one.transport.setPeers([at(near, "dc1"), at(far, "dc2")]);
     for (const peer of [near, far]) peer.transport.setPeers([at(one, "dc1")]);
-    await until(() => isConnected(one, "n2") && isConnected(one, "n3"));
+    await eventually(() => isConnected(one, "n2") && isConnected(one, "n3"));
     one.transport.send("n2", Buffer.alloc(100));
     one.transport.send("n3", Buffer.alloc(1000));
     one.transport.release();
-    await until(() => near.received.length + far.received.length === 2);
+    await eventually(() => near.received.length + far.received.length === 2);
     const sentTo = (datacenter: string) => meter.value("murmur_sent_bytes_total", { datacenter });
     assert.ok(sentTo("dc1") > 100 && sentTo("dc1") < 200, `${sentTo("dc1")}`);
     assert.ok(sentTo("dc2") > 1000 && sentTo("dc2") < 1100, `${sentTo("dc2")}`);
@@ -113,7 +115,7 @@ describe("the transport over TCP", () => {
     for (let frame = 0; frame < 100; frame++) one.transport.send("n2", Buffer.alloc(100_000, frame));
     one.transport.release();
     assert.equal(one.transport.statistics().framesDropped, 91);
-    await until(() => two.transport.statistics().framesReceived === 9);
+    await eventually(() => two.transport.statistics().framesReceived === 9);
     await exchange(one, two);
   });
 
@@ -122,10 +124,10 @@ describe("the transport over TCP", () => {
     for (let frame = 0; frame < 200; frame++) one.transport.send("n2", Buffer.alloc(100_000, 1), "bulk");
     one.transport.release();
     // The first write fills the socket. Only frames that are not in the socket can be overtaken.
-    await until(() => one.transport.statistics().framesSent > 0);
+    await eventually(() => one.transport.statistics().framesSent > 0);
     one.transport.send("n2", Buffer.from("alive"), "control");
     one.transport.release();
-    await until(() => two.transport.statistics().framesReceived === 201);
+    await eventually(() => two.transport.statistics().framesReceived === 201);
     const frames = two.received.flatMap((input) => input.frames);
     assert.ok(frames.findIndex(({ length }) => length === 5) < 100, "it came among the last");
   });
@@ -153,7 +155,7 @@ describe("the transport over TCP", () => {
     const [one, two] = (await cluster(["n1", "n2"])) as [Member, Member];
     one.transport.send("n2", Buffer.from("for the former"));
     await close(two);
-    await until(() => !isConnected(one, "n2"));
+    await eventually(() => !isConnected(one, "n2"));
     assert.equal(one.transport.statistics().framesDropped, 1);
     const successor = await listen("n2");
     wire([one, successor]);
@@ -166,10 +168,10 @@ describe("the transport over TCP", () => {
     const limits = { ...TEST_LIMITS, dialRetryMsMin: 60_000, dialRetryMsMax: 60_000 };
     const [one, two] = (await cluster(["n1", "n2"], { limits })) as [Member, Member];
     await close(two);
-    await until(() => !isConnected(one, "n2"));
+    await eventually(() => !isConnected(one, "n2"));
     const back = await listen("n2", { port: two.port, limits });
     back.transport.setPeers([{ id: "n1", host: HOST, port: one.port }]);
-    await until(() => isConnected(back, "n1"));
+    await eventually(() => isConnected(back, "n1"));
     await exchange(back, one);
     await exchange(one, back);
     assert.equal(one.transport.statistics().framesDropped, 0);
@@ -209,7 +211,7 @@ describe("the transport over TCP", () => {
     await connected([one, moved]);
     await exchange(one, moved);
     assert.deepEqual([...one.transport.statistics().peersConnected.keys()], ["n2"]);
-    await until(() => !isConnected(three, "n1"));
+    await eventually(() => !isConnected(three, "n1"));
   });
 
   test("a member that tells a new address while it is dialled at the old one is dialled again when it is lost", async () => {
@@ -219,7 +221,7 @@ describe("the transport over TCP", () => {
     links.get("n2")?.learn({ host: HOST, port: 1 });
     await connected([one, two]);
     await close(two);
-    await until(() => !isConnected(one, "n2"));
+    await eventually(() => !isConnected(one, "n2"));
     const back = await listen("n2", { port: two.port });
     back.transport.setPeers([{ id: "n1", host: HOST, port: one.port }]);
     await connected([one, back]);

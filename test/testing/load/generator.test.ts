@@ -17,7 +17,7 @@ import { allErrors, type LoadReport, merged } from "../../../src/testing/load/re
 import { hedgesAmong, NEVER_SENT, NO_ANSWER, NO_ROOM } from "../../../src/testing/load/sender.js";
 import { SeededRandom } from "../../../src/util/seeded-random.js";
 import { problem } from "../../cli/harness.js";
-import { until } from "../../server/system/until.js";
+import { eventually } from "../../eventually.js";
 
 type Handler = (request: IncomingMessage, response: ServerResponse) => void;
 
@@ -187,7 +187,7 @@ test("with failsBeyondMax, requests above the limit fail at once, and all that w
   const url = await serve((_request, response) => waiting.push(response));
   const generator = new Generator(planFor(url, { arrivals, underWayMax: 2, lastingMs: 100, failsBeyondMax: true }));
   const running = outcomeOf(generator);
-  await until(() => waiting.length === 2 && generator.progress.failed === due - 2);
+  await eventually(() => waiting.length === 2 && generator.progress.failed === due - 2);
   for (const response of waiting) response.end();
   const { answered, reads, errors } = await running;
   assert.deepEqual([answered, reads.count, [...errors]], [2, 2, [[NO_ROOM, due - 2]]]);
