@@ -65,8 +65,10 @@ async function assertAllUnderstood({ id, url }: TestNode): Promise<void> {
 }
 
 /** The dashboard of an upgraded node names the peers that cannot tell it anything. */
-async function assertOldOnesNamed({ url }: TestNode, nodes: readonly TestNode[]): Promise<void> {
-  const old = nodes.flatMap(({ id, launch }) => (launch === undefined ? [] : { node: id, why: "unable" }));
+async function assertOldOnesNamed({ url }: TestNode, nodes: readonly TestNode[], release: Release): Promise<void> {
+  const old = nodes.flatMap(({ id, launch }) =>
+    launch === undefined || release.hasLog ? [] : { node: id, why: "unable" },
+  );
   await eventually(
     async () => (await (await fetch(`${url}/v1/cluster/top`)).json()) as ClusterTop,
     ({ missing }) => isDeepStrictEqual(missing, old),
@@ -99,7 +101,7 @@ for (const release of RELEASES) {
         await underLoad(working, () => cluster.start(node.id));
         for (const program of programs) await program.check();
         await single.round();
-        await assertOldOnesNamed(node, nodes);
+        await assertOldOnesNamed(node, nodes, release);
         await Promise.all(nodes.map(assertAllUnderstood));
       }
       const run = (words: string) => murmur([...words.split(" "), "--node", cluster.urls[2] as string]);
@@ -108,8 +110,10 @@ for (const release of RELEASES) {
         ({ code }) => code === 0,
       );
       assert.equal(stdout.match(/the log begins/g)?.length, 1, stdout);
-      // From its first change on, the cluster cannot go back.
       assert.equal((await run("bucket create tags --type set")).code, 0);
+      context.diagnostic(programs.map(({ rounds, failures }) => `${rounds} rounds, ${failures} repeated`).join("; "));
+      if (release.hasLog) return;
+      // From its first change on, the cluster cannot go back to a release without the log.
       await cluster.drain("n3");
       (nodes[2] as TestNode).launch = launch;
       await assert.rejects(cluster.start("n3"), /has format 2/);
@@ -122,7 +126,6 @@ for (const release of RELEASES) {
         await underLoad(working, () => cluster.start(node.id));
         for (const program of programs) await program.check();
       }
-      context.diagnostic(programs.map(({ rounds, failures }) => `${rounds} rounds, ${failures} repeated`).join("; "));
     });
   });
 }

@@ -5,7 +5,7 @@
  * A library that this release drops must therefore stay among the devDependencies while an earlier one needs it.
  */
 import { execFileSync, spawnSync } from "node:child_process";
-import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { basename, join, sep } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 
@@ -13,13 +13,19 @@ export interface Release {
   readonly commit: string;
   /** Whether it has buckets with `writes: agreed`. */
   readonly hasAgreement: boolean;
+  /** Whether it has the cluster's log, the dashboard and stores of format 3. */
+  readonly hasLog: boolean;
 }
 
 /** Each release gets a line here. */
 export const RELEASES: readonly Release[] = [
-  { commit: "a813caa", hasAgreement: false },
-  { commit: "08ecef6", hasAgreement: true },
+  { commit: "a813caa", hasAgreement: false, hasLog: false },
+  { commit: "08ecef6", hasAgreement: true, hasLog: false },
+  { commit: "c0f2a781", hasAgreement: true, hasLog: true },
 ];
+
+/** These folders have files with the same names as those that tests look for. */
+const NAMESAKES = ["cli", "load", "sim", "web"];
 
 const root = fileURLToPath(new URL("../../../../", import.meta.url));
 
@@ -30,12 +36,18 @@ export function reasonToSkip({ commit }: Release): string | undefined {
   return `git's history here lacks ${commit}: use a full clone, or run \`git fetch --unshallow\``;
 }
 
-/** The path of a compiled file of a release, outside its cli/. Files move, so it is found by its name alone. */
-export function fileOf({ commit }: Release, name: string): string {
+/** The folder with the package.json and the dist/ of a release. */
+export function packageOf({ commit }: Release): string {
   if (!existsSync(folderOf(commit))) compile(commit);
-  const dist = join(folderOf(commit), "dist");
+  return folderOf(commit);
+}
+
+/** The path of a compiled file of a release. Files move, so it is found by its name alone, outside of `NAMESAKES`. */
+export function fileOf(release: Release, name: string): string {
+  const { commit } = release;
+  const dist = join(packageOf(release), "dist");
   const found = readdirSync(dist, { recursive: true, encoding: "utf8" }).filter(
-    (path) => basename(path) === name && !path.includes(`cli${sep}`),
+    (path) => basename(path) === name && !path.split(sep).some((folder) => NAMESAKES.includes(folder)),
   );
   if (found.length !== 1) throw new Error(`${commit} has ${found.length} files named ${name}, and one is needed`);
   return join(dist, found[0] as string);
@@ -60,10 +72,14 @@ function compile(commit: string): void {
   execFileSync("tar", ["-xf", "-"], { cwd: folder, input });
   // Types are not checked: those of our libraries may have changed since.
   const compilerOptions = { noCheck: true, declaration: false };
-  const project = { extends: "./tsconfig.json", compilerOptions, include: ["src", "test/**/any-message.ts"] };
+  const include = ["src", "test/**/any-message.ts"];
+  const project = { extends: "./tsconfig.json", compilerOptions, include, exclude: [] };
   writeFileSync(join(folder, "release.json"), JSON.stringify(project));
   const tsc = join(root, "node_modules", "typescript", "bin", "tsc");
   execFileSync(process.execPath, [tsc, "-p", "release.json"], { cwd: folder, stdio: "inherit" });
+  const web = join(folder, "src", "web");
+  const filter = (file: string) => !file.endsWith(".ts");
+  if (existsSync(web)) cpSync(web, join(folder, "dist", "src", "web"), { recursive: true, filter });
   for (const sources of ["src", "test"]) rmSync(join(folder, sources), { recursive: true });
   renameSync(folder, folderOf(commit));
 }
