@@ -12,16 +12,18 @@ async function startScene(context: TestContext) {
   context.after(() => db.close().then(() => cluster.stop()));
   const streams: ServerResponse[] = [];
   const forbidden = new Set<unknown>();
+  const added: string[][] = [];
   const send = (event: string, data: object) =>
     streams.at(-1)?.write(`event: ${event}\ndata: ${JSON.stringify(data)}\n\n`);
   cluster.node("n1").instead = ({ method, query }, response) => {
-    if (forbidden.has(query.get("channel"))) return problem(response, 403, "forbidden");
+    if (method === "PUT") added.push(query.getAll("channel"));
+    if (query.getAll("channel").some((channel) => forbidden.has(channel))) return problem(response, 403, "forbidden");
     if (method !== "GET") return reply(response, 200, {});
     streams.push(response.writeHead(200));
     send("hello", { stream: "s", heartbeatMs: 60_000 });
     return true;
   };
-  return { db, streams, forbidden, publish: (channel: string) => send("message", { channel, text: "hi" }) };
+  return { db, streams, forbidden, added, publish: (channel: string) => send("message", { channel, text: "hi" }) };
 }
 
 test("a channel that is refused after a move is reported, and the others go on", async (context) => {
@@ -40,6 +42,25 @@ test("a channel that is refused after a move is reported, and the others go on",
   forbidden.clear();
   await eventually(() => times("b gap") === 1);
   assert.equal(streams.length, 5, "the first, its successor, and three moves");
+});
+
+test("channels share requests, also at a move, and the refusal of one is not that of the others", async (context) => {
+  const { db, streams, forbidden, added } = await startScene(context);
+  const names = Array.from({ length: 600 }, (_, index) => `room-${index}`);
+  let gaps = 0;
+  const subscribe = (name: string) => db.subscribe(name, () => {}, { onGap: () => gaps++, timeoutMs: 60_000 });
+  forbidden.add("secret");
+  const first = await Promise.allSettled(["a", "secret", "b"].map(subscribe));
+  assert.deepEqual(
+    first.map(({ status }) => status),
+    ["fulfilled", "rejected", "fulfilled"],
+  );
+  await Promise.all(names.map(subscribe));
+  added.length = 0;
+  streams[0]?.destroy();
+  await eventually(() => gaps === 602);
+  assert.deepEqual(added.flat().sort(), ["a", "b", ...names].sort());
+  assert.equal(added.length, 3);
 });
 
 test("a listener that is added by a listener gets only later messages", async (context) => {

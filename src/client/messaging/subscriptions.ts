@@ -18,6 +18,8 @@ interface Listening {
 
 /** Changes of the stream that are under way at once. They leave connections for batches. */
 const CHANGES_MAX = 16;
+/** A change names as many channels as fit into a query of this length, which proxies allow too. */
+const QUERY_LENGTH_MAX = 4000;
 /** After so many moves for refusals, a refused subscription is tried again alone, so that the others get their messages. */
 const MOVES_MAX = 3;
 
@@ -33,6 +35,9 @@ export class Subscriptions {
   private readonly effective = new Set<string>();
   private readonly due = new Set<string>();
   private readonly changing = new Set<string>();
+  private changesUnderWay = 0;
+  /** What was refused together with others. Each is asked for alone, to find out which of them the refusal is for. */
+  private readonly suspected = new Set<string>();
   /** The nodes that have failed since a subscription last became effective. */
   private tried: Endpoint[] = [];
   private failures = 0;
@@ -90,39 +95,76 @@ export class Subscriptions {
 
   /** Takes the next steps that bring the stream to what is wanted. Without subscriptions there is no stream. */
   private advance(): void {
-    const { stream, wanted, effective, due, changing } = this;
+    const { stream, wanted, effective, changing } = this;
     if (wanted.size === 0) return this.leave();
     if (stream === undefined) return this.cancelWait === undefined ? this.open() : undefined;
-    for (const query of due) {
-      if (stream !== this.stream || stream.id === undefined || changing.size >= CHANGES_MAX) return;
-      if (changing.has(query)) continue;
-      due.delete(query);
-      if (wanted.has(query) === effective.has(query)) continue;
-      const isAdded = wanted.has(query);
-      effective.delete(query);
-      changing.add(query);
-      stream.change(isAdded ? "PUT" : "DELETE", query, (error) => this.onChanged(query, isAdded, error));
+    while (stream === this.stream && stream.id !== undefined && this.changesUnderWay < CHANGES_MAX) {
+      const queries = this.takeDue();
+      if (queries.length === 0) break;
+      const isAdded = queries.some((query) => wanted.has(query));
+      for (const query of queries) {
+        effective.delete(query);
+        changing.add(query);
+      }
+      this.changesUnderWay++;
+      stream.change(isAdded ? "PUT" : "DELETE", queries.join("&"), (error) => this.onChanged(queries, isAdded, error));
     }
     if (effective.size >= wanted.size) this.forgetFailures();
+  }
+
+  /** The queries of the next change. Either all are to be added, or all are to be removed. */
+  private takeDue(): string[] {
+    const { wanted, effective, due, changing, suspected } = this;
+    const queries: string[] = [];
+    let length = 0;
+    for (const query of due) {
+      if (changing.has(query)) continue;
+      if (wanted.has(query) !== effective.has(query)) {
+        const [first] = queries;
+        length += query.length + 1;
+        const fits = first === undefined || (wanted.has(first) === wanted.has(query) && length <= QUERY_LENGTH_MAX);
+        if (!fits || (first !== undefined && (suspected.has(first) || suspected.has(query)))) break;
+        queries.push(query);
+      }
+      due.delete(query);
+    }
+    return queries;
   }
 
   private forgetFailures(): void {
     [this.tried, this.failures, this.refusals, this.lastError] = [[], 0, 0, undefined];
   }
 
-  private onChanged(query: string, isAdded: boolean, error: MurmurError | undefined): void {
+  private onChanged(queries: readonly string[], isAdded: boolean, error: MurmurError | undefined): void {
+    const { stream } = this;
+    this.changesUnderWay--;
+    if (error !== undefined && !isAdded) return this.onEnd(error);
+    const isUnclear = error !== undefined && queries.length > 1;
+    for (const query of queries) {
+      // A listener may have ended the stream.
+      if (stream !== this.stream) return;
+      if (isUnclear) {
+        this.changing.delete(query);
+        this.suspected.add(query);
+        this.due.add(query);
+      } else this.onAnswered(query, isAdded, error);
+    }
+    if (stream === this.stream) this.advance();
+  }
+
+  private onAnswered(query: string, isAdded: boolean, error: MurmurError | undefined): void {
     const all = [...(this.wanted.get(query) ?? [])];
     const isMoving = all.some(({ settle }) => settle === undefined);
     // What one node refuses to a subscription that was effective, another may allow.
-    if (error !== undefined && (!isAdded || (isMoving && this.refusals++ < MOVES_MAX))) return this.onEnd(error);
+    if (error !== undefined && isMoving && this.refusals++ < MOVES_MAX) return this.onEnd(error);
     this.changing.delete(query);
+    this.suspected.delete(query);
     if (error !== undefined && isMoving) this.tryLater();
     if (isAdded && error === undefined) this.effective.add(query);
     for (const { settle, options } of isAdded ? all : []) {
       if (settle !== undefined) settle(error);
       else callSafely(() => (error === undefined ? options.onGap?.() : options.onError?.(error)));
     }
-    this.advance();
   }
 
   /** Asks again for all that is wanted and not effective, after a wait that grows with the failures. */
@@ -156,7 +198,8 @@ export class Subscriptions {
     this.stream?.close();
     this.cancelWait?.();
     [this.stream, this.cancelWait] = [undefined, undefined];
-    for (const set of [this.effective, this.changing, this.due]) set.clear();
+    for (const set of [this.effective, this.changing, this.due, this.suspected]) set.clear();
+    this.changesUnderWay = 0;
     for (const query of this.wanted.keys()) this.due.add(query);
     if (this.wanted.size === 0) this.forgetFailures();
   }
