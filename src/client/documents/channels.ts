@@ -26,7 +26,50 @@ export function oneAtATime(task: () => Promise<unknown>): () => void {
   };
 }
 
-export function checkedPollMs(pollMs: number): number {
-  if (pollMs >= 1 && pollMs <= TIMER_MS_MAX) return pollMs;
+/** The time between two reads: `firstMs` after a change, and then twice as long each time, up to `idleMs`. */
+export interface PollTimes {
+  readonly firstMs: number;
+  readonly idleMs: number;
+}
+
+/** The option `pollMs` asks for a fixed interval. */
+export function pollTimesOf(pollMs: number | undefined, defaults: PollTimes): PollTimes {
+  if (pollMs === undefined || pollMs === null) return defaults;
+  if (pollMs >= 1 && pollMs <= TIMER_MS_MAX) return { firstMs: pollMs, idleMs: pollMs };
   throw badRequest(`pollMs is a number of milliseconds from 1 to ${TIMER_MS_MAX}, not ${pollMs}`);
+}
+
+/** Reads a document at intervals, in case a message was lost. It does not keep the process alive. */
+export class Poller {
+  private waitMs: number;
+  private timer: NodeJS.Timeout | undefined;
+
+  constructor(
+    private readonly times: PollTimes,
+    private readonly poll: () => void,
+  ) {
+    this.waitMs = times.firstMs;
+    this.wait();
+  }
+
+  /** Goes back to the short interval, because the document is in use or a read has failed. */
+  hurry(): void {
+    if (this.timer === undefined || this.waitMs === this.times.firstMs) return;
+    clearTimeout(this.timer);
+    this.waitMs = this.times.firstMs;
+    this.wait();
+  }
+
+  stop(): void {
+    clearTimeout(this.timer);
+    this.timer = undefined;
+  }
+
+  private wait(): void {
+    this.timer = setTimeout(() => {
+      this.waitMs = Math.min(2 * this.waitMs, this.times.idleMs);
+      this.wait();
+      this.poll();
+    }, this.waitMs).unref();
+  }
 }

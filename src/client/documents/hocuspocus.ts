@@ -5,7 +5,6 @@
  *     new Server({ port: 1234, extensions: [new Murmur({ client })] }).listen()
  */
 import type {
-  beforeBroadcastStatelessPayload,
   beforeHandleMessagePayload,
   beforeSyncPayload,
   Connection,
@@ -18,6 +17,7 @@ import type * as Y from "yjs";
 import { checkClient } from "./buckets.js";
 import { channelOf } from "./channels.js";
 import { Presence } from "./hocuspocus-presence.js";
+import { warnIfUntested } from "./peers.js";
 import { patiently, warner } from "./retry.js";
 import { type Binding, YjsStore, type YjsStoreOptions } from "./yjs.js";
 
@@ -39,6 +39,8 @@ const WITH_UPDATE = [1, 2];
 /** The origins for which Hocuspocus does not call `onStoreDocument`: the server that took an update has done that. */
 const FROM_STORE_3 = "__hocuspocus__redis__origin__";
 const FROM_STORE_4 = { source: "local", skipStoreHooks: true };
+/** The `socketId` with which a direct connection calls hooks. */
+const DIRECT = "server";
 
 export class Murmur implements Extension {
   readonly extensionName = "Murmur";
@@ -48,6 +50,7 @@ export class Murmur implements Extension {
   private readonly open = new WeakMap<Document, { readonly binding: Binding; readonly presence: Presence }>();
   private readonly onError: (error: Error, name: string) => void;
   private isVersion3 = true;
+  private hasWarnedOfFilter = false;
 
   constructor(private readonly options: MurmurOptions) {
     checkClient("Murmur", options);
@@ -62,6 +65,8 @@ export class Murmur implements Extension {
   async onConfigure({ configuration, version }: onConfigurePayload): Promise<void> {
     const major = Number.parseInt(version, 10);
     if (major < 3) throw new Error(`murmurdb/hocuspocus needs @hocuspocus/server 3 or later, not ${version}`);
+    warnIfUntested("@hocuspocus/server", version);
+    warnIfUntested("y-protocols");
     this.isVersion3 = major === 3;
     const beforeHandleMessage = async ({ document, connection, update }: beforeHandleMessagePayload) => {
       const sync = syncOf(update);
@@ -86,22 +91,48 @@ export class Murmur implements Extension {
     const options = { origin, initial: initial && ((doc: Y.Doc) => initial(doc, name)) };
     const binding = await patiently(() => this.store.open(name, document, options), goesOn);
     const channel = channelOf(buckets?.recent ?? "recent", "presence", name);
-    const presence = new Presence({ client, channel, document, origin, onError });
+    const presence = new Presence({
+      client,
+      channel,
+      document,
+      origin,
+      onError,
+      onFiltered: () => this.warnOfFilter(),
+    });
     await patiently(() => presence.start(), goesOn);
     this.open.set(document, { binding, presence });
   }
 
   /** Everything is being stored already. Direct connections wait for this hook. */
-  async onStoreDocument({ document }: { readonly document: Document }): Promise<void> {
-    await this.open.get(document)?.binding.stored();
+  async onStoreDocument({
+    document,
+    socketId,
+  }: {
+    readonly document: Document;
+    readonly socketId?: string;
+  }): Promise<void> {
+    try {
+      await this.open.get(document)?.binding.stored();
+    } catch (cause) {
+      // The client is closed, and `onError` was told. Only a direct connection has a caller who gets the error. For others
+      // Hocuspocus 3 makes an unhandled rejection of it, unless it has no message: then it only skips the later hooks.
+      throw this.isVersion3 && socketId !== DIRECT ? new Error("", { cause }) : cause;
+    }
   }
 
+  /** What a closed client has not stored will never be stored. To keep the document for it would hold up the server's shutdown. */
   async beforeUnloadDocument({ document }: { readonly document: Document }): Promise<void> {
-    await this.open.get(document)?.binding.stored();
+    const open = this.open.get(document);
+    await open?.presence.published();
+    await open?.binding.stored().catch(() => {});
   }
 
-  async beforeBroadcastStateless({ document, payload }: beforeBroadcastStatelessPayload): Promise<void> {
-    this.open.get(document)?.presence.publishStateless(payload);
+  private warnOfFilter(): void {
+    if (this.hasWarnedOfFilter) return;
+    this.hasWarnedOfFilter = true;
+    const message =
+      "broadcastStateless with a filter reaches only the connections of this server, not those of other servers";
+    process.emitWarning(message, "MurmurWarning");
   }
 
   private async onSync(sync: Pick<beforeSyncPayload, "document" | "connection" | "type" | "payload">): Promise<void> {

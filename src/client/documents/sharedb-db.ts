@@ -11,6 +11,7 @@ import ShareDB from "sharedb";
 import type { Bucket, MurmurClient, RangeOptions } from "../client.js";
 import { MurmurError } from "../errors.js";
 import { bucketCheck, checkClient } from "./buckets.js";
+import { warnIfUntested } from "./peers.js";
 import { CALL, patiently, warner } from "./retry.js";
 
 export interface MurmurShareDBOptions {
@@ -68,16 +69,20 @@ export class MurmurShareDB extends ShareDB.DB {
   readonly prefix: string;
   /** Called with the version of each document that is read. It is for MurmurPubSub. */
   onRead: (collection: string, id: string, v: number) => void = () => {};
+  /** Gets the errors that no caller gets, also those of MurmurPubSub. */
+  readonly onError: (error: Error, key: string) => void;
   private readonly ops: Bucket;
   private readonly checkBuckets: () => Promise<void>;
-  private readonly onError: (error: Error, key: string) => void;
   /** ShareDB commits the same object that it has read, so a commit need not read again. */
   private readonly bases = new WeakMap<Snapshot, Base>();
+  /** The commit of this server that is under way for each document, with the version that it makes. */
+  private readonly committing = new Map<string, { readonly v: number; readonly hasWon: Promise<boolean> }>();
   private isClosed = false;
 
   constructor(options: MurmurShareDBOptions) {
     super();
     checkClient("MurmurShareDB", options);
+    warnIfUntested("sharedb");
     const { client, prefix = "", buckets: { heads = "heads", ops = "ops" } = {} } = options;
     this.client = client;
     this.prefix = prefix;
@@ -130,7 +135,7 @@ export class MurmurShareDB extends ShareDB.DB {
     _options: unknown,
     callback: Callback<boolean>,
   ): void {
-    answer(this.replaceHead(collection, id, op, snapshot), callback);
+    answer(this.commitInTurn(collection, id, op, snapshot), callback);
   }
 
   query(
@@ -152,6 +157,22 @@ export class MurmurShareDB extends ShareDB.DB {
   /** The last operation of a document, with one attempt. It is for MurmurPubSub. */
   async lastOp(collection: string, id: string): Promise<Op | undefined> {
     return (await this.heads.get<Head>(this.keyOf(collection, id), CALL)).value?.last.op;
+  }
+
+  /** Commits of one server do not race at the store: one that has lost to another of them is told so without a request. */
+  private async commitInTurn(collection: string, id: string, op: Op, snapshot: Snapshot): Promise<boolean> {
+    const key = this.keyOf(collection, id);
+    for (let other = this.committing.get(key); other !== undefined; other = this.committing.get(key)) {
+      // Whether the other has won or lost, its version exists afterwards. Only its failure leaves that open.
+      const isDecided = await other.hasWon.then(
+        () => true,
+        () => false,
+      );
+      if (isDecided && other.v === snapshot.v) return false;
+    }
+    const hasWon = this.replaceHead(collection, id, op, snapshot).finally(() => this.committing.delete(key));
+    this.committing.set(key, { v: snapshot.v, hasWon });
+    return hasWon;
   }
 
   private async replaceHead(collection: string, id: string, op: Op, snapshot: Snapshot): Promise<boolean> {

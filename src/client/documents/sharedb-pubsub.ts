@@ -8,14 +8,14 @@
 import { randomUUID } from "node:crypto";
 import ShareDB from "sharedb";
 import type { Subscription } from "../client.js";
-import { badRequest } from "../errors.js";
-import { channelOf, checkedPollMs, oneAtATime } from "./channels.js";
+import { badRequest, type MurmurError } from "../errors.js";
+import { channelOf, oneAtATime, Poller, type PollTimes, pollTimesOf } from "./channels.js";
 import { CALL, isOutage, patiently } from "./retry.js";
 import { answer, MurmurShareDB, type Op } from "./sharedb-db.js";
 
 export interface MurmurPubSubOptions {
   readonly db: MurmurShareDB;
-  /** How often a document with subscribers is read, in case a message was lost. Default: 5000. */
+  /** How often a document with subscribers is read, in case a message was lost. Default: after 5 s, and every 30 s while it is idle. */
   readonly pollMs?: number | undefined;
 }
 
@@ -25,7 +25,7 @@ type Callback = (error: never) => void;
 /** A channel of ShareDB with subscribers in this process. */
 interface Subscribed {
   readonly subscription: Subscription;
-  readonly timer: NodeJS.Timeout;
+  readonly poller: Poller;
   /** By collection. The names `a.b` `c` and `a` `b.c` share a channel. */
   readonly documents: Map<string, { readonly id: string; v: number }>;
 }
@@ -37,15 +37,16 @@ interface Waiting {
   readonly sent: Promise<void>;
 }
 
-const POLL_MS = 5000;
+const POLL_TIMES: PollTimes = { firstMs: 5000, idleMs: 30_000 };
 /** What fits into one message. More is dropped, and subscribers get it from the store. */
 const WAITING_BYTES_MAX = 1_000_000;
 
 export class MurmurPubSub extends ShareDB.PubSub {
   private readonly db: MurmurShareDB;
-  private readonly pollMs: number;
+  private readonly pollTimes: PollTimes;
   private readonly sender = randomUUID();
   private readonly channels = new Map<string, Subscribed>();
+  private readonly subscribing = new Map<string, Promise<void>>();
   private readonly waiting = new Map<string, Waiting>();
   private readonly lastSent = new Map<string, Promise<unknown>>();
   private isClosed = false;
@@ -55,7 +56,7 @@ export class MurmurPubSub extends ShareDB.PubSub {
     if (!(options?.db instanceof MurmurShareDB))
       throw badRequest("MurmurPubSub needs the adapter, as in new MurmurPubSub({ db: new MurmurShareDB({ client }) })");
     this.db = options.db;
-    this.pollMs = checkedPollMs(options.pollMs ?? POLL_MS);
+    this.pollTimes = pollTimesOf(options.pollMs, POLL_TIMES);
     // ShareDB reads a document after it has subscribed to its channel. That tells which document the channel is for.
     this.db.onRead = (collection, id, v) => {
       const documents = this.channels.get(`${collection}.${id}`)?.documents;
@@ -69,28 +70,34 @@ export class MurmurPubSub extends ShareDB.PubSub {
     super.close(callback);
   }
 
+  /** Before version 7, ShareDB calls this for each client that comes while the channel is being subscribed to. They share one. */
   protected _subscribe(channel: string, callback: Callback): void {
-    const onGap = oneAtATime(() => this.poll(channel).catch(() => {}));
+    const subscribed =
+      this.subscribing.get(channel) ?? this.join(channel).finally(() => this.subscribing.delete(channel));
+    this.subscribing.set(channel, subscribed);
+    answer(subscribed, (error) => {
+      // The client that was answered before this one may have left at once, and ended the subscription.
+      if (error === null && !this.isClosed && !this.channels.has(channel)) this._subscribe(channel, callback);
+      else callback(error as never);
+    });
+  }
+
+  private async join(channel: string): Promise<void> {
+    if (this.channels.has(channel)) return;
+    const poll = oneAtATime(() => this.poll(channel).catch(() => this.channels.get(channel)?.poller.hurry()));
     const onMessage = (message: Uint8Array) => this.onMessage(channel, String(message));
     const attempt = () =>
-      this.db.client.subscribe(this.nameOf(channel), onMessage, { onGap, timeoutMs: CALL.timeoutMs });
-    const subscribe = async () => {
-      const subscription = await patiently(attempt, () => !this.isClosed);
-      if (this.isClosed) return subscription.unsubscribe();
-      this.channels.set(channel, {
-        subscription,
-        timer: setInterval(onGap, this.pollMs).unref(),
-        documents: new Map(),
-      });
-    };
-    answer(subscribe(), (error) => callback(error as never));
+      this.db.client.subscribe(this.nameOf(channel), onMessage, { onGap: poll, timeoutMs: CALL.timeoutMs });
+    const subscription = await patiently(attempt, () => !this.isClosed);
+    if (this.isClosed) return subscription.unsubscribe();
+    this.channels.set(channel, { subscription, poller: new Poller(this.pollTimes, poll), documents: new Map() });
   }
 
   protected _unsubscribe(channel: string, callback: Callback): void {
     const subscribed = this.channels.get(channel);
     this.channels.delete(channel);
     subscribed?.subscription.unsubscribe();
-    clearInterval(subscribed?.timer);
+    subscribed?.poller.stop();
     process.nextTick(callback);
   }
 
@@ -125,7 +132,9 @@ export class MurmurPubSub extends ShareDB.PubSub {
       await this.db.client.publish(this.nameOf(channel), `[${messages.join(",")}]`);
     } catch (error) {
       // ShareDB makes an error event of it, which ends a process that has no listener.
-      if (!isOutage(error) && !this.isClosed) throw error;
+      if (isOutage(error) || this.isClosed) return;
+      if ((error as MurmurError).code !== "closed") throw error;
+      this.db.onError(error as Error, channel);
     }
   }
 
@@ -138,6 +147,7 @@ export class MurmurPubSub extends ShareDB.PubSub {
     const { c = "", v = 0 } = (data ?? {}) as Partial<Op> & { readonly c?: string };
     const document = this.channels.get(channel)?.documents.get(c);
     if (document !== undefined) document.v = Math.max(document.v, v + 1);
+    this.channels.get(channel)?.poller.hurry();
     this._emit(channel, data);
   }
 
@@ -145,8 +155,7 @@ export class MurmurPubSub extends ShareDB.PubSub {
     for (const [collection, document] of this.channels.get(channel)?.documents ?? []) {
       const op = await this.db.lastOp(collection, document.id);
       if (op === undefined || op.v < document.v) continue;
-      document.v = op.v + 1;
-      this._emit(channel, { ...op, c: collection, d: document.id, m: undefined });
+      this.deliver(channel, { ...op, c: collection, d: document.id, m: undefined });
     }
   }
 

@@ -6,9 +6,10 @@
  */
 import * as Y from "yjs";
 import type { MurmurError } from "../errors.js";
-import { oneAtATime } from "./channels.js";
+import { oneAtATime, Poller, type PollTimes } from "./channels.js";
 import { backOff } from "./retry.js";
-import { applyAll, type UpdateLog } from "./yjs-log.js";
+import type { Read, UpdateLog } from "./yjs-log.js";
+import { applyAll, checkUpdate } from "./yjs-updates.js";
 
 /** An open document. */
 export interface Binding {
@@ -27,7 +28,7 @@ interface BindingParts {
   readonly log: UpdateLog;
   /** Of the transactions that apply what was read. */
   readonly origin: unknown;
-  readonly pollMs: number;
+  readonly pollTimes: PollTimes;
   onError(error: Error): void;
   onClosed(): void;
 }
@@ -38,20 +39,24 @@ export class DocBinding implements Binding {
   readonly catchUp = oneAtATime(() => this.read());
   private allStored: Promise<void> = Promise.resolve();
   private isClosed = false;
+  /** The transactions that have applied what was read. An origin would not tell them apart, since anybody can use it. */
+  private readonly fromStore = new WeakSet<Y.Transaction>();
+  /** The error of a client that was closed while changes waited. */
+  private closedError: Error | undefined;
   /** What was read may release updates from elsewhere that have waited for it, and that nobody has stored. */
   private mayRelease = false;
   /** The updates of a put fail with the same error. They share one report and one wait, and so the next put. */
   private readonly waits = new WeakMap<object, Promise<void>>();
-  private readonly timer: NodeJS.Timeout;
+  private readonly poller: Poller;
 
-  /** `marker`: that of the read whose updates the document has. */
+  /** `seen` is that of the read whose updates the document gets first. */
   constructor(
     private readonly parts: BindingParts,
-    private marker: number,
+    private seen: Read["seen"],
   ) {
     parts.doc.on("update", this.onUpdate);
     parts.doc.on("destroy", this.stop);
-    this.timer = setInterval(this.catchUp, parts.pollMs).unref();
+    this.poller = new Poller(parts.pollTimes, this.catchUp);
   }
 
   stored(): Promise<void> {
@@ -61,8 +66,8 @@ export class DocBinding implements Binding {
   async apply(update: Uint8Array, origin?: unknown): Promise<void> {
     const { doc } = this.parts;
     if (this.isClosed) throw new Error("this document is closed, so the update would not be stored");
-    // An update that breaks off half-way would be applied in part.
-    Y.decodeUpdate(update);
+    if (this.closedError !== undefined) throw this.closedError;
+    checkUpdate("apply", update);
     Y.applyUpdate(doc, update, origin);
     // What waits for an earlier update makes no event.
     if (hasPending(doc)) this.store(update);
@@ -82,23 +87,29 @@ export class DocBinding implements Binding {
 
   /** Applies updates that come from the store. */
   applyRead(updates: readonly Uint8Array[]): void {
-    const { doc, origin } = this.parts;
+    const { doc, origin, onError } = this.parts;
+    const ownClock = () => Y.getState(doc.store, doc.clientID);
+    const clockBefore = ownClock();
+    const onBegin = (transaction: Y.Transaction) => {
+      // What a listener of `beforeTransaction` has written is part of this transaction, and has to be stored.
+      if (ownClock() === clockBefore && transaction.deleteSet.clients.size === 0) this.fromStore.add(transaction);
+    };
     this.mayRelease = hasPending(doc);
     try {
-      applyAll(doc, updates, origin);
+      applyAll(doc, updates, { origin, onError, onBegin });
     } finally {
       this.mayRelease = false;
     }
   }
 
-  private readonly onUpdate = (update: Uint8Array, origin: unknown): void => {
-    if (origin !== this.parts.origin || this.mayRelease) this.store(update);
+  private readonly onUpdate = (update: Uint8Array, _origin: unknown, _doc: Y.Doc, transaction: Y.Transaction): void => {
+    if (!this.fromStore.has(transaction) || this.mayRelease) this.store(update);
   };
 
   private readonly stop = (): void => {
     if (this.isClosed) return;
     this.isClosed = true;
-    clearInterval(this.timer);
+    this.poller.stop();
     this.parts.doc.off("update", this.onUpdate);
     this.parts.doc.off("destroy", this.stop);
     this.parts.onClosed();
@@ -122,20 +133,23 @@ export class DocBinding implements Binding {
 
   private async onFailed(error: MurmurError, failures: number): Promise<void> {
     this.parts.onError(error);
-    if (error.code === "closed") throw error;
-    await backOff(failures);
+    if (error.code !== "closed") return backOff(failures);
+    this.closedError = error;
+    throw error;
   }
 
   private async read(): Promise<void> {
     const { log, onError } = this.parts;
     try {
-      const { marker, updates } = await log.read(this.marker);
-      if (this.isClosed) return;
+      const { seen, updates } = await log.read(this.seen);
+      if (this.isClosed || updates.length === 0) return;
+      this.poller.hurry();
       this.applyRead(updates);
-      this.marker = marker;
+      this.seen = seen;
     } catch (error) {
-      if ((error as MurmurError).code === "closed") clearInterval(this.timer);
-      else if (!this.isClosed) onError(error as Error);
+      if ((error as MurmurError).code === "closed") return this.poller.stop();
+      this.poller.hurry();
+      if (!this.isClosed) onError(error as Error);
     }
   }
 }

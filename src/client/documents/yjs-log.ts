@@ -16,6 +16,8 @@ import type { Bucket } from "../client.js";
 import { MurmurError } from "../errors.js";
 import { backOff, CALL, patiently } from "./retry.js";
 import { deleteHead, deletePieces, foreignValue, type Head, readHead, writeHead } from "./yjs-head.js";
+import { deleteHistoryNote, hasDeletedContent, isHistoryNoted, noteHistory } from "./yjs-history.js";
+import { applyAll, merged, NOTHING, withoutFaults } from "./yjs-updates.js";
 
 /** Well below `siblingsWarn`, also while several servers write. */
 const JOINED_SIBLINGS_MIN = 12;
@@ -23,8 +25,6 @@ const JOINED_SIBLINGS_MIN = 12;
 const FOLD_BYTES_MIN = 16 * 1024;
 const FOLD_BYTES_MAX = 128 * 1024;
 const FOLD_SHARE = 1 / 64;
-/** `Y.mergeUpdates` takes a time that grows with the square of their number. */
-const MERGED_UPDATES_MAX = 32;
 /** How long an update is tried before its caller gets the error. */
 const WRITE_MS_MAX = 10_000;
 /** So many writers may fill the key again before one has its turn. More refusals mean that the limits are too low. */
@@ -32,14 +32,15 @@ const REFUSALS_MAX = 20;
 
 const FORMAT = 1;
 const MARKER_BYTES = 6;
-const NOTHING = Uint8Array.of(0, 0);
 
 interface LogParts {
   readonly recent: Bucket;
   readonly folded: Bucket;
   checkBuckets(): Promise<void>;
+  /** Whether this writer wants deleted content to be kept. */
+  keepsHistory(): boolean;
   onStored(): void;
-  /** A join or fold has failed. Nothing is lost, and a later write tries again. */
+  /** A faulty update was left out, or a join or fold has failed, which a later write tries again. */
   onError(error: Error): void;
 }
 
@@ -49,9 +50,15 @@ interface Recent {
   readonly context: string;
 }
 
+export interface Read {
+  /** The updates that are new to the reader. */
+  readonly updates: readonly Uint8Array[];
+  /** What the store had, so that the next read can leave it out. */
+  readonly seen: Pick<Recent, "marker" | "updates">;
+}
+
 export class UpdateLog {
-  /** Whether a fold drops deleted content. */
-  gc = true;
+  private hasNotedHistory = false;
   /** Updates that wait for the running put, and the promise of the put that they will share. */
   private waiting: { readonly updates: Uint8Array[]; readonly stored: Promise<void> } | undefined;
   private lastWrite: Promise<unknown> = Promise.resolve();
@@ -86,14 +93,25 @@ export class UpdateLog {
     await this.compacting?.catch(() => {});
   }
 
-  /** The updates of the document. Those of the head are left out if the caller's last read has returned this marker. */
-  async read(known?: number): Promise<{ readonly marker: number; readonly updates: readonly Uint8Array[] }> {
+  /** The updates of the document, without those that an earlier read has `seen`. */
+  async read(seen?: Read["seen"]): Promise<Read> {
     const recent = await this.readRecent();
-    if (recent.marker === known) return recent;
+    if (recent.marker === seen?.marker) {
+      const isNew = (update: Uint8Array) => !seen.updates.some((each) => Buffer.compare(each, update) === 0);
+      return { updates: this.sound(recent.updates.filter(isNew)), seen: recent };
+    }
     const { generation, update } = await this.wholeHead(recent);
     // Its writer may have died before the marker. Without one, those who have the document open would not read this head.
-    if (known === undefined && generation > recent.marker) await this.put(generation, NOTHING).catch(() => {});
-    return { marker: recent.marker, updates: update === undefined ? recent.updates : [update, ...recent.updates] };
+    if (seen === undefined && generation > recent.marker) await this.put(generation, NOTHING).catch(() => {});
+    return { updates: this.sound(update === undefined ? recent.updates : [update, ...recent.updates]), seen: recent };
+  }
+
+  /** Tells all writers to keep the history, if this one keeps it. That must come before its first update. */
+  async noteHistory(): Promise<void> {
+    if (this.hasNotedHistory || !this.parts.keepsHistory()) return;
+    await this.parts.checkBuckets();
+    await noteHistory(this.parts.folded, this.name);
+    this.hasNotedHistory = true;
   }
 
   /** Stores the first content, unless there is some. Of several servers that try it at once, one succeeds. */
@@ -104,7 +122,9 @@ export class UpdateLog {
   async acceptLoss(): Promise<void> {
     for (let isDone = false; !isDone; ) {
       const recent = await this.readRecent();
-      isDone = await this.fold(recent, await readHead(this.parts.folded, this.name));
+      const head = await readHead(this.parts.folded, this.name);
+      if (lossOf(recent, head) === undefined) return;
+      isDone = await this.fold(recent, head);
     }
   }
 
@@ -113,16 +133,19 @@ export class UpdateLog {
     await this.settled();
     await this.parts.checkBuckets();
     await this.parts.recent.delete(this.name, CALL);
+    await deleteHistoryNote(this.parts.folded, this.name);
+    this.hasNotedHistory = false;
     await deleteHead(this.parts.folded, this.name);
   }
 
   private async write(update: Uint8Array): Promise<void> {
     const endMs = performance.now() + WRITE_MS_MAX;
     const hasTime = () => performance.now() < endMs;
-    await patiently(
-      () => (update.length > FOLD_BYTES_MIN ? this.writeLarge(update) : this.writeSmall(update)),
-      hasTime,
-    );
+    const attempt = async () => {
+      await this.noteHistory();
+      await (update.length > FOLD_BYTES_MIN ? this.writeLarge(update) : this.writeSmall(update));
+    };
+    await patiently(attempt, hasTime);
     this.parts.onStored();
     if (++this.siblings >= JOINED_SIBLINGS_MIN) this.compact().catch(this.parts.onError);
   }
@@ -154,7 +177,7 @@ export class UpdateLog {
     const run = async () => {
       const recent = await this.readRecent();
       if (recent.updates.length < (isFull ? 2 : JOINED_SIBLINGS_MIN)) return;
-      const joined = merged(recent.updates);
+      const joined = merged(this.sound(recent.updates));
       this.siblings -= recent.updates.length - 1;
       if (joined.length < this.foldBytes) await this.put(recent.marker, joined, recent.context);
       else await this.fold(recent, await this.wholeHead(recent));
@@ -167,15 +190,23 @@ export class UpdateLog {
 
   /** False: somebody else was faster. */
   private async fold(recent: Recent, head: Head, large: Uint8Array = NOTHING): Promise<boolean> {
-    const { folded } = this.parts;
-    const doc = new Y.Doc({ gc: this.gc });
-    applyAll(doc, [head.update ?? NOTHING, ...recent.updates, large]);
+    const { folded, keepsHistory, onError } = this.parts;
+    // The note is read after the updates, so it is seen if one of them comes from a writer that keeps the history.
+    const isHistoryWanted = keepsHistory() || (await isHistoryNoted(folded, this.name));
+    const doc = new Y.Doc({ gc: false });
+    applyAll(doc, this.sound([head.update ?? NOTHING]), { onError });
+    doc.gc = !isHistoryWanted && !hasDeletedContent(doc);
+    applyAll(doc, this.sound([...recent.updates, large]), { onError });
     const generation = Math.max(head.generation, recent.marker) + 1;
     const next = { generation, version: head.version, update: Y.encodeStateAsUpdate(doc) };
     if (!(await writeHead(folded, this.name, next))) return false;
     await this.put(generation, NOTHING, recent.context);
-    await deletePieces(folded, this.name, generation).catch(this.parts.onError);
+    await deletePieces(folded, this.name, generation).catch(onError);
     return true;
+  }
+
+  private sound(updates: readonly Uint8Array[]): Uint8Array[] {
+    return updates.map((update) => withoutFaults(update, this.parts.onError));
   }
 
   private async put(marker: number, update: Uint8Array, context?: string): Promise<void> {
@@ -198,13 +229,11 @@ export class UpdateLog {
   }
 
   /** The head, read after `recent`. Rejects if it lacks what the marker says it has. */
-  private async wholeHead({ marker }: Recent): Promise<Head> {
+  private async wholeHead(recent: Recent): Promise<Head> {
     const head = await readHead(this.parts.folded, this.name);
-    const { generation, update } = head;
-    if (generation < marker)
-      throw this.incomplete(`it was folded ${marker} times, but the fold that is stored is number ${generation}`);
-    if (generation > 0 && update === undefined) throw this.incomplete("a piece of it is missing");
-    this.foldBytes = Math.max(FOLD_BYTES_MIN, Math.min(FOLD_BYTES_MAX, (update?.length ?? 0) * FOLD_SHARE));
+    const loss = lossOf(recent, head);
+    if (loss !== undefined) throw this.incomplete(loss);
+    this.foldBytes = Math.max(FOLD_BYTES_MIN, Math.min(FOLD_BYTES_MAX, (head.update?.length ?? 0) * FOLD_SHARE));
     return head;
   }
 
@@ -216,16 +245,8 @@ export class UpdateLog {
   }
 }
 
-/** In one transaction, so that observers are called once. */
-export function applyAll(doc: Y.Doc, updates: readonly Uint8Array[], origin?: unknown): void {
-  const apply = () => {
-    for (const update of updates) Y.applyUpdate(doc, update, origin);
-  };
-  Y.transact(doc, apply, origin, false);
-}
-
-function merged(updates: readonly Uint8Array[]): Uint8Array {
-  if (updates.length <= MERGED_UPDATES_MAX) return Y.mergeUpdates([...updates]);
-  const half = updates.length >> 1;
-  return Y.mergeUpdates([merged(updates.slice(0, half)), merged(updates.slice(half))]);
+/** What the head lacks. Undefined: the document is whole. */
+function lossOf({ marker }: Recent, { generation, update }: Head): string | undefined {
+  if (generation < marker) return `it was folded ${marker} times, but the fold that is stored is number ${generation}`;
+  return generation > 0 && update === undefined ? "a piece of it is missing" : undefined;
 }

@@ -11,12 +11,15 @@ import { randomUUID } from "node:crypto";
 import * as Y from "yjs";
 import { checkKey } from "../arguments.js";
 import type { Bucket, MurmurClient } from "../client.js";
-import { badRequest } from "../errors.js";
+import { badRequest, type MurmurError } from "../errors.js";
 import { bucketCheck, checkClient } from "./buckets.js";
-import { channelOf, checkedPollMs, oneAtATime } from "./channels.js";
-import { CALL, warner } from "./retry.js";
+import { channelOf, oneAtATime, type PollTimes, pollTimesOf } from "./channels.js";
+import { warnIfUntested } from "./peers.js";
+import { CALL, patiently, warner } from "./retry.js";
 import { type Binding, DocBinding } from "./yjs-binding.js";
-import { applyAll, UpdateLog } from "./yjs-log.js";
+import { keepsHistory } from "./yjs-history.js";
+import { type Read, UpdateLog } from "./yjs-log.js";
+import { applyAll, checkUpdate } from "./yjs-updates.js";
 
 export type { Binding } from "./yjs-binding.js";
 
@@ -24,9 +27,12 @@ export interface YjsStoreOptions {
   readonly client: MurmurClient;
   /** The names of a bucket of siblings, and of an agreed bucket of rows. Default: `recent` and `folded`. */
   readonly buckets?: { readonly recent?: string | undefined; readonly folded?: string | undefined } | undefined;
-  /** How often an open document is read, in case a message was lost. Default: 1000. */
+  /** How often an open document is read, in case a message was lost. Default: after a second, and every 15 s while it is idle. */
   readonly pollMs?: number | undefined;
-  /** False: deleted content is kept, as snapshots of Yjs need it. Default: as in the document that is open, or true. */
+  /**
+   * False: the documents that this store writes keep their deleted content for good, as snapshots of Yjs need it. Without this
+   * option a document does so once it was opened with a `Y.Doc` that has `gc: false` or a `gcFilter`.
+   */
   readonly gc?: boolean | undefined;
   /** Called with errors that no caller gets, such as those of an outage. Default: a warning of the process. */
   readonly onError?: ((error: Error, name: string) => void) | undefined;
@@ -35,11 +41,13 @@ export interface YjsStoreOptions {
 export interface OpenOptions {
   /** Fills the empty document that it is given, if nothing is stored yet. Of several servers, one's content is taken. */
   readonly initial?: ((doc: Y.Doc) => void | Promise<void>) | undefined;
-  /** The origin of the transactions that apply stored updates. Default: one of this binding alone. */
+  /** The origin of the transactions that apply stored updates, for your observers. It does not decide what is stored. */
   readonly origin?: unknown;
 }
 
-const POLL_MS = 1000;
+const POLL_TIMES: PollTimes = { firstMs: 1000, idleMs: 15_000 };
+/** How often the message about a change is sent before the other servers are left to find the change by themselves. */
+const MESSAGE_ATTEMPTS_MAX = 5;
 /** Logs are kept between calls, because they know when a join is due. Two logs of one document do no harm. */
 const LOGS_KEPT_MAX = 10_000;
 
@@ -48,15 +56,16 @@ export class YjsStore {
   private readonly folded: Bucket;
   private readonly checkBuckets: () => Promise<void>;
   private readonly onError: (error: Error, name: string) => void;
-  private readonly pollMs: number;
+  private readonly pollTimes: PollTimes;
   private readonly logs = new Map<string, UpdateLog>();
 
   constructor(private readonly options: YjsStoreOptions) {
     checkClient("YjsStore", options);
+    warnIfUntested("yjs");
     const { client, buckets: { recent = "recent", folded = "folded" } = {} } = options;
     this.recent = client.bucket(recent);
     this.folded = client.bucket(folded);
-    this.pollMs = checkedPollMs(options.pollMs ?? POLL_MS);
+    this.pollTimes = pollTimesOf(options.pollMs, POLL_TIMES);
     this.onError = options.onError ?? warner();
     this.checkBuckets = bucketCheck(client, [
       { name: recent, type: "siblings", isAgreed: false },
@@ -66,18 +75,15 @@ export class YjsStore {
 
   /** Stores an update, without reading the document. After an error it may be stored; to repeat it does no harm. */
   async append(name: string, update: Uint8Array): Promise<void> {
-    try {
-      Y.decodeUpdate(update);
-    } catch {
-      throw badRequest("append takes an update of Yjs, as from doc.on('update') or Y.encodeStateAsUpdate(doc)");
-    }
+    checkUpdate("append", update);
     return this.keptLog(name).append(update);
   }
 
   /** Reads a document once, into a new `Y.Doc` or the given one. One that was never written is empty. */
   async load(name: string, doc: Y.Doc = new Y.Doc({ gc: this.options.gc ?? true })): Promise<Y.Doc> {
     checkDoc(doc);
-    applyAll(doc, (await this.keptLog(name).read()).updates, this);
+    const { updates } = await this.keptLog(name).read();
+    applyAll(doc, updates, { origin: this, onError: (error) => this.onError(error, name) });
     return doc;
   }
 
@@ -89,8 +95,8 @@ export class YjsStore {
   ): Promise<Binding> {
     checkDoc(doc);
     const id = randomUUID();
-    const log = this.newLog(name, id);
-    log.gc &&= doc.gc;
+    const hasHistory = () => this.options.gc === false || keepsHistory(doc);
+    const log = this.newLog(name, id, hasHistory);
     await this.checkBuckets();
     let binding: DocBinding | undefined;
     let hasMissed = false;
@@ -102,12 +108,16 @@ export class YjsStore {
     const { timeoutMs } = CALL;
     const subscription = await this.options.client.subscribe(this.channelOf(name), onMessage, { onGap, timeoutMs });
     try {
-      const { marker, updates } = await readOrSeed(log, initial);
-      const own = ownUpdate(doc, updates);
+      // A token that may only read opens documents too. For any other the note is tried again before the first update.
+      await log.noteHistory().catch((error: MurmurError) => {
+        if (error.code !== "forbidden") throw error;
+      });
+      const { seen, updates } = await readOrSeed(log, initial, hasHistory());
       const onError = (error: Error) => this.onError(error, name);
+      const own = ownUpdate(doc, updates, onError);
       binding = new DocBinding(
-        { doc, log, origin, pollMs: this.pollMs, onError, onClosed: subscription.unsubscribe },
-        marker,
+        { doc, log, origin, pollTimes: this.pollTimes, onError, onClosed: subscription.unsubscribe },
+        seen,
       );
       if (own !== undefined) binding.store(own);
       binding.applyRead(updates);
@@ -133,23 +143,25 @@ export class YjsStore {
 
   private keptLog(name: string): UpdateLog {
     if (this.logs.size >= LOGS_KEPT_MAX) this.logs.clear();
-    const log = this.logs.get(name) ?? this.newLog(name, "");
+    const log = this.logs.get(name) ?? this.newLog(name, "", () => this.options.gc === false);
     this.logs.set(name, log);
     return log;
   }
 
   /** `sender` is the message that says that the document has changed, so that a binding knows its own. */
-  private newLog(name: string, sender: string): UpdateLog {
+  private newLog(name: string, sender: string, hasHistory: () => boolean): UpdateLog {
     checkKey(name, "document's name");
     const { recent, folded, checkBuckets, options } = this;
     const channel = this.channelOf(name);
-    const onStored = oneAtATime(() => options.client.publish(channel, sender).catch(() => {}));
+    const publish = () => options.client.publish(channel, sender);
+    const onStored = oneAtATime(() => {
+      let attempts = 0;
+      return patiently(publish, () => ++attempts < MESSAGE_ATTEMPTS_MAX).catch(() => {});
+    });
     const onError = (error: Error) => {
       if ((error as { code?: string }).code !== "closed") this.onError(error, name);
     };
-    const log = new UpdateLog(name, { recent, folded, checkBuckets, onStored, onError });
-    log.gc = options.gc ?? true;
-    return log;
+    return new UpdateLog(name, { recent, folded, checkBuckets, keepsHistory: hasHistory, onStored, onError });
   }
 
   private channelOf(name: string): string {
@@ -166,20 +178,20 @@ function checkDoc(doc: Y.Doc): void {
   );
 }
 
-async function readOrSeed(log: UpdateLog, initial: OpenOptions["initial"]): ReturnType<UpdateLog["read"]> {
+async function readOrSeed(log: UpdateLog, initial: OpenOptions["initial"], hasHistory: boolean): Promise<Read> {
   const found = await log.read();
   if (found.updates.length > 0 || initial === undefined) return found;
-  const doc = new Y.Doc();
+  const doc = new Y.Doc({ gc: !hasHistory });
   await initial(doc);
   await log.seed(Y.encodeStateAsUpdate(doc));
   return log.read();
 }
 
 /** What a document has beyond the stored updates. Without this comparison each opening would store a whole copy. */
-function ownUpdate(doc: Y.Doc, stored: readonly Uint8Array[]): Uint8Array | undefined {
+function ownUpdate(doc: Y.Doc, stored: readonly Uint8Array[], onError: (error: Error) => void): Uint8Array | undefined {
   if (doc.store.clients.size === 0) return undefined;
-  const copy = new Y.Doc({ gc: doc.gc });
-  applyAll(copy, stored);
+  const copy = new Y.Doc({ gc: false });
+  applyAll(copy, stored, { onError });
   let own: Uint8Array | undefined;
   copy.on("update", (update: Uint8Array) => {
     own = update;

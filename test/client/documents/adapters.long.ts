@@ -100,7 +100,7 @@ describe("Yjs", () => {
     await Promise.all(others.map((update) => new YjsStore({ client }).append("large", update)));
     const text = await stored("large");
     assert.ok(texts.every((each) => text.includes(each)));
-    await store.acceptLoss("large");
+    await store.append("large", others[0] as Uint8Array);
     await eventually(async () => (await cellsOf("large")).length === 2);
     assert.equal(await stored("large"), text);
 

@@ -118,3 +118,12 @@ export function updatesOf(texts: Iterable<string>, doc = new Y.Doc()): Uint8Arra
 export function textOf(doc: Y.Doc): string {
   return doc.getText("text").toString();
 }
+
+/** Two keystrokes of one client in the text `other`. `faulty` is the second with one wrong byte: it follows clock 9, not 0. */
+export function faultyTyping(): Readonly<Record<"first" | "second" | "faulty", Uint8Array>> {
+  const doc = new Y.Doc();
+  doc.clientID = 5;
+  doc.getText("other").insert(0, "a");
+  const second = Uint8Array.of(1, 1, 5, 1, 0x84, 5, 0, 1, 0x62, 0);
+  return { first: Y.encodeStateAsUpdate(doc), second, faulty: second.with(6, 9) };
+}
