@@ -3,7 +3,7 @@
  * this package from git or from a folder. `npm start` and `npm test` run it too; then only what has changed is compiled.
  */
 import { spawnSync } from 'node:child_process'
-import { chmodSync, cpSync, existsSync, writeFileSync } from 'node:fs'
+import { chmodSync, cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -11,6 +11,27 @@ import { fileURLToPath } from 'node:url'
 const root = dirname(fileURLToPath(import.meta.url))
 const command = join(root, 'dist/src/cli/main.js')
 const { npm_lifecycle_event: event, npm_execpath: npm, MURMUR_INSTALLS: isWithinInstall } = process.env
+
+const ONE_SQLITE = 'server/earlier-releases/one-sqlite.js'
+const CHECKPOINTS = [ONE_SQLITE, 'server/earlier-releases/checkpoint-worker.js']
+const REBUILDS = [ONE_SQLITE, 'server/storage/rebuild-worker.js']
+/**
+ * Running nodes of release 0.2.0 and earlier load some files late, so after an install they get ours. These are their
+ * paths below dist/src, each with the modules that it forwards to; it has the exports of the last one. A `copyOf` imports
+ * the neighbours at the old path, which such a node has loaded already. test/cluster/upgrade/install.long.ts tries them.
+ */
+const FORWARDERS = {
+  'real/storage-worker.js': CHECKPOINTS,
+  'real/storage/checkpoint-worker.js': CHECKPOINTS,
+  'real/storage-salvage-worker.js': REBUILDS,
+  'real/storage/rebuild-worker.js': REBUILDS,
+  'real/read-ahead/worker.js': [ONE_SQLITE, 'server/storage/read-ahead/worker.js'],
+  'real/merge-thread.js': ['server/merge-function/worker.js'],
+  'merge-function/worker.js': ['server/merge-function/worker.js'],
+  'cluster-file/new-bucket.js': { copyOf: 'server/cluster-file/new-bucket.js' },
+  'cluster-file/cluster-file.js': ['server/cluster-file/cluster-file.js'],
+  'testing/warden-process.js': ['testing/cleanup-process.js'],
+}
 
 process.exitCode = build()
 
@@ -28,11 +49,23 @@ function build() {
   if (status !== 0) return status
   cpSync(join(root, 'src/web'), join(root, 'dist/src/web'), { recursive: true, filter: (file) => !file.endsWith('.ts') })
   chmodSync(command, 0o755)
+  writeForwarders()
   // Only other projects need the client in CommonJS.
   if (event !== 'prepare' && event !== 'build:cjs') return 0
   const cjsStatus = compile('tsconfig.cjs.json')
   if (cjsStatus === 0) writeFileSync(join(root, 'dist/cjs/package.json'), JSON.stringify({ type: 'commonjs' }))
   return cjsStatus
+}
+
+function writeForwarders() {
+  const compiled = join(root, 'dist/src')
+  for (const [path, target] of Object.entries(FORWARDERS)) {
+    const top = '../'.repeat(path.split('/').length - 1)
+    const lineOf = (module, index) => `${index === target.length - 1 ? 'export * from' : 'import'} "${top}${module}";\n`
+    const code = Array.isArray(target) ? target.map(lineOf).join('') : readFileSync(join(compiled, target.copyOf), 'utf8')
+    mkdirSync(dirname(join(compiled, path)), { recursive: true })
+    writeFileSync(join(compiled, path), `// Running nodes of earlier releases load this path: see build.mjs.\n${code}`)
+  }
 }
 
 /** `npm install ../murmurdb` links this folder and installs none of its dependencies. `npm ci` does, and compiles. */

@@ -28,12 +28,14 @@ import type { Layout } from "../core/ring/layout.js";
 import { layoutSpecOf, replicationText } from "../core/ring/ring.js";
 import { asStored, bucketMisfit, noteRedisRules, noteSpelling, openLayout, otherCluster } from "./data-directory.js";
 import { createHttpServer, type HttpServer } from "./http/server/server.js";
+import { loadWebFiles } from "./http/web-files.js";
 import { askForState } from "./joining.js";
 import { Mergers } from "./merge-function/runner.js";
 import { redisGuest } from "./redis/redis.js";
 import { MUST_REJOIN, startRejoining } from "./rejoining.js";
 import { type Host, reportsOf } from "./status.js";
 import { StorageOpenError } from "./storage/errors.js";
+import { abortWarning } from "./storage/sqlite-library.js";
 import { openStorage, type SqliteStorage } from "./storage/storage.js";
 import { Certificate } from "./system/certificate.js";
 import { RealClock } from "./system/clock.js";
@@ -108,7 +110,9 @@ export type StartOutcome =
   | { readonly ok: true; readonly running: RunningNode }
   | { readonly ok: false; readonly message: string };
 
-const VERSION: string = JSON.parse(readFileSync(new URL("../../../package.json", import.meta.url), "utf8")).version;
+export const VERSION: string = JSON.parse(
+  readFileSync(new URL("../../../package.json", import.meta.url), "utf8"),
+).version;
 
 /** Starts one node. `onOutcome` comes once; the message of a failure is a sentence with a remedy. */
 export function startNode(options: StartOptions, onOutcome: (outcome: StartOutcome) => void): void {
@@ -193,8 +197,11 @@ class Starting {
         meter: this.meter,
         // Nodes on one machine usually share its disk, so each store leaves room there for the logs of the others.
         stores: config.nodes.filter(({ host }) => host === node.host).length,
+        isLongLived: true,
       });
       this.storage = storage;
+      const mayAbort = abortWarning();
+      if (mayAbort !== undefined) log.warn(mayAbort);
       log.info(lastRunText(storage));
       const other = otherCluster(storage, config.cluster);
       if (other !== undefined) return this.fail(`${other} (data directory ${dataDir})`);
@@ -308,6 +315,7 @@ class Starting {
     } catch (error) {
       return this.fail((error as Error).message);
     }
+    for (const error of loadWebFiles()) log.warn("a file of the dashboard cannot be read", { error });
     const http: HttpServer = createHttpServer({
       store: member,
       reports: reportsOf(

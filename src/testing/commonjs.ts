@@ -5,8 +5,8 @@
  * the ES modules.
  */
 import { join } from "node:path";
-import { processFiles } from "./processes.js";
+import { locateProcessFiles } from "./processes.js";
 
 export * from "./start.js";
 
-processFiles.folder = join(__dirname, "../../src/testing");
+locateProcessFiles(join(__dirname, "../../src/testing"));

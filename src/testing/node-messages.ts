@@ -8,6 +8,8 @@ import type { Faults } from "./fault-transport.js";
 
 /** The first message to a node's process. */
 export interface StartMessage {
+  /** The version of the package that the test has loaded. Releases before 0.3.0 do not say it. */
+  readonly version?: string;
   readonly config: ClusterConfig;
   /** An access token, if the nodes need one. */
   readonly token?: string | undefined;

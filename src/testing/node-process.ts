@@ -4,6 +4,7 @@
  */
 import "../server/system/v8-flags.js";
 import { get } from "node:http";
+import { join } from "node:path";
 import type { RunningNode } from "../server/start.js";
 import { FaultTransport } from "./fault-transport.js";
 import type { NodeMessage, Numbered, StartMessage, View } from "./node-messages.js";
@@ -13,14 +14,18 @@ function send(message: NodeMessage): void {
   process.send?.(message, undefined, undefined, () => {});
 }
 
-async function begin({ faults, token, ...start }: StartMessage): Promise<void> {
+async function begin({ version, faults, token, ...start }: StartMessage): Promise<void> {
   // Imported only now, because static imports are all loaded before V8 has its flags.
-  const { startNode } = await import("../server/start.js");
+  const { startNode, VERSION } = await import("../server/start.js");
+  const { loadClusterFile, mistakeLine } = await import("../server/cluster-file/cluster-file.js");
   const { openLog } = await import("../server/system/log.js");
-  const { config, id } = start;
+  const { id, dataDir } = start;
+  // If this release was installed while the test ran, the test has the settings in the form of its own release.
+  const config = version === VERSION ? start.config : loadClusterFile(join(dataDir, "../../cluster.yaml"));
+  if (Array.isArray(config)) return send({ kind: "failed", message: config.map(mistakeLine).join("\n") });
   const log = openLog(id, "line");
   let transport: FaultTransport | undefined;
-  const options = { ...start, newCluster: false, log };
+  const options = { ...start, config, newCluster: false, log };
   startNode(
     {
       ...options,

@@ -6,8 +6,8 @@
  * killed, this happens by itself.
  */
 import { fileURLToPath } from "node:url";
-import { processFiles } from "./processes.js";
+import { locateProcessFiles } from "./processes.js";
 
 export * from "./start.js";
 
-processFiles.folder = fileURLToPath(new URL(".", import.meta.url));
+locateProcessFiles(fileURLToPath(new URL(".", import.meta.url)));

@@ -122,7 +122,8 @@ export class TestNode implements ClusterNode {
     this.isPaused = false;
     onPid();
     void forked.ended.then(onPid);
-    forked.send({ ...({ config, token, id, dataDir, faults } satisfies StartMessage), ...changes });
+    const message: StartMessage = { version: processFiles.version, config, token, id, dataDir, faults };
+    forked.send({ ...message, ...changes });
     try {
       const complaint = () => `${this.id} does not get ready`;
       const first = await within(this.shared.deadlineMs, forked.firstMessage<NodeMessage>(), complaint);

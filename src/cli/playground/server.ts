@@ -12,7 +12,7 @@ import express, { type Express, type NextFunction, type Request, type Response }
 import { z } from "zod";
 import type { ClusterConfig, NodeConfig } from "../../core/config/cluster.js";
 import { Guard } from "../../server/http/server/browser-guard.js";
-import { webAnswer, webFile, webPage } from "../../server/http/web-files.js";
+import { loadWebFiles, webAnswer, webFile, webPage } from "../../server/http/web-files.js";
 import { LESSONS } from "../lessons/course/all.js";
 import { senderWith } from "../lessons/requests.js";
 import { urlOf } from "../shared/cluster.js";
@@ -42,6 +42,8 @@ export async function servePlayground(
   config: ClusterConfig,
   processes: readonly NodeProcess[],
 ): Promise<Playground> {
+  const [unreadable] = loadWebFiles();
+  if (unreadable !== undefined) throw new Error(unreadable);
   const urls = config.nodes.map(urlOf);
   const agent = nodeAgent(urls[0] as string, { keepAlive: true });
   const server = createServer();

@@ -1,8 +1,8 @@
 /**
  * The files of the web pages (src/web), for any HTTP server: a node's dashboard and the playground both use them.
  *
- * Only files that were found in that folder at the first request are served, so no path of a request reaches the disk.
- * They hold no data of the cluster.
+ * A server reads all of them when it starts, less than a megabyte. So no path of a request reaches the disk, and the
+ * pages stay those of the server's own release when another one is installed. They hold no data of the cluster.
  */
 import { hash } from "node:crypto";
 import { readdirSync, readFileSync } from "node:fs";
@@ -54,17 +54,24 @@ export interface WebPage {
   readonly styles: readonly string[];
 }
 
-let places: ReadonlyMap<string, string> | undefined;
-const loaded = new Map<string, WebFile>();
+/** The files by the path of their requests, and the errors of those that could not be read. */
+interface WebFiles {
+  readonly files: ReadonlyMap<string, WebFile>;
+  readonly errors: readonly string[];
+}
+
+let loaded: WebFiles | undefined;
+
+/** Reads the files, unless this process has them already. Returns the errors: a server can work without its pages. */
+export function loadWebFiles(): readonly string[] {
+  loaded ??= readFiles();
+  return loaded.errors;
+}
 
 /** The file for the path of a request, such as `/web/parts/style.css`; undefined: there is none. */
 export function webFile(path: string): WebFile | undefined {
-  places ??= findFiles();
-  const place = places.get(path);
-  if (place === undefined) return undefined;
-  const file = loaded.get(path) ?? fileOf(TYPES[extname(place)] as string, readFileSync(place));
-  loaded.set(path, file);
-  return file;
+  loaded ??= readFiles();
+  return loaded.files.get(path);
 }
 
 /** The HTML for `/`. Its links are relative, so a proxy may put the server below a path. */
@@ -100,14 +107,27 @@ function fileOf(type: string, body: Buffer): WebFile {
   return { type, body, etag: `"${hash("sha256", body, "base64url").slice(0, 22)}"` };
 }
 
-function findFiles(): Map<string, string> {
-  const folder = fileURLToPath(new URL("../../web/", import.meta.url));
-  const own = readdirSync(folder, { recursive: true, encoding: "utf8" })
-    .filter((name) => extname(name) in TYPES)
-    .map((name) => [WEB_PATH + name.replaceAll(sep, "/"), join(folder, name)] as const);
+function readFiles(): WebFiles {
+  const files = new Map<string, WebFile>();
+  const errors: string[] = [];
+  const add = (name: string, place: string) => {
+    files.set(WEB_PATH + name.replaceAll(sep, "/"), fileOf(TYPES[extname(name)] as string, readFileSync(place)));
+  };
+  const attempt = (read: () => void) => {
+    try {
+      read();
+    } catch (error) {
+      errors.push((error as Error).message);
+    }
+  };
+  attempt(() => {
+    const folder = fileURLToPath(new URL("../../web/", import.meta.url));
+    const names = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((name) => extname(name) in TYPES);
+    for (const name of names) add(name, join(folder, name));
+  });
   const { resolve } = createRequire(import.meta.url);
-  const libraries = Object.entries(LIBRARIES).map(
-    ([name, [module, file]]) => [WEB_PATH + name, join(dirname(resolve(module)), file)] as const,
-  );
-  return new Map([...own, ...libraries]);
+  for (const [name, [module, file]] of Object.entries(LIBRARIES)) {
+    attempt(() => add(name, join(dirname(resolve(module)), file)));
+  }
+  return { files, errors };
 }

@@ -5,11 +5,12 @@
  * siblings.
  */
 import { pathToFileURL } from "node:url";
-import { Worker } from "node:worker_threads";
+import type { Worker } from "node:worker_threads";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { Limits } from "../../core/config/limits.js";
 import type { Content } from "../../core/crdt/lattice.js";
 import type { Log, Meter } from "../../core/ports.js";
+import { ThreadFile } from "../system/threads.js";
 import type { MergeReply, MergeRequest } from "./worker.js";
 
 interface MergerHost {
@@ -28,6 +29,7 @@ interface Call {
 
 type Result = "merged" | "failed" | "timeout" | "busy";
 
+const THREAD = new ThreadFile(new URL("./worker.js", import.meta.url));
 const START_MS_MAX = 10_000;
 const REST_MS_MIN = 100;
 const REST_MS_MAX = 10_000;
@@ -43,6 +45,8 @@ const MIB = 1024 * 1024;
  */
 class Merger {
   private worker: Worker | undefined;
+  /** Whether the last attempt to start a thread gave one. */
+  private couldStart = true;
   private isReady = false;
   private isClosed = false;
   private running: Call | undefined;
@@ -84,7 +88,7 @@ class Merger {
 
   private start(): void {
     const { mergeHeapBytesMax } = this.host.limits;
-    const worker = new Worker(new URL("./worker.js", import.meta.url), {
+    const options = {
       workerData: pathToFileURL(this.file).href,
       argv: [],
       execArgv: [],
@@ -92,25 +96,24 @@ class Merger {
       stdout: true,
       stderr: true,
       resourceLimits: { maxOldGenerationSizeMb: mergeHeapBytesMax / MIB, maxYoungGenerationSizeMb: 8 },
+    };
+    /** Ignores events of a thread that was replaced, and all events after `close`. */
+    const ifCurrent = (then: () => void) => {
+      if (this.worker === worker && !this.isClosed) then();
+    };
+    const worker = THREAD.start<MergeReply>(options, {
+      onMessage: (message) => ifCurrent(() => this.onMessage(message)),
+      onEnd: (reason) => ifCurrent(() => this.onBroken("failed", `${this.file}: ${reason}`)),
     });
     this.worker = worker;
-    /** Ignores events of a thread that was replaced. */
-    const ifCurrent = (then: () => void) => () => {
-      if (this.worker === worker) then();
-    };
-    worker.on("message", (message: MergeReply) => ifCurrent(() => this.onMessage(message))());
-    worker.on("error", (error: Error) => ifCurrent(() => this.onBroken("failed", `${this.file}: ${error.message}`))());
-    worker.on(
-      "exit",
-      ifCurrent(() => this.onBroken("failed", `${this.file}: its thread ended`)),
-    );
+    // The operator has to hear at once that there is no new thread, though the end of the last one was just logged.
+    if (worker === undefined && this.couldStart) this.warnedMs = Number.NEGATIVE_INFINITY;
+    this.couldStart = worker !== undefined;
+    if (worker === undefined) return;
     // The output of the function goes to stderr, because stdout is for data.
     for (const stream of [worker.stdout, worker.stderr]) stream.on("data", (chunk) => process.stderr.write(chunk));
     const sentence = `${this.file}: loading it took longer than ${START_MS_MAX / 1000} s`;
-    this.startTimer = setTimeout(
-      ifCurrent(() => this.onBroken("timeout", sentence)),
-      START_MS_MAX,
-    );
+    this.startTimer = setTimeout(() => ifCurrent(() => this.onBroken("timeout", sentence)), START_MS_MAX);
   }
 
   private onMessage(message: MergeReply): void {

@@ -7,9 +7,10 @@
  * never larger than that and one group, unless another process reads the files.
  */
 import { fdatasync } from "node:fs";
-import { Worker } from "node:worker_threads";
+import type { Log } from "../../core/ports.js";
 import { assert } from "../../util/assert.js";
-import type { PassResult } from "./checkpoint-worker.js";
+import type { PassKind, PassResult } from "./checkpoint-pass.js";
+import { CheckpointThread } from "./checkpoint-thread.js";
 import { diskBroken, hasNoRoom } from "./errors.js";
 import type { StoreFiles } from "./open.js";
 import { LogAhead } from "./read-ahead/log-ahead.js";
@@ -35,16 +36,23 @@ export class Folding {
   private heldGroup: (() => void) | undefined;
   private startAtBytes: number;
   private bytes = 0;
-  private worker: Worker | undefined;
+  private readonly thread: CheckpointThread;
   private readonly ahead: LogAhead;
 
   constructor(
     private readonly files: StoreFiles,
     private readonly logBytesMax: number,
-    private readonly gate: Int32Array,
+    gate: Int32Array,
+    private readonly log: Log | undefined,
   ) {
+    this.thread = new CheckpointThread({ file: files.file, gate }, (result) => this.onPass(result), log);
     this.startAtBytes = logBytesMax;
     this.ahead = new LogAhead(files.logFile);
+  }
+
+  /** Starts the thread now. Otherwise the first checkpoint does. */
+  startThread(): void {
+    this.thread.start();
   }
 
   /** The used bytes of the log. */
@@ -85,41 +93,23 @@ export class Folding {
   /** Ends the worker thread, after the running pass. */
   close(onClosed: () => void): void {
     this.phase = "closed";
-    if (this.worker === undefined) {
-      onClosed();
-    } else {
-      this.worker.ref();
-      this.worker.once("exit", onClosed);
-      this.worker.postMessage("end");
-    }
+    this.thread.close(onClosed);
   }
 
-  private pass(phase: "passing" | "held"): void {
+  private pass(phase: PassKind): void {
     this.phase = phase;
     this.passes += 1;
     if (phase === "held") this.ahead.moveTo(0);
-    this.worker ??= this.startWorker();
-    // Keeps the process alive: a group may wait for this pass.
-    this.worker.ref();
-    this.worker.postMessage(phase);
-  }
-
-  private startWorker(): Worker {
-    const workerData = { file: this.files.file, gate: this.gate };
-    const worker = new Worker(new URL("./checkpoint-worker.js", import.meta.url), { workerData });
-    worker.on("message", (result: PassResult) => {
-      // A full disk and a reader in another process are temporary. Any other error is not.
-      const isTemporary = result.error === "" || hasNoRoom(result.error) || /BUSY|LOCKED/.test(result.error);
-      if (!isTemporary) throw diskBroken(this.files.file, result.error);
-      if (this.phase === "closed") return;
-      worker.unref();
-      this.onPass(result);
-    });
-    return worker;
+    this.thread.run(phase);
   }
 
   private onPass({ frames, copied, error }: PassResult): void {
+    // A full disk, a reader in another process and a lack of file descriptors are temporary. Any other error is not.
+    const isTemporary = error === "" || hasNoRoom(error) || /BUSY|LOCKED|CANTOPEN/.test(error);
+    if (!isTemporary) throw diskBroken(this.files.file, error);
+    if (this.phase === "closed") return;
     if (this.phase === "held") {
+      if (error.includes("CANTOPEN")) this.log?.warn("a checkpoint cannot open the store, so its log grows", { error });
       this.release(error === "" && frames === copied);
     } else {
       // SQLite syncs the database only in the last pass. Most of that work is done here, while no group waits.

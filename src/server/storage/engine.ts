@@ -85,10 +85,15 @@ export class SyncedLogEngine implements StorageEngine {
     const reader = connect(this.files.file);
     reader.pragma(`cache_size = -${BEFORE_CACHE_KIB}`);
     this.before = new Table(reader);
-    this.checkpoints = new Folding(this.files, limits.walBytesMax, gate);
+    this.checkpoints = new Folding(this.files, limits.walBytesMax, gate, log);
     // A killed process may have left a long log; it was synced at opening.
     this.checkpoints.afterGroup(this.written.logFrames());
     this.written.open();
+  }
+
+  /** Starts the thread of checkpoints now, while its files are still those of this release. */
+  startThread(): void {
+    this.checkpoints.startThread();
   }
 
   read(key: Uint8Array, isPending: boolean): Uint8Array | undefined {

@@ -25,7 +25,6 @@ import {
   openSync,
   statSync,
 } from "node:fs";
-import { createRequire } from "node:module";
 import { dirname, join, resolve } from "node:path";
 import type Sqlite from "better-sqlite3";
 import type { Log } from "../../core/ports.js";
@@ -41,6 +40,7 @@ import {
   schemaOf,
 } from "./format.js";
 import { renewIfSuspect } from "./renew.js";
+import { loadSqlite } from "./sqlite-library.js";
 import { markSuspect } from "./suspect-mark.js";
 
 export type Connection = Sqlite.Database;
@@ -74,8 +74,6 @@ const READER_BUSY_MS_MAX = 10_000;
 /** SQLite's index of the log grows by this size for every 4096 frames; the first part has room for a few less. */
 const INDEX_PART_BYTES = 32 * 1024;
 const INDEX_PART_FRAMES = 4096;
-
-const require = createRequire(import.meta.url);
 
 /** Opens `dir`. The file of the log keeps a size of up to `logFileBytes`. Throws `StorageOpenError`. */
 export function openFiles(dir: string, logFileBytes: number, log?: Log): StoreFiles {
@@ -158,8 +156,7 @@ function lockOf(file: string): Connection {
  * data in the cache of the drive.
  */
 export function connect(file: string): Connection {
-  // Loaded here, so that a missing native part becomes an error with a remedy.
-  const Database = require("better-sqlite3") as typeof Sqlite;
+  const Database = loadSqlite();
   const connection = new Database(file, { timeout: BUSY_MS_MAX });
   try {
     connection.exec("PRAGMA synchronous = NORMAL; PRAGMA wal_autocheckpoint = 0; PRAGMA fullfsync = ON");
@@ -247,7 +244,7 @@ export function writeStore<Result>(
  * opens or closes the store.
  */
 export function connectReader(file: string): Connection {
-  const Database = require("better-sqlite3") as typeof Sqlite;
+  const Database = loadSqlite();
   const reader = new Database(file, { readonly: true, fileMustExist: true, timeout: READER_BUSY_MS_MAX });
   reader.pragma("cell_size_check = ON");
   return reader;

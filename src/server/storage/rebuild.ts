@@ -12,33 +12,36 @@
  */
 import { existsSync } from "node:fs";
 import { dirname } from "node:path";
-import { Worker } from "node:worker_threads";
 import type { Row } from "../../core/ports.js";
 import { ALL_ROWS, isSoundRecord } from "../../core/replica/rows.js";
 import { readSlice } from "../../core/replica/slice.js";
 import { compareBytes, NO_BYTES } from "../../util/bytes.js";
+import { ThreadFile } from "../system/threads.js";
 import { damageOf, diskBroken, errorCode, hasNoRoom } from "./errors.js";
 import { copyOf, putInPlace, removeCopy, syncDirectory } from "./files.js";
 import { formatOf, hasLargeTable } from "./format.js";
 import { type Connection, connect, writeStore } from "./open.js";
+import { checkSameSqlite } from "./sqlite-library.js";
 import { Table } from "./table.js";
 
 /** The number of copied rows, or the error. */
 export type Copied = { readonly rows: number } | { readonly error: string };
 
+const THREAD = new ThreadFile(new URL("./rebuild-worker.js", import.meta.url), checkSameSqlite);
 const STEP = { rowsMax: 256, bytesMax: 4 * 1024 * 1024 };
 
 /** Copies the rows in a worker thread. Nothing may be written meanwhile. */
 export function copyInThread(file: string, onCopied: (copied: Copied) => void): void {
-  const worker = new Worker(new URL("./rebuild-worker.js", import.meta.url), { workerData: file });
-  let copied: Copied = { error: "the worker thread ended" };
-  worker.on("message", (message: Copied) => {
-    copied = message;
-  });
-  worker.on("error", (error) => {
-    copied = { error: String(error) };
-  });
-  worker.on("exit", () => onCopied(copied));
+  let copied: Copied | undefined;
+  THREAD.start<Copied>(
+    { workerData: file },
+    {
+      onMessage: (message) => {
+        copied = message;
+      },
+      onEnd: (reason) => onCopied(copied ?? { error: reason }),
+    },
+  );
 }
 
 /** Replaces the closed store with its copy. False: another process still reads the old one. */

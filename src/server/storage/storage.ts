@@ -42,6 +42,8 @@ interface OpenOptions {
   readonly meter?: Meter;
   /** How many stores share the disk, this one included. Default 1. */
   readonly stores?: number;
+  /** For a store that stays open for long: its thread for checkpoints starts at once, not with the first checkpoint. */
+  readonly isLongLived?: boolean;
 }
 
 /** Opens or creates the store in `dir`, and locks it. Throws `StorageOpenError`. */
@@ -49,7 +51,11 @@ export function openStorage(options: OpenOptions): SqliteStorage {
   const { dir, durability, log, meter, stores = 1 } = options;
   const limits = limitsOnDisk(dir, options.limits, stores);
   const [file, gate] = [join(dir, "store.db"), newGate()];
-  const open = () => new SyncedLogEngine(dir, durability, limits, gate, log);
+  const open = () => {
+    const engine = new SyncedLogEngine(dir, durability, limits, gate, log);
+    if (options.isLongLived) engine.startThread();
+    return engine;
+  };
   const ahead = new ReadAhead({ file, gate, threadsMax: limits.readThreadsMax, log, meter });
   const room = new DiskRoom(dir, limits, (stores - 1) * HELD_AT_LIMITS * limits.walBytesMax, log, meter);
   return new SqliteStorage(open(), ahead, limits, { file, open, room, log });

@@ -2,13 +2,13 @@
  * The port Meter, with prom-client for the output.
  *
  * Counting happens several times in each request, so it only adds to plain fields; prom-client's own counters cost up
- * to 460 ns each. prom-client is loaded at the first scrape, and gives the text format and the metrics of the process.
+ * to 460 ns each. prom-client gives the text format and the metrics of the process.
  * Each node has a registry of its own, so that several nodes can run in one process.
  *
  * Labels must be small closed sets. A metric with more than `SERIES_MAX` series has a key or a client's text among its
  * labels, which is a bug.
  */
-import type { Metric, Registry } from "prom-client";
+import { collectDefaultMetrics, type Metric, Registry } from "prom-client";
 import type { Labels, Meter } from "../../core/ports.js";
 import { assert } from "../../util/assert.js";
 import { type Kind, METRICS } from "./metrics.js";
@@ -20,7 +20,7 @@ const MS_PER_SECOND = 1000;
 
 export class PromMeter implements Meter {
   /** Undefined before the first scrape. */
-  private registry: Promise<Registry> | undefined;
+  private registry: Registry | undefined;
   private readonly families = new Map<string, Family>();
 
   constructor() {
@@ -54,7 +54,7 @@ export class PromMeter implements Meter {
   /** All metrics in the text format of Prometheus. */
   async text(): Promise<string> {
     this.registry ??= openRegistry();
-    const registry = await this.registry;
+    const { registry } = this;
     for (const family of this.families.values()) {
       // A registry uses only `name` and `get()` of its metrics, so they need not be of prom-client's classes.
       if (registry.getSingleMetric(family.name) !== undefined) continue;
@@ -80,8 +80,7 @@ export class PromMeter implements Meter {
   }
 }
 
-async function openRegistry(): Promise<Registry> {
-  const { collectDefaultMetrics, Registry } = await import("prom-client");
+function openRegistry(): Registry {
   const register = new Registry();
   collectDefaultMetrics({ register });
   return register;

@@ -1,5 +1,6 @@
 /** Opening a data directory: every error is one sentence with the path and the remedy. */
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
 import { cpSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
@@ -140,22 +141,18 @@ describe("opening a data directory", () => {
   });
 
   test("says what to do when the native part of better-sqlite3 is missing or of another Node.js", () => {
-    const path = require.resolve("better-sqlite3");
-    const cached = require.cache[path];
-    assert.ok(cached !== undefined);
-    const real = cached.exports;
-    cached.exports = class {
-      constructor() {
-        throw Object.assign(new Error("was compiled against a different Node.js version\nmore"), {
-          code: "ERR_DLOPEN_FAILED",
-        });
-      }
-    };
-    try {
-      refuses(join(root, "no-binding"), /npm rebuild better-sqlite3.*python3, make and g\+\+.*--foreground-scripts/);
-    } finally {
-      cached.exports = real;
-    }
+    // A process loads the library only once, so this needs a new one.
+    const program = `
+      import { openFiles } from ${JSON.stringify(new URL("../../../src/server/storage/open.js", import.meta.url))};
+      process.dlopen = () => {
+        throw Object.assign(new Error("was compiled against a different Node.js version"), { code: "ERR_DLOPEN_FAILED" });
+      };
+      openFiles(${JSON.stringify(join(root, "no-binding"))}, 0);`;
+    const { stderr } = spawnSync(process.execPath, ["--input-type=module", "--eval", program], { encoding: "utf8" });
+    assert.match(
+      stderr,
+      /StorageOpenError: .*npm rebuild better-sqlite3.*python3, make and g\+\+.*--foreground-scripts/,
+    );
     const missing = openErrorOf("/data", new Error("Could not locate the bindings file. Tried:\n → build"));
     assert.match(String(missing), /StorageOpenError: the data directory \/data .*npm rebuild better-sqlite3/);
   });

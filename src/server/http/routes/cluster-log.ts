@@ -7,6 +7,7 @@ import { nodeOfStore } from "../../../core/cluster-log/raft-types.js";
 import { type Command, kindOfRows } from "../../../core/cluster-log/state.js";
 import type { BucketConfig } from "../../../core/config/cluster.js";
 import { replicationText } from "../../../core/ring/ring.js";
+import { newBucket } from "../../cluster-file/new-bucket.js";
 import { type ClusterView, factsOf, settingsOf } from "../layout/cluster-view.js";
 import { conflict, decide, logOf, operatorOf, problemOfOutcome } from "../layout/deciding.js";
 import { entriesOf } from "../layout/history.js";
@@ -70,8 +71,6 @@ export const LOG_ROUTES: readonly Route[] = [
       const { name, read, write, ...others } = call.query;
       const [readLevel, writeLevel] = [read, write].map((level) => (/^\d+$/.test(level ?? "") ? Number(level) : level));
       const written = { ...others, consistency: { read: readLevel, write: writeLevel } };
-      // Imported only now, because a node inside another program reads no YAML otherwise.
-      const { newBucket } = await import("../../cluster-file/new-bucket.js");
       let created = false;
       const view = await decide(call, (view) => {
         const rules = { defaults: settingsOf(view, ""), limits: call.edge.limits };

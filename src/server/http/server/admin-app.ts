@@ -1,13 +1,12 @@
 /**
- * Serves the administrative routes (routes/admin.ts) with Express, because none of them has to be fast. Express is
- * loaded with the first such request: it costs a node more memory and more time to start than the rest of the HTTP
- * server.
+ * Serves the administrative routes (routes/admin.ts) with Express, because none of them has to be fast.
  *
  * Unknown paths and errors end in `onUnserved`. So no client gets Express's own error pages, which are HTML and may
  * show a stack trace.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { Express } from "express";
+import express, { type Express } from "express";
+import helmet from "helmet";
 import type { Log } from "../../../core/ports.js";
 import { neededFor } from "../access-rules.js";
 import { splitTarget } from "../address.js";
@@ -23,13 +22,13 @@ export function createAdmin(
 ): (request: IncomingMessage, response: ServerResponse) => void {
   const { reports, limits } = parts.edge;
   const services = { ...parts, openApi: () => openApi(reports.cluster().version, limits) };
-  let application: Promise<Express> | undefined;
+  let application: Express | undefined;
   return (request, response) => {
     logAction(services, request);
     application ??= createApplication(services);
     const onEnd = (error?: unknown) => onUnserved(services, request, response, error);
     // Express calls the third argument for a request that no route has answered. Its types do not know it.
-    application.then((app) => (app as unknown as Serve)(request, response, onEnd), onEnd);
+    (application as unknown as Serve)(request, response, onEnd);
   };
 }
 
@@ -43,11 +42,10 @@ function logAction({ edge, log }: Services, { method, url = "", headers, socket 
   log.info("administration", { request: `${method} ${url}`, token, address: socket.remoteAddress });
 }
 
-async function createApplication(services: Services): Promise<Express> {
-  const { default: express } = await import("express");
+function createApplication(services: Services): Express {
   const app = express();
   app.disable("etag").disable("x-powered-by").set("query parser", false);
-  app.use(await hardening());
+  app.use(hardening());
   for (const route of ROUTES) {
     const method = route.method.toLowerCase() as Lowercase<Route["method"]>;
     app[method](patternOf(route.path), (request, response) => serve(services, route, request, response));
@@ -97,8 +95,7 @@ function problemOfUnserved(request: IncomingMessage, error: unknown, log: Log): 
  * Security headers: the answers are JSON and text, so a browser has to load and to run nothing. There is no HSTS: a
  * browser would then refuse plain HTTP on all ports of this host name, such as localhost.
  */
-async function hardening(): Promise<ReturnType<typeof import("helmet").default>> {
-  const { default: helmet } = await import("helmet");
+function hardening(): ReturnType<typeof helmet> {
   return helmet({
     contentSecurityPolicy: { useDefaults: false, directives: { defaultSrc: ["'none'"], frameAncestors: ["'none'"] } },
     strictTransportSecurity: false,

@@ -8,9 +8,11 @@
  * The way through a thread costs more than a cached read. So it is taken only while reads are found to wait for the disk,
  * and never for keys that were read lately. Threads start when they are needed, and end when reads are quick again.
  */
-import { Worker } from "node:worker_threads";
+import type { Worker } from "node:worker_threads";
 import type { Log, Meter, Read } from "../../../core/ports.js";
 import { bytesToMapKey } from "../../../util/bytes.js";
+import { ThreadFile } from "../../system/threads.js";
+import { checkSameSqlite } from "../sqlite-library.js";
 import { DiskWaits, RecentKeys } from "./slow-reads.js";
 import type { ThreadData, ThreadOrder, ThreadRead } from "./worker.js";
 
@@ -18,6 +20,10 @@ import type { ThreadData, ThreadOrder, ThreadRead } from "./worker.js";
 const ORDER_READS_MAX = 8;
 /** When keys that count as cached have waited so long within a second, the page cache has lost them. */
 const LOST_MS = 100;
+/** After a thread has failed, no other one starts for so long. */
+const RETRY_MS = 60_000;
+
+const THREAD = new ThreadFile(new URL("./worker.js", import.meta.url), checkSameSqlite);
 
 /** A caller that waits for some reads. */
 interface Waiter {
@@ -31,7 +37,8 @@ interface Job {
 }
 
 interface Thread {
-  readonly worker: Worker;
+  /** Undefined: it could not start, and its end is about to be reported. */
+  readonly worker: Worker | undefined;
   /** What it reads now; undefined while it starts. */
   jobs: readonly Job[] | undefined;
 }
@@ -53,6 +60,7 @@ export class ReadAhead {
   /** Threads that have not exited yet, with those that were told to. */
   private running = 0;
   private threadsMax: number;
+  private retry: NodeJS.Timeout | undefined;
   private isPaused = false;
   private onEnded: (() => void) | undefined;
 
@@ -137,34 +145,47 @@ export class ReadAhead {
     let count = 1;
     while (count < most && isGet(queue[0]) && isGet(queue[count])) count++;
     thread.jobs = queue.splice(0, count);
-    thread.worker.postMessage(thread.jobs.map(({ read }) => asText(read)) satisfies ThreadOrder);
+    thread.worker?.postMessage(thread.jobs.map(({ read }) => asText(read)) satisfies ThreadOrder);
   }
 
   private dismiss(thread: Thread): void {
     this.threads.delete(thread);
-    thread.worker.postMessage("end" satisfies ThreadOrder);
+    thread.worker?.postMessage("end" satisfies ThreadOrder);
   }
 
   private start(): void {
-    const { file, gate, log } = this.options;
+    const { file, gate } = this.options;
     const workerData: ThreadData = { file, gate };
-    const worker = new Worker(new URL("./worker.js", import.meta.url), { workerData });
+    const worker = THREAD.start<number>(
+      { workerData },
+      { onMessage: (waitedMs) => this.onRead(thread, waitedMs), onEnd: (reason) => this.onEnd(thread, reason) },
+    );
     const thread: Thread = { worker, jobs: undefined };
     this.threads.add(thread);
     this.running++;
-    worker.on("message", (waitedMs: number) => this.onRead(thread, waitedMs));
-    worker.on("error", (error) => {
-      log?.warn("a thread that reads ahead has failed: reads wait for the disk one at a time", {
-        error: error.message,
+  }
+
+  private onEnd(thread: Thread, reason: string): void {
+    this.running--;
+    // A thread that was dismissed has left the set already.
+    if (this.threads.delete(thread)) this.onFailed(thread, reason);
+    this.checkEnded();
+  }
+
+  /** Goes on with the threads that are left, or without any. The event loop reads what the failed one was to read. */
+  private onFailed(thread: Thread, reason: string): void {
+    const { log, threadsMax } = this.options;
+    this.threadsMax = this.threads.size;
+    if (this.retry === undefined) {
+      log?.warn("a thread that reads ahead has failed: for a minute, fewer reads wait for the disk side by side", {
+        error: reason,
       });
-      this.threadsMax = 0;
-      this.threads.delete(thread);
-      this.onRead(thread, 0);
-    });
-    worker.on("exit", () => {
-      this.running--;
-      this.checkEnded();
-    });
+      this.retry = setTimeout(() => {
+        this.retry = undefined;
+        this.threadsMax = threadsMax;
+      }, RETRY_MS).unref();
+    }
+    this.onRead(thread, 0);
   }
 
   private onRead(thread: Thread, waitedMs: number): void {
