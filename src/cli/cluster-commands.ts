@@ -204,6 +204,7 @@ export function addBackupCommands(program: Command, onExit: OnExit): void {
     .argument("[node...]", "ids of nodes (default: all of the cluster file)")
     .option("--at <time>", "the last backup until this time in UTC (default: the newest)")
     .option("--replace", "move data that are there aside, and say where (default: refuse)")
+    .option("--force", "restore although the layout changed between the nodes' backups, and rows may be missing")
     .addOption(CONFIG())
     .addOption(DATA())
     .addOption(JSON_OUT())

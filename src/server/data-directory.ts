@@ -124,7 +124,8 @@ export function bucketMisfit(
   return (state && contradiction(file, first, state)) ?? changedBucket(storage, asAtFirst(file, first, state), first);
 }
 
-function storedLayout(storage: Pick<Storage, "durable">): Layout | "damaged" | undefined {
+/** The first layout of the cluster, as the store has it. */
+export function storedLayout(storage: Pick<Storage, "durable">): Layout | "damaged" | undefined {
   try {
     const stored = storage.durable(RECORD_KEY);
     return stored === undefined ? undefined : decodeLayout(stored);

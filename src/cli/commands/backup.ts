@@ -7,11 +7,11 @@ import { isUtf8 } from "node:buffer";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { readStateRecord } from "../../core/cluster-log/records.js";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import { FIRST_STEP } from "../../core/ring/topology.js";
 import { type Backup, BackupError, backupsIn, NewBackup } from "../../server/storage/backup-folder.js";
-import { type Copied, withBackup } from "../../server/storage/backup-rows.js";
+import { missingRowsOf, type Part, readPart } from "../../server/storage/backup-parts.js";
+import type { Copied } from "../../server/storage/backup-rows.js";
 import { type JobResult, runJobs } from "../../server/storage/backup-threads.js";
 import { errorCode } from "../../server/storage/errors.js";
 import { nearestName, parseDurationMs } from "../../util/text.js";
@@ -19,6 +19,7 @@ import { configPath, loadConfig, sourceOf } from "../shared/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../shared/exit.js";
 import { inOneLine } from "../shared/one-line.js";
 import { commandLine, counted, grouped, print, printJson, say, sayFailure, span, table } from "../shared/terminal.js";
+import { membersOf, missingRowsText, partsAt } from "./backup-fit.js";
 
 export interface BackupOptions {
   readonly config?: string;
@@ -44,7 +45,7 @@ export async function backup(dir: string, ids: readonly string[], options: Backu
     plans.map(({ node, earlier, target }) => ({ store: storeOf(node), files: earlier, target })),
   );
   let isWhole = true;
-  let hasChanged = false;
+  const ownParts: Part[] = [];
   for (const [index, { node, chain, earlier, target }] of plans.entries()) {
     const result = results[index] as JobResult;
     if ("error" in result) {
@@ -54,20 +55,40 @@ export async function backup(dir: string, ids: readonly string[], options: Backu
     }
     const { rows, written, gone, damaged, gaps, bytes } = result;
     fresh.add(node, { rows, written, gone, damaged, bytes, chain });
-    hasChanged ||= (withBackup([...earlier, target], readStateRecord)?.state.topology.step ?? FIRST_STEP) > FIRST_STEP;
+    ownParts.push(readPart(node, fresh.time, [...earlier, target]));
     if (damaged + gaps === 0) continue;
     sayDamage(node, result);
     say(`other replicas have what ${node} lacks: ${commandLine("repair", [], { config: options.config })} fetches it`);
     isWhole = false;
   }
+  const hasChanged = ownParts.some(({ record }) => (record?.state.topology.step ?? FIRST_STEP) > FIRST_STEP);
   const done = withRemedy(dir, () => fresh.finish(hasChanged ? 2 : 1));
-  if (options.json) printJson({ ok: isWhole, ...done });
+  // A restore would take the newest part of each node, so those of members on other hosts count too.
+  const members = membersOf(ownParts);
+  const others = members.filter((node) => done.nodes[node] === undefined);
+  const parts = [...ownParts, ...partsAt(dir, fresh.earlier, others)];
+  const missing = missingRowsOf(parts);
+  if (missing.length > 0) {
+    const remedy = `back up ${missing.map(({ node }) => node).join(", ")} again; until then a restore needs an earlier backup`;
+    sayFailure(`the backup is kept, but it is not whole: ${missingRowsText(parts, missing)}\n${remedy}`);
+    isWhole = false;
+  }
+  const unlisted = ids.length > 0 ? [] : members.filter((id) => !config.nodes.some((node) => node.id === id));
+  for (const node of unlisted) {
+    const leftOut = `${node} is a member, but has no line in the cluster file, so it was not backed up`;
+    if (existsSync(storeOf(node))) {
+      sayFailure(`${leftOut}: give it one, and run this again`);
+      isWhole = false;
+    } else say(`${leftOut}: run this command on its host too`);
+  }
+  if (options.json) printJson({ ok: isWhole, ...done, missing });
   else if (Object.keys(done.nodes).length > 0) {
     print(table([HEAD, ...linesOf(done)], NUMBERS));
     const saved = Object.keys(done.nodes);
     const words = saved.length === config.nodes.length ? [dir] : [dir, ...saved];
     const command = commandLine("restore", words, { at: done.time, config: options.config, data: options.data });
-    say(`backed up in ${span(performance.now() - startedMs)}; to restore it: ${command}`);
+    const next = missing.length === 0 ? `; to restore it: ${command}` : "";
+    say(`backed up in ${span(performance.now() - startedMs)}${next}`);
   }
   return isWhole ? EXIT.ok : EXIT.failure;
 }

@@ -11,7 +11,15 @@ import { readStateRecord } from "../../core/cluster-log/records.js";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { Storage } from "../../core/ports.js";
 import { misfit } from "../../server/data-directory.js";
-import { type Backup, backupAt, backupsIn, filesOf, type NodeBackup } from "../../server/storage/backup-folder.js";
+import {
+  type Backup,
+  backupAt,
+  backupsIn,
+  filesOf,
+  isUpTo,
+  type NodeBackup,
+} from "../../server/storage/backup-folder.js";
+import { type MissingRows, missingRowsOf, type Part } from "../../server/storage/backup-parts.js";
 import { type Copied, withBackup } from "../../server/storage/backup-rows.js";
 import { runJobs } from "../../server/storage/backup-threads.js";
 import { StorageOpenError } from "../../server/storage/errors.js";
@@ -19,6 +27,7 @@ import { RestoredStore } from "../../server/storage/restored-store.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../shared/exit.js";
 import { commandLine, grouped, print, printJson, say, table } from "../shared/terminal.js";
 import { nodesNamed, sayDamage, withRemedy } from "./backup.js";
+import { membersOf, missingRowsText, nodesIn, partsAt } from "./backup-fit.js";
 import { keepRevocations, type RestoredTokens, sayTokens } from "./restore-tokens.js";
 
 export interface RestoreOptions {
@@ -26,6 +35,7 @@ export interface RestoreOptions {
   readonly data?: string;
   readonly at?: string;
   readonly replace?: boolean;
+  readonly force?: boolean;
   readonly json?: boolean;
 }
 
@@ -42,8 +52,10 @@ export async function restore(dir: string, ids: readonly string[], options: Rest
   const at = timeOf(options.at);
   const { config, nodes } = nodesNamed(ids, options);
   const backups = withRemedy(dir, () => backupsIn(dir));
-  const chosen = nodes.map((node) => ({ node, backup: chosenBackup(backups, node, at, dir) }));
+  const chosen = nodes.map((node) => ({ node, backup: chosenBackup(backups, node, nodes, at, dir) }));
   const sources = chosen.map(({ node, backup }) => sourceFor(dir, node, backup, config));
+  const parts = partsAt(dir, backups, nodes, at);
+  const missing = checkFit(dir, backups, parts, at, options);
   const plans: Plan[] = [];
   try {
     for (const source of sources) {
@@ -65,11 +77,76 @@ export async function restore(dir: string, ids: readonly string[], options: Rest
       throw failure(`${plans[index]?.node} cannot be restored, and nothing was changed: ${result.error}`);
     });
     const tokens = keepRevocations(plans, { config, data: options.data, dir, backups });
-    return finish(plans, copied, tokens, options);
+    const exitCode = finish(plans, copied, tokens, missing, options);
+    sayWhoStaysOff(parts, [...config.nodes.map(({ id }) => id), ...nodesIn(backups)]);
+    return exitCode;
   } catch (error) {
     for (const { store } of plans) store.cancel();
     throw error;
   }
+}
+
+/** Whether the parts are those of all members of their time. */
+function isWholeCluster(parts: readonly Part[]): boolean {
+  const members = membersOf(parts);
+  return members.length > 0 && members.every((id) => parts.some(({ node }) => node === id));
+}
+
+/**
+ * Ends the command if rows may be missing, unless that is forced. Members that are not restored here may be restored on
+ * their own hosts, so their parts count too. One node alone only gets a warning: mostly it joins a running cluster,
+ * from which it fetches what it lacks.
+ */
+function checkFit(
+  dir: string,
+  backups: readonly Backup[],
+  own: readonly Part[],
+  at: string | undefined,
+  { force }: RestoreOptions,
+): MissingRows[] {
+  const others = isWholeCluster(own) ? [] : nodesIn(backups).filter((id) => !own.some(({ node }) => node === id));
+  const parts = [...own, ...partsAt(dir, backups, others, at)];
+  const missing = missingRowsOf(parts);
+  if (missing.length === 0) return missing;
+  const text = missingRowsText(parts, missing);
+  if (force) {
+    say(`warning: ${text}`);
+    return missing;
+  }
+  const time = lastFittingTime(dir, backups, at);
+  const earlier =
+    time === undefined ? "no earlier backup in this folder is whole" : `--at ${time} takes the last whole backup`;
+  if (own.length > 1) {
+    const sentence = `nothing was restored: ${text}\n${earlier}; --force restores this one anyway`;
+    throw new CommandFailure(EXIT.failure, sentence, { ok: false, missing });
+  }
+  say(
+    `warning: if the other nodes are restored too, ${text}\n${earlier}; beside nodes that keep their data, nothing is missing`,
+  );
+  return missing;
+}
+
+/** The last time up to `at` at which all members had a part, and these fit together. */
+function lastFittingTime(dir: string, backups: readonly Backup[], at: string | undefined): string | undefined {
+  const nodes = nodesIn(backups);
+  return backups.findLast((backup) => {
+    if (!isUpTo(backup, at)) return false;
+    const parts = partsAt(dir, backups, nodes, backup.time);
+    return isWholeCluster(parts) && missingRowsOf(parts).length === 0;
+  })?.time;
+}
+
+/** A node that joined after the backup has the later layout, and rows that the restored cluster must not get. */
+function sayWhoStaysOff(parts: readonly Part[], known: readonly string[]): void {
+  const members = membersOf(parts);
+  const others = [...new Set(known)].filter((id) => !members.includes(id));
+  if (!isWholeCluster(parts) || others.length === 0) return;
+  say(`the restored cluster has the members ${members.join(", ")}. ${staysOffText(others)}`);
+}
+
+function staysOffText(nodes: readonly string[]): string {
+  const remedy = "take the lines out of the cluster file, or move the data directories away";
+  return `${nodes.join(", ")} must stay off, because a folder of another time can bring back its layout: ${remedy}`;
 }
 
 /** Puts the new stores in place, and says what became of the old ones. */
@@ -77,6 +154,7 @@ function finish(
   plans: readonly Plan[],
   results: readonly Copied[],
   tokens: RestoredTokens,
+  missing: readonly MissingRows[],
   options: RestoreOptions,
 ): ExitCode {
   const suffix = `.replaced-${new Date().toISOString().replaceAll(":", "-")}`;
@@ -96,7 +174,7 @@ function finish(
   });
   for (const [index, { node }] of plans.entries()) sayDamage(node, results[index] as Copied);
   const isWhole = nodes.every(({ damaged, gaps }) => damaged + gaps === 0);
-  if (options.json) printJson({ ok: isWhole, nodes, tokens });
+  if (options.json) printJson({ ok: isWhole, nodes, tokens, missing });
   else {
     const lines = nodes.map(({ node, time, rows, data }) => [node, time, grouped(rows), data]);
     print(table([["NODE", "BACKUP", "ROWS", "DATA"], ...lines], [2]));
@@ -117,12 +195,22 @@ function lockedStore(dataDir: string): RestoredStore {
   }
 }
 
-function chosenBackup(backups: readonly Backup[], node: string, at: string | undefined, dir: string): Backup {
+/** `named`: all nodes that are to be restored. */
+function chosenBackup(
+  backups: readonly Backup[],
+  node: string,
+  named: readonly string[],
+  at: string | undefined,
+  dir: string,
+): Backup {
   const chosen = backupAt(backups, node, at);
   if (chosen !== undefined) return chosen;
   const until = at === undefined ? "" : ` until ${at}`;
   const remedy = `${commandLine("backup", [dir], { list: true })} shows them all; to restore only some nodes, name them`;
-  throw failure(`${dir} has no backup of ${node}${until}: ${remedy}`);
+  const members = membersOf(partsAt(dir, backups, nodesIn(backups), at));
+  const isLater = members.length > 0 && !members.includes(node);
+  const later = `. The members of that time were ${members.join(", ")}. ${staysOffText(named.filter((id) => !members.includes(id)))}`;
+  throw failure(`${dir} has no backup of ${node}${until}: ${remedy}${isLater ? later : ""}`);
 }
 
 /** The files of a node's backup, which must be there and fit the cluster file. */

@@ -1,8 +1,12 @@
 /**
  * The first state of a log: of the cluster's first one, or of one that follows a log whose majority is lost.
  *
- * Of two logs the higher name wins, and nodes leave the other one. A name has the number of recoveries, and then the
- * time counted down. So a node that lost its disk and founds a log alone does not replace the one that its peers have.
+ * Of two logs the higher name wins, and nodes leave the other one. A name has a rank, and then the time counted down.
+ *
+ * - All first logs have the rank 1, so the oldest wins: a node that lost its disk and founds a log alone does not
+ *   replace the one that its peers have.
+ * - A log that follows another has the time of its founding as its rank, so the newest wins. A count of recoveries
+ *   would not do: a restore sets it back, and a node of the abandoned cluster would then bring back its layout.
  */
 import type { NodeId } from "../ports.js";
 import type { Topology } from "../ring/topology.js";
@@ -20,7 +24,7 @@ export function firstState(
 ): ClusterState {
   const members = [...reports].filter(([node]) => topology.old.members.some(({ id }) => id === node));
   const state: ClusterState = {
-    logId: logIdAfter("", signature, founder),
+    logId: logIdOf(1, signature, founder),
     revision: 0,
     topology: { ...topology, stores: Object.fromEntries(members.map(([node, { store }]) => [node, store])) },
     staged: undefined,
@@ -34,11 +38,12 @@ export function firstState(
 }
 
 export function recoveredState(state: ClusterState, signature: Signature, founder: NodeId): ClusterState {
-  const renamed = { ...state, logId: logIdAfter(state.logId, signature, founder) };
+  const rank = Math.max(Number(state.logId.slice(0, DIGITS)) + 1, signature.atMs);
+  const renamed = { ...state, logId: logIdOf(rank, signature, founder) };
   return apply(renamed, { kind: "recover", ...signature, after: state.revision }) as ClusterState;
 }
 
-function logIdAfter(former: string, { atMs }: Signature, founder: NodeId): string {
-  const numbers = [Number(former.slice(0, DIGITS)) + 1, Number.MAX_SAFE_INTEGER - Math.abs(atMs)];
+function logIdOf(rank: number, { atMs }: Signature, founder: NodeId): string {
+  const numbers = [rank, Number.MAX_SAFE_INTEGER - Math.abs(atMs)];
   return [...numbers.map((number) => String(number).padStart(DIGITS, "0")), founder].join("-");
 }

@@ -104,10 +104,11 @@ function nextChain(last: readonly Link[], time: string): Link[] {
 /** A backup that is being written. */
 export class NewBackup {
   readonly time: string;
+  /** The backups that were in the folder before, the oldest first. */
+  readonly earlier: readonly Backup[];
   private readonly folder: string;
   private readonly nodes: Record<string, NodeBackup> = {};
   private readonly lock: Connection;
-  private readonly earlier: readonly Backup[];
 
   /** Undefined: another backup is being written into this folder. */
   static ifFree(dir: string, cluster: string, nowMs: number): NewBackup | undefined {
@@ -182,11 +183,12 @@ function nameAfter(last: string | undefined, nowMs: number): string {
   return new Date(Math.max(nowMs, lastMs + 1000)).toISOString().replace(/\.\d+/, "").replaceAll(":", "-");
 }
 
-/**
- * The newest backup of a node up to `at`. This is a time or its beginning: `2026-12-20` includes all backups of that
- * day.
- */
+/** The newest backup of a node up to `at`. */
 export function backupAt(backups: readonly Backup[], node: string, at: string | undefined): Backup | undefined {
-  const isInTime = ({ time }: Backup) => at === undefined || time.slice(0, at.length) <= at;
-  return backups.findLast((backup) => backup.nodes[node] !== undefined && isInTime(backup));
+  return backups.findLast((backup) => backup.nodes[node] !== undefined && isUpTo(backup, at));
+}
+
+/** `at` is a time or its beginning: `2026-12-20` includes all backups of that day. Undefined includes all. */
+export function isUpTo({ time }: Backup, at: string | undefined): boolean {
+  return at === undefined || time.slice(0, at.length) <= at;
 }

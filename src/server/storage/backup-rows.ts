@@ -65,13 +65,22 @@ const OF_THIS_STORE = [ownKey("cluster"), ownKey("mint")];
 /** The digest of a row. The node's own records are few, and some have no digest, so their whole values are compared. */
 const DIGEST = `CASE WHEN key < x'0${SPACE.rows}' THEN value ELSE coalesce(substr(value, 1, ${DIGEST_BYTES}), x'') END`;
 
-/** Writes into the new file `target` what has changed in `store` since the `earlier` files, the oldest first. */
-export function copyChanges(store: string, earlier: readonly string[], target: string): Copied {
+/**
+ * Writes into the new file `target` what has changed in `store` since the `earlier` files, the oldest first.
+ * `onSnapshot` is called when the snapshot of the store is open, and the copying begins when it returns.
+ */
+export function copyChanges(
+  store: string,
+  earlier: readonly string[],
+  target: string,
+  onSnapshot?: () => void,
+): Copied {
   const isFull = earlier.length === 0;
   return withReaders([store, ...earlier], ([from, ...files]) => {
     const table = new Table(from as Connection, isFull ? "value" : DIGEST);
     // Takes a snapshot, because the node may write meanwhile.
     table.open();
+    onSnapshot?.();
     const known = new Cursor(newest(files.map((file) => rowsIn(new Table(file, DIGEST)))));
     return writeStore(target, "DELETE", (to) => {
       const copy = new Copy(to);

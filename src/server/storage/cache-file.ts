@@ -1,7 +1,7 @@
 /**
  * Prepares a walk through a whole store, by a command that has a process of its own.
  */
-import { closeSync, openSync, readSync, statSync } from "node:fs";
+import { closeSync, fstatSync, openSync, readSync } from "node:fs";
 import { freemem } from "node:os";
 
 const PIECE_BYTES = 1024 * 1024;
@@ -13,17 +13,26 @@ const MEMORY_SHARE = 0.5;
  * keys, and would wait for the disk at each page. No connection may be open: closing a file releases its locks.
  */
 export function cacheFile(file: string): void {
-  const roomBytes = Math.min(freemem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
-  let descriptor: number | undefined;
+  let descriptor: number;
   try {
-    const bytes = statSync(file).size;
-    if (bytes > MEMORY_SHARE * roomBytes) return;
     descriptor = openSync(file, "r");
+  } catch {
+    // The walk meets the same error, and knows what it means.
+    return;
+  }
+  cacheOpenFile(descriptor);
+  closeSync(descriptor);
+}
+
+/** The same while a connection is open. The caller closes the descriptor after that connection. */
+export function cacheOpenFile(descriptor: number): void {
+  const roomBytes = Math.min(freemem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
+  try {
+    const bytes = fstatSync(descriptor).size;
+    if (bytes > MEMORY_SHARE * roomBytes) return;
     const piece = Buffer.allocUnsafe(PIECE_BYTES);
     for (let at = 0; at < bytes; at += PIECE_BYTES) readSync(descriptor, piece, 0, PIECE_BYTES, at);
   } catch {
     // The walk meets the same error, and knows what it means: a backup goes on behind an unreadable page.
-  } finally {
-    if (descriptor !== undefined) closeSync(descriptor);
   }
 }

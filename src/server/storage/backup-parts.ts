@@ -1,0 +1,79 @@
+/**
+ * Whether the backups of single nodes, the *parts*, give a whole cluster together.
+ *
+ * A restored cluster goes on with the newest state of the cluster's log among its parts, and reads each partition from
+ * the owners that this state names. If the part of such an owner is from a time at which it did not own the partition,
+ * it lacks the rows, and the former owners may have dropped them. Only owners are compared, because many steps of the
+ * log move no row.
+ */
+import { readStateRecord, type StateRecord } from "../../core/cluster-log/records.js";
+import { type ClusterState, isLater, positionOf } from "../../core/cluster-log/state.js";
+import { isBarred } from "../../core/membership/shared-settings.js";
+import type { NodeId } from "../../core/ports.js";
+import { type Layout, ownersIn } from "../../core/ring/layout.js";
+import { askedLayout, FIRST_STEP } from "../../core/ring/topology.js";
+import { storedLayout } from "../data-directory.js";
+import { withBackup } from "./backup-rows.js";
+
+export interface Part {
+  readonly node: NodeId;
+  /** The name of the backup that has it. */
+  readonly time: string;
+  /** Undefined: the cluster had no log yet. */
+  readonly record: StateRecord | undefined;
+  /** The layout by which the node answered reads; undefined: it had none. */
+  readonly layout: Layout | undefined;
+}
+
+/** The partitions that a node would own after a restore, and whose rows its part may lack. */
+export interface MissingRows {
+  readonly node: NodeId;
+  readonly time: string;
+  readonly partitions: readonly number[];
+}
+
+/** `files`: those of the node's backup, the oldest first. */
+export function readPart(node: NodeId, time: string, files: readonly string[]): Part {
+  return withBackup(files, (storage) => {
+    const record = readStateRecord(storage);
+    const layout = record === undefined ? storedLayout(storage) : askedLayout(record.state.topology);
+    return { node, time, record, layout: layout === "damaged" ? undefined : layout };
+  });
+}
+
+/** The part whose state a restored cluster would take; undefined: none has a state, so the layout has never changed. */
+export function newestPart(parts: readonly Part[]): (Part & { readonly record: StateRecord }) | undefined {
+  let newest: (Part & { readonly record: StateRecord }) | undefined;
+  for (const part of parts) {
+    const { record } = part;
+    if (record !== undefined && isLater(positionOf(record.state), positionOf(newest?.record.state)))
+      newest = { ...part, record };
+  }
+  return newest;
+}
+
+/** Empty if the parts fit together. Owners that have no part among them are not judged. */
+export function missingRowsOf(parts: readonly Part[]): MissingRows[] {
+  const state = newestPart(parts)?.record.state;
+  if (state === undefined || state.topology.step === FIRST_STEP) return [];
+  const { owners } = askedLayout(state.topology);
+  return parts.flatMap((part) => {
+    const { node, time } = part;
+    const layout = isRefused(part, state) ? undefined : part.layout;
+    const missing = new Set<number>();
+    for (const [placement, partitions] of owners.entries()) {
+      for (const [partition, nodes] of partitions.entries()) {
+        const hadRows = layout !== undefined && ownersIn(layout, placement, partition).includes(node);
+        if (nodes.includes(node) && !hadRows) missing.add(partition);
+      }
+    }
+    return missing.size === 0 ? [] : { node, time, partitions: [...missing].sort((a, b) => a - b) };
+  });
+}
+
+/** Whether a cluster with this state refuses the restored folder: it is from before a removal, or of an abandoned log. */
+function isRefused({ node, record }: Part, { departures, topology }: ClusterState): boolean {
+  const step = record?.state.topology.step ?? 0;
+  const departure = Object.hasOwn(departures, node) ? departures[node] : undefined;
+  return step > topology.step || isBarred(departure, { step, bornStep: record?.bornStep ?? FIRST_STEP });
+}
