@@ -39,7 +39,11 @@ export async function runJobs(jobs: readonly Job[], workerFile: URL = WORKER_FIL
   const results: JobResult[] = [];
   const left = jobs.entries();
   const runLeft = async () => {
-    for (const [index, job] of left) results[index] = await (early[index] ?? startThread(job, workerFile)).copy();
+    for (const [index, job] of left) {
+      const result = await (early[index] ?? startThread(job, workerFile)).copy();
+      if ("error" in result) for (const suffix of ["", "-journal"]) rmSync(job.target + suffix, { force: true });
+      results[index] = result;
+    }
   };
   await Promise.all(Array.from({ length: Math.min(jobs.length, availableParallelism()) }, runLeft));
   return results;
@@ -72,12 +76,10 @@ function startThread(job: Job, workerFile: URL): Thread {
   });
   return {
     opened: Promise.race([ended, new Promise((resolve) => worker.once("message", resolve))]),
-    async copy() {
+    copy() {
       Atomics.store(turn, 0, 1);
       Atomics.notify(turn, 0);
-      const result = await ended;
-      if ("error" in result) for (const suffix of ["", "-journal"]) rmSync(job.target + suffix, { force: true });
-      return result;
+      return ended;
     },
   };
 }
