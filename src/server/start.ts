@@ -321,7 +321,7 @@ class Starting {
       reports: reportsOf(
         member,
         config,
-        this.host(member, () => http.connections),
+        this.host(member, peerSettings, () => http.connections),
       ),
       config,
       node,
@@ -347,10 +347,12 @@ class Starting {
     });
   }
 
-  private host(member: Member, connections: () => number): Host {
+  private host(member: Member, peerSettings: PeerSettings, connections: () => number): Host {
     const data = resolve(this.options.dataDir);
     return {
       version: VERSION,
+      file: this.config,
+      peerSettings,
       describe: () => {
         return { pid: process.pid, data, memoryBytes: process.memoryUsage.rss(), connections: connections() };
       },

@@ -2,6 +2,7 @@
  * The reports about a node: those of /v1/cluster, /v1/ring, the probes of health and similar routes.
  */
 
+import { nodesOf } from "../core/cluster-log/next-command.js";
 import {
   type BucketConfig,
   type ClusterConfig,
@@ -12,10 +13,13 @@ import {
 import { hedgePolicyText } from "../core/config/hedge-policy.js";
 import type { LostUpdate } from "../core/coordinator/lost-updates.js";
 import { quorumOf } from "../core/coordinator/quorum.js";
+import type { PeerSettings } from "../core/membership/peer-settings.js";
+import { type SettingDifference, UNKNOWN } from "../core/membership/shared-settings.js";
 import type { Member } from "../core/node/node.js";
 import type { ReplicaCopy } from "../core/node/replicas.js";
 import type { NodeId } from "../core/ports.js";
 import type { Layout } from "../core/ring/layout.js";
+import { type MissingCopies, missingCopiesOf } from "../core/ring/missing-copies.js";
 import { PHASES } from "../core/ring/topology.js";
 import { hasBit } from "../util/bytes.js";
 import { tokenOf } from "../util/hash.js";
@@ -38,6 +42,9 @@ import { siblingOf } from "./http/sibling-answers.js";
 /** The process in which a node runs. */
 export interface Host {
   readonly version: string;
+  /** The cluster file as it was at the start, without what the cluster's log has decided. */
+  readonly file: Pick<ClusterConfig, "buckets" | "defaults">;
+  readonly peerSettings: Pick<PeerSettings, "differences">;
   describe(): ProcessStatus;
   /** Why the node is not ready; undefined: it is. */
   waitsFor(): string | undefined;
@@ -51,9 +58,10 @@ export interface Host {
 export function reportsOf(member: Member, config: ClusterConfig, host: Host): Reports {
   const { self } = member;
   const startedMs = performance.now();
-  if (member.log !== undefined) member.log.facts = () => JSON.stringify(storeFacts(member, host));
+  const missingCopies = watchCopies(member, host);
+  if (member.log !== undefined) member.log.facts = () => JSON.stringify(storeFacts(member, host, missingCopies()));
   return {
-    cluster: () => clusterStatus(member, config, self, host, performance.now() - startedMs),
+    cluster: () => clusterStatus(member, config, self, host, performance.now() - startedMs, missingCopies()),
     clusterLog: () => member.log,
     ring: () => ringStatus(member),
     owners: (bucket, key) => ownersStatus(member, bucket, key),
@@ -73,9 +81,42 @@ export function reportsOf(member: Member, config: ClusterConfig, host: Host): Re
   };
 }
 
-function storeFacts(member: Member, host: Host): StoreFacts {
+/** More differences of one kind are left out of a report. They have the same remedy as the first ones. */
+const DIFFERENCES_SHOWN = 100;
+
+/**
+ * Returns a function that tells which copies the cluster file asks for in vain. Those that the layout had at the start
+ * do not count: an operator has given them up since the file was read.
+ */
+function watchCopies({ ring }: Member, { file }: Host): () => MissingCopies[] {
+  const missingNow = () => {
+    const { placements } = ring.topology.new ?? ring.topology.old;
+    return missingCopiesOf(file, (bucket) => placements[ring.placementOf(bucket)]?.replication);
+  };
+  const atStart = new Set(missingNow().map(({ bucket }) => bucket));
+  return () =>
+    missingNow()
+      .filter(({ bucket }) => atStart.has(bucket))
+      .slice(0, DIFFERENCES_SHOWN);
+}
+
+function storeFacts(member: Member, host: Host, missingCopies: readonly MissingCopies[]): StoreFacts {
   const bytes = member.partitionBytes().map((partitions) => partitions.reduce((sum, each) => sum + each, 0));
-  return { bytes, freeBytes: host.roomBytes(), buckets: shortList(member.storedBuckets()) };
+  const { clockMs, refusing } = member.describe();
+  const isOfLackingBucket = ({ ours, theirs }: SettingDifference) => Number([ours, theirs].includes(UNKNOWN));
+  const differences = host.peerSettings.differences().sort((a, b) => isOfLackingBucket(b) - isOfLackingBucket(a));
+  return {
+    bytes,
+    freeBytes: host.roomBytes(),
+    buckets: shortList(member.storedBuckets()),
+    disk: host.disk(),
+    clockMs,
+    refusing,
+    waitsFor: nodesOf(member.ring.topology).includes(member.self) ? host.waitsFor() : undefined,
+    down: member.ring.members.map(({ id }) => id).filter((id) => !member.opinionOf(id).alive),
+    differences: differences.slice(0, DIFFERENCES_SHOWN),
+    missingCopies,
+  };
 }
 
 /**
@@ -107,10 +148,13 @@ function clusterStatus(
   self: NodeId,
   host: Host,
   uptimeMs: number,
+  missingCopies: readonly MissingCopies[],
 ): ClusterStatus {
   const { rows, incarnation, refusing, clockMs } = member.describe();
   const { version: layoutVersion, digest } = member.ring.layout;
-  const { step, phase, leaving } = member.ring.topology;
+  const { step, phase, leaving, old, new: coming } = member.ring.topology;
+  const members = nodesOf(member.ring.topology);
+  const waiting = config.nodes.map(({ id }) => id).filter((id) => !members.includes(id));
   const dataLoss = member.lostData();
   const differences = member
     .settingDifferences()
@@ -123,6 +167,7 @@ function clusterStatus(
     layout: { version: layoutVersion, digest },
     step,
     phase: phase !== "stable" ? phase : leaving.length > 0 ? "hand-over" : undefined,
+    change: coming && { from: old.version, to: coming.version },
     durability: config.durability,
     uptimeMs: Math.round(uptimeMs),
     clockMs,
@@ -131,7 +176,9 @@ function clusterStatus(
     refusing,
     differences: differences.length === 0 ? undefined : differences,
     dataLoss: dataLoss.partitions === 0 ? undefined : dataLoss,
-    nodes: nodesOf(member, config).map((node) => nodeStatus(member, node, config.security)),
+    missingCopies: missingCopies.length === 0 ? undefined : missingCopies,
+    nodes: placedMembers(member, config).map((node) => nodeStatus(member, node, config.security)),
+    waiting: waiting.length === 0 ? undefined : waiting,
     buckets: [...config.buckets].map(([bucket, facts]) => ({ bucket, ...bucketStatus(member, bucket, facts) })),
     defaults: bucketStatus(member, "", config.defaults),
     process: host.describe(),
@@ -152,7 +199,7 @@ function shortList(names: readonly string[] | undefined): readonly string[] | un
 }
 
 /** The members in the order of the cluster file, each with the rack and the datacenter that the layout gives it. */
-function nodesOf({ ring }: Member, config: ClusterConfig): NodeConfig[] {
+function placedMembers({ ring }: Member, config: ClusterConfig): NodeConfig[] {
   return config.nodes.flatMap((node) => {
     const placed = ring.members.find(({ id }) => id === node.id);
     return placed === undefined ? [] : { ...node, rack: placed.rack, datacenter: placed.datacenter };

@@ -152,6 +152,54 @@ test("a plan that cannot work is refused with the remedy", async (context) => {
   assert.equal(log.state.topology.phase, "stable");
 });
 
+test("a plan tells what is wrong with a new node, also if only a member reports it", async (context) => {
+  const { log, run } = await start(context);
+  await run("layout add n4");
+  log.stores.set("n1", { differences: [{ node: "n4", field: "buckets.visits", ours: "counter", theirs: "unknown" }] });
+  assert.match(await run("layout commit"), /^1 .*the cluster file of n4 lacks the bucket visits/);
+  log.stores.set("n1", { differences: [{ node: "n4", field: "defaults.ttl", ours: "none", theirs: "1h" }] });
+  assert.match(await run("layout plan"), /^0 .*warning: n4 has another setting: defaults.ttl is 1h there/s);
+  log.stores.set("n4", { clockMs: 0 });
+  assert.match(await run("layout plan"), /^1 .*cannot be committed: the clock of n4 is \d+ ms behind/s);
+  log.stores.set("n4", { missingCopies: [{ bucket: "*", replication: 3, inFile: 4 }] });
+  assert.match(await run("layout plan"), /warning: the cluster file of n4 asks for replication 4, .* only 3/);
+  await run("layout set --replication 4");
+  assert.doesNotMatch(await run("layout plan"), /asks for replication/);
+});
+
+test("a commit gives a new node a moment to connect anew", async (context) => {
+  const { log, json, run } = await start(context);
+  await run("layout add n4");
+  const { number } = await json("layout plan");
+  const { survey } = log;
+  log.survey = (done) => {
+    log.survey = survey;
+    survey((reports) => done(new Map([...reports].filter(([id]) => id !== "n4"))));
+  };
+  assert.match(await run(`layout commit ${number}`), /^0 committed/);
+});
+
+test("the status says what holds a change up, and promises no time meanwhile", async (context) => {
+  const { log, run } = await start(context);
+  await run("layout add n4");
+  await run("layout commit");
+  log.enter({ kind: "next", aboveUs: 0 });
+  assert.match(await run("layout status"), /^0 layout 1, changing to 2: .* left/);
+  const troubles: readonly [StoreFacts, RegExp][] = [
+    [{ differences: [{ node: "n1", field: "buckets.tags", ours: "unknown", theirs: "set" }] }, /n4 lacks the bucket/],
+    [{ refusing: "the clock of n4 is off" }, /the clock of n4 is off/],
+    [{ disk: "full" }, /the disk of n4 is full/],
+    [{ down: ["n2"] }, /n2 is cut off from n4/],
+  ];
+  log.stores.set("n2", { down: ["n4"] });
+  for (const [facts, reason] of troubles) {
+    log.stores.set("n4", facts);
+    assert.match(await run("layout status"), new RegExp(`copied, since .*held up: .*${reason.source}`, "s"));
+  }
+  for (const id of ["n2", "n3"]) log.stores.delete(id);
+  assert.match(await run("layout status"), /held up: .*voters n2, n3 do not answer: .*murmur log recover/);
+});
+
 test("edits that make no sense are refused, and stage nothing", async (context) => {
   const { log, run } = await start(context);
   const refusals: readonly [string, RegExp][] = [

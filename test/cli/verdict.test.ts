@@ -73,6 +73,13 @@ test("each trouble has a level, a sentence that names the node, and a command", 
       /^The clock of n2 is off:/,
       "murmur health",
     ],
+    [verdict({ n1: { waiting: ["n9"] } }, ["n2"]), "warning", /`murmur layout replace n2 n9`/, "murmur node n2"],
+    [
+      verdict({ n2: { missingCopies: [{ bucket: "*", replication: 1, inFile: 3 }] } }),
+      "warning",
+      /^The cluster file of n2 asks for replication 3, but the layout has only 1/,
+      "murmur layout set --replication 3",
+    ],
     [verdict({ n3: { disk: "full" } }), "error", /^The disk of n3 is full/, "murmur buckets n3"],
     [
       verdict({ n3: { disk: "low" }, n4: { disk: "low" } }),
@@ -108,6 +115,19 @@ test("each trouble has a level, a sentence that names the node, and a command", 
     assert.match(found.sentence, sentence);
     assert.deepEqual([found.level, found.command], [level, command], found.sentence);
   }
+});
+
+test("a partition counts once, though it has owners in two layouts", () => {
+  const nodes = IDS.map((node) => ({
+    node,
+    state: node === "n1" ? ("up" as const) : ("down" as const),
+    rebuilding: 0,
+  }));
+  const { sentence } = verdictOf(
+    [{ self: "n1", version: "0.3.0", clockMs: NOW_MS, nodes }],
+    [...PLACEMENTS, ...PLACEMENTS],
+  );
+  assert.match(sentence, /QUORUM fails in 4 of 4 partitions/);
 });
 
 test("errors come before warnings, and each trouble is told once", () => {

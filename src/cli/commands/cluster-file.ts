@@ -12,6 +12,7 @@ import {
 } from "../../server/cluster-file/cluster-file.js";
 import { type MergeRefusal, Mergers } from "../../server/merge-function/runner.js";
 import { fileMistakes, fileWarnings } from "../setup/check.js";
+import { storedLayoutWarnings } from "../setup/stored-layout.js";
 import { configPath, loadConfig, sourceOf } from "../shared/cluster.js";
 import { warningsOf } from "../shared/config-warnings.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../shared/exit.js";
@@ -50,7 +51,11 @@ export async function configCheck(
     return EXIT.usage;
   }
   const { cluster, nodes, partitions, durability, buckets, data } = result;
-  const warnings = [...warningsOf(result), ...(path === undefined ? [] : fileWarnings(result, path))];
+  const warnings = [
+    ...warningsOf(result),
+    ...(path === undefined ? [] : fileWarnings(result, path)),
+    ...storedLayoutWarnings(result),
+  ];
   if (options.json)
     printJson({
       ok: true,

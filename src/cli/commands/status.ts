@@ -3,11 +3,22 @@
  * `murmur status` also asks the others what only they know: their versions, disks, certificates and hints.
  */
 
+import type { ClusterConfig, Replication } from "../../core/config/cluster.js";
+import { type MissingCopies, missingCopiesOf } from "../../core/ring/missing-copies.js";
 import type { ClusterStatus, NodeStatus, OwnersStatus, RingStatus } from "../../server/http/node-api.js";
 import { type Finding, type NodeReport, type Verdict, verdictOf } from "../../server/http/verdict.js";
 import { authority, ownersPath } from "../../util/network.js";
 import { checkBucket, checkKey } from "../shared/arguments.js";
-import { askJson, Cluster, type ClusterOptions, openCluster, PATIENCE_MS, urlOf } from "../shared/cluster.js";
+import {
+  askJson,
+  Cluster,
+  type ClusterOptions,
+  configPath,
+  loadConfig,
+  openCluster,
+  PATIENCE_MS,
+  urlOf,
+} from "../shared/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../shared/exit.js";
 import { visible } from "../shared/one-line.js";
 import { bar, counted, grouped, paint, print, printJson, shown, span, table } from "../shared/terminal.js";
@@ -21,7 +32,11 @@ const COLOURS = { ok: "green", warning: "yellow", error: "red" } as const;
 export async function status(options: ClusterOptions): Promise<ExitCode> {
   const asked = await openCluster(options);
   const cluster = await askJson<ClusterStatus>(asked, "/v1/cluster");
-  const reports = [cluster, ...(await reportsOfOthers(cluster))] as const;
+  // The file may have been edited since the nodes have read it.
+  const path = options.node === undefined ? configPath(options.config) : undefined;
+  const inFile = path === undefined ? [] : missingCopiesIn(loadConfig(path), cluster);
+  const first = inFile.length === 0 ? cluster : { ...cluster, missingCopies: inFile };
+  const reports = [first, ...(await reportsOfOthers(cluster))] as const;
   const isAnyDown = reports.some(({ nodes }) => nodes.some(({ state }) => state === "down"));
   const answering = new Cluster(cluster.nodes.filter(({ state }) => state === "up").map(urlOf), PATIENCE_MS);
   const ring = isAnyDown
@@ -39,10 +54,11 @@ export async function status(options: ClusterOptions): Promise<ExitCode> {
     return exitCode;
   }
   printVerdict(verdict);
-  const { layout } = cluster;
+  const { layout, change } = cluster;
   const up = nodes.filter(({ state }) => state === "up").length;
   print(`${paint("bold", cluster.cluster)}: ${up} of ${nodes.length} nodes up, ${durabilityOf(cluster)}`);
-  print(`${layoutOf(layout)}, ${counted(cluster.partitions, "partition")}`);
+  const layouts = change === undefined ? layoutOf(layout) : `layout ${change.from}, changing to ${change.to}`;
+  print(`${layouts}, ${counted(cluster.partitions, "partition")}`);
   print(
     `as ${cluster.self} sees it: version ${cluster.version}, up for ${span(cluster.uptimeMs)}, ${counted(cluster.rows, "row")}`,
   );
@@ -63,6 +79,7 @@ export async function status(options: ClusterOptions): Promise<ExitCode> {
     "version",
   ];
   print(`\n${table([head, ...nodes.map((node) => nodeRow(node, cluster.self))], [6, 7, 8], 1)}`);
+  for (const line of membersAdviceOf(cluster)) print(line);
   for (const warning of nodes.flatMap((node) => warningsOf(node, cluster.self))) print(paint("yellow", warning));
   for (const line of differencesOf(cluster)) print(paint("yellow", line));
   const buckets = cluster.buckets.map(({ bucket, type, writes, replication }) => {
@@ -70,6 +87,25 @@ export async function status(options: ClusterOptions): Promise<ExitCode> {
   });
   if (buckets.length > 0) print(`\n${table([["bucket", "type", "replication"], ...buckets])}`);
   return exitCode;
+}
+
+/** During a change nothing is told: it may be about to add the copies. */
+function missingCopiesIn(file: ClusterConfig, { phase, buckets, defaults }: ClusterStatus): MissingCopies[] {
+  if (phase !== undefined) return [];
+  return missingCopiesOf(file, (name) => {
+    const served = name === "" ? defaults : buckets.find(({ bucket }) => bucket === name);
+    return served?.replication as Replication | undefined;
+  });
+}
+
+/** The nodes that wait to be added, and what to do about a member that will not come back. */
+function membersAdviceOf({ nodes, waiting = [], change }: ClusterStatus): string[] {
+  const lines = waiting.map((id) => `${shown(id)} runs, but is no member: murmur layout add ${shown(id)} stages it`);
+  const down = nodes.find(({ state }) => state === "down")?.node;
+  if (down === undefined || change !== undefined || waiting.length > 0) return lines;
+  return [
+    `if ${down} is lost for good, start it on any host with an empty folder, or stage murmur layout remove ${down}`,
+  ];
 }
 
 /** The reports of the other nodes that answer. */

@@ -9,17 +9,19 @@ import { visible } from "../shared/one-line.js";
 import { grouped, paint, span, table } from "../shared/terminal.js";
 
 export function statusText(report: LayoutReport): string {
-  const { version, members, placements, staged, change, waitsFor } = report;
+  const { version, members, placements, staged, change, waitsFor, obstacles = [] } = report;
   const rows = members.map(({ node, role, state, rack, datacenter, weight, partitions, log }) => {
     const seen = state === "up" ? paint("green", "UP") : paint("red", "DOWN");
     return [seen, node, role, rack, datacenter, String(weight), grouped(partitions), log];
   });
   const begun =
     change?.begunAt === undefined ? "" : `, since ${change.begunAt.slice(0, 19)}Z by ${visible(change.by ?? "")}`;
+  const layouts = change === undefined ? `layout ${version}` : `layout ${version}, changing to ${change.version}`;
   return [
-    paint("bold", `layout ${version}: ${report.settled ? "no change is under way" : phaseText(report)}${begun}`),
+    paint("bold", `${layouts}: ${report.settled ? "no change is under way" : phaseText(report)}${begun}`),
     ...(change?.changes ?? []).map((line) => `  ${line}`),
-    ...waitsFor.map(({ node, reason }) => paint("yellow", `waits for ${node}, which ${reason}`)),
+    ...waitsFor.map(({ node, reason }) => paint("yellow", `waits for ${node}, which ${visible(reason)}`)),
+    ...obstacles.map((obstacle) => paint("red", `held up: ${visible(obstacle)}`)),
     `\n${table([["state", "node", "role", "rack", "datacenter", "weight", "partitions", "log"], ...rows], [5, 6], 1)}\n`,
     ...placements.map(({ replication, buckets }) => {
       return `replication ${replicationText(replication as Replication)} (buckets: ${buckets.join(", ") || "none"})`;
@@ -31,6 +33,8 @@ export function statusText(report: LayoutReport): string {
 /** One line. */
 export function progressText(report: LayoutReport): string {
   const nodes = [...new Set(report.waitsFor.map(({ node }) => node))];
+  const [obstacle] = report.obstacles ?? [];
+  if (obstacle !== undefined) return `${phaseText(report)}; held up: ${visible(obstacle)}`;
   return phaseText(report) + (nodes.length === 0 ? "" : `; waits for ${nodes.join(", ")}`);
 }
 

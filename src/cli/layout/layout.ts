@@ -97,7 +97,12 @@ export async function plan(options: ClusterOptions & { readonly fromFile?: boole
   else if (report.changes.length > 0) printPlan(report, options);
   else {
     say("nothing is staged: murmur layout add, remove, replace and set do that");
-    if (options.node === undefined && (await wishes()).length > 0)
+    const edits = options.node === undefined ? await wishes() : [];
+    const unlisted = edits.flatMap(({ verb, query }) => (verb === "remove" ? (query.node ?? []) : []));
+    if (unlisted.length > 0) {
+      const remedy = "add the missing lines to it, because --from-file would stage a removal";
+      say(`the cluster file lacks the member${unlisted.length === 1 ? "" : "s"} ${unlisted.join(", ")}: ${remedy}`);
+    } else if (edits.length > 0)
       say(`the cluster file describes another layout: ${next("plan --from-file", [], options)} stages it`);
   }
   return report.changes.length > 0 && report.obstacles.length > 0 ? EXIT.failure : EXIT.ok;
@@ -125,9 +130,12 @@ function printPlan({ number, changes, nodes, moved, obstacles, warnings }: PlanR
 export async function commit(plan: string | undefined, options: WaitOptions): Promise<ExitCode> {
   const timeoutMs = timeoutMsOf(options);
   const ask = await openLog(options);
+  // Without a number its operator may have seen no plan, and know neither its warnings nor who is removed as dead.
+  const isUnseen = plan === undefined && !options.json;
+  const warnings = isUnseen ? (await ask<PlanReport>("GET", "/v1/layout/plan")).warnings : [];
   const begun = await ask<LayoutReport>("POST", "/v1/layout/commit", { plan });
-  // Without a number its operator may have seen no plan, and not know who is removed as dead.
-  if (plan === undefined && !options.json) for (const line of begun.change?.changes ?? []) say(line);
+  if (isUnseen) for (const line of begun.change?.changes ?? []) say(line);
+  for (const warning of warnings) say(`warning: ${warning}`);
   if (!options.wait) {
     if (options.json) printJson(begun);
     else say(`committed; the data move while the cluster serves. To follow it: ${next("status", [], options, true)}`);

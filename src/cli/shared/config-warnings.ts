@@ -4,6 +4,7 @@
 import type { BucketConfig, ClusterConfig, Replication } from "../../core/config/cluster.js";
 import type { Level } from "../../core/config/limits.js";
 import { quorumOf } from "../../core/coordinator/quorum.js";
+import { totalOf } from "../../core/ring/missing-copies.js";
 import { rackWarningsOf, replicaGroupsOf } from "../../core/ring/racks.js";
 import { layoutSpecOf } from "../../core/ring/ring.js";
 import { isLoopback } from "../../util/network.js";
@@ -69,8 +70,4 @@ function neededFor(level: Level, replicas: number): number {
 
 function groupsOf(replication: Replication): readonly number[] {
   return typeof replication === "number" ? [replication] : Object.values(replication);
-}
-
-function totalOf(replication: Replication): number {
-  return groupsOf(replication).reduce((sum, count) => sum + count, 0);
 }

@@ -82,7 +82,7 @@ const ROW_FIELDS = ["type", "cells", "replication"];
 /** The value of a setting that is left out. */
 const NONE = "none";
 /** The value of a bucket that a node does not know, so that it would take it for one with the default settings. */
-const UNKNOWN = "unknown";
+export const UNKNOWN = "unknown";
 
 export function sharedSettingsOf(config: ClusterConfig, self?: NodeAddress): SharedSettings {
   const { durability, limits, defaults, buckets } = config;

@@ -3,16 +3,20 @@
  * helps. It is a pure function of the nodes' reports, so that `murmur status` and a web page can say the same.
  */
 import { DEFAULT_LIMITS } from "../../core/config/limits.js";
+import { type MissingCopies, missingCopiesText } from "../../core/ring/missing-copies.js";
 import type { ClusterStatus, RingStatus } from "./node-api.js";
 
 type Troubles =
   | "phase"
+  | "change"
   | "refusing"
   | "waitsFor"
   | "disk"
   | "certificateEnds"
   | "dataLoss"
   | "differences"
+  | "missingCopies"
+  | "waiting"
   | "clockSkewMsMax";
 
 /** What the verdict reads of a node's `/v1/cluster`. Nodes of earlier releases lack some of the optional fields. */
@@ -36,6 +40,7 @@ export interface Finding {
     | "authority"
     | "not-ready"
     | "change"
+    | "copies"
     | "settings"
     | "hints"
     | "versions";
@@ -83,6 +88,7 @@ export function verdictOf(reports: Reports, placements?: RingStatus["placements"
     ...disksOf(reports),
     ...notReadyOf(waiting),
     ...changeOf(reports),
+    ...copiesOf(reports),
     ...settingsOf(reports),
     ...hintsOf(reports, down),
     ...versionsOf(reports),
@@ -109,16 +115,26 @@ function downOf(
   placements: RingStatus["placements"] | undefined,
 ): Finding[] {
   if (down.length === 0) return [];
-  const partitions = placements?.flatMap(({ owners }) => owners);
-  const withoutQuorum = (away: readonly string[]) =>
-    partitions?.filter((owners) => 2 * owners.filter((id) => !away.includes(id)).length <= owners.length).length ?? 0;
+  // A partition has owners for each replication, and in a change for both layouts. It counts once.
+  const partitions = placements?.[0]?.owners.map((_, partition) =>
+    placements.map(({ owners }) => owners[partition] ?? []),
+  );
+  const withoutQuorum = (away: readonly string[]) => {
+    const lacksQuorum = (owners: readonly string[]) =>
+      2 * owners.filter((id) => !away.includes(id)).length <= owners.length;
+    return partitions?.filter((sets) => sets.some(lacksQuorum)).length ?? 0;
+  };
   const [short, unsure] = [withoutQuorum(down), withoutQuorum([...down, ...notReady])];
   let effect = partitions === undefined ? "" : ", but every key still answers at QUORUM";
   if (unsure > 0) effect = `, and QUORUM may fail while ${subject(notReady)} not ready`;
   if (short > 0) effect = `, so QUORUM fails in ${grouped(short)} of ${grouped(partitions?.length ?? 0)} partitions`;
   const hints = hintsFor(reports, down);
   const kept = hints === 0 ? "" : ` (${writes(hints)} for ${down.length === 1 ? "it" : "them"})`;
-  const remedy = `run \`murmur node ${down[0]}\` on its host${down.length === 1 ? "" : ", and so on"}`;
+  const start = `run \`murmur node ${down[0]}\` on its host${down.length === 1 ? "" : ", and so on"}`;
+  // No other change can be staged while one is under way.
+  const spare = reports[0].change === undefined ? reports[0].waiting?.[0] : undefined;
+  const replace = `if ${down[0]} is lost for good, \`murmur layout replace ${down[0]} ${spare}\` stages the waiting ${spare} in its place`;
+  const remedy = spare === undefined ? start : `${replace}; otherwise ${start}`;
   return [finding(unsure > 0 ? "error" : "warning", "down", down, `${subject(down)} down${kept}${effect}: ${remedy}`)];
 }
 
@@ -217,6 +233,14 @@ function changeOf(reports: Reports): Finding[] {
   if (phase === undefined) return [];
   const remedy = "stop no node until it is done, and `murmur layout status` shows how far it has come";
   return [finding("warning", "change", [], `The layout is changing (phase ${phase}): ${remedy}`)];
+}
+
+function copiesOf(reports: Reports): Finding[] {
+  const ids = idsOf(reports, ({ missingCopies = [] }) => missingCopies.length > 0);
+  const [first] = reports.flatMap(({ missingCopies = [] }) => missingCopies);
+  if (first === undefined) return [];
+  const file = ids.includes(reports[0].self) ? "The cluster file" : `The cluster file of ${named(ids)}`;
+  return [finding("warning", "copies", ids, `${file} ${missingCopiesText(first as MissingCopies)}`)];
 }
 
 function settingsOf(reports: Reports): Finding[] {

@@ -145,6 +145,12 @@ function mostHelpful(
 
 /** The refusal as a sentence for the log. */
 export function refusalSentence({ peer, field, ours, theirs }: Refusal): string {
+  // Only ids have no spaces: the other refusals of this field are about strangers, and about two processes with one id.
+  if (field === "node id" && !`${ours}${theirs}`.includes(" ")) {
+    const [sought, found] = ours === peer ? [ours, theirs] : [theirs, ours];
+    const remedy = `that ends with \`murmur layout replace ${sought} ${found}\` if it is to take its place; otherwise correct the addresses in the cluster file`;
+    return `no connection with ${peer}: the node id at the address of ${sought} is ${found}; ${remedy}`;
+  }
   const remedy = REMEDIES[field];
   const sentence = `no connection with ${peer}: ${field} is "${ours}" here and "${theirs}" there`;
   return remedy === undefined ? sentence : `${sentence}; ${remedy}`;

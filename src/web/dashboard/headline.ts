@@ -23,6 +23,7 @@ const are = (ids: readonly string[]) => `${list(ids, NAMED_MAX)} ${ids.length ==
 
 const TITLES: Readonly<Record<string, (finding: Finding) => string>> = {
   "data-loss": () => "Writes may be lost.",
+  copies: () => "There are fewer copies than the file says.",
   "cut-off": ({ nodes }) => `${are(nodes)} cut off.`,
   clock: ({ nodes }) => `The time is wrong at ${list(nodes, NAMED_MAX)}.`,
   disk: ({ nodes, level }) => `${are(nodes)} ${level === "error" ? "out of" : "running out of"} disk.`,

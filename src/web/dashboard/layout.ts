@@ -41,6 +41,7 @@ export function Layout({ nowMs }: { readonly nowMs: number }): VNode {
   const waits = waitsFor.map(
     ({ node, reason }) => html`<li>It waits for <b class="mono">${node}</b>, which ${reason}.</li>`,
   );
+  for (const obstacle of layout.obstacles ?? []) waits.push(html`<li>${sentenceOf([obstacle])}</li>`);
   return html`
     ${headOf(layout)}
     ${

@@ -1,6 +1,6 @@
 /** Nodes with real sockets and disks, whose cluster files and folders differ from the cluster that they meet. */
 import assert from "node:assert/strict";
-import { cpSync, mkdtempSync, rmSync } from "node:fs";
+import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
@@ -25,9 +25,17 @@ async function hosts(context: TestContext) {
   const running = new Map<number, RunningNode>();
   const dirOf = (n: number) => join(folder, `n${n}`);
   const line = (n: number) => `  - { id: n${n}, host: 127.0.0.1, http: ${ports[n - 1]}, peer: ${ports[n + 4]} }\n`;
+  const textOf = (nodes: number[], more: string) =>
+    `cluster: test\npartitions: 8\ndurability: os\ndata: .\nnodes:\n${nodes.map(line).join("")}${more}`;
+  /** Runs a command on a host whose file has these nodes. Returns the exit code and all output as one text. */
+  const runWithFile = async (nodes: number[], words: string, more = "") => {
+    const file = join(folder, "cluster.yaml");
+    writeFileSync(file, textOf(nodes, more));
+    const { code, stdout, stderr } = await murmur([...words.split(" "), "--config", file]);
+    return `${code} ${stdout}${stderr}`;
+  };
   const tryStart = async (n: number, nodes: number[], more = "") => {
-    const text = `cluster: test\npartitions: 8\ndurability: os\nnodes:\n${nodes.map(line).join("")}${more}`;
-    const config = parseClusterFile(text, join(folder, "cluster.yaml")) as ClusterConfig;
+    const config = parseClusterFile(textOf(nodes, more), join(folder, "cluster.yaml")) as ClusterConfig;
     const options = { config, id: `n${n}`, dataDir: dirOf(n), newCluster: false, log: { info() {}, warn() {} } };
     const outcome = await new Promise<StartOutcome>((resolve) => startNode(options, resolve));
     if (outcome.ok) running.set(n, outcome.running);
@@ -63,7 +71,7 @@ async function hosts(context: TestContext) {
     await Promise.all([...running.keys()].map(stop));
     rmSync(folder, { recursive: true });
   });
-  return { dirOf, tryStart, start, stop, run, ready, found, change, running };
+  return { dirOf, tryStart, start, stop, run, runWithFile, ready, found, change, running };
 }
 
 test("one node grows to three whose files lack each other, and old files undo nothing", async (context) => {
@@ -137,4 +145,61 @@ test("a file may name a bucket that was made, but not with another type", async 
   );
   await start(1, [1], "buckets: { visits: { type: counter } }\n");
   await run(1, "add visits ada 42");
+});
+
+test("a new node that lacks a bucket is not committed, and copies that only the file has are told", async (context) => {
+  const { start, stop, run, runWithFile, found } = await hosts(context);
+  const buckets = "buckets: { visits: { type: counter } }\n";
+  const twoCopies = `replication: 2\n${buckets}`;
+  const shows = (words: string, pattern: RegExp) =>
+    eventually(
+      () => runWithFile([1, 2], words, twoCopies),
+      (text) => pattern.test(text),
+    );
+  await found([1], buckets);
+  await start(2, [1, 2]);
+  await shows("status", /asks for replication 2, but the layout has only 1.*n2 runs, but is no member/s);
+  await shows("config check", /^0 .*warning: replication: the file asks for replication 2/s);
+  await shows("layout add n2", /^0 staged/);
+  await shows("layout plan", /^1 .*the cluster file of n2 lacks the bucket visits/s);
+  await stop(2);
+  await start(2, [1, 2], twoCopies);
+  await shows("layout plan", /^0 .*warning: the cluster file of n2 asks for replication 2/s);
+  await run(1, "layout commit --wait");
+  await succeeds(async () => assert.match(await run(1, "status"), /^The cluster file of n2 asks for replication 2/));
+  assert.match(await runWithFile([1], "layout plan"), /the cluster file lacks the member n2/);
+  await shows("layout plan --from-file", /^0 /);
+  await run(1, "layout commit --wait");
+  await shows("status", /^0 All is well/);
+});
+
+test("a cluster that is restored twice keeps its layout when a later member starts", async (context) => {
+  const { dirOf, tryStart, start, stop, run, runWithFile, ready, found, change, running } = await hosts(context);
+  const oneCopy = "replication: 1\n";
+  const keys = Array.from({ length: 20 }, (_, index) => `key-${index}`);
+  const backups = join(dirOf(1), "..", "backups");
+  const restore = async () => {
+    await Promise.all([...running.keys()].map(stop));
+    assert.match(await runWithFile([1, 2], `restore ${backups} --replace`, oneCopy), /^0 /);
+    await found([1, 2], oneCopy);
+    await succeeds(() => run(1, "layout plan"));
+  };
+  await found([1, 2], oneCopy);
+  for (const key of keys) await run(1, `put users ${key} value`);
+  assert.match(await runWithFile([1, 2], `backup ${backups}`, oneCopy), /^0 /);
+  await restore();
+  await start(3, [1, 2, 3], oneCopy);
+  await succeeds(() => run(1, "layout add n3"));
+  await change(1);
+  await restore();
+  let refusal = await tryStart(3, [1, 2, 3], oneCopy);
+  running.get(3)?.onFatal((message) => {
+    refusal = message;
+  });
+  await eventually(() => refusal !== "");
+  assert.match(refusal, /start it with an empty folder/);
+  if (running.has(3)) await stop(3);
+  await ready();
+  assert.doesNotMatch(await run(1, "layout status"), /n3 +member/);
+  for (const key of keys) await succeeds(() => run(1, `get users ${key}`));
 });

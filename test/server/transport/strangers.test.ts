@@ -184,7 +184,7 @@ describe("a node that dials another", () => {
     await eventually(() => one.warnedOf("node id") !== undefined && two.warnedOf("node id") !== undefined);
     assert.equal(
       one.warnedOf("node id")?.sentence,
-      'no connection with n3: node id is "n3" here and "n2" there; start each node once, at the address that the cluster file has for it',
+      "no connection with n3: the node id at the address of n3 is n2; that ends with `murmur layout replace n3 n2` if it is to take its place; otherwise correct the addresses in the cluster file",
     );
     assert.deepEqual(one.verdicts, []);
     await exchange(one, two);

@@ -4,30 +4,46 @@
 import type { Reports } from "../../../core/cluster-log/next-command.js";
 import type { ClusterState } from "../../../core/cluster-log/state.js";
 import type { BucketConfig, ClusterConfig } from "../../../core/config/cluster.js";
+import type { SettingDifference } from "../../../core/membership/shared-settings.js";
 import type { NodeId } from "../../../core/ports.js";
 import type { LayoutMember } from "../../../core/ring/layout.js";
+import type { MissingCopies } from "../../../core/ring/missing-copies.js";
 
 export interface ClusterView {
   readonly self: NodeId;
+  /** By this node's clock: when the nodes were asked for their reports, and when all had answered. */
+  readonly askedMs: number;
   readonly nowMs: number;
   readonly state: ClusterState;
   readonly leader: NodeId | undefined;
   readonly voters: readonly NodeId[];
   /** All nodes that it has heard of, as their cluster files describe them. */
   readonly known: readonly LayoutMember[];
-  /** The buckets as this node serves them. */
-  readonly config: Pick<ClusterConfig, "buckets" | "defaults">;
+  /** The buckets as this node serves them, and its limits. */
+  readonly config: Pick<ClusterConfig, "buckets" | "defaults" | "limits">;
   /** Of the nodes that are up. */
   readonly reports: Reports;
 }
 
-/** What a node tells of its store in a survey. */
+/** What a node tells of itself and its store in a survey. Nodes of 0.2.0 tell only the first three. */
 export interface StoreFacts {
   /** By placement. */
   readonly bytes?: readonly number[];
   readonly freeBytes?: number | undefined;
   /** Those of which it has rows. */
   readonly buckets?: readonly string[] | undefined;
+  readonly disk?: "ok" | "low" | "full" | undefined;
+  /** Its wall clock. */
+  readonly clockMs?: number;
+  /** Why its clock keeps it from coordinating requests. */
+  readonly refusing?: string | undefined;
+  /** Why it is not ready. */
+  readonly waitsFor?: string | undefined;
+  /** The members that it does not reach. */
+  readonly down?: readonly NodeId[];
+  /** Where its cluster file differs from those of connected nodes, members or not. */
+  readonly differences?: readonly (SettingDifference & { readonly node: NodeId })[];
+  readonly missingCopies?: readonly MissingCopies[];
 }
 
 export function factsOf({ reports }: Pick<ClusterView, "reports">, node: NodeId): StoreFacts {

@@ -1,16 +1,19 @@
 /**
  * How a request changes the cluster: it decides on the present state, and decides again if that has changed meanwhile.
  */
+import { setTimeout as sleep } from "node:timers/promises";
 import type { LogApi, Outcome } from "../../../core/cluster-log/log-api.js";
 import type { Reports } from "../../../core/cluster-log/next-command.js";
 import { nodeOfStore } from "../../../core/cluster-log/raft-types.js";
 import { type ClusterState, type Command, refusalOf } from "../../../core/cluster-log/state.js";
+import type { NodeId } from "../../../core/ports.js";
 import { Problem } from "../problem.js";
 import type { Call } from "../routes/route.js";
 import type { ClusterView } from "./cluster-view.js";
 
 /** The leader's own entries change the state too, a few in a row. */
 const ATTEMPTS_MAX = 10;
+const NEW_NODES_RETRY_MS = 100;
 
 /** A request that does not fit the cluster as it is now. */
 export function conflict(detail: string): Problem {
@@ -29,9 +32,11 @@ export async function look(call: Call): Promise<ClusterView | Problem> {
   const log = logOf(call);
   if (log instanceof Problem) return log;
   const { store, config, wallMs } = call.edge;
+  const askedMs = wallMs();
   const reports = await new Promise<Reports>((resolve) => log.survey(resolve));
   return {
     self: store.self,
+    askedMs,
     nowMs: wallMs(),
     state: log.state as ClusterState,
     leader: log.leader,
@@ -48,6 +53,22 @@ export async function lookAfresh(call: Call): Promise<ClusterView | Problem> {
   if (log instanceof Problem) return log;
   const state = await new Promise<ClusterState | undefined>((resolve) => log.read(resolve));
   return state === undefined ? noMajority(log, "nothing was changed") : look(call);
+}
+
+/**
+ * Gives new nodes that do not answer a moment. One that has just started fetches the cluster's state, and then connects
+ * anew, so it seems to be down in between. `ids`: nodes that are about to be staged, beside those that are.
+ */
+export async function awaitNewNodes(call: Call, ids: readonly NodeId[] = []): Promise<void> {
+  const untilMs = performance.now() + call.edge.config.limits.startSettleMs;
+  const state = call.edge.reports.clusterLog()?.state;
+  const isNew = (id: NodeId) => state?.topology.old.members.every((member) => member.id !== id);
+  const awaited = [...ids, ...(state?.staged?.members ?? []).map(({ id }) => id)].filter(isNew);
+  while (awaited.length > 0 && performance.now() < untilMs) {
+    const view = await look(call);
+    if (view instanceof Problem || awaited.every((id) => view.reports.has(id))) return;
+    await sleep(NEW_NODES_RETRY_MS);
+  }
 }
 
 /** Proposes what `choose` returns; undefined: nothing has to be done. Resolves to the view after it. */

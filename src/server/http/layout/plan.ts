@@ -4,6 +4,7 @@
 import { quorumOf } from "../../../core/coordinator/quorum.js";
 import type { NodeId } from "../../../core/ports.js";
 import { isRefusal, type Layout } from "../../../core/ring/layout.js";
+import { hasFewerCopies, missingCopiesText } from "../../../core/ring/missing-copies.js";
 import { rackWarningsOf } from "../../../core/ring/racks.js";
 import { replicationText } from "../../../core/ring/ring.js";
 import { differencesOf, movesOf, type Share, stagedLayout } from "../../../core/ring/staging.js";
@@ -12,6 +13,7 @@ import { tokenOf } from "../../../util/hash.js";
 import { bytesText } from "../../../util/text.js";
 import type { PlanReport } from "../reports/layout-reports.js";
 import { bucketName, bucketsOf, type ClusterView, factsOf, partitionBytesOf, settingsOf } from "./cluster-view.js";
+import { lackingBuckets, otherSettings, wrongClocks } from "./troubles.js";
 
 export interface Plan {
   readonly report: PlanReport;
@@ -37,10 +39,16 @@ export function planOf(view: ClusterView): Plan {
       freeBytes: factsOf(view, node).freeBytes,
     };
   });
+  const members = from.members.map(({ id }) => id).filter((id) => view.reports.has(id));
+  const added = (layout?.members ?? [])
+    .map(({ id }) => id)
+    .filter((id) => view.reports.has(id) && !members.includes(id));
   const obstacles = [
     ...(isRefusal(next) ? [`${next.refusal}: add nodes, or lower it with \`murmur layout set --replication\``] : []),
     ...(layout === undefined ? [] : [...missingNodes(view, layout), ...unmetLevels(view, layout)]),
     ...nodes.flatMap(overflowOf),
+    ...lackingBuckets(view, added, members),
+    ...wrongClocks(view, added),
   ];
   const report = {
     node: self,
@@ -53,6 +61,10 @@ export function planOf(view: ClusterView): Plan {
       layout === undefined
         ? []
         : [
+            ...fewerCopies(view, layout),
+            ...otherSettings(view, added, members),
+            ...lackingBuckets(view, members, members),
+            ...wrongClocks(view, members),
             ...rackWarningsOf(layout),
             ...unnamedDatacenters(from, layout),
             ...idleNodes(nodes, layout),
@@ -95,7 +107,8 @@ function missingNodes({ state, reports: up }: ClusterView, layout: Layout): stri
   if (short.length === 0 || down.length > 0) return down;
   const ids = [...new Set(short.flat().filter((id) => !up.has(id)))].sort().join(", ");
   const remedy = "start them; one whose data are gone starts with an empty folder, on any host";
-  return [`${short.length} partitions have too few owners left to copy from, without ${ids}: ${remedy}`];
+  const subject = short.length === 1 ? "1 partition has" : `${short.length} partitions have`;
+  return [`${subject} too few owners left to copy from, without ${ids}: ${remedy}`];
 }
 
 const REPLICAS_FOR: Readonly<Record<string, number>> = { TWO: 2, THREE: 3 };
@@ -121,6 +134,21 @@ function overflowOf({ node, gains, freeBytes }: PlanReport["nodes"][number]): st
   return [
     `the disk of ${node} would overflow: it needs ${bytesText(neededBytes)} and has ${bytesText(freeBytes)}; ${remedy}`,
   ];
+}
+
+/** Where the files of the coming members ask for more copies than the plan gives, once for each placement. */
+function fewerCopies(view: ClusterView, { members, placements }: Layout): string[] {
+  const warnings = new Map<number, string>();
+  for (const { id } of members) {
+    for (const { bucket, inFile } of factsOf(view, id).missingCopies ?? []) {
+      const placement = view.state.buckets.get(bucket === "*" ? "" : bucket)?.placement ?? -1;
+      const replication = placements[placement]?.replication;
+      if (replication === undefined || warnings.has(placement) || !hasFewerCopies(replication, inFile)) continue;
+      const text = missingCopiesText({ bucket, replication, inFile }, "would have");
+      warnings.set(placement, `the cluster file of ${id} ${text}`);
+    }
+  }
+  return [...warnings.values()];
 }
 
 /** A plain number spreads the replicas over all members, so a new datacenter takes some from the others. */

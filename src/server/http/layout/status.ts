@@ -1,14 +1,15 @@
 /**
  * The status of the layout: who is a member, what is staged, and how far a change has come.
  */
-import { awaited } from "../../../core/cluster-log/next-command.js";
+import { awaited, nodesOf } from "../../../core/cluster-log/next-command.js";
 import { isBeingRemoved } from "../../../core/cluster-log/state.js";
 import type { NodeId } from "../../../core/ports.js";
 import type { Layout } from "../../../core/ring/layout.js";
 import { differencesOf, movesOf } from "../../../core/ring/staging.js";
 import { PHASES, type Topology } from "../../../core/ring/topology.js";
 import type { LayoutReport } from "../reports/layout-reports.js";
-import { bucketsOf, type ClusterView } from "./cluster-view.js";
+import { bucketsOf, type ClusterView, factsOf } from "./cluster-view.js";
+import { cutLinks, fullDisks, lackingBuckets, wrongClocks } from "./troubles.js";
 
 export function statusOf(view: ClusterView): LayoutReport {
   const { self, state, reports } = view;
@@ -29,20 +30,45 @@ export function statusOf(view: ClusterView): LayoutReport {
     log:
       id === view.leader ? ("leader" as const) : view.voters.includes(id) ? ("voter" as const) : ("learner" as const),
   }));
+  const settled = coming === undefined && topology.leaving.length === 0;
+  const obstacles = settled ? [] : obstaclesOf(view);
   return {
     node: self,
     version: old.version,
     step: topology.step,
-    settled: coming === undefined && topology.leaving.length === 0,
+    settled,
     members: members.sort((a, b) => a.node.localeCompare(b.node, "en", { numeric: true })),
     placements: old.placements.map(({ replication }, number) => ({ replication, buckets: namesOf(number) })),
     staged: staged === undefined ? [] : differencesOf(coming ?? old, staged, namesOf),
-    change: coming && changeOf(view, coming),
+    change: coming && changeOf(view, coming, obstacles.length > 0),
     waitsFor: awaited(state, reports).map(({ node, why }) => ({
       node,
-      reason: reports.has(node) ? why : `${why}: ${remedyFor(topology, node)}`,
+      reason: reports.has(node) ? why + unreadiness(view, node) : `${why}: ${remedyFor(topology, node)}`,
     })),
+    obstacles,
   };
+}
+
+/** Why a change does not advance, beside nodes that are down. */
+function obstaclesOf(view: ClusterView): string[] {
+  const { state, reports, voters } = view;
+  const nodes = nodesOf(state.topology).filter((id) => reports.has(id));
+  const silent = voters.filter((id) => !reports.has(id));
+  const remedy = "start them, or run `murmur log recover` if they are lost for good";
+  const noMajority = `the cluster's log decides nothing while its voters ${silent.join(", ")} do not answer: ${remedy}`;
+  return [
+    ...(silent.length > 0 && 2 * silent.length >= voters.length ? [noMajority] : []),
+    ...lackingBuckets(view, nodes, nodes),
+    ...wrongClocks(view, nodes),
+    ...fullDisks(view, nodes),
+    ...cutLinks(view, nodes),
+  ];
+}
+
+/** A node that is not ready holds up the change until it is. A wrong clock is an obstacle of its own. */
+function unreadiness(view: ClusterView, node: NodeId): string {
+  const { waitsFor, refusing } = factsOf(view, node);
+  return waitsFor === undefined || refusing !== undefined ? "" : `, and is not ready (${waitsFor})`;
 }
 
 /** What an operator can do about a node that is waited for, and down. */
@@ -62,7 +88,8 @@ function roleOf(topology: Topology, id: NodeId): LayoutReport["members"][number]
   return is || topology.leaving.includes(id) ? "leaving" : "waiting";
 }
 
-function changeOf(view: ClusterView, coming: Layout): LayoutReport["change"] {
+/** `isHeldUp`: the speed so far says nothing about the time that is left. */
+function changeOf(view: ClusterView, coming: Layout, isHeldUp: boolean): LayoutReport["change"] {
   const { state, reports, nowMs } = view;
   const { topology, change: begun } = state;
   const { phase, old, dead = [] } = topology;
@@ -79,7 +106,8 @@ function changeOf(view: ClusterView, coming: Layout): LayoutReport["change"] {
     by: begun?.by,
     done,
     copiedBytes: [...reports.values()].reduce((sum, { copiedBytes }) => sum + copiedBytes, 0),
-    leftMs: begun && done > 0 ? Math.max(0, Math.round(((nowMs - begun.atMs) * (1 - done)) / done)) : undefined,
+    leftMs:
+      begun && done > 0 && !isHeldUp ? Math.max(0, Math.round(((nowMs - begun.atMs) * (1 - done)) / done)) : undefined,
     canCancel,
   };
 }

@@ -29,7 +29,7 @@ const CHANGE = report("LayoutChange", {
 export type LayoutReport = TypeOf<typeof LAYOUT>;
 export const LAYOUT = report("LayoutStatus", {
   node: NODE,
-  version: count("Of the present layout."),
+  version: count("Of the present layout: the step at which it was planned, so the numbers have gaps."),
   step: count("Increases with each phase of each change."),
   settled: flag("No change is under way, and those who left have handed everything over."),
   members: z.array(
@@ -55,6 +55,7 @@ export const LAYOUT = report("LayoutStatus", {
   staged: texts("What the next commit would change, in words."),
   change: CHANGE.optional(),
   waitsFor: z.array(WAIT).describe("Whom the change waits for."),
+  obstacles: texts("What keeps the change from advancing, each with a remedy.").optional(),
 });
 
 export type MembersReport = TypeOf<typeof MEMBERS>;

@@ -78,6 +78,12 @@ const PROCESS = report("Process", {
 });
 
 export type SettingDifferenceReport = TypeOf<typeof DIFFERENCE>;
+const MISSING_COPIES = report("MissingCopies", {
+  bucket: text("Its name. `*` stands for the defaults."),
+  replication: REPLICATION.describe("Its replication in the layout."),
+  inFile: REPLICATION.describe("Its replication in the cluster file."),
+});
+
 const DIFFERENCE = report("Difference", {
   node: text("A running peer."),
   field: text("The path in cluster.yaml."),
@@ -107,6 +113,12 @@ export const CLUSTER = report("Cluster", {
   layout: report("Layout", LAYOUT_FIELDS),
   step: count("Increases with each phase of each change of the layout, from 1.").optional(),
   phase: text("Of a change of the layout. Left out while there is none.").optional(),
+  change: report("LayoutVersions", {
+    from: count("The version of the layout that it began with."),
+    to: count("The version of the coming layout."),
+  })
+    .describe("While a change is under way. `layout` is the one of the two by which reads are answered.")
+    .optional(),
   durability: text("As in cluster.yaml."),
   uptimeMs: count("Since the start of this node."),
   // Clients date their writes by it, and not by their own clock.
@@ -119,7 +131,12 @@ export const CLUSTER = report("Cluster", {
     .array(DIFFERENCE)
     .describe("Where the cluster files of running peers differ from this node's.")
     .optional(),
+  missingCopies: z
+    .array(MISSING_COPIES)
+    .describe("Where the cluster file with which this node has started asks for more copies than the layout has.")
+    .optional(),
   nodes: z.array(MEMBER),
+  waiting: texts("Nodes that run, and wait to be added. Left out if there are none.").optional(),
   buckets: z.array(report("Bucket", { bucket: text("Its name."), ...BUCKET_FIELDS })),
   defaults: report("Defaults", BUCKET_FIELDS),
   process: PROCESS.optional(),

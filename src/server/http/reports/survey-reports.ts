@@ -32,6 +32,7 @@ export const VITALS = CLUSTER.pick({
   waitsFor: true,
   dataLoss: true,
   differences: true,
+  missingCopies: true,
   process: true,
   disk: true,
   certificateEnds: true,

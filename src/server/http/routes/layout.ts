@@ -5,7 +5,7 @@ import { type Command, isBeingRemoved } from "../../../core/cluster-log/state.js
 import type { NodeId } from "../../../core/ports.js";
 import { differencesOf, type Edit, edited, type Traits, withTraits } from "../../../core/ring/staging.js";
 import type { ClusterView } from "../layout/cluster-view.js";
-import { conflict, decide, look, lookAfresh } from "../layout/deciding.js";
+import { awaitNewNodes, conflict, decide, look, lookAfresh } from "../layout/deciding.js";
 import { NODES, nameParameter, REPLICATION, requiredName, SOME_NODES, TRAITS } from "../layout/parameters.js";
 import { deadOf, planOf } from "../layout/plan.js";
 import { statusOf } from "../layout/status.js";
@@ -51,7 +51,10 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     name: "addMembers",
     summary: "Stages new members. By default they have the rack and the datacenter of their cluster files.",
     parameters: { node: NODES, ...TRAITS },
-    handle: (call) => stage(call, (view) => call.query.node.map((id) => addition(view, id, traitsOf(call.query)))),
+    async handle(call) {
+      await awaitNewNodes(call, call.query.node);
+      return stage(call, (view) => call.query.node.map((id) => addition(view, id, traitsOf(call.query))));
+    },
   }),
   route({
     ...CHANGING,
@@ -82,10 +85,11 @@ export const LAYOUT_ROUTES: readonly Route[] = [
       node: requiredName("node", "The one that comes."),
       ...TRAITS,
     },
-    handle(call) {
+    async handle(call) {
       const { member, node, weight } = call.query;
       if (member === node)
         return badRequest(`${node} needs no change to get a new disk: start it with an empty folder`);
+      await awaitNewNodes(call, [node]);
       return stage(call, (view) => {
         const { members } = view.state.staged ?? view.state.topology.old;
         const capacity = weight ?? members.find(({ id }) => id === member)?.capacity;
@@ -129,6 +133,7 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     answer: { schema: PLAN },
     problems: ["unavailable"],
     async handle(call) {
+      await awaitNewNodes(call);
       const view = await lookAfresh(call);
       return view instanceof Problem ? view : planOf(view).report;
     },
@@ -156,7 +161,10 @@ export const LAYOUT_ROUTES: readonly Route[] = [
             : badRequest(`plan takes the number that the plan has, not ${quoted(text)}`),
       },
     },
-    handle: (call) => reported(decide(call, (view) => commitment(view, call.query.plan))),
+    async handle(call) {
+      await awaitNewNodes(call);
+      return reported(decide(call, (view) => commitment(view, call.query.plan)));
+    },
   }),
   route({
     ...CHANGING,

@@ -1,0 +1,47 @@
+/**
+ * Where a cluster file asks for more copies than the layout has. A restart never changes the layout, so an operator who
+ * has only edited the file may count on copies that do not exist.
+ */
+import type { ClusterConfig, Replication } from "../config/cluster.js";
+import { replicationText } from "./ring.js";
+
+export interface MissingCopies {
+  /** `*` stands for the defaults. */
+  readonly bucket: string;
+  /** That of the layout. */
+  readonly replication: Replication;
+  readonly inFile: Replication;
+}
+
+/** `replicationOf`: that of a bucket in the layout, and for "" that of the defaults; undefined: it is not known. */
+export function missingCopiesOf(
+  file: Pick<ClusterConfig, "buckets" | "defaults">,
+  replicationOf: (bucket: string) => Replication | undefined,
+): MissingCopies[] {
+  return [["", file.defaults] as const, ...file.buckets].flatMap(([name, { replication: inFile }]) => {
+    const replication = replicationOf(name);
+    if (replication === undefined || !hasFewerCopies(replication, inFile)) return [];
+    return { bucket: name === "" ? "*" : name, replication, inFile };
+  });
+}
+
+/** Whether a replication has fewer copies than another: in all, or in one datacenter if both name datacenters. */
+export function hasFewerCopies(replication: Replication, other: Replication): boolean {
+  if (typeof replication === "number" || typeof other === "number") return totalOf(replication) < totalOf(other);
+  const copies = new Map(Object.entries(replication));
+  return Object.entries(other).some(([datacenter, count]) => (copies.get(datacenter) ?? 0) < count);
+}
+
+export function totalOf(replication: Replication): number {
+  return typeof replication === "number"
+    ? replication
+    : Object.values(replication).reduce((sum, each) => sum + each, 0);
+}
+
+/** What follows "the cluster file" in a sentence, with the remedy. `has`: the verb, such as "would have". */
+export function missingCopiesText({ bucket, replication, inFile }: MissingCopies, has = "has"): string {
+  const wished = replicationText(inFile);
+  const [subject, option] = bucket === "*" ? ["", ""] : [` for the bucket ${bucket}`, ` --bucket ${bucket}`];
+  const found = `asks for replication ${wished}${subject}, but the layout ${has} only ${replicationText(replication)}`;
+  return `${found}: correct the file, or stage the copies with \`murmur layout set --replication ${wished}${option}\``;
+}
