@@ -67,12 +67,13 @@ export function addKeyCommands(program: Command, onExit: OnExit): void {
 function addListCommands(program: Command, onExit: OnExit): void {
   const keys = declare(program, "keys", "list the keys of a bucket, one a line", [
     "murmur keys users",
-    "murmur keys users --limit 10 --json",
+    "murmur keys users --prefix tmp: --limit 10 --json",
     "murmur keys users | murmur get users -",
     "murmur keys users -0 | xargs -0 murmur delete users --",
   ])
     .addHelpText("after", KEYS_FORMAT)
     .argument("<bucket>")
+    .option("--prefix <text>", "only keys that begin with this text", textOfWord)
     .option("--limit <count>", "print at most this many keys (default: all)")
     .option("--after <token>", "continue a listing that ended with this token")
     .addOption(
@@ -95,6 +96,7 @@ function addListCommands(program: Command, onExit: OnExit): void {
         .conflicts("from"),
     )
     .option("--to <sort>", "stop before this sort key (default: at the end)", textOfWord)
+    .option("--prefix <text>", "only cells whose sort keys begin with this text", textOfWord)
     .option("--limit <count>", "print at most this many cells (default: all)");
   withListOptions(range, JSON_VALUES()).action(async (bucket, key, options) =>
     onExit(await (await import("./keys/keys-range.js")).range(bucket, key, options)),

@@ -1,39 +1,16 @@
 /**
- * Checks of all arguments of the client, before anything is sent. Each throws a BadRequestError.
+ * Checks of the values of arguments, before anything is sent. Each throws a BadRequestError. The names of options are
+ * checked in option-checks.ts.
  */
 
 import { setMaxListeners } from "node:events";
 import { utf8 } from "../util/bytes.js";
 import { isLoopback } from "../util/network.js";
 import type { Random } from "../util/seeded-random.js";
-import { nearestName, parseDurationMs, TIMER_MS_MAX } from "../util/text.js";
+import { parseDurationMs, TIMER_MS_MAX } from "../util/text.js";
+import type { BatchLevels, BatchOptions } from "./batch-types.js";
 import { badRequest } from "./errors.js";
-import type { PublishOptions, SubscribeOptions } from "./messaging/types.js";
-import type {
-  Abort,
-  AddManyOptions,
-  BatchChange,
-  BatchDelete,
-  BatchLevels,
-  BatchOptions,
-  BatchPut,
-  BatchRead,
-  BucketOptions,
-  CallOptions,
-  CellOptions,
-  ChangeOptions,
-  CompareOptions,
-  CreateOptions,
-  DeleteOptions,
-  GetOptions,
-  KeysOptions,
-  LockOptions,
-  MurmurClientOptions,
-  PutOptions,
-  RangeOptions,
-  UpdateOptions,
-} from "./options.js";
-import { isRemoving } from "./values.js";
+import type { Abort, Consistency, DeleteOptions, LevelOptions, MurmurClientOptions } from "./options.js";
 
 const NAME = /^(?!\.+$)[A-Za-z0-9_.-]{1,64}$/;
 const KEY_BYTES_MAX = 1024;
@@ -88,8 +65,17 @@ export function hedgeOf(hedge: string | undefined): string | undefined {
 }
 
 /** Whether a write has the version of a key without a value. Only agreed buckets have versions, and take it for a condition. */
-export function hasNoVersion(options: { readonly version?: unknown }): boolean {
-  return options.version === undefined && "version" in options;
+export function hasNoVersion(options: Versioned): boolean {
+  return options.version === undefined && "version" in options && options.ifVersion === undefined;
+}
+
+type Versioned = Pick<DeleteOptions, "version" | "ifVersion">;
+
+/** The version that a write needs, under either of its names. */
+export function versionOf({ version, ifVersion }: Versioned): string | undefined {
+  if (ifVersion === undefined) return version;
+  if (version === undefined || version === ifVersion) return ifVersion;
+  throw badRequest("version and ifVersion are two names of one condition, and they differ: give one of them");
 }
 
 export const ID_CHARACTERS_MAX = 255;
@@ -132,209 +118,36 @@ export function listenForAbort(signal: Abort | undefined, onAbort: () => void): 
   signal?.addEventListener("abort", onAbort);
 }
 
-/** The names of all options of a type. The compiler reports a missing or an unknown name. */
-type Names<Options> = Readonly<Record<keyof Options, true>>;
+/** The levels of reads and writes. Undefined: that of the bucket. */
+export type Levels = BatchLevels;
 
-const CALL: Names<CallOptions> = { consistency: true, timeoutMs: true, signal: true };
-const CELL: Names<CellOptions> = { ...CALL, sort: true };
-const CHANGE: Names<ChangeOptions> = { ...CELL, context: true, idempotencyKey: true };
-const DELETE: Names<DeleteOptions> = { ...CHANGE, stamp: true, version: true, fence: true };
-const GET: Names<GetOptions> = { ...CELL, hedge: true, readRepair: true, mend: true, merge: true, single: true };
-const UPDATE: Names<UpdateOptions> = { ...CELL, contentType: true, fence: true };
-const CREATE: Names<CreateOptions> = { ...UPDATE, idempotencyKey: true };
-const COMPARE: Names<CompareOptions> = { ...CREATE, version: true };
-const LOCK: Names<LockOptions> = { ttl: true, waitMs: true, signal: true };
-const PUT: Names<PutOptions> = { ...DELETE, contentType: true, ttl: true, ifAbsent: true };
-const RANGE: Names<RangeOptions> = { from: true, to: true, limit: true, ...CALL };
-const KEYS: Names<KeysOptions> = { ...CALL, limit: true, after: true };
-const ADD_MANY: Names<AddManyOptions> = { ...CALL, idempotencyKey: true };
-const PUBLISH: Names<PublishOptions> = { timeoutMs: true, signal: true };
-const SUBSCRIBE: Names<SubscribeOptions> = { pattern: true, onGap: true, onError: true, timeoutMs: true };
-const BUCKET: Names<BucketOptions> = { coalesceMs: true };
-const CLIENT: Names<MurmurClientOptions> = {
-  ...{ nodes: true, ca: true, datacenter: true, timeoutMs: true, hedge: true, coalesceMs: true, limits: true },
-  ...{ token: true, allowPlainToken: true, onlyGivenNodes: true, headersFor: true },
-};
-const BATCH: Names<BatchOptions> = {
-  ...{
-    ...CALL,
-    reads: true,
-    writes: true,
-    hedge: true,
-    readRepair: true,
-    mend: true,
-    merge: true,
-    partial: true,
-    return: true,
-  },
-};
-const READ: Names<BatchRead> = { bucket: true, key: true, sort: true };
-const WRITE: Names<BatchPut & BatchDelete & BatchChange> = {
-  ...{ ...READ, value: true, contentType: true, ttl: true, context: true, idempotencyKey: true, stamp: true },
-  ...{ delete: true, op: true, ifAbsent: true, version: true, fence: true },
-};
+export const NO_LEVELS: Levels = {};
 
-const KNOWN = {
-  get: namesOf(GET),
-  put: namesOf(PUT),
-  delete: namesOf(DELETE),
-  create: namesOf(CREATE),
-  compareAndSet: namesOf(COMPARE),
-  update: namesOf(UPDATE),
-  lock: namesOf(LOCK),
-  add: namesOf(CHANGE),
-  addMany: namesOf(ADD_MANY),
-  editSet: namesOf(CHANGE),
-  editMap: namesOf(CHANGE),
-  keys: namesOf(KEYS),
-  range: namesOf(RANGE),
-  deleteCells: namesOf(RANGE),
-  batch: namesOf(BATCH),
-  "a read of a batch": namesOf(READ),
-  "a write of a batch": namesOf(WRITE),
-  publish: namesOf(PUBLISH),
-  subscribe: namesOf(SUBSCRIBE),
-  bucket: namesOf(BUCKET),
-  MurmurClient: namesOf(CLIENT),
-};
+/** The level of a read (`r`) or a write (`w`). `defaults` are those of the client or of the bucket. */
+export function levelOf(name: "r" | "w", options: LevelOptions, defaults: Levels): Consistency | undefined {
+  const { consistency } = options;
+  const own = options[name] ?? consistency;
+  if (own === undefined) return name === "r" ? defaults.read : defaults.write;
+  if (own === consistency || String(own).toUpperCase() === String(consistency ?? own).toUpperCase()) return own;
+  throw badRequest(`consistency is ${consistency}, and ${name} is ${own}: give one of them, or r and w`);
+}
 
-/** Options of other calls that cannot change what a delete removes. */
-const HARMLESS = namesOf({
-  ...{ ...CALL, hedge: true, readRepair: true, mend: true, merge: true, single: true, contentType: true, ttl: true },
-});
-
-type Call = keyof typeof KNOWN;
-
-/**
- * Looks for unknown options, such as misspelt ones.
- *
- * A call that removes something is refused, because it might remove more than was meant: with `until` in place of `to`,
- * `deleteCells` would delete all cells of a key. Any other call is served, and a warning is printed once. So programs
- * that pass too many options, or one object of options to all calls, keep working.
- *
- * `isRemoval` is called only if there is an unknown option. `place` begins the error message.
- */
-export function checkOptions(
-  call: Call,
-  options: object,
-  isRemoval: () => boolean = never,
-  place: string = call,
-): void {
-  for (const name in options) {
-    if (KNOWN[call].has(name)) continue;
-    const value = (options as Readonly<Record<string, unknown>>)[name];
-    // Options may be an instance of a class. Compiled for old engines, its methods are enumerable.
-    if (typeof value === "function") continue;
-    // For `deleteCells`, a misspelt bound that is undefined is no less dangerous: all cells would be deleted.
-    const isHarmless = HARMLESS.has(name) || (value === undefined && call !== "deleteCells");
-    const unknown = `unknown option ${JSON.stringify(name)}`;
-    if (!isHarmless && isRemoval()) throw badRequest(`${place}: ${unknown}; ${remedyOf(call, name)}`);
-    warnOnce(`${call}: the ${unknown} does nothing`, () => `; ${remedyOf(call, name)}`);
+/** Both levels. One under another name is refused: the calls would be weaker than they were meant. */
+export function levelsOf(options: Pick<BatchOptions, keyof LevelOptions>, defaults: Levels): Levels {
+  const { consistency, r, w } = options;
+  const isPair = typeof consistency === "object" && consistency !== null;
+  const { read, write, ...others } = isPair ? consistency : { read: consistency, write: consistency };
+  const [other] = Object.keys(others);
+  if (other !== undefined) {
+    throw badRequest(
+      `consistency: there is no ${JSON.stringify(other)}; it takes a level, or { read: 'ONE', write: 'ALL' }`,
+    );
   }
+  return {
+    read: levelOf("r", { consistency: read, r }, defaults),
+    write: levelOf("w", { consistency: write, w }, defaults),
+  };
 }
-
-function never(): boolean {
-  return false;
-}
-
-/** What HTTP and other stores call the level. */
-const LEVEL_WORDS = new Set(["r", "w", "read", "write", "level", "quorum", "consistency", "consistencyLevel"]);
-
-function remedyOf(call: Call, name: string): string {
-  const names = [...KNOWN[call]];
-  if (LEVEL_WORDS.has(name)) {
-    if (KNOWN[call].has("consistency")) return "did you mean consistency?";
-    if (call.endsWith("of a batch")) return "the whole batch has one consistency";
-  }
-  const nearest = nearestName(name, names);
-  return nearest === undefined ? `it takes ${names.join(", ")}` : `did you mean ${nearest}?`;
-}
-
-const warned = new Set<string>();
-/** Option names may come from data: the set must not grow with it. */
-const WARNED_MAX = 100;
-
-/** `remedy` is added to the warning. It is a function, because it is needed only the first time. */
-function warnOnce(text: string, remedy: () => string = () => ""): void {
-  if (warned.has(text) || warned.size >= WARNED_MAX) return;
-  warned.add(text);
-  // Browsers have no `process`, and bundlers may add one without `emitWarning`.
-  if (typeof process !== "undefined") process.emitWarning?.(text + remedy(), "MurmurWarning");
-}
-
-function namesOf(names: object): ReadonlySet<string> {
-  return new Set(Object.keys(names));
-}
-
-/** A write of a batch, as a program without types may pass it. */
-export type AnyWrite = Partial<Omit<BatchPut, "value"> & Omit<BatchDelete, "delete">> & {
-  readonly value?: unknown;
-  readonly op?: BatchChange["op"] | null;
-  readonly delete?: unknown;
-};
-
-/** The two arguments of a batch as one. Neither may overrule the other, because a level could get weaker that way. */
-export function joinedBatch(items: BatchOptions, more: BatchOptions | undefined): BatchOptions {
-  if (more === undefined || more === null) return items;
-  if (typeof more !== "object") throw badRequest("batch takes options such as { consistency: 'ALL' } after its items");
-  checkOptions("batch", more, () => items.writes?.some(removesSomething) === true);
-  checkOptions("batch", items, () => items.writes?.some(removesSomething) === true);
-  const joined = (Object.keys(BATCH) as (keyof BatchOptions)[]).map((name) => {
-    if (items[name] === undefined || more[name] === undefined || items[name] === more[name]) {
-      return [name, items[name] ?? more[name]];
-    }
-    throw badRequest(`batch: ${name} is in both arguments; give it once`);
-  });
-  return Object.fromEntries(joined);
-}
-
-/** The levels of a batch. A level under another name is refused: the batch would be weaker than it was meant. */
-export function levelsOf(consistency: BatchOptions["consistency"]): BatchLevels {
-  if (typeof consistency !== "object" || consistency === null) return { read: consistency, write: consistency };
-  const other = Object.keys(consistency).find((name) => name !== "read" && name !== "write");
-  if (other === undefined) return consistency;
-  throw badRequest(
-    `consistency: there is no ${JSON.stringify(other)}; it takes a level, or { read: 'ONE', write: 'ALL' }`,
-  );
-}
-
-/** Checks the options of a batch, and that each write does exactly one thing. */
-export function checkBatch(options: BatchOptions): void {
-  const { reads = [], writes = [] } = options;
-  checkOptions("batch", options, () => writes.some(removesSomething));
-  for (const read of reads) checkOptions("a read of a batch", read);
-  for (const [index, write] of writes.entries()) {
-    const place = `writes[${index}]`;
-    checkOptions("a write of a batch", write, () => removesSomething(write), place);
-    checkAction(write, place);
-  }
-}
-
-function removesSomething(write: AnyWrite): boolean {
-  return write.delete === true || isRemoving(write.op);
-}
-
-/** Fields without effect, such as `delete: undefined`, are ignored. */
-function checkAction(write: AnyWrite, place: string): void {
-  const { delete: isDelete = false, op, value } = write;
-  if (typeof isDelete !== "boolean" && isDelete !== null) {
-    throw badRequest(`${place}.delete takes true or false, not ${JSON.stringify(isDelete)}`);
-  }
-  const actions = [
-    ...(isDelete === true ? ["delete"] : []),
-    ...(op === undefined || op === null ? [] : ["op"]),
-    ...(value === undefined ? [] : ["value"]),
-  ];
-  const [action, other] = actions;
-  if (action === undefined) throw badRequest(`${place} does nothing; give it a value, an op, or delete: true`);
-  if (other !== undefined) throw badRequest(`${place} has ${action} and ${other}; it takes one of them`);
-  const extra = NOT_BESIDE[action as keyof typeof NOT_BESIDE].find((name) => write[name] !== undefined);
-  if (extra === undefined) return;
-  if (action === "delete") throw badRequest(`${place}.${extra}: a delete has none`);
-  warnOnce(`a write of a batch: ${extra} does nothing beside an op`);
-}
-
-const NOT_BESIDE = { value: [], delete: ["contentType", "ttl"], op: ["contentType", "ttl", "stamp"] } as const;
 
 /** The header with the token, as name and value, for requests to this address. Empty: the client has no token. */
 export type Authorize = (url: string) => () => readonly string[];

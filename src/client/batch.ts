@@ -3,7 +3,6 @@
  */
 
 import { asBuffer } from "../util/bytes.js";
-import type { AnyWrite } from "./arguments.js";
 import {
   checkBucket,
   checkedStamp,
@@ -13,22 +12,27 @@ import {
   idKeyOf,
   idOptionOf,
   levelsOf,
+  versionOf,
 } from "./arguments.js";
+import type { AnyWrite } from "./batch-checks.js";
+import type { BatchOptions, BatchRead, BatchReadResult, BatchResult, BatchWriteResult } from "./batch-types.js";
 import { type Answered, askAny, countdown, type JsonCall, learnBuckets, learnNow } from "./cluster-call.js";
-import { type ErrorFacts, errorOf, MurmurError } from "./errors.js";
+import { type ErrorFacts, errorOf, MurmurError, SiblingsError } from "./errors.js";
 import { jsonOf } from "./json.js";
 import type { Patience } from "./operation.js";
-import type {
-  BatchFailed,
-  BatchOptions,
-  BatchRead,
-  BatchReadResult,
-  BatchResult,
-  BatchWriteResult,
-} from "./options.js";
+import type { BatchFailed } from "./options.js";
 import { mayHaveBeenApplied } from "./retry.js";
 import type { ClientParts } from "./shared.js";
-import { type Base64Value, encodeInPlace, encodeValue, innerValue, severalOf, siblingOf, singleOf } from "./values.js";
+import {
+  type Base64Value,
+  encodeInPlace,
+  encodeValue,
+  innerValue,
+  plainOf,
+  severalOf,
+  siblingOf,
+  singleOf,
+} from "./values.js";
 
 type Write = AnyWrite & BatchRead;
 
@@ -45,7 +49,8 @@ export async function runBatch(shared: ClientParts, options: BatchOptions): Prom
     patience = { timeoutMs: leftMs(), signal };
   }
   const answered = await askAny(shared, batch.call, patience);
-  // Nodes before release 0.2.0 do not say which reads have versions. The first batch may be faster than the learner.
+  // Nodes before release 0.2.0 do not say which reads have versions, and those before 0.3.0 not which are counters, sets
+  // or maps. The first batch may be faster than the learner.
   if (!fleet.isLearned && learner.isLearning && mayLackVersions(answered, options)) {
     await learnNow(shared, { timeoutMs: leftMs(), signal }).catch(() => {});
   }
@@ -82,11 +87,11 @@ export function batchOf(
   options: BatchOptions,
   given: readonly Write[] = options.writes ?? [],
 ): Batch {
-  const { reads = [], consistency, hedge, merge, partial } = options;
+  const { reads = [], hedge, merge, partial } = options;
   const writes = given.map((write) => withId(shared, write));
   const addresses = [...reads, ...writes];
   checkItems(addresses);
-  const levels = levelsOf(consistency);
+  const levels = levelsOf(options, shared.levels);
   const takesLatest = !writes.some((write) => isDelete(write) && write.context !== undefined);
   const settings = {
     reads: reads.map(({ bucket, key, sort }) => ({ bucket, key, sort })),
@@ -115,7 +120,7 @@ export function batchOf(
     countsOnce: writes.every(countsOnce),
     owners: first === undefined ? [] : shared.fleet.ownersOf(first.bucket, first.key),
   };
-  return { call, resultOf: (answered) => resultOf(shared, addresses, reads.length, answered) };
+  return { call, resultOf: (answered) => resultOf(shared, addresses, options, answered) };
 }
 
 /** An `op` that is JSON already, and is sent as it is. `murmur import` keeps the digits of numbers that way. */
@@ -135,9 +140,10 @@ function writesJson(items: readonly { readonly op?: unknown }[]): string {
 function resultOf(
   shared: ClientParts,
   addresses: readonly BatchRead[],
-  reads: number,
+  options: BatchOptions,
   answered: Answered,
 ): BatchResult {
+  const reads = options.reads?.length ?? 0;
   const { json, from, isUnknown } = answered;
   const node = from.url;
   const { results } = json as { results?: readonly Item[] };
@@ -153,9 +159,13 @@ function resultOf(
     // With 412 the caller has not seen the value of this version.
     if (context !== undefined && status !== 412) shared.contexts.onSeen(addresses[index] as BatchRead, context);
   }
-  const isAgreed = (index: number) => shared.fleet.typeOf((addresses[index] as BatchRead).bucket) === "agreed";
+  const readOf = (item: Item, index: number): BatchReadResult => {
+    const result = readResult(item, node, item.type ?? shared.fleet.typeOf((addresses[index] as BatchRead).bucket));
+    if (!result.ok || options.single !== true || result.siblings.length < 2) return result;
+    return { ok: false, error: new SiblingsError(result.siblings, result.context, node) };
+  };
   return {
-    reads: results.slice(0, reads).map((item, index) => readResult(item, node, isAgreed(index))),
+    reads: results.slice(0, reads).map(readOf),
     writes: results.slice(reads).map((item) => writeResult(item, node, isUnknown)),
   };
 }
@@ -204,7 +214,8 @@ function writeItem(shared: ClientParts, write: Write, takesLatest: boolean, plac
   const isAlone = stamp !== undefined || (isDelete(write) && !takesLatest);
   const context = shared.contexts.forWrite(write, write.context, isAlone);
   const ifAbsent = (needsNoValue(write) && shared.fleet.mayBeAgreed(bucket)) || write.ifAbsent;
-  const { version: ifVersion, fence } = write;
+  const ifVersion = versionOf(write);
+  const { fence } = write;
   if (isDelete(write))
     return { bucket, key, sort, delete: true, context, stamp, idempotencyKey, ifAbsent, ifVersion, fence };
   if (!isNothing(op)) return { bucket, key, sort, op, context, idempotencyKey, ifAbsent, ifVersion, fence };
@@ -223,16 +234,25 @@ interface Item extends Partial<Omit<ErrorFacts, "status">> {
   readonly siblings?: readonly Base64Value[];
   /** Of a value in an agreed bucket. */
   readonly fence?: number;
+  /** Of a read of a counter, a set or a map. Nodes before release 0.3.0 do not say it. */
+  readonly type?: string;
 }
 
-function readResult(item: Item, node: string, isAgreed: boolean): BatchReadResult {
+function readResult(item: Item, node: string, type: string | undefined): BatchReadResult {
   const { status, value, contentType, context = "", siblings = [] } = item;
   if (status === 404 || status === 300) {
-    return { ok: true, found: status === 300, ...severalOf(siblings.map(siblingOf)), context };
+    return {
+      ok: true,
+      found: status === 300,
+      ...severalOf(siblings.map(siblingOf)),
+      context,
+      ...plainOf(type, undefined),
+    };
   }
   if (status !== 200 || value === undefined || contentType === undefined) return failed(item, node);
-  const versioned = isAgreed || item.fence !== undefined ? { version: context } : {};
-  return { ok: true, found: true, ...singleOf({ value, contentType }), context, ...versioned };
+  const contents = singleOf({ value, contentType });
+  const versioned = type === "agreed" || item.fence !== undefined ? { version: context } : {};
+  return { ok: true, found: true, ...contents, context, ...versioned, ...plainOf(type, contents.value) };
 }
 
 /** `isUnknown`: an earlier attempt may have applied this write, even if the last one was refused. */

@@ -6,20 +6,23 @@ import {
   checkBucket,
   checkedStamp,
   checkKey,
-  checkOptions,
   hasNoVersion,
   hedgeOf,
   idKeyOf,
   idOptionOf,
+  levelOf,
+  NO_LEVELS,
+  versionOf,
 } from "./arguments.js";
 import { countdown, learnBuckets, learnNow } from "./cluster-call.js";
 import { addMany, IncrementCoalescer } from "./coalesced-increments.js";
 import type { HttpAnswer, HttpRequest } from "./connection/messages.js";
 import { timeUsOf } from "./contexts.js";
 import { badRequest, MurmurError, promised, SiblingsError } from "./errors.js";
-import { deleteCells, eachCell, eachKey, listKeys, rangeOf } from "./listing.js";
+import { deleteAllCells, deleteCells, eachCell, eachKey, listKeys, rangeOf } from "./listing.js";
 import type { LockKeys, Written } from "./locks.js";
 import { begin, type Call, type Patience } from "./operation.js";
+import { CONCERNS, checkOptions, concernsOfEdit } from "./option-checks.js";
 import type {
   Abort,
   AddManyOptions,
@@ -29,11 +32,13 @@ import type {
   Cell,
   CellOptions,
   CellPage,
+  CellSelection,
   ChangeOptions,
   ChangeResult,
   CompareOptions,
   CompareResult,
   CreateOptions,
+  DeleteCellsOptions,
   DeletedCells,
   DeleteOptions,
   GetOptions,
@@ -60,6 +65,7 @@ import {
   encodeOp,
   encodeSuccessor,
   encodeValue,
+  isAdding,
   isRemoving,
   listOf,
   readOf,
@@ -89,7 +95,7 @@ export class ClientBucket implements Bucket {
   get<Value = unknown>(key: string, options: GetOptions = NO_OPTIONS): Promise<GetResult<Value>> {
     return promised((resolve, reject) => {
       checkOptions("get", options);
-      const query = queryOf("r", options) + readOptions(options);
+      const query = this.queryOf("r", options) + readOptions(options);
       this.start("GET", key, query, GET_HEADERS, undefined, options, reject, (answer, node) => {
         const result = resultOf<Value>(answer, node);
         this.remember(key, options, result.context);
@@ -103,8 +109,7 @@ export class ClientBucket implements Bucket {
   }
 
   put(key: string, value: unknown, options: PutOptions = NO_OPTIONS): Promise<WriteResult> {
-    checkOptions("put", options);
-    return this.putValue(key, value, options);
+    return refusalOf("put", options) ?? this.putValue(key, value, options);
   }
 
   async create(key: string, value: unknown, options: CreateOptions = NO_OPTIONS): Promise<boolean> {
@@ -117,7 +122,9 @@ export class ClientBucket implements Bucket {
     value: Value,
     options: CompareOptions,
   ): Promise<CompareResult<Value>> {
-    checkOptions("compareAndSet", options);
+    // Without a version it writes only a key that has no value, as `create` does.
+    const needsVersion = versionOf(options ?? NO_OPTIONS) !== undefined;
+    checkOptions("compareAndSet", options, { concerns: needsVersion ? CONCERNS.compareAndSet : CONCERNS.create });
     const written = await this.swap(key, value, named(options));
     if (written !== undefined) return { ok: true, version: written.context, fence: written.fence };
     const present = await this.get<Value>(key, readingOf(options));
@@ -162,7 +169,7 @@ export class ClientBucket implements Bucket {
 
   /** The bucket as locks use it. Reads are at QUORUM, because an old value may name a former holder. */
   private get lockKeys(): LockKeys {
-    const shared = { ...this.shared, ...this.shared.ofLocks };
+    const shared = { ...this.shared, ...this.shared.ofLocks, levels: NO_LEVELS };
     const bucket = new ClientBucket(shared, this.name, 0);
     return {
       read: (key, signal) => bucket.get(key, { consistency: "QUORUM", signal }),
@@ -174,7 +181,7 @@ export class ClientBucket implements Bucket {
 
   /** Writes a key only if it has this version, or none. Otherwise the result is undefined. */
   private swap(key: string, value: unknown, options: CompareOptions): Promise<Written | undefined> {
-    const { version } = options;
+    const version = versionOf(options);
     return ifMet(this.putValue(key, value, { ...options, ...conditionOf(version) }), version !== undefined);
   }
 
@@ -182,7 +189,7 @@ export class ClientBucket implements Bucket {
     return promised((resolve, reject) => {
       const { bytes, contentType } = encodeValue(value, options.contentType);
       const headers = ["Content-Type", contentType, "Content-Length", String(bytes.length)];
-      const query = queryOf("w", options) + ttlOf(options.ttl);
+      const query = this.queryOf("w", options) + ttlOf(options.ttl);
       const onAnswer = (answer: HttpAnswer) => {
         const fence = answer.headers["murmur-fence"];
         const result = { context: contextOf(answer) };
@@ -194,14 +201,15 @@ export class ClientBucket implements Bucket {
 
   delete(key: string, options: DeleteOptions = NO_OPTIONS): Promise<WriteResult> {
     return promised((resolve, reject) => {
-      checkOptions("delete", options, always);
+      checkOptions("delete", options);
       const onAnswer = (answer: HttpAnswer) => resolve({ context: contextOf(answer) });
-      this.write("DELETE", key, queryOf("w", options), [], undefined, options, reject, onAnswer);
+      this.write("DELETE", key, this.queryOf("w", options), [], undefined, options, reject, onAnswer);
     });
   }
 
   add(key: string, by: number, options: ChangeOptions = NO_OPTIONS): Promise<ChangeResult<number>> {
-    checkOptions("add", options);
+    const refusal = refusalOf("add", options);
+    if (refusal !== undefined) return refusal;
     if (this.sums?.takes(options)) return this.sums.add(key, by, options);
     return this.change(key, () => ({ add: checkedAmount(by) }), options);
   }
@@ -210,8 +218,7 @@ export class ClientBucket implements Bucket {
     increments: Iterable<readonly [key: string, by: number]>,
     options: AddManyOptions = NO_OPTIONS,
   ): Promise<AddResult[]> {
-    checkOptions("addMany", options);
-    return addMany(this.shared, this.name, increments, options);
+    return refusalOf("addMany", options) ?? addMany(this.shared, this.name, increments, options);
   }
 
   addTo(key: string, elements: string | readonly string[], options?: ChangeOptions): Promise<ChangeResult<string[]>> {
@@ -247,17 +254,14 @@ export class ClientBucket implements Bucket {
   }
 
   keys(options: KeysOptions = NO_OPTIONS): Promise<KeyPage> {
-    checkOptions("keys", options);
     return listKeys(this.shared, this.name, options);
   }
 
   eachKey(options: KeysOptions = NO_OPTIONS): AsyncGenerator<string, void, undefined> {
-    checkOptions("keys", options);
     return eachKey(this.shared, this.name, options);
   }
 
   range<Value = unknown>(key: string, options: RangeOptions = NO_OPTIONS): Promise<CellPage<Value>> {
-    checkOptions("range", options);
     return rangeOf(this.shared, this.name, key, options);
   }
 
@@ -265,12 +269,15 @@ export class ClientBucket implements Bucket {
     key: string,
     options: RangeOptions = NO_OPTIONS,
   ): AsyncGenerator<Cell<Value>, void, undefined> {
-    checkOptions("range", options);
     return eachCell(this.shared, this.name, key, options);
   }
 
-  deleteCells(key: string, options: RangeOptions = NO_OPTIONS): Promise<DeletedCells> {
+  deleteCells(key: string, options: DeleteCellsOptions = NO_OPTIONS): Promise<DeletedCells> {
     return deleteCells(this.shared, this.name, key, options);
+  }
+
+  deleteAllCells(key: string, options: CellSelection = NO_OPTIONS): Promise<Pick<DeletedCells, "deleted">> {
+    return deleteAllCells(this.shared, this.name, key, options);
   }
 
   private change<Value>(key: string, opOf: () => object, options: ChangeOptions): Promise<ChangeResult<Value>> {
@@ -278,7 +285,7 @@ export class ClientBucket implements Bucket {
       const body = encodeOp(opOf());
       const headers = ["Content-Type", "application/json", "Content-Length", String(body.length)];
       const onAnswer = (answer: HttpAnswer, node: string) => resolve(changeOf(answer, node));
-      this.write("POST", key, queryOf("w", options), headers, body, options, reject, onAnswer);
+      this.write("POST", key, this.queryOf("w", options), headers, body, options, reject, onAnswer);
     });
   }
 
@@ -293,7 +300,8 @@ export class ClientBucket implements Bucket {
     onWritten: (answer: HttpAnswer, node: string) => void,
     afterLearning?: Patience,
   ): void {
-    const { version, fence, signal } = options;
+    const { fence, signal } = options;
+    const version = versionOf(options);
     const { fleet } = this.shared;
     if (method === "PUT" && options.ifAbsent === true) headers.push(...IF_ABSENT);
     else if (method !== "POST" && hasNoVersion(options)) {
@@ -369,6 +377,12 @@ export class ClientBucket implements Bucket {
     begin(shared, call, patience);
   }
 
+  /** The start of the query, ready for more parameters. Each attempt adds its own timeout at the end. */
+  private queryOf(levelName: "r" | "w", options: CallOptions): string {
+    const level = levelOf(levelName, options, this.shared.levels);
+    return level === undefined ? "?" : `?${levelName}=${encodeURIComponent(String(level))}&`;
+  }
+
   private remember(key: string, { sort }: CellOptions, context: string): void {
     this.shared.contexts.onSeen({ bucket: this.name, key, sort }, context);
   }
@@ -398,9 +412,9 @@ function named<Options extends CreateOptions>(options: Options): Options {
 }
 
 /** The options of the read that belongs to such a write. */
-function readingOf({ contentType: _, fence: __, ...options }: UpdateOptions & Partial<CompareOptions>): GetOptions {
-  const { idempotencyKey: ___, version: ____, ...reading } = options;
-  return reading;
+function readingOf(options: UpdateOptions): GetOptions {
+  const { consistency, r, timeoutMs, signal, sort, hedge, readRepair, mend } = options as GetOptions;
+  return { consistency, r, timeoutMs, signal, sort, hedge, readRepair, mend };
 }
 
 /**
@@ -419,12 +433,18 @@ async function ifMet<Result>(written: Promise<Result>, needsVersion: boolean): P
   }
 }
 
-function always(): boolean {
-  return true;
+/** A rejected promise if an option is refused: these calls are not async functions, and must not throw. */
+function refusalOf(call: "put" | "add" | "addMany", options: object): Promise<never> | undefined {
+  try {
+    checkOptions(call, options);
+    return undefined;
+  } catch (error) {
+    return Promise.reject(error);
+  }
 }
 
 function checkedEdit<Edit extends object>(call: "editSet" | "editMap", edit: Edit, options: object): Edit {
-  checkOptions(call, options, () => isRemoving(edit));
+  checkOptions(call, options, { concerns: concernsOfEdit(isRemoving(edit), isAdding(edit)) });
   return edit;
 }
 
@@ -436,11 +456,6 @@ function isResult({ status, headers }: HttpAnswer): boolean {
 
 function contextOf(answer: HttpAnswer): string {
   return answer.headers["murmur-context"] as string;
-}
-
-/** The start of the query, ready for more parameters. Each attempt adds its own timeout at the end. */
-function queryOf(levelName: "r" | "w", { consistency }: CallOptions): string {
-  return consistency === undefined ? "?" : `?${levelName}=${encodeURIComponent(String(consistency))}&`;
 }
 
 function ttlOf(ttl: string | number | undefined): string {

@@ -17,14 +17,15 @@ import { TransientSet } from "../util/transient-map.js";
 import {
   type Authorize,
   authorizeWith,
-  checkBatch,
   checkBucket,
   checkedTimeout,
   checkedTimer,
-  checkOptions,
-  joinedBatch,
+  levelsOf,
+  NO_LEVELS,
 } from "./arguments.js";
 import { runBatch } from "./batch.js";
+import { checkedBatch } from "./batch-checks.js";
+import type { BatchOptions, BatchResult } from "./batch-types.js";
 import { ClientBucket } from "./bucket.js";
 import { learnNow } from "./cluster-call.js";
 import { ClusterClock } from "./cluster-clock.js";
@@ -43,20 +44,24 @@ import type {
 } from "./messaging/types.js";
 import { NodeLimits } from "./node-limits.js";
 import { KnownNodes } from "./nodes.js";
-import type {
-  BatchOptions,
-  BatchResult,
-  Bucket,
-  BucketOptions,
-  CallOptions,
-  ClientStats,
-  MurmurClientOptions,
-} from "./options.js";
+import { checkOptions } from "./option-checks.js";
+import type { Bucket, BucketOptions, CallOptions, ClientStats, MurmurClientOptions } from "./options.js";
 import { RingLearner } from "./ring-learner.js";
 import type { BucketDescription } from "./ring-view.js";
 import type { Admission, ClientParts, Closing } from "./shared.js";
 import { type ClientWorld, REAL_WORLD } from "./world.js";
 
+export type {
+  BatchChange,
+  BatchDelete,
+  BatchLevels,
+  BatchOptions,
+  BatchPut,
+  BatchRead,
+  BatchReadResult,
+  BatchResult,
+  BatchWriteResult,
+} from "./batch-types.js";
 export {
   BadRequestError,
   ClosedError,
@@ -81,21 +86,13 @@ export type {
   Abort,
   AddManyOptions,
   AddResult,
-  BatchChange,
-  BatchDelete,
   BatchFailed,
-  BatchLevels,
-  BatchOptions,
-  BatchPut,
-  BatchRead,
-  BatchReadResult,
-  BatchResult,
-  BatchWriteResult,
   Bucket,
   BucketOptions,
   CallOptions,
   Cell,
   CellPage,
+  CellSelection,
   ChangeOptions,
   ChangeResult,
   ClientStats,
@@ -103,6 +100,7 @@ export type {
   CompareResult,
   Consistency,
   CreateOptions,
+  DeleteCellsOptions,
   DeletedCells,
   DeleteOptions,
   GetOptions,
@@ -110,6 +108,7 @@ export type {
   KeyPage,
   KeysOptions,
   Leader,
+  LevelOptions,
   Lock,
   LockOptions,
   MapEdit,
@@ -168,6 +167,7 @@ export class MurmurClient {
       stats: { hedgesSent: 0, hedgesWon: 0, retries: 0 },
       contexts: new Contexts(limits.contextsMax, (bucket) => fleet.typeOf(bucket)),
       timeoutMs: checkedTimeout(options.timeoutMs ?? limits.timeoutMs),
+      levels: levelsOf(options, NO_LEVELS),
       mayHedge: options.hedge !== "never",
       ...this.admission(() => this.isClosed),
       locks: new Locks(world),
@@ -184,10 +184,11 @@ export class MurmurClient {
   bucket(name: string, options: BucketOptions = {}): Bucket {
     checkOptions("bucket", options);
     const coalesceMs = checkedWindow(options.coalesceMs ?? this.coalesceMs);
-    const id = `${name} ${coalesceMs}`;
+    const levels = levelsOf(options, this.shared.levels);
+    const id = `${name} ${coalesceMs} ${levels.read} ${levels.write}`;
     const known = this.buckets.get(id);
     if (known !== undefined) return known;
-    const bucket = new ClientBucket(this.shared, name, coalesceMs);
+    const bucket = new ClientBucket({ ...this.shared, levels }, name, coalesceMs);
     if (this.buckets.size < BUCKETS_CACHED_MAX) this.buckets.set(id, bucket);
     return bucket;
   }
@@ -204,7 +205,8 @@ export class MurmurClient {
   }
 
   /**
-   * Sends many reads and writes in one request. Each has its own result, in the same order.
+   * Sends many reads and writes in one request. Each has its own result, in the same order. A batch is never
+   * atomic: when one write fails, the others stay.
    *
    *     const { reads, writes } = await db.batch({
    *       reads: [{ bucket: 'users', key: 'ada' }],
@@ -215,9 +217,7 @@ export class MurmurClient {
     items: BatchOptions,
     options?: Omit<BatchOptions, "reads" | "writes">,
   ): Promise<BatchResult<Value>> {
-    const all = joinedBatch(items, options);
-    checkBatch(all);
-    return runBatch(this.shared, all) as Promise<BatchResult<Value>>;
+    return runBatch(this.shared, checkedBatch(items, options)) as Promise<BatchResult<Value>>;
   }
 
   /**

@@ -20,6 +20,8 @@ export interface JsonCall extends Partial<Pick<Call, "countsOnce" | "clock" | "o
   /** Names and values in turn. */
   readonly headers?: readonly string[];
   readonly isWrite: boolean;
+  /** Whether the query has a parameter that came with release 0.3.0. A node that refuses it is passed over. */
+  readonly hasNewParameter?: boolean;
   /** Why a part of the request is to be sent again; undefined: the answer is final. Default: each answer of 200 is. */
   refusalIn?(answered: Answered): Told | undefined;
 }
@@ -41,6 +43,7 @@ export function askAny(shared: ClientParts, call: JsonCall, patience: Patience):
       return { method, path: call.path(timeoutMs), headers: [...headers, ...ofBody], body };
     };
     const take: Call["take"] = ({ status, body }, from, isUnknown) => {
+      if (status === 400 && call.hasNewParameter) return refusalOfOldNode(body, from) ?? false;
       const json = status === 200 ? parsedAnswer(body) : undefined;
       if (json === undefined) return false;
       const refusal = call.refusalIn?.({ json, from, isUnknown });
@@ -50,6 +53,15 @@ export function askAny(shared: ClientParts, call: JsonCall, patience: Patience):
     const what = { kind: "bulk", isWrite, owners, mayHedge: false, countsOnce, clock } as const;
     begin(shared, { ...what, request, take, onFailed }, patience);
   });
+}
+
+/** During a rolling upgrade another node may know the parameter already. */
+function refusalOfOldNode(body: Uint8Array, { url: node }: Endpoint): Told | undefined {
+  const { detail: said } = (parsedAnswer(body) ?? {}) as { detail?: unknown };
+  const parameter = /^unknown parameter ("\w+")/.exec(String(said))?.[1];
+  if (parameter === undefined) return undefined;
+  const detail = `${node} does not know the parameter ${parameter}: it needs release 0.3.0 or later`;
+  return { code: "unavailable", detail, mayHaveApplied: false, retryAfterMs: undefined, node };
 }
 
 /** Learns the cluster for a call that cannot go on without it. Other calls leave that to the background. */

@@ -6,21 +6,12 @@
  * sums as batches (`SumRequests`).
  */
 
-import { checkedTimeout, checkKey, ID_CHARACTERS_MAX, idKeyOf, listenForAbort } from "./arguments.js";
+import { checkedTimeout, checkKey, ID_CHARACTERS_MAX, idKeyOf, levelOf, listenForAbort } from "./arguments.js";
 import { batchOf } from "./batch.js";
+import type { BatchChange, BatchRead, BatchWriteResult } from "./batch-types.js";
 import { type Answered, askAny } from "./cluster-call.js";
 import { badRequest, ClosedError, MurmurError, nameCaller, OverloadedError, TimeoutError } from "./errors.js";
-import type {
-  Abort,
-  AddManyOptions,
-  AddResult,
-  BatchChange,
-  BatchRead,
-  BatchWriteResult,
-  ChangeOptions,
-  ChangeResult,
-  Consistency,
-} from "./options.js";
+import type { Abort, AddManyOptions, AddResult, ChangeOptions, ChangeResult, Consistency } from "./options.js";
 import { retryRuleFor, type Told } from "./retry.js";
 import type { ClientParts, Closing } from "./shared.js";
 import { checkedAmount } from "./values.js";
@@ -286,8 +277,10 @@ export class IncrementCoalescer {
     });
   }
 
-  private windowFor({ consistency, idempotencyKey, sort, ...options }: ChangeOptions): Window {
-    const { world } = this.shared;
+  private windowFor(options: ChangeOptions): Window {
+    const { idempotencyKey, sort } = options;
+    const { world, levels } = this.shared;
+    const consistency = levelOf("w", options, levels);
     const timeoutMs = checkedTimeout(options.timeoutMs ?? this.shared.timeoutMs);
     // Increments with and without a sort key are kept apart: one kind is wrong for the bucket, and a node refuses its
     // whole batch.
@@ -365,7 +358,8 @@ export async function addMany(
   increments: Iterable<readonly [key: string, by: number]>,
   options: AddManyOptions,
 ): Promise<AddResult[]> {
-  const { consistency, signal } = options;
+  const { signal } = options;
+  const consistency = levelOf("w", options, shared.levels);
   const sumsByKey = new SumsByKey(bucket, idKeyOf(options.idempotencyKey, shared.world.random));
   for (const [key, by] of increments) sumsByKey.add(key, by);
   const { sums, sumOfEach } = sumsByKey;

@@ -3,32 +3,36 @@
  */
 
 import { partitionPath } from "../util/network.js";
-import { checkKey, checkOptions, checkText } from "./arguments.js";
-import { askAny } from "./cluster-call.js";
-import { badRequest, MurmurError } from "./errors.js";
-import type { Abort, Cell, CellPage, DeletedCells, KeyPage, KeysOptions, RangeOptions } from "./options.js";
+import { checkKey, checkText, levelOf } from "./arguments.js";
+import { askAny, countdown, learnNow } from "./cluster-call.js";
+import { badRequest, errorOf, MurmurError, SiblingsError } from "./errors.js";
+import { checkOptions } from "./option-checks.js";
+import type {
+  Abort,
+  Cell,
+  CellPage,
+  CellSelection,
+  DeleteCellsOptions,
+  DeletedCells,
+  KeyPage,
+  KeysOptions,
+  RangeOptions,
+} from "./options.js";
 import type { ClientParts } from "./shared.js";
-import { type Base64Value, severalOf, siblingOf, singleOf } from "./values.js";
+import { type Base64Value, innerValue, plainOf, severalOf, siblingOf, singleOf } from "./values.js";
+import { pause } from "./waiting.js";
 
 export async function listKeys(shared: ClientParts, bucket: string, options: KeysOptions): Promise<KeyPage> {
-  const { limit, after, consistency } = options;
-  if (limit !== undefined && !(Number.isSafeInteger(limit) && limit > 0)) {
-    throw badRequest(`limit is a number of keys from 1 on, not ${limit}`);
-  }
-  if (after !== undefined) checkText(after, "after");
-  const query = new URLSearchParams();
-  if (limit !== undefined) query.set("limit", String(limit));
-  if (after !== undefined) query.set("after", after);
-  if (consistency !== undefined) query.set("r", String(consistency));
+  checkOptions("keys", options);
+  const { limit, after, prefix } = options;
+  checkLimit(limit, "keys");
+  checkTexts({ after, prefix });
+  const query = queryOf({ limit, after, prefix: prefix || undefined, r: levelOf("r", options, shared.levels) });
   const path = (timeoutMs: number) => `/v1/buckets/${bucket}/keys?${query}&timeout=${timeoutMs}ms`;
-  const { json, from } = await askAny(shared, { method: "GET", path, isWrite: false }, options);
+  const call = { method: "GET", path, isWrite: false, hasNewParameter: Boolean(prefix) } as const;
+  const { json, from } = await askAny(shared, call, options);
   const { keys, next } = json as { keys?: readonly string[]; next?: string | null };
-  if (!Array.isArray(keys))
-    throw new MurmurError({
-      code: "bad-answer",
-      detail: "the node did not answer with a page of keys",
-      node: from.url,
-    });
+  if (!Array.isArray(keys)) throw badAnswer("a page of keys", from.url, false);
   return { keys, next: next ?? undefined };
 }
 
@@ -38,12 +42,21 @@ export async function* eachKey(
   bucket: string,
   options: KeysOptions,
 ): AsyncGenerator<string, void, undefined> {
-  let after = options.after;
+  let after: string | undefined;
   do {
-    const page = await listKeys(shared, bucket, after === undefined ? options : { ...options, after });
+    const page = await listKeys(shared, bucket, after === undefined ? options : withPosition(options, { after }));
     yield* untilAborted(page.keys, options.signal);
     after = page.next;
   } while (after !== undefined);
+}
+
+type ListingOptions = KeysOptions & RangeOptions;
+
+/** The options for a further page. Options may be an instance of a class, of which a copy would lack the getters. */
+function withPosition(options: ListingOptions, position: ListingOptions): ListingOptions {
+  const { from, to, prefix, limit, single, consistency, r, w, timeoutMs, signal } = options;
+  const kept = Object.entries({ from, to, prefix, limit, single, consistency, r, w, timeoutMs, signal });
+  return { ...Object.fromEntries(kept.filter(([, value]) => value !== undefined)), ...position };
 }
 
 /** The items of a page. After the caller has aborted, the next step throws the reason of the signal. */
@@ -67,63 +80,24 @@ export async function rangeOf<Value>(
   key: string,
   options: RangeOptions,
 ): Promise<CellPage<Value>> {
-  const path = pathFor("r", bucket, key, options);
-  const owners = shared.fleet.ownersOf(bucket, key);
-  const { json, from } = await askAny(shared, { method: "GET", path, isWrite: false, owners }, options);
-  const { cells, next } = json as { cells?: readonly CellAnswer[]; next?: string | null };
-  if (!Array.isArray(cells))
-    throw new MurmurError({
-      code: "bad-answer",
-      detail: "the node did not answer with a page of cells",
-      node: from.url,
-    });
-  for (const { sort, context } of cells as readonly CellAnswer[])
-    shared.contexts.onSeen({ bucket, key, sort }, context);
-  return { cells: cells.map(cellOf<Value>), next: next ?? undefined };
-}
-
-export async function deleteCells(
-  shared: ClientParts,
-  bucket: string,
-  key: string,
-  options: RangeOptions,
-): Promise<DeletedCells> {
-  checkOptions("deleteCells", options, () => true);
-  const unset = ["from", "to"].find((bound) => bound in options);
-  if (unset !== undefined && options.from === undefined && options.to === undefined) {
-    throw badRequest(
-      `deleteCells: ${unset} is undefined, and all cells would be deleted: leave it out if you mean that`,
-    );
+  checkOptions("range", options);
+  const { fleet, learner, contexts } = shared;
+  const leftMs = countdown(shared, options.timeoutMs);
+  const { json, from } = await askForCells(shared, "GET", bucket, key, options, { limit: options.limit });
+  const answer = json as { cells?: readonly CellAnswer[]; next?: string | null; type?: string };
+  if (!Array.isArray(answer.cells)) throw badAnswer("a page of cells", from.url, false);
+  const cells = answer.cells.map(cellOf<Value>);
+  for (const { sort, context } of cells) contexts.onSeen({ bucket, key, sort }, context);
+  const several = options.single === true ? cells.find(({ siblings }) => siblings.length > 1) : undefined;
+  if (several !== undefined) throw new SiblingsError(several.siblings, several.context, from.url);
+  // Nodes before release 0.3.0 do not say the type of the cells. The first range may be faster than the learner.
+  const mayLackType = answer.type === undefined && innerValue(cells[0]?.value) !== undefined;
+  if (mayLackType && !fleet.isLearned && learner.isLearning) {
+    await learnNow(shared, { timeoutMs: leftMs(), signal: options.signal }).catch(() => {});
   }
-  const path = pathFor("w", bucket, key, options);
-  const owners = shared.fleet.ownersOf(bucket, key);
-  const { json, from } = await askAny(shared, { method: "DELETE", path, isWrite: true, owners }, options);
-  const { deleted, next } = json as { deleted?: number; next?: string | null };
-  if (typeof deleted === "number") return { deleted, next: next ?? undefined };
-  throw new MurmurError({
-    code: "bad-answer",
-    detail: "the node did not answer how many cells it deleted",
-    mayHaveApplied: true,
-    node: from.url,
-  });
-}
-
-function pathFor(levelName: "r" | "w", bucket: string, key: string, options: RangeOptions) {
-  checkKey(key);
-  const { from, to, limit, consistency } = options;
-  if (limit !== undefined && !(Number.isSafeInteger(limit) && limit > 0)) {
-    throw badRequest(`limit is a number of cells from 1 on, not ${limit}`);
-  }
-  if (from !== undefined) checkText(from, "from");
-  if (to !== undefined) checkText(to, "to");
-  const query = new URLSearchParams();
-  if (from !== undefined) query.set("from", from);
-  if (to !== undefined) query.set("to", to);
-  if (limit !== undefined) query.set("limit", String(limit));
-  if (consistency !== undefined) query.set(levelName, String(consistency));
-  // URLSearchParams writes a space as "+", as forms do. Nodes read only "%20" as a space.
-  const text = String(query).replaceAll("+", "%20");
-  return (timeoutMs: number) => `${partitionPath(bucket, key)}?${text}&timeout=${timeoutMs}ms`;
+  const type = answer.type ?? fleet.typeOf(bucket);
+  for (const cell of cells) Object.assign(cell, plainOf(type, cell.value));
+  return { cells, next: answer.next ?? undefined };
 }
 
 /** Requests the next page when the caller has read the last one to its end. */
@@ -133,12 +107,124 @@ export async function* eachCell<Value>(
   key: string,
   options: RangeOptions,
 ): AsyncGenerator<Cell<Value>, void, undefined> {
-  let from = options.from;
-  do {
-    const page = await rangeOf<Value>(shared, bucket, key, from === undefined ? options : { ...options, from });
-    yield* untilAborted(page.cells, options.signal);
-    from = page.next;
-  } while (from !== undefined);
+  for (let rest = options; ; ) {
+    const { cells, next } = await rangeOf<Value>(shared, bucket, key, rest);
+    yield* untilAborted(cells, options.signal);
+    if (next === undefined) return;
+    rest = withPosition(options, { from: next });
+  }
+}
+
+export async function deleteCells(
+  shared: ClientParts,
+  bucket: string,
+  key: string,
+  options: DeleteCellsOptions,
+): Promise<DeletedCells> {
+  checkRemoval("deleteCells", options);
+  return deletePage(shared, bucket, key, options);
+}
+
+/** Ranges show a change of an agreed cell only a moment after it was acknowledged, and the last cells must go too. */
+const AGREED_DELAY_MS = 200;
+
+export async function deleteAllCells(
+  shared: ClientParts,
+  bucket: string,
+  key: string,
+  options: CellSelection,
+): Promise<Pick<DeletedCells, "deleted">> {
+  checkRemoval("deleteAllCells", options);
+  if (shared.fleet.mayBeAgreed(bucket)) await pause(shared.world, AGREED_DELAY_MS, options.signal);
+  let deleted = 0;
+  let conflicts = 0;
+  for (let rest = options; ; ) {
+    try {
+      const page = await deletePage(shared, bucket, key, rest);
+      deleted += page.deleted;
+      if (page.next === undefined) return { deleted };
+      rest = withPosition(options, { from: page.next });
+      conflicts = 0;
+    } catch (error) {
+      if (!(error instanceof MurmurError)) throw error;
+      // A counter was incremented between the node's read and its delete: the page is read again.
+      if (error.code === "outdated-context" && ++conflicts < shared.limits.attemptsMax) continue;
+      if (deleted === 0 && conflicts === 0) throw error;
+      const detail = `${error.detail}; at least ${deleted} cells are deleted, and the same call deletes the rest`;
+      throw errorOf({ ...error, detail, mayHaveApplied: true, cause: error });
+    }
+  }
+}
+
+const BOUNDS = ["from", "to", "prefix"] as const;
+
+/** Refuses a selection that has all cells by mistake, such as by a variable without a value. */
+function checkRemoval(call: "deleteCells" | "deleteAllCells", options: CellSelection): void {
+  checkOptions(call, options);
+  const unset = BOUNDS.find((bound) => bound in options);
+  const isAll = options.from === undefined && options.to === undefined && (options.prefix ?? "") === "";
+  if (unset === undefined || !isAll) return;
+  const what = options[unset] === "" ? "empty" : String(options[unset]);
+  throw badRequest(`${call}: ${unset} is ${what}, and all cells would be deleted: leave it out if you mean that`);
+}
+
+async function deletePage(
+  shared: ClientParts,
+  bucket: string,
+  key: string,
+  options: DeleteCellsOptions,
+): Promise<DeletedCells> {
+  const { json, from } = await askForCells(shared, "DELETE", bucket, key, options, { limit: options.limit });
+  const { deleted, next } = json as { deleted?: number; next?: string | null };
+  if (typeof deleted !== "number") throw badAnswer("the number of cells that it deleted", from.url, true);
+  return { deleted, next: next ?? undefined };
+}
+
+/** The parameters of a request for cells, other than those that select them. */
+interface PageParameters {
+  readonly limit?: number | undefined;
+}
+
+function askForCells(
+  shared: ClientParts,
+  method: "GET" | "DELETE",
+  bucket: string,
+  key: string,
+  options: CellSelection,
+  page: PageParameters,
+) {
+  const { from, to, prefix } = options;
+  checkKey(key);
+  checkLimit(page.limit, "cells");
+  checkTexts({ from, to, prefix });
+  const isWrite = method === "DELETE";
+  const levelName = isWrite ? "w" : "r";
+  const level = levelOf(levelName, options, shared.levels);
+  const query = queryOf({ from, to, prefix: prefix || undefined, ...page, [levelName]: level });
+  const path = (timeoutMs: number) => `${partitionPath(bucket, key)}?${query}&timeout=${timeoutMs}ms`;
+  const owners = shared.fleet.ownersOf(bucket, key);
+  return askAny(shared, { method, path, isWrite, owners, hasNewParameter: Boolean(prefix) }, options);
+}
+
+function checkLimit(limit: number | undefined, items: "keys" | "cells"): void {
+  if (limit === undefined || (Number.isSafeInteger(limit) && limit > 0)) return;
+  throw badRequest(`limit is a number of ${items} from 1 on, not ${limit}`);
+}
+
+function checkTexts(texts: Readonly<Record<string, string | undefined>>): void {
+  for (const [name, text] of Object.entries(texts)) if (text !== undefined) checkText(text, name);
+}
+
+/** Not by URLSearchParams, which writes a space as "+": nodes of release 0.1.0 read only "%20" as a space. */
+function queryOf(parameters: Readonly<Record<string, string | number | boolean | undefined>>): string {
+  return Object.entries(parameters)
+    .flatMap(([name, value]) => (value === undefined ? [] : `${name}=${encodeURIComponent(value)}`))
+    .join("&");
+}
+
+function badAnswer(expected: string, node: string, mayHaveApplied: boolean): MurmurError {
+  const detail = `the node did not answer with ${expected}`;
+  return new MurmurError({ code: "bad-answer", detail, mayHaveApplied, node });
 }
 
 function cellOf<Value>({ sort, context, siblings, ...value }: CellAnswer): Cell<Value> {

@@ -13,8 +13,9 @@
 import { once } from "node:events";
 import { hostname } from "node:os";
 import { parseDurationMs, TIMER_MS_MAX } from "../util/text.js";
-import { checkOptions, listenForAbort } from "./arguments.js";
+import { listenForAbort } from "./arguments.js";
 import { badRequest, ClosedError, closedError, MurmurError } from "./errors.js";
+import { checkOptions } from "./option-checks.js";
 import type { Abort, GetResult, Leader, Lock, LockOptions } from "./options.js";
 import { isPassing } from "./retry.js";
 import { atMost, outageMs, pause } from "./waiting.js";

@@ -5,8 +5,8 @@
  * requests keep to it. It is dropped after `refreshMs`, because the operator may raise the limit again.
  */
 
+import { BATCH_ITEMS_MAX } from "./batch-types.js";
 import type { ClientLimits } from "./limits.js";
-import { BATCH_ITEMS_MAX } from "./options.js";
 import type { ServerLimits } from "./retry.js";
 import type { ClientWorld } from "./world.js";
 

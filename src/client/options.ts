@@ -15,7 +15,17 @@ export type Consistency = LevelName | (string & {}) | number;
 /** Editors propose these names. Any text compiles, because a level may come from a setting. */
 type LevelName = "ANY" | "ONE" | "TWO" | "THREE" | "QUORUM" | "ALL" | "LOCAL_ONE" | "LOCAL_QUORUM" | "EACH_QUORUM";
 
-export interface MurmurClientOptions {
+/** The consistency levels of a call. As options of a client or a bucket, they are the default of its calls. */
+export interface LevelOptions {
+  /** How many replicas must answer, such as `QUORUM`. Default: the level of the bucket. */
+  readonly consistency?: Consistency | undefined;
+  /** The same for reads alone, as over HTTP. Writes ignore it. */
+  readonly r?: Consistency | undefined;
+  /** The same for writes alone, as over HTTP. Reads ignore it. */
+  readonly w?: Consistency | undefined;
+}
+
+export interface MurmurClientOptions extends LevelOptions {
   /**
    * Addresses of one or more nodes, such as `http://127.0.0.1:8101`. The client learns the other nodes from them, and
    * speaks with all of them as with these: with `https://` addresses always over TLS.
@@ -55,7 +65,7 @@ export interface ClientStats {
   readonly retries: number;
 }
 
-export interface BucketOptions {
+export interface BucketOptions extends LevelOptions {
   /** As in the options of the client, for this bucket only. */
   readonly coalesceMs?: number | undefined;
 }
@@ -191,10 +201,17 @@ export interface Bucket {
   /** Reads all cells from `from` up to `to`, page after page. A cell that exists during the whole loop comes once. */
   eachCell<Value = unknown>(key: string, options?: RangeOptions): AsyncGenerator<Cell<Value>, void, undefined>;
   /**
-   * Deletes cells of a key from `from` up to `to`: all cells without these two, but at most `limit` (100) in one call.
-   * Call it again with the answered `next` as `from`, until `next` is undefined.
+   * Deletes one page of the cells of a key: at most `limit` (100). Call it again with the answered `next` as `from`, until
+   * `next` is undefined, or call `deleteAllCells`.
    */
-  deleteCells(key: string, options?: RangeOptions): Promise<DeletedCells>;
+  deleteCells(key: string, options?: DeleteCellsOptions): Promise<DeletedCells>;
+  /**
+   * Deletes all cells of a key, or those that `from`, `to` and `prefix` select, page after page. Cells that are written
+   * meanwhile may stay. `timeoutMs` is for each page. After an error, the same call deletes the rest.
+   *
+   *     const { deleted } = await timelines.deleteAllCells('ada', { to: '2026' })
+   */
+  deleteAllCells(key: string, options?: CellSelection): Promise<Pick<DeletedCells, "deleted">>;
 }
 
 /** The part of an AbortSignal that the client uses. */
@@ -205,9 +222,7 @@ export interface Abort {
   removeEventListener(type: "abort", listener: () => void): void;
 }
 
-export interface CallOptions {
-  /** How many replicas must answer, such as `QUORUM`. Default: the level of the bucket. */
-  readonly consistency?: Consistency | undefined;
+export interface CallOptions extends LevelOptions {
   /** Milliseconds for the whole call, retries included. Default: the `timeoutMs` of the client. */
   readonly timeoutMs?: number | undefined;
   /** An AbortSignal that ends the call. An aborted write may have been applied. */
@@ -258,6 +273,8 @@ export interface DeleteOptions extends CellOptions {
    * write without a condition, leave `version` out.
    */
   readonly version?: string | undefined;
+  /** The same as `version`, by its name over HTTP, except that undefined is no condition. */
+  readonly ifVersion?: string | undefined;
   /**
    * The `token` of a lock. The call rejects with the code `fenced` if the key has seen a higher one. Needs a bucket with
    * `writes: agreed`.
@@ -418,15 +435,28 @@ export interface KeysOptions extends CallOptions {
   readonly limit?: number | undefined;
   /** The `next` of the previous page. */
   readonly after?: string | undefined;
+  /** Only keys that begin with this text. The nodes still go through all keys of the bucket. */
+  readonly prefix?: string | undefined;
 }
 
-export interface RangeOptions extends CallOptions {
+/** Selects cells of a key by their sort keys. Without any of the three, it selects all. */
+export interface CellSelection extends CallOptions {
   /** The first sort key, or the `next` of the previous page. */
   readonly from?: string | undefined;
   /** The end: cells with this sort key or a later one are left out. */
   readonly to?: string | undefined;
+  /** Only cells whose sort keys begin with this text. */
+  readonly prefix?: string | undefined;
+}
+
+export interface DeleteCellsOptions extends CellSelection {
   /** The most cells of one page. The node has its own limit, 1000 by default. */
   readonly limit?: number | undefined;
+}
+
+export interface RangeOptions extends DeleteCellsOptions {
+  /** Reject with a SiblingsError when a cell has more than one value. */
+  readonly single?: boolean | undefined;
 }
 
 /** What one replica did for an answer. */
@@ -465,8 +495,16 @@ export interface KeyPage {
   readonly next: string | undefined;
 }
 
+export interface Plain {
+  /**
+   * Only of counters, sets and maps: the number, the elements or the fields, as `count`, `elements` and `fields` return
+   * them. `value` has the same within an object, as `{ value: 5 }`.
+   */
+  readonly plain?: number | string[] | MapFields;
+}
+
 /** One cell of a key in a bucket of type `row`. */
-export interface Cell<Value = unknown> extends Omit<GetResult<Value>, "found" | "version" | "replicas"> {
+export interface Cell<Value = unknown> extends Omit<GetResult<Value>, "found" | "version" | "replicas">, Plain {
   readonly sort: string;
 }
 
@@ -482,93 +520,4 @@ export interface DeletedCells {
   readonly deleted: number;
   /** Give it as `from` to delete more. Undefined when no cell is left. */
   readonly next: string | undefined;
-}
-
-export interface BatchRead {
-  readonly bucket: string;
-  readonly key: string;
-  /** The sort key of a cell, in a bucket of type `row`. */
-  readonly sort?: string | undefined;
-}
-
-/** A `put` in a batch, with its options. */
-export interface BatchPut extends BatchRead {
-  readonly value: unknown;
-  readonly contentType?: string | undefined;
-  readonly ttl?: string | number | undefined;
-  readonly context?: string | undefined;
-  readonly idempotencyKey?: string | true | undefined;
-  readonly stamp?: number | undefined;
-  /** Only if the key has no value, as `create`. Otherwise its result has the error `precondition-failed`. */
-  readonly ifAbsent?: boolean | undefined;
-  /** As for `put`: in an agreed bucket, undefined means that the key has no value. */
-  readonly version?: string | undefined;
-  readonly fence?: number | undefined;
-}
-
-/** A `delete` in a batch, with its options. */
-export interface BatchDelete extends BatchRead {
-  readonly delete: true;
-  readonly context?: string | undefined;
-  readonly idempotencyKey?: string | true | undefined;
-  readonly stamp?: number | undefined;
-  readonly version?: string | undefined;
-  readonly fence?: number | undefined;
-}
-
-/** A change of a counter, a set or a map in a batch. */
-export interface BatchChange extends BatchRead {
-  /** What `add`, `editSet` or `editMap` take: `{ add: 1 }`, `{ add: ['red'] }`, `{ set: { name: 'Ada' } }`. */
-  readonly op: { readonly add: number } | SetEdit | MapEdit;
-  readonly context?: string | undefined;
-  readonly idempotencyKey?: string | true | undefined;
-}
-
-/** The levels of a batch whose reads and writes need different ones. */
-export interface BatchLevels {
-  readonly read?: Consistency | undefined;
-  readonly write?: Consistency | undefined;
-}
-
-/** The items of a batch. The other options may stand beside them, or in a second argument. */
-export interface BatchOptions {
-  readonly reads?: readonly BatchRead[] | undefined;
-  /** A key or cell may come only once, because writes of a batch have no order. Increments may come more often. */
-  readonly writes?: readonly (BatchPut | BatchDelete | BatchChange)[] | undefined;
-  /** One level for all items, or `{ read: 'ONE', write: 'QUORUM' }`. */
-  readonly consistency?: Consistency | BatchLevels | undefined;
-  /** Milliseconds for the whole batch, retries included. Default: the `timeoutMs` of the client. */
-  readonly timeoutMs?: number | undefined;
-  /** As for `get`. */
-  readonly hedge?: string | undefined;
-  /** `never`: do not repair replicas that are behind. */
-  readonly readRepair?: "never" | undefined;
-  /** @deprecated The same as `readRepair`, by its name in release 0.1.0. */
-  readonly mend?: "never" | undefined;
-  /** `never`: return the siblings, even if a bucket has a merge function. */
-  readonly merge?: "never" | undefined;
-  /** False: reject when any item fails. Default: each item has its own result. */
-  readonly partial?: boolean | undefined;
-  /** `minimal`: the results of writes have no values and no contexts. */
-  readonly return?: "minimal" | "representation" | undefined;
-  /** An AbortSignal that ends the call. Its writes may have been applied. */
-  readonly signal?: Abort | undefined;
-}
-
-/** The most items that a node takes in one batch, by default. */
-export const BATCH_ITEMS_MAX = 1000;
-
-export type BatchReadResult<Value = unknown> =
-  | ({ readonly ok: true } & Omit<GetResult<Value>, "replicas">)
-  | BatchFailed;
-/**
- * `value` is what an `op` has left: undefined for puts and deletes, with `return: "minimal"`, and when the answer had
- * no more room. `context` is empty with `return: "minimal"`.
- */
-export type BatchWriteResult = ({ readonly ok: true; readonly value?: unknown } & WriteResult) | BatchFailed;
-
-/** The results of a batch, in the order of its items. */
-export interface BatchResult<Value = unknown> {
-  readonly reads: readonly BatchReadResult<Value>[];
-  readonly writes: readonly BatchWriteResult[];
 }

@@ -4,6 +4,7 @@
 
 import type { TokenBucket } from "../util/token-bucket.js";
 import type { TransientSet } from "../util/transient-map.js";
+import type { Levels } from "./arguments.js";
 import type { ClusterClock } from "./cluster-clock.js";
 import type { Contexts } from "./contexts.js";
 import type { ClientLimits } from "./limits.js";
@@ -39,6 +40,8 @@ export interface ClientParts extends Admission {
   readonly clock: ClusterClock;
   /** The timeout of calls that have none. */
   readonly timeoutMs: number;
+  /** The levels of calls that have none. */
+  readonly levels: Levels;
   readonly mayHedge: boolean;
   readonly locks: Locks;
   /** For the requests of locks: other calls do not crowd out a renewal, and a client that closes can give locks back. */

@@ -8,7 +8,7 @@ import { BYTES_TYPE, essenceOf, JSON_TYPE, TEXT_TYPE } from "../util/json-value.
 import type { HttpAnswer } from "./connection/messages.js";
 import { badRequest, MurmurError, type Sibling } from "./errors.js";
 import { jsonOf, kindOf } from "./json.js";
-import type { ChangeResult, GetResult, MapEdit, ReadResult, Replica } from "./options.js";
+import type { ChangeResult, GetResult, MapEdit, Plain, ReadResult, Replica, SetEdit } from "./options.js";
 
 interface Encoded {
   readonly bytes: Uint8Array;
@@ -103,6 +103,14 @@ export function isRemoving(edit: unknown): boolean {
   return remove !== undefined || [...Object.values(sets ?? {}), ...Object.values(maps ?? {})].some(isRemoving);
 }
 
+/** Whether an edit of a set or a map does anything else than remove, at any depth. */
+export function isAdding(edit: unknown): boolean {
+  if (typeof edit !== "object" || edit === null) return false;
+  const { add, set, counters, sets, maps } = edit as MapEdit & SetEdit;
+  const inner = [...Object.values(sets ?? {}), ...Object.values(maps ?? {})];
+  return (add ?? set ?? counters) !== undefined || inner.some(isAdding);
+}
+
 export function encodeOp(op: object): Uint8Array {
   return utf8(jsonOf(op, "edit"));
 }
@@ -134,6 +142,12 @@ const KINDS: Readonly<Record<string, string>> = { number: "counter", object: "ma
 /** Nodes answer a counter, a set or a map as `{"value": …}`. */
 export function innerValue<Value>(json: unknown): Value | undefined {
   return typeof json === "object" && json !== null ? (json as { value?: Value }).value : undefined;
+}
+
+/** The field `plain` for a value that was read from a bucket, or from cells, of this type. Undefined: there is no value. */
+export function plainOf(type: string | undefined, value: unknown): Plain {
+  if (type !== "counter" && type !== "set" && type !== "map") return {};
+  return { plain: innerValue<Plain["plain"]>(value) ?? { counter: 0, set: [], map: {} }[type] };
 }
 
 function parsed(body: Uint8Array): unknown {

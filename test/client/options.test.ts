@@ -1,4 +1,4 @@
-/** Misspelt and undefined options: a call that deletes is refused, any other is served with a warning. */
+/** Misspelt and undefined options. option-meanings.test.ts goes through all calls with the options of others. */
 import assert from "node:assert/strict";
 import { afterEach, beforeEach, test } from "node:test";
 import { type BatchOptions, MurmurClient } from "../../src/client/client.js";
@@ -30,7 +30,7 @@ test("a call that removes something is refused if it has an unknown option, and 
   const bucket = db.bucket("b");
   const write = { bucket: "b", key: "k" };
   const table: [() => Promise<unknown>, RegExp][] = [
-    [() => bucket.deleteCells("k", untyped({ until: "2026" })), /deleteCells: unknown option "until"; it takes .*to/],
+    [() => bucket.deleteCells("k", untyped({ until: "2026" })), /deleteCells: unknown option "until"; did you mean to/],
     [() => bucket.deleteCells("k", untyped({ form: "2026" })), /unknown option "form"; did you mean from\?/],
     [() => bucket.deleteCells("k", untyped({ until: undefined })), /unknown option "until"/],
     [() => bucket.deleteCells("k", untyped({ to: undefined })), /to is undefined, and all cells would be deleted/],
@@ -70,7 +70,8 @@ test("options that cannot change what a delete removes are allowed, so that one 
   assert.ok(warnings.includes(`delete: the unknown option "ttl" does nothing; ${TAKEN_BY_DELETE}`));
 });
 
-const TAKEN_BY_DELETE = "it takes consistency, timeoutMs, signal, sort, context, idempotencyKey, stamp, version, fence";
+const TAKEN_BY_DELETE =
+  "it takes consistency, r, w, timeoutMs, signal, sort, context, idempotencyKey, stamp, version, ifVersion, fence";
 
 test("no unknown option can turn a read into another request", async () => {
   const options = { method: "DELETE", isWrite: true, path: () => "/v1/buckets/b/partitions/k", body: () => "{}" };
@@ -84,17 +85,17 @@ test("no unknown option can turn a read into another request", async () => {
   );
 });
 
-test("any other call with an unknown option is served, with one warning", async () => {
+test("any other call is served, with one warning, if its result does not depend on the unknown option", async () => {
   const users = db.bucket("users");
   for (const key of ["a", "b"]) {
-    await users.put(key, 1, untyped({ TTL: "1s" }));
-    await users.get(key, untyped({ consistancy: "ONE" }));
+    await users.put(key, 1, untyped({ timeoutMS: 100 }));
+    await users.get(key, untyped({ hegde: "never" }));
   }
   assert.equal(cluster.asked.length, 4);
   await new Promise((resolve) => setImmediate(resolve));
   assert.deepEqual(warnings, [
-    'put: the unknown option "TTL" does nothing; did you mean ttl?',
-    'get: the unknown option "consistancy" does nothing; did you mean consistency?',
+    'put: the unknown option "timeoutMS" does nothing; did you mean timeoutMs?',
+    'get: the unknown option "hegde" does nothing; did you mean hedge?',
   ]);
 });
 

@@ -18,19 +18,20 @@ import { type KeyOptions, openForKeys } from "./get-put.js";
 interface ListOptions extends KeyOptions {
   readonly limit?: string;
   readonly after?: string;
+  readonly prefix?: string;
   readonly null?: boolean;
 }
 
 export async function list(bucket: string, options: ListOptions): Promise<ExitCode> {
   checkBucket(bucket);
   const path = `/v1/buckets/${bucket}/keys`;
-  const { consistency: r, timeout, limit, json, null: isBeforeZero } = options;
+  const { consistency: r, timeout, limit, prefix, json, null: isBeforeZero } = options;
   return printPages<string>(await openForKeys(options), {
     items: "keys",
     limitName: "listKeysMax",
     limit,
     from: options.after,
-    question: (after, limit) => ({ method: "GET", path, query: { limit, after, r, timeout } }),
+    question: (after, limit) => ({ method: "GET", path, query: { limit, after, prefix, r, timeout } }),
     lineOf: (key) => (json ? jsonLine({ bucket, key }) : isBeforeZero ? keyBeforeZero(key) : keyLine(key)),
     lineEnd: isBeforeZero ? "\0" : "\n",
     wayOn: (next) => `--after ${shellWord(next)}`,
@@ -42,6 +43,7 @@ interface RangeOptions extends KeyOptions {
   readonly from?: string;
   readonly after?: string;
   readonly to?: string;
+  readonly prefix?: string;
   readonly limit?: string;
 }
 
@@ -54,13 +56,13 @@ export async function range(bucket: string, key: string, options: RangeOptions):
   checkBucket(bucket);
   checkKey(key);
   const path = partitionPath(bucket, key);
-  const { to, consistency: r, timeout, limit, json } = options;
+  const { to, prefix, consistency: r, timeout, limit, json } = options;
   return printPages<Cell>(await openForKeys(options), {
     items: "cells",
     limitName: "rangeItemsMax",
     limit,
     from: options.after === undefined ? options.from : `${options.after}${ZERO}`,
-    question: (from, limit) => ({ method: "GET", path, query: { from, to, r, timeout, limit } }),
+    question: (from, limit) => ({ method: "GET", path, query: { from, to, prefix, r, timeout, limit } }),
     lineOf: (cell) => (json ? jsonLine(cell) : lineOf(cell)),
     wayOn,
     onNothing: () => sayIfUnknown(bucket, options),

@@ -2,10 +2,11 @@
  * Publishing. A message is sent again only if it was certainly not published, so that it arrives at most once.
  */
 import { asBuffer, utf8 } from "../../util/bytes.js";
-import { checkKey, checkOptions } from "../arguments.js";
+import { checkKey } from "../arguments.js";
 import { parsedAnswer } from "../cluster-call.js";
 import { badRequest, promised } from "../errors.js";
 import { begin, type Call } from "../operation.js";
+import { checkOptions } from "../option-checks.js";
 import type { Told } from "../retry.js";
 import type { ClientParts } from "../shared.js";
 import type { PublishOptions, PublishResult } from "./types.js";

@@ -1,9 +1,10 @@
 /**
  * The subscriptions of a client. All share one stream. When it ends, they move to another node, and are told of the gap.
  */
-import { checkedTimeout, checkKey, checkOptions } from "../arguments.js";
+import { checkedTimeout, checkKey } from "../arguments.js";
 import type { Endpoint } from "../connection/endpoint.js";
 import { badRequest, closedError, errorOf, type MurmurError, promised, TimeoutError } from "../errors.js";
+import { checkOptions } from "../option-checks.js";
 import { backoffMs } from "../retry.js";
 import type { ClientParts } from "../shared.js";
 import { type Received, Stream } from "./stream.js";

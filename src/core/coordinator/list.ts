@@ -149,6 +149,8 @@ export interface ListPosition {
 export interface ListRequest {
   readonly bucket: string;
   readonly after: ListPosition | undefined;
+  /** Only keys that begin with these bytes. Keys have no order by their bytes, so owners are asked for all of them. */
+  readonly prefix?: Uint8Array | undefined;
   readonly keysMax: number;
   readonly level: Level;
   readonly deadlineMs: number;
@@ -204,8 +206,8 @@ class ListPath {
     const { cursor } = this;
     if (cursor === undefined || this.wanted === 0 || this.hasWorkedEnough()) return this.answer();
     const positions = this.positionsFrom(cursor);
-    const share = Math.ceil((2 * this.wanted) / positions.length) + SPARE_KEYS;
-    const keysMax = Math.min(this.wanted, share);
+    const share = Math.ceil((2 * this.sought) / positions.length) + SPARE_KEYS;
+    const keysMax = Math.min(this.sought, share);
     const { bucket, level, hedge } = this.request;
     const scanFrom = (position: Uint8Array, done: (outcome: ScanOutcome) => void) =>
       scan(this.parts, { bucket, level, hedge, position, keysMax, deadlineMs: this.time.remainingMs }, done);
@@ -218,25 +220,40 @@ class ListPath {
     let cursor = this.cursor;
     let failure: Failure | undefined;
     let taken = 0;
+    let found = 0;
     for (const [index, outcome] of outcomes.entries()) {
       if (!outcome.ok) failure = outcome.failure;
       if (!outcome.ok) break;
       const { page } = outcome;
-      candidates.push(...page.candidates);
+      candidates.push(...page.candidates.filter(({ row }) => this.hasPrefix(row)));
+      found += page.candidates.length;
       this.rowsSeen += page.rowsSeen;
-      cursor = page.next ?? this.nextPartitionStart(positions[index] as Uint8Array);
+      cursor = this.endOf(page) ?? this.nextPartitionStart(positions[index] as Uint8Array);
       taken++;
       if (page.next !== undefined) break;
     }
-    this.adjustWidth(candidates.length, taken);
+    this.adjustWidth(found, taken);
     const last = candidates[this.wanted - 1];
     if (last === undefined) this.resolve(candidates, cursor, failure);
     else this.resolve(candidates.slice(0, this.wanted), positionAfter(last.row), undefined);
   }
 
+  private hasPrefix(row: Uint8Array): boolean {
+    const { prefix } = this.request;
+    return prefix === undefined || equalBytes(keyOfRow(row).subarray(0, prefix.length), prefix);
+  }
+
+  /** Where the scan goes on after a page that is cut. The other cells of a key without the prefix are skipped. */
+  private endOf({ candidates, next }: JoinedPage): Uint8Array | undefined {
+    const last = candidates.at(-1);
+    if (next === undefined || last === undefined || this.hasPrefix(last.row)) return next;
+    const behind = positionBehindKey(last.row);
+    return compareBytes(next, behind) < 0 ? behind : next;
+  }
+
   /** The next wave has as many partitions as are needed for the missing keys, if they are as full as these. */
   private adjustWidth(found: number, partitions: number): void {
-    const needed = found === 0 ? Number.POSITIVE_INFINITY : Math.ceil((this.wanted * partitions) / found);
+    const needed = found === 0 ? Number.POSITIVE_INFINITY : Math.ceil((this.sought * partitions) / found);
     this.width = Math.max(1, Math.min(needed, this.width * WAVE_GROWTH, this.parts.limits.listRangesMax));
   }
 
@@ -332,6 +349,11 @@ class ListPath {
 
   private get wanted(): number {
     return this.request.keysMax - this.keys.length;
+  }
+
+  /** How many keys the next wave asks for. Few of them may have the prefix. */
+  private get sought(): number {
+    return this.request.prefix === undefined ? this.wanted : this.parts.limits.listKeysMax;
   }
 
   private hasWorkedEnough(): boolean {

@@ -90,6 +90,8 @@ export interface KeyQuery {
   from: Uint8Array | undefined;
   /** The sort key before which a range ends. */
   to: Uint8Array | undefined;
+  /** What the keys of a listing, or the sort keys of a range, begin with. */
+  prefix: Uint8Array | undefined;
 }
 
 export type Operation = "read" | "put" | "post" | "delete" | "list" | "range" | "range-delete";
@@ -124,6 +126,7 @@ export const PARAMETERS: Readonly<Record<Operation, ReadonlyMap<string, Paramete
   list: new Map<string, Parameter>([
     ["limit", takeLimit],
     ["after", takeAfter],
+    ["prefix", takePrefix],
     ["r", takeReadLevel],
     ["timeout", takeTimeout],
     ["hedge", takeHedge],
@@ -131,6 +134,7 @@ export const PARAMETERS: Readonly<Record<Operation, ReadonlyMap<string, Paramete
   range: new Map<string, Parameter>([
     ["from", takeFrom],
     ["to", takeTo],
+    ["prefix", takePrefix],
     ["limit", takeCells],
     ["r", takeReadLevel],
     ["timeout", takeTimeout],
@@ -140,6 +144,7 @@ export const PARAMETERS: Readonly<Record<Operation, ReadonlyMap<string, Paramete
   "range-delete": new Map<string, Parameter>([
     ["from", takeFrom],
     ["to", takeTo],
+    ["prefix", takeDeletedPrefix],
     ["limit", takeCells],
     ["w", takeWriteLevel],
     ["timeout", takeTimeout],
@@ -192,6 +197,7 @@ export function defaultQuery(operation: Operation, bucket: BucketConfig, limits:
     sort: undefined,
     from: undefined,
     to: undefined,
+    prefix: undefined,
   };
 }
 
@@ -361,6 +367,18 @@ function takeFrom(query: KeyQuery, value: string, _bucket: BucketConfig, limits:
 function takeTo(query: KeyQuery, value: string, _bucket: BucketConfig, limits: Limits): Problem | undefined {
   query.to = utf8(value);
   return sortRefusal(query.to, limits.keyBytesMax + 1, "to");
+}
+
+/** Each key begins with the empty text. */
+function takePrefix(query: KeyQuery, value: string, _bucket: BucketConfig, limits: Limits): Problem | undefined {
+  if (value === "") return undefined;
+  query.prefix = utf8(value);
+  return sortRefusal(query.prefix, limits.keyBytesMax, "prefix");
+}
+
+function takeDeletedPrefix(query: KeyQuery, value: string, bucket: BucketConfig, limits: Limits): Problem | undefined {
+  if (value !== "") return takePrefix(query, value, bucket, limits);
+  return badRequest("prefix is empty, and all cells would be deleted: leave it out if you mean that");
 }
 
 /** routes/list.ts checks the page token, because it is tied to the name of the bucket. */

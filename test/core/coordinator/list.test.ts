@@ -25,7 +25,13 @@ function clusterOf(options: Partial<SimClusterOptions> = {}): SimCluster {
 function page(
   cluster: SimCluster,
   at: string,
-  options: { bucket?: string; keysMax?: number; level?: Level; after?: ListPosition | undefined } = {},
+  options: {
+    bucket?: string;
+    keysMax?: number;
+    level?: Level;
+    after?: ListPosition | undefined;
+    prefix?: Uint8Array;
+  } = {},
 ): ListOutcome {
   return cluster.list(at, {
     ...{ bucket: "b", keysMax: 100, level: "QUORUM", after: undefined },
@@ -38,7 +44,7 @@ function page(
 function listAll(
   cluster: SimCluster,
   at: string,
-  options: { bucket?: string; keysMax?: number; level?: Level } = {},
+  options: { bucket?: string; keysMax?: number; level?: Level; prefix?: Uint8Array } = {},
   between: () => void = () => {},
 ): string[] {
   const keys: string[] = [];
@@ -340,4 +346,15 @@ test("a key with many cells is listed once if one of them exists, even if the ow
   const expected = inTokenOrder(keys.filter((key) => key !== none));
   assert.ok(expected.includes(all));
   for (const keysMax of [1, 3, 100]) assert.deepEqual(listAll(cluster, "n3", { keysMax }), expected);
+});
+
+test("a prefix lists exactly its keys, whatever the size of the pages", () => {
+  const cluster = clusterOf({ limits: { listKeysMax: 20, listRowsMax: 1024 } });
+  const wanted = Array.from({ length: 30 }, (_, index) => `tmp:${index}`);
+  const others = Array.from({ length: 300 }, (_, index) => `user:${index}`);
+  put(cluster, "n1", [...wanted, ...others, "tmp", "tm", "atmp:"]);
+  for (const keysMax of [1, 7, 20]) {
+    assert.deepEqual(listAll(cluster, "n2", { keysMax, prefix: utf8("tmp:") }).sort(), [...wanted].sort());
+  }
+  assert.deepEqual(listAll(cluster, "n2", { prefix: utf8("nothing") }), []);
 });

@@ -103,7 +103,12 @@ test("a wrong range is refused with the reason, and a failed one is a problem", 
     ["GET", "/v1/buckets/row/partitions/", 400, /the key is empty/],
     ["PUT", RANGE, 405, /PUT/],
     ["DELETE", "/v1/buckets/users/partitions/ada", 400, /only a row bucket has cells/],
-    ["DELETE", `${RANGE}?r=ALL`, 400, /unknown parameter "r": a range-delete takes from, to, limit, w, timeout/],
+    [
+      "DELETE",
+      `${RANGE}?r=ALL`,
+      400,
+      /unknown parameter "r": a range-delete takes from, to, prefix, limit, w, timeout/,
+    ],
     ["DELETE", `${RANGE}?limit=1001`, 400, /limit takes a number from 1 to 1000/],
   ] as const) {
     const answer = await edge.ask(method, path);

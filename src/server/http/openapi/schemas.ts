@@ -172,6 +172,12 @@ const ADDRESS = {
 /** The only value of some options. */
 export const NEVER_SCHEMA = { type: "string", enum: ["never"] };
 
+const WRAPPED_TYPE = {
+  type: "string",
+  enum: ["counter", "set", "map"],
+  description: 'Only in reads of these types, whose values are JSON of the form {"value": …}.',
+};
+
 const BATCH_ITEM = {
   title: "BatchResult",
   type: "object",
@@ -200,6 +206,7 @@ const BATCH_ITEM = {
       description: "With every status but 200, 204 and 300. The fields below are those of a Problem.",
     },
     ...OF_FAILURES,
+    type: WRAPPED_TYPE,
   },
 };
 
@@ -323,6 +330,7 @@ export const RANGE_SCHEMA = {
       },
     },
     next: { type: ["string", "null"], description: "The `from` of the next request." },
+    type: WRAPPED_TYPE,
   },
 };
 

@@ -6,6 +6,7 @@
  * Each item counts as a request under way.
  */
 import type { IncomingHttpHeaders } from "node:http";
+import type { BucketConfig } from "../../../core/config/cluster.js";
 import type { BatchOutcome } from "../../../core/coordinator/batch.js";
 import type {
   Failure,
@@ -144,11 +145,18 @@ function readResult(edge: Edge, outcome: Answered, request: ReadRequest, hasDeta
   const { contents } = outcome.view;
   const [content] = contents;
   const context = contextText(request, outcome.view.context);
-  if (content === undefined) return { status: 404, code: "not-found", context };
+  const bucket = edge.bucket(request.bucket);
+  const type = wrappedType(bucket);
+  if (content === undefined) return { status: 404, code: "not-found", context, type };
   const jsonOf = hasDetails ? detailed : siblingOf;
   if (contents.length > 1) return { status: 300, siblings: contents.map(jsonOf), context };
-  const fence = edge.bucket(request.bucket).isAgreed ? highestTimeUs(outcome.view.context) : undefined;
-  return { status: 200, ...jsonOf(content), merged: outcome.isMerged || undefined, context, fence };
+  const fence = bucket.isAgreed ? highestTimeUs(outcome.view.context) : undefined;
+  return { status: 200, ...jsonOf(content), merged: outcome.isMerged || undefined, context, fence, type };
+}
+
+/** The type of a bucket's values, if they are answered as `{"value": …}`. A register may hold the same JSON. */
+export function wrappedType({ type, cells = type }: BucketConfig): string | undefined {
+  return cells === "counter" || cells === "set" || cells === "map" ? cells : undefined;
 }
 
 /** A value with its expiry, and with the operation that makes an equal map. */

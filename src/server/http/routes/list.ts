@@ -53,8 +53,8 @@ function take(
   const refusal = edge.enter(0);
   if (refusal !== undefined) return refusal;
   const startedMs = performance.now();
-  const { level, deadlineMs, keysMax, hedge } = query;
-  edge.store.list({ bucket, after, keysMax, level, deadlineMs, hedge }, (outcome) => {
+  const { level, deadlineMs, keysMax, hedge, prefix } = query;
+  edge.store.list({ bucket, after, prefix, keysMax, level, deadlineMs, hedge }, (outcome) => {
     edge.leave(0);
     edge.time("list", bucket, startedMs);
     if (!outcome.ok) return sendFailure(edge, response, outcome.failure);

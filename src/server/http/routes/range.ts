@@ -6,7 +6,7 @@ import type { IncomingHttpHeaders } from "node:http";
 import type { WriteOutcome, WriteRequest } from "../../../core/coordinator/coordinator.js";
 import { readLevelBefore } from "../../../core/coordinator/quorum.js";
 import type { LivingCell, RangeOutcome } from "../../../core/coordinator/range.js";
-import { asBuffer } from "../../../util/bytes.js";
+import { asBuffer, compareBytes } from "../../../util/bytes.js";
 import { timeLeftMs } from "../../../util/request-time.js";
 import { type Address, partitionAddress, splitTarget } from "../address.js";
 import { addTiming, contextText } from "../headers.js";
@@ -18,7 +18,7 @@ import type { Edge } from "../server/edge.js";
 import type { HttpCall, HttpRequest, HttpResponse } from "../server/http-call.js";
 import { refuse, sendProblem, sendText } from "../server/responses.js";
 import { siblingOf } from "../sibling-answers.js";
-import { worst } from "./batch.js";
+import { worst, wrappedType } from "./batch.js";
 import { sendFailure } from "./read-key.js";
 
 /** The share of the deadline for reading the cells. */
@@ -39,7 +39,8 @@ function deleteRange({ edge, response, address, queryText }: HttpCall): Problem 
   const refusal = edge.enter(0);
   if (refusal !== undefined) return refusal;
   const startedMs = performance.now();
-  const { from, to, level, hedge } = query;
+  const { level, hedge } = query;
+  const { from, to } = boundsOf(query);
   const cellsMax = Math.min(query.keysMax, edge.batchItemsMax);
   const readLevel = readLevelBefore(level, ownersCount(bucket.replication));
   const page = { ...address, from, to, cellsMax, level: readLevel, hedge, readRepair: true };
@@ -68,6 +69,17 @@ function deleteRange({ edge, response, address, queryText }: HttpCall): Problem 
     });
   });
   return undefined;
+}
+
+/** The bounds of the cells that `from`, `to` and `prefix` select together. */
+function boundsOf({ from, to, prefix }: KeyQuery): Pick<KeyQuery, "from" | "to"> {
+  if (prefix === undefined) return { from, to };
+  // Sort keys are UTF-8, which never has the byte 0xff.
+  const behind = Buffer.concat([prefix, Uint8Array.of(0xff)]);
+  return {
+    from: from !== undefined && compareBytes(from, prefix) > 0 ? from : prefix,
+    to: to !== undefined && compareBytes(to, behind) < 0 ? to : behind,
+  };
 }
 
 type Found = Extract<RangeOutcome, { ok: true }>;
@@ -116,7 +128,8 @@ function take(call: HttpCall): Problem | undefined {
   const refusal = edge.enter(0);
   if (refusal !== undefined) return refusal;
   const startedMs = performance.now();
-  const { from, to, keysMax: cellsMax, level, deadlineMs, hedge, readRepair } = query;
+  const { from, to } = boundsOf(query);
+  const { keysMax: cellsMax, level, deadlineMs, hedge, readRepair } = query;
   edge.store.range({ ...address, from, to, cellsMax, level, deadlineMs, hedge, readRepair }, (outcome) => {
     edge.leave(0);
     edge.record("read", address.bucket, level, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
@@ -125,8 +138,9 @@ function take(call: HttpCall): Problem | undefined {
     const headers: string[] = [];
     addTiming(headers, outcome.replicas);
     for (const { view } of outcome.cells) edge.siblingWarnings.check(address.bucket, address.key, view);
+    const type = wrappedType(edge.bucket(address.bucket));
     const cells = outcome.cells.map((cell) => cellOf(address, cell));
-    sendText(edge, response, 200, JSON_TYPE, JSON.stringify({ cells, next }), headers);
+    sendText(edge, response, 200, JSON_TYPE, JSON.stringify({ cells, next, type }), headers);
   });
   return undefined;
 }

@@ -1,0 +1,283 @@
+/**
+ * Each call with each option of the other calls, and with the usual names of DynamoDB, Redis and Cassandra.
+ *
+ * Where a call's result depends on what the option asks for, the option changes the request or is refused. Elsewhere the
+ * call is served. This file has its own tables of both, so that it does not just repeat those of the client.
+ */
+import assert from "node:assert/strict";
+import type { ServerResponse } from "node:http";
+import { after, before, test } from "node:test";
+import { BadRequestError, type Bucket, MurmurClient } from "../../src/client/client.js";
+import { forgetWarnings, OPTION_NAMES } from "../../src/client/option-checks.js";
+import { type Asked, CONTEXT, FakeCluster, problem, reply } from "./fake-cluster.js";
+
+/** What options ask for. `harmless`: no result depends on it, in a call that does not take it. */
+const OPTIONS = {
+  level: { consistency: "ALL", consistencyLevel: "ALL", consistancy: "ALL", level: "ALL" },
+  readLevel: { r: "ALL", ConsistentRead: true },
+  writeLevel: { w: "ALL", writeConcern: "majority" },
+  version: { version: "Ag", ifVersion: "Ag", ifVerison: "Ag", ifMatch: "Ag", expectedVersion: "Ag", IFEQ: "a" },
+  condition: { ConditionExpression: "a = b", Expected: {}, XX: true, ifExists: true, if_exists: true, if: () => true },
+  absence: { ifAbsent: true, ifNotExists: true, if_not_exists: true, NX: true, nx: true, overwrite: false },
+  fence: { fence: 7 },
+  expiry: { ttl: "77s", TTL: 1, EX: 1, PX: 1, EXAT: 1, KEEPTTL: true, expiresAt: 1, expiration: {}, TimeToLive: 1 },
+  stamp: { stamp: 1_700_000_000_000_000, timestamp: 1 },
+  context: { context: "Ag", contxt: "Ag" },
+  name: { idempotencyKey: "once", ClientRequestToken: "once" },
+  contentType: { contentType: "text/html" },
+  cell: { sort: "a", sortKey: "a" },
+  order: { reverse: true, REV: true, ScanIndexForward: false, order: "desc", orderBy: "name", descending: true },
+  prefix: { prefix: "a", begins_with: "a", startsWith: "a" },
+  filter: { pattern: true, MATCH: "a*", FilterExpression: "a", KeyConditionExpression: "a", filter: () => true },
+  start: { from: "a", after: "a", ExclusiveStartKey: {}, pageState: "a", cursor: "1", offset: 5, gte: "a" },
+  end: { to: "z", until: "z", lt: "z" },
+  limit: { limit: 5, Limit: 5, COUNT: 5 },
+  wait: { waitMs: 60_000 },
+  datacenter: { datacenter: "dc1", localDataCenter: "dc1" },
+  harmless: {
+    timeoutMs: 60_000,
+    signal: new AbortController().signal,
+    hedge: "never",
+    readRepair: "never",
+    mend: "never",
+    partial: true,
+    return: "representation",
+    coalesceMs: 0,
+    limits: {},
+    allowPlainToken: true,
+    onlyGivenNodes: true,
+    token: "secret",
+    onGap: () => {},
+    onError: () => {},
+  },
+};
+type Wish = keyof typeof OPTIONS;
+
+/** These are no options, or need an answer to show their effect: options-on-node.test.ts has `single`. */
+const LEFT_OUT = "bucket key value delete op reads writes nodes ca headersFor single merge".split(" ");
+
+const READ: Wish[] = ["level", "readLevel"];
+const CONDITIONS: Wish[] = ["version", "condition", "absence", "fence"];
+const WRITE: Wish[] = ["level", "writeLevel", ...CONDITIONS, "name", "cell"];
+const PUT: Wish[] = [...WRITE, "expiry", "stamp", "context", "contentType"];
+const EDIT: Wish[] = [...WRITE, "expiry", "stamp"];
+const SELECT: Wish[] = ["prefix", "filter", "start", "end"];
+const REMOVE: Wish[] = [...WRITE, "stamp", "context", ...SELECT];
+const LIST: Wish[] = [...READ, ...SELECT, "order", "limit"];
+const DEFAULTS: Wish[] = [...READ, "writeLevel", ...CONDITIONS, "expiry", "contentType", "prefix"];
+
+const ITEM = { bucket: "b", key: "k" };
+const LOCK = { ttl: "60s" };
+
+async function drain(items: AsyncIterable<unknown>): Promise<void> {
+  for await (const _ of items);
+}
+
+async function readAndWrite(bucket: Bucket): Promise<void> {
+  await bucket.get("k");
+  await bucket.put("k", 1);
+}
+
+/** `options` is `never`, so that it fits each call, as in a program without types. */
+type Run = (bucket: Bucket, options: never, db: MurmurClient) => Promise<unknown>;
+const spread = (base: object, options: object) => ({ ...base, ...options }) as never;
+
+const CALLS: Readonly<Record<string, readonly [matters: readonly Wish[], run: Run]>> = {
+  get: [[...READ, "cell"], (bucket, options) => bucket.get("k", options)],
+  count: [[...READ, "cell"], (bucket, options) => bucket.count("k", options)],
+  elements: [[...READ, "cell"], (bucket, options) => bucket.elements("k", options)],
+  fields: [[...READ, "cell"], (bucket, options) => bucket.fields("k", options)],
+  put: [PUT, (bucket, options) => bucket.put("k", 1, options)],
+  create: [PUT.filter((wish) => wish !== "absence"), (bucket, options) => bucket.create("k", 1, options)],
+  compareAndSet: [PUT, (bucket, options) => bucket.compareAndSet("k", 1, spread({ version: "Aw" }, options))],
+  update: [[...PUT, "readLevel"], (bucket, options) => bucket.update("k", () => 1, options)],
+  delete: [REMOVE, (bucket, options) => bucket.delete("k", options)],
+  add: [EDIT, (bucket, options) => bucket.add("k", 1, options)],
+  "a coalesced add": [EDIT, (_, options, db) => db.bucket("b", { coalesceMs: 1 }).add("k", 1, options)],
+  addMany: [[...WRITE, "expiry"], (bucket, options) => bucket.addMany([["k", 1]], options)],
+  addTo: [EDIT, (bucket, options) => bucket.addTo("k", "a", options)],
+  removeFrom: [REMOVE, (bucket, options) => bucket.removeFrom("k", "a", options)],
+  editSet: [[...REMOVE, "expiry"], (bucket, options) => bucket.editSet("k", { add: ["a"], remove: ["b"] }, options)],
+  editMap: [EDIT, (bucket, options) => bucket.editMap("k", { set: { a: 1 } }, options)],
+  keys: [LIST, (bucket, options) => bucket.keys(options)],
+  eachKey: [LIST, (bucket, options) => drain(bucket.eachKey(options))],
+  range: [[...LIST, "cell"], (bucket, options) => bucket.range("k", options)],
+  eachCell: [[...LIST, "cell"], (bucket, options) => drain(bucket.eachCell("k", options))],
+  deleteCells: [[...REMOVE, "order", "limit"], (bucket, options) => bucket.deleteCells("k", options)],
+  deleteAllCells: [[...REMOVE, "order", "limit"], (bucket, options) => bucket.deleteAllCells("k", options)],
+  lock: [
+    ["version", "condition", "fence", "cell"],
+    async (bucket, options) => (await bucket.lock("k", spread(LOCK, options))).release(),
+  ],
+  lead: [
+    ["version", "condition", "fence", "cell"],
+    (bucket, options) => bucket.lead("k", spread(LOCK, options), () => 1),
+  ],
+  "a batch of reads": [[...READ, "cell"], (_, options, db) => db.batch({ reads: [ITEM] }, options)],
+  "a batch of puts": [PUT, (_, options, db) => db.batch(spread({ writes: [{ ...ITEM, value: 1 }] }, options))],
+  "a batch of deletes": [REMOVE, (_, options, db) => db.batch({ writes: [{ ...ITEM, delete: true }] }, options)],
+  "a read of a batch": [[...READ, "cell"], (_, options, db) => db.batch({ reads: [spread(ITEM, options)] })],
+  "a put of a batch": [PUT, (_, options, db) => db.batch({ writes: [spread({ ...ITEM, value: 1 }, options)] })],
+  "an op of a batch": [
+    EDIT,
+    (_, options, db) => db.batch({ writes: [spread({ ...ITEM, op: { add: ["a"] } }, options)] }),
+  ],
+  publish: [[...CONDITIONS, "name"], (_, options, db) => db.publish("news", "a", options)],
+  bucket: [DEFAULTS, async (_, options, db) => readAndWrite(db.bucket("b", options))],
+};
+
+let cluster: FakeCluster;
+let db: MurmurClient;
+const { emitWarning } = process;
+
+before(async () => {
+  process.emitWarning = () => {};
+  cluster = await FakeCluster.start(1);
+  // Of siblings the client remembers no contexts, so that equal calls send equal requests.
+  cluster.buckets = [{ bucket: "b", type: "siblings", replication: 3 }];
+  cluster.node("n1").instead = answer;
+  db = new MurmurClient({ nodes: cluster.urls, timeoutMs: 60_000, limits: { framesAfter: Number.MAX_SAFE_INTEGER } });
+  await db.describeBucket("b");
+});
+after(async () => {
+  process.emitWarning = emitWarning;
+  forgetWarnings();
+  await db.close();
+  await cluster.stop();
+});
+
+/** Each key is absent, and each write is done. */
+function answer({ method, path, body }: Asked, response: ServerResponse): true {
+  const headers = { "Murmur-Context": CONTEXT, "Murmur-Fence": "1" };
+  if (path === "/v1/batch") {
+    const { reads, writes } = JSON.parse(String(body));
+    const result = { status: 200, value: btoa('{"value":1}'), contentType: "application/json", context: CONTEXT };
+    return reply(response, 200, { results: [...reads, ...writes].map(() => result) });
+  }
+  if (method === "GET" && path.endsWith("/k") && !path.includes("partitions")) {
+    return problem(response, 404, "not-found", {}, headers);
+  }
+  return reply(response, 200, { value: 1, keys: [], cells: [], deleted: 0, count: 0, next: null }, headers);
+}
+
+/** What a call sends, without times and random names; or its refusal. */
+async function outcomeOf(run: () => Promise<unknown>): Promise<string | BadRequestError> {
+  const { asked } = cluster.node("n1");
+  asked.length = 0;
+  try {
+    await run();
+  } catch (error) {
+    if (!(error instanceof BadRequestError)) throw error;
+    assert.deepEqual(asked, [], `something was sent before: ${error.message}`);
+    return error;
+  }
+  const sent = asked.map(({ method, path, query, headers, body }) => {
+    return `${method} ${path}?${query} ${JSON.stringify({ ...headers, "content-length": 0 })} ${body}`;
+  });
+  return sent.join("\n").replace(/timeout(=|Ms":)\d+|[0-9a-f]{32}|"holder":"[^"]*"/g, "");
+}
+
+function eachOption(): { wish: Wish; name: string; value: unknown }[] {
+  return Object.entries(OPTIONS).flatMap(([wish, options]) =>
+    Object.entries(options).map(([name, value]) => ({ wish: wish as Wish, name, value })),
+  );
+}
+
+const OUR_NAMES = new Set(Object.values(OPTION_NAMES).flatMap((names) => [...names]));
+
+/** What is wrong with how a call treats the options. */
+async function mistakesOf(matters: readonly Wish[], run: (options: never) => Promise<unknown>): Promise<string[]> {
+  const plain = await outcomeOf(() => run({} as never));
+  assert.equal(typeof plain, "string", String(plain));
+  assert.equal(await outcomeOf(() => run({} as never)), plain, "equal calls must send equal requests");
+  const mistakes: string[] = [];
+  for (const { wish, name, value } of eachOption()) {
+    const outcome = await outcomeOf(() => run({ [name]: value } as never));
+    if (!matters.includes(wish)) {
+      if (typeof outcome !== "string") mistakes.push(`${name} is refused without need: ${outcome.message}`);
+    } else if (outcome === plain) mistakes.push(`${name} is ignored`);
+    else if (typeof outcome !== "string" && !outcome.message.includes(name)) mistakes.push(`${name} is not named`);
+  }
+  return mistakes;
+}
+
+test("the tables have each option and each call of the client", () => {
+  const tried = new Set([...eachOption().map(({ name }) => name), ...LEFT_OUT]);
+  assert.deepEqual(
+    [...OUR_NAMES].filter((name) => !tried.has(name)),
+    [],
+  );
+  const methods = Object.getOwnPropertyNames(Object.getPrototypeOf(db.bucket("b")));
+  const inner = "constructor lockKeys swap putValue change write start queryOf remember".split(" ");
+  assert.deepEqual(
+    methods.filter((name) => !(name in CALLS) && !inner.includes(name)),
+    [],
+  );
+});
+
+for (const [call, [matters, run]] of Object.entries(CALLS)) {
+  test(`each option of ${call} works, is harmless, or is refused`, async () => {
+    assert.deepEqual(await mistakesOf(matters, (options) => run(db.bucket("b"), options, db)), []);
+  });
+}
+
+test("each option of the constructor works, is harmless, or is refused", async () => {
+  const run = async (options: never) => {
+    const other = new MurmurClient(spread({ nodes: cluster.urls, timeoutMs: 60_000 }, options));
+    try {
+      await other.describeBucket("b");
+      await readAndWrite(other.bucket("b"));
+    } finally {
+      await other.close();
+    }
+  };
+  // The only datacenter is the one that `datacenter` names, so the requests stay the same.
+  assert.deepEqual(await mistakesOf([...DEFAULTS, "datacenter"], run), ["datacenter is ignored"]);
+});
+
+test("subscribe refuses filters that it does not have, and a position to replay from", async () => {
+  const closed = new MurmurClient({ nodes: cluster.urls });
+  await closed.close();
+  for (const { wish, name, value } of eachOption()) {
+    const isRefused = ["prefix", "filter", "start"].includes(wish) && name !== "pattern";
+    const subscribed = closed.subscribe("news", () => {}, { [name]: value });
+    await assert.rejects(subscribed, { code: isRefused ? "bad-request" : "closed" }, name);
+  }
+});
+
+test("options without a value, and values that ask for nothing, are not refused", async () => {
+  const bucket = db.bucket("b");
+  const unset = Object.fromEntries(eachOption().map(({ name }) => [name, undefined])) as never;
+  await bucket.put("k", 1, unset);
+  await bucket.add("k", 1, unset);
+  await bucket.delete("k", unset);
+  await bucket.range("k", unset);
+  await bucket.put("k", 1, { NX: false, overwrite: true, level: "debug", session: "a", port: 1 } as never);
+  await bucket.range("k", { ScanIndexForward: true, order: "ASC", offset: 0, ConsistentRead: false } as never);
+  const shared = { consistency: "ALL", ttl: "1h" };
+  await db.batch({ reads: [spread(ITEM, shared)], writes: [spread({ ...ITEM, value: 1 }, shared)] }, shared);
+});
+
+test("a refusal names the option to use, and rejects the promise", async () => {
+  const bucket = db.bucket("b");
+  const table: [Promise<unknown>, RegExp][] = [
+    [bucket.put("k", 1, { ifNotExists: true } as never), /"ifNotExists"; did you mean ifAbsent\?/],
+    [bucket.put("k", 1, { EX: 60 } as never), /did you mean ttl\? .* milliseconds/],
+    [bucket.put("k", 1, 60 as never), /put takes its options as an object, not 60/],
+    [bucket.put("k", 1, { ifAbsent: "true" } as never), /ifAbsent takes true or false/],
+    [bucket.put("k", 1, { consistency: "ALL", w: "ONE" }), /consistency is ALL, and w is ONE/],
+    [bucket.put("k", 1, { version: "AQ", ifVersion: "Ag" }), /two names of one condition/],
+    [bucket.add("k", 1, { ttl: "1s" } as never), /counters, sets, maps .* do not/],
+    [bucket.keys("tmp:" as never), /keys takes its options as an object/],
+    [bucket.keys({ sort: "asc" } as never), /one order/],
+    [bucket.keys({ order: "asc" } as never), /the order of their hashes/],
+    [bucket.range("k", { after: "a" } as never), /did you mean from\?/],
+    [bucket.deleteAllCells("k", { prefix: "" }), /prefix is empty, and all cells would be deleted/],
+    [bucket.deleteAllCells("k", { after: undefined } as never), /did you mean from\?/],
+    [bucket.lock("k", { ...LOCK, ifAvailable: true } as never), /did you mean waitMs\?/],
+    [db.batch({ writes: [{ ...ITEM, value: 1 }] }, { ttl: "1s" } as never), /give ttl to each item/],
+    [db.batch({ reads: [spread(ITEM, { r: "ALL" })] }), /reads\[0\]: .* the whole batch has one consistency/],
+  ];
+  await Promise.all(table.map(([call, message]) => assert.rejects(call, { name: "BadRequestError", message })));
+  assert.throws(() => db.bucket("b", { type: "counter" } as never), /made in cluster.yaml/);
+});
