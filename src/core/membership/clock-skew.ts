@@ -86,6 +86,12 @@ export class ClockSkew {
     this.judge(nowMs, askedWallMs + roundTripMs);
   }
 
+  /** A peer has left the cluster. If its name comes back, that may be another machine with another clock. */
+  forget(node: NodeId): void {
+    this.offsetsMs.delete(node);
+    this.readings.delete(node);
+  }
+
   /** Compares the clocks. Called for each pong and tick, not for each request. */
   judge(nowMs: number, wallMs: number): void {
     const isFirst = !this.isCompared && this.hasCompared(nowMs);

@@ -123,6 +123,15 @@ export class PeerIncarnations {
     return this.incarnations.get(node) as IncarnationHistory;
   }
 
+  /**
+   * A peer has left the cluster. A node that is added under its name later is a new member: its empty disk replaces no
+   * store that the cluster counts on.
+   */
+  forget(node: NodeId): void {
+    this.incarnations.delete(node);
+    this.saveSoon();
+  }
+
   tick(nowMs: number): void {
     if (nowMs - this.savedMs < SAVE_INTERVAL_MS) return;
     this.savedMs = nowMs;

@@ -22,14 +22,12 @@ import { Reachability } from "./reachability.js";
 import { Standstills } from "./standstills.js";
 import { Swim } from "./swim.js";
 
-/** What a peer has reported of itself. */
+/** What a peer has reported of itself since it last became a member. */
 interface Peer {
   readonly node: NodeId;
   readonly incarnations: IncarnationHistory;
-  /** It has answered since the start, and so said what it remembers of this store. */
-  hasAnswered: boolean;
-  /** Its ready partitions, from its last pong; none if it is ready in all that it owns. */
-  bitmaps: readonly Uint8Array[];
+  /** Its ready partitions, from its last pong; none if it is ready in all that it owns. Undefined before its first. */
+  bitmaps: readonly Uint8Array[] | undefined;
   reportedRebuilding: boolean;
   /** The last time in which neither this node nor its helpers reached it, in milliseconds since 1970. */
   cutOff: { fromMs: number; untilMs: number };
@@ -69,7 +67,7 @@ const HELP_INTERVALS = 2;
 
 function newPeer(node: NodeId, incarnations: IncarnationHistory): Peer {
   const cutOff = { fromMs: Number.POSITIVE_INFINITY, untilMs: Number.POSITIVE_INFINITY };
-  return { node, incarnations, hasAnswered: false, bitmaps: [], reportedRebuilding: false, cutOff };
+  return { node, incarnations, bitmaps: undefined, reportedRebuilding: false, cutOff };
 }
 
 export class Peers {
@@ -80,8 +78,13 @@ export class Peers {
   private readonly members: Gossip;
   /** Also those that have left, since answers may still come from them. */
   private readonly peers: Map<NodeId, Peer>;
-  /** This node was the only member at its start, so no peer can remember more of it. */
-  private readonly wasAlone: boolean;
+  /**
+   * The peers that have said what they remember of this store, and so have been told the stamps of this process. A peer
+   * stays here when it leaves: if it is added again, what it remembers is no sign of a restored disk.
+   */
+  private readonly answered = new Set<NodeId>();
+  /** This node has been the only member at some time since its start, so no peer is left to remember more of it. */
+  private wasAlone: boolean;
   private readonly incarnations: PeerIncarnations;
   private readonly tickMs: number;
   private lastTickMs: number;
@@ -150,7 +153,12 @@ export class Peers {
     const gone = before.filter((node) => !others.includes(node));
     const added = others.filter((node) => !before.includes(node));
     if (gone.length + added.length === 0) return;
-    for (const node of gone) this.reach.remove(node);
+    this.wasAlone ||= others.length === 0;
+    for (const node of gone) {
+      this.reach.remove(node);
+      this.skew.forget(node);
+      this.incarnations.forget(node);
+    }
     for (const node of added) {
       this.peers.set(node, newPeer(node, this.incarnations.of(node)));
       this.reach.add(node);
@@ -204,7 +212,7 @@ export class Peers {
    * recognized. A lone node has no peer to ask.
    */
   get isConfirmed(): boolean {
-    return this.wasAlone || [...this.peers.values()].some(({ hasAnswered }) => hasAnswered);
+    return this.wasAlone || this.answered.size > 0;
   }
 
   /** The ready partitions of a peer; undefined while unknown, no bitmaps if it is ready in all that it owns. */
@@ -215,12 +223,12 @@ export class Peers {
     return bitmaps.length === 0 ? undefined : bitmaps;
   }
 
-  /** The same, but only from a peer that is up and has answered since the start, if the table agrees. */
+  /** The same, but only from a peer that is up and has answered this process as a member, if the table agrees. */
   readyPartitionsAnsweredBy(node: NodeId): readonly Uint8Array[] | undefined {
-    const peer = this.peers.get(node);
-    if (peer?.hasAnswered !== true || !this.isAlive(node)) return undefined;
+    const bitmaps = this.peers.get(node)?.bitmaps;
+    if (bitmaps === undefined || !this.isAlive(node)) return undefined;
     const isRebuilding = this.members.entryOf(node)?.isRebuilding === true;
-    return isRebuilding === peer.bitmaps.length > 0 ? peer.bitmaps : undefined;
+    return isRebuilding === bitmaps.length > 0 ? bitmaps : undefined;
   }
 
   /** Answers a ping, and remembers the bound of the peer's stamps. */
@@ -235,7 +243,7 @@ export class Peers {
     if (peer?.incarnations.observe(ping.actor, ping.boundUs, this.isLate(node, report))) this.incarnations.saveSoon();
     const wallMs = this.world.clock.wallMs();
     const { actor, readyPartitions } = this.host.present();
-    const boundUs = this.boundFor(peer);
+    const boundUs = this.boundFor(node);
     const gossip = this.members.gossipFor(node, report);
     return { kind: "pong", actor, boundUs, wallMs, rememberedBoundUs, readyPartitions, gossip };
   }
@@ -266,7 +274,7 @@ export class Peers {
     const nowMs = this.world.clock.nowMs();
     this.reach.onPing(to);
     const { actor } = this.host.present();
-    const boundUs = this.boundFor(this.peers.get(to));
+    const boundUs = this.boundFor(to);
     const askedWallMs = this.world.clock.wallMs();
     const ping: Ping = { kind: "ping", actor, boundUs, gossip: this.members.gossipFor(to) };
     this.host.rpc.call(to, ping, timeoutMs, (reply) => {
@@ -286,8 +294,8 @@ export class Peers {
     const isReadyAnywhere =
       pong.readyPartitions.length === 0 || pong.readyPartitions.some((bits) => bits.some((byte) => byte !== 0));
     if (isReadyAnywhere && peer.incarnations.onCounting()) this.incarnations.saveSoon();
-    const isFirst = !peer.hasAnswered;
-    peer.hasAnswered = true;
+    const isFirst = !this.answered.has(from);
+    this.answered.add(from);
     if (askedAs === this.host.present().actor) this.host.onRemembered(pong.rememberedBoundUs, isFirst);
   }
 
@@ -300,9 +308,9 @@ export class Peers {
     return report !== undefined && known !== undefined && report.version < known.version;
   }
 
-  private boundFor(peer: Peer | undefined): number {
+  private boundFor(node: NodeId): number {
     const { boundUs, foundBoundUs } = this.host.present();
-    return peer?.hasAnswered === true ? boundUs : foundBoundUs;
+    return this.answered.has(node) ? boundUs : foundBoundUs;
   }
 
   private askHelper(helper: NodeId, target: NodeId, timeoutMs: number, onReply: (isReached: boolean) => void): void {

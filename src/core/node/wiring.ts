@@ -203,13 +203,12 @@ function openIncarnation({
   storedRows: () => number;
   onRenewed: () => void;
 }) {
-  const { world, limits, ring, config, self, host, peers } = node;
+  const { world, limits, ring, config, self, others, host, peers } = node;
   const hybridClock = new HybridClock(world, limits, config.durability);
   const { placements, partitions } = ring;
   const { actor } = hybridClock;
   const nowUs = Math.floor(world.clock.wallMs() * 1000);
-  const count = config.nodes.length - 1;
-  const emptyDisk = new EmptyDisk(world.storage, { self, placements, partitions, peers: count, actor, nowUs });
+  const emptyDisk = new EmptyDisk(world.storage, { self, placements, partitions, others, actor, nowUs });
   const readiness = new Readiness(world, limits, ring, () => hybridClock.actor, emptyDisk);
   const logRebuilding = () =>
     world.log.info(
@@ -400,7 +399,8 @@ function openRepair({ node, incarnation, store, network }: Opened) {
   const tombstoneCollection = new TombstoneCollection(shared);
   const storeRebuild: StoreRebuild = new StoreRebuild(shared);
   const rowRepair: RowRepair = new RowRepair(shared);
-  const scrub: Scrub = new Scrub(shared);
+  const awaitsPeer = () => !peers.isConfirmed && (!peers.skew.isCompared || ring.topology.new !== undefined);
+  const scrub: Scrub = new Scrub({ ...shared, awaitsPeer });
   const repair = new Repair({ clock, random, limits, merkle, sync, scrub, rowRepair }, others);
   const canAgree = canAgreeIn(node);
   const isFirstStore = () =>

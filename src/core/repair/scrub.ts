@@ -45,6 +45,12 @@ type ScrubParts = Pick<
   readonly onDamaged: (row: Uint8Array) => void;
   /** Rows are missing here: sync with the peers at once. */
   readonly onMissing: () => void;
+  /**
+   * Whether to wait for a peer to confirm that this store is no old copy. If a row is missed before that, the store
+   * loses its readiness in all partitions. That is not worth the first moments after a start. And while the layout
+   * changes, the owners that it would need to become ready again may have been given up as dead.
+   */
+  readonly awaitsPeer: () => boolean;
 };
 
 /**
@@ -110,7 +116,11 @@ export class Scrub {
 
   /** Begins the slow walk, unless another one is running. */
   start(): void {
-    if (this.pass.onEnd === undefined) this.resume();
+    const { clock, limits, awaitsPeer } = this.parts;
+    if (this.pass.onEnd !== undefined) return;
+    if (!awaitsPeer()) return this.resume();
+    this.cancel?.();
+    this.cancel = clock.after(limits.syncRetryMs, () => this.start());
   }
 
   /**

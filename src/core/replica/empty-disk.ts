@@ -42,7 +42,8 @@ export interface EmptyDiskOptions {
   readonly self: NodeId;
   readonly placements: number;
   readonly partitions: number;
-  readonly peers: number;
+  /** The other members. The list changes with them. */
+  readonly others: readonly NodeId[];
   /** The present incarnation. */
   readonly actor: Actor;
   readonly nowUs: number;
@@ -171,7 +172,7 @@ export class EmptyDisk {
 
   /** Deletes the note once this node was ready and all peers have said what they remember. */
   private deleteIfDone(): void {
-    if (this.note?.wasReady !== true || this.answered.size < this.options.peers) return;
+    if (this.note?.wasReady !== true || !this.options.others.every((peer) => this.answered.has(peer))) return;
     // Reported again, because an earlier process may have been killed before its report was stored.
     if (this.note.isReplaced) this.report(this.note);
     this.note = undefined;

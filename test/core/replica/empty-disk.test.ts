@@ -20,7 +20,7 @@ function starts(): () => {
   const disk = new SimDisk();
   return () => {
     const storage = new SimStorage({ clock, disk, commitMs: 1 });
-    const options = { self: "n1", placements: 1, partitions: PARTITIONS, peers: 2, actor: 8n, nowUs: 1 };
+    const options = { self: "n1", placements: 1, partitions: PARTITIONS, others: ["n2", "n3"], actor: 8n, nowUs: 1 };
     const emptyDisk = new EmptyDisk(storage, options);
     const reported: Loss[] = [];
     emptyDisk.onLoss = (loss) => reported.push(loss);
