@@ -327,8 +327,9 @@ export class ClusterLog {
     this.isSurveying = true;
     this.survey(false, (reports) => {
       this.isSurveying = false;
-      if (driver.isIdleLeader) this.lead(this.state as ClusterState, reports);
-      else if (this.state === state && members.every((node) => reports.has(node))) this.foundIfLost(reports);
+      const haveAllAnswered = this.state === state && members.every((node) => reports.has(node));
+      if (haveAllAnswered && (!driver.isIdleLeader || hasJoinedLostLog(reports))) this.foundIfLost(reports);
+      else if (driver.isIdleLeader) this.lead(this.state as ClusterState, reports);
     });
   }
 
@@ -336,27 +337,35 @@ export class ClusterLog {
     const store = voterToToggle(state.topology, this.voters, reports);
     const heir = store === this.store ? this.heir() : undefined;
     if (heir !== undefined) return this.driver.step({ kind: "hand-over", to: heir });
-    if (store !== undefined) return this.driver.step({ kind: "toggle-voter", store });
+    if (store !== undefined) return this.toggleVoter(store);
     const command = nextCommand(state, reports);
     if (command === undefined) return;
     this.driver.step({ kind: "propose", command: { ...command, ...this.signed(), after: state.revision } });
   }
 
+  private toggleVoter(store: StoreId): void {
+    this.driver.step({ kind: "toggle-voter", store });
+    const change = this.voters.includes(store) ? "becomes a voter" : "ceases to be a voter";
+    this.parts.world.log.info(`the store ${store} ${change} of the cluster's log`);
+  }
+
   /**
    * All members have answered. If their stores are no majority of any log, no log can go on anywhere: the cluster is
-   * new, upgraded, restored, or has lost the disks of its voters. So a new log needs no operator.
+   * new, upgraded, restored, or has lost the disks of its voters. So a new log needs no operator. A leader gets here
+   * only if a member has joined a lost log: that member refuses this one, and follows only a higher name.
    */
   private foundIfLost(reports: Reports): void {
     const { self, first } = this.parts;
-    if (hasMajority(reports) || this.leader !== undefined) return;
-    const [node, { position }] = newestOf(reports);
     const { state, driver } = this;
+    if (!driver.isIdleLeader && (hasMajority(reports) || this.leader !== undefined)) return;
+    const [node, { position }] = newestOf(reports);
     const { configuration } = driver.raft;
     if (isLater(position, positionOf(state))) {
       this.fetch(node);
       return;
     }
-    if ("founders" in configuration && configuration.founders.every((each) => reports.has(each))) return;
+    const isFounding = "founders" in configuration && configuration.founders.every((each) => reports.has(each));
+    if (isFounding && !hasJoinedLostLog(reports)) return;
     if (state !== undefined) return this.foundAnew(state, self, reports);
     const topology = firstTopology(first);
     const founded = firstState(topology, this.parts.fileBuckets(), reports, this.signed(), self);
@@ -366,7 +375,9 @@ export class ClusterLog {
   private foundAnew(state: ClusterState, by: string, reports: Reports): void {
     const { self, world } = this.parts;
     world.log.warn("the cluster's log has lost the majority of its voters: a new log begins with its newest state");
-    this.driver.found(recoveredState(state, this.signed(by), self), foundersOf(state.topology, self, reports));
+    const logId = [state.logId, ...joinedLogIds(reports)].reduce((highest, each) => (each > highest ? each : highest));
+    const recovered = recoveredState({ ...state, logId }, this.signed(by), self);
+    this.driver.found(recovered, foundersOf(state.topology, self, reports));
   }
 
   /** The log keeps the placement of each bucket: after a change of replication no file would tell it any more. */
@@ -393,7 +404,7 @@ export class ClusterLog {
     const position = positionOf(this.state);
     const report = { ...this.parts.progress(), store, address: this.parts.address, position, voters: [], facts };
     const { raft, logId } = this.driver;
-    if (logId !== position.logId) return report;
+    if (logId !== position.logId) return logId > position.logId ? { ...report, joinedLogId: logId } : report;
     const index = raft.lastIndex;
     return { ...report, voters, last: { term: raft.entryAt(index)?.term ?? raft.snapshot.term, index } };
   }
@@ -428,6 +439,16 @@ function newestOf(reports: Reports): [NodeId, Report] {
   return [...reports].reduce((best, each) => (isLater(each[1].position, best[1].position) ? each : best));
 }
 
+function joinedLogIds(reports: Reports): string[] {
+  return [...reports.values()].flatMap(({ joinedLogId }) => joinedLogId ?? []);
+}
+
+/** Whether a node has joined a log of which no node has a state: its founder has lost its disk before it sent one. */
+function hasJoinedLostLog(reports: Reports): boolean {
+  const { logId } = newestOf(reports)[1].position;
+  return joinedLogIds(reports).some((joined) => joined > logId);
+}
+
 /** Whether the newest log can elect a leader. The node with most of it decides: it refuses its vote to all others. */
 function hasMajority(reports: Reports): boolean {
   const { logId } = newestOf(reports)[1].position;
@@ -435,5 +456,6 @@ function hasMajority(reports: Reports): boolean {
     position.logId === logId && last !== undefined ? { ...last, voters } : [],
   );
   const [longest] = logs.sort((a, b) => b.term - a.term || b.index - a.index);
-  return longest !== undefined && isMajority(longest.voters, reports);
+  const following = new Map([...reports].filter(([, { joinedLogId }]) => (joinedLogId ?? "") <= logId));
+  return longest !== undefined && isMajority(longest.voters, following);
 }

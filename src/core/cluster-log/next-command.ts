@@ -4,8 +4,8 @@
 import type { Replication } from "../config/cluster.js";
 import type { NodeAddress } from "../membership/shared-settings.js";
 import type { NodeId } from "../ports.js";
-import type { Layout } from "../ring/layout.js";
-import type { Progress, Topology } from "../ring/topology.js";
+import type { Layout, LayoutMember } from "../ring/layout.js";
+import { canBeCancelled, type Progress, type Topology } from "../ring/topology.js";
 import type { StoreId } from "./raft-types.js";
 import type { ClusterState, Command, Position } from "./state.js";
 
@@ -17,6 +17,8 @@ export interface Report extends Progress {
   readonly voters: readonly StoreId[];
   /** Of its last entry in that log. */
   readonly last?: { readonly term: number; readonly index: number } | undefined;
+  /** The log whose messages it takes, if that is a later one of which it has no state yet. */
+  readonly joinedLogId?: string | undefined;
   /** What operators want to know of its store, as `LogApi.facts` gives it. The leader does not ask for it. */
   readonly facts?: string | undefined;
 }
@@ -92,8 +94,26 @@ export function awaited({ topology }: ClusterState, reports: Reports): Awaited[]
     for (const { id } of old.members) if (!isHere(id) && !dead?.includes(id)) nodes.add(id);
   const isReadyOld = (node: NodeId) => reportOf(node)?.unreadyOld === 0;
   if (phase === "pause") for (const node of lacking(old, isReadyOld, dead)) nodes.add(node);
+  const givenUp = areOldOwnersNeeded(topology, reports) ? [] : (dead ?? []).filter((node) => nodes.has(node));
+  for (const node of givenUp) nodes.delete(node);
+  // No majority of the old owners is left to tell its highest ballot. So all nodes that may know it have to tell theirs.
+  if (phase === "pause" && givenUp.length > 0) for (const { id } of next.members) if (!isHere(id)) nodes.add(id);
   const unready = (report: Report) => (phase === "copy" ? report.unreadyNew : report.unreadyOld);
   return explained([...nodes].sort(), (report) => `has ${unready(report)} partitions to copy`);
+}
+
+/** Those of these nodes that the running change could not do without, if all of them were given up as dead. */
+export function indispensable({ topology }: ClusterState, reports: Reports, nodes: readonly NodeId[]): NodeId[] {
+  if (!areOldOwnersNeeded(topology, reports)) return [];
+  const dead = [...(topology.dead ?? []), ...nodes];
+  const needed = lacking(topology.old, (node) => !dead.includes(node), dead);
+  return nodes.filter((node) => needed.has(node));
+}
+
+/** Whether a change runs whose new owners do not have all rows yet. */
+function areOldOwnersNeeded(topology: Topology, reports: Reports): boolean {
+  const hasCopied = ({ id }: LayoutMember) => presentReport(topology, reports, id)?.unreadyNew === 0;
+  return canBeCancelled(topology) && !(topology.phase === "copy" && topology.new?.members.every(hasCopied));
 }
 
 /** A node's report, if it is of this step, and of the store that the log knows. */

@@ -166,7 +166,9 @@ export class Raft<Command, State> {
       this.hasHeardLeader = false;
     } else {
       this.leader = undefined;
-      if (this.isVoter) this.campaign(true);
+      // Until a change of the voters is committed, the node that it removes may be the only one that has it. The others
+      // may then need its vote, and never get it. So it campaigns, without counting its own vote (thesis, 4.2.2).
+      if (this.isVoter || this.isChangingVoters) this.campaign(true);
     }
   }
 

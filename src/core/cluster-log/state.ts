@@ -7,7 +7,7 @@ import type { Departure, NodeAddress } from "../membership/shared-settings.js";
 import type { NodeId } from "../ports.js";
 import type { Layout, LayoutSpec } from "../ring/layout.js";
 import { replicationText } from "../ring/ring.js";
-import { PHASES, type Phase, type Topology } from "../ring/topology.js";
+import { canBeCancelled, PHASES, type Phase, type Topology } from "../ring/topology.js";
 import { nodeOfStore, type StoreId } from "./raft-types.js";
 
 const HISTORY_MAX = 1000;
@@ -134,7 +134,7 @@ export function refusalOf(state: ClusterState, command: Command): string | undef
   }
   if (command.kind !== "next" && command.kind !== "cancel") return undefined;
   if (phase === "stable") return "no change of the layout is running";
-  if (command.kind === "next" || PHASES[phase].asked === "old") return undefined;
+  if (command.kind === "next" || canBeCancelled(state.topology)) return undefined;
   return "the new owners answer reads already: let the change end, and then change the layout back";
 }
 

@@ -49,6 +49,11 @@ export function askedLayout(topology: Topology): Layout {
   return topology[PHASES[topology.phase].asked] as Layout;
 }
 
+/** Whether a change is running that can still be cancelled: reads do not ask its new owners yet. */
+export function canBeCancelled({ phase }: Topology): boolean {
+  return phase !== "stable" && PHASES[phase].asked === "old";
+}
+
 /** The topology of a cluster whose layout has never changed. */
 export function firstTopology(layout: Layout): Topology {
   return { step: layout.version, phase: "stable", old: layout, new: undefined, aboveUs: 0, stores: {}, leaving: [] };

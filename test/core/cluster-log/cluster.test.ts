@@ -1,60 +1,12 @@
 /** The log on simulated clusters: founding, changes of the layout, voters, buckets and recovery. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { LogApi, Outcome } from "../../../src/core/cluster-log/log-api.js";
-import { nodeOfStore } from "../../../src/core/cluster-log/raft-types.js";
-import type { ClusterState, Command } from "../../../src/core/cluster-log/state.js";
-import type { Replication } from "../../../src/core/config/cluster.js";
-import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
-import { layoutFor } from "../../../src/sim/topologies.js";
+import type { Outcome } from "../../../src/core/cluster-log/log-api.js";
+import type { ClusterState } from "../../../src/core/cluster-log/state.js";
+import { whyNoLeader } from "../../../src/sim/invariants.js";
+import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { putOf, readOf, write } from "../replica/tombstone-cluster.js";
-
-function founded(options: Partial<SimClusterOptions> = {}): SimCluster {
-  const cluster = new SimCluster({ seed: 1, hasLog: true, ...options });
-  cluster.startAll();
-  settle(cluster);
-  return cluster;
-}
-
-const running = (cluster: SimCluster) => cluster.ids.filter((id) => cluster.runs(id));
-const logOf = (cluster: SimCluster, id: string) => cluster.member(id).log as LogApi;
-const stateOf = (cluster: SimCluster, id: string) => logOf(cluster, id).state as ClusterState;
-const votersOf = (cluster: SimCluster, id: string) => logOf(cluster, id).voters.map(nodeOfStore).sort();
-const kindsOf = ({ history }: ClusterState) =>
-  history.flatMap((each) => ("decision" in each ? each.decision.kind : []));
-
-/** Runs until nothing moves any more, and all nodes that run have the same state. */
-function settle(cluster: SimCluster): void {
-  const isStable = (id: string) =>
-    logOf(cluster, id).state?.topology.leaving.length === 0 && !stateOf(cluster, id).change;
-  cluster.runUntil(() => running(cluster).every(isStable));
-  cluster.run(12_000);
-  const [first, ...others] = running(cluster).map((id) => JSON.stringify(stateOf(cluster, id).history));
-  for (const other of others) assert.equal(other, first);
-}
-
-function resultOf<Result>(cluster: SimCluster, call: (done: (result: Result) => void) => void): Result {
-  const results: Result[] = [];
-  call((result) => results.push(result));
-  cluster.runUntil(() => results.length > 0);
-  return results[0] as Result;
-}
-
-function propose(cluster: SimCluster, at: string, command: Command): Outcome {
-  const { revision } = stateOf(cluster, at);
-  return resultOf(cluster, (done) => logOf(cluster, at).propose(command, revision, "ada", done));
-}
-
-function planOf(
-  cluster: SimCluster,
-  at: string,
-  members: string[],
-  dead: string[] = [],
-  replication?: Replication,
-): Command {
-  const { old } = stateOf(cluster, at).topology;
-  return { kind: "plan", layout: layoutFor(cluster.config, old, { members, replication }), dead };
-}
+import { founded, kindsOf, logOf, planOf, propose, resultOf, settle, stateOf, votersOf } from "./logged-cluster.js";
 
 test("a cluster founds one log, and keeps it when all nodes lose their power", () => {
   const cluster = founded({ nodes: 4, durability: "os" });
@@ -210,3 +162,22 @@ test("recovery is refused while a majority answers, and former voters join the n
   assert.deepEqual(kindsOf(stateOf(cluster, "n1")), ["found", "recover", "stage"]);
   assert.deepEqual(votersOf(cluster, "n1"), cluster.ids);
 });
+
+for (const [nodes, joined] of [
+  [3, "voter"],
+  [4, "learner"],
+] as const) {
+  test(`all find a leader when the founder of the log loses its disk after one ${joined} has heard of it`, () => {
+    const cluster = new SimCluster({ seed: 1, nodes, hasLog: true });
+    cluster.startAll(0);
+    cluster.runUntil(() => logOf(cluster, "n1").state !== undefined);
+    for (const id of cluster.ids.slice(1, -1)) cluster.network.cut("n1", id);
+    cluster.run(3000);
+    cluster.crash("n1");
+    cluster.wipe("n1");
+    cluster.network.heal();
+    cluster.startAll(15_000);
+    assert.equal(whyNoLeader(cluster), undefined);
+    assert.deepEqual(propose(cluster, `n${nodes}`, { kind: "stage", wanted: undefined }), { kind: "done" });
+  });
+}

@@ -195,6 +195,35 @@ test("one old owner whose clock is far ahead does not lift the ballots of all", 
   assert.deepEqual(nextCommand(story.state, new Map(reports)), { kind: "next", aboveUs: 7 });
 });
 
+test("when most old owners are given up, ballots begin above those of every new owner", () => {
+  const story = new Story();
+  story.plan();
+  story.lead("pause");
+  for (const node of OLD.slice(1)) {
+    story.cluster.crash(node);
+    story.enter({ kind: "left", node, isDead: true });
+  }
+  story.cluster.run(100);
+  const reports = story.reports();
+  const last = reports.get("n6") as Report;
+  reports.delete("n6");
+  assert.equal(nextCommand(story.state, reports), undefined);
+  reports.set("n6", { ...last, highestBallotUs: 9 });
+  assert.deepEqual(nextCommand(story.state, reports), { kind: "next", aboveUs: 9 });
+});
+
+test("old owners that die when all rows are copied can be given up in that phase", () => {
+  const story = new Story();
+  story.plan();
+  story.lead("copy");
+  story.cluster.runUntil(() => awaited(story.state, story.reports()).length === 0);
+  for (const node of OLD) {
+    story.cluster.crash(node);
+    story.enter({ kind: "left", node, isDead: true });
+  }
+  assert.equal(story.lead("stable"), "stable");
+});
+
 test("a voter that is killed as its vote leaves does not vote again in that term", () => {
   const [clock, disk] = [new SimClock(), new SimDisk()];
   const votes: Envelope[] = [];

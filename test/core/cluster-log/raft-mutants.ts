@@ -100,6 +100,23 @@ const readsWhenDeposed: Story = (RaftClass) => {
   return group;
 };
 
+/** The leader a removes a voter, and only that voter stores it. Then a steps down, or loses its disk. */
+function removesInSecret(nodes: readonly string[], removed: string): Story {
+  return (RaftClass) => {
+    const group = new Group(nodes, nodes, RaftClass);
+    group.campaign("a");
+    group.settle();
+    group.step("a", { kind: "toggle-voter", store: group.at(removed).raft.store });
+    group.settle(["a", removed]);
+    if (removed === "a") group.restart("a");
+    else group.wipe("a");
+    group.demandLeader();
+    return group;
+  };
+}
+
+const REMOVED_VOTER_RESTS = { find: "this.isVoter || this.isChangingVoters", replace: "this.isVoter" };
+
 /** `killedBy` is the seed of a walk, or a story. */
 export const RAFT_MUTANTS: Record<string, { find: string; replace: string; killedBy: number | Story }> = {
   "a voter is a name": {
@@ -130,6 +147,11 @@ export const RAFT_MUTANTS: Record<string, { find: string; replace: string; kille
     replace: "true",
     killedBy: readsWhenDeposed,
   },
+  "a leader that removes itself never campaigns": {
+    ...REMOVED_VOTER_RESTS,
+    killedBy: removesInSecret(["a", "b"], "a"),
+  },
+  "a removed voter never campaigns": { ...REMOVED_VOTER_RESTS, killedBy: removesInSecret(["a", "b", "c", "d"], "d") },
   "reads before the own term": { find: "if (!this.isSettledLeader)", replace: "if (false)", killedBy: 5 },
 };
 

@@ -15,7 +15,7 @@ function founded(): Group {
   return group;
 }
 
-test("no walk violates safety, and walks get somewhere", () => {
+test("no walk violates safety, each ends with a leader, and walks get somewhere", () => {
   const groups = Array.from({ length: WALKS }, (_, seed) => walk(seed));
   for (const [seed, { violation }] of groups.entries()) assert.equal(violation, undefined, `seed ${seed}`);
   assert.ok(groups.filter(({ committed, reads }) => committed.length > 5 && reads > 0).length > WALKS / 4);

@@ -1,6 +1,7 @@
 /**
  * A random walk over what can happen to a Raft group: lost, doubled and late messages, cuts, crashes, lost disks and
- * changes of voters. It checks the paper's safety properties (figure 3), and that reads are linearizable.
+ * changes of voters. It checks the paper's safety properties (figure 3), and that reads are linearizable. When
+ * the faults have ended, it demands a leader.
  */
 import { Raft } from "../../../src/core/cluster-log/raft.js";
 import type { Entry, Input, Message, PersistentState, StoreId } from "../../../src/core/cluster-log/raft-types.js";
@@ -18,6 +19,8 @@ interface Member {
   /** What waits for the disk. */
   turns: { write: Stored | undefined; messages: readonly Sent[] }[];
 }
+
+const CALM_ROUNDS = 10;
 
 const isSame = (a: State, b: State) => a?.term === b?.term && a?.command === b?.command;
 
@@ -116,6 +119,36 @@ export class Group {
     }
   }
 
+  /** Ends all faults. A leader must be found, unless the newest log has lost the disks of most of its voters. */
+  demandLeader(): void {
+    this.settle();
+    for (let round = 0; round < CALM_ROUNDS && this.violation === undefined; round++) {
+      for (const node of this.nodes) {
+        // A timer that finds no sign of a leader for the second time begins an election.
+        for (let time = 0; time < 2; time++) this.passTime(node);
+      }
+      if (this.nodes.some((node) => this.at(node).raft.isSettledLeader)) return;
+    }
+    if (this.hasMajority()) this.fail("no leader is found, though most voters run");
+  }
+
+  private passTime(node: string): void {
+    for (const each of this.nodes) this.step(each, { kind: "beat", to: this.nodes });
+    this.settle();
+    this.step(node, { kind: "timeout" });
+    this.settle();
+  }
+
+  private hasMajority(): boolean {
+    const rafts = this.nodes.map((node) => this.at(node).raft);
+    const lastTermOf = (raft: Raft<number, State>) => raft.log.at(-1)?.term ?? raft.snapshot.term;
+    const [newest] = rafts.toSorted((a, b) => lastTermOf(b) - lastTermOf(a) || b.lastIndex - a.lastIndex);
+    const { configuration } = newest as Raft<number, State>;
+    if ("founders" in configuration) return true;
+    const running = configuration.voters.filter((voter) => rafts.some(({ store }) => store === voter));
+    return running.length * 2 > configuration.voters.length;
+  }
+
   /** A log survives only while fewer than half of the founders are empty. */
   mayLose(node: string): boolean {
     const isEmpty = ({ disk }: Member) => disk.snapshot.index + disk.log.length === 0;
@@ -182,5 +215,6 @@ export function walk(seed: number, RaftClass = Raft): Group {
     pick(random, drawn)(pick(random, nodes));
     if (group.messages.length > 60) group.messages.splice(0, 20);
   }
+  group.demandLeader();
   return group;
 }

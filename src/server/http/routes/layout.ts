@@ -1,6 +1,7 @@
 /**
  * Changes of the layout. Edits are staged in the cluster's log; the plan shows what they would move; a commit begins it.
  */
+import { indispensable } from "../../../core/cluster-log/next-command.js";
 import { type Command, isBeingRemoved } from "../../../core/cluster-log/state.js";
 import type { NodeId } from "../../../core/ports.js";
 import { differencesOf, type Edit, edited, type Traits, withTraits } from "../../../core/ring/staging.js";
@@ -67,6 +68,9 @@ export const LAYOUT_ROUTES: readonly Route[] = [
       for (const node of call.query.node) {
         const view = await decide(call, (view) => {
           if (!hasDiedLeaving(view, node)) return undefined;
+          const died = call.query.node.filter((each) => hasDiedLeaving(view, each));
+          const needed = indispensable(view.state, view.reports, died);
+          if (needed.length > 0) return cannotGiveUp(needed);
           ids.delete(node);
           return view.state.topology.dead?.includes(node) ? undefined : { kind: "left", node, isDead: true };
         });
@@ -215,6 +219,13 @@ function hasDiedLeaving({ state: { topology }, reports }: ClusterView, node: Nod
   const isMember = [...topology.old.members, ...(topology.new?.members ?? [])].some(({ id }) => id === node);
   const isLeaving = isBeingRemoved(topology, node) || (topology.leaving.includes(node) && !isMember);
   return isLeaving && !reports.has(node);
+}
+
+function cannotGiveUp(nodes: readonly NodeId[]): Problem {
+  const ids = nodes.join(", ");
+  const cause = `the new owners have not copied all rows yet, and without ${ids} too few owners are left to copy from`;
+  const remedy = `start ${ids} (if the data are gone, with an empty folder), or run \`murmur layout cancel\``;
+  return conflict(`${cause}: ${remedy}`);
 }
 
 function commitment(view: ClusterView, number: string | undefined): Command | Problem {
