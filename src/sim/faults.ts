@@ -30,12 +30,26 @@ import { CALM } from "./transport.js";
 /** Faults that end the process of a running node. */
 const ENDS_PROCESS: ReadonlySet<Fault["kind"]> = new Set(["crash", "power", "stop", "wipe", "restore"]);
 
+/** Faults after which a disk may have other contents than its node has written. */
+const HARMS_DISK: ReadonlySet<Fault["kind"]> = new Set([
+  "power",
+  "wipe",
+  "restore",
+  "disk",
+  "reads",
+  "unreadable",
+  "flip",
+  "flip-key",
+]);
+
 /** Faults of one process or its disk. */
 type FaultOfNode = Extract<Fault, { readonly node: number }>;
 
 export class Faults {
   /** How often each kind happened, by its name in draw-faults.ts. */
   readonly counts = new Map<string, number>();
+  /** The nodes to whose disks something has happened. */
+  readonly harmed = new Set<NodeId>();
   private readonly paused = new Map<NodeId, number>();
   /** The total length of each node's pauses that have ended. */
   private readonly pausedMs = new Map<NodeId, number>();
@@ -61,8 +75,10 @@ export class Faults {
 
   /** Applies a fault; false if it was skipped. */
   strike(fault: Fault, drawnFor: string): boolean {
+    if (this.isHealed) return false;
     const struck = "node" in fault ? this.applyToNode(fault, this.nodeOf(fault.node)) : this.applyToAll(fault);
     if (struck && !isHarmless(fault)) this.counts.set(drawnFor, (this.counts.get(drawnFor) ?? 0) + 1);
+    if (struck && "node" in fault && HARMS_DISK.has(fault.kind)) this.harmed.add(this.nodeOf(fault.node));
     return struck;
   }
 
@@ -86,6 +102,7 @@ export class Faults {
   killForGood(node: NodeId): boolean {
     if (!this.canLoseDisk(node)) return false;
     this.dead = node;
+    this.harmed.add(node);
     this.counts.set(DEAD_MEMBER, (this.counts.get(DEAD_MEMBER) ?? 0) + 1);
     return this.crash(node, "lost");
   }

@@ -103,6 +103,22 @@ export function overBound(cluster: SimCluster): string | undefined {
   return undefined;
 }
 
+/** Which member that runs knows no leader of the cluster's log, or one that does not lead; undefined if none. */
+export function whyNoLeader(cluster: SimCluster): string | undefined {
+  const leaderAt = (node: NodeId) => (cluster.runs(node) ? cluster.member(node).log?.leader : undefined);
+  const isLed = (node: NodeId) => {
+    const leader = leaderAt(node);
+    return leader !== undefined && leaderAt(leader) === leader;
+  };
+  const node = cluster.members.find((each) => cluster.runs(each) && !isLed(each));
+  return node === undefined ? undefined : `the cluster's log has no leader for ${node}`;
+}
+
+/** Whether a line of a node's log says that its running store has found a reason to doubt its disk. */
+export function isDoubt(sentence: string): boolean {
+  return sentence.startsWith("the store begins a new incarnation: ") && !sentence.includes("clock");
+}
+
 /** Why the cluster has not converged yet; undefined if it has. */
 export function apart(cluster: SimCluster): string | undefined {
   const rows = new Map<NodeId, Row[]>();

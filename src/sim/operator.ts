@@ -4,8 +4,10 @@
 import { nodesOf } from "../core/cluster-log/next-command.js";
 import type { ClusterState, Command } from "../core/cluster-log/state.js";
 import type { NodeId } from "../core/ports.js";
+import type { Layout } from "../core/ring/layout.js";
 import { pick, type Random } from "../util/seeded-random.js";
 import type { Faults } from "./faults.js";
+import { whyNoLeader } from "./invariants.js";
 import { LaggingLog } from "./lagging-log.js";
 import { SimRandom } from "./random.js";
 import type { LayoutOrder, Script } from "./script/script.js";
@@ -21,6 +23,8 @@ export class Operator {
   /** Undefined: the nodes run the real log. */
   private readonly lagging: LaggingLog | undefined;
   private dead: NodeId | undefined;
+  /** The nodes of the first layout, and of all plans so far. */
+  private readonly planned: Set<NodeId>;
 
   constructor(
     private readonly cluster: SimCluster,
@@ -28,6 +32,7 @@ export class Operator {
     private readonly faults: Pick<Faults, "isAwake" | "killForGood" | "revive">,
   ) {
     this.random = new SimRandom(`${seed}/operator`);
+    this.planned = new Set(cluster.members);
     const isAwake = (node: NodeId) => faults.isAwake(node);
     if (shape.hasLog !== true) this.lagging = new LaggingLog(cluster, this.random, shape.lagMsMax ?? 0, isAwake);
   }
@@ -50,6 +55,8 @@ export class Operator {
   /** Why the last change is not over; undefined if it is, and all who left have handed over their rows. */
   whyUnsettled(): string | undefined {
     const { cluster, dead } = this;
+    const leaderless = this.lagging === undefined ? whyNoLeader(cluster) : undefined;
+    if (leaderless !== undefined) return leaderless;
     if (dead !== undefined) return `${dead} is not removed yet (phase ${cluster.topology.phase})`;
     const topology = this.lagging?.state.topology ?? cluster.topology;
     const { step, phase, leaving } = topology;
@@ -69,7 +76,9 @@ export class Operator {
     if (this.dead !== undefined) return undefined;
     const { ids, config } = this.cluster;
     const { old, phase, leaving } = state.topology;
+    if (order.kind === "add-again") return this.planWithFormerMembers(old);
     const members = order.members.map((index) => ids[index] as NodeId);
+    for (const node of members) this.planned.add(node);
     const layout = layoutFor(config, old, { ...order, members });
     // Of fewer than three members only one votes in the log.
     const mayDie = order.isForDead && phase === "stable" && leaving.length === 0 && old.members.length >= 3;
@@ -78,6 +87,11 @@ export class Operator {
     this.dead = dead;
     this.awaitRemoval(dead, state.revision, this.cluster.clock.nowMs() + ORDER_MS_MAX);
     return { kind: "plan", layout, dead: [dead] };
+  }
+
+  private planWithFormerMembers(old: Layout): Command | undefined {
+    if (this.planned.size === old.members.length) return undefined;
+    return { kind: "plan", layout: layoutFor(this.cluster.config, old, { members: [...this.planned] }), dead: [] };
   }
 
   /** The dead node comes back: with an empty disk if it was removed, else with its own. */

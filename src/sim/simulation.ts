@@ -1,8 +1,8 @@
 /**
  * One simulated run of a script.
  *
- * First safety: while faults happen, no answer may be wrong. Then all faults end, and liveness is checked: every
- * owner is ready, all replicas are equal byte for byte, and every key can be read and has the right value. (The two
+ * First safety: while faults happen, no answer may be wrong. Then all faults end, and liveness is checked: the
+ * cluster's log has a leader, every owner is ready, all replicas are equal byte for byte, and every key can be read and has the right value. (The two
  * phases are TigerBeetle's.)
  */
 
@@ -23,17 +23,19 @@ import {
   deadRowOf,
   forgetTimesMax,
   hasLoneDamage,
+  isDoubt,
   jumpsMs,
   keptAllHints,
   overBound,
 } from "./invariants.js";
+import { LeaderAmbush } from "./leader-ambush.js";
 import { Operator } from "./operator.js";
 import { probesOf } from "./probes.js";
 import { SimRandom } from "./random.js";
 import { LOSING_KINDS, ROTTEN_KEYS } from "./script/draw-faults.js";
 import { hasOtherReplications } from "./script/draw-layouts.js";
 import { scrubsSoon } from "./script/draw-rot.js";
-import { faultText, type Script, type Step, UPDATED_TYPES } from "./script/script.js";
+import { type Fault, faultText, type Script, type Step, UPDATED_TYPES } from "./script/script.js";
 import { collectsWithinSeconds, forgetMsMax } from "./script/short-limits.js";
 import { datacentersOf, SimCluster } from "./sim-cluster.js";
 import { Trace } from "./trace.js";
@@ -86,6 +88,7 @@ class Simulation {
   private readonly rows: RowChecker;
   /** Only in runs that change the layout. */
   private operator: Operator | undefined;
+  private ambush: LeaderAmbush | undefined;
   private agreedClients: AgreedClients | undefined;
   /** Virtual time that the final checks took; it does not count as time that the cluster needed. */
   private checkingMs = 0;
@@ -97,7 +100,7 @@ class Simulation {
     const { shape } = script;
     this.keys = new Set(script.steps.flatMap(({ deed }) => ("operation" in deed ? deed.operation.key : [])));
     this.trace = new Trace(say);
-    this.cluster = clusterOf(script, (node, sentence) => this.say(`${node} says: ${sentence}`));
+    this.cluster = clusterOf(script, (node, sentence) => this.onSaid(node, sentence));
     const losesCopies = script.swarm.some((kind) => LOSING_KINDS.includes(kind));
     const isNumberOpen = hasOtherReplications(script);
     // If the replication names no datacenters, a key that moves may get another number of owners in each.
@@ -179,6 +182,8 @@ class Simulation {
   private beginLayoutChanges(): void {
     const { cluster, script } = this;
     this.operator = new Operator(cluster, script, this.faults);
+    if (script.shape.hasAmbush === true)
+      this.ambush = new LeaderAmbush(cluster, (fault, drawnFor) => this.strike(fault, drawnFor));
     if (script.shape.hasAgreedCell !== true) return;
     this.agreedClients = new AgreedClients({
       cluster,
@@ -202,7 +207,21 @@ class Simulation {
     else if ("layout" in deed) {
       this.say(`OPERATOR ${JSON.stringify(deed.layout)}`);
       this.operator?.order(deed.layout);
-    } else if (this.faults.strike(deed.fault, deed.drawnFor)) this.say(faultText(deed.fault));
+    } else this.strike(deed.fault, deed.drawnFor);
+  }
+
+  private strike(fault: Fault, drawnFor: string): boolean {
+    const hasStruck = this.faults.strike(fault, drawnFor);
+    if (hasStruck) this.say(faultText(fault));
+    return hasStruck;
+  }
+
+  /** A needless doubt makes no answer wrong, so only the node's log shows it. */
+  private onSaid(node: NodeId, sentence: string): void {
+    this.say(`${node} says: ${sentence}`);
+    if (isDoubt(sentence) && !this.faults.harmed.has(node))
+      this.checker.violations.push(`${node} doubts its store, though nothing has happened to its disk (${sentence})`);
+    this.ambush?.onSaid(node);
   }
 
   /** Ends all faults. The cluster has a limited time to converge, and then to collect its tombstones. */
@@ -213,7 +232,7 @@ class Simulation {
     this.agreedClients?.stop();
     const whyUnsettled = () => this.operator?.whyUnsettled() ?? this.agreedClients?.whyUnreadable();
     const unsettled = this.failureAfter(cluster.clock.nowMs(), CHANGE_MS_MAX, whyUnsettled);
-    if (unsettled !== undefined) return unsettled;
+    if (unsettled !== undefined) return this.checker.violations[0] ?? unsettled;
     const fromMs = cluster.clock.nowMs();
     const convergeMs = convergeMsMax(script.shape);
     const forgetMs = collectsWithinSeconds(script.shape)

@@ -17,3 +17,12 @@ test("runs that change the layout pass, with the real log and with one that lags
   assert.equal(new Set(scripts.map(({ shape }) => shape.hasLog)).size, 2);
   for (const script of scripts) assert.equal(simulate(script).failure, undefined, `seed ${script.seed}`);
 });
+
+function assertPasses(seed: number): void {
+  assert.equal(simulate(drawScript(seed)).failure, undefined, `seed ${seed}`);
+}
+
+test("no store doubts itself in a run in which nodes are added again", () => assertPasses(1_000_174));
+
+test("the log finds a leader in a run in which one loses its disk as it removes a voter", () =>
+  assertPasses(1_000_732));

@@ -1,6 +1,6 @@
 /**
  * Draws what an operator does to the layout: nodes join, leave and are removed as dead, the replication changes,
- * datacenters go and come, and changes are cancelled.
+ * datacenters go and come, and changes are cancelled. Nodes that were removed or cancelled are added again.
  *
  * Only the seeds from `LAYOUT_SEEDS_FROM` on have such steps, so the runs of lower seeds do not depend on this file.
  */
@@ -16,6 +16,8 @@ export const LAYOUT_SEEDS_FROM = 1_000_000;
 const REPLICATION_CHANCE = 0.3;
 const DATACENTER_CHANCE = 0.6;
 const DEAD_CHANCE = 0.4;
+const ADD_AGAIN_CHANCE = 0.4;
+const AMBUSH_CHANCE = 0.4;
 const REPLICAS_MAX = 5;
 
 export function withLayoutChanges(random: Random, script: Script, durationMs: number): Script {
@@ -44,12 +46,24 @@ export function withLayoutChanges(random: Random, script: Script, durationMs: nu
   const log = { lagMsMax: pick(random, [20, 300, 3000]), hasLog: happens(random, 0.5) };
   // An owner that has lost a key without knowing it breaks its promise, which no majority makes up for.
   const hasAgreedCell = happens(random, 0.5) && !script.swarm.includes(ROTTEN_KEYS);
+  const secondTries = happens(random, ADD_AGAIN_CHANCE) ? drawSecondTries(random, orders, durationMs) : [];
+  // The ambush wipes a disk, which the checkers must expect.
+  const hasAmbush = log.hasLog && (hasDead || script.swarm.includes("wipe")) && happens(random, AMBUSH_CHANCE);
   return {
     ...script,
-    shape: { ...shape, spares, ...log, hasAgreedCell },
+    shape: { ...shape, spares, ...log, hasAgreedCell, hasAmbush },
     swarm: hasDead ? [...script.swarm, DEAD_MEMBER] : script.swarm,
-    steps: [...requests, ...orders].sort((a, b) => a.atMs - b.atMs),
+    steps: [...requests, ...orders, ...secondTries].sort((a, b) => a.atMs - b.atMs),
   };
+}
+
+/** Each comes soon after another order, when that may just have taken effect. */
+function drawSecondTries(random: Random, orders: readonly Step[], durationMs: number): Step[] {
+  return orders
+    .map(
+      ({ atMs }): Step => ({ atMs: atMs + between(random, 0, 3 * SECOND_MS), deed: { layout: { kind: "add-again" } } }),
+    )
+    .filter(({ atMs }) => atMs < durationMs);
 }
 
 /** Another number of replicas; or some of the datacenters, each with its replicas of the first layout. */

@@ -19,7 +19,9 @@ export interface Shape {
   /** In such runs: whether the nodes run the real log. If not, how late they may learn a step (lagging-log.ts). */
   readonly hasLog?: boolean;
   readonly lagMsMax?: number;
-  /** In such runs: whether there are clients of an agreed cell too (agreed-clients.ts). */
+  /** In runs with the real log: whether its leader is struck when it removes a voter (leader-ambush.ts). */
+  readonly hasAmbush?: boolean;
+  /** In runs that change the layout: whether there are clients of an agreed cell too (agreed-clients.ts). */
   readonly hasAgreedCell?: boolean;
   readonly datacenters: number;
   /** The minimum delay between two datacenters. */
@@ -80,7 +82,9 @@ export type LayoutOrder =
       readonly replication: Replication;
       readonly isForDead?: boolean;
     }
-  | { readonly kind: "cancel" };
+  | { readonly kind: "cancel" }
+  /** Adds the nodes that were in an earlier layout or plan, and are no members now. */
+  | { readonly kind: "add-again" };
 
 /** What all requests of clients have in common. */
 export interface Request {

@@ -13,6 +13,11 @@ const COPYING = "core/rebalance/copying.js";
 const LEADER = "core/cluster-log/next-command.js";
 const PROPOSER = "core/coordinator/proposer.js";
 
+const PEERS = "core/membership/peers.js";
+const VOTERS = "core/cluster-log/voters.js";
+
+const SECOND_TRIES = "core/cluster-log/second-tries.test";
+const SEEDS = "sim/rare-runs.long";
 const GUARDS = "core/cluster-log/guards.test";
 const MOVES = "core/rebalance/moves.test";
 const REQUESTS = "core/coordinator/moving-keys.test";
@@ -177,5 +182,67 @@ export const LAYOUT_MUTANTS: readonly LayoutMutant[] = [
       },
     ],
     killedBy: [GUARDS, "as its vote leaves"],
+  },
+  {
+    name: "forgets-who-has-answered",
+    defect: "what a node that is added again remembers of this process is taken for the sign of a restored disk",
+    edits: [
+      {
+        file: PEERS,
+        find: "this.reach.remove(node);",
+        replace: "this.reach.remove(node); this.answered.delete(node);",
+      },
+    ],
+    killedBy: [SEEDS, "added again"],
+  },
+  {
+    name: "removed-voter-rests",
+    defect: "a voter whose removal is not committed does not campaign",
+    edits: [
+      { file: "core/cluster-log/raft.js", find: "this.isVoter || this.isChangingVoters", replace: "this.isVoter" },
+    ],
+    killedBy: [SEEDS, "as it removes a voter"],
+  },
+  {
+    name: "stays-in-a-lost-log",
+    defect: "a node that has joined a log whose founder has lost its disk refuses all later logs",
+    edits: [{ file: "core/cluster-log/cluster-log.js", find: "joinedLogId: logId }", replace: "}" }],
+    killedBy: ["core/cluster-log/cluster.test", "the founder of the log loses its disk"],
+  },
+  {
+    name: "scrubs-before-it-is-confirmed",
+    defect: "a store that misses a row loses its readiness, though a peer would soon have confirmed it",
+    edits: [{ file: "core/repair/scrub.js", find: "if (!awaitsPeer())", replace: "if (true)" }],
+    killedBy: [SECOND_TRIES, "misses a row"],
+  },
+  {
+    name: "remembers-former-members",
+    defect: "a new node under a former name is taken for a member that has lost its disk",
+    edits: [{ file: PEERS, find: "this.incarnations.forget(node);", replace: "" }],
+    killedBy: [SECOND_TRIES, "under a former name"],
+  },
+  {
+    name: "alone-only-at-the-start",
+    defect: "the last member waits for a peer to confirm its store",
+    edits: [{ file: PEERS, find: "this.wasAlone ||= others.length === 0;", replace: "" }],
+    killedBy: [SECOND_TRIES, "a lone survivor"],
+  },
+  {
+    name: "depends-on-newcomers",
+    defect: "new nodes become most of the voters while the change can still be cancelled",
+    edits: [{ file: VOTERS, find: "if (!canBeCancelled(topology))", replace: "if (true)" }],
+    killedBy: [SECOND_TRIES, "all new nodes have died"],
+  },
+  {
+    name: "waits-for-the-given-up",
+    defect: "a change waits for old owners that were given up, though the new ones have all rows",
+    edits: [{ file: LEADER, find: "nodes.delete(node);", replace: ";" }],
+    killedBy: [SECOND_TRIES, "when they are given up"],
+  },
+  {
+    name: "loses-ballots-with-the-dead",
+    defect: "when most old owners are given up, ballots may begin below one that a new owner has accepted",
+    edits: [{ file: LEADER, find: "givenUp.length > 0", replace: "false" }],
+    killedBy: [GUARDS, "above those of every new owner"],
   },
 ];
