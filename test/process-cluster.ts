@@ -1,6 +1,6 @@
 /**
- * A cluster of `murmurdb/testing` whose nodes run the command `murmur node`: with the limits of production, and with a
- * cluster file that the test writes and may change.
+ * A cluster of `murmurdb/testing` whose nodes run the command `murmur node`, with a cluster file that the test writes
+ * and may change.
  */
 import { writeFileSync } from "node:fs";
 import { type IncomingHttpHeaders, type IncomingMessage, request } from "node:http";
@@ -11,6 +11,7 @@ import { Forked } from "../src/testing/processes.js";
 import type { TestCluster } from "../src/testing/test-cluster.js";
 import type { TestNode } from "../src/testing/test-node.js";
 import { eventually } from "./eventually.js";
+import { COMMAND_MS_MAX, PATIENT, type Pace, withPace } from "./patience.js";
 import { createCluster } from "./unstarted-cluster.js";
 
 export const MAIN_FILE: string = fileURLToPath(new URL("../src/cli/main.js", import.meta.url));
@@ -26,6 +27,8 @@ export interface ProcessClusterOptions {
   readonly partitions?: number;
   /** More lines of the cluster file. */
   readonly lines?: readonly string[];
+  /** Default: `PATIENT`. All limits that neither it nor the lines set are those of production. */
+  readonly pace?: Pace;
   /** Environment variables of the nodes, added to those of this process. */
   readonly env?: Readonly<Record<string, string>>;
 }
@@ -41,7 +44,6 @@ export const TYPED_BUCKETS = [
   "  scores: { type: row, cells: counter }",
 ];
 
-const COMMAND_MS_MAX = 120_000;
 const AGENT = { keepAlive: true, maxSockets: 64 };
 
 export class ProcessCluster {
@@ -50,6 +52,7 @@ export class ProcessCluster {
   readonly ids: readonly string[];
   /** Two for each node: for clients and for peers. */
   readonly ports: readonly number[];
+  private readonly pace: Pace;
   private agent = agentFor("http:", undefined, AGENT);
   private protocol = "http:";
   private token: string | undefined;
@@ -60,6 +63,7 @@ export class ProcessCluster {
     options: ProcessClusterOptions,
   ) {
     this.file = cluster.file;
+    this.pace = options.pace ?? PATIENT;
     this.folder = dirname(this.file);
     this.ids = nodes.map(({ id }) => id);
     this.ports = nodes.flatMap(({ url, peerPort }) => [Number(new URL(url).port), peerPort]);
@@ -94,7 +98,8 @@ export class ProcessCluster {
       `partitions: ${options.partitions ?? 64}`,
       `data: ${JSON.stringify(join(this.folder, "data"))}`,
     ];
-    writeFileSync(file, `${[...head, ...(options.lines ?? []), "nodes:", ...nodes].join("\n")}\n`);
+    const settings = withPace(`${[...head, ...(options.lines ?? [])].join("\n")}\n`, this.pace);
+    writeFileSync(file, `${settings}nodes:\n${nodes.join("\n")}\n`);
   }
 
   dataOf(id: string): string {

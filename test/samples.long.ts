@@ -9,7 +9,8 @@ import { fileURLToPath } from "node:url";
 import type { ClusterConfig } from "../src/core/config/cluster.js";
 import { loadClusterFile } from "../src/server/cluster-file/cluster-file.js";
 import { freePorts } from "../src/testing/processes.js";
-import { startCluster, type TestCluster } from "../src/testing/start-cluster.js";
+import type { TestCluster } from "../src/testing/start-cluster.js";
+import { startCluster } from "./patient-cluster.js";
 import { MAIN_FILE as MAIN } from "./process-cluster.js";
 import { OF_PEERS, samples } from "./samples.js";
 
@@ -27,9 +28,7 @@ const { buckets } = loadClusterFile(fileURLToPath(new URL("../../cluster.yaml", 
 const typed = [...buckets].map(([name, { type }]) => [name, { type }] as const);
 
 before(async () => {
-  // On a busy machine a running node is soon silent for a second.
-  const limits = { peerSilenceMsMax: 5000, requestDeadlineMs: 10_000 };
-  cluster = await startCluster({ buckets: Object.fromEntries(typed), limits });
+  cluster = await startCluster({ buckets: Object.fromEntries(typed) });
   mkdirSync(folder, { recursive: true });
   writeFileSync(join(folder, "murmur"), `#!/bin/sh\nexec "${process.execPath}" "${MAIN}" "$@"\n`, { mode: 0o755 });
 });

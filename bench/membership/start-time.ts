@@ -7,6 +7,7 @@
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
+import { PRODUCTION } from "../../test/patience.js";
 import { MAIN_FILE, ProcessCluster } from "../../test/process-cluster.js";
 import { type Closable, closingAfter } from "../shared/closing.js";
 import { PlainServer } from "../shared/plain-server.js";
@@ -89,7 +90,7 @@ function startPlain(restMs: number | undefined): Promise<Start> {
 
 function startNode(restMs: number | undefined): Promise<[Start, Start]> {
   return closingAfter(async (keep) => {
-    const cluster = keep(await ProcessCluster.create({ nodes: 1, partitions: 1024 }));
+    const cluster = keep(await ProcessCluster.create({ nodes: 1, partitions: 1024, pace: PRODUCTION }));
     const [, firstMs] = await timed(() => cluster.start("n1"));
     const resident = await residentAfter(restMs, () => [pidOf(["node", "n1", cluster.file])]);
     await cluster.kill("n1", "SIGTERM");
@@ -100,7 +101,7 @@ function startNode(restMs: number | undefined): Promise<[Start, Start]> {
 
 function startAll(nodes: number, restMs: number | undefined): Promise<Start> {
   return closingAfter(async (keep) => {
-    const cluster = keep(await ProcessCluster.create({ nodes, partitions: 1024 }));
+    const cluster = keep(await ProcessCluster.create({ nodes, partitions: 1024, pace: PRODUCTION }));
     const up = keep(new Up(cluster.file));
     const [banner, readyMs] = await timed(() => up.banner);
     const pids = [...banner.matchAll(/\bpid (\d+)/g)].map((match) => Number(match[1]));

@@ -8,6 +8,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { makeAuthority, makeCertificate } from "../../test/certificates.js";
+import { PRODUCTION } from "../../test/patience.js";
 import { ProcessCluster } from "../../test/process-cluster.js";
 import { allRequests, closedLoop, type Load, withConnections } from "../shared/closed-loop.js";
 import { closingAfter, temporaryFolder } from "../shared/closing.js";
@@ -48,8 +49,10 @@ export async function run(options: BenchOptions): Promise<Result> {
     say("starting the clusters");
     const { path: folder } = keep(temporaryFolder());
     const ca = readFileSync(await makeAuthority(folder));
-    const plain = keep(await ProcessCluster.create({ nodes: NODES }));
-    const secured = keep(await ProcessCluster.create({ nodes: NODES, lines: [securityLine(folder)] }));
+    const plain = keep(await ProcessCluster.create({ pace: PRODUCTION, nodes: NODES }));
+    const secured = keep(
+      await ProcessCluster.create({ pace: PRODUCTION, nodes: NODES, lines: [securityLine(folder)] }),
+    );
     for (const id of secured.ids) await makeCertificate(folder, id);
     await plain.startAll();
     await secured.startAll();

@@ -9,8 +9,9 @@ import { join } from "node:path";
 import { after, before, type TestContext, test } from "node:test";
 import { disturb } from "../../src/cli/bench/own-cluster.js";
 import { scanStart } from "../../src/testing/load/mix.js";
-import { startCluster, type TestCluster } from "../../src/testing/start-cluster.js";
+import type { TestCluster } from "../../src/testing/start-cluster.js";
 import { eventually } from "../eventually.js";
+import { startCluster } from "../patient-cluster.js";
 import { type Asked, FakeNode, murmur, problem, reply, start, temporaryFolder } from "./harness.js";
 
 const SHORT = ["--seconds", "1", "--rate", "100", "--keys", "20"];
@@ -24,8 +25,6 @@ before(async () => {
       plain: { type: "register", hedge: { after: "never" } },
       carts: { type: "siblings" },
     },
-    // On a busy machine a running node is soon silent for a second.
-    limits: { peerSilenceMsMax: 5000, requestDeadlineMs: 10_000 },
   });
 });
 after(() => cluster.stop());

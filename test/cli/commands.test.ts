@@ -13,6 +13,7 @@ import { configCheck } from "../../src/cli/commands/cluster-file.js";
 import { buildProgram } from "../../src/cli/program.js";
 import { openCluster } from "../../src/cli/shared/cluster.js";
 import { LIMITS } from "../../src/core/config/limits.js";
+import { PRODUCTION } from "../patience.js";
 import { clusterFile, FakeNode, MAIN, murmur, problem, reply, temporaryFolder } from "./harness.js";
 
 const folder = temporaryFolder();
@@ -275,7 +276,7 @@ describe("help and config", () => {
   });
 
   test("config limits lists the limits with a word, with the value of the file and the rules between them", async () => {
-    const file = clusterFile(temporaryFolder(), [8101]);
+    const file = clusterFile(temporaryFolder(), [8101], PRODUCTION);
     appendFileSync(file, "limits: { requestDeadlineMs: 3000 }\n");
     const { stdout } = await murmur(["config", "limits", "requestdeadline", "--config", file]);
     assert.match(

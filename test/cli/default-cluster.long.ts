@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { cpSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { startCluster } from "../../src/testing/start-cluster.js";
+import { startCluster } from "../patient-cluster.js";
 import { murmur, murmurIn, temporaryFolder } from "./harness.js";
 
 test("init writes the buckets locks and redis, unless the data have ordinary ones", async (context) => {

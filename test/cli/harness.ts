@@ -14,6 +14,7 @@ import { buffer } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";
 import { run } from "../../src/cli/program.js";
 import { within } from "../../src/cli/shared/invocation.js";
+import { PATIENT, type Pace, withPace } from "../patience.js";
 
 export const MAIN: string = fileURLToPath(new URL("../../src/cli/main.js", import.meta.url));
 
@@ -280,13 +281,14 @@ export async function startThree(
 }
 
 /** A cluster file whose nodes have these HTTP ports. Their peer ports are never opened. */
-export function clusterFile(folder: string, ports: readonly number[]): string {
+export function clusterFile(folder: string, ports: readonly number[], pace: Pace = PATIENT): string {
   const path = join(folder, "cluster.yaml");
   const peers = new Set(ports);
   const nodes = ports.map((port, index) => {
     const peer = [1, 2, 3, 4, 5].map((step) => 100 * step + index).find((candidate) => !peers.has(candidate));
     return `  - { id: n${index + 1}, host: 127.0.0.1, http: ${port}, peer: ${peer} }`;
   });
-  writeFileSync(path, `cluster: demo\nreplication: 1\nnodes:\n${nodes.join("\n")}\n`);
+  const settings = withPace("cluster: demo\nreplication: 1\n", pace);
+  writeFileSync(path, `${settings}nodes:\n${nodes.join("\n")}\n`);
   return path;
 }

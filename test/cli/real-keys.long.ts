@@ -5,8 +5,8 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { Readable } from "node:stream";
 import { after, before, test } from "node:test";
-import { startCluster } from "../../src/testing/start-cluster.js";
 import { eventually } from "../eventually.js";
+import { startCluster } from "../patient-cluster.js";
 import { murmur, start, temporaryFolder } from "./harness.js";
 
 let cluster: Awaited<ReturnType<typeof startCluster>>;

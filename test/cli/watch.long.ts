@@ -4,6 +4,7 @@ import type { ServerResponse } from "node:http";
 import { after, before, beforeEach, describe, test } from "node:test";
 import type { StatsEvent } from "../../src/server/http/routes/events.js";
 import { eventually } from "../eventually.js";
+import { DETECTS_FAILURES } from "../patience.js";
 import { ProcessCluster } from "../process-cluster.js";
 import { clusterFile, FakeNode, murmur, problem, type Running, start, temporaryFolder } from "./harness.js";
 
@@ -202,7 +203,11 @@ describe("murmur watch with fake nodes", () => {
 
 test("watch reports a node of a real cluster that dies, comes back and stops, and does not delay the stop", async () => {
   // A stop that waits for open event streams would take longer than this test may.
-  const cluster = await ProcessCluster.create({ nodes: 3, lines: ["limits: { drainMsMax: 600000 }"] });
+  const cluster = await ProcessCluster.create({
+    nodes: 3,
+    lines: ["limits: { drainMsMax: 600000 }"],
+    pace: DETECTS_FAILURES,
+  });
   try {
     await cluster.startAll();
     const running = start(["watch", "--json", "--config", cluster.file]);

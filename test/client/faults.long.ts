@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MurmurClient, type MurmurError } from "../../src/client/client.js";
+import { PRODUCTION } from "../patience.js";
 import { ProcessCluster } from "../process-cluster.js";
 
 /** Writers that each put, read and delete a key of their own, and expect to read what they wrote last. */
@@ -70,7 +71,7 @@ const FAULTS: Record<string, (cluster: ProcessCluster, id: string, writers: Writ
 
 for (const [name, hurt] of Object.entries(FAULTS)) {
   test(`no put, delete or read of 20 writers fails or is lost while one node after the other is ${name}`, async () => {
-    const cluster = await ProcessCluster.create({ nodes: 5 });
+    const cluster = await ProcessCluster.create({ nodes: 5, pace: PRODUCTION });
     const db = new MurmurClient({ nodes: cluster.ids.map((id) => cluster.url(id)), timeoutMs: 5000 });
     try {
       await cluster.startAll();

@@ -8,6 +8,7 @@ import { type Bucket, MurmurClient } from "../../src/client/client.js";
 import { Forked } from "../../src/testing/processes.js";
 import { startCluster } from "../../src/testing/start-cluster.js";
 import { TIMER_MS_MAX } from "../../src/util/text.js";
+import { PATIENCE_MS } from "../patience.js";
 import { ProcessCluster } from "../process-cluster.js";
 import type { HolderReport } from "./lock-holder.js";
 
@@ -21,7 +22,7 @@ let db: MurmurClient;
 before(async () => {
   cluster = await ProcessCluster.create({ nodes: 3, lines: ["buckets:", ...AGREED, "  pending: { type: set }"] });
   await cluster.startAll();
-  db = new MurmurClient({ nodes: [cluster.url("n1")], timeoutMs: 10_000 });
+  db = new MurmurClient({ nodes: [cluster.url("n1")], timeoutMs: PATIENCE_MS });
 });
 after(async () => {
   await db.close();
@@ -129,7 +130,7 @@ test("a first batch reads versions, and writes on them or on none", async (conte
   ];
   await db.bucket("jobs").put("plan", 1);
   const first = () => {
-    const client = new MurmurClient({ nodes: [cluster.url("n2")], timeoutMs: 10_000 });
+    const client = new MurmurClient({ nodes: [cluster.url("n2")], timeoutMs: PATIENCE_MS });
     context.after(() => client.close());
     return client;
   };

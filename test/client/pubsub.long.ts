@@ -6,8 +6,9 @@ import { get, type IncomingMessage } from "node:http";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
-import { startCluster } from "../../src/testing/start-cluster.js";
 import { eventually } from "../eventually.js";
+import { PATIENCE_MS } from "../patience.js";
+import { startCluster } from "../patient-cluster.js";
 
 test("publish and subscribe", async (context) => {
   const tokens = {
@@ -16,7 +17,7 @@ test("publish and subscribe", async (context) => {
     carts: ["read:carts", "write:carts"],
     losing: ["read:carts"],
   };
-  const limits = { subscriberHeartbeatMs: 300, subscriberBytesPendingMax: 65_536, publishWaitMs: 5000 };
+  const limits = { subscriberHeartbeatMs: 300, subscriberBytesPendingMax: 65_536 };
   const cluster = await startCluster({ tokens, limits, durability: "os" });
   const clients: MurmurClient[] = [];
   context.after(async () => {
@@ -24,7 +25,7 @@ test("publish and subscribe", async (context) => {
     await cluster.stop();
   });
   const clientOf = (nodes = cluster.urls, token = cluster.tokens.all as string) => {
-    clients.push(new MurmurClient({ nodes, token, onlyGivenNodes: true, timeoutMs: 10_000 }));
+    clients.push(new MurmurClient({ nodes, token, onlyGivenNodes: true, timeoutMs: PATIENCE_MS }));
     return clients.at(-1) as MurmurClient;
   };
   const [first, second] = cluster.urls as [string, string];

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
 import { PENDING_LEAST } from "../../src/server/http/server/admission.js";
+import { PRODUCTION } from "../patience.js";
 import { ProcessCluster } from "../process-cluster.js";
 
 const KEYS = 200;
@@ -54,7 +55,7 @@ async function operate(db: MurmurClient, number: number): Promise<void> {
 }
 
 test("when all five nodes are restarted one after the other, no QUORUM request fails", async () => {
-  const cluster = await ProcessCluster.create({ nodes: 5, partitions: 1024 });
+  const cluster = await ProcessCluster.create({ nodes: 5, partitions: 1024, pace: PRODUCTION });
   const db = new MurmurClient({ nodes: [cluster.url("n1"), cluster.url("n2")], timeoutMs: 5000 });
   try {
     await cluster.startAll();

@@ -1,8 +1,10 @@
 /** Two datacenters of real processes, with the link between them cut. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { startCluster, type TestCluster } from "../../src/testing/start-cluster.js";
+import type { TestCluster } from "../../src/testing/start-cluster.js";
 import { eventually } from "../eventually.js";
+import { DETECTS_FAILURES } from "../patience.js";
+import { startCluster } from "../patient-cluster.js";
 
 const DC1 = ["a1", "a2", "a3"];
 const DC2 = ["b1", "b2", "b3"];
@@ -13,11 +15,14 @@ let cluster: TestCluster;
 
 before(async () => {
   const nodesOf = (datacenter: string, ids: readonly string[]) => ids.map((id) => ({ id, datacenter }));
-  cluster = await startCluster({
-    nodes: [...nodesOf("dc1", DC1), ...nodesOf("dc2", DC2)],
-    ...{ replication: { dc1: 3, dc2: 3 }, consistency: { read: "LOCAL_QUORUM", write: "LOCAL_QUORUM" } },
-    ...{ partitions: 16, limits: { syncIntervalMs: 200, settleMs: 100, requestDeadlineMs: 10_000 } },
-  });
+  cluster = await startCluster(
+    {
+      nodes: [...nodesOf("dc1", DC1), ...nodesOf("dc2", DC2)],
+      ...{ replication: { dc1: 3, dc2: 3 }, consistency: { read: "LOCAL_QUORUM", write: "LOCAL_QUORUM" } },
+      ...{ partitions: 16, limits: { syncIntervalMs: 200, settleMs: 100 } },
+    },
+    DETECTS_FAILURES,
+  );
 });
 after(() => cluster.stop());
 

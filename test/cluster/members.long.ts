@@ -12,9 +12,11 @@ import { type TestContext, test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
 import type { LayoutReport, PlanReport } from "../../src/server/http/reports/layout-reports.js";
 import { backupsIn } from "../../src/server/storage/backup-folder.js";
-import { startCluster, type TestCluster } from "../../src/testing/start-cluster.js";
+import type { TestCluster } from "../../src/testing/start-cluster.js";
 import { murmur } from "../cli/harness.js";
 import { eventually } from "../eventually.js";
+import { PATIENCE_MS } from "../patience.js";
+import { paced, startCluster } from "../patient-cluster.js";
 import { eachOf } from "../process-cluster.js";
 import { createCluster } from "../unstarted-cluster.js";
 
@@ -27,10 +29,8 @@ const BATCH = 500;
 const PATIENT = { consistency: "ALL", timeoutMs: 30_000 } as const;
 const OPTIONS = {
   partitions: PARTITIONS,
-  deadlineMs: 120_000,
   buckets: { visits: { type: "counter" } },
-  // On a busy machine a running node is soon silent for a second.
-  limits: { pingIntervalMs: 500, peerSilenceMsMax: 5000, requestDeadlineMs: 20_000 },
+  limits: { pingIntervalMs: 500 },
 };
 
 const firsts = Array.from({ length: Math.ceil(KEYS / BATCH) }, (_, batch) => batch * BATCH);
@@ -39,7 +39,7 @@ const keysFrom = (first: number) =>
 const textOf = (key: string) => key.padEnd(100, ".");
 
 function clientOf(context: TestContext, { urls }: Pick<TestCluster, "urls">): MurmurClient {
-  const db = new MurmurClient({ nodes: urls, timeoutMs: 20_000 });
+  const db = new MurmurClient({ nodes: urls, timeoutMs: PATIENCE_MS });
   context.after(() => db.close());
   return db;
 }
@@ -185,12 +185,12 @@ test("three nodes grow to five, one is replaced, and they shrink to three; a bac
   await cluster.stop();
 
   assert.equal(backupsIn(backups)[0]?.format, 2, "earlier releases refuse it");
-  const { cluster: small } = await createCluster({ ...OPTIONS, nodes: 3 });
+  const { cluster: small } = await createCluster(paced({ ...OPTIONS, nodes: 3 }));
   context.after(() => small.stop());
   const refusal = await murmur(["restore", backups, "--config", small.file]);
   assert.match(refusal.stderr, /give n4, n5 a line in the file too/);
 
-  const { cluster: restored } = await createCluster({ ...OPTIONS, nodes: 5 });
+  const { cluster: restored } = await createCluster(paced({ ...OPTIONS, nodes: 5 }));
   context.after(() => restored.stop());
   await command(restored, `restore ${backups}`);
   await restored.start();

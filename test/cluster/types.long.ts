@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { MurmurClient, SiblingsError } from "../../src/client/client.js";
 import { Deadline } from "../eventually.js";
+import { PATIENCE_MS } from "../patience.js";
 import { ProcessCluster, TYPED_BUCKETS } from "../process-cluster.js";
 
 let cluster: ProcessCluster;
@@ -13,7 +14,7 @@ let db: MurmurClient;
 before(async () => {
   cluster = await ProcessCluster.create({ nodes: 3, lines: ["durability: os", ...TYPED_BUCKETS] });
   await cluster.startAll();
-  db = new MurmurClient({ nodes: cluster.ids.map((id) => cluster.url(id)), timeoutMs: 10_000 });
+  db = new MurmurClient({ nodes: cluster.ids.map((id) => cluster.url(id)), timeoutMs: PATIENCE_MS });
 });
 after(async () => {
   await db.close();

@@ -4,6 +4,7 @@ import { rmSync } from "node:fs";
 import { test } from "node:test";
 import type { HintsReport } from "../../src/server/http/node-api.js";
 import { eventually } from "../eventually.js";
+import { DETECTS_FAILURES } from "../patience.js";
 import { eachOf, ProcessCluster } from "../process-cluster.js";
 
 test("a node whose data directory was deleted catches up before it is ready", async () => {
@@ -33,7 +34,7 @@ test("a node whose data directory was deleted catches up before it is ready", as
 });
 
 test("a node that was killed gets its hints, though the node that kept them was restarted", async () => {
-  const cluster = await ProcessCluster.create({ nodes: 3 });
+  const cluster = await ProcessCluster.create({ nodes: 3, pace: DETECTS_FAILURES });
   try {
     await cluster.startAll();
     await missAndReturn(cluster);

@@ -14,8 +14,7 @@ let cluster: ProcessCluster;
 
 before(async () => {
   // Misconfigured nodes stop after less than half the usual time.
-  const limits =
-    "limits: { handshakeVerdictMs: 1000, peerSilenceMsMax: 900, pingIntervalMs: 250, dialRetryMsMax: 200 }";
+  const limits = "limits: { handshakeVerdictMs: 1000, pingIntervalMs: 250, dialRetryMsMax: 200 }";
   cluster = await ProcessCluster.create({ nodes: 3, lines: [limits] });
   await cluster.startAll();
 });
@@ -109,7 +108,8 @@ test("a node with another configuration is refused, and the error names the fiel
   writeFileSync(secretFile, "a secret that nobody else has", { mode: 0o600 });
   const secured = await fileWithNewPorts((text) => `${text}security: { secretFile: ${JSON.stringify(secretFile)} }\n`);
   assert.match(await refusalOf(secured), /secret is a secret here and no secret there/);
-  const twin = await fileWithNewPorts((text) => text);
+  // The twin gives up only after the time in which the first n1 would count as down.
+  const twin = await fileWithNewPorts((text) => text.replace(/peerSilenceMsMax: \d+/, "peerSilenceMsMax: 900"));
   assert.match(await refusalOf(twin), /node id/);
   assert.equal((await cluster.put("n1", "b", "unmoved", "x", "?w=ALL")).status, 204);
 });

@@ -9,6 +9,7 @@ import { fileURLToPath } from "node:url";
 import { loadClusterFile, startNode } from "../../src/index.js";
 import { freePorts } from "../../src/testing/processes.js";
 import { eventually } from "../eventually.js";
+import { PATIENT, withPace } from "../patience.js";
 
 const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
 const SILENT = { info() {}, warn() {}, error() {} };
@@ -27,7 +28,8 @@ test("a PUT takes the way that the docs describe", async () => {
     (at) => `  - { id: n${at}, host: 127.0.0.1, http: ${ports[at]}, peer: ${ports[at + 3]} }`,
   );
   const file = join(folder, "cluster.yaml");
-  writeFileSync(file, ["cluster: path", "partitions: 8", `data: ${folder}`, "nodes:", ...nodes].join("\n"));
+  const lines = ["cluster: path", "partitions: 8", `data: ${folder}`, "nodes:", ...nodes];
+  writeFileSync(file, withPace(lines.join("\n"), PATIENT));
   const config = loadClusterFile(file);
   assert.ok(!Array.isArray(config) && "nodes" in config);
   const start = (id: string) =>

@@ -11,6 +11,7 @@ import { parseClusterFile } from "../../src/server/cluster-file/cluster-file.js"
 import { factsOf, type RunningNode, type StartOutcome, startNode } from "../../src/server/start.js";
 import { freePorts } from "../../src/testing/processes.js";
 import { Deadline } from "../eventually.js";
+import { PATIENT, withPace } from "../patience.js";
 
 const folder = mkdtempSync(join(tmpdir(), "murmur-start-"));
 after(() => rmSync(folder, { recursive: true }));
@@ -21,7 +22,8 @@ async function configOf(name: string, host: string, more = ""): Promise<ClusterC
   // It listens on IPv4, because not every machine has IPv6.
   const node = `{ id: n1, host: "${host}", bind: 127.0.0.1, http: ${http}, peer: ${peer} }`;
   const text = `cluster: test\npartitions: 1\ndurability: os\nnodes:\n  - ${node}\n${more}`;
-  return { ...(parseClusterFile(text, join(folder, "cluster.yaml")) as ClusterConfig), data: join(folder, name) };
+  const config = parseClusterFile(withPace(text, PATIENT), join(folder, "cluster.yaml")) as ClusterConfig;
+  return { ...config, data: join(folder, name) };
 }
 
 /** Its data is in a directory of its name below that of the cluster. */

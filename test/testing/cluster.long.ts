@@ -4,14 +4,17 @@ import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { createServer } from "node:net";
 import { after, afterEach, before, test } from "node:test";
-import { startCluster, type TestCluster } from "../../src/testing/start-cluster.js";
+import type { TestCluster } from "../../src/testing/start-cluster.js";
 import { eventually } from "../eventually.js";
+import { DETECTS_FAILURES, PATIENCE_MS } from "../patience.js";
+import { startCluster } from "../patient-cluster.js";
 import { eachOf } from "../process-cluster.js";
 
 let cluster: TestCluster;
 
 before(async () => {
-  cluster = await startCluster({ nodes: 3 });
+  // Failures are noticed in the time that users get.
+  cluster = await startCluster({ nodes: 3 }, DETECTS_FAILURES);
 });
 afterEach(async () => {
   await cluster.heal();
@@ -25,11 +28,10 @@ interface Answered {
   readonly code: string | undefined;
 }
 
-const PATIENT = "5s";
 /** For requests that must fail. */
 const BRIEF = "200ms";
 
-async function put(id: string, level: string, key = "k", value = "x", timeout = PATIENT): Promise<Answered> {
+async function put(id: string, level: string, key = "k", value = "x", timeout = `${PATIENCE_MS}ms`): Promise<Answered> {
   const url = `${cluster.node(id).url}/v1/buckets/b/keys/${key}?w=${level}&timeout=${timeout}`;
   const response = await fetch(url, { method: "PUT", body: value });
   const text = await response.text();
@@ -45,7 +47,7 @@ async function fails(id: string, level: string, key?: string, value?: string): P
 }
 
 async function get(id: string, level: string, key = "k"): Promise<string> {
-  const response = await fetch(`${cluster.node(id).url}/v1/buckets/b/keys/${key}?r=${level}&timeout=${PATIENT}`);
+  const response = await fetch(`${cluster.node(id).url}/v1/buckets/b/keys/${key}?r=${level}`);
   return response.text();
 }
 

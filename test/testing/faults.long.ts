@@ -1,9 +1,11 @@
 /** All kinds of faults together while clients write. After `heal`, every acknowledged write must be there. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { startCluster, type TestCluster } from "../../src/testing/start-cluster.js";
+import type { TestCluster } from "../../src/testing/start-cluster.js";
 import { below, SeededRandom, shuffled } from "../../src/util/seeded-random.js";
 import { eventually } from "../eventually.js";
+import { DETECTS_FAILURES } from "../patience.js";
+import { startCluster } from "../patient-cluster.js";
 import { eachOf } from "../process-cluster.js";
 import { SEED } from "../seed.js";
 
@@ -59,7 +61,7 @@ async function disturb(cluster: TestCluster): Promise<void> {
 }
 
 test("under any combination of faults, no write that was acknowledged at QUORUM is lost", async () => {
-  await using cluster = await startCluster({ nodes: 5 });
+  await using cluster = await startCluster({ nodes: 5 }, DETECTS_FAILURES);
   const kept = new Set<string>();
   let isOver = false;
   const writers = Array.from({ length: WRITERS }, (_, index) => write(cluster, `w${index}`, kept, () => isOver));

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
-import { startCluster } from "../../src/testing/start-cluster.js";
 import { murmur } from "../cli/harness.js";
 import { eventually } from "../eventually.js";
+import { PATIENCE_MS } from "../patience.js";
+import { startCluster } from "../patient-cluster.js";
 
 test("a test cluster adds, replaces and removes nodes, gets more copies, and gains and loses a datacenter", async (context) => {
-  const limits = { pingIntervalMs: 500, peerSilenceMsMax: 5000, requestDeadlineMs: 20_000 };
-  const cluster = await startCluster({ nodes: 2, partitions: 16, limits, deadlineMs: 120_000 });
+  const cluster = await startCluster({ nodes: 2, partitions: 16, limits: { pingIntervalMs: 500 } });
   context.after(() => cluster.stop());
   const keys = Array.from({ length: 50 }, (_, index) => `k${index}`);
   const command = async (line: string) => {
@@ -23,7 +23,7 @@ test("a test cluster adds, replaces and removes nodes, gets more copies, and gai
     use: (users: ReturnType<MurmurClient["bucket"]>, key: string) => Promise<unknown>,
   ) => {
     const { url, datacenter } = cluster.node(id);
-    const db = new MurmurClient({ nodes: [url], datacenter, timeoutMs: 20_000 });
+    const db = new MurmurClient({ nodes: [url], datacenter, timeoutMs: PATIENCE_MS });
     await Promise.all(keys.map((key) => use(db.bucket("users"), key))).finally(() => db.close());
   };
   const readsAll = (id: string, consistency: "THREE" | "LOCAL_ONE" | "ALL") =>

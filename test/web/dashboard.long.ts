@@ -4,9 +4,10 @@ import { type TestContext, test } from "node:test";
 import type { Page } from "playwright-core";
 import { MurmurClient } from "../../src/client/client.js";
 import type { Overview } from "../../src/server/http/reports/survey-reports.js";
-import { startCluster } from "../../src/testing/start-cluster.js";
 import type { TestCluster } from "../../src/testing/test-cluster.js";
 import { Deadline, eventually } from "../eventually.js";
+import { DETECTS_FAILURES, PATIENCE_MS } from "../patience.js";
+import { startCluster } from "../patient-cluster.js";
 import { openTab, skip, startBrowser, type Tab } from "./browser.js";
 
 const MARKUP = `<img src=x onerror="alert(1)"><script>alert(2)</script>`;
@@ -26,21 +27,22 @@ interface Scene extends Tab {
 }
 
 async function startScene(context: TestContext): Promise<Scene> {
-  const cluster = await startCluster({
-    buckets: {
-      users: { type: "register" },
-      carts: { type: "siblings" },
-      visits: { type: "counter" },
-      timelines: { type: "row" },
-      locks: { type: "register", writes: "agreed" },
+  const cluster = await startCluster(
+    {
+      buckets: {
+        users: { type: "register" },
+        carts: { type: "siblings" },
+        visits: { type: "counter" },
+        timelines: { type: "row" },
+        locks: { type: "register", writes: "agreed" },
+      },
+      tokens: { admin: ["admin"], viewer: ["read", "metrics"], shop: ["read:users"] },
     },
-    tokens: { admin: ["admin"], viewer: ["read", "metrics"], shop: ["read:users"] },
-    limits: { requestDeadlineMs: 10_000 },
-    deadlineMs: 60_000,
-  });
+    DETECTS_FAILURES,
+  );
   context.after(() => cluster.stop());
   const token = cluster.tokens.admin as string;
-  const db = new MurmurClient({ nodes: cluster.urls, token, timeoutMs: 10_000 });
+  const db = new MurmurClient({ nodes: cluster.urls, token, timeoutMs: PATIENCE_MS });
   context.after(() => db.close());
   const browser = await startBrowser();
   context.after(() => browser.close());

@@ -10,6 +10,7 @@ import { LESSONS } from "../../src/cli/lessons/course/all.js";
 import type { Scene } from "../../src/cli/playground/api.js";
 import { type Running, start } from "../cli/harness.js";
 import { eventually } from "../eventually.js";
+import { DETECTS_FAILURES } from "../patience.js";
 import { ProcessCluster } from "../process-cluster.js";
 import { openTab, skip, startBrowser, type Tab } from "./browser.js";
 
@@ -82,6 +83,7 @@ describe("the playground", { skip }, () => {
     cluster = await ProcessCluster.create({
       nodes: 3,
       lines: ["durability: os"],
+      pace: DETECTS_FAILURES,
     });
     up = start(["up", "--config", cluster.file, "--playground", "0"]);
     let output = "";

@@ -12,15 +12,14 @@ import { MurmurClient, TimeoutError } from "../../../src/client/client.js";
 import { Murmur, type MurmurOptions } from "../../../src/client/documents/hocuspocus.js";
 import { MurmurPubSub, MurmurShareDB } from "../../../src/client/documents/sharedb.js";
 import { YjsStore } from "../../../src/client/documents/yjs.js";
-import { startCluster } from "../../../src/testing/start-cluster.js";
 import { eventually } from "../../eventually.js";
+import { PATIENCE_MS } from "../../patience.js";
+import { startCluster } from "../../patient-cluster.js";
 import { BUCKETS, listening, Typist, textOf, updatesOf, WebSocket } from "./harness.js";
 
 const cluster = await startCluster({
   buckets: { ...BUCKETS, brief: { type: "siblings", ttl: "1h" } },
   durability: "os",
-  // On a busy machine a running node is soon silent for a second.
-  limits: { peerSilenceMsMax: 5000, requestDeadlineMs: 10_000 },
 });
 const endings: (() => unknown)[] = [];
 const clients: MurmurClient[] = [];
@@ -31,7 +30,7 @@ after(async () => {
 });
 
 function newClient(): MurmurClient {
-  clients.push(new MurmurClient({ nodes: cluster.urls, timeoutMs: 10_000 }));
+  clients.push(new MurmurClient({ nodes: cluster.urls, timeoutMs: PATIENCE_MS }));
   return clients.at(-1) as MurmurClient;
 }
 

@@ -14,10 +14,11 @@ import { MurmurClient } from "../../../src/client/client.js";
 import { patiently } from "../../../src/client/documents/retry.js";
 import { YjsStore } from "../../../src/client/documents/yjs.js";
 import { SimRandom } from "../../../src/sim/random.js";
-import { startCluster } from "../../../src/testing/start-cluster.js";
 import { murmur, temporaryFolder } from "../../cli/harness.js";
 import { FAIR, Wire } from "../../cluster/torture/proxy.js";
 import { eventually } from "../../eventually.js";
+import { DETECTS_FAILURES, PATIENCE_MS } from "../../patience.js";
+import { startCluster } from "../../patient-cluster.js";
 import { SEED } from "../../seed.js";
 import { BUCKETS, Typist, textOf } from "./harness.js";
 
@@ -29,8 +30,11 @@ const below = (bound: number) => random.u32() % bound;
 
 // After a restore agreed buckets wait for a multiple of this limit.
 const limits = { clockSkewMsMax: 1000 };
-const cluster = await startCluster({ nodes: Number(MURMUR_TYPING_NODES), buckets: BUCKETS, durability: "os", limits });
-const client = new MurmurClient({ nodes: cluster.urls, timeoutMs: 10_000 });
+const cluster = await startCluster(
+  { nodes: Number(MURMUR_TYPING_NODES), buckets: BUCKETS, durability: "os", limits },
+  DETECTS_FAILURES,
+);
+const client = new MurmurClient({ nodes: cluster.urls, timeoutMs: PATIENCE_MS });
 const store = new YjsStore({ client });
 
 /** It reaches the nodes through proxies, so that it can be cut off. */

@@ -19,6 +19,7 @@ import { Handshake, newInstance, type Party } from "../../../src/server/transpor
 import { FrameParser, packFrames } from "../../../src/util/frames.js";
 import { below, happens, SeededRandom } from "../../../src/util/seeded-random.js";
 import { eventually } from "../../eventually.js";
+import { PRODUCTION } from "../../patience.js";
 import { eachOf, ProcessCluster, TYPED_BUCKETS } from "../../process-cluster.js";
 import { FrameGarbage } from "./garbage-frames.js";
 import { HttpGarbage, verdictOn } from "./garbage-http.js";
@@ -79,7 +80,7 @@ export async function fuzz(options: FuzzOptions): Promise<FuzzReport> {
   writeFileSync(secretFile, "known to friend and foe alike", { mode: 0o600 });
   const lines = [`security: { secretFile: ${JSON.stringify(secretFile)} }`, ...TYPED_BUCKETS];
   const weightFile = join(tmpdir(), `murmur-fuzz-${process.pid}.weight`);
-  const cluster = await ProcessCluster.create({ nodes: 3, lines, env: Scale.envFor(weightFile) });
+  const cluster = await ProcessCluster.create({ nodes: 3, lines, pace: PRODUCTION, env: Scale.envFor(weightFile) });
   try {
     await cluster.startAll();
     await cluster.kill(HOSTILE);

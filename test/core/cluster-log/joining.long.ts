@@ -10,6 +10,7 @@ import { type RunningNode, type StartOutcome, startNode } from "../../../src/ser
 import { freePorts } from "../../../src/testing/processes.js";
 import { murmur } from "../../cli/harness.js";
 import { eventually } from "../../eventually.js";
+import { DETECTS_FAILURES, withPace } from "../../patience.js";
 import { createStore, headerOf } from "../../server/storage/storage-real.js";
 
 const succeeds = (attempt: () => Promise<unknown>) =>
@@ -35,7 +36,8 @@ async function hosts(context: TestContext) {
     return `${code} ${stdout}${stderr}`;
   };
   const tryStart = async (n: number, nodes: number[], more = "") => {
-    const config = parseClusterFile(textOf(nodes, more), join(folder, "cluster.yaml")) as ClusterConfig;
+    const text = withPace(textOf(nodes, more), DETECTS_FAILURES);
+    const config = parseClusterFile(text, join(folder, "cluster.yaml")) as ClusterConfig;
     const options = { config, id: `n${n}`, dataDir: dirOf(n), newCluster: false, log: { info() {}, warn() {} } };
     const outcome = await new Promise<StartOutcome>((resolve) => startNode(options, resolve));
     if (outcome.ok) running.set(n, outcome.running);

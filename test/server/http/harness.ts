@@ -43,6 +43,7 @@ import type { Certificate } from "../../../src/server/system/certificate.js";
 import { PromMeter } from "../../../src/server/system/meter.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { bytesToMapKey } from "../../../src/util/bytes.js";
+import { PATIENT } from "../../patience.js";
 
 export const NOW_MS = 1_700_000_000_000;
 export const ACTOR = 0x0123456789abcdefn;
@@ -374,8 +375,15 @@ export function configOf(changes: Changes): ClusterConfig {
       ...[...TYPES].map(([name, type]) => [name, { ...defaults, type }] as const),
     ]),
     defaults,
-    // A stop would wait for the notice in most tests.
-    limits: { ...DEFAULT_LIMITS, drainNoticeMs: 1, ...changes.limits },
+    limits: {
+      ...DEFAULT_LIMITS,
+      ...PATIENT,
+      // The fake store only records the deadline of a request, and tests expect the default there.
+      requestDeadlineMs: DEFAULT_LIMITS.requestDeadlineMs,
+      // A stop would wait for the notice in most tests.
+      drainNoticeMs: 1,
+      ...changes.limits,
+    },
     security: { secret: undefined, allowedHosts: [], allowedOrigins: [], ...changes.security },
   };
 }

@@ -170,7 +170,7 @@ test("with stale contexts and partitions, added lines are in the cart, and remov
 
 test("with real nodes, concurrent carts are merged, a put with the context replaces them, and a value that is no cart stays a sibling", async () => {
   const bucket = `  carts: { type: siblings, merge: ${JSON.stringify(fileURLToPath(EXAMPLE))} }`;
-  const lines = ["buckets:", bucket, "limits: { mergeMsMax: 20000 }"];
+  const lines = ["buckets:", bucket];
   const cluster = await ProcessCluster.create({ nodes: 3, lines });
   try {
     await cluster.startAll();

@@ -4,13 +4,12 @@ import { once } from "node:events";
 import { test } from "node:test";
 import { Redis } from "ioredis";
 import { createClient, WatchError } from "redis";
-import { startCluster } from "../../../src/testing/start-cluster.js";
+import { startCluster } from "../../patient-cluster.js";
 
 test("ioredis and node-redis", async (context) => {
   const cluster = await startCluster({
     buckets: { exact: { writes: "agreed" } },
     redis: { rules: [{ keys: "x:*", bucket: "exact" }] },
-    limits: { requestDeadlineMs: 4000, peerSilenceMsMax: 4000, publishWaitMs: 4000 },
   });
   const [first, second, third] = cluster.nodes.map(({ redisUrl }) => redisUrl) as [string, string, string];
   const [io, listener] = [new Redis(cluster.redisUrl), new Redis(third)];

@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { type TestContext, test } from "node:test";
 import { freePorts } from "../../../src/testing/processes.js";
-import { startCluster } from "../../../src/testing/start-cluster.js";
+import { startCluster } from "../../patient-cluster.js";
 import { SEED } from "../../seed.js";
 import { folderFor, RawClient, type Shown } from "./harness.js";
 import { ordered, randomCommands } from "./random-commands.js";
@@ -64,8 +64,6 @@ test("a cluster answers as redis-server does", { skip }, async (context) => {
   const cluster = await startCluster({
     buckets: { exact: { writes: "agreed" } },
     redis: { rules: [{ keys: "x:*", bucket: "exact" }] },
-    // A busy machine must not look like a fault.
-    limits: { requestDeadlineMs: 20_000, peerSilenceMsMax: 10_000 },
   });
   context.after(() => cluster.stop());
   const ports = cluster.urls.map((url) => Number(new URL(url).port));

@@ -9,6 +9,7 @@ import type { TestContext } from "node:test";
 import { parseClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
 import { type StartOutcome, startNode } from "../../../src/server/start.js";
 import { freePorts } from "../../../src/testing/processes.js";
+import { PATIENT, withPace } from "../../patience.js";
 
 /**
  * A bulk string is a binary string, an integer a number, and an array an array. Other lines keep their sign, as `+OK` and
@@ -126,7 +127,7 @@ export async function nodeFor(context: TestContext, more = "") {
   const folder = mkdtempSync(join(tmpdir(), "murmur-redis-"));
   const nodes = `nodes: [{ id: n1, host: 127.0.0.1, http: ${port}, peer: ${peer} }]`;
   const config = parseClusterFile(
-    `cluster: test\npartitions: 4\ndurability: os\n${nodes}${BUCKETS}${more}`,
+    withPace(`cluster: test\npartitions: 4\ndurability: os\n${nodes}${BUCKETS}${more}`, PATIENT),
     "cluster.yaml",
   );
   assert.ok(!Array.isArray(config), JSON.stringify(config));

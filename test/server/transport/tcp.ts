@@ -8,6 +8,7 @@ import type { Refusal } from "../../../src/server/transport/handshake.js";
 import { TcpTransport, type TcpTransportOptions } from "../../../src/server/transport/transport.js";
 import { SimMeter } from "../../../src/sim/meter.js";
 import { eventually } from "../../eventually.js";
+import { PATIENT } from "../../patience.js";
 
 export const HOST = "127.0.0.1";
 
@@ -20,6 +21,7 @@ export const FACTS: ReadonlyArray<readonly [string, string]> = [
 /** Short times where tests wait for them. */
 export const TEST_LIMITS: Limits = {
   ...DEFAULT_LIMITS,
+  ...PATIENT,
   dialRetryMsMin: 2,
   dialRetryMsMax: 20,
   handshakeVerdictMs: 150,
