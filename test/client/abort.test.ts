@@ -1,8 +1,9 @@
 /** A call that its caller aborts stops at once: nothing more is sent, and nothing more is listed. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { type Bucket, MurmurClient } from "../../src/client/client.js";
+import type { Bucket, MurmurClient } from "../../src/client/client.js";
 import { CONTEXT, FakeCluster, reply } from "./fake-cluster.js";
+import { SimWorld } from "./sim-world.js";
 
 let cluster: FakeCluster;
 let db: MurmurClient;
@@ -16,7 +17,7 @@ before(async () => {
     node.instead = ({ path }, response) =>
       /keys$|partitions/.test(path) && reply(response, 200, { keys: ["a", "b", "c"], cells, next: null });
   }
-  db = new MurmurClient({ nodes: cluster.urls });
+  db = new SimWorld().client({ nodes: cluster.urls });
   bucket = db.bucket("b");
 });
 after(async () => {

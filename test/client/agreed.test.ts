@@ -2,13 +2,14 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { afterEach, beforeEach, test } from "node:test";
-import { MurmurClient } from "../../src/client/client.js";
-import { REAL_WORLD } from "../../src/client/world.js";
+import type { MurmurClient } from "../../src/client/client.js";
 import { contextUpTo, encodeContextToken } from "../../src/core/crdt/causal-context.js";
 import { eventually } from "../eventually.js";
 import { type Asked, FakeCluster, type FakeNode, problem, reply } from "./fake-cluster.js";
+import { SimWorld } from "./sim-world.js";
 
 let cluster: FakeCluster;
+let world: SimWorld;
 let db: MurmurClient;
 /** The version and value of the one key. */
 let version: number;
@@ -31,7 +32,8 @@ beforeEach(async () => {
       return response.writeHead(status, headers).end(status === 200 ? value : undefined) !== undefined;
     };
   }
-  db = new MurmurClient({ nodes: cluster.urls, limits: { backoffMs: 1, unavailableRestMs: 0 } });
+  world = new SimWorld();
+  db = world.client({ nodes: cluster.urls, limits: { unavailableRestMs: 0 } });
 });
 afterEach(async () => {
   await db.close();
@@ -174,7 +176,7 @@ const AGREED = [{ bucket: "jobs", type: "register", writes: "agreed", replicatio
 /** Replaces `db` by a client whose next call is its first. */
 async function fresh(): Promise<void> {
   await db.close();
-  db = new MurmurClient({ nodes: cluster.urls });
+  db = world.client({ nodes: cluster.urls });
 }
 
 test("in an agreed bucket an undefined version means no value, also in a client's first call", async () => {
@@ -239,8 +241,8 @@ test("a first batch has versions in its reads, and conditions for undefined ones
 
 test("update outlasts a read and a write that fail, writes once, and says at last whether it may have", async () => {
   await db.close();
-  const world = { ...REAL_WORLD, random: { u32: () => 0 } };
-  db = new MurmurClient({ nodes: cluster.urls, limits: { attemptsMax: 1 } }, world);
+  world = new SimWorld({ u32: () => 0 });
+  db = world.client({ nodes: cluster.urls, limits: { attemptsMax: 1 } });
   const node = cluster.node("n1");
   const { instead } = node;
   const refuses: FakeNode["instead"] = (_asked, response) => problem(response, 504, "timeout");

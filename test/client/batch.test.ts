@@ -1,18 +1,20 @@
 /** Batches and lists of keys and cells, against fake nodes that fail as each test needs. */
 import assert from "node:assert/strict";
 import { afterEach, beforeEach, test } from "node:test";
-import { MurmurClient, type MurmurError } from "../../src/client/client.js";
+import type { MurmurClient, MurmurError } from "../../src/client/client.js";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
-import { REAL_WORLD } from "../../src/client/world.js";
 import { Deadline, eventually } from "../eventually.js";
 import { CONTEXT, FakeCluster, type FakeNode, problem, reply } from "./fake-cluster.js";
+import { SimWorld } from "./sim-world.js";
 
 let cluster: FakeCluster;
+let world: SimWorld;
 let db: MurmurClient;
 
 beforeEach(async () => {
   cluster = await FakeCluster.start(2);
-  db = new MurmurClient({ nodes: cluster.urls });
+  world = new SimWorld();
+  db = world.client({ nodes: cluster.urls });
 });
 afterEach(async () => {
   await db.close();
@@ -156,7 +158,11 @@ test("a batch of reads is repeated at another node; one with writes only if noth
   good.instead = (_asked, response) => reply(response, 200, { results: [{ status: 204, context: CONTEXT }] });
   const untilBadIsAsked = async (call: () => Promise<unknown>) => {
     bad.asked.length = 0;
-    for (const deadline = new Deadline(); bad.asked.length === 0; deadline.check()) await call();
+    for (const deadline = new Deadline(); bad.asked.length === 0; deadline.check()) {
+// After a failure, the client prefers the other node for a while.
+world.pass(CLIENT_LIMITS.unavailableRestMs);
+await call();
+}
   };
   bad.instead = (_asked, response) => response.destroy() !== undefined;
   await untilBadIsAsked(() => db.batch(read));
@@ -181,12 +187,12 @@ test("after an error that is not the node's fault, the node still gets requests"
     await db.bucket("b").get("k");
     return first.asked.length === 1;
   };
-  const limits = { unavailableRestMs: 60_000, backoffMs: 1 };
+  const limits = { unavailableRestMs: 60_000 };
   // Once the client has learned the ring, all requests about a key go to the first node.
   const begin = async () => {
     await db.close();
     cluster.lookedAt = 0;
-    db = new MurmurClient({ nodes: cluster.urls, hedge: "never", limits });
+    db = world.client({ nodes: cluster.urls, hedge: "never", limits });
     const isFirst = () => asksFirst((_asked, response) => reply(response, 200, { results: [] }));
     await eventually(async () => (await isFirst()) && (await isFirst()) && cluster.lookedAt >= 2);
   };
@@ -209,17 +215,10 @@ test("after an error that is not the node's fault, the node still gets requests"
 });
 
 test("Retry-After is kept, and if the call has no time for it, it fails at once", async () => {
-  let nowMs = 0;
-  const after = (delayMs: number, fn: () => void) => {
-    // Waits for Retry-After end at once. Other timers are for the deadline, and for a node that seems lost.
-    if (delayMs > 1000 || (delayMs > 100 && delayMs < 600)) return REAL_WORLD.after(delayMs, fn);
-    nowMs += delayMs;
-    return REAL_WORLD.after(0, fn);
-  };
   cluster.isKnown = false;
   const [only] = cluster.nodes as [FakeCluster["nodes"][number]];
   await db.close();
-  db = new MurmurClient({ nodes: [only.url] }, { ...REAL_WORLD, nowMs: () => nowMs, after });
+  db = world.client({ nodes: [only.url] });
   only.instead = (_asked, response) => problem(response, 503, "overloaded", {}, { "Retry-After": "1" });
   const calls = [
     () => db.batch({ reads: [{ bucket: "b", key: "k" }] }),
@@ -230,18 +229,21 @@ test("Retry-After is kept, and if the call has no time for it, it fails at once"
   ];
   for (const call of calls) {
     only.asked.length = 0;
-    const beganMs = nowMs;
-    await assert.rejects(call(), { name: "OverloadedError" });
+    const refused = assert.rejects(call(), { name: "OverloadedError" });
+    await eventually(() => world.timers.includes(1000));
+    assert.equal(only.asked.length, 1);
+    await world.passing(1000, refused);
     // A third request would be sent after two seconds, which is the end of the call.
     assert.equal(only.asked.length, 2);
-    assert.ok(nowMs - beganMs >= 1000 && nowMs - beganMs < 2000);
   }
 });
 
 test("a batch ends at its deadline, when its caller aborts it, or when the client is closed", async () => {
   answerAll(() => true);
   const write = { writes: [{ bucket: "b", key: "k", value: 1 }] };
-  await assert.rejects(db.batch({ ...write, timeoutMs: 200 }), { name: "TimeoutError", mayHaveApplied: true });
+  const late = db.batch({ ...write, timeoutMs: 200 });
+  await eventually(() => cluster.asked.length >= 1);
+  await assert.rejects(world.passing(200, late), { name: "TimeoutError", mayHaveApplied: true });
   const stop = new AbortController();
   const aborted = db.batch({ ...write, signal: stop.signal });
   await eventually(() => cluster.asked.length >= 2);

@@ -1,9 +1,10 @@
 /** Counters, sets, maps and siblings in the client: their requests and results, and which changes and contexts are not sent. */
 import assert from "node:assert/strict";
 import { afterEach, beforeEach, test } from "node:test";
-import { ConnectionError, MurmurClient, type MurmurError, TimeoutError } from "../../src/client/client.js";
+import { ConnectionError, type MurmurClient, type MurmurError, TimeoutError } from "../../src/client/client.js";
 import { eventually } from "../eventually.js";
 import { type Asked, CONTEXT, FakeCluster, problem, reply } from "./fake-cluster.js";
+import { SimWorld } from "./sim-world.js";
 
 let cluster: FakeCluster;
 let db: MurmurClient;
@@ -15,7 +16,7 @@ beforeEach(async () => {
   cluster = await FakeCluster.start(3);
   const types = { visits: "counter", tags: "set", profiles: "map", carts: "siblings" };
   cluster.buckets = Object.entries(types).map(([bucket, type]) => ({ bucket, type, replication: 3 }));
-  db = new MurmurClient({ nodes: cluster.urls });
+  db = new SimWorld().client({ nodes: cluster.urls });
   answerAll((_asked, response) => reply(response, 200, { value, context: CONTEXT }, { "Murmur-Context": CONTEXT }));
 });
 afterEach(async () => {

@@ -11,18 +11,23 @@ import {
   MurmurError,
   SiblingsError,
 } from "../../src/client/client.js";
-import { REAL_WORLD } from "../../src/client/world.js";
+import { CLIENT_LIMITS } from "../../src/client/limits.js";
+import { LOST_SHARE } from "../../src/client/retry.js";
+import type { ClientWorld } from "../../src/client/world.js";
 import { contextUpTo, encodeContextToken } from "../../src/core/crdt/causal-context.js";
 import { Deadline, eventually } from "../eventually.js";
-import { type Asked, CONTEXT, FakeCluster, hedgedByHand, IMPATIENT, LONG_MS, problem, reply } from "./fake-cluster.js";
+import { type Asked, CONTEXT, FakeCluster, problem, reply } from "./fake-cluster.js";
 import { OVER_HTTP } from "./frame-gateway.js";
+import { SimWorld } from "./sim-world.js";
 
 let cluster: FakeCluster;
+let world: SimWorld;
 let db: MurmurClient;
 
 beforeEach(async () => {
   cluster = await FakeCluster.start(3);
-  db = new MurmurClient({ nodes: cluster.urls });
+  world = new SimWorld();
+  db = world.client({ nodes: cluster.urls });
 });
 afterEach(async () => {
   await db.close();
@@ -33,10 +38,10 @@ afterEach(async () => {
 async function learned(
   options: Partial<MurmurClientOptions> = {},
   given = cluster.urls,
-  world = REAL_WORLD,
+  clock: ClientWorld = world,
 ): Promise<void> {
   await db.close();
-  db = new MurmurClient({ nodes: given, ...options }, world);
+  db = new MurmurClient({ nodes: given, ...options, limits: { backoffMs: 0, ...options.limits } }, clock);
   const first = cluster.preference[0] as string;
   await eventually(async () => {
     for (const node of cluster.nodes) node.asked.length = 0;
@@ -46,8 +51,12 @@ async function learned(
   cluster.node(first).asked.length = 0;
 }
 
+/** Reads once in each millisecond of the client's time. */
 async function asksUntil(isSo: () => boolean): Promise<void> {
-  for (const deadline = new Deadline(); !isSo(); deadline.check()) await db.bucket("b").get("k");
+  for (const deadline = new Deadline(); !isSo(); deadline.check()) {
+    world.pass(1);
+    await db.bucket("b").get("k");
+  }
 }
 
 const who = (asked: readonly Asked[]) => asked.map(({ node, method }) => `${node} ${method}`);
@@ -55,13 +64,13 @@ const who = (asked: readonly Asked[]) => asked.map(({ node, method }) => `${node
 const whoFor = (key: string) => who(cluster.asked.filter(({ path }) => path.endsWith(`/${key}`)));
 
 /** Reads a key, and lets the client's patience end each time that one of the `silent` nodes has got the request. */
-async function hedgedRead(hedge: () => void, ...silent: readonly string[]): Promise<void> {
+async function hedgedRead(...silent: readonly string[]): Promise<void> {
   const read = db.bucket("b").get("k");
   for (const node of silent) {
     await eventually(() => whoFor("k").includes(`${node} GET`));
     // One round trip later the client has read what the node has answered, if anything.
     await (await fetch(`${cluster.urls[0]}/v1/cluster`)).arrayBuffer();
-    hedge();
+    world.passToNextTimer();
   }
   assert.equal((await read).found, false);
 }
@@ -93,11 +102,11 @@ test("options become parameters of the request, and the node gets a shorter time
   const [put, get] = cluster.asked.toSorted((a, b) => b.method.localeCompare(a.method)) as [Asked, Asked];
   assert.deepEqual([put.path, put.query.get("w"), put.query.get("ttl")], ["/v1/buckets/users/keys/k", "ALL", "60s"]);
   assert.deepEqual([put.headers["content-type"], String(put.body)], ["text/x", "text"]);
-  assert.match(put.query.get("timeout") ?? "", /^9\d\dms$/);
+  assert.equal(put.query.get("timeout"), "980ms");
   assert.equal(get.path, `/v1/buckets/users/keys64/${Buffer.from("a b/..").toString("base64url")}`);
   assert.deepEqual([get.query.get("r"), get.query.get("hedge"), get.query.get("mend")], ["2", "max(p95,5ms)", "never"]);
   assert.equal(get.query.get("merge"), "never");
-  assert.match(get.query.get("timeout") ?? "", /^[5-9]\dms$/);
+  assert.equal(get.query.get("timeout"), "90ms");
 });
 
 test("arguments that are not valid are refused before anything is sent", async () => {
@@ -148,8 +157,7 @@ test("arguments that are not valid are refused before anything is sent", async (
 
 test("until the ring is learned, the given nodes are used in turn", async () => {
   cluster.isKnown = false;
-  // On a busy machine a slow answer would be hedged, and counted twice.
-  for (let count = 0; count < 9; count++) await db.bucket("b").get(`k${count}`, { hedge: "never" });
+  for (let count = 0; count < 9; count++) await db.bucket("b").get(`k${count}`);
   assert.deepEqual(
     cluster.nodes.map(({ asked }) => asked.length),
     [3, 3, 3],
@@ -231,7 +239,7 @@ test("after a partition, each owner gets the request once, because one of them m
 });
 
 test("retries end when their budget is used up, and after Retry-After they go to another node", async () => {
-  await learned({ limits: { retryTokensMax: 2, retryPercent: 0, backoffMs: 1 } });
+  await learned({ limits: { retryTokensMax: 2, retryPercent: 0, unavailableRestMs: 0 } });
   cluster.node("n1").instead = (_asked, response) =>
     reply(response, 503, { code: "overloaded" }, { "Retry-After": "60" });
   await db.bucket("b").get("k");
@@ -245,11 +253,10 @@ test("retries end when their budget is used up, and after Retry-After they go to
 });
 
 test("a read of a silent node is hedged; then other nodes are preferred, for writes too, until the node answers", async () => {
-  const { options, world, hedge } = hedgedByHand();
-  await learned(options, cluster.urls, world);
+  await learned();
   const held: (() => void)[] = [];
   cluster.node("n1").instead = (_asked, response) => held.push(() => problem(response, 503, "unavailable")) > 0;
-  await hedgedRead(hedge, "n1");
+  await hedgedRead("n1");
   assert.deepEqual(who(cluster.asked), ["n1 GET", "n2 GET"]);
   await db.bucket("b").put("k", 1);
   await db.bucket("b").get("k", { hedge: "p95" });
@@ -264,11 +271,10 @@ test("if the second node of a read is silent or refuses as well, a third one get
     () => true,
     (_asked: Asked, response: ServerResponse) => problem(response, 503, "overloaded"),
   ]) {
-    const { options, world, hedge } = hedgedByHand();
-    await learned(options, cluster.urls, world);
+    await learned();
     cluster.node("n1").instead = () => true;
     cluster.node("n2").instead = second;
-    await hedgedRead(hedge, "n1", "n2");
+    await hedgedRead("n1", "n2");
     assert.deepEqual(whoFor("k"), ["n1 GET", "n2 GET", "n3 GET"]);
     for (const node of cluster.nodes) node.instead = () => false;
   }
@@ -280,17 +286,17 @@ test("a read that has no token for a second request gets one later, when other r
   let isOver = false;
   const reads = ["a", "b", "c"].map((key) => db.bucket("b").get(key));
   const all = Promise.all(reads).finally(() => (isOver = true));
-  await Promise.any(reads);
+  await eventually(() => cluster.node("n1").asked.length === 3);
+  await world.passing(5, Promise.any(reads));
   await asksUntil(() => isOver);
   assert.equal((await all).length, 3);
 });
 
 test("after a hedged read, other nodes are preferred to the silent one, even if the clock has not moved", async () => {
   // Timers may fire early, and the latency of this node may be usual for it, even if others are faster.
-  const { options, world, hedge } = hedgedByHand();
-  await learned(options, cluster.urls, { ...world, nowMs: () => 1 });
+  await learned({}, cluster.urls, { ...world, nowMs: () => 1 });
   cluster.node("n1").instead = () => true;
-  await hedgedRead(hedge, "n1");
+  await hedgedRead("n1");
   await db.bucket("b").put("k", 1);
   assert.deepEqual(who(cluster.asked), ["n1 GET", "n2 GET", "n2 PUT"]);
 });
@@ -304,9 +310,11 @@ test("writes are not hedged, and neither are reads when hedging is off", async (
   ] as [Partial<MurmurClientOptions>, () => Promise<unknown>][]) {
     await learned({ ...options, limits: { hedgeUnmeasuredMs: 1, hedgeMsMin: 1, ...options.limits } });
     cluster.node("n1").instead = () => true;
-    await assert.rejects(call(), { name: "TimeoutError", code: "timeout" });
+    const timedOut = assert.rejects(call(), { name: "TimeoutError", code: "timeout" });
     await eventually(() => whoFor("silent").length > 0);
-    assert.equal(whoFor("silent").length, 1);
+    await world.passing(60, timedOut);
+    const { hedgesSent, retries } = db.stats();
+    assert.deepEqual([whoFor("silent").length, hedgesSent, retries], [1, 0, 0]);
     cluster.node("n1").instead = () => false;
   }
 });
@@ -314,13 +322,15 @@ test("writes are not hedged, and neither are reads when hedging is off", async (
 test("a node that got its request shortly before the deadline is not taken to be down", async () => {
   const limits = { backoffMs: 0, hedgeMsMin: 1, hedgeUnmeasuredMs: 1, probeMs: 60_000, unavailableRestMs: 0 };
   await learned({ limits, hedge: "never" });
-  // Well before its timeout, so that a busy machine has time for the second request.
   cluster.node("n1").instead = ({ query }, response) => {
-    setTimeout(() => problem(response, 504, "timeout"), 0.7 * Number.parseInt(query.get("timeout") as string, 10));
-    return true;
+    world.pass(Number.parseInt(query.get("timeout") as string, 10));
+    return problem(response, 504, "timeout");
   };
   cluster.node("n2").instead = () => true;
-  await assert.rejects(db.bucket("b").get("k", { timeoutMs: 1500 }), { name: "TimeoutError" });
+  const timedOut = assert.rejects(db.bucket("b").get("k"), { name: "TimeoutError" });
+  await eventually(() => cluster.node("n2").asked.length > 0);
+  world.passToNextTimer();
+  await timedOut;
   assert.deepEqual(whoFor("k"), ["n1 GET", "n2 GET"]);
   cluster.node("n1").instead = (_asked, response) => problem(response, 503, "draining");
   cluster.node("n2").instead = () => false;
@@ -330,12 +340,11 @@ test("a node that got its request shortly before the deadline is not taken to be
 
 test("a write that counts once is sent to another node when the first one seems lost", async () => {
   for (const options of [{ idempotencyKey: "once" }, { stamp: 1_700_000_000_000_000 }]) {
-    const byHand = hedgedByHand();
-    await learned(byHand.options, cluster.urls, byHand.world);
+    await learned();
     cluster.node("n1").instead = () => true;
     const written = db.bucket("b").put("k", 1, options);
     await eventually(() => whoFor("k").length > 0);
-    byHand.hedge();
+    world.passToNextTimer();
     await written;
     assert.deepEqual(whoFor("k"), ["n1 PUT", "n2 PUT"]);
     cluster.node("n1").instead = () => false;
@@ -345,7 +354,9 @@ test("a write that counts once is sent to another node when the first one seems 
 test("a write without an answer is a timeout that may have been applied", async () => {
   await learned();
   cluster.node("n1").instead = () => true;
-  await assert.rejects(db.bucket("b").put("k", 1, { timeoutMs: 30 }), { name: "TimeoutError", mayHaveApplied: true });
+  const put = db.bucket("b").put("k", 1, { timeoutMs: 30 });
+  await eventually(() => whoFor("k").length > 0);
+  await assert.rejects(world.passing(30, put), { name: "TimeoutError", mayHaveApplied: true });
 });
 
 test("one signal for many calls causes no warning of a memory leak", async () => {
@@ -488,7 +499,7 @@ test("a write with a stamp is sent without a remembered context, and repeated wh
 });
 
 test("the ring is learned again after an error", async () => {
-  await learned({ limits: { refreshMsMin: 0, backoffMs: 1 } });
+  await learned({ limits: { refreshMsMin: 0 } });
   cluster.preference = ["n2", "n3", "n1"];
   cluster.digest = "2";
   cluster.node("n1").instead = (_asked, response) => problem(response, 503, "unavailable");
@@ -536,7 +547,7 @@ test("stats count the hedges that the client has sent and won, and its retries",
   await learned();
   const before = db.stats();
   cluster.node("n1").instead = () => true;
-  await db.bucket("b").get("slow");
+  await hedgedRead("n1");
   const after = db.stats();
   assert.ok(after.hedgesSent > before.hedgesSent);
   assert.deepEqual([after.hedgesWon - before.hedgesWon, after.retries], [1, 0]);
@@ -549,7 +560,7 @@ test("stats count the hedges that the client has sent and won, and its retries",
 
 test("with onlyGivenNodes the client learns the ring, but sends nothing to other nodes", async () => {
   await db.close();
-  db = new MurmurClient({ nodes: [cluster.node("n2").url], onlyGivenNodes: true });
+  db = world.client({ nodes: [cluster.node("n2").url], onlyGivenNodes: true, limits: { unavailableRestMs: 0 } });
   await asksUntil(() => cluster.lookedAt >= 2);
   for (let count = 0; count < 10; count++) await db.bucket("b").put(`k${count}`, count);
   cluster.node("n2").instead = (_, response) => problem(response, 503, "unavailable");
@@ -559,7 +570,7 @@ test("with onlyGivenNodes the client learns the ring, but sends nothing to other
 
 test("each request has the headers of headersFor, and an op that is JSON already is sent as it is", async () => {
   await db.close();
-  db = new MurmurClient({ nodes: cluster.urls, token: "secret", headersFor: (url) => ({ "X-For": url }) });
+  db = world.client({ nodes: cluster.urls, token: "secret", headersFor: (url) => ({ "X-For": url }) });
   await db.bucket("b").put("k", 1);
   const op = new JsonOp('{"set":{"price":1.10}}') as object;
   const writes = [
@@ -579,14 +590,14 @@ test(
   "a write that would count twice goes to another node only while it still waits for a connection",
   OVER_HTTP,
   async () => {
-    await learned({ hedge: "never", limits: { socketsMax: 1 } }, cluster.urls, IMPATIENT);
+    await learned({ hedge: "never", limits: { socketsMax: 1 } });
     cluster.node("n1").instead = () => true;
     const sent = db
       .bucket("b")
-      .put("sent", 1, { timeoutMs: LONG_MS })
+      .put("sent", 1)
       .catch(() => {});
     await eventually(() => whoFor("sent").length === 1);
-    await db.bucket("b").put("waiting", 1, { timeoutMs: LONG_MS });
+    await world.passing(CLIENT_LIMITS.timeoutMs * LOST_SHARE, db.bucket("b").put("waiting", 1));
     assert.deepEqual([whoFor("sent"), whoFor("waiting")], [["n1 PUT"], ["n2 PUT"]]);
     await db.close();
     await sent;

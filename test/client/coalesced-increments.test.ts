@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { afterEach, beforeEach, test } from "node:test";
 import { ClosedError, MurmurClient, type MurmurError, OverloadedError, TimeoutError } from "../../src/client/client.js";
-import { REAL_WORLD } from "../../src/client/world.js";
 import { eventually } from "../eventually.js";
 import { CONTEXT, FakeCluster, reply } from "./fake-cluster.js";
+import { SimWorld } from "./sim-world.js";
 
 interface Item {
   readonly key: string;
@@ -13,7 +13,10 @@ interface Item {
   readonly idempotencyKey?: string;
 }
 
+const WINDOW_MS = 5;
+
 let cluster: FakeCluster;
+let world: SimWorld;
 let db: MurmurClient;
 /** The writes of each batch, in the order of arrival. */
 let batches: Item[][];
@@ -42,7 +45,8 @@ beforeEach(async () => {
       return true;
     };
   }
-  db = new MurmurClient({ nodes: cluster.urls, coalesceMs: 5, limits: { sumRequestsMax: 1, sumCallsMax: 1000 } });
+  world = new SimWorld();
+  db = world.client({ nodes: cluster.urls, coalesceMs: WINDOW_MS, limits: { sumRequestsMax: 1, sumCallsMax: 1000 } });
 });
 afterEach(async () => {
   await db.close();
@@ -51,10 +55,8 @@ afterEach(async () => {
 
 test("increments within the window are sent as one request, and each caller gets the result of its sum", async () => {
   const hits = db.bucket("hits");
-  // A window stays open for a share of the timeout. Even on a busy machine, all 300 calls must fit into it.
-  const options = { timeoutMs: 30_000 };
-  const all = Array.from({ length: 300 }, (_, index) => hits.add(`page ${index % 3}`, index, options));
-  const results = await Promise.all(all);
+  const all = Array.from({ length: 300 }, (_, index) => hits.add(`page ${index % 3}`, index));
+  const results = await world.passing(WINDOW_MS, Promise.all(all));
   assert.equal(batches.length, 1);
   assert.deepEqual(
     batches[0]?.map(({ key, op }) => [key, op.add]),
@@ -67,7 +69,10 @@ test("increments within the window are sent as one request, and each caller gets
 
 test("a sum that fails, fails only for its own callers; an amount that is not valid is refused before it is added", async () => {
   const hits = db.bucket("hits");
-  const settled = await Promise.allSettled([hits.add("bad", 1), hits.add("good", 1), hits.add("good", 0.5)]);
+  const settled = await world.passing(
+    WINDOW_MS,
+    Promise.allSettled([hits.add("bad", 1), hits.add("good", 1), hits.add("good", 0.5)]),
+  );
   assert.deepEqual(
     settled.map(({ status }) => status),
     ["rejected", "fulfilled", "rejected"],
@@ -86,7 +91,7 @@ test("each cell has its own sum, and no request has both cells and whole keys", 
     hits.add("a", 8, { sort: "y" }),
     hits.add("a", 16, { sort: "x" }),
   ];
-  await Promise.all(all);
+  await world.passing(WINDOW_MS, Promise.all(all));
   assert.equal(batches.length, 2);
   const rowsOf = (hasCells: boolean) =>
     batches
@@ -109,6 +114,7 @@ test("while a request is under way, the next sum grows; increments with other op
   held = [];
   const hits = db.bucket("hits");
   const first = hits.add("a", 1);
+  world.pass(WINDOW_MS);
   await eventually(() => batches.length === 1);
   const others = [hits.add("a", 2), hits.add("a", 3), hits.add("a", 4, { idempotencyKey: true })];
   const most = Number.MAX_SAFE_INTEGER;
@@ -116,7 +122,7 @@ test("while a request is under way, the next sum grows; increments with other op
   const answers = held;
   held = undefined;
   for (const answer of answers) answer();
-  await Promise.all([first, ...others]);
+  await world.passing(WINDOW_MS, Promise.all([first, ...others]));
   const sums = batches.slice(1).flat();
   assert.deepEqual(
     sums
@@ -136,9 +142,14 @@ test("waiting increments are limited in number and time, and fail when the clien
   held = [];
   const hits = db.bucket("hits");
   const first = hits.add("a", 1);
+  world.pass(WINDOW_MS);
   await eventually(() => batches.length === 1);
   const late = hits.add("a", 1, { timeoutMs: 20 });
-  await assert.rejects(late, (error: MurmurError) => error instanceof TimeoutError && !error.mayHaveApplied);
+  world.pass(WINDOW_MS);
+  await assert.rejects(
+    world.passing(20 - WINDOW_MS, late),
+    (error: MurmurError) => error instanceof TimeoutError && !error.mayHaveApplied,
+  );
   const waiting = Array.from({ length: 999 }, () => hits.add("a", 1));
   await assert.rejects(hits.add("a", 1), OverloadedError);
   const ended = Promise.allSettled([first, ...waiting]);
@@ -151,9 +162,12 @@ test("waiting increments are limited in number and time, and fail when the clien
 
 test("after half of its timeout, a window takes no more increments, so that each has at least half of its own timeout", async () => {
   await db.close();
+  // The clock moves apart from the timers, as that of a process whose timers are late.
   let nowMs = 0;
-  const world = { ...REAL_WORLD, nowMs: () => nowMs };
-  db = new MurmurClient({ nodes: cluster.urls, coalesceMs: 1, limits: { sumRequestsMax: 1 } }, world);
+  db = new MurmurClient(
+    { nodes: cluster.urls, coalesceMs: 1, limits: { sumRequestsMax: 1 } },
+    { ...world, nowMs: () => nowMs },
+  );
   const given: number[] = [];
   for (const node of cluster.nodes) {
     const { instead } = node;
@@ -163,6 +177,7 @@ test("after half of its timeout, a window takes no more increments, so that each
   held = [];
   const hits = db.bucket("hits");
   const all = [hits.add("a", 1, { timeoutMs: 8000 })];
+  world.pass(WINDOW_MS);
   await eventually(() => batches.length === 1);
   all.push(hits.add("a", 2, { timeoutMs: 8000 }));
   nowMs = 3900;
@@ -172,7 +187,7 @@ test("after half of its timeout, a window takes no more increments, so that each
   const answers = held;
   held = undefined;
   for (const answer of answers) answer();
-  await Promise.all(all);
+  await world.passing(WINDOW_MS, Promise.all(all));
   const sums = batches.map((batch) => batch.map(({ op }) => op.add));
   assert.deepEqual(
     [sums, given],

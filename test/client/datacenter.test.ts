@@ -1,12 +1,13 @@
 /** A client with a `datacenter` sends requests only to nodes of this datacenter. */
 import assert from "node:assert/strict";
 import { afterEach, beforeEach, test } from "node:test";
-import { BadRequestError, MurmurClient } from "../../src/client/client.js";
+import { BadRequestError, type MurmurClient } from "../../src/client/client.js";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
 import { KnownNodes } from "../../src/client/nodes.js";
 import { REAL_WORLD } from "../../src/client/world.js";
 import { Deadline, eventually } from "../eventually.js";
 import { FakeCluster } from "./fake-cluster.js";
+import { SimWorld } from "./sim-world.js";
 
 let cluster: FakeCluster;
 let db: MurmurClient | undefined;
@@ -31,7 +32,7 @@ async function learned(client: MurmurClient, owner: string): Promise<void> {
 }
 
 test("requests go to the owners in the datacenter, after failures to its other nodes, and never to another datacenter", async () => {
-  db = new MurmurClient({ nodes: cluster.urls, datacenter: "dc2", hedge: "never" });
+  db = new SimWorld().client({ nodes: cluster.urls, datacenter: "dc2", hedge: "never" });
   await learned(db, "n2");
   cluster.node("n2").instead = (_asked, response) => {
     response.destroy();
@@ -43,7 +44,7 @@ test("requests go to the owners in the datacenter, after failures to its other n
 });
 
 test("an unknown datacenter is an error that names the known ones", async () => {
-  db = new MurmurClient({ nodes: cluster.urls, datacenter: "dc3" });
+  db = new SimWorld().client({ nodes: cluster.urls, datacenter: "dc3" });
   const client = db;
   const refused = async () => {
     for (const deadline = new Deadline(); ; deadline.check()) await client.bucket("b").get("k");

@@ -6,8 +6,6 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { createServer as createTlsServer } from "node:https";
 import type { AddressInfo, Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
-import { LOST_SHARE } from "../../src/client/retry.js";
-import { type ClientWorld, REAL_WORLD } from "../../src/client/world.js";
 import { takeFrames } from "./frame-gateway.js";
 
 export const CONTEXT = "AQ";
@@ -183,31 +181,4 @@ export function reply(response: ServerResponse, status: number, json: object, he
 
 export function problem(response: ServerResponse, status: number, code: string, more: object = {}, headers = {}): true {
   return reply(response, status, { status, code, detail: "as told", mayHaveApplied: false, ...more }, headers);
-}
-
-/** With this timeout and `IMPATIENT`, a silent node seems lost at once, and a busy machine still meets no deadline. */
-export const LONG_MS = 60_000;
-
-export const IMPATIENT: ClientWorld = {
-  ...REAL_WORLD,
-  after: (delayMs, fn) => REAL_WORLD.after(delayMs > LONG_MS / 8 && delayMs <= LONG_MS / 2 ? 10 : delayMs, fn),
-};
-
-/** No other timer of a client takes this time, or twice as long. */
-const HEDGE_MS = 7001;
-
-/** Options and a world in which a second node is asked only when the test says so, however busy the machine is. */
-export function hedgedByHand() {
-  const due = new Set<() => void>();
-  const after: ClientWorld["after"] = (delayMs, fn) => {
-    if (delayMs !== HEDGE_MS && delayMs !== 2 * HEDGE_MS) return REAL_WORLD.after(delayMs, fn);
-    due.add(fn);
-    return () => void due.delete(fn);
-  };
-  const hedge = () => {
-    for (const fn of [...due]) if (due.delete(fn)) fn();
-  };
-  const limits = { hedgeMsMin: HEDGE_MS, hedgeMsMax: HEDGE_MS };
-  // A write goes to a second node after a share of its timeout.
-  return { options: { timeoutMs: HEDGE_MS / LOST_SHARE, limits }, world: { ...REAL_WORLD, after }, hedge };
 }

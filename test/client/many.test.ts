@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { afterEach, beforeEach, test } from "node:test";
 import { BadRequestError, MurmurClient, TimeoutError } from "../../src/client/client.js";
-import { REAL_WORLD } from "../../src/client/world.js";
 import { CONTEXT, FakeCluster, problem, reply } from "./fake-cluster.js";
+import { SimWorld } from "./sim-world.js";
 
 interface Item {
   readonly key: string;
@@ -12,6 +12,7 @@ interface Item {
 }
 
 let cluster: FakeCluster;
+let world: SimWorld;
 let db: MurmurClient;
 let batches: Item[][];
 let totals: Map<string, number>;
@@ -34,7 +35,8 @@ beforeEach(async () => {
       return true;
     };
   }
-  db = new MurmurClient({ nodes: cluster.urls });
+  world = new SimWorld();
+  db = world.client({ nodes: cluster.urls });
 });
 afterEach(async () => {
   await db.close();
@@ -94,9 +96,10 @@ test("thousands of counters are sent in several requests, and if one fails, only
 
 test("timeoutMs is for the whole call: later requests get the rest of it, and when nothing is left, no more are sent", async () => {
   await db.close();
+  // The clock moves, but no timer fires: each request that was sent is answered.
   let nowMs = 0;
   const limits = { sumRequestsMax: 1 };
-  db = new MurmurClient({ nodes: cluster.urls, limits }, { ...REAL_WORLD, nowMs: () => nowMs });
+  db = new MurmurClient({ nodes: cluster.urls, limits }, { ...world, nowMs: () => nowMs });
   const given: number[] = [];
   for (const node of cluster.nodes) {
     const { instead } = node;

@@ -2,24 +2,23 @@
 import assert from "node:assert/strict";
 import type { ServerResponse } from "node:http";
 import { afterEach, beforeEach, test } from "node:test";
-import { MurmurClient } from "../../src/client/client.js";
+import type { MurmurClient } from "../../src/client/client.js";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
-import { REAL_WORLD } from "../../src/client/world.js";
 import { type Asked, CONTEXT, FakeCluster, type FakeNode, problem, reply } from "./fake-cluster.js";
+import { SimWorld } from "./sim-world.js";
 
 const TIMEOUT_MS_MAX = 1000;
 const ITEMS_MAX = 3;
 
 let cluster: FakeCluster;
+let world: SimWorld;
 let db: MurmurClient;
-let laterMs: number;
 
 beforeEach(async () => {
-  laterMs = 0;
   cluster = await FakeCluster.start(1);
   for (const node of cluster.nodes) node.instead = answer;
-  const world = { ...REAL_WORLD, nowMs: () => REAL_WORLD.nowMs() + laterMs };
-  db = new MurmurClient({ nodes: cluster.urls, limits: { attemptsMax: 2, sumRequestsMax: 1 } }, world);
+  world = new SimWorld();
+  db = world.client({ nodes: cluster.urls, limits: { attemptsMax: 2, sumRequestsMax: 1, unavailableRestMs: 0 } });
 });
 afterEach(async () => {
   await db.close();
@@ -70,7 +69,7 @@ test("concurrent calls are repeated too, and so are those that are not about a s
 
 test("after a while, the client tries again without the learned limit", async () => {
   await db.bucket("users").put("ada", 1);
-  laterMs = CLIENT_LIMITS.refreshMs;
+  world.pass(CLIENT_LIMITS.refreshMs);
   for (const node of cluster.nodes) node.instead = () => false;
   await db.bucket("users").put("ada", 1);
   assert.match(cluster.asked.at(-1)?.query.get("timeout") ?? "", /^19\d\dms$/);
@@ -97,10 +96,10 @@ test("increments are sent in batches that are small enough for the node", async 
     Array(7).fill(true),
   );
   assert.deepEqual(sizes(), [7, 3, 3, 1]);
-  laterMs = CLIENT_LIMITS.refreshMs;
+  world.pass(CLIENT_LIMITS.refreshMs);
   for (const node of cluster.nodes) node.asked.length = 0;
   const summed = db.bucket("hits", { coalesceMs: 1 });
-  await Promise.all(increments.map(([key, by]) => summed.add(key, by, { timeoutMs })));
+  await world.passing(1, Promise.all(increments.map(([key, by]) => summed.add(key, by, { timeoutMs }))));
   assert.deepEqual(sizes().sort(), [1, 3, 3, 7]);
   await assert.rejects(db.batch({ reads: increments.map(([key]) => ({ bucket: "hits", key })), timeoutMs }), {
     name: "BadRequestError",
@@ -115,11 +114,11 @@ test("if the first attempt may have been applied, increments are not sent again 
   for (const call of [
     async () => (await db.bucket("hits").addMany(increments, named)).map((each) => (each.ok ? undefined : each.error)),
     async () => {
-      const all = await Promise.allSettled(increments.map(([key, by]) => summed.add(key, by, named)));
+      const all = await world.passing(1, Promise.allSettled(increments.map(([key, by]) => summed.add(key, by, named))));
       return all.map((each) => (each.status === "rejected" ? each.reason : undefined));
     },
   ]) {
-    laterMs += CLIENT_LIMITS.refreshMs;
+    world.pass(CLIENT_LIMITS.refreshMs);
     const [node] = cluster.nodes as [FakeNode];
     node.asked.length = 0;
     node.instead = (asked, response) =>

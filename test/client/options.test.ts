@@ -1,8 +1,9 @@
 /** Misspelt and undefined options. option-meanings.test.ts goes through all calls with the options of others. */
 import assert from "node:assert/strict";
 import { afterEach, beforeEach, test } from "node:test";
-import { type BatchOptions, MurmurClient } from "../../src/client/client.js";
+import type { BatchOptions, MurmurClient } from "../../src/client/client.js";
 import { FakeCluster, reply } from "./fake-cluster.js";
+import { SimWorld } from "./sim-world.js";
 
 let cluster: FakeCluster;
 let db: MurmurClient;
@@ -15,7 +16,7 @@ beforeEach(async () => {
   warnings.length = 0;
   process.on("warning", onWarning);
   cluster = await FakeCluster.start(1);
-  db = new MurmurClient({ nodes: cluster.urls });
+  db = new SimWorld().client({ nodes: cluster.urls });
 });
 afterEach(async () => {
   process.off("warning", onWarning);

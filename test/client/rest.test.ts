@@ -3,12 +3,13 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import type { ServerResponse } from "node:http";
 import { afterEach, beforeEach, test } from "node:test";
-import { MurmurClient } from "../../src/client/client.js";
-import { type ClientWorld, REAL_WORLD } from "../../src/client/world.js";
+import type { MurmurClient } from "../../src/client/client.js";
 import { Deadline, eventually } from "../eventually.js";
-import { CONTEXT, FakeCluster, type FakeNode, IMPATIENT, LONG_MS, problem, reply } from "./fake-cluster.js";
+import { CONTEXT, FakeCluster, type FakeNode, problem, reply } from "./fake-cluster.js";
+import { SimWorld } from "./sim-world.js";
 
 let cluster: FakeCluster;
+let world: SimWorld;
 let db: MurmurClient;
 let bad: FakeNode;
 
@@ -19,7 +20,8 @@ beforeEach(async () => {
   cluster = await FakeCluster.start(3);
   for (const node of cluster.nodes) node.instead = answers;
   bad = cluster.node("n2");
-  db = new MurmurClient({ nodes: cluster.urls, limits });
+  world = new SimWorld();
+  db = world.client({ nodes: cluster.urls, limits });
 });
 afterEach(async () => {
   await db.close();
@@ -31,28 +33,38 @@ type Deed = FakeNode["instead"];
 const answers: Deed = (_asked, response) =>
   reply(response, 200, { results: [{ status: 404, context: CONTEXT }], keys: [], cells: [] });
 const silent: Deed = () => true;
+/** Does not answer, and lets the client's time pass until the node seems lost, or else until the call's deadline. */
+const lost: Deed = () => {
+  world.passToNextTimer();
+  return true;
+};
+/** Does not answer until the call's deadline has passed. */
+const outlasts: Deed = () => {
+  world.pass(TIMEOUT_MS);
+  return true;
+};
 const breaks: Deed = (_asked, response) => response.destroy() !== undefined;
 const leaves: Deed = (_asked, response) => problem(response, 503, "draining", {}, { Connection: "close" });
 
-const batch = (timeoutMs = 2000) => db.batch({ reads: [{ bucket: "b", key: "k" }], timeoutMs });
+const TIMEOUT_MS = 2000;
+const batch = (timeoutMs = TIMEOUT_MS) => db.batch({ reads: [{ bucket: "b", key: "k" }], timeoutMs });
 
 /** Replaces `db` by a new client, which knows nothing about the nodes. */
-async function fresh(world = REAL_WORLD): Promise<void> {
+async function fresh(): Promise<void> {
   await db.close();
-  db = new MurmurClient({ nodes: cluster.urls, limits }, world);
+  db = world.client({ nodes: cluster.urls, limits });
   bad.asked.length = 0;
 }
 
 test("a node that is silent, breaks connections or stops gets no more batches, pages and ranges", async () => {
   for (const [deed, times] of [
-    [silent, 1],
+    [outlasts, 1],
     [breaks, 3],
     [leaves, 1],
   ] as const) {
     await fresh();
     bad.instead = deed;
-    for (const deadline = new Deadline(); bad.asked.length < times; deadline.check())
-      await batch(deed === silent ? 20 : undefined).catch(() => {});
+    for (const deadline = new Deadline(); bad.asked.length < times; deadline.check()) await batch().catch(() => {});
     for (let count = 0; count < 6; count++) {
       await batch();
       await db.bucket("b").keys();
@@ -69,7 +81,7 @@ test("a node that refuses connections gets no more batches; one that answers wit
   cluster.isKnown = false;
   await bad.stop();
   await db.close();
-  db = new MurmurClient({ nodes, limits });
+  db = world.client({ nodes, limits });
   for (let count = 0; count < 10; count++) await batch();
   assert.equal(db.stats().retries, 1);
 });
@@ -78,40 +90,38 @@ test("a call may wait for busy nodes many times without a warning of a memory le
   for (const node of cluster.nodes) {
     node.instead = (_asked, response) => problem(response, 503, "overloaded", {}, { "Retry-After": "1" });
   }
-  await db.close();
-  let [warnings, passedMs] = [0, 0];
-  // All waits end at once, except the timeout of the whole call.
-  const after: ClientWorld["after"] = (delayMs, fn) => {
-    if (delayMs > 10_000) return REAL_WORLD.after(delayMs, fn);
-    passedMs += delayMs;
-    return REAL_WORLD.after(1, fn);
-  };
-  const nowMs = () => REAL_WORLD.nowMs() + passedMs;
-  db = new MurmurClient({ nodes: cluster.urls, limits }, { ...REAL_WORLD, nowMs, after });
+  let warnings = 0;
   const onWarning = () => warnings++;
   process.on("warning", onWarning);
-  await assert.rejects(batch(60_000), { code: "overloaded" });
+  let isOver = false;
+  const refused = assert.rejects(batch(60_000), { code: "overloaded" }).finally(() => (isOver = true));
+  await eventually(() => {
+    if (world.timers.includes(1000)) world.pass(1000);
+    return isOver;
+  });
+  await refused;
   process.off("warning", onWarning);
   assert.equal(warnings, 0);
 });
 
 test("when a node seems lost, its request is sent to another node during the call, but only if it may be repeated", async () => {
-  bad.instead = silent;
+  bad.instead = lost;
   const named = { bucket: "b", key: "k", value: 1, idempotencyKey: "once" };
   for (const call of [
-    () => db.batch({ reads: [{ bucket: "b", key: "k" }], timeoutMs: LONG_MS }),
-    () => db.batch({ writes: [named], timeoutMs: LONG_MS }),
-    () => db.bucket("b").keys({ timeoutMs: LONG_MS }),
-    () => db.bucket("b").range("k", { timeoutMs: LONG_MS }),
+    () => db.batch({ reads: [{ bucket: "b", key: "k" }] }),
+    () => db.batch({ writes: [named] }),
+    () => db.bucket("b").keys(),
+    () => db.bucket("b").range("k"),
   ]) {
-    await fresh(IMPATIENT);
+    await fresh();
     for (const deadline = new Deadline(); bad.asked.length === 0; deadline.check()) await call();
   }
   await fresh();
+  bad.instead = outlasts;
   const { idempotencyKey: _, ...unnamed } = named;
   const write = async () => {
     for (const deadline = new Deadline(); bad.asked.length === 0; deadline.check())
-      await db.batch({ writes: [unnamed], timeoutMs: 400 });
+      await db.batch({ writes: [unnamed] });
   };
   await assert.rejects(write, { name: "TimeoutError", mayHaveApplied: true });
   assert.equal(bad.asked.length, 1);
@@ -119,19 +129,22 @@ test("when a node seems lost, its request is sent to another node during the cal
 
 test("if a node that seemed lost still answers, its answer counts, even after other nodes have refused", async () => {
   const refuses: Deed = (_asked, response) => problem(response, 504, "timeout");
-  await fresh(IMPATIENT);
+  let answerFirst = () => false;
   for (const node of cluster.nodes) {
     node.instead = (asked, response) => {
       if (cluster.asked.length > 1) return refuses(asked, response);
-      const looking = setInterval(() => {
-        if (cluster.asked.length < 3) return;
-        clearInterval(looking);
-        answers(asked, response);
-      });
+      answerFirst = () => answers(asked, response);
       return true;
     };
   }
-  const { reads } = await batch(LONG_MS);
+  const answered = batch();
+  for (const count of [1, 2]) {
+    await eventually(() => cluster.asked.length === count);
+    world.passToNextTimer();
+  }
+  await eventually(() => cluster.asked.length === 3);
+  answerFirst();
+  const { reads } = await answered;
   assert.equal(reads.length, 1);
 });
 
@@ -141,18 +154,18 @@ test("after the first answer, no more nodes get the request", async () => {
   for (const node of cluster.nodes) {
     node.instead = (asked, response) => {
       held.push(response);
-      return held.length !== 2 || answers(asked, held[0] as ServerResponse);
+      return held.length === 2 ? answers(asked, held[0] as ServerResponse) : lost(asked, response);
     };
   }
-  await batch(400);
-  await once(held[1] as ServerResponse, "close");
+  await batch();
+  await world.passing(TIMEOUT_MS, once(held[1] as ServerResponse, "close"));
   assert.equal(cluster.asked.length, 2);
 });
 
 test("if two nodes are silent, a third one gets the request during the same call", async () => {
-  for (const id of ["n1", "n2"]) cluster.node(id).instead = silent;
-  await fresh(IMPATIENT);
-  const { reads } = await batch(LONG_MS);
+  for (const id of ["n1", "n2"]) cluster.node(id).instead = lost;
+  await fresh();
+  const { reads } = await batch();
   assert.equal(reads.length, 1);
 });
 
@@ -174,7 +187,7 @@ test("a silent node delays only one of several callers, not all of them one afte
 
 test("after a partition, each owner gets a request for cells once, and each node one for keys; this costs no retry tokens", async () => {
   await db.close();
-  db = new MurmurClient({ nodes: cluster.urls, limits: { ...limits, retryTokensMax: 0, retryPercent: 0 } });
+  db = world.client({ nodes: cluster.urls, limits: { ...limits, retryTokensMax: 0, retryPercent: 0 } });
   const rows = db.bucket("b");
   // Once the client has learned the ring, it sends requests to the first owner.
   await eventually(async () => {
@@ -194,20 +207,19 @@ test("after a partition, each owner gets a request for cells once, and each node
   assert.equal(cluster.asked.length, 3);
 });
 
-/** Answers one byte at a time, so that the connection is never silent for long. */
-function drips(response: ServerResponse, bytes: number): true {
-  response.writeHead(200, { "Content-Length": bytes });
-  let written = 0;
+/** Answers one byte in each 5 ms of the client's time, so that the connection is never silent for long. */
+function drips(response: ServerResponse): true {
+  response.writeHead(200, { "Content-Length": 1_000_000 });
   const dripping = setInterval(() => {
     response.write(" ");
-    if (++written === bytes) clearInterval(dripping);
+    world.pass(5);
   }, 5);
   response.once("close", () => clearInterval(dripping));
   return true;
 }
 
 test("a call ends at its deadline, even if an answer has begun", async () => {
-  for (const node of cluster.nodes) node.instead = (_asked, response) => drips(response, 100);
+  for (const node of cluster.nodes) node.instead = (_asked, response) => drips(response);
   const late = db.batch({ writes: [{ bucket: "b", key: "k", value: 1 }], timeoutMs: 50 });
   await assert.rejects(late, { name: "TimeoutError", mayHaveApplied: true, message: /no answer within 50 ms/ });
   await assert.rejects(db.bucket("b").keys({ timeoutMs: 50 }), { name: "TimeoutError", mayHaveApplied: false });
@@ -219,11 +231,15 @@ test("if a node sends the cluster too slowly, the client asks another one", asyn
   let isCut = false;
   cluster.answer = (_path, response) => {
     cluster.answer = answer;
-    drips(response, 1_000_000);
+    // The time stops at the timeout, or the next node would have none either.
+    response.writeHead(200, { "Content-Length": 1_000_000 });
+    for (let passedMs = 0; passedMs < 20; passedMs += 5) {
+      response.write(" ");
+      world.pass(5);
+    }
     response.once("close", () => (isCut = true));
   };
-  db = new MurmurClient({ nodes: cluster.urls, limits: { refreshTimeoutMs: 20 } });
+  db = world.client({ nodes: cluster.urls, limits: { refreshTimeoutMs: 20 } });
   await batch();
-  await eventually(() => cluster.lookedAt === 2);
-  assert.ok(isCut);
+  await eventually(() => cluster.lookedAt === 2 && isCut);
 });

@@ -1,15 +1,16 @@
 /** The stack of an error names the function that called the client. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { type Bucket, MurmurClient, type MurmurError } from "../../src/client/client.js";
+import type { Bucket, MurmurClient, MurmurError } from "../../src/client/client.js";
 import { FakeCluster, problem } from "./fake-cluster.js";
+import { SimWorld } from "./sim-world.js";
 
 let cluster: FakeCluster;
 let db: MurmurClient;
 before(async () => {
   cluster = await FakeCluster.start(1);
   for (const node of cluster.nodes) node.instead = (_asked, response) => problem(response, 400, "bad-request");
-  db = new MurmurClient({ nodes: cluster.urls });
+  db = new SimWorld().client({ nodes: cluster.urls });
 });
 after(async () => {
   await db.close();

@@ -1,10 +1,10 @@
 /** How sums of increments are sent, from `addMany` and with `coalesceMs`: the number of requests, and their retries. */
 import assert from "node:assert/strict";
 import { afterEach, beforeEach, test } from "node:test";
-import { type AddResult, MurmurClient, type MurmurError } from "../../src/client/client.js";
-import { REAL_WORLD } from "../../src/client/world.js";
+import type { AddResult, MurmurClient, MurmurError } from "../../src/client/client.js";
 import { eventually } from "../eventually.js";
 import { CONTEXT, FakeCluster, problem, reply } from "./fake-cluster.js";
+import { LONGEST_WAITS, SimWorld } from "./sim-world.js";
 
 interface Item {
   readonly key: string;
@@ -21,6 +21,7 @@ interface Batch {
 const LIMITS = { backoffMs: 0, sumRequestsMax: 2 };
 
 let cluster: FakeCluster;
+let world: SimWorld;
 let db: MurmurClient;
 let batches: Batch[];
 let totals: Map<string, number>;
@@ -51,7 +52,8 @@ beforeEach(async () => {
       return true;
     };
   }
-  db = new MurmurClient({ nodes: cluster.urls, limits: LIMITS });
+  world = new SimWorld();
+  db = world.client({ nodes: cluster.urls, limits: LIMITS });
 });
 afterEach(async () => {
   await db.close();
@@ -80,7 +82,7 @@ const summed: Way = (keys, timeoutMs = 30_000) => {
       (result): AddResult => ({ ok: true, ...result }),
       (error: MurmurError): AddResult => ({ ok: false, error }),
     );
-  return Promise.all(keys.map(told));
+  return world.passing(1, Promise.all(keys.map(told)));
 };
 const WAYS = { many, summed };
 
@@ -144,7 +146,7 @@ for (const [name, way] of Object.entries(WAYS)) {
 
   test(`${name}: after a partition, sums are sent to the other owners, which costs no retry tokens`, async () => {
     await db.close();
-    db = new MurmurClient({ nodes: cluster.urls, limits: { ...LIMITS, retryTokensMax: 0, retryPercent: 0 } });
+    db = world.client({ nodes: cluster.urls, limits: { ...LIMITS, retryTokensMax: 0, retryPercent: 0 } });
     await untilLearned();
     refusalOf = (_item, batch) => (batches[batch]?.node === "n1" ? unavailable : undefined);
     for (let count = 0; count < 4; count++) assert.deepEqual(errorsOf(await way(["a", "b"])), [undefined, undefined]);
@@ -163,8 +165,8 @@ for (const [name, way] of Object.entries(WAYS)) {
     ] as const) {
       await db.close();
       batches = [];
-      const world = { ...REAL_WORLD, random: { u32: () => 2 ** 32 - 1 } };
-      db = new MurmurClient({ nodes: cluster.urls, limits: { ...LIMITS, ...limits } }, world);
+      world = new SimWorld(LONGEST_WAITS);
+      db = world.client({ nodes: cluster.urls, limits: { ...LIMITS, ...limits } });
       assert.deepEqual(errorsOf(await way(["a", "b"], timeoutMs)), Array(2).fill(["overloaded", false]));
       assert.equal(batches.length, asked, JSON.stringify(limits));
     }
@@ -173,17 +175,14 @@ for (const [name, way] of Object.entries(WAYS)) {
   test(`${name}: sums that wait for a retry fail when the client is closed`, async () => {
     await db.close();
     const waitMs = 400;
-    const world = { ...REAL_WORLD, random: { u32: () => 2 ** 32 - 1 } };
-    let onWait = () => {};
-    const after = (delayMs: number, fn: () => void) => {
-      if (Math.round(delayMs) === waitMs) setImmediate(onWait);
-      return world.after(delayMs, fn);
-    };
+    world = new SimWorld(LONGEST_WAITS);
     const limits = { ...LIMITS, backoffMs: waitMs, backoffMsMax: waitMs };
-    db = new MurmurClient({ nodes: cluster.urls, limits }, { ...world, after });
+    db = world.client({ nodes: cluster.urls, limits });
     refusalOf = () => unavailable;
-    onWait = () => void db.close();
-    assert.deepEqual(errorsOf(await way(["a"])), [["closed", false]]);
+    const results = way(["a"]);
+    await eventually(() => world.timers.includes(waitMs));
+    await db.close();
+    assert.deepEqual(errorsOf(await results), [["closed", false]]);
   });
 }
 
@@ -191,28 +190,19 @@ test("the caller of addMany may abort it while increments wait for a retry", asy
   await db.close();
   const waitMs = 50_000;
   const stop = new AbortController();
-  const left = new Set<number>();
-  const after = (delayMs: number, fn: () => void) => {
-    const delay = Math.round(delayMs);
-    left.add(delay);
-    if (delay === waitMs) setImmediate(() => stop.abort(new Error("no longer wanted")));
-    const cancel = REAL_WORLD.after(delayMs, fn);
-    return () => {
-      left.delete(delay);
-      cancel();
-    };
-  };
-  const world = { ...REAL_WORLD, random: { u32: () => 2 ** 32 - 1 }, after };
-  db = new MurmurClient({ nodes: cluster.urls, limits: { backoffMs: waitMs, backoffMsMax: waitMs } }, world);
+  world = new SimWorld(LONGEST_WAITS);
+  db = world.client({ nodes: cluster.urls, limits: { backoffMs: waitMs, backoffMsMax: waitMs } });
   refusalOf = () => unavailable;
   const given = db.bucket("hits").addMany([["a", 1]], { timeoutMs: 2 * waitMs, signal: stop.signal });
+  await eventually(() => world.timers.includes(waitMs));
+  stop.abort(new Error("no longer wanted"));
   await assert.rejects(given, /no longer wanted/);
-  assert.deepEqual([...left], []);
+  assert.deepEqual(world.timers, []);
 });
 
 test("after a batch was refused for clock skew, other nodes are preferred for a while", async () => {
   await db.close();
-  db = new MurmurClient({ nodes: cluster.urls, limits: { ...LIMITS, unavailableRestMs: 60_000 } });
+  db = world.client({ nodes: cluster.urls, limits: { ...LIMITS, unavailableRestMs: 60_000 } });
   const write = { bucket: "hits", key: "a", op: { add: 1 } };
   refusalOf = (_item, batch) => (batch === 0 ? clockSkew : undefined);
   const { writes } = await db.batch({ writes: [write, write] });

@@ -12,6 +12,7 @@ import { makeAuthority, makeCertificate } from "../certificates.js";
 import { Deadline, eventually } from "../eventually.js";
 import { FakeCluster } from "./fake-cluster.js";
 import { OVER_HTTP } from "./frame-gateway.js";
+import { SimWorld } from "./sim-world.js";
 
 const folder = mkdtempSync(join(tmpdir(), "murmur-tls-"));
 const ca = readFileSync(await makeAuthority(folder));
@@ -28,7 +29,7 @@ after(async () => {
 });
 
 test("it reaches all nodes over https, also those that it learns, and keeps its connections", async () => {
-  const db = new MurmurClient({ nodes: cluster.urls.slice(1), ca });
+  const db = new SimWorld().client({ nodes: cluster.urls.slice(1), ca });
   const users = db.bucket("users");
   await users.put("ada", 1);
   const first = cluster.node("n1");
@@ -66,7 +67,7 @@ test("it resumes its TLS session when a node has closed an idle connection", OVE
 });
 
 test("a certificate that it does not trust is an error with the node, the reason and the remedy", async () => {
-  const db = new MurmurClient({ nodes: cluster.urls });
+  const db = new SimWorld().client({ nodes: cluster.urls });
   cluster.node("n1").asked.length = 0;
   await assert.rejects(db.bucket("users").put("ada", 1), (error: ConnectionError) => {
     assert.ok(error instanceof ConnectionError);
@@ -102,7 +103,7 @@ test("options that mix http and https are refused", () => {
 
 test("an address in the certificate is accepted, also where Node.js refuses all of them", async (context) => {
   context.mock.method(nodeTls, "checkServerIdentity", () => new Error("refused by Node.js"));
-  const db = new MurmurClient({ nodes: cluster.urls, ca });
+  const db = new SimWorld().client({ nodes: cluster.urls, ca });
   await db.bucket("users").put("ada", 1);
   await db.close();
   const other = new MurmurClient({ nodes: cluster.urls.map((url) => url.replace("127.0.0.1", "localhost")), ca });

@@ -5,11 +5,12 @@ import { inspect } from "node:util";
 import { authorizeWith } from "../../src/client/arguments.js";
 import { MurmurClient } from "../../src/client/client.js";
 import { FakeCluster } from "./fake-cluster.js";
+import { SimWorld } from "./sim-world.js";
 
 test("every request has the present token, and no log of the client shows it", async () => {
   const cluster = await FakeCluster.start(1);
   let token = "murmur_one";
-  const db = new MurmurClient({ nodes: cluster.urls, token: () => token });
+  const db = new SimWorld().client({ nodes: cluster.urls, token: () => token });
   try {
     await db.bucket("b").put("k", 1);
     token = "murmur_two";

@@ -1,13 +1,14 @@
 /** Retries of writes that count once: the error says whether any of the attempts may have been applied, not only the last. */
 import assert from "node:assert/strict";
 import { afterEach, beforeEach, test } from "node:test";
-import { MurmurClient, type MurmurError } from "../../src/client/client.js";
-import { type ClientWorld, REAL_WORLD } from "../../src/client/world.js";
+import type { MurmurClient, MurmurError } from "../../src/client/client.js";
 import { eventually } from "../eventually.js";
 import { type Asked, CONTEXT, FakeCluster, problem, reply } from "./fake-cluster.js";
 import { OVER_HTTP } from "./frame-gateway.js";
+import { LONGEST_WAITS, SimWorld } from "./sim-world.js";
 
 let cluster: FakeCluster;
+let world: SimWorld;
 let db: MurmurClient;
 /** The reactions of the node to the first write, the second, and so on. The last one is for all further writes. */
 let deeds: FakeCluster["nodes"][number]["instead"][];
@@ -24,7 +25,8 @@ beforeEach(async () => {
       return deed?.(asked, response) ?? false;
     };
   }
-  db = new MurmurClient({ nodes: cluster.urls, limits: { attemptsMax: 3, backoffMs: 1, unavailableRestMs: 0 } });
+  world = new SimWorld();
+  db = world.client({ nodes: cluster.urls, limits: { attemptsMax: 3, unavailableRestMs: 0 } });
 });
 afterEach(async () => {
   await db.close();
@@ -128,14 +130,15 @@ test("if an item of a batch is refused at a retry, the first attempt may still h
 
 test("if the deadline comes before the retry was sent, the error is about the first attempt", OVER_HTTP, async () => {
   await db.close();
-  db = new MurmurClient({ nodes: cluster.urls, limits: { socketsMax: 1, backoffMs: 1 } });
+  db = world.client({ nodes: cluster.urls, limits: { socketsMax: 1 } });
   deeds = [(_asked, response) => held.push(response) > 0];
   const held: { destroy(): unknown }[] = [];
   const put = db.bucket("b").put("k", 1, { ...named, timeoutMs: 100 });
   await eventually(() => held.length === 1);
   const silent = assert.rejects(db.bucket("b").get("silent"), { name: "ClosedError" });
   held[0]?.destroy();
-  await assert.rejects(put, { name: "TimeoutError", mayHaveApplied: true });
+  await eventually(() => db.stats().retries === 1);
+  await assert.rejects(world.passing(100, put), { name: "TimeoutError", mayHaveApplied: true });
   assert.equal(written.length, 1);
   await db.close();
   await silent;
@@ -144,21 +147,19 @@ test("if the deadline comes before the retry was sent, the error is about the fi
 test("if the client is closed between two attempts, the error is about the first one", async () => {
   await db.close();
   const longestMs = 400;
-  const world: ClientWorld = {
-    ...REAL_WORLD,
-    random: { u32: () => 2 ** 32 - 1 },
-    after(delayMs, fn) {
-      if (Math.round(delayMs) === longestMs) setImmediate(() => db.close());
-      return REAL_WORLD.after(delayMs, fn);
-    },
-  };
+  world = new SimWorld(LONGEST_WAITS);
   const limits = { backoffMs: longestMs, backoffMsMax: longestMs };
-  db = new MurmurClient({ nodes: cluster.urls, limits }, world);
-  deeds = [breaks];
-  await assert.rejects(db.bucket("b").put("k", 1, named), { name: "ClosedError", mayHaveApplied: true });
-  deeds = [refuses];
-  db = new MurmurClient({ nodes: cluster.urls, limits }, world);
-  await assert.rejects(db.bucket("b").put("k", 1, named), { name: "ClosedError", mayHaveApplied: false });
+  for (const [deed, mayHaveApplied] of [
+    [breaks, true],
+    [refuses, false],
+  ] as const) {
+    db = world.client({ nodes: cluster.urls, limits });
+    deeds = [deed];
+    const closed = assert.rejects(db.bucket("b").put("k", 1, named), { name: "ClosedError", mayHaveApplied });
+    await eventually(() => world.timers.includes(longestMs));
+    await db.close();
+    await closed;
+  }
 });
 
 test("a batch of puts and deletes of registers is repeated, and says how long after its first attempt", async () => {

@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import type { Socket } from "node:net";
 import { test } from "node:test";
-import { MurmurClient } from "../../src/client/client.js";
 import { isConnectError } from "../../src/util/network.js";
 import { FakeCluster } from "./fake-cluster.js";
+import { SimWorld } from "./sim-world.js";
 
 const errorOf = (syscall: string, code: string) => Object.assign(new Error(`${syscall} ${code}`), { code, syscall });
 
@@ -17,7 +17,7 @@ test("an increment is not sent again when its open connection breaks with an unr
   context.after(() => unsubscribe("net.client.socket", onSocket));
   context.after(() => cluster.stop());
   for (const code of ["EHOSTUNREACH", "ENETUNREACH"]) {
-    const db = new MurmurClient({ nodes: cluster.urls });
+    const db = new SimWorld().client({ nodes: cluster.urls });
     context.after(() => db.close());
     for (const node of cluster.nodes) {
       node.asked.length = 0;
