@@ -14,7 +14,10 @@ export const COMMAND_MS_MAX = 120_000;
 /** Limits that apply unless a test sets them itself. */
 export type Pace = Partial<Limits>;
 
-/** For tests that wait until a killed, paused or cut-off node counts as down. In all else the nodes are patient. */
+/**
+ * For tests that go on after they have killed, paused or cut off a node: until it counts as down, syncs and changes of
+ * the layout wait for it. In all else the nodes are patient.
+ */
 export const DETECTS_FAILURES: Pace = {
   requestDeadlineMs: PATIENCE_MS,
   handshakeDeadlineMs: PATIENCE_MS,
@@ -25,6 +28,9 @@ export const DETECTS_FAILURES: Pace = {
 
 /** The default of all harnesses. */
 export const PATIENT: Pace = { ...DETECTS_FAILURES, peerSilenceMsMax: PATIENCE_MS, publishWaitMs: PATIENCE_MS };
+
+/** The same for tests that also fail if a running node counts as down: they wait some seconds longer for each failure. */
+export const DETECTS_FAILURES_SLOWLY: Pace = { ...DETECTS_FAILURES, peerSilenceMsMax: 5000 };
 
 /** For benches, and for tests of how the defaults themselves cope with faults and overload. */
 export const PRODUCTION: Pace = {};

@@ -6,22 +6,26 @@ import { join } from "node:path";
 import type { Readable } from "node:stream";
 import { after, before, test } from "node:test";
 import { eventually } from "../eventually.js";
+import { DETECTS_FAILURES } from "../patience.js";
 import { startCluster } from "../patient-cluster.js";
 import { murmur, start, temporaryFolder } from "./harness.js";
 
 let cluster: Awaited<ReturnType<typeof startCluster>>;
 before(async () => {
-  cluster = await startCluster({
-    limits: { clockSkewMsMax: 2000 },
-    buckets: {
-      carts: { type: "siblings" },
-      visits: { type: "counter" },
-      tags: { type: "set" },
-      profiles: { type: "map" },
-      timelines: { type: "row" },
-      locks: { type: "register", writes: "agreed" },
+  cluster = await startCluster(
+    {
+      limits: { clockSkewMsMax: 2000 },
+      buckets: {
+        carts: { type: "siblings" },
+        visits: { type: "counter" },
+        tags: { type: "set" },
+        profiles: { type: "map" },
+        timelines: { type: "row" },
+        locks: { type: "register", writes: "agreed" },
+      },
     },
-  });
+    DETECTS_FAILURES,
+  );
 });
 after(() => cluster.stop());
 
@@ -162,7 +166,7 @@ test("an owner that is down is named, and so is the node that keeps its hint", a
   assert.deepEqual([code, stderr], [4, "visits/ada: n3 is down; the others hold the same\n"]);
   // The write may go through another node, which notices the loss later.
   await eventually(
-    () => run("put users ada x --trace"),
+    () => run("put users ada x --trace --timeout 2s"),
     (ran) => /keeps? it for n3/.test(ran.stderr),
   );
 });

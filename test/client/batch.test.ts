@@ -159,10 +159,10 @@ test("a batch of reads is repeated at another node; one with writes only if noth
   const untilBadIsAsked = async (call: () => Promise<unknown>) => {
     bad.asked.length = 0;
     for (const deadline = new Deadline(); bad.asked.length === 0; deadline.check()) {
-// After a failure, the client prefers the other node for a while.
-world.pass(CLIENT_LIMITS.unavailableRestMs);
-await call();
-}
+      // After a failure, the client prefers the other node for a while.
+      world.pass(CLIENT_LIMITS.unavailableRestMs);
+      await call();
+    }
   };
   bad.instead = (_asked, response) => response.destroy() !== undefined;
   await untilBadIsAsked(() => db.batch(read));

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
 import { eventually } from "../eventually.js";
-import { DETECTS_FAILURES, PATIENCE_MS } from "../patience.js";
+import { DETECTS_FAILURES } from "../patience.js";
 import { ProcessCluster } from "../process-cluster.js";
 
 let cluster: ProcessCluster;
@@ -12,7 +12,7 @@ let db: MurmurClient;
 before(async () => {
   cluster = await ProcessCluster.create({ nodes: 5, pace: DETECTS_FAILURES });
   await cluster.startAll();
-  db = new MurmurClient({ nodes: [cluster.url("n1")], timeoutMs: PATIENCE_MS });
+  db = new MurmurClient({ nodes: [cluster.url("n1")], timeoutMs: 5000 });
 });
 after(async () => {
   await db.close();

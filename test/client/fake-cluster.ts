@@ -182,3 +182,6 @@ export function reply(response: ServerResponse, status: number, json: object, he
 export function problem(response: ServerResponse, status: number, code: string, more: object = {}, headers = {}): true {
   return reply(response, status, { status, code, detail: "as told", mayHaveApplied: false, ...more }, headers);
 }
+
+/** A timeout that no call on a real clock reaches, even on a busy machine. */
+export const LONG_MS = 60_000;

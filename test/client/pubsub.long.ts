@@ -7,7 +7,7 @@ import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
 import { eventually } from "../eventually.js";
-import { PATIENCE_MS } from "../patience.js";
+import { DETECTS_FAILURES, PATIENCE_MS } from "../patience.js";
 import { startCluster } from "../patient-cluster.js";
 
 test("publish and subscribe", async (context) => {
@@ -17,8 +17,8 @@ test("publish and subscribe", async (context) => {
     carts: ["read:carts", "write:carts"],
     losing: ["read:carts"],
   };
-  const limits = { subscriberHeartbeatMs: 300, subscriberBytesPendingMax: 65_536 };
-  const cluster = await startCluster({ tokens, limits, durability: "os" });
+  const limits = { subscriberHeartbeatMs: 300, subscriberBytesPendingMax: 65_536, publishWaitMs: 5000 };
+  const cluster = await startCluster({ tokens, limits, durability: "os" }, DETECTS_FAILURES);
   const clients: MurmurClient[] = [];
   context.after(async () => {
     await Promise.all(clients.map((client) => client.close()));

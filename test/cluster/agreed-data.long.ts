@@ -6,6 +6,7 @@ import { after, test } from "node:test";
 import Database from "better-sqlite3";
 import { SPACE } from "../../src/core/replica/rows.js";
 import { eventually } from "../eventually.js";
+import { DETECTS_FAILURES } from "../patience.js";
 import { type Answer, eachOf, ProcessCluster } from "../process-cluster.js";
 
 const KEYS = 24;
@@ -17,7 +18,12 @@ const lines = [
   "  jobs: { type: register, writes: agreed }",
   "  steps: { type: row, writes: agreed }",
 ];
-const cluster: ProcessCluster = await ProcessCluster.create({ nodes: 4, partitions: 16, lines });
+const cluster: ProcessCluster = await ProcessCluster.create({
+  nodes: 4,
+  partitions: 16,
+  lines,
+  pace: DETECTS_FAILURES,
+});
 after(() => cluster.close());
 
 const keys = Array.from({ length: KEYS }, (_, index) => `key-${index}`);

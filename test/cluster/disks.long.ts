@@ -3,10 +3,15 @@ import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { after, test } from "node:test";
 import { eventually } from "../eventually.js";
+import { DETECTS_FAILURES } from "../patience.js";
 import { eachOf, ProcessCluster } from "../process-cluster.js";
 
 const KEYS = 400;
-const cluster: ProcessCluster = await ProcessCluster.create({ nodes: 5, lines: ["durability: os"] });
+const cluster: ProcessCluster = await ProcessCluster.create({
+  nodes: 5,
+  lines: ["durability: os"],
+  pace: DETECTS_FAILURES,
+});
 after(() => cluster.close());
 
 const keys = Array.from({ length: KEYS }, (_, index) => `key ${index}`);

@@ -8,6 +8,7 @@ import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { NEWEST_FORMAT } from "../../src/server/storage/format.js";
+import { DETECTS_FAILURES } from "../patience.js";
 import { ProcessCluster } from "../process-cluster.js";
 import { createStore } from "../server/storage/storage-real.js";
 import { LossyDisk } from "./lossy-disk.js";
@@ -145,7 +146,7 @@ test("a node without room for a copy of its store says how much it needs, and no
   }));
 
 test("a node that was marked after a failed sync is still ready: it and another one are a quorum of three", async () => {
-  const cluster = await ProcessCluster.create({ nodes: 3, partitions: 16 });
+  const cluster = await ProcessCluster.create({ nodes: 3, partitions: 16, pace: DETECTS_FAILURES });
   try {
     await cluster.startAll();
     assert.equal((await cluster.put("n1", "b", "key", VALUE)).status, 204);

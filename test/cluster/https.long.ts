@@ -7,6 +7,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
+import { DETECTS_FAILURES } from "../patience.js";
 import { eachOf, ProcessCluster, TYPED_BUCKETS } from "../process-cluster.js";
 
 /** The lines that the page adds to cluster.yaml. Without the last three, the cluster takes nothing unsecured. */
@@ -69,7 +70,7 @@ async function eachNodeHas(cluster: ProcessCluster, values: ReadonlyMap<string, 
 }
 
 test("a cluster is secured without downtime, and then serves https alone", async () => {
-  const cluster = await ProcessCluster.create({ nodes: 3, lines: TYPED_BUCKETS });
+  const cluster = await ProcessCluster.create({ nodes: 3, lines: TYPED_BUCKETS, pace: DETECTS_FAILURES });
   try {
     await cluster.startAll();
     const plain = cluster.ids.map((id) => cluster.url(id));

@@ -15,7 +15,7 @@ import { backupsIn } from "../../src/server/storage/backup-folder.js";
 import type { TestCluster } from "../../src/testing/start-cluster.js";
 import { murmur } from "../cli/harness.js";
 import { eventually } from "../eventually.js";
-import { PATIENCE_MS } from "../patience.js";
+import { DETECTS_FAILURES_SLOWLY, PATIENCE_MS } from "../patience.js";
 import { paced, startCluster } from "../patient-cluster.js";
 import { eachOf } from "../process-cluster.js";
 import { createCluster } from "../unstarted-cluster.js";
@@ -151,7 +151,7 @@ async function change(context: TestContext, cluster: TestCluster, edit: string, 
 test("three nodes grow to five, one is replaced, and they shrink to three; a backup of the five is restored", async (context) => {
   const backups = mkdtempSync(join(tmpdir(), "murmur-members-"));
   context.after(() => rmSync(backups, { recursive: true, force: true }));
-  const cluster = await startCluster({ ...OPTIONS, nodes: 3 });
+  const cluster = await startCluster({ ...OPTIONS, nodes: 3 }, DETECTS_FAILURES_SLOWLY);
   context.after(() => cluster.stop());
   const db = clientOf(context, cluster);
   await fill(db);

@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { eventually } from "../eventually.js";
+import { DETECTS_FAILURES } from "../patience.js";
 import { eachOf, ProcessCluster } from "../process-cluster.js";
 
 const KEYS = Array.from({ length: 40 }, (_, index) => `key ${index}`);
@@ -14,7 +15,12 @@ const LIVING = "living";
 let cluster: ProcessCluster;
 
 before(async () => {
-  cluster = await ProcessCluster.create({ nodes: 3, partitions: 8, lines: [`limits: ${JSON.stringify(LIMITS)}`] });
+  cluster = await ProcessCluster.create({
+    nodes: 3,
+    partitions: 8,
+    pace: DETECTS_FAILURES,
+    lines: [`limits: ${JSON.stringify(LIMITS)}`],
+  });
   await cluster.startAll();
   assert.equal((await cluster.put("n1", "b", LIVING, "for ever", "?w=ALL")).status, 204);
 });

@@ -8,7 +8,7 @@ import { DETECTS_FAILURES } from "../patience.js";
 import { eachOf, ProcessCluster } from "../process-cluster.js";
 
 test("a node whose data directory was deleted catches up before it is ready", async () => {
-  const other = await ProcessCluster.create({ nodes: 3 });
+  const other = await ProcessCluster.create({ nodes: 3, pace: DETECTS_FAILURES });
   try {
     await other.startAll();
     const keys = Array.from({ length: 500 }, (_, index) => `key ${index}`);
@@ -25,7 +25,7 @@ test("a node whose data directory was deleted catches up before it is ready", as
       assert.equal(String((await other.get("n2", "b", key, "?r=ONE")).body), `of ${key}`);
     });
     await eventually(
-      () => other.get("n2", "b", "key 0", "?r=QUORUM"),
+      () => other.get("n2", "b", "key 0", "?r=QUORUM&timeout=2s"),
       ({ status }) => status === 503,
     );
   } finally {

@@ -3,11 +3,14 @@ import { test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
 import { murmur } from "../cli/harness.js";
 import { eventually } from "../eventually.js";
-import { PATIENCE_MS } from "../patience.js";
+import { DETECTS_FAILURES_SLOWLY, PATIENCE_MS } from "../patience.js";
 import { startCluster } from "../patient-cluster.js";
 
 test("a test cluster adds, replaces and removes nodes, gets more copies, and gains and loses a datacenter", async (context) => {
-  const cluster = await startCluster({ nodes: 2, partitions: 16, limits: { pingIntervalMs: 500 } });
+  const cluster = await startCluster(
+    { nodes: 2, partitions: 16, limits: { pingIntervalMs: 500 } },
+    DETECTS_FAILURES_SLOWLY,
+  );
   context.after(() => cluster.stop());
   const keys = Array.from({ length: 50 }, (_, index) => `k${index}`);
   const command = async (line: string) => {

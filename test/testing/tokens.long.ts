@@ -5,11 +5,11 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
 import { start, temporaryFolder } from "../cli/harness.js";
-import { PATIENCE_MS } from "../patience.js";
+import { DETECTS_FAILURES, PATIENCE_MS } from "../patience.js";
 import { startCluster } from "../patient-cluster.js";
 
 test("a client and the command use tokens, and nodes that were down learn of new and revoked ones", async () => {
-  const cluster = await startCluster({ tokens: { admin: ["admin"], shop: ["read", "write:carts"] } });
+  const cluster = await startCluster({ tokens: { admin: ["admin"], shop: ["read", "write:carts"] } }, DETECTS_FAILURES);
   const clients: MurmurClient[] = [];
   const clientWith = (token: string | undefined, nodes = cluster.urls) => {
     const client = new MurmurClient({ nodes, timeoutMs: PATIENCE_MS, ...(token === undefined ? {} : { token }) });

@@ -11,8 +11,8 @@ import { MurmurClient, type MurmurError, TimeoutError } from "../../../src/clien
 import { Murmur } from "../../../src/client/documents/hocuspocus.js";
 import { MurmurPubSub, MurmurShareDB } from "../../../src/client/documents/sharedb.js";
 import { YjsStore } from "../../../src/client/documents/yjs.js";
-import { startCluster } from "../../../src/testing/start-cluster.js";
 import { eventually } from "../../eventually.js";
+import { startCluster } from "../../patient-cluster.js";
 import { BUCKETS, faultyTyping, textOf, updatesOf } from "./harness.js";
 
 const limits = { requestDeadlineMs: 10_000 };

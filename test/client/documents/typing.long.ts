@@ -17,7 +17,7 @@ import { SimRandom } from "../../../src/sim/random.js";
 import { murmur, temporaryFolder } from "../../cli/harness.js";
 import { FAIR, Wire } from "../../cluster/torture/proxy.js";
 import { eventually } from "../../eventually.js";
-import { DETECTS_FAILURES, PATIENCE_MS } from "../../patience.js";
+import { DETECTS_FAILURES } from "../../patience.js";
 import { startCluster } from "../../patient-cluster.js";
 import { SEED } from "../../seed.js";
 import { BUCKETS, Typist, textOf } from "./harness.js";
@@ -34,7 +34,7 @@ const cluster = await startCluster(
   { nodes: Number(MURMUR_TYPING_NODES), buckets: BUCKETS, durability: "os", limits },
   DETECTS_FAILURES,
 );
-const client = new MurmurClient({ nodes: cluster.urls, timeoutMs: PATIENCE_MS });
+const client = new MurmurClient({ nodes: cluster.urls, timeoutMs: 10_000 });
 const store = new YjsStore({ client });
 
 /** It reaches the nodes through proxies, so that it can be cut off. */

@@ -4,13 +4,19 @@ import { once } from "node:events";
 import { test } from "node:test";
 import { Redis } from "ioredis";
 import { createClient, WatchError } from "redis";
+import { DETECTS_FAILURES_SLOWLY } from "../../patience.js";
 import { startCluster } from "../../patient-cluster.js";
 
 test("ioredis and node-redis", async (context) => {
-  const cluster = await startCluster({
-    buckets: { exact: { writes: "agreed" } },
-    redis: { rules: [{ keys: "x:*", bucket: "exact" }] },
-  });
+  const cluster = await startCluster(
+    {
+      buckets: { exact: { writes: "agreed" } },
+      redis: { rules: [{ keys: "x:*", bucket: "exact" }] },
+      // Commands that the killed owner has got wait for their deadline.
+      limits: { requestDeadlineMs: 4000, publishWaitMs: 4000 },
+    },
+    DETECTS_FAILURES_SLOWLY,
+  );
   const [first, second, third] = cluster.nodes.map(({ redisUrl }) => redisUrl) as [string, string, string];
   const [io, listener] = [new Redis(cluster.redisUrl), new Redis(third)];
   const others = await Promise.all([first, second].map((url) => createClient({ url }).connect()));

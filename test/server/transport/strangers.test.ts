@@ -165,7 +165,7 @@ describe("a node that dials another", () => {
   });
 
   test("does not give up because a stranger claims to be accepted by others", async () => {
-    const [alone] = (await cluster(["n1"])) as [Member];
+    const [alone] = (await cluster(["n1"], { limits: { ...TEST_LIMITS, handshakeDeadlineMs: 2000 } })) as [Member];
     const facts = FACTS.map((fact) => (fact[0] === "cluster" ? (["cluster", "x"] as const) : fact));
     const stranger = { ...partyOf("n2", newInstance(random), facts, undefined), isSettled: () => true };
     await assert.rejects(introduce(stranger, alone.id, alone.port, random));
