@@ -1,6 +1,7 @@
 /** Installing a package never harms a running node: neither one of an earlier release, nor one of this release. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import { randomUUID } from "node:crypto";
 import {
   cpSync,
   existsSync,
@@ -50,6 +51,15 @@ class Project {
     for (const part of ["package.json", "dist/src"])
       cpSync(join(from, part), join(this.installed, part), { recursive: true, filter });
     symlinkSync(join(checkout, "node_modules"), join(this.installed, "node_modules"));
+  }
+
+  /** Gives the installed package a better-sqlite3 of its own, in new files. */
+  installSqlite(): void {
+    const folder = join(this.installed, "dist/node_modules/better-sqlite3");
+    rmSync(folder, { recursive: true, force: true });
+    for (const part of ["package.json", "lib", "build/Release/better_sqlite3.node"]) {
+      cpSync(join(checkout, "node_modules/better-sqlite3", part), join(folder, part), { recursive: true });
+    }
   }
 
   uninstall(): void {
@@ -200,4 +210,42 @@ test("a node of this release needs no file of its package, and starts no thread 
   assert.equal(await statusOf(node, "/v1/buckets/carts/keys/cart"), 300);
   project.install(packed);
   await assertMergesAgain(node);
+});
+
+const FIRST = RELEASES[0] as Release;
+
+test("a node of an earlier release ends before it opens its store with a second SQLite", {
+  skip: reasonToSkip(FIRST) ?? false,
+}, async (context) => {
+  const project = new Project();
+  project.install(packageOf(FIRST));
+  const node = await startInstalled(context, project);
+  project.install(packed);
+  project.installSqlite();
+  const options = { method: "PUT", body: "x".repeat(200 * KIB) };
+  await eventually(async () => {
+    await fetch(`${node.url}/v1/buckets/files/keys/${randomUUID()}`, options).catch(() => undefined);
+    return node.state === "down";
+  });
+  assert.match(node.lastLines, /another better-sqlite3 was installed/);
+});
+
+test("a store of this release starts no thread after better-sqlite3 was installed anew", () => {
+  const project = new Project();
+  project.install(packed);
+  project.installSqlite();
+  const program = `
+    import { copyFileSync, renameSync } from "node:fs";
+    import { DEFAULT_LIMITS as limits } from "./src/core/config/limits.js";
+    import { openStorage } from "./src/server/storage/storage.js";
+    const store = openStorage({ dir: "store", durability: "os", limits, log: { info() {}, warn: console.log } });
+    const binary = "node_modules/better-sqlite3/build/Release/better_sqlite3.node";
+    copyFileSync(binary, "new.node");
+    renameSync("new.node", binary);
+    store.rebuild(() => store.close(() => {}));
+    store.release();`;
+  const cwd = join(project.installed, "dist");
+  writeFileSync(join(cwd, "program.js"), program);
+  const output = execFileSync(process.execPath, ["program.js"], { cwd, encoding: "utf8" });
+  assert.match(output, /could not be copied.*better-sqlite3 was removed or installed anew/s);
 });
