@@ -16,3 +16,8 @@ security:
   tokensFile: ./tokens
   tls: { ca: ./ca.crt, cert: "./{id}.crt", key: "./{id}.key" }
   allowedHosts: [murmur-clients]      # the service for clients
+
+# For Redis' clients (docs/redis.md), take the comment signs away before their first write. Without this bucket, a first SET
+# makes `redis` an ordinary bucket for good, and a node that has rows of it does not start with these lines.
+# buckets:
+#   redis: { type: redis }

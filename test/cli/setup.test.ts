@@ -51,6 +51,7 @@ test("init --hosts makes a folder for each host with which its node can start, a
     const path = join(folder, "hosts", host, "cluster.yaml");
     const config = read(path);
     assert.equal(config.cluster, "shop");
+    assert.equal(config.buckets.get("redis")?.type, "redis");
     assert.deepEqual(fileMistakes(config, path), []);
     const { cert, key } = readTlsFiles(config.security.tls as TlsFiles);
     assert.match(String(cert), /^-----BEGIN CERTIFICATE/);

@@ -67,9 +67,10 @@ security:
   tls: { ca: ./tls/ca.crt, cert: ./tls/node.crt, key: ./tls/node.key }
 
 # A bucket that is not named here is a register: the last write wins. For other types, name it before its first write:
-# buckets:
-#   carts: { type: siblings }
-#   visits: { type: counter }
+buckets:
+  redis: { type: redis }      # the keys of Redis' clients (docs/redis.md)
+  # carts: { type: siblings }
+  # visits: { type: counter }
 `;
 }
 
