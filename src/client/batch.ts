@@ -34,7 +34,14 @@ import {
   singleOf,
 } from "./values.js";
 
-type Write = AnyWrite & BatchRead;
+/** Under this name `murmur import` gives a key that is not text, in base64url. The write's `key` is empty then. */
+export const KEY64: unique symbol = Symbol("key64");
+
+export interface BinaryKey {
+  readonly [KEY64]?: string | undefined;
+}
+
+type Write = AnyWrite & BatchRead & BinaryKey;
 
 export async function runBatch(shared: ClientParts, options: BatchOptions): Promise<BatchResult> {
   const { fleet, learner } = shared;
@@ -104,7 +111,11 @@ export function batchOf(
     partial,
     return: options.return,
   };
-  const items = writes.map((write, index) => writeItem(shared, write, takesLatest, `writes[${index}]`));
+  const items = writes.map((write, index) => {
+    const item = writeItem(shared, write, takesLatest, `writes[${index}]`);
+    // Contexts are remembered by `key`, so none is that of a binary key.
+    return write.key === "" ? { ...item, key: undefined, key64: write[KEY64], context: undefined } : item;
+  });
   // The object stays open for the fields of each attempt.
   const head = `${jsonOf(settings, "").slice(0, -1)},"writes":${writesJson(items)}`;
   const [first] = addresses;
@@ -170,12 +181,12 @@ function resultOf(
   };
 }
 
-function checkItems(items: readonly BatchRead[]): void {
+function checkItems(items: readonly (BatchRead & BinaryKey)[]): void {
   let known: string | undefined;
-  for (const { bucket, key, sort } of items) {
+  for (const { bucket, key, [KEY64]: key64, sort } of items) {
     if (bucket !== known) checkBucket(bucket);
     known = bucket;
-    checkKey(key);
+    if (key !== "" || key64 === undefined) checkKey(key);
     if (sort !== undefined) checkKey(sort, "sort key");
   }
 }

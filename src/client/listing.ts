@@ -31,9 +31,9 @@ export async function listKeys(shared: ClientParts, bucket: string, options: Key
   const path = (timeoutMs: number) => `/v1/buckets/${bucket}/keys?${query}&timeout=${timeoutMs}ms`;
   const call = { method: "GET", path, isWrite: false, hasNewParameter: Boolean(prefix) } as const;
   const { json, from } = await askAny(shared, call, options);
-  const { keys, next } = json as { keys?: readonly string[]; next?: string | null };
+  const { keys, keys64, next } = json as { keys?: readonly string[]; keys64?: readonly string[]; next?: string | null };
   if (!Array.isArray(keys)) throw badAnswer("a page of keys", from.url, false);
-  return { keys, next: next ?? undefined };
+  return { keys, ...(keys64 === undefined ? {} : { keys64 }), next: next ?? undefined };
 }
 
 /** Requests the next page when the caller has read the last one to its end. */

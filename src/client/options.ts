@@ -491,6 +491,8 @@ export interface GetResult<Value = unknown> {
 
 export interface KeyPage {
   readonly keys: readonly string[];
+  /** The keys of this page that are not text, in base64url, if it has any. Only Redis' clients write such keys. */
+  readonly keys64?: readonly string[];
   /** Give it as `after` to read the next page. Undefined after the last page. */
   readonly next: string | undefined;
 }

@@ -74,6 +74,7 @@ export const ABILITIES = [
   "log", // core/rpc/log-messages.ts
   "pubsub", // core/rpc/pubsub-messages.ts
   "redis", // rows of that type, the operation `edit-redis` and its answers
+  "redis-databases", // keys that are not UTF-8 (util/redis-keys.ts), and the edits that look at the value
   "settings", // all buckets in the handshake, unless they do not fit
   "survey", // core/rpc/survey-messages.ts
   "tls", // only nodes that have a certificate

@@ -18,6 +18,7 @@ import {
 } from "../core/config/cluster.js";
 import type { Limits } from "../core/config/limits.js";
 import { PeerSettings } from "../core/membership/peer-settings.js";
+import type { CommonAbilities } from "../core/membership/redis-peers.js";
 import { sharedSettingsOf } from "../core/membership/shared-settings.js";
 import { asAnnounced, peersOf, wishOf } from "../core/node/live-config.js";
 import { Member } from "../core/node/node.js";
@@ -26,6 +27,7 @@ import { lastEndOf } from "../core/replica/hybrid-clock.js";
 import { holdsRows } from "../core/replica/rows.js";
 import type { Layout } from "../core/ring/layout.js";
 import { layoutSpecOf, replicationText } from "../core/ring/ring.js";
+import { openCommonAbilities } from "./common-abilities.js";
 import { asStored, bucketMisfit, noteRedisRules, noteSpelling, openLayout, otherCluster } from "./data-directory.js";
 import { createHttpServer, type HttpServer } from "./http/server/server.js";
 import { loadWebFiles } from "./http/web-files.js";
@@ -253,14 +255,15 @@ class Starting {
     const peerSettings = new PeerSettings(node.id, sharedSettingsOf(announced, node), log);
     const isAsking = mayAsk && record === undefined;
     this.announce(peerSettings, node, record, isAsking);
+    const common = openCommonAbilities(storage, peerSettings);
     const peers = peersOf(config, record?.state);
     const options = { self: node.id, bind: node.bind, port: node.peer, peers, facts: factsOf(announced, layout) };
     const shared = { secret: config.security.secret, security, limits, clock, random, log, meter };
     const onVerdict = (refusal: Refusal) => this.onVerdict(refusal);
     const transport = TcpTransport.listen({ ...options, ...shared, peerSettings, onVerdict }, (error) => {
       if (error !== undefined) this.fail(error.message);
-      else if (isAsking) this.ask(node, layout, peerSettings);
-      else this.join(node, layout, peerSettings);
+      else if (isAsking) this.ask(node, layout, peerSettings, common);
+      else this.join(node, layout, peerSettings, common);
     });
     this.transport = transport;
   }
@@ -274,13 +277,13 @@ class Starting {
     to.departures = record?.state.departures ?? {};
   }
 
-  private ask(node: NodeConfig, layout: Layout, peerSettings: PeerSettings): void {
+  private ask(node: NodeConfig, layout: Layout, peerSettings: PeerSettings, common: CommonAbilities): void {
     const transport = this.transport as TcpTransport;
     const parts = { world: this.worldWith(transport), limits: this.limits, peerSettings, layout };
     askForState({ ...parts, hasTriedAll: () => transport.hasTriedAll, isCancelled: () => this.isOver }, (hasAsked) => {
       if (this.isOver) return;
       this.announce(peerSettings, node, undefined);
-      if (!hasAsked) return this.join(node, layout, peerSettings);
+      if (!hasAsked) return this.join(node, layout, peerSettings, common);
       // The connections were made without comparing the layouts, so all are made anew.
       this.transport = undefined;
       transport.close(() => this.openLayout(node, false));
@@ -293,7 +296,7 @@ class Starting {
     return { clock, random, transport, meter, log: this.options.log, storage, bootId: this.options.bootId ?? bootId() };
   }
 
-  private join(node: NodeConfig, layout: Layout, peerSettings: PeerSettings): void {
+  private join(node: NodeConfig, layout: Layout, peerSettings: PeerSettings, common: CommonAbilities): void {
     const { log, newCluster, wrapTransport } = this.options;
     const { clock, random, meter, limits } = this;
     const tcp = this.transport as TcpTransport;
@@ -305,7 +308,7 @@ class Starting {
       tcp.setPeers(peersOf(this.config, record.state), mayStay);
     };
     const member = new Member(this.worldWith(wrapTransport?.(tcp, clock, random) ?? tcp), {
-      ...{ config: this.config, layout, self: node.id, newCluster, peerSettings },
+      ...{ config: this.config, layout, self: node.id, newCluster, peerSettings, common },
       ...{ hasLog: true, onState, onFatal: (message: string) => this.onFatal(message) },
     });
     const { config } = member;

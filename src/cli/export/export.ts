@@ -5,6 +5,7 @@
  * each key is read when its page comes, and a key that is deleted before that is missing.
  */
 import { setTimeout as sleep } from "node:timers/promises";
+import { REDIS_BUCKET } from "../../core/config/cluster.js";
 import type { ClusterStatus } from "../../server/http/node-api.js";
 import { utf8 } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
@@ -23,7 +24,7 @@ import {
 } from "../shared/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, onStopSignals, usage } from "../shared/exit.js";
 import { counted, grouped, ProgressLine, say, shown, span } from "../shared/terminal.js";
-import { COLUMNS, csvLine, jsonLine, type Write } from "./exported.js";
+import { COLUMNS, COLUMNS_WITH_KEY64, type Column, csvLine, jsonLine, type Write } from "./exported.js";
 import { type ExportProgress, type Output, OutputFile, Stdout } from "./output.js";
 
 interface ExportOptions extends ClusterOptions {
@@ -54,7 +55,9 @@ export async function exportBucket(bucket: string, options: ExportOptions): Prom
     path === undefined
       ? new Stdout({ after, records: 0 })
       : new OutputFile(path, { cluster: status.cluster, bucket, format }, resume);
-  const run = new ExportRun(new Reader(cluster, bucket, settings, options.consistency), output, bucket, format);
+  const columns = settings.type === "redis" || bucket === REDIS_BUCKET ? COLUMNS_WITH_KEY64 : COLUMNS;
+  const reader = new Reader(cluster, bucket, settings, options.consistency);
+  const run = new ExportRun(reader, output, bucket, format === "csv" ? columns : undefined);
   const line = new ProgressLine(() => run.progressed(line.elapsedMs));
   const offSignals = onStopSignals(
     () => run.stop(),
@@ -87,7 +90,8 @@ class ExportRun {
     private readonly reader: Reader,
     private readonly output: Output,
     private readonly bucket: string,
-    private readonly format: string,
+    /** Those of CSV; undefined for lines of JSON. */
+    private readonly columns: readonly Column[] | undefined,
   ) {
     this.records = output.begin.records;
   }
@@ -98,19 +102,22 @@ class ExportRun {
 
   async finish(): Promise<void> {
     let { after } = this.output.begin;
-    if (this.format === "csv" && after === undefined)
-      await this.output.write(`${COLUMNS.join(",")}\n`, this.output.begin);
-    const lineOf = this.format === "csv" ? csvLine : jsonLine;
+    const { bucket, columns } = this;
+    if (columns !== undefined && after === undefined)
+      await this.output.write(`${columns.join(",")}\n`, this.output.begin);
     let page = this.reader.keys(after);
     for (;;) {
-      const { keys, next } = await page;
+      const { keys, keys64 = [], next } = await page;
+      if (keys64.length > 0 && columns?.includes("key64") === false) {
+        throw usage(`${bucket} has keys that are not text, and its CSV has no column for them; use --format ndjson`);
+      }
       // The next page is requested while the values of this one are read. If it fails, the error is thrown in the next
       // round.
       if (next !== null) page = this.reader.keys(next);
       page.catch(() => {});
       let text = "";
-      for await (const write of this.reader.writes(keys)) {
-        text += `${lineOf(this.bucket, write)}\n`;
+      for await (const write of this.reader.writes(keys, keys64)) {
+        text += `${columns === undefined ? jsonLine(bucket, write) : csvLine(bucket, write, columns)}\n`;
         this.records++;
       }
       after = next ?? undefined;
@@ -134,9 +141,17 @@ function shareBefore(key: string): number {
   return Number(BigInt.asUintN(64, tokenOf(utf8(key)) + 2n ** 63n)) / 2 ** 64;
 }
 
+interface KeyPage {
+  readonly keys: readonly string[];
+  readonly keys64?: readonly string[];
+  readonly next: string | null;
+}
+
 interface Address {
   readonly bucket: string;
-  readonly key: string;
+  /** One of these two names the key. */
+  readonly key?: string;
+  readonly key64?: string;
   readonly sort?: string;
 }
 
@@ -170,13 +185,14 @@ class Reader {
     this.isAdded = ["counter", "set"].includes(this.hasCells ? (cells ?? "") : type);
   }
 
-  keys(after: string | undefined): Promise<{ readonly keys: readonly string[]; readonly next: string | null }> {
+  keys(after: string | undefined): Promise<KeyPage> {
     const path = `/v1/buckets/${this.bucket}/keys`;
     return this.ask((limit) => ({ method: "GET", path, query: { limit, after, r: this.level } }), "listKeysMax");
   }
 
-  async *writes(keys: readonly string[]): AsyncGenerator<Write> {
+  async *writes(keys: readonly string[], keys64: readonly string[]): AsyncGenerator<Write> {
     const { bucket } = this;
+    yield* this.read(keys64.map((key64) => ({ bucket, key64 })));
     if (!this.hasCells) yield* this.read(keys.map((key) => ({ bucket, key })));
     for (let first = 0; first < keys.length && this.hasCells; first += ROWS_AT_ONCE) {
       const some = keys.slice(first, first + ROWS_AT_ONCE);
@@ -250,14 +266,20 @@ class Reader {
   }
 }
 
-function* writesOf({ key, sort }: Address, result: Result, isAdded: boolean): Generator<Write> {
+function* writesOf({ key = "", key64, sort }: Address, result: Result, isAdded: boolean): Generator<Write> {
   if (result.status === 404) return;
-  if (result.status >= 400) throw new CommandFailure(EXIT.failure, `${shown(key)}: ${result.code}: ${result.detail}`);
+  if (result.status >= 400)
+    throw new CommandFailure(EXIT.failure, `${shown(key64 ?? key)}: ${result.code}: ${result.detail}`);
   const values = result.status === 300 ? (result.siblings ?? []) : [result as Value];
   for (const { value, contentType, expiresAt, op } of values) {
     const bytes = Buffer.from(value, "base64");
     // A counter or set is exported as a change of an empty one: `{"value":5}` becomes `{"add":5}`.
     const change = isAdded ? bytes.toString().replace('{"value":', '{"add":') : op;
-    yield { key, sort, content: change === undefined ? { value: bytes, contentType, expiresAt } : { op: change } };
+    yield {
+      key,
+      key64,
+      sort,
+      content: change === undefined ? { value: bytes, contentType, expiresAt } : { op: change },
+    };
   }
 }

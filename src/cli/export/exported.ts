@@ -7,16 +7,21 @@
  *
  * `value` is a text or JSON. Any other value is in `value64`, as base64. JSON of several lines is in both: in `value`
  * without its white space, for programs such as jq, and in `value64` byte for byte. In CSV, these fields are columns.
+ * A key that is not UTF-8 is in `key64`, as base64url, in place of `key`: Redis' clients write such keys.
  * An import also reads the lines of `murmur get --json`, which have all values in base64.
  */
 
 import { isUtf8 } from "node:buffer";
+import { textOf } from "../../util/bytes.js";
 import { essenceOf, JSON_TYPE } from "../../util/json-value.js";
+import { parseStoredName } from "../../util/redis-keys.js";
 import { compact, jsonAt } from "../shared/exact-json.js";
 
 /** One write of a key, or of a cell of it. */
 export interface Write {
+  /** Empty if the key is not text. Then `key64` has it. */
   readonly key: string;
+  readonly key64?: string | undefined;
   readonly sort?: string | undefined;
   readonly content: Put | Change;
 }
@@ -36,11 +41,14 @@ export interface Change {
 export class Invalid extends Error {}
 
 export const COLUMNS = ["bucket", "key", "sort", "contentType", "expiresAt", "value", "value64", "op"] as const;
-type Fields = { readonly [Name in (typeof COLUMNS)[number]]?: string };
+/** The columns for a bucket of Redis' clients. */
+export const COLUMNS_WITH_KEY64 = [...COLUMNS, "key64"] as const;
+export type Column = (typeof COLUMNS_WITH_KEY64)[number];
+type Fields = { readonly [Name in Column]?: string };
 
 /** In a line of JSON, `value` and `op` are JSON too. In a CSV column, they are plain text. */
-function fieldsOf(bucket: string, { key, sort, content }: Write): Fields {
-  const owner = { bucket, key, ...(sort === undefined ? {} : { sort }) };
+function fieldsOf(bucket: string, { key, key64, sort, content }: Write): Fields {
+  const owner = { bucket, ...(key64 === undefined ? { key } : { key64 }), ...(sort === undefined ? {} : { sort }) };
   if ("op" in content) return { ...owner, op: content.op };
   const { value, contentType, expiresAt } = content;
   const head = { ...owner, contentType, ...(expiresAt === undefined ? {} : { expiresAt }) };
@@ -68,14 +76,20 @@ function parsed(text: string): unknown {
 export function jsonLine(bucket: string, write: Write): string {
   const { value, op, ...head } = fieldsOf(bucket, write);
   const isText = "contentType" in write.content && !isJson(write.content.contentType);
-  const start = JSON.stringify(head).slice(0, -1);
+  const start = JSON.stringify(write.key64 === undefined ? head : { ...head, ...databaseOf(write.key64) }).slice(0, -1);
   if (op !== undefined) return `${start},"op":${op}}`;
   return value === undefined ? `${start}}` : `${start},"value":${isText ? JSON.stringify(value) : value}}`;
 }
 
-export function csvLine(bucket: string, write: Write): string {
+/** For readers of the file: the database of a key of Redis' clients, and its name there if that is text. */
+function databaseOf(key64: string): { readonly db?: number; readonly name?: string | undefined } {
+  const parsed = parseStoredName(Buffer.from(key64, "base64url").toString("latin1"));
+  return parsed === undefined ? {} : { db: parsed.db, name: textOf(Buffer.from(parsed.name, "latin1")) };
+}
+
+export function csvLine(bucket: string, write: Write, columns: readonly Column[] = COLUMNS): string {
   const fields = fieldsOf(bucket, write);
-  return COLUMNS.map((name) => csvField(fields[name] ?? "")).join(",");
+  return columns.map((name) => csvField(fields[name] ?? "")).join(",");
 }
 
 function csvField(text: string): string {
@@ -84,9 +98,10 @@ function csvField(text: string): string {
 
 /** The writes of a line of an export, or of `murmur get --json`. Undefined for any other object. Throws Invalid. */
 export function writesOfLine(object: Record<string, unknown>, line: string): readonly Write[] | undefined {
-  const { bucket, key, sort, contentType, value, value64, op, expiresAt, found, context, status } = object;
-  if (typeof bucket !== "string" || typeof key !== "string") return undefined;
-  const owner = { key, sort: typeof sort === "string" ? sort : undefined };
+  const { bucket, key, key64, sort, contentType, value, value64, op, expiresAt, found, context, status } = object;
+  if (typeof bucket !== "string" || typeof (key ?? key64) !== "string") return undefined;
+  const named = typeof key === "string" ? { key } : keyOfBase64(key64 as string);
+  const owner = { ...named, sort: typeof sort === "string" ? sort : undefined };
   if (typeof found === "boolean" && (typeof context === "string" || typeof status === "number")) {
     return valuesOfRead(object).map((content) => ({ ...owner, content }));
   }
@@ -96,6 +111,13 @@ export function writesOfLine(object: Record<string, unknown>, line: string): rea
   const text = isText || value === undefined ? (value as string | undefined) : jsonAt(line, ["value"]);
   const inOneLine = isText || !/[\r\n]/.test(text ?? "") ? text : compact(text as string);
   return [{ ...owner, content: putOf(contentType, expiresAt ?? undefined, inOneLine, value64) }];
+}
+
+function keyOfBase64(key64: string): Pick<Write, "key" | "key64"> {
+  const bytes = Buffer.from(key64, "base64url");
+  if (bytes.toString("base64url") !== key64) throw new Invalid("key64 is not base64url without padding");
+  const text = textOf(bytes);
+  return text === undefined ? { key: "", key64 } : { key: text };
 }
 
 /** The values in a line of `murmur get --json`. */
@@ -139,9 +161,10 @@ export function isExportHeader(columns: readonly string[]): boolean {
   return COLUMNS.every((name, index) => columns[index] === name);
 }
 
-export function writeOfRow(fields: readonly string[]): Write {
+export function writeOfRow(fields: readonly string[], columns: readonly (string | undefined)[] = COLUMNS): Write {
   const [, key = "", sort = "", contentType = "", expiresAt = "", value = "", value64 = "", op = ""] = fields;
-  const owner = { key, sort: sort === "" ? undefined : sort };
+  const named = key === "" ? keyOfBase64(fields[columns.indexOf("key64")] ?? "") : { key };
+  const owner = { ...named, sort: sort === "" ? undefined : sort };
   if (op !== "") {
     if (!op.trimStart().startsWith("{") || parsed(op) === undefined) throw new Invalid("op: expected a JSON object");
     return { ...owner, content: { op } };

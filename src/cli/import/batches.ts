@@ -35,7 +35,9 @@ export interface Batch {
 /** The most bytes of records in a batch, unless one record is larger. In base64, they still fit into a request. */
 const BATCH_BYTES = 1_048_576;
 
-export function idOf({ key, sort }: Write): string {
+export function idOf({ key, key64, sort }: Write): string {
+  // No key that is text has half a character.
+  if (key64 !== undefined) return `\udc00${key64}`;
   return sort === undefined ? key : `${key}\u0000${sort}`;
 }
 

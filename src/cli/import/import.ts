@@ -11,7 +11,7 @@
 import { randomBytes } from "node:crypto";
 import { setMaxListeners } from "node:events";
 import { existsSync } from "node:fs";
-import { JsonOp } from "../../client/batch.js";
+import { JsonOp, KEY64 } from "../../client/batch.js";
 import { LEVEL_NAMES } from "../../core/config/limits.js";
 import type { ClusterStatus } from "../../server/http/node-api.js";
 import type { Write } from "../export/exported.js";
@@ -175,12 +175,12 @@ class ImportRun {
 }
 
 /** A write of a batch. Values are bytes and changes are JSON text, so that their numbers keep their digits. */
-function itemOf(bucket: string, { key, sort, content }: Write, idempotencyKey: string | undefined): Item {
+function itemOf(bucket: string, { key, key64, sort, content }: Write, idempotencyKey: string | undefined): Item {
   if ("op" in content) return { bucket, key, sort, idempotencyKey, op: new JsonOp(content.op) as object };
   const { value, contentType, expiresAt } = content;
   // A value that has expired since the export expires at once.
   const ttl = expiresAt === undefined ? undefined : Math.max(1, Date.parse(expiresAt) - Date.now());
-  return { bucket, key, sort, idempotencyKey, value, contentType, ttl };
+  return { bucket, key, [KEY64]: key64, sort, idempotencyKey, value, contentType, ttl };
 }
 
 function asFailure(error: unknown): CommandFailure {

@@ -91,7 +91,7 @@ async function* csvWrites(source: Source, table: Table, options: RecordOptions):
     if (place <= headerLine || isNoRow(raw.toString("latin1", 0, 8))) continue;
     const trouble = row.trouble ?? widthTrouble(row, columns.length);
     if (trouble !== undefined) yield { place, raw, trouble };
-    else if (table.isExport) yield* recordsFrom(place, raw, options, () => [writeOfRow(fields)]);
+    else if (table.isExport) yield* recordsFrom(place, raw, options, () => [writeOfRow(fields, columns)]);
     else {
       const isThere = (index: number) => columns[index] !== undefined || (fields[index] ?? "") !== "";
       const entries = namesOf.map((name, index) => [name, fields[index] ?? ""] as const);
@@ -201,13 +201,18 @@ function writeOf(parsed: Parsed, options: RecordOptions): Write {
 }
 
 function checked(place: number, raw: Buffer, write: Write, { hasCells, type }: RecordOptions): ImportRecord {
-  const trouble = keyTrouble(write.key) ?? (write.sort === undefined ? undefined : keyTrouble(write.sort));
+  const { key, key64, sort } = write;
+  const trouble =
+    (key64 === undefined ? keyTrouble(key) : undefined) ?? (sort === undefined ? undefined : keyTrouble(sort));
   if (trouble !== undefined) return { place, raw, trouble };
   if (hasCells !== (write.sort !== undefined)) {
     const reason = hasCells
       ? "this bucket has rows: name the field with the sort key with --sort"
       : "only rows have a sort key";
     return { place, raw, trouble: reason };
+  }
+  if (key64 !== undefined && type !== "redis" && type !== "register") {
+    return { place, raw, trouble: `a key that is not text is for Redis' clients, but the bucket is of type ${type}` };
   }
   const isChange = "op" in write.content;
   if (isChange === CHANGED.has(type)) return { place, raw, write };

@@ -6,13 +6,14 @@
  * tried again, up to ATTEMPTS_MAX times.
  */
 import { setTimeout as sleep } from "node:timers/promises";
+import type { BinaryKey } from "../../client/batch.js";
 import { type BatchChange, type BatchPut, type MurmurClient, MurmurError } from "../../client/client.js";
 import type { Cluster } from "../shared/cluster.js";
 import { CommandFailure, EXIT } from "../shared/exit.js";
 import { OtherCluster, UNMET } from "../shared/expected-cluster.js";
 import { clientOf, commandFailureOf } from "../shared/library.js";
 
-export type Item = BatchPut | BatchChange;
+export type Item = (BatchPut | BatchChange) & BinaryKey;
 
 /** Undefined: the record is stored. A text: why the cluster will never accept this record. */
 type Refusal = string | undefined;

@@ -12,7 +12,7 @@ import { invocation } from "../shared/invocation.js";
 import { jsonLine, keyBeforeZero, keyLine, sortLine, wordFor } from "../shared/one-line.js";
 import { printPages } from "../shared/pages.js";
 import { contentLine, type Sibling } from "../shared/siblings.js";
-import { shellWord } from "../shared/terminal.js";
+import { counted, say, shellWord } from "../shared/terminal.js";
 import { type KeyOptions, openForKeys } from "./get-put.js";
 
 interface ListOptions extends KeyOptions {
@@ -26,17 +26,26 @@ export async function list(bucket: string, options: ListOptions): Promise<ExitCo
   checkBucket(bucket);
   const path = `/v1/buckets/${bucket}/keys`;
   const { consistency: r, timeout, limit, prefix, json, null: isBeforeZero } = options;
-  return printPages<string>(await openForKeys(options), {
+  let leftOut = 0;
+  const exitCode = await printPages<string>(await openForKeys(options), {
     items: "keys",
     limitName: "listKeysMax",
     limit,
     from: options.after,
     question: (after, limit) => ({ method: "GET", path, query: { limit, after, prefix, r, timeout } }),
     lineOf: (key) => (json ? jsonLine({ bucket, key }) : isBeforeZero ? keyBeforeZero(key) : keyLine(key)),
+    linesOf64(keys64) {
+      if (json) return keys64.map((key64) => jsonLine({ bucket, key64 }));
+      leftOut += keys64.length;
+      return [];
+    },
     lineEnd: isBeforeZero ? "\0" : "\n",
     wayOn: (next) => `--after ${shellWord(next)}`,
     onNothing: () => sayIfUnknown(bucket, options),
   });
+  if (leftOut > 0)
+    say(`not shown: ${counted(leftOut, "key")} of Redis' databases 1 to 15, or not text; --json has all`);
+  return exitCode;
 }
 
 interface RangeOptions extends KeyOptions {

@@ -29,6 +29,8 @@ export interface Listing<Item> {
   readonly from: string | undefined;
   question(from: string | undefined, limit: string): ClusterRequest;
   lineOf(item: Item): string;
+  /** The lines for the keys of a page that are not text, which come in base64url. */
+  linesOf64?(keys64: readonly string[]): readonly string[];
   /** What ends each line, if not a line break. */
   readonly lineEnd?: string;
   /** The option that continues the listing at `next`. */
@@ -39,6 +41,7 @@ export interface Listing<Item> {
 
 interface Page<Item> {
   readonly items: readonly Item[];
+  readonly keys64: readonly string[];
   readonly next: string | undefined;
 }
 
@@ -52,9 +55,10 @@ export async function printPages<Item>(cluster: Cluster, listing: Listing<Item>)
   try {
     do {
       const page = await pages.ask(next ?? listing.from, left);
-      await printLines(page.items.map(listing.lineOf), listing.lineEnd);
-      left -= page.items.length;
-      isEmpty &&= page.items.length === 0;
+      const lines = [...page.items.map(listing.lineOf), ...(listing.linesOf64?.(page.keys64) ?? [])];
+      await printLines(lines, listing.lineEnd);
+      left -= lines.length;
+      isEmpty &&= lines.length === 0;
       next = page.next;
     } while (next !== undefined && left > 0);
   } catch (error) {
@@ -91,8 +95,9 @@ class Pages<Item> {
   private pageOf(answer: ClusterResponse): Page<Item> {
     if (answer.status !== 200) throw problemFailure(answer);
     const { items: name } = this.listing;
-    const { [name]: items, next } = jsonOf(answer) as { next?: string | null } & Partial<Record<typeof name, Item[]>>;
-    if (Array.isArray(items) && next !== undefined) return { items, next: next ?? undefined };
+    type Answer = { keys64?: string[]; next?: string | null } & Partial<Record<typeof name, Item[]>>;
+    const { [name]: items, keys64 = [], next } = jsonOf(answer) as Answer;
+    if (Array.isArray(items) && next !== undefined) return { items, keys64, next: next ?? undefined };
     throw new CommandFailure(EXIT.failure, `${answer.url} answered without ${name}: is it a murmur node?`);
   }
 }

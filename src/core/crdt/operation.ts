@@ -2,7 +2,7 @@
  * Operations: the changes that clients make, of all lattices, and the data that a replica needs to apply one.
  */
 import type { Context } from "./causal-context.js";
-import type { Edit } from "./redis-value.js";
+import type { AnyEdit } from "./redis-looking.js";
 import type { Stamp } from "./stamp.js";
 
 /** Replaces the value. */
@@ -49,7 +49,7 @@ export interface EditRedis {
   readonly kind: "edit-redis";
   /** What expires up to this time is gone. Milliseconds since 1970. */
   readonly nowMs: number;
-  readonly edits: readonly Edit[];
+  readonly edits: readonly AnyEdit[];
 }
 
 /** A client's change to one key; each lattice accepts its own kinds. */

@@ -44,7 +44,8 @@ export type Edit =
   | { readonly kind: "remove"; readonly type: Collection; readonly entries: Pairs<string | undefined> }
   | { readonly kind: "add"; readonly type: Exclude<ValueType, "set">; readonly name: string; readonly by: string };
 
-export const ANSWER_STATUSES = ["done", "wrong-type", "not-a-number", "overflow"] as const;
+/** `repeated` is only for messages: see `withoutRepeats` in redis-looking.ts. */
+export const ANSWER_STATUSES = ["done", "wrong-type", "not-a-number", "overflow", "repeated"] as const;
 
 /** The outcome of an edit. Unless it is `done`, nothing has changed. */
 export interface Answer {

@@ -17,6 +17,7 @@ import { joinSorted } from "../../util/sorted.js";
 import { contextUpTo, covers, EMPTY_CONTEXT, isEmptyContext, joinContexts, lastStampOf } from "./causal-context.js";
 import type { Answered, Content, GrowthLimits, Lattice, View } from "./lattice.js";
 import type { Change, EditRedis, Op, OpRefusal } from "./operation.js";
+import { type AnyEdit, decide, isLooking, withoutRepeats } from "./redis-looking.js";
 import {
   BOTTOM,
   decode,
@@ -39,6 +40,7 @@ import {
   type Edit,
   type Editable,
   isInteger,
+  scoreText,
   stringValue,
   sumOf,
   VALUE_JSON,
@@ -199,7 +201,14 @@ class Editing implements Editable {
     return { base, context, sinceUs: Math.min(before.sinceUs, stamp.timeUs), entries };
   }
 
-  apply(edit: Edit): Answer {
+  apply(edit: AnyEdit): Answer {
+    if (!isLooking(edit)) return this.applyPlain(edit);
+    const { plain, answer } = decide(this.value, edit);
+    const made = plain === undefined ? answer : this.applyPlain(plain);
+    return made.status === "done" ? answer : made;
+  }
+
+  private applyPlain(edit: Edit): Answer {
     const answer = applyEdit(this, edit, this.nowMs);
     if (answer.status !== "done" || (edit.kind === "expire" && answer.text === "0")) return answer;
     const { value, stamp } = this;
@@ -209,7 +218,7 @@ class Editing implements Editable {
       this.items.clear();
       this.life = stamp;
     } else if (edit.kind === "expire") this.write(EXPIRY, value.expiresAtMs?.toString());
-    else if (edit.kind === "add") this.add(edit, answer.text as string);
+    else if (edit.kind === "add") return { status: "done", text: this.add(edit, answer.text as string) };
     else if (edit.kind !== "delete") {
       for (const [name] of edit.entries) {
         if (!value.entries.has(name)) this.items.delete(LETTERS[edit.type] + name);
@@ -223,7 +232,8 @@ class Editing implements Editable {
     this.items.set(name, [{ dot: this.stamp, life: this.life, text, sums: NO_SUMS }]);
   }
 
-  private add({ type, name: ownName, by }: Extract<Edit, { kind: "add" }>, total: string): void {
+  /** Returns the sum as reads will show it. */
+  private add({ type, name: ownName, by }: Extract<Edit, { kind: "add" }>, total: string): string {
     const { timeUs, actor } = this.stamp;
     const name = LETTERS[type] + ownName;
     if (!this.items.has(name)) this.write(name, undefined);
@@ -231,9 +241,24 @@ class Editing implements Editable {
     const item = winnerOf(items) ?? (items.at(-1) as Item);
     const text = sumOf(type, item.sums.find((sum) => sum.actor === actor)?.text ?? "0", by);
     // An infinite score stays so, whatever others add.
-    if (!isSum(type, text)) return this.write(name, total);
-    const sums = [...item.sums.filter((sum) => sum.actor !== actor), { timeUs, actor, text }].sort(byActor);
-    this.items.set(name, items.with(items.indexOf(item), { ...item, sums }));
+    if (!isSum(type, text)) {
+      this.write(name, total);
+      return total;
+    }
+    const withSum = (own: string) => {
+      const sums = [...item.sums.filter((sum) => sum.actor !== actor), { timeUs, actor, text: own }].sort(byActor);
+      return items.with(items.indexOf(item), { ...item, sums });
+    };
+    let after = withSum(text);
+    if (type === "zset" && textOfItems(type, after) !== total) {
+      // Doubles are rounded otherwise when the steps are added up first. Mostly there is a sum that gives Redis' result.
+      const fitting = scoreText(Number(total) - Number(textOfItems(type, withSum("0"))));
+      if (isSum(type, fitting) && textOfItems(type, withSum(fitting)) === total) after = withSum(fitting);
+    }
+    this.items.set(name, after);
+    const shown = type === "zset" ? textOfItems(type, after) : total;
+    this.value?.entries.set(ownName, shown);
+    return shown;
   }
 }
 
@@ -275,7 +300,10 @@ function changed(before: RedisState, change: Change): Changed {
   if (known?.before === before) return known;
   const { nowMs, edits } = editsOf(before, change) ?? { nowMs: 0, edits: [] };
   const editing = new Editing(before, change.stamp, nowMs);
-  const answers = edits.map((edit) => editing.apply(edit));
+  const answers = withoutRepeats(
+    edits,
+    edits.map((edit) => editing.apply(edit)),
+  );
   const made = { before, after: editing.state, answers, hasLost: editing.hasLost };
   CHANGED.set(change, made);
   return made;
@@ -312,7 +340,7 @@ function refusal(state: RedisState, change: Change, { stateBytesMax }: GrowthLim
 }
 
 function isExpire(op: Op): boolean {
-  return op.kind === "edit-redis" && op.edits.every(({ kind }) => kind === "expire");
+  return op.kind === "edit-redis" && op.edits.every(({ kind }) => kind === "expire" || kind === "get-expire");
 }
 
 function lastStamp({ base, context }: RedisState): Stamp | undefined {

@@ -54,6 +54,11 @@ export class PeerSettings {
     return this.settingsOf.get(peer)?.standing;
   }
 
+  /** The abilities of which a peer knows that all members have had them. */
+  commonAbilitiesOf(peer: NodeId): readonly string[] {
+    return this.settingsOf.get(peer)?.commonAbilities ?? [];
+  }
+
   /** Whether one of the two nodes is about to take the layout of the other, so that theirs may differ now. */
   isAdopting(theirs: SharedSettings): boolean {
     const asks = ({ standing }: SharedSettings) => standing?.isAsking === true;

@@ -1,32 +1,77 @@
 /**
- * Whether buckets of the type `redis` may be used. Nodes of earlier releases cannot read their rows, and one that is down
- * would get them by a sync when it is back. So none is written before all members have named the ability `redis`.
+ * What all members know of the keys of Redis' clients. A node that is down gets rows by a sync when it is back, so a new kind
+ * of row is written only when all members have named its ability.
+ *
+ *   redis             rows of the type `redis`, which earlier releases cannot read
+ *   redis-databases   keys that are not UTF-8, which earlier releases would list and export as other keys
  */
-import type { NodeId, Transport } from "../ports.js";
+import type { Ability, NodeId, Transport } from "../ports.js";
+
+/** Keeps the knowledge that all members have had an ability, for restarts and for nodes that have not met them all. */
+export interface CommonAbilities {
+  /** Whether this node has noted it, or one of these members has told so. */
+  has(ability: Ability, members: readonly NodeId[]): boolean;
+  note(ability: Ability): void;
+}
 
 interface RedisPeersParts {
   readonly transport: Pick<Transport, "can">;
   readonly others: readonly NodeId[];
-  /** Whether the cluster has its log. It gets one only when all members have this ability too, and that outlasts restarts. */
+  /** Undefined: nothing outlasts this process. */
+  readonly common: CommonAbilities | undefined;
+  /** Whether the cluster has its log. It gets one only when all members have the ability `redis`, and that outlasts restarts. */
   hasLog(): boolean;
 }
 
+/** What servers for clients ask. */
+export type RedisPeersApi = Pick<RedisPeers, "keysRefusal" | "knowLookingEdits">;
+
 export class RedisPeers {
-  private readonly able = new Set<NodeId>();
+  /** The peers that have named each ability. They are remembered for the time when they are down. */
+  private readonly able = { redis: new Set<NodeId>(), "redis-databases": new Set<NodeId>() };
+  /** Once true it stays so: keys that were written must not become unreadable. */
+  private haveDatabases = false;
 
   constructor(private readonly parts: RedisPeersParts) {}
 
-  /** Whether a peer is connected and has the ability. It is remembered for the time when the peer is down. */
-  check(peer: NodeId): boolean {
-    const isAble = this.parts.transport.can?.(peer, "redis") === true;
-    if (isAble) this.able.add(peer);
-    return isAble;
+  /** Called when a peer has come up, so that its abilities are known even if it goes down before they are needed. */
+  onUp(): void {
+    this.unknown("redis");
+    this.keysRefusal();
   }
 
-  /** Why such a bucket cannot be used now; undefined: it can. */
+  /** Why a bucket of the type `redis` cannot be used now; undefined: it can. */
   refusal(bucket: string): string | undefined {
-    const unknown = this.parts.others.filter((peer) => !this.able.has(peer) && !this.check(peer));
+    const unknown = this.unknown("redis");
     if (unknown.length === 0 || this.parts.hasLog()) return undefined;
     return `the bucket ${bucket} has the type redis, which all nodes must know: start ${unknown.join(", ")} with this release`;
+  }
+
+  /** Why keys that are not UTF-8 cannot be used now; undefined: they can. Those of databases 1 to 15 are such keys. */
+  keysRefusal(): string | undefined {
+    if (this.haveDatabases) return undefined;
+    const { common, others } = this.parts;
+    const unknown = this.unknown("redis-databases");
+    if (unknown.length > 0 && common?.has("redis-databases", others) !== true) {
+      return `all nodes must know databases 1 to 15 and keys that are not UTF-8: start ${unknown.join(", ")} with this release`;
+    }
+    this.haveDatabases = true;
+    common?.note("redis-databases");
+    return undefined;
+  }
+
+  /** Whether any owner can make the edits that look at the value. A member may have gone back to an earlier release. */
+  knowLookingEdits(): boolean {
+    const { transport, others } = this.parts;
+    const isEarlier = (peer: NodeId) => transport.can?.(peer, "redis") && !transport.can(peer, "redis-databases");
+    return this.keysRefusal() === undefined && !others.some(isEarlier);
+  }
+
+  /** The members that have never been seen with this ability. */
+  private unknown(ability: keyof RedisPeers["able"]): NodeId[] {
+    const { transport, others } = this.parts;
+    const able = this.able[ability];
+    for (const peer of others) if (!able.has(peer) && transport.can?.(peer, ability) === true) able.add(peer);
+    return others.filter((peer) => !able.has(peer));
   }
 }

@@ -50,6 +50,8 @@ export function isBarred(departure: Departure | undefined, folder: Pick<Standing
 export interface SharedSettings {
   readonly address?: NodeAddress | undefined;
   readonly standing?: Standing | undefined;
+  /** The abilities of which the node knows that all members have had them. */
+  readonly commonAbilities?: readonly string[] | undefined;
   readonly node: Fields;
   readonly defaults: Fields;
   readonly buckets: ReadonlyMap<string, Fields>;
@@ -131,11 +133,12 @@ function fieldsOf(bucket: BucketConfig): Fields {
   return new Map(Object.entries(fields).flatMap(([name, value]) => (value === undefined ? [] : [[name, value]])));
 }
 
-export function settingsText({ address, standing, node, defaults, buckets }: SharedSettings): string {
+export function settingsText({ address, standing, commonAbilities, node, defaults, buckets }: SharedSettings): string {
   const named = [...buckets].map(([name, fields]) => [name, Object.fromEntries(fields)]);
   return JSON.stringify({
     address,
     standing,
+    commonAbilities,
     node: Object.fromEntries(node),
     defaults: Object.fromEntries(defaults),
     buckets: Object.fromEntries(named),
@@ -144,11 +147,12 @@ export function settingsText({ address, standing, node, defaults, buckets }: Sha
 
 /** Parses a peer's settings. Later releases may add names. */
 export function parseSettings(text: string): SharedSettings {
-  const { address, standing, node, defaults, buckets } = parseObject(text);
+  const { address, standing, commonAbilities, node, defaults, buckets } = parseObject(text);
   const named = Object.entries(objectIn(buckets)).map(([name, fields]) => [safe(name), fieldsIn(fields)] as const);
   return {
     address: address === undefined ? undefined : addressIn(objectIn(address)),
     ...(standing === undefined ? {} : { standing: standingIn(objectIn(standing)) }),
+    ...(Array.isArray(commonAbilities) ? { commonAbilities: commonAbilities.map(safe) } : {}),
     ...{ node: fieldsIn(node), defaults: fieldsIn(defaults), buckets: new Map(named) },
   };
 }

@@ -8,6 +8,7 @@ import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../co
 import type { ListOutcome, ListRequest } from "../coordinator/list.js";
 import type { RangeOutcome, RangeRequest } from "../coordinator/range.js";
 import type { MemberChange } from "../membership/peers.js";
+import type { RedisPeersApi } from "../membership/redis-peers.js";
 import type { NodeId } from "../ports.js";
 import type { PubSubApi } from "../pubsub/pubsub.js";
 import type { FlushOutcome, HintStatus } from "../repair/hint-delivery.js";
@@ -70,6 +71,7 @@ export interface NodeApi {
   tokens(): SharedTokens;
   readonly pubsub: PubSubApi;
   readonly peers: PeersApi;
+  readonly redisPeers: RedisPeersApi;
   describe(): Condition;
   /** The one listener for changes of members. */
   onMemberChange: (node: NodeId, change: MemberChange) => void;

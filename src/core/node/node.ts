@@ -385,6 +385,10 @@ export class Member implements NodeApi {
     return { alive: peers.isAlive(node), membership: peers.statusOf(node), clockOffsetMs: peers.skew.offsetMs(node) };
   }
 
+  get redisPeers(): NodeApi["redisPeers"] {
+    return this.parts.redisPeers;
+  }
+
   /** Why a bucket of unknown type cannot be used: only the cluster files of peers have it. Otherwise undefined. */
   unknownBucket(bucket: string): string | undefined {
     const { peerSettings } = this.options;

@@ -29,7 +29,7 @@ import type { Actor } from "../crdt/stamp.js";
 import type { IncarnationStore } from "../membership/peer-incarnations.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
 import { type MemberChange, Peers, type PeersHost } from "../membership/peers.js";
-import { RedisPeers } from "../membership/redis-peers.js";
+import { type CommonAbilities, RedisPeers } from "../membership/redis-peers.js";
 import type { NodeId, Storage, World } from "../ports.js";
 import { PubSub } from "../pubsub/pubsub.js";
 import { Moves } from "../rebalance/moves.js";
@@ -83,6 +83,8 @@ export interface MemberOptions {
   readonly newCluster: boolean;
   /** The settings that peers have reported; undefined: all nodes have the same. */
   readonly peerSettings?: PeerSettings | undefined;
+  /** Where the node keeps the abilities that all members have had; undefined: only in memory. */
+  readonly common?: CommonAbilities | undefined;
   /** The node runs the cluster's log, and has its topology from there. Without it `Member.follow` hands one over. */
   readonly hasLog?: boolean | undefined;
   /** Called within a turn for each new state of the log, before the node obeys it. */
@@ -128,6 +130,7 @@ export interface MemberParts {
   readonly coordinators: ReturnType<typeof openCoordinators>;
   readonly tokens: ReturnType<typeof openTokens>;
   readonly pubsub: PubSub;
+  readonly redisPeers: RedisPeers;
 }
 
 /** A subsystem is created from those above it. What it tells or asks a later one goes through a function. */
@@ -138,7 +141,7 @@ export function openParts(turn: Turn, ring: Ring, options: MemberOptions, host: 
   const others = [...new Set(ids)].filter((id) => id !== self);
   const latticeOf = latticesOf(config);
   const hasLog = () => Object.keys(ring.topology.stores).length > 0;
-  const redisPeers = new RedisPeers({ transport: turn.world.transport, others, hasLog });
+  const redisPeers = new RedisPeers({ transport: turn.world.transport, others, common: options.common, hasLog });
   const node: NodeBase = {
     turn,
     world: turn.world,
@@ -163,7 +166,7 @@ export function openParts(turn: Turn, ring: Ring, options: MemberOptions, host: 
   });
   const store = openStore({ node, incarnation });
   const onUp = (peer: NodeId) => {
-    redisPeers.check(peer);
+    redisPeers.onUp();
     background.sync.wake(peer);
     tokens.exchange.compare(peer);
     pubsub.remind(peer);
@@ -185,11 +188,11 @@ export function openParts(turn: Turn, ring: Ring, options: MemberOptions, host: 
     background.moves.wake();
   });
   if (newCluster && ring.step === 1) incarnation.bootstrap.begin();
-  return { incarnation, store, network, background, coordinators, tokens, pubsub };
+  return { incarnation, store, network, background, coordinators, tokens, pubsub, redisPeers };
 }
 
 /** What a subsystem is created from. */
-interface Opened extends Omit<MemberParts, "background" | "coordinators" | "tokens" | "pubsub"> {
+interface Opened extends Omit<MemberParts, "background" | "coordinators" | "tokens" | "pubsub" | "redisPeers"> {
   readonly node: NodeBase;
 }
 

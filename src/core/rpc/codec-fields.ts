@@ -10,7 +10,9 @@ import { DIGEST_BYTES } from "../../util/hash.js";
 import { type Context, encodeContext, readContext } from "../crdt/causal-context.js";
 import { MAP_DEPTH_MAX } from "../crdt/map-fields.js";
 import { BODY_BYTES, type EditMap, ID_BYTES, type Op } from "../crdt/operation.js";
-import { ANSWER_STATUSES, bytesOfText, COLLECTIONS, type Edit, EXPIRE_WHEN } from "../crdt/redis-value.js";
+import type { AnyEdit } from "../crdt/redis-looking.js";
+import { RANGE_KINDS } from "../crdt/redis-range.js";
+import { ANSWER_STATUSES, bytesOfText, COLLECTIONS, EXPIRE_WHEN } from "../crdt/redis-value.js";
 import { readStamp, type Stamp, writeStamp } from "../crdt/stamp.js";
 import {
   bool,
@@ -110,6 +112,10 @@ const redisEdit = variant("kind", {
   put: { type: oneOf(COLLECTIONS), entries: list(pair(binary, binary)) },
   remove: { type: oneOf(COLLECTIONS), entries: list(pair(binary, optional(binary))) },
   add: { type: oneOf(["string", "hash", "zset"]), name: binary, by: binary },
+  // These need the ability `redis-databases`.
+  "get-expire": { atMs: optional(u53) },
+  "remove-range": { by: oneOf(RANGE_KINDS), min: binary, max: binary },
+  "put-scores": { entries: list(pair(binary, binary)) },
 });
 
 export const redisAnswers = list(struct({ status: oneOf(ANSWER_STATUSES), text: optional(binary) }));
@@ -158,9 +164,10 @@ function bytesOfOp(op: Op): number {
   }
 }
 
-function bytesOfEdit(edit: Edit): number {
+function bytesOfEdit(edit: AnyEdit): number {
   if (edit.kind === "set") return SMALL_OP_BYTES + edit.text.length;
   if (edit.kind === "add") return SMALL_OP_BYTES + edit.name.length;
+  if (edit.kind === "remove-range") return SMALL_OP_BYTES + edit.min.length + edit.max.length;
   let bytes = SMALL_OP_BYTES;
   if ("entries" in edit)
     for (const [name, text = ""] of edit.entries) bytes += SMALL_OP_BYTES + name.length + text.length;

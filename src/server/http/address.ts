@@ -10,6 +10,7 @@
 
 import { isUtf8 } from "node:buffer";
 import { newBytes, textOf } from "../../util/bytes.js";
+import { unmarkedBytes } from "../../util/redis-keys.js";
 import { badRequest, Problem } from "./problem.js";
 
 const PERCENT = 0x25;
@@ -76,6 +77,8 @@ function hexDigit(code: number): number {
 export interface Address {
   readonly bucket: string;
   readonly key: Uint8Array;
+  /** The key is not UTF-8. Only some buckets have such keys: see `Edge.addressRefusal`. */
+  readonly isBinary?: true;
 }
 
 const BUCKETS_PREFIX = "/v1/buckets/";
@@ -137,7 +140,13 @@ function percentAddress(bucket: string, name: string, keyBytesMax: number): Addr
 function base64Address(bucket: string, name: string, keyBytesMax: number): Address | Problem {
   const key = base64urlDecoded(name);
   if (key === undefined) return badRequest("the key is not base64url without padding");
+  if (isBucketName(bucket) && isBinaryKey(key, keyBytesMax)) return { bucket, key, isBinary: true };
   return addressOf(bucket, key, keyBytesMax);
+}
+
+/** Whether a key that came in base64url is not UTF-8, and has a length that Redis' clients can write. */
+export function isBinaryKey(key: Uint8Array, keyBytesMax: number): boolean {
+  return !isUtf8(key) && unmarkedBytes(key) <= keyBytesMax;
 }
 
 /** The address, or the problem with its bucket or key. */

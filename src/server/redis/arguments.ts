@@ -68,12 +68,15 @@ export type TimeUnit = (typeof TIME_UNITS)[number];
 /** An expiry in milliseconds since 1970, as a function of the time at which its command runs. */
 export function expiry(command: string, unit: TimeUnit, text: string, least = 1): (nowMs: number) => number {
   const amount = integer(text);
-  const amountMs = amount * (unit.startsWith("E") ? 1000 : 1);
+  const unitMs = unit.startsWith("E") ? 1000 : 1;
+  const amountMs = amount * unitMs;
   const invalid = new Refusal(`ERR invalid expire time in '${command.toLowerCase()}' command`);
   if (amount < least || (amountMs !== amount && amountMs <= -(2 ** 63))) throw invalid;
   return (nowMs) => {
-    const atMs = amountMs + (unit.endsWith("AT") ? 0 : nowMs);
-    if (atMs > EXPIRY_MS_MAX) throw invalid;
-    return Math.max(0, atMs);
+    const fromMs = unit.endsWith("AT") ? 0 : nowMs;
+    const atMs = amountMs + fromMs;
+    // Redis refuses only a time that does not fit into 64 bits.
+    if (atMs > EXPIRY_MS_MAX && !isInt64(String(BigInt(text) * BigInt(unitMs) + BigInt(fromMs)))) throw invalid;
+    return Math.min(Math.max(0, atMs), EXPIRY_MS_MAX);
   };
 }

@@ -88,6 +88,8 @@ export interface Call {
   readonly command: Command;
   readonly args: Args;
   readonly levels: Levels;
+  /** The database of its keys. After MULTI it is that of the last SELECT which was queued. */
+  readonly db: number;
   readonly bytes: number;
 }
 
@@ -124,7 +126,7 @@ export function joined({ steps, join }: Plan, replies: readonly Reply[]): Reply 
   const isPartly = steps.length > 1 && (refusals.length < steps.length || refusals.some(mayHaveApplied));
   if (!isPartly || !steps[0]?.use.writes) return first;
   return new Refusal(
-    `ERR ${refusals.length} of ${steps.length} keys failed, and the others are written: ${first.text}`,
+    `INCOMPLETE ${refusals.length} of ${steps.length} keys failed, and the others are written: ${first.text}`,
   );
 }
 

@@ -160,7 +160,7 @@ export class Connection {
     this.leaveLine();
     if (refusal !== undefined) {
       this.gate.edge.meter.count("murmur_shed_total", { work: workOf(call), from: "client" });
-      if (call.name === "EXEC") this.session.forgetTransaction();
+      if (call.name === "EXEC") this.session.abortTransaction(refusal);
       return this.answer(refusal);
     }
     const reply = this.session.run(call);

@@ -1,6 +1,7 @@
 /**
  * A draft: one key while commands work on it. They look at its value and add edits, which are then stored together.
  */
+import { type AnyEdit, decide, type LookingEdit } from "../../core/crdt/redis-looking.js";
 import {
   type Answer,
   applyEdit,
@@ -10,7 +11,7 @@ import {
   type ValueType,
 } from "../../core/crdt/redis-value.js";
 import { NOT_AN_INTEGER } from "./arguments.js";
-import { Refusal, type Reply } from "./reply.js";
+import { Refusal, type Reply, unsupported } from "./reply.js";
 
 const WRONG_TYPE = new Refusal("WRONGTYPE Operation against a key holding the wrong kind of value");
 const NO_ENTRIES: ReadonlyMap<string, string> = new Map();
@@ -19,18 +20,23 @@ const NO_ENTRIES: ReadonlyMap<string, string> = new Map();
 export type Later = Reply | (() => Reply);
 
 export class Draft implements Editable {
-  readonly edits: Edit[] = [];
+  readonly edits: AnyEdit[] = [];
   /** One for each edit. The answers of the owner that has made them replace these. */
   answers: readonly Answer[];
   /** The edits that have changed the value. */
   readonly changes: Edit[] = [];
   private readonly ownAnswers: Answer[] = [];
 
-  /** `value`: undefined too if the key was not read, because no command looks at it. */
+  /**
+   * `value`: undefined too if the key was not read, because no command looks at it.
+   * `ownerLooks`: the key is merged, so it may change between the read and the write, and its owners know the edits
+   * that look at the value themselves.
+   */
   constructor(
     public value: Value | undefined,
     readonly nowMs: number,
     readonly valueBytesMax: number,
+    private readonly ownerLooks: boolean,
   ) {
     this.answers = this.ownAnswers;
   }
@@ -58,11 +64,22 @@ export class Draft implements Editable {
       return status === "done" ? toReply(text) : refusalOf(status, edit);
     };
   }
+
+  /** As `edit`, for one that looks at the value. If the value as it was read needs no change, nothing is written. */
+  lookAndEdit(edit: LookingEdit, toReply: (text: string | undefined) => Reply): Later {
+    const { plain, answer } = decide(this.value, edit);
+    if (answer.status !== "done") throw WRONG_TYPE;
+    if (plain === undefined) return toReply(answer.text);
+    // The answer to a plain removal is the right count too, even if a member has gone since the read.
+    if (!this.ownerLooks) return this.edit(plain, plain.kind === "remove" ? toReply : () => toReply(answer.text));
+    const reply = this.edit(plain, toReply);
+    this.edits[this.edits.length - 1] = edit;
+    return reply;
+  }
 }
 
 export function checkLength(bytes: number, bytesMax: number): void {
-  if (bytes > bytesMax)
-    throw new Refusal(`ERR string exceeds maximum allowed size of ${bytesMax} bytes (valueBytesMax)`);
+  if (bytes > bytesMax) throw unsupported(`string exceeds maximum allowed size of ${bytesMax} bytes (valueBytesMax)`);
 }
 
 function refusalOf(status: Answer["status"], edit: Edit): Refusal {

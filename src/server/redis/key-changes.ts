@@ -10,6 +10,7 @@ import { failureBeforeSending } from "../../core/coordinator/coordinator.js";
 import { EMPTY_CONTEXT, highestTimeUs, lastStampOf } from "../../core/crdt/causal-context.js";
 import type { Content, View } from "../../core/crdt/lattice.js";
 import type { Op } from "../../core/crdt/operation.js";
+import { withRepeats } from "../../core/crdt/redis-looking.js";
 import { contentOf, jsonOf, stringValue, unlessExpired, type Value, valueIn } from "../../core/crdt/redis-value.js";
 import type { Edge } from "../http/server/edge.js";
 import type { Step } from "./command.js";
@@ -38,7 +39,7 @@ const PAUSE_MS = 2;
 export class KeyChanges {
   constructor(
     private readonly store: Store,
-    private readonly edge: Pick<Edge, "limits" | "wallMs">,
+    private readonly edge: Pick<Edge, "limits" | "wallMs" | "store">,
   ) {}
 
   /** For each job the replies of its steps; undefined: its watched key has changed. All jobs have the same levels. */
@@ -47,7 +48,7 @@ export class KeyChanges {
     const untilMs = performance.now() + this.edge.limits.requestDeadlineMs;
     for (let tries = 1; ; tries++) {
       const view = read === undefined ? UNREAD : await this.store.read(target, read);
-      const draft = this.draftOf(view);
+      const draft = this.draftOf(target, view);
       const replies = jobs.map(({ steps, watched }) => {
         const hasChanged = watched !== undefined && (draft.changes.length > 0 || watched !== versionIn(view, draft));
         return hasChanged ? undefined : steps.map((step) => take(step, draft));
@@ -66,16 +67,17 @@ export class KeyChanges {
   /** For WATCH, of an agreed key. */
   async versionOf(target: Target): Promise<string> {
     const view = await this.store.read(target, "QUORUM");
-    return versionIn(view, this.draftOf(view));
+    return versionIn(view, this.draftOf(target, view));
   }
 
-  private draftOf({ contents: [content] }: View): Draft {
+  private draftOf({ kind }: Target, { contents: [content] }: View): Draft {
     const nowMs = Math.floor(this.edge.wallMs());
     const value = content && valueIn(content);
     if (content !== undefined && value === undefined) {
       throw new Refusal(`WRONGTYPE this key was written over HTTP, and is no valid ${content.contentType}`);
     }
-    return new Draft(unlessExpired(value, nowMs), nowMs, this.edge.limits.valueBytesMax);
+    const ownerLooks = kind === "redis" && this.edge.store.redisPeers.knowLookingEdits();
+    return new Draft(unlessExpired(value, nowMs), nowMs, this.edge.limits.valueBytesMax, ownerLooks);
   }
 
   private save(target: Target, level: Level, draft: Draft, view: View): Promise<unknown> | undefined {
@@ -95,8 +97,8 @@ export class KeyChanges {
         ? put(contentOf(stringValue(last.text, last.expiresAtMs)))
         : { kind: "edit-redis", nowMs, edits };
     const { answers = draft.answers } = await this.store.write(target, level, { op, context: EMPTY_CONTEXT });
-    if (answers.length !== edits.length) throw new Refusal("ERR an owner has answered other edits than these");
-    draft.answers = answers;
+    if (answers.length !== edits.length) throw new Refusal("INCOMPLETE an owner has answered other edits than these");
+    draft.answers = withRepeats(edits, answers);
   }
 
   /** An agreed register has no expiry of its own, so that is a part of the value. */

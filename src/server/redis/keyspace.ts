@@ -1,13 +1,17 @@
 /**
- * The keyspace: in which bucket a key of Redis' clients lies, by the rules in cluster.yaml. It keeps its whole name there.
+ * The keyspace: in which bucket a key of Redis' clients lies, by the rules in cluster.yaml.
+ * util/redis-keys.ts has the name that it gets there.
  */
+import { isUtf8 } from "node:buffer";
 import { type BucketConfig, REDIS_BUCKET, type RedisRule } from "../../core/config/cluster.js";
 import { nameOf } from "../../core/crdt/encoding.js";
 import { bytesOfText } from "../../core/crdt/redis-value.js";
-import { textOf } from "../../util/bytes.js";
+import { bytesToMapKey, textOf } from "../../util/bytes.js";
+import { DATABASES, parseStoredName, storedName } from "../../util/redis-keys.js";
 import type { Edge } from "../http/server/edge.js";
+import { integer } from "./arguments.js";
 import type { Use } from "./command.js";
-import { Refusal, refusalWith } from "./reply.js";
+import { Refusal, refusalWith, UNSUPPORTED, unsupported } from "./reply.js";
 
 /** The buckets that can hold such keys: of the type `redis`, agreed registers, and others, which have strings only. */
 type BucketKind = "redis" | "agreed" | "register";
@@ -25,23 +29,39 @@ export function isSameTarget(a: Target, b: Target): boolean {
   return a.id === b.id;
 }
 
+const NO_DATABASE = "ERR DB index is out of range";
+
+/** The refusal of a database that will be there when all members of the cluster are upgraded. */
+export class EarlyDatabase extends Refusal {}
+
 export class Keyspace {
   readonly isMultiOrdered: boolean;
   /** With prefixes as binary strings. The first one that matches counts. */
   private readonly rules: readonly RedisRule[];
 
-  constructor(private readonly edge: Pick<Edge, "config" | "limits" | "bucket" | "unknownBucket">) {
+  constructor(private readonly edge: Pick<Edge, "config" | "limits" | "bucket" | "unknownBucket" | "store">) {
     const { rules = [], isMultiOrdered = false } = edge.config.redis ?? {};
     this.isMultiOrdered = isMultiOrdered;
-    const all = [...rules, { db: 0, prefix: "", bucket: REDIS_BUCKET }];
-    this.rules = all.map((rule) => ({ ...rule, prefix: nameOf(rule.prefix) }));
+    const defaults = Array.from({ length: DATABASES }, (_, db) => ({ db, prefix: "", bucket: REDIS_BUCKET }));
+    this.rules = [...rules, ...defaults].map((rule) => ({ ...rule, prefix: nameOf(rule.prefix) }));
   }
 
-  has(db: number): boolean {
-    return this.rules.some((rule) => rule.db === db);
+  /** Whether the databases that no rule names can be used. */
+  get hasAllDatabases(): boolean {
+    return this.edge.store.redisPeers.keysRefusal() === undefined;
   }
 
-  bucketOf(db: number, key: string): string | undefined {
+  /** The database that SELECT names so. Throws a refusal with Redis' own words, which clients know, if there is none. */
+  databaseOf(text: string): number {
+    const db = integer(text);
+    const first = this.rules.find((rule) => rule.db === db);
+    if (first === undefined) throw new Refusal(NO_DATABASE);
+    const tooEarly = markOf(db, first.bucket) === 0 ? undefined : this.edge.store.redisPeers.keysRefusal();
+    if (tooEarly !== undefined) throw new EarlyDatabase(`${NO_DATABASE}: ${nameOf(tooEarly)}`);
+    return db;
+  }
+
+  private bucketOf(db: number, key: string): string | undefined {
     return this.rules.find((rule) => rule.db === db && key.startsWith(rule.prefix))?.bucket;
   }
 
@@ -61,31 +81,54 @@ export class Keyspace {
     if (unknown !== undefined) throw refusalWith("NOREPLICAS", unknown.detail);
     const { type, isAgreed } = this.edge.bucket(bucket);
     if (type === "redis" || type === "register") return isAgreed ? "agreed" : type;
-    throw new Refusal(`WRONGTYPE the bucket ${bucket} has the type ${type}; Redis' clients need redis or register`);
+    throw unsupported(`the bucket ${bucket} has the type ${type}; Redis' clients need redis or register`);
   }
 
-  /** The name of a key or a channel as a text. Throws a refusal if it is none. */
-  textOf(name: string, noun: "key" | "channel"): string {
+  /** The name of a channel as a text. Throws a refusal if it is none. */
+  channelOf(name: string): string {
     const { keyBytesMax } = this.edge.limits;
     const text = name.length > 0 && name.length <= keyBytesMax ? textOf(bytesOfText(name)) : undefined;
     if (text !== undefined) return text;
-    throw new Refusal(`ERR the name of a ${noun} is 1 to ${keyBytesMax} bytes of UTF-8 (keyBytesMax)`);
+    throw unsupported(`the name of a channel is 1 to ${keyBytesMax} bytes of UTF-8 (keyBytesMax)`);
+  }
+
+  /** The name in database `db` of a key that is stored in this bucket; undefined if it is no key of that database. */
+  nameIn(db: number, bucket: string, key: Uint8Array): string | undefined {
+    const parsed = parseStoredName(bytesToMapKey(key));
+    const isOwn = parsed?.db === markOf(db, bucket) && this.bucketOf(db, parsed.name) === bucket;
+    return isOwn ? parsed.name : undefined;
   }
 
   /** Throws a refusal if `command` cannot use the key so. */
   target(db: number, name: string, { needs }: Use, command: string): Target {
-    this.textOf(name, "key");
+    const { keyBytesMax } = this.edge.limits;
+    if (name.length === 0 || name.length > keyBytesMax) {
+      throw unsupported(`the name of a key is 1 to ${keyBytesMax} bytes (keyBytesMax)`);
+    }
     const bucket = this.bucketOf(db, name);
-    if (bucket === undefined) throw new Refusal(`ERR no rule of redis in cluster.yaml has this key of database ${db}`);
+    if (bucket === undefined) throw unsupported(`no rule of redis in cluster.yaml has this key of database ${db}`);
+    const stored = storedName(markOf(db, bucket), name);
+    const key = bytesOfText(stored);
+    const tooEarly = this.edge.store.redisPeers.keysRefusal();
+    if (tooEarly !== undefined && !isUtf8(key)) throw refusalWith(UNSUPPORTED, tooEarly);
     const kind = this.kindOf(bucket);
     if (needs === "agreement" && kind !== "agreed") {
-      const remedy = "give this key a bucket with writes: agreed, by a rule of redis in cluster.yaml";
-      throw new Refusal(`ERR ${command} needs an agreed bucket, or two clients could both succeed: ${remedy}`);
+      const rule = db === 0 ? "a rule of redis" : `a rule of redis with db: ${db}`;
+      const remedy = `give this key a bucket with writes: agreed, by ${rule} in cluster.yaml`;
+      throw unsupported(`${command} needs an agreed bucket, or two clients could both succeed: ${remedy}`);
     }
     if (needs === "merges" && kind === "register") {
-      const remedy = "give this key a bucket with type: redis in cluster.yaml";
-      throw new Refusal(`ERR ${command} needs the type redis, and the bucket ${bucket} is a register: ${remedy}`);
+      // A node does not start if its file gives another type to a bucket that has rows.
+      const remedy =
+        "in cluster.yaml give it type: redis if nothing was ever written to it; " +
+        "otherwise add a new bucket of that type and a rule of redis, and move the keys by murmur export and import";
+      throw unsupported(`${command} needs the type redis, and the bucket ${bucket} is a register: ${remedy}`);
     }
-    return { bucket, kind, settings: this.edge.bucket(bucket), key: bytesOfText(name), id: `${bucket}/${name}` };
+    return { bucket, kind, settings: this.edge.bucket(bucket), key, id: `${bucket}/${stored}` };
   }
+}
+
+/** The number in the mark of a key: only the bucket `redis` has keys of other databases than its own. */
+function markOf(db: number, bucket: string): number {
+  return bucket === REDIS_BUCKET ? db : 0;
 }

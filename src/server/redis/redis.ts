@@ -25,11 +25,15 @@ export function redisGuest(gate: Gate): Guest {
     keyspace: new Keyspace(edge),
     queue: new KeyQueue(new KeyChanges(store, edge), edge.limits),
     line: new Set<() => void>(),
+    counts: { open: 0, connections: 0, commands: 0 },
   };
-  let lastId = 0;
   return {
     recognizes: isRedis,
     refusal: (sentence: string) => `-ERR ${sentence}\r\n`,
-    serve: (socket: Socket) => new Connection(socket, gate, node, ++lastId),
+    serve(socket: Socket) {
+      node.counts.open++;
+      socket.once("close", () => node.counts.open--);
+      return new Connection(socket, gate, node, ++node.counts.connections);
+    },
   };
 }

@@ -16,6 +16,16 @@ export class Refusal {
   constructor(readonly text: string) {}
 }
 
+/**
+ * The code for what Redis would have done, and this store does not do. It must not be `ERR`: PHP's client turns that into
+ * `false`, and frameworks then go on as if the command had been answered. No client repeats a command after this code.
+ */
+export const UNSUPPORTED = "UNSUPPORTED";
+
+export function unsupported(sentence: string): Refusal {
+  return new Refusal(`${UNSUPPORTED} ${sentence}`);
+}
+
 /** A reply whose form depends on the protocol. */
 class Shaped {
   constructor(
@@ -29,9 +39,7 @@ const REPLY_BYTES_MAX = 64 * 1024 * 1024;
 
 export function checkReplyBytes(bytes: number): void {
   if (bytes <= REPLY_BYTES_MAX) return;
-  throw new Refusal(
-    `ERR the reply has more than ${REPLY_BYTES_MAX} bytes: ask for less at once; any changes were made`,
-  );
+  throw unsupported(`the reply has more than ${REPLY_BYTES_MAX} bytes: ask for less at once; any changes were made`);
 }
 
 /** The fewest bytes around a bulk string. */

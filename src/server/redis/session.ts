@@ -4,6 +4,7 @@
 import type { Level, Limits } from "../../core/config/limits.js";
 import type { Need } from "../http/routes/route.js";
 import type { Edge } from "../http/server/edge.js";
+import { RefusedChoices } from "./choices.js";
 import { bounded, type Call, joined, type Plan, STEPS_MAX, type Step, type Use } from "./command.js";
 import { commandOf } from "./commands/table.js";
 import { checkLength } from "./draft.js";
@@ -11,8 +12,19 @@ import type { KeyQueue } from "./key-queue.js";
 import type { Keyspace, Target } from "./keyspace.js";
 import { BUCKETS_LEVELS, copiesAt, type Levels, levelsIn } from "./levels.js";
 import type { Request } from "./parser.js";
-import { caught, checkReplyBytes, type Protocol, Refusal, type Reply, refusalWith, sizeOf, status } from "./reply.js";
+import {
+  caught,
+  checkReplyBytes,
+  type Protocol,
+  Refusal,
+  type Reply,
+  refusalWith,
+  sizeOf,
+  status,
+  unsupported,
+} from "./reply.js";
 import type { Store } from "./store.js";
+import { ABORTED, type Transaction } from "./transaction.js";
 
 /** What all sessions of a node share. */
 export interface RedisNode {
@@ -22,6 +34,8 @@ export interface RedisNode {
   readonly queue: KeyQueue;
   /** The connections that wait for room, the oldest first. Each is called to try again. */
   readonly line: Set<() => void>;
+  /** For INFO: the connections that are open, and the connections and commands since the start. */
+  readonly counts: { open: number; connections: number; commands: number };
 }
 
 /** The connection, as commands use it. */
@@ -49,8 +63,9 @@ export class Session {
   db = 0;
   name = "";
   levels: Levels = BUCKETS_LEVELS;
-  /** From MULTI to EXEC. It is spoiled by a command that could not be queued. */
-  transaction: { readonly calls: Call[]; bytes: number; isSpoiled: boolean } | undefined;
+  readonly choices = new RefusedChoices();
+  /** From MULTI until EXEC is answered. */
+  transaction: Transaction | undefined;
   watch: { readonly target: Target; readonly version: string } | "refused" | undefined;
   /** The function that ends each subscription, by its name. */
   readonly subscriptions: Readonly<Record<TopicKind, Map<string, () => void>>> = {
@@ -95,14 +110,15 @@ export class Session {
       }
       return call;
     } catch (thrown) {
-      return this.refuse(caught(thrown));
+      const [name = "", ...args] = request.words;
+      return this.refuse(name.toUpperCase(), args, caught(thrown));
     }
   }
 
   private callOf({ words: all, bytes }: Request): Call {
     if (all.length === 0) {
       this.allow("token");
-      throw new Refusal(`ERR a command has at most ${this.requestBytesMax} bytes (batchBytesMax)`);
+      throw unsupported(`a command has at most ${this.requestBytesMax} bytes (batchBytesMax)`);
     }
     const isWith = all[0]?.toUpperCase() === "MURMUR.WITH";
     const { levels, rest: words } = isWith ? levelsIn(all.slice(1), this.levels) : { levels: this.levels, rest: all };
@@ -111,14 +127,22 @@ export class Session {
     if (command === undefined || (isWith && ("run" in command || this.transaction !== undefined))) {
       throw new Refusal("ERR MURMUR.WITH takes levels and a command on keys, outside MULTI; see MURMUR.LEVEL");
     }
-    const queuedBytes = name === "EXEC" && this.transaction?.isSpoiled === false ? this.transaction.bytes : 0;
-    return { name, command, args: words.slice(1) as never, levels, bytes: bytes + queuedBytes };
+    const { transaction } = this;
+    const queuedBytes = name === "EXEC" && transaction?.refusal === undefined ? (transaction?.bytes ?? 0) : 0;
+    const db = transaction?.db ?? this.db;
+    return { name, command, args: words.slice(1) as never, levels, db, bytes: bytes + queuedBytes };
   }
 
   /** A refusal before the command has run or was queued. */
-  refuse(refusal: Refusal): Refusal {
-    if (this.transaction !== undefined) this.transaction.isSpoiled = true;
+  private refuse(name: string, args: readonly string[], refusal: Refusal): Refusal {
+    if (this.transaction !== undefined) this.transaction.refusal ??= ABORTED;
+    this.noteRefused(name, args, refusal);
     return refusal;
+  }
+
+  private noteRefused(name: string, args: readonly string[], refusal: Refusal): void {
+    // Some clients select database 0 before they have shown their token. They are where they want to be.
+    if (name !== "SELECT" || args[0] !== String(this.db)) this.choices.note(name, args, refusal);
   }
 
   /** Whether this call only joins the transaction. */
@@ -128,35 +152,33 @@ export class Session {
 
   /** Runs a call, or queues it. Never throws or rejects with a refusal. */
   run(call: Call): Reply | Promise<Reply> {
+    if (!this.queues(call)) return this.runNow(call);
+    try {
+      this.transaction?.add(call);
+      return QUEUED;
+    } catch (thrown) {
+      return this.refuse(call.name, call.args, caught(thrown));
+    }
+  }
+
+  runNow(call: Call): Reply | Promise<Reply> {
     const { command, args, name } = call;
-    if (this.queues(call)) return this.enqueue(call);
+    this.node.counts.commands++;
     this.node.edge.meter.count("murmur_redis_commands_total", { command: name });
     try {
       const reply = "plan" in command ? this.perform(command.plan(args, name), call) : command.run(this, args);
+      this.choices.note(name, args, undefined);
       return reply instanceof Promise ? reply.catch(caught) : reply;
     } catch (thrown) {
+      this.noteRefused(name, args, caught(thrown));
       return caught(thrown);
     }
   }
 
-  private enqueue(call: Call): Reply {
-    const transaction = this.transaction as NonNullable<Session["transaction"]>;
-    const { batchBytesMax } = this.node.edge.limits;
-    if ("run" in call.command && call.command.inMulti !== "queued") {
-      return this.refuse(new Refusal(`ERR ${call.name} is not allowed inside a transaction`));
-    }
-    transaction.bytes += call.bytes;
-    if (transaction.bytes > batchBytesMax) {
-      return this.refuse(new Refusal(`ERR a transaction has at most ${batchBytesMax} bytes (batchBytesMax)`));
-    }
-    transaction.calls.push(call);
-    return QUEUED;
-  }
-
   /** Takes the steps of one command, key by key. None is taken if any is not allowed. */
-  async perform(plan: Plan, { name, levels, bytes }: Pick<Call, "name" | "levels" | "bytes">): Promise<Reply> {
+  async perform(plan: Plan, { name, levels, db, bytes }: Omit<Call, "command" | "args">): Promise<Reply> {
     const steps = bounded(plan.steps);
-    const targets = steps.map(({ key, use }) => this.target(key, use, plan.name ?? name));
+    const targets = steps.map(({ key, use }) => this.target(db, key, use, plan.name ?? name));
     for (const step of steps) checkLength(step.bytes ?? 0, this.node.edge.limits.valueBytesMax);
     const take = (step: Step, index: number) =>
       this.submit(targets[index] as Target, [step], { levels, bytes: steps.length === 1 ? bytes : (step.bytes ?? 0) });
@@ -175,11 +197,25 @@ export class Session {
   }
 
   /** Where a key lies. Throws a refusal if this session cannot use it so. */
-  target(key: string, use: Use, command: string): Target {
-    const target = this.node.keyspace.target(this.db, key, use, command);
-    if (use.reads) this.allow("read", target.bucket);
-    if (use.writes) this.allow("write", target.bucket);
+  target(db: number, key: string, use: Use, command: string): Target {
+    this.checkChoices();
+    const target = this.node.keyspace.target(db, key, use, command);
+    this.allowUse(use, target.bucket);
     return target;
+  }
+
+  allowUse({ reads, writes }: Use, bucket: string): void {
+    if (reads) this.allow("read", bucket);
+    if (writes) this.allow("write", bucket);
+  }
+
+  /** Throws a refusal while the connection lacks a database or a level that it has asked for. */
+  checkChoices(): void {
+    const { refusal, isEarly } = this.choices;
+    if (refusal === undefined) return;
+    // The database has become usable since, as at the end of an upgrade. A client selects it again when it reconnects.
+    if (isEarly && this.node.keyspace.hasAllDatabases) this.client.leave();
+    throw refusal;
   }
 
   /** Takes these steps on one key as one change. See `KeyQueue.add`. */
@@ -191,7 +227,7 @@ export class Session {
   ): Promise<Reply[] | undefined> {
     const { kind, settings } = target;
     const bytesMax = keyBytesMax(this.node.edge.limits);
-    if (bytes > bytesMax) throw new Refusal(`ERR one change of a key has at most ${bytesMax} bytes (valueBytesMax)`);
+    if (bytes > bytesMax) throw unsupported(`one change of a key has at most ${bytesMax} bytes (valueBytesMax)`);
     const write = steps.some(({ use }) => use.writes) ? (levels.write ?? settings.consistency.write) : undefined;
     const looks = steps.some(({ use }) => use.looks || (kind === "register" && !use.isBlind));
     let read = looks ? (levels.read ?? settings.consistency.read) : undefined;
@@ -243,7 +279,14 @@ export class Session {
   }
 
   forgetTransaction(): void {
-    [this.transaction, this.watch] = [undefined, undefined];
+    this.transaction = undefined;
+    this.watch = undefined;
+  }
+
+  /** EXEC is refused, and with it any SELECT that was queued. */
+  abortTransaction(refusal: Refusal): void {
+    for (const { call } of this.transaction?.queued ?? []) this.noteRefused(call.name, call.args, refusal);
+    this.forgetTransaction();
   }
 
   /** Gives up the token, the transaction and all subscriptions. */

@@ -17,7 +17,7 @@ import type { View } from "../../core/crdt/lattice.js";
 import { resultOf } from "../http/routes/read-key.js";
 import type { Edge } from "../http/server/edge.js";
 import type { Target } from "./keyspace.js";
-import { Refusal } from "./reply.js";
+import { Refusal, UNSUPPORTED } from "./reply.js";
 
 /** Some clients repeat a command after these codes, so they are only for commands that have done nothing. */
 const CODES: Partial<Record<Failure["kind"], string>> = {
@@ -36,7 +36,7 @@ export class StoreRefusal extends Refusal {
     super(
       mayHaveApplied
         ? `ERR timeout: ${sentence}; the write may have been applied`
-        : `${CODES[kind] ?? "ERR"} ${sentence}`,
+        : `${CODES[kind] ?? UNSUPPORTED} ${sentence}`,
     );
   }
 }

@@ -71,6 +71,8 @@ export async function batch<More = object>(body: string): Promise<readonly (Batc
 
 export interface KeyPage {
   readonly keys: readonly string[];
+  /** The keys that are not text, in base64url. */
+  readonly keys64?: readonly string[];
   readonly next: string | null;
 }
 
@@ -80,14 +82,16 @@ const PAGES_MAX = 20;
 /** The next keys of a bucket: `keysMax` at most, and fewer if they are far apart. */
 export async function listKeys(bucket: string, after: string | undefined, keysMax: number): Promise<KeyPage> {
   const keys: string[] = [];
+  const keys64: string[] = [];
   let next: string | null | undefined = after;
   for (let pages = 0; next !== null && keys.length < keysMax && pages < PAGES_MAX; pages++) {
     const query = queryOf({ limit: String(keysMax - keys.length), after: next });
     const page: KeyPage = await ask(`v1/buckets/${encodeURIComponent(bucket)}/keys${query}`);
     keys.push(...page.keys);
+    keys64.push(...(page.keys64 ?? []));
     next = page.next;
   }
-  return { keys, next: next ?? null };
+  return { keys, keys64, next: next ?? null };
 }
 
 export function queryOf(parameters: Readonly<Record<string, string | undefined>>): string {

@@ -80,15 +80,18 @@ function usePages<Page extends { readonly next: string | null }>(
   return { actions, content: whenLoaded(page, draw) };
 }
 
+const notShown = (keys: number) =>
+  html`<p class="quiet">Not shown: ${keys} more of Redis' databases 1 to 15, or with names that are not text.</p>`;
+
 function KeyList({ bucket }: { readonly bucket: string }): VNode {
   const link = (key: string) =>
     html`<li><a class="mono" href=${linkTo("keys", bucket, key)}><bdi>${key}</bdi></a></li>`;
   const { actions, content } = usePages(
     (after) => listKeys(bucket, after, PAGE_ITEMS),
-    ({ keys }) =>
-      keys.length === 0
+    ({ keys, keys64 = [] }) =>
+      keys.length + keys64.length === 0
         ? html`<p class="quiet">No keys here. To write one, look it up.</p>`
-        : html`<ul class="key-list">${keys.map(link)}</ul>`,
+        : html`<ul class="key-list">${keys.map(link)}</ul>${keys64.length > 0 && notShown(keys64.length)}`,
   );
   return h(Section, { title: "Keys", note: "in the order of their hashes", actions }, content);
 }

@@ -5,6 +5,7 @@ import fc from "fast-check";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
 import { redis } from "../../../src/core/crdt/redis.js";
+import { type AnyEdit, withRepeats } from "../../../src/core/crdt/redis-looking.js";
 import type { RedisState } from "../../../src/core/crdt/redis-state.js";
 import {
   applyEdit,
@@ -40,10 +41,10 @@ const hincr = (name: string, by: number): Edit => ({ kind: "add", type: "hash", 
 const zincr = (by: number): Edit => ({ kind: "add", type: "zset", name: "m", by: String(by) });
 
 /** The change of an owner at a time in milliseconds. */
-const changeAt = (nowMs: number, owner: number, edits: readonly Edit[]) =>
+const changeAt = (nowMs: number, owner: number, edits: readonly AnyEdit[]) =>
   changeOf({ kind: "edit-redis", nowMs, edits }, at(nowMs * 1000, BigInt(owner)));
 
-const edit = (state: RedisState, nowMs: number, owner: number, ...edits: Edit[]) =>
+const edit = (state: RedisState, nowMs: number, owner: number, ...edits: AnyEdit[]) =>
   mutate(state, changeAt(nowMs, owner, edits));
 
 function valueAt(state: RedisState, nowMs: number) {
@@ -118,6 +119,19 @@ const STATES = [bottom, ...[0, 1, 2].flatMap((index) => history(SEED + index))];
 const state = fc.constantFrom(...STATES);
 
 latticeLaws(redis, { state, op, stamp, context });
+
+test("GETEX answers the string that gets its expiry, and a large one only once", () => {
+  const getex: AnyEdit = { kind: "get-expire", atMs: 100 };
+  const old = edit(bottom, 1, 1, set("5"));
+  const some = [getex, getex, incr(), getex, getex];
+  const answers = redis.answersTo?.(old, changeAt(2, 1, some)).answers ?? [];
+  const texts = (all: typeof answers) => all.map(({ text }) => text);
+  assert.deepEqual(texts(answers), ["5", undefined, "6", "6", undefined]);
+  assert.deepEqual(texts(withRepeats(some, answers)), ["5", "5", "6", "6", "6"]);
+  assert.deepEqual(shown(5, edit(old, 3, 1, getex)), ["5", 100]);
+  assert.deepEqual(shown(5, edit(old, 3, 1, getex), edit(old, 2, 2, set("new"))), ["new"]);
+  assert.deepEqual(shown(5, edit(bottom, 1, 1, sadd("a"), getex)), [{ a: "" }]);
+});
 
 test("one edit after the other, at any owner, gives the value and the answers of a single copy", () => {
   const steps = fc.array(fc.tuple(fc.integer({ min: 1, max: 3 }), edits), { maxLength: 25, size: "max" });

@@ -274,6 +274,8 @@ export class FakeStore implements NodeApi, Reports {
     return true;
   }
 
+  readonly redisPeers = { keysRefusal: () => undefined, knowLookingEdits: () => true };
+
   unknownBucket(bucket: string): string | undefined {
     return bucket === "unheard-of" ? "n1 does not know this bucket yet" : undefined;
   }

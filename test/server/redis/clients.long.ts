@@ -6,6 +6,7 @@ import { Redis } from "ioredis";
 import { createClient, WatchError } from "redis";
 import { DETECTS_FAILURES_SLOWLY } from "../../patience.js";
 import { startCluster } from "../../patient-cluster.js";
+import { RawClient } from "./harness.js";
 
 test("ioredis and node-redis", async (context) => {
   const cluster = await startCluster(
@@ -61,6 +62,22 @@ test("ioredis and node-redis", async (context) => {
     assert.equal(await io.get("x:n"), "16");
   });
 
+  await context.test(
+    "a command that looks and then writes is one step beside a write through another node",
+    async () => {
+      for (let round = 0; round < 20; round++) {
+        const [text, scores] = [`text${round}`, `scores${round}`];
+        await io.pipeline().set(text, "old").zadd(scores, 1, "a", 2, "b", 3, "c").exec();
+        const [seen] = await Promise.all([io.getex(text, "EX", 100), node.set(text, "new")]);
+        if (seen === "old") assert.equal(await io.ttl(text), -1);
+        const changes = [io.zadd(scores, "CH", 4, "c"), node.zAdd(scores, { score: 4, value: "c" }, { CH: true })];
+        assert.deepEqual((await Promise.all(changes)).sort(), [0, 1]);
+        await Promise.all([io.zremrangebyrank(scores, 0, 0), node.zRemRangeByRank(scores, 0, 0)]);
+        assert.deepEqual(await node.zRange(scores, 0, -1), ["c"]);
+      }
+    },
+  );
+
   await context.test("while a node is killed, each increment that was answered counts once", async () => {
     const keys = ["k1", "k2", "k3", "k4", "k5", "k6", "x:1", "x:2"];
     let answered = 0;
@@ -85,5 +102,16 @@ test("ioredis and node-redis", async (context) => {
     const counts = (await io.call("MURMUR.WITH", "r=ALL", "MGET", ...keys)) as string[];
     const sum = counts.reduce((all, each) => all + Number(each), 0);
     assert.ok(answered <= sum && sum <= answered + unknown, `${sum} of ${answered} and ${unknown} more`);
+  });
+
+  await context.test("a subscriber that has missed a message loses its connection", async (context) => {
+    const subscriber = await RawClient.to(Number(new URL(third).port));
+    context.after(() => subscriber.socket.destroy());
+    await subscriber.expect(["SUBSCRIBE invalidate", ["subscribe", "invalidate", 1]]);
+    await cluster.partition(["n1", "n2"], ["n3"]);
+    await io.publish("invalidate", "missed");
+    await cluster.heal();
+    await io.publish("invalidate", "later");
+    assert.equal(await subscriber.next(), "closed");
   });
 });

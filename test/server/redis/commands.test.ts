@@ -5,22 +5,8 @@ import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { parseClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
 import { noteRedisRules } from "../../../src/server/data-directory.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
-import { Deadline, eventually } from "../../eventually.js";
-import { nodeFor, type RawClient, type Shown } from "./harness.js";
-
-async function scanned(client: RawClient, options: string): Promise<string[]> {
-  const keys: string[] = [];
-  let cursor = "0";
-  const deadline = new Deadline();
-  do {
-    deadline.check();
-    const [next, page] = (await client.ask(`SCAN ${cursor} ${options}`)) as [string, string[]];
-    assert.ok(Number.isSafeInteger(Number(next)));
-    keys.push(...page);
-    cursor = next;
-  } while (cursor !== "0");
-  return keys.sort();
-}
+import { eventually } from "../../eventually.js";
+import { nodeFor, type Shown, scanned } from "./harness.js";
 
 test("commands on a node of its own", async (context) => {
   const { open, url } = await nodeFor(context, "limits: { valueBytesMax: 2048, stateBytesMax: 65536 }");
@@ -48,26 +34,63 @@ test("commands on a node of its own", async (context) => {
   await context.test("what could lose a write is refused with its remedy, and changes nothing", async () => {
     const commands = ["SET k v NX", "SET k v XX", "SETNX k v", "GETDEL k", "APPEND k v", "HSETNX k f v", "SPOP k"];
     for (const command of [...commands, "ZADD k GT 1 m", "ZPOPMIN k", "DELIFEQ k v", "WATCH k"]) {
-      await other.expect([command, /^-ERR [A-Z ]+ needs an agreed bucket.*writes: agreed/]);
+      await other.expect([command, /^-UNSUPPORTED [A-Z ]+ needs an agreed bucket.*writes: agreed/]);
     }
     await other.expect(
       ["MULTI", "+OK"],
       ["SET k v", "+QUEUED"],
       ["EXEC", /^-EXECABORT/],
-      ["INCR r:k", /^-ERR INCR needs the type redis, and the bucket plain is a register/],
-      ["EVAL return 0", /^-ERR EVAL is not supported: scripts/],
-      ["LPUSH k v", /^-ERR LPUSH is not supported: lists/],
+      ["INCR r:k", /^-UNSUPPORTED INCR needs the type redis, and the bucket plain is a register/],
+      ["EVAL return 0", /^-UNSUPPORTED EVAL is not supported: scripts/],
+      ["LPUSH k v", /^-UNSUPPORTED LPUSH is not supported: lists/],
       ["FLUSHALL", /use SCAN$/],
-      ["CONFIG SET a b", /^-ERR CONFIG SET is not supported/],
-      ["SUBSCRIBE __keyevent@0__:expired", /^-ERR keyspace notifications/],
+      ["CONFIG SET a b", /^-UNSUPPORTED CONFIG SET is not supported/],
+      ["SUBSCRIBE __keyevent@0__:expired", /^-UNSUPPORTED keyspace notifications/],
       ["nonsense\r\n+OK", "-ERR unknown command 'nonsense  +OK'"],
-      [["MSET", "k", "v", "", "v"], /1 to 1024 bytes of UTF-8/],
-      [["SET", "\xff", "v"], /1 to 1024 bytes of UTF-8/],
+      [["MSET", "k", "v", "", "v"], /^-UNSUPPORTED .*1 to 1024 bytes/],
+      [["PUBLISH", "\xff", "v"], /1 to 1024 bytes of UTF-8/],
       [["SET", "k", "v".repeat(2049)], /valueBytesMax/],
       [["MSET", "k", "v", "l", "v".repeat(2049)], /valueBytesMax/],
-      ["SET k v EX 999999999999", /invalid expire time/],
+      ["SET k v EX 9223372036854775", /invalid expire time/],
       ["EXISTS k r:k", 0],
     );
+  });
+
+  await context.test("only what Redis refuses too has its code, which PHP turns into false", async () => {
+    const refusedHere = [
+      ...["KEYS *", "RENAME a b", "JSON.GET k", "PUBSUB CHANNELS", "CLIENT KILL ID 1", "COMMAND GETKEYS GET k"],
+      ...[`GET ${"k".repeat(1025)}`, `PUBLISH c ${"m".repeat(2049)}`, "SETRANGE x:k 2048 v", "WAIT 5 0"],
+    ];
+    for (const command of refusedHere) await other.expect([command, /^-UNSUPPORTED /]);
+    for (const command of ["CLUSTER INFO", "CLIENT TRACKING ON", "GET", "SET k v EX x"]) {
+      await other.expect([command, /^-ERR /]);
+    }
+  });
+
+  await context.test("what a transaction cannot do is refused before EXEC, where PHP would wait", async () => {
+    for (const [command, refusal] of [
+      ["SET b 1", /^-CROSSSLOT/],
+      ["SETNX a 1", /^-UNSUPPORTED SETNX needs/],
+      ["DEL a", /^-UNSUPPORTED MULTI with a read/],
+    ] as const) {
+      await other.expect(["MULTI", "+OK"], ["GET a", "+QUEUED"], [command, refusal], ["EXEC", refusal]);
+    }
+  });
+
+  await context.test("a late expiry is cut, sums of scores are Redis', and tools find their figures", async () => {
+    await client.expect(
+      ["SET late v", "+OK"],
+      ["PEXPIRE late 9007199254740991", 1],
+      ["PEXPIRETIME late", Date.UTC(10000, 0) - 1],
+      ["ZADD sum 0.1 m", 1],
+      ["ZINCRBY sum 0.2 m", String(0.1 + 0.2)],
+      ["ZINCRBY sum 0.3 m", String(0.1 + 0.2 + 0.3)],
+      ["ZSCORE sum m", String(0.1 + 0.2 + 0.3)],
+      ["INFO clients", /connected_clients:2\r/],
+      ["COMMAND COUNT", /^1\d\d$/],
+      ["CLIENT INFO", /^id=1 name= db=0 /],
+    );
+    assert.match(String((await client.pipeline(["MULTI", "INFO", "EXEC"])).at(-1)), /redis_version/);
   });
 
   await context.test("a lock in an agreed bucket has one holder", async () => {
@@ -92,7 +115,10 @@ test("commands on a node of its own", async (context) => {
     ]);
     assert.match(String(await exec("SET a 1", "SET b 1")), /^-CROSSSLOT .*multi: ordered/);
     assert.match(String(await exec("SET a 1", "GET")), /^-EXECABORT/);
-    assert.match(String(await exec("GET n", "DEL n")), /^-ERR MULTI with a read before a write needs an agreed bucket/);
+    assert.match(
+      String(await exec("GET n", "DEL n")),
+      /^-UNSUPPORTED MULTI with a read before a write needs an agreed bucket/,
+    );
     assert.deepEqual(await exec("GET x:n", "DEL x:n"), [null, 0]);
     await client.expect(["EXISTS a b n", 1], ["WATCH x:w", "+OK"]);
     await other.expect(["SET x:w 5", "+OK"], ["DEL x:w", 1]);
@@ -107,7 +133,7 @@ test("commands on a node of its own", async (context) => {
     const adds = Array.from({ length: 80 }, (_, index) => ["HSET", "full", `f${index}`, "v".repeat(900)]);
     const replies = await client.pipeline(adds);
     const taken = replies.filter((reply) => reply === 1).length;
-    assert.match(String(replies[taken]), /^-ERR the key would have \d+ bytes.*stateBytesMax/);
+    assert.match(String(replies[taken]), /^-UNSUPPORTED the key would have \d+ bytes.*stateBytesMax/);
     await client.expect(["HLEN full", 71], ["HDEL full f0", 1]);
     assert.equal(taken, 71);
   });
@@ -116,7 +142,11 @@ test("commands on a node of its own", async (context) => {
     const long = (index: number) => String(index).padEnd(2000, "m");
     await client.pipeline(Array.from({ length: 30 }, (_, index) => ["SADD", "wide", long(index)]));
     const wide = Array.from({ length: 1200 }, () => "wide");
-    await client.expect([["SUNION", ...wide], /^-ERR the reply has more than/], ["SCARD wide", 30], ["DEL wide", 1]);
+    await client.expect(
+      [["SUNION", ...wide], /^-UNSUPPORTED the reply has more than/],
+      ["SCARD wide", 30],
+      ["DEL wide", 1],
+    );
   });
 
   await context.test("SCAN has each key once, from all buckets of its database", async () => {
@@ -129,7 +159,7 @@ test("commands on a node of its own", async (context) => {
     assert.deepEqual(await scanned(client, "MATCH *scan* TYPE string"), keys);
     assert.deepEqual(await scanned(client, "MATCH x:scan*"), keys.slice(240));
     assert.deepEqual(await scanned(client, "TYPE set"), ["scans"]);
-    await other.expect(["SELECT 2", "-ERR DB index is out of range"], ["SELECT 1", "+OK"], ["SET x:own v", "+OK"]);
+    await other.expect(["SELECT 16", "-ERR DB index is out of range"], ["SELECT 1", "+OK"], ["SET x:own v", "+OK"]);
     assert.deepEqual(await scanned(other, "COUNT 1"), ["x:own"]);
     await other.expect(["RESET", "+RESET"], ["GET x:own", null]);
   });
@@ -139,9 +169,9 @@ test("commands on a node of its own", async (context) => {
       ["MURMUR.LEVEL w=two", "+OK"],
       ["READONLY", "+OK"],
       ["MURMUR.LEVEL", ["r", "ONE", "w", "TWO"]],
-      ["SET level v", /^-ERR .*TWO/],
+      ["SET level v", /^-UNSUPPORTED .*TWO/],
       ["MURMUR.WITH w=ALL SET level v", "+OK"],
-      ["MURMUR.WITH r=3 GET level", /^-ERR /],
+      ["MURMUR.WITH r=3 GET level", /^-UNSUPPORTED /],
       ["MURMUR.WITH r=ANY GET level", /is no level to read at/],
       ["MURMUR.WITH w=ONE", /takes levels and a command/],
       ["WAIT 0 0", 0],

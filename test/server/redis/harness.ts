@@ -9,6 +9,7 @@ import type { TestContext } from "node:test";
 import { parseClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
 import { type StartOutcome, startNode } from "../../../src/server/start.js";
 import { freePorts } from "../../../src/testing/processes.js";
+import { Deadline } from "../../eventually.js";
 import { PATIENT, withPace } from "../../patience.js";
 
 /**
@@ -106,6 +107,21 @@ export class RawClient {
     }
     return items;
   }
+}
+
+/** All keys that SCAN gives with these options, sorted. */
+export async function scanned(client: RawClient, options: string): Promise<string[]> {
+  const keys: string[] = [];
+  let cursor = "0";
+  const deadline = new Deadline();
+  do {
+    deadline.check();
+    const [next, page] = (await client.ask(`SCAN ${cursor} ${options}`)) as [string, string[]];
+    assert.ok(Number.isSafeInteger(Number(next)));
+    keys.push(...page);
+    cursor = next;
+  } while (cursor !== "0");
+  return keys.sort();
 }
 
 /** Keys that begin with `x:` are agreed, those with `r:` lie in a register, and database 1 has a bucket of its own. */

@@ -52,6 +52,12 @@ test("the port of a node of its own", async (context) => {
     await client.expect(["PING", "+PONG"]);
   });
 
+  await context.test("a connection that has sent nothing ends without a word of HTTP", async () => {
+    const { socket, closed } = await open();
+    await closed;
+    assert.equal(socket.bytesRead, 0);
+  });
+
   await context.test("what a web page can send is no command", async () => {
     for (const start of ["*", "*1", "POST"]) {
       const page = await open();
@@ -93,7 +99,7 @@ test("the port of a node of its own", async (context) => {
 
   await context.test("a command that is too large is refused, and the connection goes on", async () => {
     const [refusal, pong] = await client.pipeline([["SET", "k", "v".repeat(5_000_000)], "PING"]);
-    assert.deepEqual([refusal, pong], ["-ERR a command has at most 4194304 bytes (batchBytesMax)", "+PONG"]);
+    assert.deepEqual([refusal, pong], ["-UNSUPPORTED a command has at most 4194304 bytes (batchBytesMax)", "+PONG"]);
   });
 
   await context.test("a client that ends its side gets all its replies", async () => {

@@ -65,7 +65,7 @@ export function openApi(version: string, limits: Limits): Json {
 
 const BUCKET = pathParameter("bucket", "A bucket's name.", NAME_SCHEMA);
 const KEY = pathParameter("key", "UTF-8, percent-encoded once; a / is %2F. At most 1,024 bytes.", { type: "string" });
-const KEY64 = pathParameter("key", "The key's UTF-8 bytes in base64url without padding.", { type: "string" });
+const KEY64 = pathParameter("key", "The key's bytes in base64url without padding.", { type: "string" });
 
 const LEVEL_SCHEMA = { type: "string", minLength: 1, examples: ["QUORUM", "2"] };
 

@@ -121,10 +121,11 @@ const STATES: Readonly<Record<ReplicaCall["state"], string>> = {
 
 export const ENVELOPE_SCHEMA = {
   type: "object",
-  required: ["bucket", "key", "found", "siblings", "context", "level", "replicas", "repaired"],
+  required: ["bucket", "found", "siblings", "context", "level", "replicas", "repaired"],
   properties: {
     bucket: { type: "string" },
-    key: { type: "string" },
+    key: { type: "string", description: "Always there, unless the key is not UTF-8." },
+    key64: { type: "string", description: "A key that is not UTF-8, in base64url." },
     found: { type: "boolean" },
     value: { type: "string", contentEncoding: "base64" },
     contentType: { type: "string" },
@@ -165,7 +166,7 @@ export const ENVELOPE_SCHEMA = {
 const ADDRESS = {
   bucket: { type: "string" },
   key: { type: "string", description: "Required, unless there is key64." },
-  key64: { type: "string", description: "The key's UTF-8 bytes in base64url without padding." },
+  key64: { type: "string", description: "The key's bytes in base64url without padding." },
   sort: { type: "string", description: "The sort key of a cell. Required in a row bucket, and not allowed in others." },
 };
 
@@ -285,6 +286,11 @@ export const PAGE_SCHEMA = {
       type: "array",
       items: { type: "string" },
       description: "In the order of their tokens. May be empty before the end.",
+    },
+    keys64: {
+      type: "array",
+      items: { type: "string" },
+      description: "The keys of this page that are not UTF-8, in base64url, if it has any. Redis' clients write them.",
     },
     next: {
       type: ["string", "null"],

@@ -20,6 +20,7 @@ import {
   BUCKET_NAME_EXPECTED,
   base64Decoded,
   base64urlDecoded,
+  isBinaryKey,
   isBucketName,
   keyTrouble,
 } from "../address.js";
@@ -358,6 +359,11 @@ class BatchParser {
     if ((key === undefined) === (key64 === undefined)) throw refusal(place, "takes either key or key64");
     const name = key === undefined ? "key64" : "key";
     const bytes = key === undefined ? bytesOfBase64(key64, `${place}.key64`) : bytesOfText(key, `${place}.key`);
+    if (key === undefined && isBinaryKey(bytes, this.edge.limits.keyBytesMax)) {
+      const problem = this.edge.addressRefusal({ bucket, key: bytes, isBinary: true });
+      if (problem === undefined) return { bucket, key: bytes };
+      throw problem.code === "bad-request" ? refusal(`${place}.key64`, problem.detail) : refuseWith(problem);
+    }
     const trouble = keyTrouble(bytes, this.edge.limits.keyBytesMax);
     if (trouble !== undefined) throw refusal(`${place}.${name}`, trouble);
     return { bucket, key: bytes };

@@ -21,7 +21,7 @@ export function handleKey(edge: Edge, request: HttpRequest, response: HttpRespon
   const problem =
     address instanceof Problem
       ? address
-      : (edge.unknownBucket(address.bucket) ?? dispatch({ edge, request, response, address, queryText }));
+      : (edge.addressRefusal(address) ?? dispatch({ edge, request, response, address, queryText }));
   if (problem !== undefined) refuse(edge, request, response, problem);
   return true;
 }

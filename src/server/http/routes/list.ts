@@ -2,6 +2,7 @@
  * `GET /v1/buckets/{bucket}/keys`: the keys of a bucket, page by page, in the order of their tokens.
  */
 
+import { isUtf8 } from "node:buffer";
 import type { ListPosition } from "../../../core/coordinator/list.js";
 import { orderedToken } from "../../../core/replica/rows.js";
 import { asBuffer } from "../../../util/bytes.js";
@@ -58,9 +59,11 @@ function take(
     edge.leave(0);
     edge.time("list", bucket, startedMs);
     if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
-    const keys = outcome.keys.map((key) => asBuffer(key).toString());
+    const keys = outcome.keys.filter((key) => isUtf8(key)).map((key) => asBuffer(key).toString());
+    const binary = keys.length === outcome.keys.length ? undefined : outcome.keys.filter((key) => !isUtf8(key));
+    const keys64 = binary?.map((key) => asBuffer(key).toString("base64url"));
     const next = outcome.next === undefined ? null : pageToken(bucket, outcome.next);
-    sendText(edge, response, 200, "application/json", JSON.stringify({ keys, next }));
+    sendText(edge, response, 200, "application/json", JSON.stringify({ keys, keys64, next }));
   });
   return undefined;
 }

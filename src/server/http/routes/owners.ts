@@ -21,7 +21,9 @@ export const OWNER_ROUTES: readonly Route[] = ["", "64"].flatMap((form) => [
     problems: ["bad-request"],
     handle({ edge, path }) {
       const address = reportAddress(path, edge.limits.keyBytesMax);
-      return address instanceof Problem ? address : edge.reports.owners(address.bucket, address.key);
+      if (address instanceof Problem) return address;
+      const refusal = address.isBinary ? edge.addressRefusal(address) : undefined;
+      return refusal ?? edge.reports.owners(address.bucket, address.key);
     },
   }),
   route({
@@ -49,7 +51,8 @@ export const OWNER_ROUTES: readonly Route[] = ["", "64"].flatMap((form) => [
       if (address instanceof Problem) return address;
       const { bucket, key } = address;
       const sort = query.sort === undefined ? undefined : utf8(query.sort);
-      const refusal = edge.unknownBucket(bucket) ?? cellRefusal("replicas", sort, edge.bucket(bucket)) ?? edge.enter(0);
+      const refusal =
+        edge.addressRefusal(address) ?? cellRefusal("replicas", sort, edge.bucket(bucket)) ?? edge.enter(0);
       if (refusal !== undefined) return refusal;
       const { type, cells } = edge.bucket(bucket);
       const about = {

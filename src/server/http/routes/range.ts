@@ -112,7 +112,7 @@ export function handleRange(edge: Edge, request: HttpRequest, response: HttpResp
   const problem =
     address instanceof Problem
       ? address
-      : (edge.unknownBucket(address.bucket) ?? take({ edge, request, response, address, queryText }));
+      : (edge.addressRefusal(address) ?? take({ edge, request, response, address, queryText }));
   if (problem !== undefined) refuse(edge, request, response, problem);
   return true;
 }

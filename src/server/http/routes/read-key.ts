@@ -48,6 +48,7 @@ function envelope(address: Address, query: KeyQuery, outcome: Found, context: st
   return JSON.stringify({
     bucket: address.bucket,
     key: textOf(address.key),
+    ...(address.isBinary ? { key64: Buffer.from(address.key).toString("base64url") } : {}),
     found: contents.length > 0,
     ...(single === undefined ? {} : siblingOf(single)),
     siblings: contents.length > 1 ? contents.map(siblingOf) : [],

@@ -21,7 +21,9 @@ export function onParseError(edge: Edge, error: ParseError, socket: Socket): voi
   // The client would take this problem for the answer that is due. That is right only while the body of its request
   // arrives.
   const mayAnswer = due === undefined || (edge.readingBody.has(due) && !due.headersSent);
-  if (!socket.writable || error.code === "ECONNRESET" || !mayAnswer) socket.destroy();
+  // A client that has sent nothing may speak Redis' protocol, and would take an answer in HTTP for its first reply.
+  const isSilent = socket.bytesRead === 0;
+  if (!socket.writable || error.code === "ECONNRESET" || !mayAnswer || isSilent) socket.destroy();
   else refuseRaw(edge, socket, problemOfParse(error, edge.limits.headerBytesMax));
 }
 

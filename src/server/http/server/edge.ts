@@ -3,7 +3,7 @@
  */
 
 import { performance } from "node:perf_hooks";
-import type { BucketConfig, ClusterConfig } from "../../../core/config/cluster.js";
+import { type BucketConfig, type ClusterConfig, REDIS_BUCKET } from "../../../core/config/cluster.js";
 import type { Level, Limits } from "../../../core/config/limits.js";
 import type { View } from "../../../core/crdt/lattice.js";
 import type { NodeApi } from "../../../core/node/node-api.js";
@@ -11,8 +11,9 @@ import type { Labels, Log, Meter } from "../../../core/ports.js";
 import { textOf } from "../../../util/bytes.js";
 import { OnceAMinute } from "../../../util/once-a-minute.js";
 import { Durations } from "../../../util/quantile.js";
+import type { Address } from "../address.js";
 import type { ReadinessReport, Reports } from "../node-api.js";
-import { overloaded, Problem } from "../problem.js";
+import { badRequest, overloaded, Problem } from "../problem.js";
 import { quoted } from "../query.js";
 import type { Mergers } from "../sibling-answers.js";
 import type { Access } from "./access.js";
@@ -122,6 +123,19 @@ export class Edge {
   unknownBucket(name: string): Problem | undefined {
     const detail = this.store.unknownBucket(name);
     return detail === undefined ? undefined : new Problem("unavailable", detail);
+  }
+
+  /** As `unknownBucket`. It also refuses a key that is not UTF-8, unless Redis' clients can have written it there. */
+  addressRefusal({ bucket, isBinary }: Address): Problem | undefined {
+    const unknown = this.unknownBucket(bucket);
+    if (unknown !== undefined || isBinary !== true) return unknown;
+    const { type } = this.bucket(bucket);
+    const isNamed = bucket === REDIS_BUCKET || this.config.redis?.rules.some((rule) => rule.bucket === bucket);
+    if (type !== "redis" && !(type === "register" && isNamed)) {
+      return badRequest("the key is not valid UTF-8");
+    }
+    const tooEarly = this.store.redisPeers.keysRefusal();
+    return tooEarly === undefined ? undefined : new Problem("unavailable", tooEarly);
   }
 
   /**

@@ -5,7 +5,7 @@ import type { Collection } from "../../../core/crdt/redis-value.js";
 import { matchesGlob } from "../../../util/glob.js";
 import { integer, options, type Pairs, SYNTAX } from "../arguments.js";
 import { type Args, EDITS, type KeyCommand, onKey, READS, reading } from "../command.js";
-import { Refusal, type Reply } from "../reply.js";
+import { Refusal, type Reply, unsupported } from "../reply.js";
 
 export function sizeOf(type: Collection): KeyCommand {
   return reading(2, (draft) => draft.entries(type).size);
@@ -53,14 +53,14 @@ export function sample<Item>(all: Iterable<Item>, count: number): Item[] {
 
 /** An answer with repeated entries has no other bound. */
 const REPEATED_BYTES_MAX = 16 * 1024 * 1024;
-const TOO_MANY = new Refusal("ERR value is out of range");
 
 function sampleWithRepeats(entries: Pairs, count: number): Pairs {
   const drawn: Pairs = [];
   for (let bytes = 0; drawn.length < count && entries.length > 0; ) {
     const entry = entries[Math.floor(Math.random() * entries.length)] as Pairs[0];
     bytes += entry[0].length + entry[1].length + 64;
-    if (bytes > REPEATED_BYTES_MAX) throw TOO_MANY;
+    if (bytes > REPEATED_BYTES_MAX)
+      throw unsupported(`repeated entries have at most ${REPEATED_BYTES_MAX} bytes: ask for fewer`);
     drawn.push(entry);
   }
   return drawn;
@@ -73,7 +73,7 @@ export function randomOf(type: Collection, option?: { name: string; reply: (entr
     const count = integer(args[0]);
     const hasOption = args.length === 2 && args[1].toUpperCase() === option?.name;
     if (args.length > 1 && !hasOption) throw SYNTAX;
-    if (count < -Number.MAX_SAFE_INTEGER) throw TOO_MANY;
+    if (count < -Number.MAX_SAFE_INTEGER) throw new Refusal("ERR value is out of range");
     return (draft) => {
       const entries = draft.entries(type);
       const drawn = count < 0 ? sampleWithRepeats([...entries], -count) : sample(entries, count);

@@ -1,10 +1,11 @@
 /**
  * Unions, intersections and differences of sets and sorted sets. Each key is read by itself, and they are combined here.
  */
+import { byScore } from "../../../core/crdt/redis-range.js";
 import { integer, parseDouble, SYNTAX } from "../arguments.js";
 import { type Commands, type KeyCommand, onEachKey, READS, type Work } from "../command.js";
 import { Refusal, type Reply, setOf } from "../reply.js";
-import { byScore, withScores } from "./sorted-sets.js";
+import { withScores } from "./sorted-sets.js";
 
 type Operation = "union" | "inter" | "diff";
 type Scores = Map<string, number>;

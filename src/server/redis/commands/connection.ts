@@ -7,7 +7,7 @@ import { ownersCount } from "../../http/query.js";
 import { integer, options, SYNTAX, wrongCount } from "../arguments.js";
 import type { Args, Commands } from "../command.js";
 import { BUCKETS_LEVELS, levelsIn } from "../levels.js";
-import { mapOf, OK, type Protocol, quoted, Refusal, type Reply, status } from "../reply.js";
+import { mapOf, OK, type Protocol, quoted, Refusal, type Reply, status, unsupported } from "../reply.js";
 import type { Session } from "../session.js";
 
 /** The release of Redis whose commands these are. Libraries choose by it what they send. */
@@ -45,26 +45,28 @@ function ping(session: Session, [text, ...rest]: readonly string[]): Reply {
 }
 
 function select(session: Session, [text]: Args): Reply {
-  const db = integer(text);
-  if (!session.node.keyspace.has(db)) throw new Refusal("ERR DB index is out of range");
-  session.db = db;
+  session.db = session.node.keyspace.databaseOf(text);
   return OK;
 }
+
+const OF_CLIENT = "CLIENT has ID, INFO, GETNAME, SETNAME and SETINFO here";
+/** Clients try the other subcommands, such as TRACKING, while they connect, and go on without them after `ERR`. */
+const UNSUPPORTED_OF_CLIENT: ReadonlySet<string> = new Set(
+  "LIST KILL PAUSE UNPAUSE REPLY UNBLOCK CACHING GETREDIR TRACKINGINFO".split(" "),
+);
 
 function client(session: Session, [subcommand, ...args]: Args): Reply {
   const name = subcommand.toUpperCase();
   if (name === "ID") return session.id;
   if (name === "GETNAME") return session.name || null;
+  if (name === "INFO") return `id=${session.id} name=${session.name} db=${session.db} resp=${session.protocol}\n`;
+  if (UNSUPPORTED_OF_CLIENT.has(name)) throw unsupported(`CLIENT ${name} is not supported: ${OF_CLIENT}`);
   if (name === "SETNAME" && args.length === 1) session.name = checkedName(args[0]);
-  else if (name !== "SETINFO") throw unknownSubcommand("CLIENT", subcommand, "ID, GETNAME, SETNAME and SETINFO");
+  else if (name !== "SETINFO") throw new Refusal(`ERR unknown subcommand ${quoted(subcommand)}: ${OF_CLIENT}`);
   return OK;
 }
 
-export function unknownSubcommand(command: string, given: string, known: string): Refusal {
-  return new Refusal(`ERR unknown subcommand ${quoted(given)}: ${command} has ${known} here`);
-}
-
-function info({ node: { edge } }: Session, wanted: readonly string[]): Reply {
+function info({ node: { edge, counts } }: Session, wanted: readonly string[]): Reply {
   const sections = {
     Server: {
       redis_version: REDIS_VERSION,
@@ -73,8 +75,10 @@ function info({ node: { edge } }: Session, wanted: readonly string[]): Reply {
       murmurdb_node: edge.store.self,
       uptime_in_seconds: Math.floor(process.uptime()),
     },
+    Clients: { connected_clients: counts.open, blocked_clients: 0 },
     Memory: { used_memory: process.memoryUsage.rss(), maxmemory_policy: "noeviction" },
     Persistence: { loading: 0 },
+    Stats: { total_connections_received: counts.connections, total_commands_processed: counts.commands },
     Replication: { role: "master" },
     Cluster: { cluster_enabled: 0 },
   };
@@ -90,9 +94,7 @@ const SETTINGS = { save: "", appendonly: "yes", maxmemory: "0", "maxmemory-polic
 
 function config(_session: Session, [subcommand, ...patterns]: Args): Reply {
   if (subcommand.toUpperCase() !== "GET") {
-    throw new Refusal(
-      `ERR CONFIG ${subcommand.slice(0, 20).toUpperCase()} is not supported: settings are in cluster.yaml`,
-    );
+    throw unsupported(`CONFIG ${subcommand.slice(0, 20).toUpperCase()} is not supported: settings are in cluster.yaml`);
   }
   return mapOf(Object.entries(SETTINGS).filter(([name]) => patterns.some((each) => matchesGlob(each, name))));
 }
@@ -113,8 +115,8 @@ function wait({ written, node }: Session, [wanted, timeout]: Args): Reply {
   if (written !== undefined) written.wasAsked = true;
   const replicas = (written?.copies ?? ownersCount(node.edge.config.defaults.replication)) - 1;
   if (integer(wanted) <= replicas) return replicas;
-  throw new Refusal(
-    `ERR a write has failed, or its level has waited for ${replicas} replicas; for more use MURMUR.LEVEL w=ALL`,
+  throw unsupported(
+    `a write has failed, or its level has waited for ${replicas} replicas; for more use MURMUR.LEVEL w=ALL`,
   );
 }
 
@@ -138,6 +140,7 @@ const readAt = (read: "ONE" | undefined) =>
 
 function reset(session: Session): Reply {
   session.end();
+  session.choices.clear();
   Object.assign(session, { protocol: 2, db: 0, name: "", levels: BUCKETS_LEVELS });
   return status("RESET");
 }
@@ -158,13 +161,11 @@ export const CONNECTION_COMMANDS: Commands = {
   TIME: { arity: 1, run: time, inMulti: "queued" },
   QUIT: { arity: -1, run: doing((session) => session.client.leave()), ...ALWAYS },
   RESET: { arity: 1, run: reset, ...ALWAYS },
-  SELECT: { arity: 2, run: select },
-  CLIENT: { arity: -2, run: client },
-  INFO: { arity: -1, run: info },
-  ROLE: { arity: 1, run: () => ["master", 0, []] },
-  CONFIG: { arity: -2, run: config },
-  // Clients take an empty answer for "no descriptions", and go on.
-  COMMAND: { arity: -1, run: (_session, [subcommand]) => (/^docs$/i.test(subcommand) ? mapOf([]) : []) },
+  SELECT: { arity: 2, run: select, inMulti: "queued" },
+  CLIENT: { arity: -2, run: client, inMulti: "queued" },
+  INFO: { arity: -1, run: info, inMulti: "queued" },
+  ROLE: { arity: 1, run: () => ["master", 0, []], inMulti: "queued" },
+  CONFIG: { arity: -2, run: config, inMulti: "queued" },
   READONLY: { arity: 1, run: readAt("ONE") },
   READWRITE: { arity: 1, run: readAt(undefined) },
   "MURMUR.LEVEL": { arity: -1, run: level },

@@ -6,13 +6,12 @@ import { bytesOfText } from "../../../core/crdt/redis-value.js";
 import { type Published, scopeOf } from "../../../core/pubsub/pubsub.js";
 import { bytesToMapKey } from "../../../util/bytes.js";
 import type { Args, Commands, SessionCommand } from "../command.js";
-import { push, Refusal, type Reply, several } from "../reply.js";
+import { push, quoted, Refusal, type Reply, several, unsupported } from "../reply.js";
 import type { Session, TopicKind } from "../session.js";
-import { unknownSubcommand } from "./connection.js";
 
 /** The name as a text, if the session may use it so. */
 function allowed(session: Session, role: "read" | "write", name: string): string {
-  const text = session.node.keyspace.textOf(name, "channel");
+  const text = session.node.keyspace.channelOf(name);
   session.allow(role, scopeOf(text));
   return text;
 }
@@ -21,7 +20,7 @@ function publish(session: Session, [name, message]: Args): Promise<Reply> {
   const { store, limits } = session.node.edge;
   const channel = allowed(session, "write", name);
   if (message.length > limits.valueBytesMax) {
-    throw new Refusal(`ERR a message has at most ${limits.valueBytesMax} bytes (valueBytesMax)`);
+    throw unsupported(`a message has at most ${limits.valueBytesMax} bytes (valueBytesMax)`);
   }
   const messages = [{ channel, bytes: bytesOfText(message) }];
   return new Promise((resolve) => store.pubsub.publish(messages, ({ receivers }) => resolve(receivers[0] ?? 0)));
@@ -35,7 +34,9 @@ function listen(session: Session, kind: TopicKind, name: string, text: string): 
     const head = kind === "channel" ? ["message", name] : ["pmessage", name, nameOf(channel)];
     session.client.push(push([...head, bytesToMapKey(bytes)]));
   };
-  return session.node.edge.store.pubsub.subscribe({ kind, name: text }, { onMessage });
+  // Redis loses messages only together with the connection, so that is how its clients learn of a loss.
+  const onGap = () => session.client.leave();
+  return session.node.edge.store.pubsub.subscribe({ kind, name: text }, { onMessage, onGap });
 }
 
 const subscribe = (kind: TopicKind, word: string): SessionCommand => ({
@@ -44,7 +45,7 @@ const subscribe = (kind: TopicKind, word: string): SessionCommand => ({
   isForSubscribers: true,
   run(session, names) {
     if (names.some((name) => /^__key(space|event)[@*]/.test(name))) {
-      throw new Refusal("ERR keyspace notifications are not supported: nothing would come on this channel");
+      throw unsupported("keyspace notifications are not supported: nothing would come on this channel");
     }
     const own = session.subscriptions[kind];
     const fresh = [...new Set(names)].filter((name) => !own.has(name));
@@ -83,7 +84,8 @@ const unsubscribe = (kind: TopicKind, word: string): SessionCommand => ({
 /** Counts the subscribers of all nodes: programs wait for as many answers as NUMSUB says. */
 async function pubsub(session: Session, [subcommand, ...names]: Args): Promise<Reply> {
   const { pubsub } = session.node.edge.store;
-  if (subcommand.toUpperCase() !== "NUMSUB") throw unknownSubcommand("PUBSUB", subcommand, "NUMSUB");
+  if (subcommand.toUpperCase() !== "NUMSUB")
+    throw unsupported(`PUBSUB has only NUMSUB here, not ${quoted(subcommand)}`);
   const channels = names.map((name) => allowed(session, "read", name));
   const counts = await new Promise<readonly number[]>((resolve) => pubsub.count(channels, resolve));
   return names.flatMap((name, index) => [name, counts[index] ?? 0]);

@@ -8,7 +8,7 @@
 
 import type { ListPosition } from "../../../core/coordinator/list.js";
 import { orderedToken } from "../../../core/replica/rows.js";
-import { bytesToMapKey, NO_BYTES, textOf } from "../../../util/bytes.js";
+import { NO_BYTES } from "../../../util/bytes.js";
 import { matchesGlob } from "../../../util/glob.js";
 import { tokenOf } from "../../../util/hash.js";
 import { options } from "../arguments.js";
@@ -47,6 +47,7 @@ async function pageOf(session: Session, bucket: string, cursor: number, keysMax:
 async function scan(session: Session, [cursorText, ...rest]: Args): Promise<Reply> {
   const { keyspace, edge } = session.node;
   const { db, levels } = session;
+  session.checkChoices();
   const cursor = cursorOf(cursorText);
   const { MATCH: [pattern] = ["*"], COUNT: count, TYPE: type } = options(rest, { MATCH: 1, COUNT: 1, TYPE: 1 });
   const keysMax = Math.min(Math.max(PAGE_KEYS_MIN, countOf(count)), edge.limits.listKeysMax);
@@ -60,9 +61,9 @@ async function scan(session: Session, [cursorText, ...rest]: Args): Promise<Repl
   const end = Math.min(END, ...pages.map((page) => page.end));
   const found = pages.map(({ bucket, keys }) => {
     const names = keys
-      .filter((key) => cursorAt(orderedToken(tokenOf(key))) < end && textOf(key) !== undefined)
-      .map(bytesToMapKey)
-      .filter((name) => keyspace.bucketOf(db, name) === bucket && matchesGlob(pattern, name));
+      .filter((key) => cursorAt(orderedToken(tokenOf(key))) < end)
+      .flatMap((key) => keyspace.nameIn(db, bucket, key) ?? [])
+      .filter((name) => matchesGlob(pattern, name));
     // The store does not know when an agreed key expires.
     const isListed = type === undefined && keyspace.kindOf(bucket) !== "agreed";
     return isListed ? names : having(session, names, levels, type?.[0].toLowerCase());
@@ -75,7 +76,8 @@ async function having(session: Session, names: string[], levels: Levels, type: s
   if (names.length === 0) return names;
   const work = ({ value }: Draft) => Number(value !== undefined && (type ?? value.type) === value.type);
   const steps = names.map((key) => ({ key, use: READS, work }));
-  const has = await session.perform({ steps, join: (replies) => replies }, { name: "SCAN", levels, bytes: 0 });
+  const call = { name: "SCAN", levels, db: session.db, bytes: 0 };
+  const has = await session.perform({ steps, join: (replies) => replies }, call);
   if (!Array.isArray(has)) throw has;
   return names.filter((_, index) => has[index] === 1);
 }

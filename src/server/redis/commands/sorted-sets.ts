@@ -1,8 +1,9 @@
 /**
  * Commands on sorted sets. These are stored by member, and sorted when they are read.
  */
+import { inRange, type Range, type Scored, sortedByScore } from "../../../core/crdt/redis-range.js";
 import { scoreText } from "../../../core/crdt/redis-value.js";
-import { integer, oneOf, options, type Pairs, pairs, parseDouble, SYNTAX } from "../arguments.js";
+import { int64, integer, oneOf, options, type Pairs, pairs, parseDouble, SYNTAX } from "../arguments.js";
 import { type Args, type Commands, DECIDES, EDITS, onKey, type Plan, READS, reading, type Work } from "../command.js";
 import type { Draft, Later } from "../draft.js";
 import { double, doubleText, pairsOf, Refusal, type Reply } from "../reply.js";
@@ -10,15 +11,8 @@ import { popCount, randomOf, removeFrom, scanOf, sizeOf } from "./collections.js
 
 const type = "zset";
 
-type Scored = readonly [member: string, score: number];
-
-export function byScore(a: Scored, b: Scored): number {
-  return a[1] === b[1] ? (a[0] < b[0] ? -1 : 1) : a[1] - b[1];
-}
-
 function sorted(draft: Draft, isReversed = false): Scored[] {
-  const all = Array.from(draft.entries(type), ([member, text]): Scored => [member, Number(text)]);
-  all.sort(byScore);
+  const all = sortedByScore(draft.entries(type));
   return isReversed ? all.reverse() : all;
 }
 
@@ -50,9 +44,12 @@ function planAdd([key, ...args]: Args): Plan {
     throw new Refusal("ERR INCR option supports a single increment-element pair");
   const entries = given.map(([score, member]): Pairs[0] => [member, scoreIn(score)]);
   const condition = ["NX", "XX", "GT", "LT"].find((flag) => flags.has(flag));
-  if (condition !== undefined || (flags.has("CH") && !flags.has("INCR"))) {
-    const use = condition === undefined ? { ...EDITS, looks: true } : DECIDES;
-    return { steps: [{ key, use, work: (draft) => addIf(draft, entries, flags) }], name: `ZADD ${condition ?? "CH"}` };
+  if (condition !== undefined) {
+    return { steps: [{ key, use: DECIDES, work: (draft) => addIf(draft, entries, flags) }], name: `ZADD ${condition}` };
+  }
+  if (flags.has("CH") && !flags.has("INCR")) {
+    const work: Work = (draft) => draft.lookAndEdit({ kind: "put-scores", entries }, Number);
+    return { steps: [{ key, use: { ...EDITS, looks: true }, work }], name: "ZADD CH" };
   }
   const put: Work = (draft) => draft.edit({ kind: "put", type, entries });
   return { steps: [{ key, use: EDITS, work: flags.has("INCR") ? add(...(entries[0] as Pairs[0])) : put }] };
@@ -75,35 +72,29 @@ function addIf(draft: Draft, entries: Pairs, flags: ReadonlySet<string>): Later 
   return draft.edit({ kind: "put", type, entries: [...taken] }, flags.has("CH") ? () => changed : Number);
 }
 
-type By = "RANK" | "BYSCORE" | "BYLEX";
-/** Negative, zero or positive: the entry is below the bound, on it, or above. */
-type Bound = { readonly isOpen: boolean; compare(entry: Scored): number };
+type By = Range["by"];
 
-function scoreBound(text: string): Bound {
-  const isOpen = text.startsWith("(");
-  const bound = parseDouble(isOpen ? text.slice(1) : text);
-  if (bound === undefined) throw new Refusal("ERR min or max is not a float");
-  return { isOpen, compare: ([, score]) => (score === bound ? 0 : score - bound) };
+/** Checks a bound, and gives it the form that `Range` has. */
+function boundIn(by: By, text: string): string {
+  if (by === "RANK") return int64(text);
+  if (by === "BYLEX") {
+    if (/^([([]|[-+]$)/.test(text)) return text;
+    throw new Refusal("ERR min or max not valid string range item");
+  }
+  const open = text.startsWith("(") ? "(" : "";
+  const score = parseDouble(text.slice(open.length));
+  if (score === undefined) throw new Refusal("ERR min or max is not a float");
+  return open + scoreText(score);
 }
 
-function memberBound(text: string): Bound {
-  if (text === "-" || text === "+") return { isOpen: true, compare: () => (text === "-" ? 1 : -1) };
-  if (!/^[([]/.test(text)) throw new Refusal("ERR min or max not valid string range item");
-  const bound = text.slice(1);
-  return { isOpen: text.startsWith("("), compare: ([member]) => (member === bound ? 0 : member < bound ? -1 : 1) };
+function rangeIn(by: By, min: string, max: string): Range {
+  return { by, min: boundIn(by, min), max: boundIn(by, max) };
 }
 
 /** Reads the entries from `first` to `last`, in that direction. */
 function rangeOf(by: By, first: string, last: string, isReversed = false): (draft: Draft) => Scored[] {
-  if (by === "RANK") {
-    const [from, to] = [integer(first), integer(last)];
-    return (draft) => sorted(draft, isReversed).slice(from, to === -1 ? undefined : to + 1);
-  }
-  const boundOf = by === "BYSCORE" ? scoreBound : memberBound;
-  const [min, max] = [boundOf(isReversed ? last : first), boundOf(isReversed ? first : last)];
-  const isBeyond = (distance: number, { isOpen }: Bound) => (isOpen ? distance > 0 : distance >= 0);
-  const isWithin = (entry: Scored) => isBeyond(min.compare(entry), min) && isBeyond(-max.compare(entry), max);
-  return (draft) => sorted(draft, isReversed).filter(isWithin);
+  const range = isReversed && by !== "RANK" ? rangeIn(by, last, first) : rangeIn(by, first, last);
+  return (draft) => inRange(sorted(draft, isReversed), range);
 }
 
 /** ZRANGE takes the kind and the direction of its range as options. The older commands have them in their names. */
@@ -134,19 +125,15 @@ const count = (by: By) =>
     return (draft) => read(draft).length;
   });
 
-/** A member whose score has changed since it was read stays. */
-function remove(draft: Draft, entries: readonly Scored[], toReply?: () => Reply): Later {
-  if (entries.length === 0) return toReply?.() ?? 0;
-  return draft.edit(
-    { kind: "remove", type, entries: entries.map(([name, score]) => [name, scoreText(score)]) },
-    toReply,
-  );
+function remove(draft: Draft, entries: readonly Scored[], toReply: () => Reply): Later {
+  if (entries.length === 0) return toReply();
+  return draft.edit({ kind: "remove", type, entries: entries.map(([name]) => [name, undefined]) }, toReply);
 }
 
 const removeRange = (by: By) =>
   onKey(4, { ...EDITS, looks: true }, ([first, last]) => {
-    const read = rangeOf(by, first, last);
-    return (draft) => remove(draft, read(draft));
+    const range = rangeIn(by, first, last);
+    return (draft) => draft.lookAndEdit({ kind: "remove-range", ...range }, Number);
   });
 
 const rank = (isReversed: boolean) =>

@@ -69,7 +69,7 @@ function getAndExpire(args: Args): Work {
     const text = draft.string();
     if (text === undefined || unit === undefined) return orNull(text);
     const atMs = unit === "PERSIST" ? undefined : expiry("GETEX", unit, given[unit]?.[0] as string)(draft.nowMs);
-    return draft.edit({ kind: "expire", atMs, when: atMs === undefined ? "some" : "always" }, () => text);
+    return draft.lookAndEdit({ kind: "get-expire", atMs }, orNull);
   };
 }
 

@@ -2,8 +2,8 @@
  * The table of all commands, and of those that are refused by name.
  */
 import { wrongCount } from "../arguments.js";
-import type { Command } from "../command.js";
-import { quoted, Refusal } from "../reply.js";
+import type { Args, Command } from "../command.js";
+import { mapOf, quoted, Refusal, type Reply, unsupported } from "../reply.js";
 import { COMBINATIONS } from "./combinations.js";
 import { CONNECTION_COMMANDS } from "./connection.js";
 import { HASH_COMMANDS } from "./hashes.js";
@@ -27,8 +27,17 @@ const COMMANDS: ReadonlyMap<string, Command> = new Map(
     ...PUBSUB_COMMANDS,
     ...TRANSACTION_COMMANDS,
     ...CONNECTION_COMMANDS,
+    COMMAND: { arity: -1, run: (_session: unknown, args: Args) => describe(args) },
   }),
 );
+
+/** Clients take an empty answer for "no descriptions", and go on. */
+function describe([subcommand = ""]: readonly string[]): Reply {
+  const name = subcommand.toUpperCase();
+  if (name.startsWith("GETKEYS")) throw unsupported("COMMAND GETKEYS is not supported: commands have no descriptions");
+  if (name === "COUNT") return COMMANDS.size;
+  return name === "DOCS" ? mapOf([]) : [];
+}
 
 /** Names of commands, by the reason why they are refused. */
 const REFUSED: Readonly<Record<string, string>> = {
@@ -45,19 +54,25 @@ const REFUSED: Readonly<Record<string, string>> = {
   "it goes over all keys of all nodes in one step; use SCAN": "KEYS DBSIZE RANDOMKEY FLUSHDB FLUSHALL",
   "only whole keys expire":
     "HEXPIRE HPEXPIRE HEXPIREAT HPEXPIREAT HPERSIST HTTL HPTTL HEXPIRETIME HPEXPIRETIME HGETEX HSETEX",
+  "read the fields, and then delete them with HDEL": "HGETDEL",
   "there are no streams":
-    "XADD XREAD XREADGROUP XRANGE XREVRANGE XLEN XDEL XTRIM XACK XGROUP XINFO XPENDING XCLAIM XAUTOCLAIM XSETID",
+    "XADD XREAD XREADGROUP XRANGE XREVRANGE XLEN XDEL XTRIM XACK XGROUP XINFO XPENDING XCLAIM XAUTOCLAIM XSETID XDELEX XACKDEL",
   "there are no bitmaps": "SETBIT GETBIT BITCOUNT BITPOS BITOP BITFIELD BITFIELD_RO",
-  "there is no HyperLogLog": "PFADD PFCOUNT PFMERGE",
-  "there are no places": "GEOADD GEODIST GEOHASH GEOPOS GEOSEARCH GEOSEARCHSTORE GEORADIUS GEORADIUSBYMEMBER",
+  "there is no HyperLogLog": "PFADD PFCOUNT PFMERGE PFDEBUG PFSELFTEST",
+  "there are no places":
+    "GEOADD GEODIST GEOHASH GEOPOS GEOSEARCH GEOSEARCHSTORE GEORADIUS GEORADIUS_RO GEORADIUSBYMEMBER GEORADIUSBYMEMBER_RO",
   "every channel reaches all nodes; use PUBLISH and SUBSCRIBE": "SPUBLISH SSUBSCRIBE SUNSUBSCRIBE",
-  "any node serves any key, so connect as to a single Redis": "CLUSTER ASKING SENTINEL",
-  "values are stored in another form; see `murmur export`": "DUMP RESTORE MIGRATE OBJECT MEMORY",
+  "values are stored in another form; see `murmur export`": "DUMP RESTORE RESTORE-ASKING MIGRATE OBJECT MEMORY",
   "nodes are run with the command `murmur`":
-    "ACL MONITOR DEBUG SLOWLOG LATENCY MODULE SAVE BGSAVE BGREWRITEAOF LASTSAVE SHUTDOWN REPLICAOF SLAVEOF FAILOVER SYNC PSYNC REPLCONF WAITAOF",
+    "ACL MONITOR DEBUG SLOWLOG LATENCY MODULE SAVE BGSAVE BGREWRITEAOF LASTSAVE SHUTDOWN REPLICAOF SLAVEOF FAILOVER SYNC PSYNC REPLCONF WAITAOF LOLWUT",
 };
 
 const REASONS = new Map(Object.entries(REFUSED).flatMap(([why, names]) => names.split(" ").map((name) => [name, why])));
+
+/** A single Redis refuses these too, and clients that try them while they connect expect its code. */
+const OF_OTHER_MODES: ReadonlySet<string> = new Set(["CLUSTER", "ASKING", "SENTINEL"]);
+/** The commands of the modules that Redis 8 comes with. */
+const OF_MODULE = /^(JSON|FT|TS|BF|CF|CMS|TOPK|TDIGEST)\.[A-Z_]{1,20}$/;
 
 /** The row for these words, whose first is `name` in upper case. Throws a refusal if there is none. */
 export function commandOf(name: string, words: readonly string[]): Command {
@@ -66,8 +81,11 @@ export function commandOf(name: string, words: readonly string[]): Command {
     if (command.arity < 0 ? words.length < -command.arity : words.length !== command.arity) throw wrongCount(name);
     return command;
   }
-  const reason = REASONS.get(name);
-  if (reason !== undefined) throw new Refusal(`ERR ${name} is not supported: ${reason}`);
+  const reason = OF_MODULE.test(name) ? "there are no modules" : REASONS.get(name);
+  if (reason !== undefined) throw unsupported(`${name} is not supported: ${reason}`);
+  if (OF_OTHER_MODES.has(name)) {
+    throw new Refusal(`ERR ${name} is not supported: any node serves any key, so connect as to a single Redis`);
+  }
   // Redis goes on with the arguments, which may be secrets.
   throw new Refusal(`ERR unknown command ${quoted(words[0] as string)}`);
 }

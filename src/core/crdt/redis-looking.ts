@@ -1,0 +1,76 @@
+/**
+ * Edits that look at the value: what they change, or what they answer, depends on it.
+ *
+ * A merged key may change between a read and a write. So the owner that makes such an edit looks at the value itself,
+ * and turns it into a plain edit in the same step. Owners know these edits with the ability `redis-databases`.
+ */
+import { inRange, type Range, sortedByScore } from "./redis-range.js";
+import { type Answer, type Edit, scoreText, type Value } from "./redis-value.js";
+
+export type LookingEdit =
+  /** GETEX. Answers the string, and gives it this expiry, or none. */
+  | { readonly kind: "get-expire"; readonly atMs: number | undefined }
+  /** ZREMRANGEBYRANK and its like. Answers how many members it has removed. */
+  | ({ readonly kind: "remove-range" } & Range)
+  /** ZADD CH. Answers how many members are new, or have got another score. */
+  | { readonly kind: "put-scores"; readonly entries: readonly (readonly [member: string, score: string])[] };
+
+export type AnyEdit = Edit | LookingEdit;
+
+export function isLooking(edit: AnyEdit): edit is LookingEdit {
+  return edit.kind === "get-expire" || edit.kind === "remove-range" || edit.kind === "put-scores";
+}
+
+export interface Decision {
+  /** Undefined: nothing is changed. */
+  readonly plain: Edit | undefined;
+  /** It holds unless the plain edit is refused. */
+  readonly answer: Answer;
+}
+
+export function decide(value: Value | undefined, edit: LookingEdit): Decision {
+  if (value !== undefined && value.type !== (edit.kind === "get-expire" ? "string" : "zset")) {
+    return { plain: undefined, answer: { status: "wrong-type", text: undefined } };
+  }
+  const present = value?.entries ?? new Map<string, string>();
+  if (edit.kind === "get-expire") {
+    const { atMs } = edit;
+    return decided(value && { kind: "expire", atMs, when: atMs === undefined ? "some" : "always" }, present.get(""));
+  }
+  if (edit.kind === "remove-range") {
+    const entries = inRange(sortedByScore(present), edit).map(([name, score]) => [name, scoreText(score)] as const);
+    return decided(entries.length === 0 ? undefined : { kind: "remove", type: "zset", entries }, `${entries.length}`);
+  }
+  const scores = new Map<string, string>();
+  let changed = 0;
+  for (const [member, score] of edit.entries) {
+    if (score !== (scores.get(member) ?? present.get(member))) changed++;
+    scores.set(member, score);
+  }
+  return decided({ kind: "put", type: "zset", entries: [...scores] }, `${changed}`);
+}
+
+function decided(plain: Edit | undefined, text: string | undefined): Decision {
+  return { plain, answer: { status: "done", text } };
+}
+
+/** A pipeline may ask for one large string hundreds of times. The owner's message has it once, or it would not fit. */
+export function withoutRepeats(edits: readonly AnyEdit[], answers: readonly Answer[]): Answer[] {
+  let last: string | undefined;
+  return answers.map((answer, index) => {
+    if (edits[index]?.kind !== "get-expire" || answer.text === undefined) return answer;
+    if (answer.text === last) return { status: "repeated", text: undefined };
+    last = answer.text;
+    return answer;
+  });
+}
+
+/** The reverse of `withoutRepeats`. */
+export function withRepeats(edits: readonly AnyEdit[], answers: readonly Answer[]): Answer[] {
+  let last: string | undefined;
+  return answers.map((answer, index) => {
+    if (answer.status === "repeated") return { status: "done", text: last };
+    if (edits[index]?.kind === "get-expire") last = answer.text ?? last;
+    return answer;
+  });
+}
