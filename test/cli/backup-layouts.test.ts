@@ -124,6 +124,9 @@ test("a member on this machine that the file lacks fails the backup", async () =
   const three = changedTo(["n1", "n2", "n3"]);
   machine.store({ n1: three, n2: three });
   assert.match(await machine.run("backup"), /^0 .*n3 is a member.*on its host too/s);
+  machine.writeFile(3);
+  assert.match(await machine.run("restore n1 n2 --replace"), /^0 .*no backup of that time of these members: n3/s);
+  machine.writeFile(2);
   machine.store({ n3: three });
   assert.match(await machine.run("backup"), /^1 .*n3 is a member, but has no line/s);
 });

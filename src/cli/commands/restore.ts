@@ -106,6 +106,11 @@ function checkFit(
 ): MissingRows[] {
   const others = isWholeCluster(own) ? [] : nodesIn(backups).filter((id) => !own.some(({ node }) => node === id));
   const parts = [...own, ...partsAt(dir, backups, others, at)];
+  const absent = membersOf(parts).filter((id) => !parts.some(({ node }) => node === id));
+  if (absent.length > 0) {
+    const condition = "their rows are missing unless they keep their data, or are restored from another folder";
+    say(`${dir} has no backup of that time of these members: ${absent.join(", ")}; ${condition}`);
+  }
   const missing = missingRowsOf(parts);
   if (missing.length === 0) return missing;
   const text = missingRowsText(parts, missing);

@@ -84,7 +84,7 @@ export function awaited({ topology }: ClusterState, reports: Reports): Awaited[]
       if (report !== undefined) return { node, why: why(report) };
       return { node, why: reports.has(node) ? "has not learnt of this phase yet" : "does not answer" };
     });
-  if (next === undefined) return explained(leaving, ({ undropped }) => `has ${undropped} partitions to hand over`);
+  if (next === undefined) return explained(leaving, ({ undropped }) => `has ${partitionsText(undropped)} to hand over`);
   const isHere = (node: NodeId) => reportOf(node) !== undefined;
   const nodes = new Set([...lacking(old, isHere, dead), ...lacking(next, isHere)]);
   if (phase === "copy") for (const { id } of next.members) if (reportOf(id)?.unreadyNew !== 0) nodes.add(id);
@@ -99,7 +99,7 @@ export function awaited({ topology }: ClusterState, reports: Reports): Awaited[]
   // No majority of the old owners is left to tell its highest ballot. So all nodes that may know it have to tell theirs.
   if (phase === "pause" && givenUp.length > 0) for (const { id } of next.members) if (!isHere(id)) nodes.add(id);
   const unready = (report: Report) => (phase === "copy" ? report.unreadyNew : report.unreadyOld);
-  return explained([...nodes].sort(), (report) => `has ${unready(report)} partitions to copy`);
+  return explained([...nodes].sort(), (report) => `has ${partitionsText(unready(report))} to copy`);
 }
 
 /** Those of these nodes that the running change could not do without, if all of them were given up as dead. */
@@ -148,4 +148,8 @@ function lacking(layout: Layout, counts: (node: NodeId) => boolean, dead: readon
 function setsOf(all: readonly NodeId[], replication: Replication, datacenters: ReadonlyMap<NodeId, string>) {
   if (typeof replication === "number") return [all];
   return [all, ...Object.keys(replication).map((name) => all.filter((node) => datacenters.get(node) === name))];
+}
+
+function partitionsText(count: number): string {
+  return count === 1 ? "1 partition" : `${count} partitions`;
 }

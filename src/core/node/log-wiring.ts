@@ -30,7 +30,8 @@ export function openLog({ turn, ring, live, parts, progress }: LoggedNode, optio
     const { state, bornStep } = record;
     const { step, phase } = state.topology;
     if (isBarred(state.departures[self], { step, bornStep })) {
-      return onFatal(`${self} was removed from the cluster as dead: move its data directory away, and start it again`);
+      const remedy = "take its line out of the cluster file; or, to add it again, move its data directory away";
+      return onFatal(`${self} was removed from the cluster as dead: ${remedy}`);
     }
     if (step !== ring.step) world.log.info(`the layout is in the phase ${phase}`, { step });
     options.onState?.(record);

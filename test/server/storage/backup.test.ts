@@ -85,6 +85,16 @@ function rowOf(key: string): Uint8Array {
   return encodeRow({ placement: 0, token: BigInt(key.length), bucket: "b", key: Buffer.from(key), sort: NO_BYTES });
 }
 
+test("a backup that waits for its turn has the rows of its snapshot, though the store drops them meanwhile", () => {
+  const stored = new Stored("waiting", { moved: "away" });
+  const node = connect(stored.store);
+  node.pragma("journal_mode = WAL");
+  const target = join(folder, "waiting-backup.db");
+  const { written } = copyChanges(stored.store, [], target, () => node.exec("DELETE FROM rows"));
+  assert.deepEqual([written, node.prepare("SELECT key FROM rows").all()], [1, []]);
+  node.close();
+});
+
 test("each of many backups gives back exactly the rows of its time, and has only those that changed", () => {
   const random = new SeededRandom("backups");
   const rows: Record<string, string> = {};
