@@ -246,6 +246,19 @@ test("a leaver that dies while the data move is given up the same way", async (c
   assert.equal(log.state.departures.n3?.isDead, true);
 });
 
+test("leavers whose rows are still needed are not given up, and the remedy is named", async (context) => {
+  const { log, run } = await start(context);
+  for (const words of ["replace n2 n4", "replace n3 n5", "commit"]) assert.match(await run(`layout ${words}`), /^0 /);
+  for (const id of ["n2", "n3"]) log.stores.delete(id);
+  assert.doesNotMatch(await run("layout status"), /layout remove/);
+  assert.match(await run("layout remove n2 n3"), /^1 .*without n2, n3 too few owners .*start n2, n3 .*layout cancel/);
+  assert.deepEqual(log.state.topology.dead, []);
+  while (log.state.topology.phase !== "read-new") assert.ok(log.enter({ kind: "next", aboveUs: 0 }));
+  assert.match(await run("layout status"), /`murmur layout remove n2`/);
+  assert.match(await run("layout remove n2 n3"), /^0 given up as dead: n2, ?n3/);
+  assert.doesNotMatch(await run("layout status"), /waits for/);
+});
+
 test("a plan warns of a new datacenter that the replication does not name", async (context) => {
   const { run } = await start(context);
   await run("layout add n4 n5 --datacenter dc2");

@@ -8,7 +8,7 @@ import { makeBuild, removeBuild, SOUND_BUILD } from "./build.js";
 import { LAYOUT_MUTANTS } from "./layout-mutants.js";
 
 /** What the named tests import from `test/`. */
-const HELPERS = ["core/replica/tombstone-cluster", "core/cluster-log/logged-cluster"];
+const HELPERS = ["eventually", "core/replica/tombstone-cluster", "core/cluster-log/logged-cluster"];
 
 for (const mutant of LAYOUT_MUTANTS) {
   test(`a test kills the mutant ${mutant.name}`, (context) => {

@@ -1,12 +1,12 @@
 /**
  * The status of the layout: who is a member, what is staged, and how far a change has come.
  */
-import { awaited, nodesOf } from "../../../core/cluster-log/next-command.js";
+import { awaited, indispensable, nodesOf } from "../../../core/cluster-log/next-command.js";
 import { isBeingRemoved } from "../../../core/cluster-log/state.js";
 import type { NodeId } from "../../../core/ports.js";
 import type { Layout } from "../../../core/ring/layout.js";
 import { differencesOf, movesOf } from "../../../core/ring/staging.js";
-import { PHASES, type Topology } from "../../../core/ring/topology.js";
+import { canBeCancelled, type Topology } from "../../../core/ring/topology.js";
 import type { LayoutReport } from "../reports/layout-reports.js";
 import { bucketsOf, type ClusterView, factsOf } from "./cluster-view.js";
 import { cutLinks, fullDisks, lackingBuckets, wrongClocks } from "./troubles.js";
@@ -43,7 +43,7 @@ export function statusOf(view: ClusterView): LayoutReport {
     change: coming && changeOf(view, coming, obstacles.length > 0),
     waitsFor: awaited(state, reports).map(({ node, why }) => ({
       node,
-      reason: reports.has(node) ? why + unreadiness(view, node) : `${why}: ${remedyFor(topology, node)}`,
+      reason: reports.has(node) ? why + unreadiness(view, node) : `${why}: ${remedyFor(view, node)}`,
     })),
     obstacles,
   };
@@ -72,12 +72,14 @@ function unreadiness(view: ClusterView, node: NodeId): string {
 }
 
 /** What an operator can do about a node that is waited for, and down. */
-function remedyFor(topology: Topology, node: NodeId): string {
-  const { phase, new: coming, dead } = topology;
+function remedyFor({ state, reports }: ClusterView, node: NodeId): string {
+  const { topology } = state;
+  const { new: coming, dead } = topology;
+  const down = nodesOf(topology).filter((id) => isBeingRemoved(topology, id) && !reports.has(id));
+  const canGiveUp = down.includes(node) && !dead?.includes(node) && !indispensable(state, reports, down).includes(node);
   const start = "start it, if need be with an empty folder";
-  if (coming === undefined || (isBeingRemoved(topology, node) && !dead?.includes(node)))
-    return `${start}, or give it up with \`murmur layout remove ${node}\``;
-  return PHASES[phase].asked === "old" ? `${start}, or run \`murmur layout cancel\`` : start;
+  if (coming === undefined || canGiveUp) return `${start}, or give it up with \`murmur layout remove ${node}\``;
+  return canBeCancelled(topology) ? `${start}, or run \`murmur layout cancel\`` : start;
 }
 
 function roleOf(topology: Topology, id: NodeId): LayoutReport["members"][number]["role"] {
@@ -93,7 +95,7 @@ function changeOf(view: ClusterView, coming: Layout, isHeldUp: boolean): LayoutR
   const { state, reports, nowMs } = view;
   const { topology, change: begun } = state;
   const { phase, old, dead = [] } = topology;
-  const canCancel = PHASES[phase].asked === "old";
+  const canCancel = canBeCancelled(topology);
   const done = canCancel ? copiedShare(view, coming) : 1;
   return {
     phase,
