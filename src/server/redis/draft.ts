@@ -26,6 +26,8 @@ export class Draft implements Editable {
   /** The edits that have changed the value. */
   readonly changes: Edit[] = [];
   private readonly ownAnswers: Answer[] = [];
+  /** How many of the edits have looked at the value as it was read, and found nothing to change. */
+  private needless = 0;
 
   /**
    * `value`: undefined too if the key was not read, because no command looks at it.
@@ -54,27 +56,42 @@ export class Draft implements Editable {
   /** `toReply` gets the text of the edit's answer; by default that is a count. */
   edit(edit: Edit, toReply: (text: string | undefined) => Reply = Number): () => Reply {
     if (edit.kind === "set") checkLength(edit.text.length, this.valueBytesMax);
-    const index = this.edits.push(edit) - 1;
+    return this.add(edit, this.apply(edit), toReply);
+  }
+
+  /** As `edit`, for one that looks at the value. */
+  lookAndEdit(edit: LookingEdit, toReply: (text: string | undefined) => Reply): Later {
+    const { plain, answer } = decide(this.value, edit);
+    if (this.ownerLooks) {
+      if (plain === undefined) this.needless++;
+      else this.apply(plain);
+      return this.add(edit, answer, toReply);
+    }
+    if (answer.status !== "done") throw WRONG_TYPE;
+    if (plain === undefined) return toReply(answer.text);
+    // The answer to a plain removal is the right count too, even if a member has gone since the read.
+    return this.edit(plain, plain.kind === "remove" ? toReply : () => toReply(answer.text));
+  }
+
+  /** Edits that have found nothing to change are not written alone. With others they are, to see the same value. */
+  get needsWrite(): boolean {
+    return this.edits.length > this.needless;
+  }
+
+  private apply(edit: Edit): Answer {
     const own = applyEdit(this, edit, this.nowMs);
-    this.ownAnswers.push(own);
     const isIdle = own.text === "0" && (edit.kind === "delete" || edit.kind === "expire" || edit.kind === "remove");
     if (own.status === "done" && !isIdle) this.changes.push(edit);
+    return own;
+  }
+
+  private add(edit: AnyEdit, own: Answer, toReply: (text: string | undefined) => Reply): () => Reply {
+    const index = this.edits.push(edit) - 1;
+    this.ownAnswers.push(own);
     return () => {
       const { status, text } = this.answers[index] as Answer;
       return status === "done" ? toReply(text) : refusalOf(status, edit);
     };
-  }
-
-  /** As `edit`, for one that looks at the value. If the value as it was read needs no change, nothing is written. */
-  lookAndEdit(edit: LookingEdit, toReply: (text: string | undefined) => Reply): Later {
-    const { plain, answer } = decide(this.value, edit);
-    if (answer.status !== "done") throw WRONG_TYPE;
-    if (plain === undefined) return toReply(answer.text);
-    // The answer to a plain removal is the right count too, even if a member has gone since the read.
-    if (!this.ownerLooks) return this.edit(plain, plain.kind === "remove" ? toReply : () => toReply(answer.text));
-    const reply = this.edit(plain, toReply);
-    this.edits[this.edits.length - 1] = edit;
-    return reply;
   }
 }
 
@@ -82,7 +99,7 @@ export function checkLength(bytes: number, bytesMax: number): void {
   if (bytes > bytesMax) throw unsupported(`string exceeds maximum allowed size of ${bytesMax} bytes (valueBytesMax)`);
 }
 
-function refusalOf(status: Answer["status"], edit: Edit): Refusal {
+function refusalOf(status: Answer["status"], edit: AnyEdit): Refusal {
   const type = "type" in edit ? edit.type : undefined;
   if (status === "wrong-type") return WRONG_TYPE;
   if (type === "zset") return new Refusal("ERR resulting score is not a number (NaN)");

@@ -54,7 +54,7 @@ export class KeyChanges {
         return hasChanged ? undefined : steps.map((step) => take(step, draft));
       });
       try {
-        if (write !== undefined && draft.edits.length > 0) await this.save(target, write, draft, view);
+        if (write !== undefined && draft.needsWrite) await this.save(target, write, draft, view);
         return replies.map((later) => later?.map((reply) => (typeof reply === "function" ? reply() : reply)));
       } catch (thrown) {
         if (!(thrown instanceof StoreRefusal && thrown.failure.kind === "unmet")) throw thrown;

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
 import { MurmurClient } from "../../../src/client/client.js";
+import { writeTokens } from "../../../src/testing/tokens.js";
 import { murmur } from "../../cli/harness.js";
 import { Deadline, eventually } from "../../eventually.js";
 import { folderFor, nodeFor, type RawClient, scanned } from "./harness.js";
@@ -82,6 +83,26 @@ test("databases and keys of any bytes are apart, and listings, export and import
     await eventually(async () => (await exported("ndjson")).stdout.includes('"key64":"eDr-"'));
     assert.match((await exported("csv")).stderr, /keys that are not text.*--format ndjson/);
   });
+});
+
+test("a token has the databases whose buckets its roles name", async (context) => {
+  const { file, tokens } = writeTokens(folderFor(context), {
+    shared: ["read:redis", "write:redis"],
+    own: ["read:part", "write:part"],
+  });
+  const { open } = await nodeFor(context, `security: { tokensFile: ${JSON.stringify(file)} }`);
+  const [shared, own] = [await open(), await open()];
+  await shared.expect(
+    ["SELECT 4", /^-NOAUTH/],
+    [`AUTH ${tokens.shared}`, "+OK"],
+    ["SET b v", /^-UNSUPPORTED .* SELECT/],
+    ["SELECT 4", "+OK"],
+    ["SET b v", "+OK"],
+    ["GET a:k", /^-NOPERM/],
+  );
+  await own.expect([`AUTH ${tokens.own}`, "+OK"], ["SELECT 4", "+OK"], ["SET a:k v", "+OK"], ["GET b", /^-NOPERM/]);
+  assert.deepEqual(await scanned(own, "COUNT 10"), ["a:k"]);
+  await own.expect(["SELECT 2", "+OK"], ["SCAN 0", /^-NOPERM/]);
 });
 
 test("after a refused choice a connection touches no key", async (context) => {

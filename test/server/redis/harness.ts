@@ -124,11 +124,11 @@ export async function scanned(client: RawClient, options: string): Promise<strin
   return keys.sort();
 }
 
-/** Keys that begin with `x:` are agreed, those with `r:` lie in a register, and database 1 has a bucket of its own. */
+/** Keys that begin with `x:` are agreed, those with `r:` lie in a register, database 1 has a bucket of its own, and database 4 one for `a:`. */
 const BUCKETS = `
 buckets: { redis: { type: redis }, other: { type: redis }, exact: { writes: agreed }, plain: { type: register } }
 redis:
-  rules: [{ keys: "x:*", bucket: exact }, { keys: "r:*", bucket: plain }, { db: 1, bucket: other }]
+  rules: [{ keys: "x:*", bucket: exact }, { keys: "r:*", bucket: plain }, { db: 1, bucket: other }, { db: 4, keys: "a:*", bucket: part }]
 `;
 
 export function folderFor(context: TestContext): string {

@@ -6,14 +6,15 @@ import type * as clusterFile from "../../../src/server/cluster-file/cluster-file
 import type { TestNode } from "../../../src/testing/test-node.js";
 import { fileOf, moduleOf, RELEASES, type Release, reasonToSkip } from "../../cluster/upgrade/releases.js";
 import { eventually } from "../../eventually.js";
+import { DETECTS_FAILURES_SLOWLY } from "../../patience.js";
+import { paced } from "../../patient-cluster.js";
 import { createCluster } from "../../unstarted-cluster.js";
 import { RawClient } from "./harness.js";
 
 const release = RELEASES.find(({ hasLog }) => hasLog) as Release;
 
 test("databases come when all members know them, and then stay", { skip: reasonToSkip(release) }, async (context) => {
-  const limits = { requestDeadlineMs: 20_000, peerSilenceMsMax: 4000 };
-  const { cluster, nodes } = await createCluster({ redis: true, limits });
+  const { cluster, nodes } = await createCluster(paced({ redis: true }, DETECTS_FAILURES_SLOWLY));
   context.after(() => cluster.stop());
   const [n1, n2, n3] = nodes as [TestNode, TestNode, TestNode];
   const config = (await moduleOf<typeof clusterFile>(release, "cluster-file.js")).loadClusterFile(cluster.file);

@@ -19,8 +19,8 @@ async function hello(session: Session, [version, ...rest]: readonly string[]): P
   const { AUTH: auth, SETNAME: name } = options(rest, { AUTH: 2, SETNAME: 1 });
   if (auth !== undefined) await session.logIn(auth[1]);
   session.allow("token");
-  if (version !== undefined) session.protocol = Number(version) as Protocol;
   if (name !== undefined) session.name = checkedName(name[0]);
+  if (version !== undefined) session.protocol = Number(version) as Protocol;
   const { protocol: proto, id } = session;
   const facts = {
     server: "murmurdb",

@@ -6,6 +6,7 @@
  * double keep all its digits.
  */
 
+import { REDIS_BUCKET } from "../../../core/config/cluster.js";
 import type { ListPosition } from "../../../core/coordinator/list.js";
 import { orderedToken } from "../../../core/replica/rows.js";
 import { NO_BYTES } from "../../../util/bytes.js";
@@ -44,6 +45,15 @@ async function pageOf(session: Session, bucket: string, cursor: number, keysMax:
   return { bucket, keys, end: after === undefined ? END : cursorAt(after.token) };
 }
 
+/** The buckets that may have keys which match. */
+function bucketsFor(session: Session, pattern: string): string[] {
+  const { db, node } = session;
+  const all = node.keyspace.bucketsWith(db, /^[^*?[\\]*/.exec(pattern)?.[0] ?? "");
+  // A token for the buckets that the rules give to a database can scan it, without a role for the shared bucket.
+  const isOnlyRuled = db !== 0 && all.length > 1 && session.refusalOf("read", REDIS_BUCKET) !== undefined;
+  return isOnlyRuled ? all.filter((bucket) => bucket !== REDIS_BUCKET) : all;
+}
+
 async function scan(session: Session, [cursorText, ...rest]: Args): Promise<Reply> {
   const { keyspace, edge } = session.node;
   const { db, levels } = session;
@@ -51,7 +61,7 @@ async function scan(session: Session, [cursorText, ...rest]: Args): Promise<Repl
   const cursor = cursorOf(cursorText);
   const { MATCH: [pattern] = ["*"], COUNT: count, TYPE: type } = options(rest, { MATCH: 1, COUNT: 1, TYPE: 1 });
   const keysMax = Math.min(Math.max(PAGE_KEYS_MIN, countOf(count)), edge.limits.listKeysMax);
-  const buckets = keyspace.bucketsWith(db, /^[^*?[\\]*/.exec(pattern)?.[0] ?? "");
+  const buckets = bucketsFor(session, pattern);
   for (const bucket of buckets) {
     session.allow("read", bucket);
     keyspace.kindOf(bucket);

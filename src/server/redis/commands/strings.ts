@@ -18,7 +18,7 @@ import {
   type Work,
 } from "../command.js";
 import { checkLength, type Draft, type Later } from "../draft.js";
-import { OK, Refusal } from "../reply.js";
+import { caught, OK, Refusal } from "../reply.js";
 
 type SetEdit = Extract<Edit, { kind: "set" }>;
 
@@ -62,15 +62,20 @@ const setWithExpiry = (unit: TimeUnit) =>
     return (draft) => set(draft, text, { ...PLAIN, expiresAtMs: atMs(draft.nowMs) });
   });
 
-function getAndExpire(args: Args): Work {
-  const given = options(args, { ...TIMES, PERSIST: 0 });
+function planGetAndExpire([key, ...rest]: Args): Plan {
+  const given = options(rest, { ...TIMES, PERSIST: 0 });
   const unit = oneOf(given, ...TIME_UNITS, "PERSIST");
-  return (draft) => {
-    const text = draft.string();
-    if (text === undefined || unit === undefined) return orNull(text);
-    const atMs = unit === "PERSIST" ? undefined : expiry("GETEX", unit, given[unit]?.[0] as string)(draft.nowMs);
-    return draft.lookAndEdit({ kind: "get-expire", atMs }, orNull);
+  if (unit === undefined) return { steps: [{ key, use: READS, work: (draft) => orNull(draft.string()) }] };
+  const work: Work = (draft) => {
+    try {
+      const atMs = unit === "PERSIST" ? undefined : expiry("GETEX", unit, given[unit]?.[0] as string)(draft.nowMs);
+      return draft.lookAndEdit({ kind: "get-expire", atMs }, orNull);
+    } catch (thrown) {
+      // Redis looks at the key before it checks the time.
+      return draft.string() === undefined ? null : caught(thrown);
+    }
   };
+  return { steps: [{ key, use: { ...READS, writes: true }, work }] };
 }
 
 function planDeleteIf([key, ...rest]: readonly string[]): Plan {
@@ -130,7 +135,7 @@ export const STRING_COMMANDS: Commands = {
   SETEX: setWithExpiry("EX"),
   PSETEX: setWithExpiry("PX"),
   GETSET: { arity: 3, plan: ([key, text]) => planSet([key, text, "GET"]) },
-  GETEX: onKey(-2, { ...READS, writes: true }, getAndExpire),
+  GETEX: { arity: -2, plan: planGetAndExpire },
   MSET: {
     arity: -3,
     plan: (args, name) => ({
