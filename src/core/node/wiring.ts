@@ -224,7 +224,7 @@ function openIncarnation({
     host.onChanged(self, isRebuilding ? "rebuilding" : "rebuilt");
   };
   const member = new AgreementMember(world, () => hybridClock.actor, readiness.rebuilding === 0 && !emptyDisk.isEmpty);
-  let isFirstStore = emptyDisk.isEmpty && !emptyDisk.isReplaced;
+  let isFirstStore = emptyDisk.isFirstStore(actor);
   hybridClock.recordsOfIncarnation = () => [readiness.record(), ...emptyDisk.record(), ...member.record()];
   hybridClock.onRenewed = (keepsReadiness) => {
     emptyDisk.onRenewed(hybridClock.actor);

@@ -19,6 +19,8 @@ import { holdsRows, ownKey, ownRecord, readOwnRecord } from "./rows.js";
 /** The record of readiness.ts, under an old name that existing stores have. */
 export const READINESS_KEY = ownKey("votes");
 const RECORD_KEY = ownKey("empty-disk");
+/** Takes the place of the note if no peer has remembered an earlier store. It has the actor with which the store began. */
+const FIRST_STORE_KEY = ownKey("first-store");
 const RECORD_FORMAT = 1;
 const READY_ONCE = 1;
 const REPLACED = 2;
@@ -84,6 +86,17 @@ export class EmptyDisk {
   /** A peer remembers an earlier store of this node. */
   get isReplaced(): boolean {
     return this.note?.isReplaced === true;
+  }
+
+  /**
+   * Whether this is the first store of its node, as far as peers have said, and has lost nothing in `actor`, its present
+   * incarnation. That outlasts a restart, because a new node may wait for long before it is added.
+   */
+  isFirstStore(actor: Actor): boolean {
+    const { note } = this;
+    if (note !== undefined) return !note.isReplaced && (this.isEmpty || note.actors[0] === actor);
+    const record = readOwnRecord(this.storage, FIRST_STORE_KEY);
+    return record !== undefined && new Reader(record).u64() === actor;
   }
 
   /** Whether this peer has said what it remembers. */
@@ -175,8 +188,10 @@ export class EmptyDisk {
     if (this.note?.wasReady !== true || !this.options.others.every((peer) => this.answered.has(peer))) return;
     // Reported again, because an earlier process may have been killed before its report was stored.
     if (this.note.isReplaced) this.report(this.note);
+    const firstActors = this.note.isReplaced ? [] : this.note.actors.slice(0, 1);
+    const records = firstActors.map((actor) => ownRecord(FIRST_STORE_KEY, new Writer().u64(actor).finish()));
     this.note = undefined;
-    this.storage.commit([{ key: RECORD_KEY, value: undefined }], () => {});
+    this.storage.commit([{ key: RECORD_KEY, value: undefined }, ...records], () => {});
   }
 
   private save(): void {

@@ -75,6 +75,25 @@ test("a node that comes back with an empty folder under a former name agrees at 
   writeKeys(cluster, "agreed");
 });
 
+test("a new node that was restarted while it waited agrees at once when it is added", () => {
+  const cluster = founded({ nodes: 2, spares: 1, bucket: { isAgreed: true } });
+  restart(cluster, "n2");
+  cluster.run(1000);
+  change(cluster, ["n1", "n2"]);
+  assertSettledWithin(cluster, 5000);
+  writeKeys(cluster, "agreed");
+});
+
+test("a member that has lost its disk does not pass for a new node after a restart", () => {
+  const cluster = founded({ bucket: { isAgreed: true } });
+  cluster.crash("n3");
+  cluster.wipe("n3");
+  cluster.startAll(10_000);
+  restart(cluster, "n3");
+  cluster.run(5000);
+  assert.ok(cluster.member("n3").describe().missesPromises);
+});
+
 test("the clock of a node that has left is forgotten", () => {
   const cluster = founded({ nodes: 4, clock: (index) => ({ offsetMs: index === 3 ? 900 : 0 }) });
   assert.ok((cluster.member("n1").opinionOf("n4").clockOffsetMs ?? 0) > 800);
