@@ -119,6 +119,14 @@ test("steps that move no row, and the folder of a node that was removed as dead,
   }
 });
 
+test("a backup whose layout the cluster file contradicts is not restored", async () => {
+  const machine = new Machine(2);
+  machine.store({ n1: undefined, n2: undefined });
+  assert.match(await machine.run("backup"), /^0 /);
+  machine.writeFile(3);
+  assert.match(await machine.run("restore n1 n2 --replace"), /^1 .*of n1 does not fit the cluster file/s);
+});
+
 test("a member on this machine that the file lacks fails the backup", async () => {
   const machine = new Machine(2);
   const three = changedTo(["n1", "n2", "n3"]);

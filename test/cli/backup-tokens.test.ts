@@ -1,61 +1,14 @@
 /** The commands for backups and tokens, on files and fake nodes: several hosts, revocations, the last administrator. */
 import assert from "node:assert/strict";
-import { closeSync, mkdirSync, openSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { closeSync, openSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { PassThrough } from "node:stream";
 import { test } from "node:test";
 import { keepOutputPrivate } from "../../src/cli/setup/private-files.js";
 import { within } from "../../src/cli/shared/invocation.js";
-import { ownKey, ownRecord } from "../../src/core/replica/rows.js";
-import { idOf, storedTokens, tokensRecord } from "../../src/core/replica/token-table.js";
-import { hashOfToken, tokenLine } from "../../src/server/http/tokens.js";
 import { backupsIn, NewBackup } from "../../src/server/storage/backup-folder.js";
-import { withBackup } from "../../src/server/storage/backup-rows.js";
-import { writeStore } from "../../src/server/storage/open.js";
-import { FakeNode, murmur, type Ran, reply, temporaryFolder } from "./harness.js";
-
-const lineOf = (id: string) =>
-  tokenLine({ id, hash: hashOfToken(id), grants: [{ role: id === "admin" ? "admin" : "read", buckets: undefined }] });
-
-/** A machine with the file of a cluster on three hosts. */
-class Machine {
-  readonly folder = temporaryFolder();
-
-  constructor(readonly backups = join(temporaryFolder(), "backups")) {
-    const nodes = [1, 2, 3].map((n) => `{ id: n${n}, host: 127.0.0.${n}, http: 1, peer: 2 }`);
-    const text = `cluster: shop\nnodes: [${nodes.join(", ")}]\nsecurity: { tokensFile: ./tokens }\n`;
-    writeFileSync(join(this.folder, "cluster.yaml"), text);
-    writeFileSync(join(this.folder, "tokens"), lineOf("admin"), { mode: 0o600 });
-  }
-
-  storeOf(node: string): string {
-    return join(this.folder, "data", node, "store.db");
-  }
-
-  /** Gives a node a new store with these tokens. */
-  store(node: string, ids: readonly string[], revokedIds: readonly string[] = [], cluster = "shop"): void {
-    rmSync(join(this.folder, "data", node), { recursive: true, force: true });
-    mkdirSync(join(this.folder, "data", node), { recursive: true });
-    const records = [
-      tokensRecord({ lines: ids.map(lineOf), revokedIds }),
-      ownRecord(ownKey("cluster"), Buffer.from(cluster)),
-    ];
-    writeStore(this.storeOf(node), "WAL", (to) => {
-      for (const { key, value } of records) to.prepare("INSERT INTO rows VALUES (?, ?)").run(key, value);
-    });
-  }
-
-  async run(command: string, ...words: string[]): Promise<Ran> {
-    const ran = await murmur([command, this.backups, ...words, "--config", join(this.folder, "cluster.yaml")]);
-    assert.equal(ran.code, 0, ran.stderr);
-    return ran;
-  }
-
-  tokensOf(node: string): readonly (readonly string[])[] {
-    const { lines, revokedIds } = withBackup([this.storeOf(node)], storedTokens);
-    return [lines.map(idOf), revokedIds];
-  }
-}
+import { Machine } from "./backup-machine.js";
+import { FakeNode, murmur, reply, temporaryFolder } from "./harness.js";
 
 test("a restore keeps the revocations of the data that it replaces, and names the tokens", async () => {
   const machine = new Machine();

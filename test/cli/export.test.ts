@@ -53,7 +53,7 @@ test("a file appears when it is complete, and goes on where its last page ended"
   const identity = { cluster: "demo", bucket: "users", format: "ndjson" };
   const first = new OutputFile(path, identity, false);
   await first.write("1\n", { after: "one", records: 1 });
-  appendFileSync(`${path}.unfinished`, "half a page");
+  appendFileSync(`${path}.unfinished`, "half a page, which is longer than the page that takes its place");
   assert.equal(existsSync(path), false);
   assert.throws(() => new OutputFile(path, { ...identity, bucket: "carts" }, true), /another bucket/);
   const second = new OutputFile(path, identity, true);

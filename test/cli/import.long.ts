@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, test } from "node:test";
 import { Sender } from "../../src/cli/import/sender.js";
 import { Deadline } from "../eventually.js";
-import { type BatchItem, clusterFile, FakeNode, murmur, problem, start, temporaryFolder } from "./harness.js";
+import { clusterFile, FakeNode, murmur, problem, start, temporaryFolder } from "./harness.js";
 
 const folder = temporaryFolder();
 let node: FakeNode;
@@ -167,20 +167,10 @@ test("a silent node does not hold up the records that the others get", async (co
   assert.ok(unanswered.length < 4, `${unanswered.length}`);
 });
 
-test("of two records with the same key the later one wins, even if the first is slow, and the command says so", async () => {
+test("a record is replaced by a later one with the same key, and the command says so", async () => {
   const file = written("twice.ndjson", '{"id":"a","v":1}\n{"id":"b"}\n{"id":"a","v":2}\n{"id":"c"}\n');
-  const taken: unknown[] = [];
-  node.instead = ({ body }, response) => {
-    const { writes } = JSON.parse(String(body)) as { writes: BatchItem[] };
-    for (const { key, value = "" } of writes) if (key === "a") taken.push(JSON.parse(atob(value)).v);
-    setTimeout(
-      () => response.end(JSON.stringify({ results: writes.map(() => ({ status: 204 })) })),
-      taken.length === 1 ? 50 : 0,
-    );
-    return true;
-  };
-  const { code, stderr } = await run(file, "id", "--concurrency", "1");
-  assert.deepEqual([code, taken], [0, [1, 2]]);
+  const { code, stderr } = await run(file, "id");
+  assert.deepEqual([code, stored()["users/a"]], [0, '{"id":"a","v":2}']);
   assert.match(stderr, /4 records under 3 keys: 1 was replaced by a later one \(a, lines 1 and 3\)/);
 });
 
@@ -239,7 +229,8 @@ test("a write that would count twice has an idempotency key, the same with the s
   };
   assert.equal((await first.ended).code, 1);
   isAnswering = true;
-  const resumed = await murmur([...words, "--resume", "--json"]);
+  // With another concurrency the batches must stay the same, or a sum would come again under another name.
+  const resumed = await murmur([...words, "--resume", "--json", "--concurrency", "6"]);
   assert.deepEqual([resumed.code, JSON.parse(resumed.stdout).records], [0, 12]);
   assert.equal(JSON.parse(checkpointed as string).records, 0);
   // The sums of the records 1 to 4, 5 to 8 and 9 to 12, each of which has three pages.

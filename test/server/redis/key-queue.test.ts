@@ -1,0 +1,87 @@
+/** The queue of a key: which commands share one read and one write, and in which order they are served. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Job, KeyChanges } from "../../../src/server/redis/key-changes.js";
+import { KeyQueue } from "../../../src/server/redis/key-queue.js";
+import type { Target } from "../../../src/server/redis/keyspace.js";
+import { StoreRefusal } from "../../../src/server/redis/store.js";
+import { eventually } from "../../eventually.js";
+
+const TARGET = { id: "k" } as Target;
+const VALUE_BYTES_MAX = 100;
+
+/** A queue whose store only notes which jobs came together. Each job is answered with its number. */
+function queueOf(onChange: (numbers: number[]) => Promise<void> | void = () => {}) {
+  const jobs: Job[] = [];
+  const changes: number[][] = [];
+  const make: KeyChanges["make"] = async (_target, together) => {
+    const numbers = together.map((job) => jobs.indexOf(job));
+    changes.push(numbers);
+    await onChange(numbers);
+    return numbers.map((number) => [number]);
+  };
+  const queue = new KeyQueue({ make } as KeyChanges, { valueBytesMax: VALUE_BYTES_MAX });
+  const add = (differences: Partial<Job> = {}) => {
+    const usual = { steps: [], read: "QUORUM", write: "QUORUM", watched: undefined, session: jobs.length, bytes: 1 };
+    const job = { ...usual, ...differences } as Job;
+    jobs.push(job);
+    return queue.add(TARGET, job);
+  };
+  return { add, changes };
+}
+
+function refusal(kind: string): StoreRefusal {
+  return new StoreRefusal({ kind, detail: "as told", mayHaveApplied: false } as StoreRefusal["failure"]);
+}
+
+test("commands that come while one is under way wait for it, share the next change, and get their own replies", async () => {
+  const held: (() => void)[] = [];
+  const { add, changes } = queueOf(([first]) =>
+    first === 0 ? new Promise((release) => held.push(release)) : undefined,
+  );
+  const first = add();
+  await eventually(() => held.length > 0);
+  const others = [add(), add()];
+  await new Promise(setImmediate);
+  assert.deepEqual(changes, [[0]]);
+  for (const release of held) release();
+  assert.deepEqual(await Promise.all([first, ...others]), [[0], [1], [2]]);
+  assert.deepEqual(changes, [[0], [1, 2]]);
+});
+
+test("commands with other levels have a change of their own", async () => {
+  const { add, changes } = queueOf();
+  await Promise.all([add(), add({ read: "ALL" }), add({ write: "ALL" }), add()]);
+  assert.deepEqual(changes, [[0, 3], [1], [2]]);
+});
+
+test("no command overtakes an earlier one of its connection", async () => {
+  const { add, changes } = queueOf();
+  await Promise.all([add(), add({ session: 7, write: undefined }), add({ session: 7 }), add()]);
+  assert.deepEqual(changes, [[0, 3], [1], [2]]);
+});
+
+test("commands share a change only as far as they fit into one value", async () => {
+  const { add, changes } = queueOf();
+  await Promise.all([add({ bytes: 60 }), add({ bytes: 60 }), add({ bytes: 40 }), add({ bytes: 500 })]);
+  assert.deepEqual(changes, [[0, 2], [1], [3]]);
+});
+
+test("no command is refused for the size of the others", async () => {
+  const { add } = queueOf((numbers) => {
+    if (numbers.includes(1)) throw refusal("too-large");
+  });
+  const outcomes = await Promise.allSettled([add(), add(), add()]);
+  assert.deepEqual(
+    outcomes.map(({ status }) => status),
+    ["fulfilled", "rejected", "fulfilled"],
+  );
+});
+
+test("after any other failure no command is repeated, because it may have been applied", async () => {
+  const { add, changes } = queueOf(() => {
+    throw refusal("timeout");
+  });
+  await Promise.all([add(), add()].map((replies) => assert.rejects(replies, StoreRefusal)));
+  assert.deepEqual(changes, [[0, 1]]);
+});
