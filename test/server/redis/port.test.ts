@@ -8,7 +8,7 @@ import fc from "fast-check";
 import { Parser, type Request } from "../../../src/server/redis/parser.js";
 import { writeTokens } from "../../../src/testing/tokens.js";
 import { makeAuthority, makeCertificate } from "../../certificates.js";
-import { eventually } from "../../eventually.js";
+import { Deadline, eventually } from "../../eventually.js";
 import { SEED } from "../../seed.js";
 import { encoded, folderFor, nodeFor, RawClient } from "./harness.js";
 
@@ -33,7 +33,7 @@ test("requests are the same however their bytes are cut, and one that is too lar
 });
 
 test("the port of a node of its own", async (context) => {
-  const limits = "limits: { headersDeadlineMs: 100, requestsPendingMax: 20, subscriberBytesPendingMax: 1048576 }";
+  const limits = "limits: { headersDeadlineMs: 60000, requestsPendingMax: 20, subscriberBytesPendingMax: 1048576 }";
   const { open, url, stop } = await nodeFor(context, limits);
   const client = await open();
 
@@ -43,19 +43,6 @@ test("the port of a node of its own", async (context) => {
     assert.deepEqual(await client.pipeline(reads), ["1.5", ["a", "1.5"], ["f", "v"], ["a"]]);
     await client.expect(["HELLO 3 SETNAME me", /proto,3/], ["CLIENT GETNAME", "me"], ["INFO", /loading:0/]);
     assert.deepEqual(await client.pipeline(reads), [",1.5", [["a", ",1.5"]], ["%", "f", "v"], ["~", "a"]]);
-  });
-
-  await context.test("a connection outlasts the time that HTTP gives a request", async () => {
-    const silent = await open();
-    silent.socket.write("GET / HTTP/1.1\r\n");
-    assert.match(String(await silent.next()), /408/);
-    await client.expect(["PING", "+PONG"]);
-  });
-
-  await context.test("a connection that has sent nothing ends without a word of HTTP", async () => {
-    const { socket, closed } = await open();
-    await closed;
-    assert.equal(socket.bytesRead, 0);
   });
 
   await context.test("what a web page can send is no command", async () => {
@@ -92,7 +79,8 @@ test("the port of a node of its own", async (context) => {
   await context.test("a long pipeline leaves room for the command of another connection", async () => {
     const other = await open();
     const replies = client.pipeline(Array.from({ length: 1000 }, () => "INCR turns"));
-    await eventually(async () => (await other.ask("GET turns")) !== null);
+    // In a pause between two tries the pipeline could end.
+    for (const deadline = new Deadline(); (await other.ask("GET turns")) === null; deadline.check());
     assert.ok(Number(await other.ask("GET turns")) < 1000);
     assert.equal((await replies).at(-1), 1000);
   });
@@ -135,6 +123,32 @@ test("the port of a node of its own", async (context) => {
   });
 });
 
+test("the time that HTTP gives a request", async (context) => {
+  const { open } = await nodeFor(context, "limits: { headersDeadlineMs: 100 }");
+
+  await context.test("does not end a connection that has sent a command", async () => {
+    // On a busy machine the time may be over before the first command is sent.
+    const greeted = async () => {
+      const client = await open();
+      return { client, reply: await client.ask("PING") };
+    };
+    const { client } = await eventually(greeted, ({ reply }) => reply === "+PONG");
+    const halfAsked = async () => {
+      const silent = await open();
+      silent.socket.write("GET / HTTP/1.1\r\n");
+      return silent.next();
+    };
+    assert.match(String(await eventually(halfAsked, (reply) => reply !== "closed")), /408/);
+    await client.expect(["PING", "+PONG"]);
+  });
+
+  await context.test("ends a connection that has sent nothing, without a word of HTTP", async () => {
+    const { socket, closed } = await open();
+    await closed;
+    assert.equal(socket.bytesRead, 0);
+  });
+});
+
 test("EXEC needs room as other commands do, and one that is refused ends its transaction", async (context) => {
   const { open, url } = await nodeFor(context, "limits: { requestsPendingMax: 1, requestDeadlineMs: 20 }");
   const [client, upload] = [await open(), await open()];
@@ -157,8 +171,13 @@ test("a connection that shows no token is ended", async (context) => {
     context,
     `security: { tokensFile: ${JSON.stringify(file)} }\nlimits: { headersDeadlineMs: 100 }`,
   );
-  const stranger = await open();
-  await stranger.expect(["PING", /^-NOAUTH/]);
+  const greeted = async () => {
+    const stranger = await open();
+    return { stranger, reply: await stranger.ask("PING") };
+  };
+  // On a busy machine the time may be over before the command is sent.
+  const { stranger, reply } = await eventually(greeted, (tried) => tried.reply !== "closed");
+  assert.match(String(reply), /^-NOAUTH/);
   await stranger.closed;
 });
 
