@@ -15,16 +15,27 @@
  * may have states that were deleted since, and whose tombstones are forgotten.
  *
  * A new node of a new cluster has forgotten nothing, and need not wait.
+ *
+ * The node is not ready meanwhile, so that its operator replaces no further disk. But a store that had all its rows before
+ * any bucket was agreed stays ready: the first such bucket must not take all nodes of a restored cluster out of service.
  */
 
-import { MalformedBytes, NO_BYTES } from "../../util/bytes.js";
+import { MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
 import { type Cancel, type NodeId, StorageDamage } from "../ports.js";
 import { type Acceptor, ALL_AGREEMENTS, rowOfKey } from "../replica/acceptor.js";
 import type { AgreementMember } from "../replica/agreement-member.js";
 import { skewMsMax } from "../replica/entry-age.js";
 import { placementsOf } from "../replica/merkle/leaves.js";
 import { ownsAt } from "../replica/readiness.js";
-import { isRow, partitionOfRow, placementOfRow, positionAfter } from "../replica/rows.js";
+import {
+  isRow,
+  ownKey,
+  ownRecord,
+  partitionOfRow,
+  placementOfRow,
+  positionAfter,
+  readOwnRecord,
+} from "../replica/rows.js";
 import type { AgreementRecord, AskRecords, RecordsReply } from "../rpc/agreement-messages.js";
 import type { Refused } from "../rpc/messages.js";
 import { keysFrom } from "./agreement-upkeep.js";
@@ -48,6 +59,8 @@ const RETRY_MS = 1000;
 /** A new cluster agrees soon after its start. */
 const FIRST_MS = 50;
 const NOBODY = new Set<NodeId>();
+const OLDER_KEY = ownKey("older-than-agreed-buckets");
+const NO_INCARNATION = 0n;
 
 export class AgreementJoin {
   /** The peers that were asked, the last one at the end. */
@@ -60,6 +73,8 @@ export class AgreementJoin {
   private readonly ready = new Set<NodeId>();
   /** There are records from before this incarnation. */
   private hasOldRecords = false;
+  /** The incarnation that was there before any bucket was agreed. Stored, because a restart may bring the first one. */
+  private olderIncarnation: bigint;
   private isAsking = false;
   private isStopped = false;
   private cancelTick: Cancel | undefined;
@@ -70,7 +85,10 @@ export class AgreementJoin {
     private readonly actor: () => bigint,
     /** Whether any bucket is agreed. If not, a store without all of its promises may stay so. */
     private readonly isNeeded: () => boolean,
-  ) {}
+  ) {
+    const record = readOwnRecord(parts.storage, OLDER_KEY);
+    this.olderIncarnation = record === undefined ? NO_INCARNATION : new Reader(record).u64();
+  }
 
   /** What peers have told counts only for the step of the topology in which they did. */
   startOver(): void {
@@ -100,9 +118,9 @@ export class AgreementJoin {
     return placementsOf(ring).some((placement) => ring.ownedBy(ring.self, placement).length > 0);
   }
 
-  /** Why this store takes no part yet, for its operator. */
+  /** Why the node is not ready as long as this store takes no part, for its operator. */
   get waitsFor(): string | undefined {
-    if (!this.isPending) return undefined;
+    if (!this.isPending || this.olderIncarnation === this.actor()) return undefined;
     const { entryAges, isAlive } = this.parts;
     const leftMs = this.floorUs / 1000 - entryAges.passedMs;
     const down = this.others.filter((node) => !this.synced.has(node) && !isAlive(node)).sort();
@@ -168,6 +186,9 @@ export class AgreementJoin {
   private step(): void {
     const { readiness, member, entryAges, isFirstStore, limits, storage } = this.parts;
     const actor = this.actor();
+    if (!this.isNeeded()) this.noteOlder(actor);
+    // An old copy of a store may learn only from its peers that there are agreed buckets.
+    else if (readiness.rebuilding > 0) this.noteOlder(NO_INCARNATION);
     // The former store took no ballots further ahead than `clockSkewMsMax`, by a clock that was off by no more.
     const aboveAllUs = entryAges.nowUs() + (limits.clockSkewMsMax + skewMsMax(limits)) * 1000;
     if (this.incarnation !== actor || aboveAllUs < this.floorUs) {
@@ -189,6 +210,12 @@ export class AgreementJoin {
     if (!this.isCovered()) this.askNext();
     else if (this.hasOldRecords) this.deleteOldRecords(ALL_AGREEMENTS.from);
     else this.finish();
+  }
+
+  private noteOlder(incarnation: bigint): void {
+    if (incarnation === this.olderIncarnation) return;
+    this.olderIncarnation = incarnation;
+    this.parts.storage.commit([ownRecord(OLDER_KEY, new Writer(8).u64(incarnation).finish())], () => {});
   }
 
   /** From a position on, page by page. Then all others are asked again, because what they have told is deleted too. */
