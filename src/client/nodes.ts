@@ -67,6 +67,8 @@ export class KnownNodes {
   private ring: RingView<Endpoint> | undefined;
   /** Why this client cannot use any node: its datacenter has none. */
   misfit: string | undefined;
+  /** Called when the answers of a node begin to name another step of the cluster. */
+  onStep: ((step: number, from: Endpoint) => void) | undefined;
   /** That of the given addresses: a client that was given https:// uses nothing else. */
   private readonly scheme: string;
   private turn = 0;
@@ -194,6 +196,7 @@ export class KnownNodes {
     const known = byUrl.get(url);
     if (known !== undefined) return known;
     const endpoint = new Endpoint(url, this.world, this.limits, this.authorize(url), this.ca);
+    endpoint.onStep = (step) => this.onStep?.(step, endpoint);
     byUrl.set(url, endpoint);
     return endpoint;
   }

@@ -17,8 +17,8 @@ import type { ClientWorld } from "./world.js";
 const SPREAD = 0.2;
 
 /**
- * Learns the cluster and its ring in the background: at the first request, then every `refreshMs`, and soon after an
- * error, because the cluster may have changed. It has no timer of its own, so an unused client sends nothing.
+ * Learns the cluster and its ring in the background: at the first request, then every `refreshMs`, soon after an
+ * error, and at once when an answer names a later step (`Murmur-Step`). It has no timer of its own, so an unused client sends nothing.
  */
 export class RingLearner {
   isLearning = false;
@@ -29,23 +29,45 @@ export class RingLearner {
   private isTimed = false;
   /** The fingerprint of the cluster whose ring is in use. */
   private known: string | undefined;
+  /** The step of that cluster. */
+  private step = 0;
+  /** The latest step that an answer has named, and that was not asked about yet. */
+  private news: { readonly step: number; readonly from: Endpoint } | undefined;
 
   constructor(
     private readonly fleet: KnownNodes,
     private readonly limits: ClientLimits,
     private readonly world: ClientWorld,
     private readonly clock: ClusterClock,
-  ) {}
+  ) {
+    fleet.onStep = (step, from) => {
+      if (step > (this.news?.step ?? 0)) this.news = { step, from };
+      this.followNews();
+    };
+  }
 
   /** Starts to learn if it is time. Called with each request. */
   tick(nowMs: number): void {
-    if (nowMs < this.dueMs || this.isLearning) return;
+    if (nowMs >= this.dueMs && !this.isLearning) this.begin(nowMs, this.fleet.toAsk());
+  }
+
+  /** It does not wait for the next request: by then all nodes that the client knows may be gone. */
+  private followNews(): void {
+    const { news } = this;
+    if (news === undefined || this.isLearning) return;
+    this.news = undefined;
+    // The other nodes may not know this step yet.
+    if (news.step > this.step) this.begin(this.world.nowMs(), new Set([news.from, ...this.fleet.toAsk()]));
+  }
+
+  private begin(nowMs: number, endpoints: Iterable<Endpoint>): void {
     this.isLearning = true;
     this.lastMs = nowMs;
     this.dueMs = nowMs + jitter(this.world.random, this.limits.refreshMs, SPREAD);
-    void this.learnFromAny().then((isLearned) => {
+    void this.learnFromAny(endpoints).then((isLearned) => {
       this.isLearning = false;
       if (!isLearned || !this.isTimed) this.hurry();
+      this.followNews();
     });
   }
 
@@ -65,17 +87,18 @@ export class RingLearner {
     const cluster = checkedCluster(await get("/v1/cluster"));
     this.isTimed = this.clock.onRead(cluster.clockMs, asked);
     const known = fingerprint(cluster);
-    if (known === this.known) return cluster;
+    const step = cluster.step ?? 0;
     // A node that has left, or has not joined yet, may know an old ring.
     const isOutside = cluster.self !== undefined && !cluster.nodes.some(({ node }) => node === cluster.self);
-    if (isOutside && this.known !== undefined) return cluster;
-    this.fleet.learn(cluster, checkedRing(await get("/v1/ring")));
+    if (isOutside && this.known !== undefined && step <= this.step) return cluster;
+    if (known !== this.known) this.fleet.learn(cluster, checkedRing(await get("/v1/ring")));
     this.known = known;
+    this.step = step;
     return cluster;
   }
 
-  private async learnFromAny(): Promise<boolean> {
-    for (const endpoint of this.fleet.toAsk()) {
+  private async learnFromAny(endpoints: Iterable<Endpoint>): Promise<boolean> {
+    for (const endpoint of endpoints) {
       try {
         await this.learn((path) => this.json(endpoint, path));
         return true;

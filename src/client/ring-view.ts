@@ -11,6 +11,8 @@ export interface ClusterFacts {
   /** The node that answers. */
   readonly self?: string;
   readonly layout: LayoutName;
+  /** It rises with each change of members. Nodes before release 0.2.0 do not say it. */
+  readonly step?: number;
   readonly nodes: readonly NodeFacts[];
   readonly buckets: readonly BucketFacts[];
   /** The settings of buckets that the cluster file does not name. */

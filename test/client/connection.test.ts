@@ -47,6 +47,25 @@ test("a connection that had requests over HTTP before stays open with frames", a
   pool.destroy();
 });
 
+test("a connection with frames gets no request after a pause of the process", async (context) => {
+  const pool = await framedPool();
+  const { now } = Date;
+  context.mock.method(Date, "now", () => now() + 3000);
+  assert.equal(await isFramed(pool), false);
+  pool.destroy();
+});
+
+test("answers name the step once the cluster has changed, over HTTP and in frames", async () => {
+  const pool = await framedPool();
+  const stepOf = (outcome: HttpOutcome) => outcome.kind === "answer" && outcome.headers["murmur-step"];
+  assert.equal(stepOf(await ask(pool, {})), undefined);
+  edge.store.step = 8;
+  assert.equal(stepOf(await ask(pool, {})), "8");
+  assert.equal(stepOf(await new Promise((resolve) => pool.sendBulk(GET, resolve))), "8");
+  edge.store.step = 1;
+  pool.destroy();
+});
+
 test("a node is found to be back while its connection with frames is open", async () => {
   const limits = { ...CLIENT_LIMITS, framesAfter: 0, probeMs: 1 };
   const endpoint = new Endpoint(`http://127.0.0.1:${edge.server.port}`, REAL_WORLD, limits, () => []);

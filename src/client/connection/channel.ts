@@ -24,6 +24,7 @@ import {
 import { TransientMap } from "../../util/transient-map.js";
 import { CLIENT_LIMITS, type ClientLimits } from "../limits.js";
 import { type HttpOutcome, type HttpRequest, isStale, type Sent, tooLong } from "./messages.js";
+import { isFromBeforePause } from "./pauses.js";
 
 /** A node that does not know frames is asked again after this time: it may have been updated. */
 const ASK_AGAIN_MS = 30_000;
@@ -203,9 +204,11 @@ class Connection {
     this.endIfLeaving();
   }
 
-  /** After this process has stood still, no timer has run, and the node may have closed the connection long ago. */
+  /** After this process has stood still, the connection may have ended long ago. Answers that are due may still come. */
   endIfStale(): void {
-    if (this.pending.size === 0 && isStale(this.heardAtMs, this.limits.idleSocketMs)) this.destroy();
+    const isDistrusted = isFromBeforePause(this.socket);
+    if (this.pending.size > 0) this.isLeaving ||= isDistrusted;
+    else if (isDistrusted || isStale(this.heardAtMs, this.limits.idleSocketMs)) this.destroy();
   }
 
   private onIdle(): void {

@@ -2,7 +2,7 @@
  * A node as the client sees it: its connections, its usual latency, its unanswered requests and its health.
  */
 
-import type { ClientRequest } from "node:http";
+import type { ClientRequest, IncomingHttpHeaders } from "node:http";
 import { Quantiles } from "../../util/quantile.js";
 import { jitter, type Random } from "../../util/seeded-random.js";
 import { TransientSet } from "../../util/transient-map.js";
@@ -111,6 +111,9 @@ const ESTIMATE_LIFE_MS = 50;
 export class Endpoint {
   /** Unanswered requests that are not about a single key. */
   callsPending = 0;
+  /** Called when an answer names another step of the cluster than the answers before it. */
+  onStep: ((step: number) => void) | undefined;
+  private lastStep: unknown;
   private readonly breaker: Breaker;
   private readonly pool: Pool;
   private readonly latency: Quantiles;
@@ -233,12 +236,13 @@ export class Endpoint {
     });
   }
 
-  /** Updates the circuit breaker after a request. */
+  /** Updates the circuit breaker after a request, and notes the step that an answer names. */
   judge(ending: Ending): void {
     const nowMs = this.world.nowMs();
     if (ending.kind === "answer") {
       if (isLeaving(ending)) this.breaker.open(nowMs);
       else this.breaker.onAnswered();
+      this.noteStep(ending.headers["murmur-step"]);
     } else if (ending.kind === "silent") {
       if (ending.ageMs > this.lateAfterMs(nowMs)) this.breaker.open(nowMs);
     } else if (ending.wasSent) this.breaker.onBroken(nowMs);
@@ -262,6 +266,12 @@ export class Endpoint {
   destroy(): void {
     for (const giveUp of this.fetching) giveUp();
     this.pool.destroy();
+  }
+
+  private noteStep(step: unknown): void {
+    if (step === this.lastStep) return;
+    this.lastStep = step;
+    if (Number.isSafeInteger(Number(step))) this.onStep?.(Number(step));
   }
 
   private onOutcome(flight: Flight, outcome: HttpOutcome): void {
@@ -295,7 +305,7 @@ export class Endpoint {
 
 interface AnswerHead {
   readonly status: number;
-  readonly headers: { readonly connection?: string | undefined };
+  readonly headers: IncomingHttpHeaders;
 }
 
 /** How a request ended. silent: no answer came in `ageMs`. */

@@ -20,6 +20,7 @@ import { isConnectError, tlsTrouble } from "../../util/network.js";
 import type { ClientLimits } from "../limits.js";
 import { Channel } from "./channel.js";
 import { type HttpOutcome, type HttpRequest, isStale, type Sent, tooLong } from "./messages.js";
+import { isFromBeforePause, watchForPauses } from "./pauses.js";
 
 /** The authorities that sign the certificates of nodes, as PEM; undefined: those of the system. */
 export type Authorities = string | Uint8Array | undefined;
@@ -230,15 +231,24 @@ class WatchfulAgent extends Agent {
   }
 
   override createConnection(...[options, onCreated]: Parameters<Agent["createConnection"]>): Duplex | null | undefined {
-    const { secureContext, session: known } = this;
-    if (secureContext === undefined) return super.createConnection(options, onCreated);
-    const socket = connect({ ...(options as ConnectionOptions), secureContext, session: known, checkServerIdentity });
+    const { secureContext } = this;
+    const socket =
+      secureContext === undefined
+        ? super.createConnection(options, onCreated)
+        : this.connectTls(options as ConnectionOptions, secureContext);
+    if (socket) watchForPauses(socket);
+    return socket;
+  }
+
+  private connectTls(options: ConnectionOptions, secureContext: SecureContext): Duplex {
+    const socket = connect({ ...options, secureContext, session: this.session, checkServerIdentity });
     return socket.setNoDelay(true).on("session", (session) => {
       this.session = session;
     });
   }
 
   override keepSocketAlive(socket: Socket): boolean {
+    if (isFromBeforePause(socket)) return false;
     const isKept = super.keepSocketAlive(socket) as unknown as boolean;
     if (isKept && !this.idle.has(socket)) this.watch(socket);
     this.idle.set(socket, { sinceMs: Date.now(), bytesRead: socket.bytesRead });
@@ -246,12 +256,12 @@ class WatchfulAgent extends Agent {
   }
 
   /**
-   * Closes the connections that were idle for too long. Their timers do that too, but not while the process stands still,
-   * as a serverless function does. A write on a connection that the node has closed would end as unknown.
+   * Closes the connections from before a pause of the process, and those that were idle for too long, whose timers may be
+   * late. A write on a connection that the node has closed would end as unknown.
    */
   dropStale(): void {
     for (const socket of this.freeSockets[""] ?? []) {
-      if (!isStale(this.idle.get(socket)?.sinceMs ?? 0, this.idleSocketMs)) return;
+      if (!isFromBeforePause(socket) && !isStale(this.idle.get(socket)?.sinceMs ?? 0, this.idleSocketMs)) return;
       socket.destroy();
     }
   }

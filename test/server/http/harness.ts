@@ -59,6 +59,8 @@ export const REPLICAS: readonly ReplicaCall[] = [
  * can look at its requests, and hold its answers back.
  */
 export class FakeStore implements NodeApi, Reports {
+  /** The step of the topology that answers name. */
+  step = 1;
   readonly self = "n1";
   readonly reads: ReadRequest[] = [];
   readonly writes: WriteRequest[] = [];
@@ -399,7 +401,7 @@ export async function startEdge(changes: Changes = {}): Promise<TestEdge> {
   const node = config.nodes[0] as NodeConfig;
   const wallMs = () => NOW_MS;
   const { certificate, mergers } = changes;
-  const more = { certificate, ...(mergers && { mergers }) };
+  const more = { certificate, ...(mergers && { mergers }), step: () => store.step };
   const allowsAnonymous = config.security.anonymous === true;
   const access = changes.tokens && new Access({ shared: store.tokens(), allowsAnonymous, meter, wallMs });
   access?.setFileTokens(parseTokens(changes.tokens?.join("\n") ?? "", "tokens"));

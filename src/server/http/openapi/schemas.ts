@@ -394,6 +394,11 @@ export const ANSWER_HEADERS = {
       "The fencing token of this version, which rises with each change. Only in buckets with writes: agreed.",
     schema: { type: "integer" },
   },
+  "Murmur-Step": {
+    description:
+      "The `step` of `/v1/cluster`, which rises when members change or a bucket is made. Left out while it is 1.",
+    schema: { type: "integer" },
+  },
   "Server-Timing": {
     description:
       "One entry for each replica that was asked. `start` is when, if not at once, and `dur` how long it took, in milliseconds.",

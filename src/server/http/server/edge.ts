@@ -83,6 +83,8 @@ export class Edge {
   readonly readingBody = new WeakSet<HttpResponse>();
   /** Undefined: requests need no token. */
   access: Access | undefined;
+  /** The step of the cluster's topology. It rises with each change of members, and with each bucket that is made. */
+  step: (() => number) | undefined;
   /** Called with the duration of each answered request, if it is set. */
   onRecorded: ((durationMs: number) => void) | undefined;
   /** Of the requests of the present second: see survey/history.ts. */

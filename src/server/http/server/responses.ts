@@ -17,6 +17,7 @@ import { FramedAnswer, FramedRequest } from "./framed-call.js";
 import type { HttpRequest, HttpResponse } from "./http-call.js";
 
 const PROBLEM_TYPE = "application/problem+json";
+const FIRST_STEP = 1;
 
 /** Sends an answer. `headers` are names and values in turn, with Content-Length if there is a body. */
 export function send(
@@ -46,7 +47,9 @@ export function sendTogether(
 function begin(edge: Edge, response: HttpResponse, status: number, headers: string[]): boolean {
   if (response.destroyed) return false;
   if (edge.draining) response.shouldKeepAlive = false;
-  response.writeHead(status, headers);
+  // By the step clients notice new members. A cluster that has never changed has nothing to tell.
+  const step = edge.step?.() ?? FIRST_STEP;
+  response.writeHead(status, step === FIRST_STEP ? headers : [...headers, "Murmur-Step", String(step)]);
   return true;
 }
 

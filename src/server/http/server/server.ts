@@ -52,6 +52,8 @@ export interface HttpServerOptions {
   readonly limits: Limits;
   /** The wall clock for expiry, in milliseconds since 1970. Default: `Date.now`. */
   readonly wallMs?: () => number;
+  /** The step of the cluster's topology, which answers tell to clients. Undefined: they tell none. */
+  readonly step?: () => number;
   /** Undefined: requests need no token. */
   readonly access?: Access | undefined;
   /** The merge functions of users. */
@@ -84,9 +86,8 @@ const NOT_IN_FRAMES = new Problem("not-found", "requests in frames are for data 
 const CHECK_INTERVAL_MS = 2_000;
 
 export function createHttpServer(options: HttpServerOptions): HttpServer {
-  const { store, reports, config, limits, meter, log, node } = options;
-  const edge = new Edge(store, reports, config, limits, meter, log, options.wallMs ?? Date.now, options.mergers);
-  edge.access = options.access;
+  const { config, limits, meter, log, node } = options;
+  const edge = edgeOf(options);
   const admissionControl = new AdmissionControl(limits, meter);
   const guard = new Guard(node, config.security, config.cluster);
   const pipelining = new Pipelining(edge);
@@ -169,6 +170,14 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
       connections.drain((which) => tls?.close(which), onDrained);
     },
   };
+}
+
+function edgeOf(options: HttpServerOptions): Edge {
+  const { store, reports, config, limits, meter, log } = options;
+  const edge = new Edge(store, reports, config, limits, meter, log, options.wallMs ?? Date.now, options.mergers);
+  edge.access = options.access;
+  edge.step = options.step;
+  return edge;
 }
 
 /** Sets the gauges that are read at each scrape. The request that reads the metrics is one of those under way. */
