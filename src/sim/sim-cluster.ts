@@ -184,12 +184,15 @@ export class SimCluster {
   /** Stops a node as an operator does: it writes a note to its disk, and `onStopped` is called when it has ended. */
   stop(id: NodeId, onStopped: () => void): void {
     const running = this.runningOf(id);
-    running.member.stop(() => {
-      if (this.nodeOf(id).running !== running) return;
-      this.crash(id, "kept");
-      this.disk(id).sync();
-      onStopped();
-    });
+    const { member } = running;
+    member.drain(this.config.limits.drainMsMax, () =>
+      member.stop(() => {
+        if (this.nodeOf(id).running !== running) return;
+        this.crash(id, "kept");
+        this.disk(id).sync();
+        onStopped();
+      }),
+    );
   }
 
   /** How often a node was started; each start is a new process. */

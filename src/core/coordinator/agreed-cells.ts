@@ -20,6 +20,7 @@ const PROMISED_MAX = 10_000;
 const PROMISED_BYTES_MAX = 16 * 1024 * 1024;
 /** An older promise is below the floor of its owners soon. */
 const PROMISED_MS_MAX = 30_000;
+const STOPPING = "this node is stopping";
 
 export interface AgreedCellsParts extends ProposalParts {
   /** Runs a step later in this turn; see turn.ts. */
@@ -35,13 +36,14 @@ export class AgreedCells {
   private open = 0;
   private openBytes = 0;
   private readonly running = new Set<ProposedStep>();
+  private isDraining = false;
   private isStopped = false;
 
   constructor(private readonly parts: AgreedCellsParts) {}
 
   /** Makes a change once those before it are done. `reply` is called exactly once. */
   propose(request: Omit<Propose, "kind">, reply: (reply: ProposeReply) => void): void {
-    if (this.isStopped) return reply(notMade("failed", "this node is stopping"));
+    if (this.isStopped) return reply(notMade("failed", STOPPING));
     const { limits, clock } = this.parts;
     if (this.open >= OPEN_MAX || this.openBytes > limits.pendingCommitBytesMax)
       return reply(notMade("failed", "too many changes wait here"));
@@ -67,6 +69,18 @@ export class AgreedCells {
     }
   }
 
+  /**
+   * Begins no further changes. Those of a cell that is being decided are refused only after that, so that the next
+   * proposer does not compete with this one.
+   */
+  drain(): void {
+    this.isDraining = true;
+  }
+
+  get isIdle(): boolean {
+    return this.queues.size === 0;
+  }
+
   /** Makes no changes any more, so that the store can be closed. */
   stop(): void {
     this.isStopped = true;
@@ -78,6 +92,11 @@ export class AgreedCells {
   private next(name: string, row: Uint8Array): void {
     const nowMs = this.parts.clock.nowMs();
     const queue = this.queues.get(name) ?? [];
+    if (this.isDraining) {
+      this.queues.delete(name);
+      for (const { reply } of queue) reply(notMade("failed", STOPPING));
+      return;
+    }
     const inTime = queue.filter(({ untilMs }) => untilMs > nowMs);
     const together = inTime.splice(0, STEP_MAX);
     if (together.length === 0) this.queues.delete(name);

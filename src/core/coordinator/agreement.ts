@@ -188,6 +188,8 @@ class HandedChange {
       if (this.undecided.size === 0) this.fail("unavailable");
       return;
     }
+    // It has gone down since this request began. Asked in vain, it would leave the outcome open.
+    if (!this.parts.isAlive(node)) return this.askNext();
     const { wanted, version } = this.order;
     const { remainingMs } = this.calls;
     const isRepeated = this.isRepeated && wanted.op !== undefined;
@@ -207,7 +209,7 @@ class HandedChange {
   private watch(node: NodeId): void {
     this.calls.after(this.parts.limits.mintRepeatAfterMs, () => {
       if (!this.undecided.has(node)) return;
-      if (this.parts.isAlive(node)) return this.watch(node);
+      if (this.parts.isAlive(node) || this.parts.isDraining?.(node)) return this.watch(node);
       this.isRepeated = true;
       this.askNext();
     });

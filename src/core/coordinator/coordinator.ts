@@ -79,6 +79,8 @@ export interface CoordinatorParts {
   readonly isBeforeAgreement: (node: NodeId) => boolean;
   /** Whether a node is connected and knows the type `redis`. Without this, all count as such. */
   readonly canEditRedis?: (node: NodeId) => boolean;
+  /** Whether a node counts as down because it stops, and still answers the requests that are running here. */
+  readonly isDraining?: (node: NodeId) => boolean;
   /** Runs a step later in this turn; see turn.ts. */
   readonly later: (step: () => void) => void;
 }

@@ -159,6 +159,8 @@ export class UpdatePath {
   }
 
   private askOne(owner: NodeId, change: RowChange): void {
+    // It has gone down while the key was read. Asked in vain, it would leave the outcome unknown.
+    if (!this.parts.isAlive(owner) && !this.parts.isDraining?.(owner)) return this.askNext(change);
     this.undecided.add(owner);
     this.calls.ask(owner, "first", { kind: "update", changes: [change] }, (reply) =>
       this.onReply(owner, change, reply),

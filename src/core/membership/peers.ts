@@ -168,10 +168,14 @@ export class Peers {
     for (const node of added) this.ping(node, this.limits.peerSilenceMsMax, () => {});
   }
 
-  /** Tells the peers that this node stops, so that none waits for its answers. */
   stop(): void {
     this.cancelTick?.();
     this.incarnations.save();
+    this.announceStop();
+  }
+
+  /** Tells the peers that this node stops, so that none waits for its answers. */
+  announceStop(): void {
     this.members.leave();
     for (const node of this.peers.keys())
       if (this.isAlive(node)) this.ping(node, this.limits.peerSilenceMsMax, () => {});
@@ -231,13 +235,24 @@ export class Peers {
     return isRebuilding === bitmaps.length > 0 ? bitmaps : undefined;
   }
 
-  /** Answers a ping, and remembers the bound of the peer's stamps. */
-  onPing(node: NodeId, ping: Ping): Pong {
-    const report = this.members.hear(node, ping.gossip).get(node);
+  /** The news of members for a message to a peer. */
+  gossipFor(node: NodeId): Uint8Array {
+    return this.members.gossipFor(node);
+  }
+
+  /** Takes the news of members from a peer's request. Returns what the peer reports of itself. */
+  onGossip(node: NodeId, gossip: Uint8Array): MemberEntry | undefined {
+    const report = this.members.hear(node, gossip).get(node);
     // A late message must not take a node down that has started again, and refuted it.
     const isLeaving = report?.status === "dead" && this.members.entryOf(node)?.status === "dead";
     if (isLeaving) this.reach.onLeaving(node);
     else this.reach.onAsking(node);
+    return report;
+  }
+
+  /** Answers a ping, and remembers the bound of the peer's stamps. */
+  onPing(node: NodeId, ping: Ping): Pong {
+    const report = this.onGossip(node, ping.gossip);
     const peer = this.peers.get(node);
     const rememberedBoundUs = peer?.incarnations.boundOf(ping.actor) ?? 0;
     if (peer?.incarnations.observe(ping.actor, ping.boundUs, this.isLate(node, report))) this.incarnations.saveSoon();

@@ -38,6 +38,7 @@ import { Ring } from "../ring/ring.js";
 import type { Progress, Topology } from "../ring/topology.js";
 import type { Reply, Request } from "../rpc/messages.js";
 import { Turn } from "../turn.js";
+import { drain, RunningRequests } from "./drain.js";
 import { EarlyRequests, type Timed } from "./early-requests.js";
 import { LiveConfig } from "./live-config.js";
 import { apiOf, openLog } from "./log-wiring.js";
@@ -121,8 +122,7 @@ export class Member implements NodeApi {
   private readonly parts: MemberParts;
   private readonly clusterLog: ClusterLog | undefined;
   private readonly early: EarlyRequests;
-  /** The number of clients' requests that are running. */
-  private serving = 0;
+  private readonly requests = new RunningRequests();
   private isStopped = false;
 
   /** Opens the node's state. Nothing is sent before `start`. */
@@ -150,7 +150,8 @@ export class Member implements NodeApi {
           onLaterStep: (from) => this.clusterLog?.fetch(from),
           onDoubted: () => this.clusterLog?.onStoreDoubted(),
           onRequest: (from, request, reply) => this.onRequest(from, request, reply),
-          isServing: () => this.serving > 0,
+          isServing: () => !this.requests.isEmpty,
+          isAwaitedBy: (peer) => this.requests.isAwaitedBy(peer),
           onChanged: (node, change) => this.turn.answer(() => this.onMemberChange(node, change)),
         },
       ),
@@ -283,6 +284,13 @@ export class Member implements NodeApi {
 
   repairStatus(): RepairStatus {
     return this.parts.background.repair.status();
+  }
+
+  /** Goes on answering until no request at another node counts on this one, for `timeoutMs` at most. `stop` must follow. */
+  drain(timeoutMs: number, onDrained: () => void): void {
+    const { network, coordinators } = this.parts;
+    const parts = { ...network, world: this.world, limits: this.config.limits, agreedCells: coordinators.agreedCells };
+    this.turn.run(() => drain(parts, timeoutMs, () => this.turn.answer(onDrained)));
   }
 
   /** Stops all work, and records on disk that the node stopped cleanly. The ports may be closed after it. */
@@ -438,9 +446,9 @@ export class Member implements NodeApi {
     begin: (request: Asked, answer: (outcome: Outcome) => void) => void,
     done: (outcome: Outcome) => void,
   ): void {
-    this.serving++;
+    const number = this.requests.begin();
     const answer = (outcome: Outcome) => {
-      this.serving--;
+      this.requests.end(number);
       this.turn.answer(() => done(outcome));
     };
     this.turn.run(() => {
@@ -456,6 +464,10 @@ export class Member implements NodeApi {
         return reply(network.peers.onPing(from, request));
       case "ping-request":
         network.peers.onPingRequest(from, request, reply);
+        return;
+      case "stopping":
+        network.peers.onGossip(from, request.gossip);
+        this.requests.onStopping(from, () => reply({ kind: "stopping-reply" }));
         return;
       case "push-pull":
         return reply(network.peers.onPushPull(request));

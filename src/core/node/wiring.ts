@@ -100,6 +100,8 @@ interface MemberHost extends Pick<Required<RpcHost>, "onRequest" | "onLaterStep"
   onChanged(node: NodeId, change: MemberChange): void;
   /** Whether clients' requests are running. */
   isServing(): boolean;
+  /** Whether a peer that stops waits for the end of such requests. */
+  isAwaitedBy(peer: NodeId): boolean;
 }
 
 /** What all subsystems use. The connections to peers are created later than some parts that ask for them. */
@@ -495,6 +497,7 @@ function openCoordinators({ node, incarnation, store, network }: Opened) {
     bucketRefusal,
     canAgree,
     isBeforeAgreement,
+    isDraining: (peer) => node.host.isAwaitedBy(peer) && world.transport.can?.(peer, "stopping") === true,
     canEditRedis: (peer) => peer === self || world.transport.can?.(peer, "redis") === true,
   });
   const datacenterOf = (peer: NodeId) => ring.datacenterOf(peer);

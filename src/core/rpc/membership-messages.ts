@@ -42,6 +42,10 @@ export const MEMBERSHIP_MESSAGES = {
   }),
   "ping-request-reply": message({ code: 20, lane: "control" }).of({ reached: bool, gossip }),
 
+  /** The sender stops. The reply comes when the receiver's running requests have ended: see core/node/drain.ts. */
+  stopping: message({ code: 72, ...MEMBERSHIP, reply: "stopping-reply" }).of({ gossip }),
+  "stopping-reply": message({ code: 73, lane: "control" }).of({}),
+
   /** Compares the member tables of two nodes, and brings both up to date. */
   "push-pull": message({ code: 21, ...MEMBERSHIP, lane: "bulk", work: "repair", reply: "push-pull-reply" }).of({
     /** Of the sender's whole table. */

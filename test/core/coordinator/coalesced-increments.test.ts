@@ -302,7 +302,7 @@ describe("the list of waiting increments", () => {
     const heard = new Heard(cluster);
     const member = cluster.member("n1");
     member.write(adding(1), heard.hear);
-    cluster.stop("n1", () => {});
+    member.stop(() => cluster.crash("n1", "kept"));
     member.write(adding(1), heard.hear);
     cluster.run(2000);
     assert.deepEqual(heard.verdicts, ["unavailable", "unavailable"]);

@@ -1,0 +1,104 @@
+/**
+ * How a node stops without leaving the outcome of a write unknown at another node.
+ *
+ * A coordinator cannot tell what a silent owner has done. So a node that stops goes on answering until nobody counts on
+ * it any more:
+ *
+ * 1. It finishes the agreed changes that it has begun as their proposer, and refuses further ones. Only then do
+ *    coordinators turn to another proposer, because two proposers of one cell may lose track of a change.
+ * 2. It sends `stopping` to its peers. They take it for down, so their new requests do without it.
+ * 3. Each peer replies when the requests that it had begun before have ended.
+ *
+ * Peers of earlier releases learn of the stop from a ping and do not reply, so they get a fixed time.
+ */
+
+import { RequestTime } from "../../util/request-time.js";
+import type { Limits } from "../config/limits.js";
+import type { AgreedCells } from "../coordinator/agreed-cells.js";
+import type { Peers } from "../membership/peers.js";
+import type { NodeId, World } from "../ports.js";
+import type { Rpc } from "../rpc/rpc.js";
+
+interface DrainParts {
+  readonly world: Pick<World, "clock" | "transport">;
+  readonly limits: Pick<Limits, "peerSilenceMsMax">;
+  readonly rpc: Pick<Rpc, "call">;
+  readonly peers: Pick<Peers, "others" | "isAlive" | "announceStop" | "gossipFor">;
+  readonly agreedCells: Pick<AgreedCells, "drain" | "isIdle">;
+}
+
+const CHECK_MS = 5;
+
+/** The side of the node that stops. `onDrained` comes once, after `timeoutMs` at the latest. */
+export function drain(parts: DrainParts, timeoutMs: number, onDrained: () => void): void {
+  const { world, limits, rpc, peers, agreedCells } = parts;
+  const time = new RequestTime(world.clock, timeoutMs);
+  const waitUntil = (isDone: () => boolean, then: () => void) => {
+    if (isDone() || time.elapsedMs >= timeoutMs) then();
+    else world.clock.after(CHECK_MS, () => waitUntil(isDone, then));
+  };
+  const finished = new Set<NodeId>();
+  // A peer that goes down meanwhile, or stops too, is not waited for.
+  const awaited = () => peers.others.filter((peer) => peers.isAlive(peer) && !finished.has(peer));
+  const tell = (peer: NodeId) => {
+    const onFinished = () => void finished.add(peer);
+    if (world.transport.can?.(peer, "stopping") !== true) world.clock.after(limits.peerSilenceMsMax, onFinished);
+    else rpc.call(peer, { kind: "stopping", gossip: peers.gossipFor(peer) }, time.remainingMs, onFinished);
+  };
+  agreedCells.drain();
+  waitUntil(
+    () => agreedCells.isIdle,
+    () => {
+      peers.announceStop();
+      const told = awaited();
+      for (const peer of told) tell(peer);
+      waitUntil(() => !awaited().some((peer) => told.includes(peer)), onDrained);
+    },
+  );
+}
+
+/** A peer that stops, and waits for the requests that were running when it said so. */
+interface StoppingPeer {
+  /** The number of the last of these requests. */
+  readonly last: number;
+  running: number;
+  reply(): void;
+}
+
+/** The side of the other nodes: counts the running requests of clients, and tells stopping peers when theirs have ended. */
+export class RunningRequests {
+  private running = 0;
+  private last = 0;
+  private readonly stoppingPeers = new Map<NodeId, StoppingPeer>();
+
+  get isEmpty(): boolean {
+    return this.running === 0;
+  }
+
+  /** Returns the number of the request, for `end`. */
+  begin(): number {
+    this.running++;
+    return ++this.last;
+  }
+
+  end(request: number): void {
+    this.running--;
+    if (this.stoppingPeers.size === 0) return;
+    for (const [node, peer] of this.stoppingPeers) {
+      if (request > peer.last || --peer.running > 0) continue;
+      this.stoppingPeers.delete(node);
+      peer.reply();
+    }
+  }
+
+  /** Calls `reply` when all requests that are running now have ended. */
+  onStopping(node: NodeId, reply: () => void): void {
+    if (this.isEmpty) reply();
+    else this.stoppingPeers.set(node, { last: this.last, running: this.running, reply });
+  }
+
+  /** Whether a peer has said that it stops, and still waits for this node's reply. */
+  isAwaitedBy(node: NodeId): boolean {
+    return this.stoppingPeers.has(node);
+  }
+}
