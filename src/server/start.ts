@@ -3,7 +3,7 @@
  *
  * The steps: the store (finds another process with the same data directory, and damage), the layout (refuses a cluster
  * file that disagrees with the stored data), the port for peers, the state of the cluster if the store lacks it
- * (joining.ts), the node itself, the HTTP port, and then a short wait until the node is ready. If a step fails,
+ * (joining.ts), the answers of the peers (which may refuse it), the node itself, the HTTP port, and then a short wait until the node is ready. If a step fails,
  * everything opened before it is closed again.
  */
 import { readFileSync } from "node:fs";
@@ -35,6 +35,7 @@ import { askForState } from "./joining.js";
 import { Mergers } from "./merge-function/runner.js";
 import { redisGuest } from "./redis/redis.js";
 import { MUST_REJOIN, startRejoining } from "./rejoining.js";
+import { knownRemoval, noteRemoval, removalText } from "./removal.js";
 import { type Host, reportsOf } from "./status.js";
 import { StorageOpenError } from "./storage/errors.js";
 import { abortWarning } from "./storage/sqlite-library.js";
@@ -44,7 +45,7 @@ import { RealClock } from "./system/clock.js";
 import { PromMeter } from "./system/meter.js";
 import { RealRandom } from "./system/random.js";
 import { type OpenAccess, openAccess, readTokens } from "./tokens-file.js";
-import { type Facts, type Refusal, remedyOf } from "./transport/handshake.js";
+import { type Facts, isAboutRemoval, type Refusal, remedyOf } from "./transport/handshake.js";
 import { PeerSecurity } from "./transport/peer-security.js";
 import { TcpTransport } from "./transport/transport.js";
 
@@ -135,6 +136,8 @@ class Starting {
   private access: OpenAccess | undefined;
   private isOver = false;
   private isClosing = false;
+  /** Stops the HTTP server, once it runs. It may be called more than once. */
+  private stopServing: (onStopped: () => void) => void = (onStopped) => onStopped();
   /** Stops the HTTP server and the node, once they run. */
   private leave: (onLeft: () => void) => void = (onLeft) => onLeft();
   private onStopRequest: (() => void) | undefined;
@@ -205,8 +208,8 @@ class Starting {
       const mayAbort = abortWarning();
       if (mayAbort !== undefined) log.warn(mayAbort);
       log.info(lastRunText(storage));
-      const other = otherCluster(storage, config.cluster);
-      if (other !== undefined) return this.fail(`${other} (data directory ${dataDir})`);
+      const refusal = otherCluster(storage, config.cluster) ?? knownRemoval(storage, node.id);
+      if (refusal !== undefined) return this.fail(`${refusal} (data directory ${dataDir})`);
       this.settleNames(storage);
       this.openLayout(node, true);
     } catch (error) {
@@ -263,7 +266,7 @@ class Starting {
     const transport = TcpTransport.listen({ ...options, ...shared, peerSettings, onVerdict }, (error) => {
       if (error !== undefined) this.fail(error.message);
       else if (isAsking) this.ask(node, layout, peerSettings, common);
-      else this.join(node, layout, peerSettings, common);
+      else this.awaitPeers(clock.nowMs() + limits.startSettleMs, () => this.join(node, layout, peerSettings, common));
     });
     this.transport = transport;
   }
@@ -283,11 +286,22 @@ class Starting {
     askForState({ ...parts, hasTriedAll: () => transport.hasTriedAll, isCancelled: () => this.isOver }, (hasAsked) => {
       if (this.isOver) return;
       this.announce(peerSettings, node, undefined);
-      if (!hasAsked) return this.join(node, layout, peerSettings, common);
+      if (!hasAsked) return this.awaitPeers(0, () => this.join(node, layout, peerSettings, common));
       // The connections were made without comparing the layouts, so all are made anew.
       this.transport = undefined;
       transport.close(() => this.openLayout(node, false));
     });
+  }
+
+  /**
+   * A node that was removed, or has wrong settings, must not answer a single client. So it tries each peer first, until
+   * `untilMs` at most. If peers refuse it, it waits until it is clear whether it must stop.
+   */
+  private awaitPeers(untilMs: number, onAdmitted: () => void): void {
+    if (this.isOver) return;
+    const { isSuspect, hasTriedAll } = this.transport as TcpTransport;
+    if (!isSuspect && (hasTriedAll || this.clock.nowMs() >= untilMs)) onAdmitted();
+    else this.clock.after(READINESS_CHECK_MS, () => this.awaitPeers(untilMs, onAdmitted));
   }
 
   private worldWith(transport: Transport): World {
@@ -336,10 +350,12 @@ class Starting {
       certificate: this.certificate,
       guest: redisGuest,
       wallMs: () => clock.wallMs(),
+      step: () => member.ring.step,
     });
     http.listen((error) => {
       if (error !== undefined) return this.fail(error.message);
-      this.leave = (onLeft) => http.drain(() => member.stop(onLeft));
+      this.stopServing = runOnce((onDrained) => http.drain(onDrained));
+      this.leave = (onLeft) => this.stopInOrder(member, onLeft);
       peerSettings.onOtherLayout = () => {
         const isEmpty = member.log?.state === undefined && !holdsRows(this.storage as SqliteStorage);
         if (this.mayRejoin && isEmpty) clock.after(0, () => this.onFatal(MUST_REJOIN));
@@ -347,6 +363,16 @@ class Starting {
       // With --new-cluster the node is not ready before its peers have had `startSettleMs` to object: see `Bootstrap`.
       const patienceMs = (newCluster ? 2 : 1) * limits.startSettleMs;
       member.start(() => this.awaitReadiness(member, http, node, clock.nowMs() + patienceMs));
+    });
+  }
+
+  /** First this node's own clients get their answers, and then the requests that other nodes have begun. */
+  private stopInOrder(member: Member, onStopped: () => void): void {
+    const { drainMsMax } = this.limits;
+    const untilMs = this.clock.nowMs() + drainMsMax;
+    this.stopServing(() => {
+      const leftMs = Math.max(untilMs - this.clock.nowMs(), Math.min(drainMsMax, PEERS_DRAIN_MS_MIN));
+      member.drain(leftMs, () => member.stop(onStopped));
     });
   }
 
@@ -370,7 +396,7 @@ class Starting {
   /** Why the node is not ready. Anybody may ask for it, so the settings that differ are named in the log only. */
   private waitsFor(member: Member): string | undefined {
     if (this.transport?.isSuspect !== true) return member.waitsFor();
-    return `the other nodes refuse ${member.self}, and none has accepted it: its log says why`;
+    return `the other nodes refuse ${member.self}: its log says why`;
   }
 
   /**
@@ -414,12 +440,20 @@ class Starting {
 
   private onVerdict(refusal: Refusal): void {
     const { field, ours, theirs, peer } = refusal;
-    this.onFatal(`${peer} refuses this node: ${field} is ${ours} here and ${theirs} there; ${remedyOf(refusal)}`);
+    if (this.isClosing) return;
+    if (isAboutRemoval(refusal)) {
+      this.stopServing(() => {});
+      noteRemoval(this.storage as SqliteStorage, peer, () => this.onFatal(removalText(this.options.id, peer)));
+    } else {
+      this.onFatal(`${peer} refuses this node: ${field} is ${ours} here and ${theirs} there; ${remedyOf(refusal)}`);
+    }
   }
 
   private onFatal(message: string): void {
     if (this.isClosing) return;
     if (!this.isOver) return this.fail(message);
+    // The program that runs this node may take its time to stop it.
+    this.stopServing(() => {});
     this.fatal.message = message;
     this.fatal.onFatal?.(message);
   }
@@ -446,6 +480,22 @@ class Starting {
 
 const READINESS_CHECK_MS = 10;
 const READY_CHECK_MS = 100;
+/** The peers get this time for their requests even if slow clients have used up `drainMsMax`. */
+const PEERS_DRAIN_MS_MIN = 1000;
+
+/** Makes a task that runs at its first call only. Every caller is called back when it has ended. */
+function runOnce(task: (onDone: () => void) => void): (onDone: () => void) => void {
+  const waiting: (() => void)[] = [];
+  let isDone = false;
+  return (onDone) => {
+    if (isDone) return onDone();
+    if (waiting.push(onDone) > 1) return;
+    task(() => {
+      isDone = true;
+      for (const each of waiting) each();
+    });
+  };
+}
 
 /** The settings on which all members must agree, the most helpful one for an error message first. */
 export function factsOf(config: ClusterConfig, layout: Layout): Facts {

@@ -113,7 +113,7 @@ test("a node that the others refuse stops completely", async () => {
   await assert.rejects(fetch(`http://127.0.0.1:${ports[2]}/health/live`));
 });
 
-test("a node that the others refuse is never ready", async () => {
+test("a node that the others refuse answers no client", async () => {
   const ports = await freePorts(4);
   const nodes = ["n1", "n2"].map(
     (id, index) => `{ id: ${id}, host: 127.0.0.1, http: ${ports[2 * index]}, peer: ${ports[2 * index + 1]} }`,
@@ -138,14 +138,8 @@ test("a node that the others refuse is never ready", async () => {
     if (answer !== undefined) reasons.add(`${answer.status} ${body?.waitsFor}`);
   }
   await stopped(first);
-  assert.ok(
-    reasons.has("503 the other nodes refuse n2, and none has accepted it: its log says why"),
-    [...reasons].join(),
-  );
-  assert.deepEqual(
-    [...reasons].filter((reason) => !reason.startsWith("503")),
-    [],
-  );
+  assert.match((outcome as StartOutcome & { ok: false }).message, /n1 refuses this node: secret/);
+  assert.deepEqual([...reasons], []);
 });
 
 test("a cluster file with another cluster's name cannot open this data directory", async () => {

@@ -127,10 +127,11 @@ export class Acceptor {
       },
       // Anybody can connect to this node, so a refusal here must not stop it. Only peers that this node dials can do
       // that.
-      onRefused: (end) => {
+      onRefused: ({ refusal }) => {
         // A node at the address of a dead member dials itself, and logs that as the dialler.
-        const { peer, ours } = end.refusal;
-        if (peer !== this.context.party.self || ours !== peer) peerVerdicts.onRefused({ ...end, bySenior: false });
+        const { peer, ours } = refusal;
+        if (peer !== this.context.party.self || ours !== peer)
+          peerVerdicts.onRefused({ kind: "refused", refusal, bySenior: false });
       },
       onFrames: (frames, chunkBytes) => {
         assert(from !== undefined, "frames come after the handshake");

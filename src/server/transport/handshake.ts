@@ -143,8 +143,24 @@ function mostHelpful(
   return conflictOf(ours, theirs) ?? newReplicationIn(ours, theirs) ?? difference;
 }
 
+/** How a member refuses a node that was removed. Nodes of all releases know this refusal by its words. */
+const REMOVED: Difference = {
+  field: "data folder",
+  ours: "expected to be new",
+  theirs: "from before the node was removed",
+};
+
+/** Whether a refusal comes from the cluster's log, which has removed one of the two nodes. */
+export function isAboutRemoval({ field }: Difference): boolean {
+  return field === REMOVED.field;
+}
+
 /** The refusal as a sentence for the log. */
 export function refusalSentence({ peer, field, ours, theirs }: Refusal): string {
+  if (field === REMOVED.field) {
+    const removed = ours === REMOVED.ours ? "it" : "this node";
+    return `no connection with ${peer}: ${removed} was removed from the cluster, and runs with its data from before that`;
+  }
   // Only ids have no spaces: the other refusals of this field are about strangers, and about two processes with one id.
   if (field === "node id" && !`${ours}${theirs}`.includes(" ")) {
     const [sought, found] = ours === peer ? [ours, theirs] : [theirs, ours];
@@ -160,7 +176,6 @@ export function refusalSentence({ peer, field, ours, theirs }: Refusal): string 
 const REMEDIES: Readonly<Record<string, string>> = {
   certificate:
     "`murmur certs` makes certificates that fit together, with `--new-ca` if the authority has expired: copy its folders to all hosts",
-  "data folder": "a node that was removed has missed deletes: move its data directory away, and start it again",
   "node id": "start each node once, at the address that the cluster file has for it",
 };
 
@@ -283,6 +298,10 @@ export interface RefusedEnd {
   readonly refusal: Refusal;
   /** The peer was accepted before this node, or is older: this node is probably the misconfigured one. */
   readonly bySenior: boolean;
+  /** The peer's process has run for longer than this one. */
+  readonly byOlder?: boolean;
+  /** The peer has proved that it belongs to the cluster, and says that this node was removed. */
+  readonly isRemoved?: boolean;
 }
 
 interface Step {
@@ -465,7 +484,7 @@ export class Handshake {
     if (ADOPTED.includes(first?.field ?? "") && (theirSettings.standing?.step ?? 0) > 0) log?.onOtherLayout();
     const difference = mostHelpful(first, settings, theirSettings);
     if (difference !== undefined || !log?.isBarred(this.other().from, theirSettings)) return difference;
-    return { field: "data folder", ours: "expected to be new", theirs: "from before the node was removed" };
+    return REMOVED;
   }
 
   /** The facts are compared again, because this node may have stopped asking for a layout meanwhile. */
@@ -482,7 +501,9 @@ export class Handshake {
     reader.u8();
     const difference = { field: reader.text(), theirs: reader.text(), ours: reader.text() };
     reader.end();
-    return this.end([], this.refused(difference));
+    // A refusal has no seal, but a dialler that awaits the welcome has checked the seal of the peer's facts.
+    const isRemoved = this.awaits === "welcome" && isAboutRemoval(difference);
+    return this.end([], { ...this.refused(difference), isRemoved });
   }
 
   private refuse(difference: Difference, before: readonly Uint8Array[] = []): Step {
@@ -500,7 +521,8 @@ export class Handshake {
     const { from, isSettled, ageMs } = this.other();
     const peer = printable(this.dialled ?? from);
     const refusal = { peer, field: printable(field), ours: printable(ours), theirs: printable(theirs) };
-    return { kind: "refused", refusal, bySenior: isSettled || ageMs > this.ageMs };
+    const byOlder = ageMs > this.ageMs;
+    return { kind: "refused", refusal, bySenior: isSettled || byOlder, byOlder };
   }
 
   private accept(say: readonly Uint8Array[]): Step {

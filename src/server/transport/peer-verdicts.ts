@@ -8,14 +8,17 @@
  * it, or if it runs for longer.) If two nodes have the same id it waits longer, because the other one may be a dead
  * connection of this node's former process.
  *
+ * But two wrong nodes accept each other. So an acceptance does not count against these refusals:
+ * - That this node was removed is a fact from the cluster's log. The verdict comes at once.
+ * - If most members run for longer than this node, and have refused it from its start, it is the one that is wrong.
+ *
  * Refusals repeat with every dial. The 1st, 2nd, 4th, 8th, … is logged.
  */
 
 import type { Limits } from "../../core/config/limits.js";
 import type { Cancel, Clock, Log, NodeId } from "../../core/ports.js";
 import { assert } from "../../util/assert.js";
-import type { RefusedEnd } from "./handshake.js";
-import { type Refusal, refusalSentence } from "./handshake.js";
+import { isAboutRemoval, type Refusal, type RefusedEnd, refusalSentence } from "./handshake.js";
 
 /** Strangers can cause any number of different warnings, so their counters are limited. */
 const COUNTED_MAX = 1024;
@@ -26,6 +29,9 @@ export class PeerVerdicts {
   private readonly counts = new Map<string, number>();
   private cancelVerdict: Cancel | undefined;
   private latest: Refusal | undefined;
+  private hasGivenUp = false;
+  /** The other members, and what each has said to this process. An acceptance is final. */
+  private votes = new Map<NodeId, "accepted" | "refused" | undefined>();
 
   constructor(
     private readonly clock: Clock,
@@ -34,24 +40,40 @@ export class PeerVerdicts {
     private readonly onVerdict: (refusal: Refusal) => void,
   ) {}
 
-  /** A senior peer refused this node, and none has accepted it so far. */
+  /** Peers have refused this node, and it gives up unless that changes. */
   get isSuspect(): boolean {
-    return !this.isSettled && this.latest !== undefined;
+    return this.hasGivenUp || this.latest !== undefined;
+  }
+
+  setMembers(others: readonly NodeId[]): void {
+    this.votes = new Map(others.map((peer) => [peer, this.votes.get(peer)]));
   }
 
   onAccepted(peer: NodeId): void {
     this.isSettled = true;
-    this.cancelVerdict?.();
+    if (this.votes.has(peer)) this.votes.set(peer, "accepted");
+    if (!this.isOutvoted) {
+      this.cancelVerdict?.();
+      this.cancelVerdict = undefined;
+      this.latest = undefined;
+    }
     for (const key of this.counts.keys()) if (key.startsWith(`${peer}\n`)) this.counts.delete(key);
   }
 
-  onRefused({ refusal, bySenior }: RefusedEnd): void {
+  onRefused({ refusal, bySenior, byOlder, isRemoved }: RefusedEnd): void {
     this.handshakesRefused++;
     const { peer, field, ours, theirs } = refusal;
     this.warn([peer, field, ours, theirs].join("\n"), refusalSentence(refusal), { ...refusal });
-    if (this.isSettled || !bySenior) return;
+    if (isRemoved) return this.giveUp(refusal);
+    // It is the peer that was removed, however senior it is.
+    if (isAboutRemoval(refusal)) return;
+    if (byOlder && this.votes.has(peer)) this.votes.set(peer, this.votes.get(peer) ?? "refused");
+    if (!bySenior || (this.isSettled && !this.isOutvoted)) return;
     this.latest = refusal;
-    this.cancelVerdict ??= this.clock.after(this.verdictMs(field), () => this.giveUp());
+    this.cancelVerdict ??= this.clock.after(this.verdictMs(field), () => {
+      assert(this.latest !== undefined, "an acceptance cancels the verdict");
+      this.giveUp(this.latest);
+    });
   }
 
   /** Logs a sentence the 1st, 2nd, 4th, … time that `key` comes. */
@@ -66,9 +88,15 @@ export class PeerVerdicts {
     this.cancelVerdict?.();
   }
 
-  private giveUp(): void {
-    assert(!this.isSettled && this.latest !== undefined, "an acceptance cancels the verdict");
-    this.onVerdict(this.latest);
+  private get isOutvoted(): boolean {
+    const refusals = [...this.votes.values()].filter((vote) => vote === "refused").length;
+    return 2 * refusals > this.votes.size + 1;
+  }
+
+  private giveUp(refusal: Refusal): void {
+    if (this.hasGivenUp) return;
+    this.hasGivenUp = true;
+    this.onVerdict(refusal);
   }
 
   private verdictMs(field: string): number {

@@ -55,7 +55,7 @@ export interface TcpTransportOptions {
   readonly random: Random;
   readonly log: Log;
   readonly meter: Meter;
-  /** Called at most once: this node's configuration is wrong. It should stop, and name the field. */
+  /** Called at most once: this node's configuration is wrong, or it was removed. It should stop, and say why. */
   onVerdict(refusal: Refusal): void;
 }
 
@@ -171,6 +171,7 @@ export class TcpTransport implements Transport {
     assert(!this.isClosed, "a closed transport has no peers");
     const { self } = this.context.party;
     const wanted = new Map(peers.filter(({ id }) => id !== self).map((peer) => [peer.id, peer]));
+    this.context.peerVerdicts.setMembers([...wanted.keys()]);
     for (const [id, link] of this.links) {
       const peer = wanted.get(id);
       if (peer === undefined && mayStay(id)) this.visitors.add(id);
@@ -212,7 +213,7 @@ export class TcpTransport implements Transport {
     this.flushing ??= setImmediate(() => this.flush());
   }
 
-  /** A peer refused this node, and none has accepted it: `onVerdict` is called unless that changes. */
+  /** Peers have refused this node: `onVerdict` is called unless that changes. */
   get isSuspect(): boolean {
     return this.context.peerVerdicts.isSuspect;
   }

@@ -124,6 +124,26 @@ test("a node that was replaced is refused with its old folder or a copy, and wel
   assert.match(await run(3, "get users ada --consistency ALL"), /1/);
 });
 
+test("removed nodes that accept each other end when they meet a member, and remember it", async (context) => {
+  const { tryStart, start, stop, run, found, change, running } = await hosts(context);
+  const all = [1, 2, 3, 4, 5];
+  await found(all, "replication: 5\n");
+  for (const n of [4, 5]) await stop(n);
+  await run(1, "layout remove n4 n5");
+  await run(1, "layout set --replication 3");
+  await succeeds(() => change(1));
+  for (const n of [1, 2, 3]) await stop(n);
+  for (const n of [4, 5]) await start(n, all);
+  const ends: string[] = [];
+  for (const node of running.values()) node.onFatal((message) => ends.push(message));
+  await start(1, all);
+  await succeeds(async () => assert.equal(ends.length, 2));
+  for (const message of ends) assert.match(message, /was removed from the cluster, as n1 has told it/);
+  await assert.rejects(run(4, "put users ada 1 --consistency ONE"));
+  for (const n of [1, 4, 5]) await stop(n);
+  assert.match(await tryStart(4, all), /n4 was removed from the cluster/);
+});
+
 test("new nodes that start before the members join when they meet them", async (context) => {
   const { start, stop, run, found, change, running } = await hosts(context);
   await found([1]);

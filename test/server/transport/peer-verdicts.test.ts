@@ -7,6 +7,12 @@ import { SimClock } from "../../../src/sim/clock.js";
 
 const CLUSTER: Refusal = { peer: "n2", field: "cluster", ours: "a", theirs: "b" };
 const NODE_ID: Refusal = { peer: "n3", field: "node id", ours: "n1 of process aa", theirs: "n1 of process bb" };
+const FOLDER: Refusal = {
+  peer: "n2",
+  field: "data folder",
+  ours: "from before the node was removed",
+  theirs: "expected to be new",
+};
 
 function peerVerdicts(): { clock: SimClock; peerVerdicts: PeerVerdicts; warnings: string[]; verdicts: Refusal[] } {
   const clock = new SimClock();
@@ -62,6 +68,41 @@ describe("the verdicts of peers", () => {
     assert.deepEqual(verdicts, []);
     clock.runUntil(10_000);
     assert.deepEqual(verdicts, [NODE_ID]);
+  });
+
+  test("a node that was removed gives up at once, whoever has accepted it", () => {
+    const { peerVerdicts: subject, verdicts } = peerVerdicts();
+    subject.onAccepted("n4");
+    for (let dial = 0; dial < 2; dial++)
+      subject.onRefused({ kind: "refused", refusal: FOLDER, bySenior: false, isRemoved: true });
+    subject.onAccepted("n5");
+    assert.deepEqual(verdicts, [FOLDER]);
+    assert.ok(subject.isSuspect);
+  });
+
+  test("a member that has just started does not give up because it refuses a removed node", () => {
+    const { clock, peerVerdicts: subject, verdicts } = peerVerdicts();
+    refuse(subject, { ...FOLDER, ours: FOLDER.theirs, theirs: FOLDER.ours });
+    clock.runUntil(100_000);
+    assert.deepEqual(verdicts, []);
+  });
+
+  test("an acceptance does not count against most members, if they are older and have never accepted the node", () => {
+    const verdictsAfter = (accepting: string[], refusing: string[], byOlder: boolean) => {
+      const { clock, peerVerdicts: subject, verdicts } = peerVerdicts();
+      subject.setMembers(["n2", "n3", "n4", "n5"]);
+      for (const peer of accepting) subject.onAccepted(peer);
+      for (const peer of refusing)
+        subject.onRefused({ kind: "refused", refusal: { ...CLUSTER, peer }, bySenior: true, byOlder });
+      subject.onAccepted("n5");
+      clock.runUntil(100_000);
+      return verdicts.length;
+    };
+    assert.equal(verdictsAfter([], ["n2", "n3", "n4"], true), 1);
+    assert.equal(verdictsAfter(["n5"], ["n2", "n3", "n4"], true), 1);
+    assert.equal(verdictsAfter(["n5"], ["n2", "n3"], true), 0);
+    assert.equal(verdictsAfter(["n5"], ["n2", "n3", "n4"], false), 0);
+    assert.equal(verdictsAfter(["n2"], ["n2", "n3", "n4"], true), 0);
   });
 
   test("there is no verdict after close", () => {
