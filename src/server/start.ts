@@ -45,8 +45,9 @@ import { RealClock } from "./system/clock.js";
 import { PromMeter } from "./system/meter.js";
 import { RealRandom } from "./system/random.js";
 import { type OpenAccess, openAccess, readTokens } from "./tokens-file.js";
-import { type Facts, isAboutRemoval, type Refusal, remedyOf } from "./transport/handshake.js";
+import type { Facts } from "./transport/handshake.js";
 import { PeerSecurity } from "./transport/peer-security.js";
+import { isAboutRemoval, type Refusal, remedyOf } from "./transport/refusals.js";
 import { TcpTransport } from "./transport/transport.js";
 
 /** File descriptors that clients do not get: for the store and its threads, for peers, and for modules loaded later. */

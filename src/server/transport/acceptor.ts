@@ -18,9 +18,9 @@ import { listenError } from "../../util/network.js";
 import { Listener } from "../system/listener.js";
 import { handshakeReason, TlsPort } from "../system/tls.js";
 import { Connection } from "./connection.js";
-import type { Difference } from "./handshake.js";
 import { Handshake } from "./handshake.js";
 import type { LinkContext } from "./link.js";
+import type { Difference } from "./refusals.js";
 
 /** Connections that the system keeps until they are accepted: its own default. */
 const PENDING_MAX = 511;

@@ -5,8 +5,9 @@
  * releases notice nothing. A peer that then says that it has TLS is dialled again with TLS. If that fails, for instance
  * because only one of the two has a certificate yet, they stay connected without it.
  */
-import { type RefusedEnd, refusalSentence } from "./handshake.js";
+import type { RefusedEnd } from "./handshake.js";
 import type { PeerSecurity, Way } from "./peer-security.js";
+import { refusalSentence } from "./refusals.js";
 
 /** What a peer may accept in another way. */
 const WAYS_DIFFER_IN: ReadonlySet<string> = new Set(["secret", "TLS", "certificate"]);

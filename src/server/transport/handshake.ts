@@ -31,21 +31,10 @@ import { ABILITIES, type Ability, type NodeId } from "../../core/ports.js";
 import { assert, unreachable } from "../../util/assert.js";
 import { MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
 import type { Random } from "../../util/seeded-random.js";
+import { type Difference, isAboutRemoval, REMOVED, type Refusal } from "./refusals.js";
 
 /** The settings on which two nodes must agree, in the order in which they are compared: the most helpful one first. */
 export type Facts = ReadonlyArray<readonly [field: string, value: string]>;
-
-/** The first field in which two nodes differ. An operator can act on it; "handshake failed" would not help. */
-export interface Difference {
-  readonly field: string;
-  readonly ours: string;
-  readonly theirs: string;
-}
-
-/** A peer that refused, or was refused, and the reason. */
-export interface Refusal extends Difference {
-  readonly peer: NodeId;
-}
 
 const FACTS_MAX = 255;
 const PRINTED_CHARACTERS_MAX = 256;
@@ -141,46 +130,6 @@ function mostHelpful(
   if (difference === undefined) return conflictOf(ours, theirs);
   if (difference.field !== "layout") return difference;
   return conflictOf(ours, theirs) ?? newReplicationIn(ours, theirs) ?? difference;
-}
-
-/** How a member refuses a node that was removed. Nodes of all releases know this refusal by its words. */
-const REMOVED: Difference = {
-  field: "data folder",
-  ours: "expected to be new",
-  theirs: "from before the node was removed",
-};
-
-/** Whether a refusal comes from the cluster's log, which has removed one of the two nodes. */
-export function isAboutRemoval({ field }: Difference): boolean {
-  return field === REMOVED.field;
-}
-
-/** The refusal as a sentence for the log. */
-export function refusalSentence({ peer, field, ours, theirs }: Refusal): string {
-  if (field === REMOVED.field) {
-    const removed = ours === REMOVED.ours ? "it" : "this node";
-    return `no connection with ${peer}: ${removed} was removed from the cluster, and runs with its data from before that`;
-  }
-  // Only ids have no spaces: the other refusals of this field are about strangers, and about two processes with one id.
-  if (field === "node id" && !`${ours}${theirs}`.includes(" ")) {
-    const [sought, found] = ours === peer ? [ours, theirs] : [theirs, ours];
-    const remedy = `that ends with \`murmur layout replace ${sought} ${found}\` if it is to take its place; otherwise correct the addresses in the cluster file`;
-    return `no connection with ${peer}: the node id at the address of ${sought} is ${found}; ${remedy}`;
-  }
-  const remedy = REMEDIES[field];
-  const sentence = `no connection with ${peer}: ${field} is "${ours}" here and "${theirs}" there`;
-  return remedy === undefined ? sentence : `${sentence}; ${remedy}`;
-}
-
-/** What to do about a field that is not the same on both sides. Fields without a line here are in the cluster file. */
-const REMEDIES: Readonly<Record<string, string>> = {
-  certificate:
-    "`murmur certs` makes certificates that fit together, with `--new-ca` if the authority has expired: copy its folders to all hosts",
-  "node id": "start each node once, at the address that the cluster file has for it",
-};
-
-export function remedyOf({ field }: Refusal): string {
-  return REMEDIES[field] ?? "make the cluster files agree";
 }
 
 /** Makes text from a stranger safe for a log and a terminal. */

@@ -16,7 +16,8 @@ import { secretsIn, secretTrouble } from "../../core/config/secret.js";
 import type { Cancel, Clock, Log, NodeId } from "../../core/ports.js";
 import type { Certificate } from "../system/certificate.js";
 import { exposure, followFiles } from "../system/secret-files.js";
-import type { Difference, Party } from "./handshake.js";
+import type { Party } from "./handshake.js";
+import type { Difference } from "./refusals.js";
 
 /** One way to dial a peer. */
 export interface Way {

@@ -18,7 +18,8 @@
 import type { Limits } from "../../core/config/limits.js";
 import type { Cancel, Clock, Log, NodeId } from "../../core/ports.js";
 import { assert } from "../../util/assert.js";
-import { isAboutRemoval, type Refusal, type RefusedEnd, refusalSentence } from "./handshake.js";
+import type { RefusedEnd } from "./handshake.js";
+import { isAboutRemoval, type Refusal, refusalSentence } from "./refusals.js";
 
 /** Strangers can cause any number of different warnings, so their counters are limited. */
 const COUNTED_MAX = 1024;

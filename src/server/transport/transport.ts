@@ -16,18 +16,11 @@ import type { Ability, Cancel, Clock, Lane, Log, Meter, NodeId, PeerAddress, Tra
 import { assert } from "../../util/assert.js";
 import type { Random } from "../../util/seeded-random.js";
 import { Acceptor } from "./acceptor.js";
-import {
-  abridged,
-  type Facts,
-  newInstance,
-  type Refusal,
-  writeAbilities,
-  writeFacts,
-  writeSettings,
-} from "./handshake.js";
+import { abridged, type Facts, newInstance, writeAbilities, writeFacts, writeSettings } from "./handshake.js";
 import { Link, type LinkContext } from "./link.js";
 import { PeerSecurity } from "./peer-security.js";
 import { PeerVerdicts } from "./peer-verdicts.js";
+import type { Refusal } from "./refusals.js";
 
 /** Room for the parts of a message beside the settings: its kind and its seal. */
 const SEAL_ROOM = 64;

@@ -10,13 +10,13 @@ import {
   newInstance,
   type Party,
   printable,
-  refusalSentence,
   type Sealed,
   sealMessage,
   unsealMessage,
   writeAbilities,
   writeFacts,
 } from "../../../src/server/transport/handshake.js";
+import { refusalSentence } from "../../../src/server/transport/refusals.js";
 import { SimRandom } from "../../../src/sim/random.js";
 import { equalBytes, utf8 } from "../../../src/util/bytes.js";
 import { below } from "../../../src/util/seeded-random.js";

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
-import type { Refusal } from "../../../src/server/transport/handshake.js";
 import { PeerVerdicts } from "../../../src/server/transport/peer-verdicts.js";
+import type { Refusal } from "../../../src/server/transport/refusals.js";
 import { SimClock } from "../../../src/sim/clock.js";
 
 const CLUSTER: Refusal = { peer: "n2", field: "cluster", ours: "a", theirs: "b" };

@@ -4,7 +4,7 @@ import { DEFAULT_LIMITS, type Limits } from "../../../src/core/config/limits.js"
 import type { NodeId } from "../../../src/core/ports.js";
 import { RealClock } from "../../../src/server/system/clock.js";
 import { RealRandom } from "../../../src/server/system/random.js";
-import type { Refusal } from "../../../src/server/transport/handshake.js";
+import type { Refusal } from "../../../src/server/transport/refusals.js";
 import { TcpTransport, type TcpTransportOptions } from "../../../src/server/transport/transport.js";
 import { SimMeter } from "../../../src/sim/meter.js";
 import { eventually } from "../../eventually.js";
