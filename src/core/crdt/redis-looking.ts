@@ -8,8 +8,8 @@ import { inRange, type Range, sortedByScore } from "./redis-range.js";
 import { type Answer, type Edit, scoreText, type Value } from "./redis-value.js";
 
 export type LookingEdit =
-  /** GETEX. Answers the string, and gives it this expiry, or none. */
-  | { readonly kind: "get-expire"; readonly atMs: number | undefined }
+  /** GETEX. Answers the string, and gives it this expiry or none, unless it keeps its own. */
+  | { readonly kind: "get-expire"; readonly atMs: number | undefined; readonly keepsExpiry: boolean }
   /** ZREMRANGEBYRANK and its like. Answers how many members it has removed. */
   | ({ readonly kind: "remove-range" } & Range)
   /** ZADD CH. Answers how many members are new, or have got another score. */
@@ -34,7 +34,8 @@ export function decide(value: Value | undefined, edit: LookingEdit): Decision {
   }
   const present = value?.entries ?? new Map<string, string>();
   if (edit.kind === "get-expire") {
-    const { atMs } = edit;
+    const { atMs, keepsExpiry } = edit;
+    if (keepsExpiry) return decided(undefined, present.get(""));
     return decided(value && { kind: "expire", atMs, when: atMs === undefined ? "some" : "always" }, present.get(""));
   }
   if (edit.kind === "remove-range") {

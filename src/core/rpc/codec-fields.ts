@@ -113,7 +113,7 @@ const redisEdit = variant("kind", {
   remove: { type: oneOf(COLLECTIONS), entries: list(pair(binary, optional(binary))) },
   add: { type: oneOf(["string", "hash", "zset"]), name: binary, by: binary },
   // These need the ability `redis-databases`.
-  "get-expire": { atMs: optional(u53) },
+  "get-expire": { atMs: optional(u53), keepsExpiry: bool },
   "remove-range": { by: oneOf(RANGE_KINDS), min: binary, max: binary },
   "put-scores": { entries: list(pair(binary, binary)) },
 });

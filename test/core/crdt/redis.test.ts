@@ -121,7 +121,7 @@ const state = fc.constantFrom(...STATES);
 latticeLaws(redis, { state, op, stamp, context });
 
 test("GETEX answers the string that gets its expiry, and a large one only once", () => {
-  const getex: AnyEdit = { kind: "get-expire", atMs: 100 };
+  const getex: AnyEdit = { kind: "get-expire", atMs: 100, keepsExpiry: false };
   const old = edit(bottom, 1, 1, set("5"));
   const some = [getex, getex, incr(), getex, getex];
   const answers = redis.answersTo?.(old, changeAt(2, 1, some)).answers ?? [];

@@ -119,7 +119,7 @@ test("commands on a node of its own", async (context) => {
       String(await exec("GET n", "DEL n")),
       /^-UNSUPPORTED MULTI with a read before a write needs an agreed bucket/,
     );
-    assert.match(String(await exec("GETEX n", "DEL n")), /^-UNSUPPORTED MULTI with a read before a write/);
+    assert.deepEqual(await exec("SET once v", "GETEX once", "DEL once"), ["+OK", "v", 1]);
     assert.deepEqual(await exec("GETEX none EX 5", "DEL none"), [null, 0]);
     assert.deepEqual(await exec("GET x:n", "DEL x:n"), [null, 0]);
     await client.expect(["EXISTS a b n", 1], ["WATCH x:w", "+OK"]);

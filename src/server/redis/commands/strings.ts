@@ -65,11 +65,12 @@ const setWithExpiry = (unit: TimeUnit) =>
 function planGetAndExpire([key, ...rest]: Args): Plan {
   const given = options(rest, { ...TIMES, PERSIST: 0 });
   const unit = oneOf(given, ...TIME_UNITS, "PERSIST");
-  if (unit === undefined) return { steps: [{ key, use: READS, work: (draft) => orNull(draft.string()) }] };
+  const keepsExpiry = unit === undefined;
   const work: Work = (draft) => {
     try {
-      const atMs = unit === "PERSIST" ? undefined : expiry("GETEX", unit, given[unit]?.[0] as string)(draft.nowMs);
-      return draft.lookAndEdit({ kind: "get-expire", atMs }, orNull);
+      const atMs =
+        keepsExpiry || unit === "PERSIST" ? undefined : expiry("GETEX", unit, given[unit]?.[0] as string)(draft.nowMs);
+      return draft.lookAndEdit({ kind: "get-expire", atMs, keepsExpiry }, orNull);
     } catch (thrown) {
       // Redis looks at the key before it checks the time.
       return draft.string() === undefined ? null : caught(thrown);
