@@ -404,7 +404,8 @@ export class ClusterLog {
     const position = positionOf(this.state);
     const report = { ...this.parts.progress(), store, address: this.parts.address, position, voters: [], facts };
     const { raft, logId } = this.driver;
-    if (logId !== position.logId) return logId > position.logId ? { ...report, joinedLogId: logId } : report;
+    // A founder whose first state is still being written must not take its own log for a lost one.
+    if (logId !== position.logId) return this.driver.lacksStateOfLog ? { ...report, joinedLogId: logId } : report;
     const index = raft.lastIndex;
     return { ...report, voters, last: { term: raft.entryAt(index)?.term ?? raft.snapshot.term, index } };
   }

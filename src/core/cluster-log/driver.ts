@@ -68,6 +68,11 @@ export class Driver {
     return this.raft.store;
   }
 
+  /** Whether this node has joined a log of which it has no state, not even one on its way to the disk. */
+  get lacksStateOfLog(): boolean {
+    return this.logId > positionOf(this.latest?.state).logId;
+  }
+
   /** Whether this node leads, and its state has all of its entries, so that it can decide the next. */
   get isIdleLeader(): boolean {
     const { raft } = this;

@@ -18,6 +18,11 @@ test("a cluster founds one log, and keeps it when all nodes lose their power", (
   assert.equal(resultOf<ClusterState | undefined>(cluster, (done) => logOf(cluster, "n4").read(done))?.logId, logId);
 });
 
+test("a founder whose disk is slower than its timers founds one log, and that takes commands", () => {
+  const cluster = founded({ nodes: 1, replication: 1, commitMs: 400 });
+  assert.deepEqual(propose(cluster, "n1", { kind: "stage", wanted: undefined }), { kind: "done" });
+});
+
 test("there is no log before all members run, and the node says who is missing", () => {
   const cluster = new SimCluster({ seed: 1, hasLog: true });
   for (const id of ["n1", "n2"]) cluster.start(id);
