@@ -85,7 +85,8 @@ function addListCommands(program: Command, onExit: OnExit): void {
   const range = declare(program, "range", "list the cells of a key in a row bucket, ordered by sort key", [
     "murmur range timelines ada",
     "murmur range timelines ada --from 2026-11 --to 2026-12",
-    "murmur range timelines ada --limit 10 --json",
+    "murmur range timelines ada --reverse --limit 10 --json",
+    "murmur range timelines ada --prefix 2026-11 --count",
   ])
     .argument("<bucket>")
     .addArgument(KEY())
@@ -93,10 +94,12 @@ function addListCommands(program: Command, onExit: OnExit): void {
     .addOption(
       new Option("--after <sort>", "start after this sort key, to continue an earlier range")
         .argParser(textOfWord)
-        .conflicts("from"),
+        .conflicts(["from", "reverse"]),
     )
     .option("--to <sort>", "stop before this sort key (default: at the end)", textOfWord)
     .option("--prefix <text>", "only cells whose sort keys begin with this text", textOfWord)
+    .option("--reverse", "begin with the last cell; --from stays the lower bound, and --to the upper one")
+    .addOption(new Option("--count", "print only how many cells there are").conflicts(["limit", "reverse"]))
     .option("--limit <count>", "print at most this many cells (default: all)");
   withListOptions(range, JSON_VALUES()).action(async (bucket, key, options) =>
     onExit(await (await import("./keys/keys-range.js")).range(bucket, key, options)),

@@ -19,7 +19,7 @@ import { addMany, IncrementCoalescer } from "./coalesced-increments.js";
 import type { HttpAnswer, HttpRequest } from "./connection/messages.js";
 import { timeUsOf } from "./contexts.js";
 import { badRequest, MurmurError, promised, SiblingsError } from "./errors.js";
-import { deleteAllCells, deleteCells, eachCell, eachKey, listKeys, rangeOf } from "./listing.js";
+import { countCells, deleteAllCells, deleteCells, eachCell, eachKey, listKeys, rangeOf } from "./listing.js";
 import type { LockKeys, Written } from "./locks.js";
 import { begin, type Call, type Patience } from "./operation.js";
 import { CONCERNS, checkOptions, concernsOfEdit } from "./option-checks.js";
@@ -270,6 +270,10 @@ export class ClientBucket implements Bucket {
     options: RangeOptions = NO_OPTIONS,
   ): AsyncGenerator<Cell<Value>, void, undefined> {
     return eachCell(this.shared, this.name, key, options);
+  }
+
+  countCells(key: string, options: CellSelection = NO_OPTIONS): Promise<number> {
+    return countCells(this.shared, this.name, key, options);
   }
 
   deleteCells(key: string, options: DeleteCellsOptions = NO_OPTIONS): Promise<DeletedCells> {

@@ -54,8 +54,8 @@ type ListingOptions = KeysOptions & RangeOptions;
 
 /** The options for a further page. Options may be an instance of a class, of which a copy would lack the getters. */
 function withPosition(options: ListingOptions, position: ListingOptions): ListingOptions {
-  const { from, to, prefix, limit, single, consistency, r, w, timeoutMs, signal } = options;
-  const kept = Object.entries({ from, to, prefix, limit, single, consistency, r, w, timeoutMs, signal });
+  const { from, to, prefix, limit, reverse, single, consistency, r, w, timeoutMs, signal } = options;
+  const kept = Object.entries({ from, to, prefix, limit, reverse, single, consistency, r, w, timeoutMs, signal });
   return { ...Object.fromEntries(kept.filter(([, value]) => value !== undefined)), ...position };
 }
 
@@ -83,7 +83,8 @@ export async function rangeOf<Value>(
   checkOptions("range", options);
   const { fleet, learner, contexts } = shared;
   const leftMs = countdown(shared, options.timeoutMs);
-  const { json, from } = await askForCells(shared, "GET", bucket, key, options, { limit: options.limit });
+  const page = { limit: options.limit, reverse: options.reverse || undefined };
+  const { json, from } = await askForCells(shared, "GET", bucket, key, options, page);
   const answer = json as { cells?: readonly CellAnswer[]; next?: string | null; type?: string };
   if (!Array.isArray(answer.cells)) throw badAnswer("a page of cells", from.url, false);
   const cells = answer.cells.map(cellOf<Value>);
@@ -111,6 +112,25 @@ export async function* eachCell<Value>(
     const { cells, next } = await rangeOf<Value>(shared, bucket, key, rest);
     yield* untilAborted(cells, options.signal);
     if (next === undefined) return;
+    rest = withPosition(options, options.reverse ? { to: next } : { from: next });
+  }
+}
+
+/** A node counts as many cells as it can in the time of one request, and says where to go on. */
+export async function countCells(
+  shared: ClientParts,
+  bucket: string,
+  key: string,
+  options: CellSelection,
+): Promise<number> {
+  checkOptions("countCells", options);
+  let sum = 0;
+  for (let rest = options; ; ) {
+    const { json, from } = await askForCells(shared, "GET", bucket, key, rest, { count: true });
+    const { count, next } = json as { count?: number; next?: string | null };
+    if (typeof count !== "number") throw badAnswer("a number of cells", from.url, false);
+    sum += count;
+    if (next === undefined || next === null) return sum;
     rest = withPosition(options, { from: next });
   }
 }
@@ -183,6 +203,8 @@ async function deletePage(
 /** The parameters of a request for cells, other than those that select them. */
 interface PageParameters {
   readonly limit?: number | undefined;
+  readonly reverse?: true | undefined;
+  readonly count?: true;
 }
 
 function askForCells(
@@ -203,7 +225,8 @@ function askForCells(
   const query = queryOf({ from, to, prefix: prefix || undefined, ...page, [levelName]: level });
   const path = (timeoutMs: number) => `${partitionPath(bucket, key)}?${query}&timeout=${timeoutMs}ms`;
   const owners = shared.fleet.ownersOf(bucket, key);
-  return askAny(shared, { method, path, isWrite, owners, hasNewParameter: Boolean(prefix) }, options);
+  const hasNewParameter = Boolean(prefix || page.reverse || page.count);
+  return askAny(shared, { method, path, isWrite, owners, hasNewParameter }, options);
 }
 
 function checkLimit(limit: number | undefined, items: "keys" | "cells"): void {

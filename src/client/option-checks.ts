@@ -48,7 +48,7 @@ const LOCK: Names<LockOptions> = { ttl: true, waitMs: true, signal: true };
 const PUT: Names<PutOptions> = { ...DELETE, contentType: true, ttl: true, ifAbsent: true };
 const CELLS: Names<CellSelection> = { from: true, to: true, prefix: true, ...CALL };
 const CELL_PAGE: Names<DeleteCellsOptions> = { ...CELLS, limit: true };
-const RANGE: Names<RangeOptions> = { ...CELL_PAGE, single: true };
+const RANGE: Names<RangeOptions> = { ...CELL_PAGE, reverse: true, single: true };
 const KEYS: Names<KeysOptions> = { ...CALL, limit: true, after: true, prefix: true };
 const ADD_MANY: Names<AddManyOptions> = { ...CALL, idempotencyKey: true };
 const PUBLISH: Names<PublishOptions> = { timeoutMs: true, signal: true };
@@ -99,6 +99,7 @@ const TAKEN = {
   editMap: CHANGE,
   keys: KEYS,
   range: RANGE,
+  countCells: CELLS,
   deleteCells: CELL_PAGE,
   deleteAllCells: CELLS,
   batch: BATCH,
@@ -160,6 +161,7 @@ export const CONCERNS = {
   editMap: OF_EDITS,
   keys: [...OF_PAGES, "ascending"],
   range: [...OF_PAGES, "cell"],
+  countCells: [...OF_READS, ...OF_SELECTIONS, "cell"],
   deleteCells: [...OF_REMOVALS, "order", "limit"],
   deleteAllCells: [...OF_REMOVALS, "order", "limit"],
   batch: [],

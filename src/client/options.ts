@@ -195,11 +195,13 @@ export interface Bucket {
   /**
    * Reads one page of the cells of a key, in a bucket of type `row`.
    *
-   *     const { cells, next } = await timelines.range('ada', { from: '2026', limit: 10 })
+   *     const { cells, next } = await timelines.range('ada', { reverse: true, limit: 20 })
    */
   range<Value = unknown>(key: string, options?: RangeOptions): Promise<CellPage<Value>>;
   /** Reads all cells from `from` up to `to`, page after page. A cell that exists during the whole loop comes once. */
   eachCell<Value = unknown>(key: string, options?: RangeOptions): AsyncGenerator<Cell<Value>, void, undefined>;
+  /** Counts the cells of a key, or those that `from`, `to` and `prefix` select. The nodes read all of them for it. */
+  countCells(key: string, options?: CellSelection): Promise<number>;
   /**
    * Deletes one page of the cells of a key: at most `limit` (100). Call it again with the answered `next` as `from`, until
    * `next` is undefined, or call `deleteAllCells`.
@@ -455,6 +457,8 @@ export interface DeleteCellsOptions extends CellSelection {
 }
 
 export interface RangeOptions extends DeleteCellsOptions {
+  /** Begin with the last cell. `from` stays the lower bound and `to` the upper one, so `next` is the next `to`. */
+  readonly reverse?: boolean | undefined;
   /** Reject with a SiblingsError when a cell has more than one value. */
   readonly single?: boolean | undefined;
 }
@@ -511,9 +515,9 @@ export interface Cell<Value = unknown> extends Omit<GetResult<Value>, "found" | 
 }
 
 export interface CellPage<Value = unknown> {
-  /** In the order of the UTF-8 bytes of their sort keys. There may be fewer than `limit` before the last page. */
+  /** Ordered by the UTF-8 bytes of their sort keys. There may be fewer than `limit` before the last page. */
   readonly cells: readonly Cell<Value>[];
-  /** Give it as `from` to read the next page. Undefined after the last page. */
+  /** Give it as `from` to read the next page; with `reverse`, as `to`. Undefined after the last page. */
   readonly next: string | undefined;
 }
 

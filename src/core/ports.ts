@@ -75,6 +75,7 @@ export const ABILITIES = [
   "pubsub", // core/rpc/pubsub-messages.ts
   "redis", // rows of that type, the operation `edit-redis` and its answers
   "redis-databases", // keys that are not UTF-8 (util/redis-keys.ts), and the edits that look at the value
+  "reverse-range", // the message of that name
   "settings", // all buckets in the handshake, unless they do not fit
   "stopping", // the message of that name
   "survey", // core/rpc/survey-messages.ts
@@ -105,7 +106,15 @@ export interface Row {
 /** A read to come: of one key, or a scan with these arguments. */
 export type Read =
   | Uint8Array
-  | { readonly from: Uint8Array; readonly to: Uint8Array; readonly rowsMax: number; readonly bytesMax: number };
+  | {
+      readonly from: Uint8Array;
+      readonly to: Uint8Array;
+      readonly rowsMax: number;
+      readonly bytesMax: number;
+      readonly order?: ScanOrder;
+    };
+
+export type ScanOrder = "ascending" | "descending";
 
 /**
  * An ordered map from bytes to bytes, with two views. Reads of both return at once.
@@ -130,9 +139,9 @@ export interface Storage {
   /**
    * The durable rows with `from` <= key < `to`, in the order of unsigned bytes. It returns at most `rowsMax` rows, and
    * ends when their values have reached `bytesMax` together, so that a scan takes limited time and memory. Keys out of
-   * order throw `StorageDamage`.
+   * order throw `StorageDamage`. A descending scan has the same bounds, and begins with the last row.
    */
-  scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax?: number): Row[];
+  scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax?: number, order?: ScanOrder): Row[];
   /** Whether this read would probably wait for the disk; without one, whether any may. */
   isSlow?(read?: Read): boolean;
   /**

@@ -80,8 +80,7 @@ export class Turn {
     return {
       latest: (key: Uint8Array) => storage.latest(key),
       durable: (key: Uint8Array) => storage.durable(key),
-      scan: (from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax?: number) =>
-        storage.scan(from, to, rowsMax, bytesMax),
+      scan: (from, to, rowsMax, bytesMax, order) => storage.scan(from, to, rowsMax, bytesMax, order),
       isSlow: (read) => storage.isSlow?.(read) === true,
       readAhead: (reads, onCached) => storage.readAhead?.(reads, () => this.run(onCached)) === true,
       commit: (batch: readonly Write[], onDone: (error?: StorageError) => void) =>

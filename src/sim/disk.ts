@@ -7,7 +7,7 @@
  * last groups replaced.
  */
 
-import { type Row, StorageDamage, type StorageError, type Write } from "../core/ports.js";
+import { type Row, type ScanOrder, StorageDamage, type StorageError, type Write } from "../core/ports.js";
 import { assert } from "../util/assert.js";
 import { bytesToMapKey } from "../util/bytes.js";
 import { happens, type Random } from "../util/seeded-random.js";
@@ -160,10 +160,11 @@ export class SimDisk {
     return this.rows.range(bytesToMapKey(from), bytesToMapKey(to), rowsMax).map(({ row }) => row.key);
   }
 
-  scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax: number): Row[] {
+  scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax: number, order?: ScanOrder): Row[] {
     const rows: Row[] = [];
     let bytes = 0;
-    for (const { mapKey, row } of this.rows.range(bytesToMapKey(from), bytesToMapKey(to), rowsMax)) {
+    const method = order === "descending" ? "reverseRange" : "range";
+    for (const { mapKey, row } of this.rows[method](bytesToMapKey(from), bytesToMapKey(to), rowsMax)) {
       if (bytes >= bytesMax) break;
       this.failIfDamaged(mapKey);
       rows.push(row);
@@ -271,6 +272,20 @@ class OrderedRows {
         found.push(entry);
       }
       position = 0;
+    }
+    return found;
+  }
+
+  /** The same from the last row on. */
+  reverseRange(from: string, to: string, limit: number): Readonly<Entry>[] {
+    const found: Entry[] = [];
+    for (let index = this.runOf(to); index >= 0; index--) {
+      const run = this.runs[index] as Entry[];
+      for (let position = firstAtLeast(run, to) - 1; position >= 0; position--) {
+        const entry = run[position] as Entry;
+        if (entry.mapKey < from || found.length >= limit) return found;
+        found.push(entry);
+      }
     }
     return found;
   }

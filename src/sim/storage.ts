@@ -5,7 +5,7 @@
  * random: the simulation orders all faults.
  */
 
-import type { Clock, Read, Row, Storage, StorageError, Write } from "../core/ports.js";
+import type { Clock, Read, Row, ScanOrder, Storage, StorageError, Write } from "../core/ports.js";
 import { assert } from "../util/assert.js";
 import { bytesToMapKey } from "../util/bytes.js";
 import type { SimDisk, Tail } from "./disk.js";
@@ -52,9 +52,15 @@ export class SimStorage implements Storage {
     return this.disk.read(bytesToMapKey(key))?.value;
   }
 
-  scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax = Number.POSITIVE_INFINITY): Row[] {
+  scan(
+    from: Uint8Array,
+    to: Uint8Array,
+    rowsMax: number,
+    bytesMax = Number.POSITIVE_INFINITY,
+    order?: ScanOrder,
+  ): Row[] {
     assert(Number.isSafeInteger(rowsMax) && rowsMax >= 0, "a scan has a limit");
-    return this.disk.scan(from, to, rowsMax, bytesMax);
+    return this.disk.scan(from, to, rowsMax, bytesMax, order);
   }
 
   isSlow(read?: Read): boolean {

@@ -188,9 +188,13 @@ export class Workload {
   }
 
   private range(reading: RangeReading, name: string, node: NodeId, tryNumber: number): void {
-    const { key, client, level, cellsMax, readRepair, from, to } = reading;
+    const { key, client, level, cellsMax, readRepair, from, to, isReverse } = reading;
     const datacenter = this.host.cluster.member(node).ring.datacenterOf(node);
-    const bounds = { from: from === undefined ? undefined : utf8(from), to: to === undefined ? undefined : utf8(to) };
+    const bounds = {
+      from: from === undefined ? undefined : utf8(from),
+      to: to === undefined ? undefined : utf8(to),
+      isReverse,
+    };
     const asked = { name: `${name} at ${node}`, key, client, level, cellsMax, readRepair, datacenter, ...bounds };
     this.page(reading, asked, node, tryNumber);
   }
@@ -203,9 +207,9 @@ export class Workload {
       if (outcome.ok) onPage(outcome, this.host.judgeAt(node));
       done(outcome);
       if (!outcome.ok || outcome.next === undefined) return;
-      const { next } = outcome;
+      const rest = asked.isReverse ? { ...asked, to: outcome.next } : { ...asked, from: outcome.next };
       this.host.cluster.clock.after(0, () => {
-        if (this.host.serves(node)) this.page(reading, { ...asked, from: next }, node, reading.retries);
+        if (this.host.serves(node)) this.page(reading, rest, node, reading.retries);
       });
     });
   }

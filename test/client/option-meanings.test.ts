@@ -103,6 +103,7 @@ const CALLS: Readonly<Record<string, readonly [matters: readonly Wish[], run: Ru
   eachKey: [LIST, (bucket, options) => drain(bucket.eachKey(options))],
   range: [[...LIST, "cell"], (bucket, options) => bucket.range("k", options)],
   eachCell: [[...LIST, "cell"], (bucket, options) => drain(bucket.eachCell("k", options))],
+  countCells: [[...READ, ...SELECT, "cell"], (bucket, options) => bucket.countCells("k", options)],
   deleteCells: [[...REMOVE, "order", "limit"], (bucket, options) => bucket.deleteCells("k", options)],
   deleteAllCells: [[...REMOVE, "order", "limit"], (bucket, options) => bucket.deleteAllCells("k", options)],
   lock: [

@@ -112,6 +112,31 @@ test("a prefix selects cells, together with bounds", async () => {
   assert.deepEqual(await sortsOf("registers", "chat"), ["a", "c"]);
 });
 
+test("cells are read in reverse and counted, in the client and in the command", async () => {
+  const timelines = db.bucket("registers");
+  await fill("registers", "timeline", ["a1", "a2", "a\u{10ffff}z", "b1", "b2", "b3"]);
+  await timelines.delete("timeline", { sort: "b3" });
+  const latest = await timelines.range("timeline", { reverse: true, limit: 2 });
+  assert.deepEqual([latest.cells.map(({ sort }) => sort), latest.next], [["b2", "b1"], "b1"]);
+  const ofA = { reverse: true, prefix: "a", limit: 1 };
+  assert.deepEqual(await sortsOf("registers", "timeline", ofA), ["a\u{10ffff}z", "a2", "a1"]);
+  assert.equal(await timelines.countCells("timeline"), 5);
+  assert.equal(await timelines.countCells("timeline", { prefix: "a", from: "a2" }), 2);
+  assert.equal(await timelines.countCells("timeline", { from: "b", to: "a" }), 0);
+  const range = ["range", "registers", "timeline"];
+  const first = await murmur([...range, "--reverse", "--limit", "1", "--node", node.httpUrl]);
+  assert.match(first.stdout + first.stderr, /^b2\t.*\n.*go on with --to b2\n$/);
+  assert.match(String(await linesOf(...range, "--reverse", "--from", "a3", "--to", "b2")), /^b1\t.*,a.+z\t[^,]*$/);
+  assert.deepEqual(await linesOf(...range, "--count", "--prefix", "b"), ["2"]);
+});
+
+test("countCells adds up the counts of several requests", () =>
+  withFakes(1, async (cluster, client) => {
+    cluster.node("n1").instead = ({ query }, response) =>
+      reply(response, 200, query.get("from") === "m" ? { count: 2, next: null } : { count: 40, next: "m" });
+    assert.equal(await client.bucket("b").countCells("k"), 42);
+  }));
+
 test("deleteAllCells deletes all cells of each type, and deleteCells one page", async () => {
   const sorts = Array.from({ length: 230 }, (_, index) => String(1000 + index));
   for (const name of Object.keys(WRITES) as (keyof typeof WRITES)[]) {

@@ -7,12 +7,13 @@ import { isUtf8 } from "node:buffer";
 import { partitionPath } from "../../util/network.js";
 import { checkBucket, checkKey } from "../shared/arguments.js";
 import { sayIfUnknown } from "../shared/bucket-names.js";
-import type { ExitCode } from "../shared/exit.js";
+import { askJson, type Cluster, type ClusterRequest } from "../shared/cluster.js";
+import { EXIT, type ExitCode } from "../shared/exit.js";
 import { invocation } from "../shared/invocation.js";
 import { jsonLine, keyBeforeZero, keyLine, sortLine, wordFor } from "../shared/one-line.js";
-import { printPages } from "../shared/pages.js";
+import { type Listing, printPages } from "../shared/pages.js";
 import { contentLine, type Sibling } from "../shared/siblings.js";
-import { counted, say, shellWord } from "../shared/terminal.js";
+import { counted, printJson, say, shellWord } from "../shared/terminal.js";
 import { type KeyOptions, openForKeys } from "./get-put.js";
 
 interface ListOptions extends KeyOptions {
@@ -52,6 +53,8 @@ interface RangeOptions extends KeyOptions {
   readonly from?: string;
   readonly after?: string;
   readonly to?: string;
+  readonly reverse?: boolean;
+  readonly count?: boolean;
   readonly prefix?: string;
   readonly limit?: string;
 }
@@ -66,16 +69,46 @@ export async function range(bucket: string, key: string, options: RangeOptions):
   checkKey(key);
   const path = partitionPath(bucket, key);
   const { to, prefix, consistency: r, timeout, limit, json } = options;
-  return printPages<Cell>(await openForKeys(options), {
+  const from = options.after === undefined ? options.from : `${options.after}${ZERO}`;
+  const ask = (query: Record<string, string | undefined>): ClusterRequest => {
+    return { method: "GET", path, query: { from, to, prefix, r, timeout, ...query } };
+  };
+  const cluster = await openForKeys(options);
+  if (options.count) {
+    const count = await countCells(cluster, (next) => ask({ from: next ?? from, count: "true" }));
+    if (json) printJson({ count });
+    else invocation().stdout.write(`${count}\n`);
+    if (count === 0) await sayIfUnknown(bucket, options);
+    return EXIT.ok;
+  }
+  const forward: Direction = { from, question: (next, limit) => ask({ from: next, limit }), wayOn };
+  const reverse: Direction = {
+    from: to,
+    question: (next, limit) => ask({ to: next, reverse: "true", limit }),
+    wayOn: (next) => `--to ${shellWord(wordFor(next))}`,
+  };
+  return printPages<Cell>(cluster, {
     items: "cells",
     limitName: "rangeItemsMax",
     limit,
-    from: options.after === undefined ? options.from : `${options.after}${ZERO}`,
-    question: (from, limit) => ({ method: "GET", path, query: { from, to, prefix, r, timeout, limit } }),
+    ...(options.reverse ? reverse : forward),
     lineOf: (cell) => (json ? jsonLine(cell) : lineOf(cell)),
-    wayOn,
     onNothing: () => sayIfUnknown(bucket, options),
   });
+}
+
+type Direction = Pick<Listing<Cell>, "from" | "question" | "wayOn">;
+
+/** A node counts as many cells as it can in the time of one request, and says where to go on. */
+async function countCells(cluster: Cluster, question: (next: string | undefined) => ClusterRequest): Promise<number> {
+  let sum = 0;
+  let next: string | undefined;
+  do {
+    const page = await askJson<{ count: number; next: string | null }>(cluster, question(next));
+    sum += page.count;
+    next = page.next ?? undefined;
+  } while (next !== undefined);
+  return sum;
 }
 
 /** The option that continues at `next`, which is mostly the last sort key with a zero character added. */

@@ -77,6 +77,8 @@ export interface CoordinatorParts {
   readonly canAgree: (node: NodeId) => boolean;
   /** Whether a node has never understood them since this one started: it takes agreed buckets for ordinary ones. */
   readonly isBeforeAgreement: (node: NodeId) => boolean;
+  /** Whether a node is connected and understands `reverse-range`. */
+  readonly canReadReverse: (node: NodeId) => boolean;
   /** Whether a node is connected and knows the type `redis`. Without this, all count as such. */
   readonly canEditRedis?: (node: NodeId) => boolean;
   /** Whether a node counts as down because it stops, and still answers the requests that are running here. */

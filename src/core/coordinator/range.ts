@@ -6,6 +6,9 @@
  * larger. So a cell that exists the whole time is returned exactly once. A range is no snapshot: a write that is made during
  * it may be in one page and not in another.
  *
+ * A reverse range begins with the last cell. No position lies just before a sort key, so it goes on with a lower `to`, where a
+ * forward range goes on with a higher `from`.
+ *
  * The work is bounded: after half of the deadline, or `listRowsMax` cells, the range answers with what it has, and says where
  * to go on.
  */
@@ -20,7 +23,7 @@ import { type Row, rowOf } from "../crdt/row.js";
 import type { NodeId } from "../ports.js";
 import { AnswerAges } from "../replica/entry-age.js";
 import { isSpan, positionAfter, positionBehindKey, rowWithSort, sortOfRow } from "../replica/rows.js";
-import type { Entry, RangePage, RangeReply, Refused, Span } from "../rpc/messages.js";
+import type { Entry, Range, RangePage, RangeReply, Refused, Span } from "../rpc/messages.js";
 import {
   type Again,
   type CoordinatorParts,
@@ -33,12 +36,13 @@ import {
   type ReplicaCall,
   refusalOf,
 } from "./coordinator.js";
-import { countedAnswers, type Plan, planFor } from "./quorum.js";
+import { countedAnswers, type NoPlan, type Plan, planFor } from "./quorum.js";
 import { type Repaired, RepairingRead } from "./read-repair.js";
 
 interface RangePageRequest {
   readonly bucket: string;
   readonly span: Span;
+  readonly isReverse: boolean;
   readonly cellsMax: number;
   readonly level: Level;
   readonly deadlineMs: number;
@@ -69,10 +73,24 @@ function rangePage(
   request: RangePageRequest,
   done: (outcome: RangePageOutcome) => void,
 ): void {
-  const { owners, alsoHeldBy } = placeOf(parts, request.span.from);
-  const plan = planFor(request.level, owners, hereOf(parts), request.readRepair ? alsoHeldBy : undefined);
+  const plan = planOfPage(parts, request);
   if (plan.ok) new RangePagePath(parts, request, plan, done).begin();
   else done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
+}
+
+/** A reverse range asks only owners that understand it. It is refused if they are too few for the level. */
+function planOfPage(parts: CoordinatorParts, { span, isReverse, level, readRepair }: RangePageRequest): Plan | NoPlan {
+  const { owners, alsoHeldBy } = placeOf(parts, span.from);
+  const holders = readRepair ? alsoHeldBy : undefined;
+  const plan = planFor(level, owners, hereOf(parts), holders);
+  const unable = isReverse ? owners.filter(({ node, alive }) => alive && !parts.canReadReverse(node)) : [];
+  if (!plan.ok || unable.length === 0) return plan;
+  const able = owners.map((owner) => (unable.includes(owner) ? { ...owner, alive: false } : owner));
+  const planOfAble = planFor(level, able, hereOf(parts), holders);
+  if (planOfAble.ok) return planOfAble;
+  const nodes = unable.map(({ node }) => node).join(", ");
+  const detail = `too few owners can read a range in reverse at ${level}; not connected, or of a release before 0.3.0: ${nodes}`;
+  return { ...planOfAble, detail };
 }
 
 /** An owner's cells up to `next`, or to the end of the span. */
@@ -82,7 +100,7 @@ interface Answer {
   readonly isReady: boolean;
 }
 
-class RangePagePath extends RepairingRead<"range", Row<unknown>, MergedPage> {
+class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPage> {
   private readonly cellLattice: AnyLattice;
   private readonly from: Uint8Array;
   private readonly answerAges: AnswerAges;
@@ -96,9 +114,10 @@ class RangePagePath extends RepairingRead<"range", Row<unknown>, MergedPage> {
     plan: Plan,
     done: (outcome: RangePageOutcome) => void,
   ) {
-    const { bucket, span, cellsMax } = request;
+    const { bucket, span, cellsMax, isReverse } = request;
     const cellLattice = parts.latticeOf(bucket);
-    super(parts, request, plan, { kind: "range", cellsMax, spans: [span] }, rowOf(cellLattice), done);
+    const kind = isReverse ? "reverse-range" : "range";
+    super(parts, request, plan, { kind, cellsMax, spans: [span] }, rowOf(cellLattice), done);
     this.cellLattice = cellLattice;
     this.from = span.from;
     this.answerAges = new AnswerAges(parts.entryAges, cellLattice);
@@ -106,8 +125,7 @@ class RangePagePath extends RepairingRead<"range", Row<unknown>, MergedPage> {
 
   protected onReply(node: NodeId, reply: RangeReply | Refused): void {
     const sent = reply.kind === "range-reply" ? reply.pages[0] : undefined;
-    // A page that ends outside its key is no answer.
-    const page = sent?.next === undefined || isSpan(this.from, sent.next) ? sent : undefined;
+    const page = sent?.next === undefined || this.mayEndAt(sent.next) ? sent : undefined;
     if (page !== undefined) this.take(node, page);
     if (!page?.isReady) {
       if (page?.state === undefined) this.calls.note(node, "failed");
@@ -115,6 +133,18 @@ class RangePagePath extends RepairingRead<"range", Row<unknown>, MergedPage> {
       this.onUncounted(node, reply);
     }
     if (this.isCut) this.repairBehind();
+  }
+
+  /** A page that ends outside its key is no answer. Nor is a reverse one that has not moved. */
+  private mayEndAt(next: Uint8Array): boolean {
+    const { span, isReverse } = this.request;
+    return isSpan(span.from, next) && (!isReverse || compareBytes(next, span.to) < 0);
+  }
+
+  /** Whether a page that ends at `end` is shorter than one that ends at `other`. Undefined is the end of the span. */
+  private isShorter(end: Uint8Array | undefined, other: Uint8Array | undefined): boolean {
+    if (end === undefined || other === undefined) return end !== undefined;
+    return this.request.isReverse ? compareBytes(end, other) > 0 : compareBytes(end, other) < 0;
   }
 
   private take(node: NodeId, page: RangePage): void {
@@ -134,7 +164,7 @@ class RangePagePath extends RepairingRead<"range", Row<unknown>, MergedPage> {
   private makeCut(): void {
     this.isCut = true;
     for (const { isReady, next } of this.answers.values()) {
-      if (isReady && isBefore(next, this.cut)) this.cut = next;
+      if (isReady && this.isShorter(next, this.cut)) this.cut = next;
     }
     for (const [node, answer] of this.answers) this.count(node, answer);
   }
@@ -142,8 +172,9 @@ class RangePagePath extends RepairingRead<"range", Row<unknown>, MergedPage> {
   /** Counts the cells before the cut. A late answer may end before it: then its owner may get cells that it has already. */
   private count(node: NodeId, { cells, isReady }: Answer): void {
     const { cut } = this;
-    const sortMax = cut === undefined ? undefined : sortOfRow(cut);
-    const before = sortMax === undefined ? cells : cells.filter(({ sort }) => compareBytes(sort, sortMax) < 0);
+    const bound = cut === undefined ? undefined : sortOfRow(cut);
+    const isBeforeCut = (order: number) => (this.request.isReverse ? order >= 0 : order < 0);
+    const before = bound === undefined ? cells : cells.filter(({ sort }) => isBeforeCut(compareBytes(sort, bound)));
     this.tally.onAnswered(node, before.length === cells.length ? cells : before, isReady);
   }
 
@@ -178,11 +209,6 @@ class RangePagePath extends RepairingRead<"range", Row<unknown>, MergedPage> {
   }
 }
 
-/** Compares two positions; undefined is the end of the span. */
-function isBefore(position: Uint8Array | undefined, other: Uint8Array | undefined): boolean {
-  return position !== undefined && (other === undefined || compareBytes(position, other) < 0);
-}
-
 export interface RangeRequest {
   readonly bucket: string;
   readonly key: Uint8Array;
@@ -190,6 +216,10 @@ export interface RangeRequest {
   readonly from: Uint8Array | undefined;
   /** The first sort key after the range; undefined: to the end. */
   readonly to: Uint8Array | undefined;
+  /** Begin with the last cell. */
+  readonly isReverse?: boolean | undefined;
+  /** Answer how many cells there are, and not the cells. `cellsMax` is then only the size of the first page. */
+  readonly isCount?: boolean | undefined;
   readonly cellsMax: number;
   readonly level: Level;
   readonly deadlineMs: number;
@@ -210,7 +240,9 @@ export type RangeOutcome =
       readonly ok: true;
       /** There may be fewer cells than asked for, even none. Only a range without `next` is complete. */
       readonly cells: readonly LivingCell[];
-      /** The sort key from which to go on. It sorts right after the last one that was looked at. */
+      /** Only with `isCount`: the cells up to `next`. */
+      readonly count?: number;
+      /** The `from` of the next request, which sorts right after the last cell that was looked at. In reverse, its `to`. */
       readonly next: Uint8Array | undefined;
       /** The calls for the last page. */
       readonly replicas: readonly ReplicaCall[];
@@ -236,9 +268,9 @@ class RangePath {
   private readonly time: RequestTime;
   private readonly cells: LivingCell[] = [];
   private readonly repaired = new Set<NodeId>();
-  private readonly to: Uint8Array;
-  /** Everything before it has been read. */
-  private cursor: Uint8Array;
+  /** What has not been read yet. */
+  private span: Span;
+  private count = 0;
   private pageCells: number;
   private cellsSeen = 0;
   private valueBytes = 0;
@@ -250,18 +282,17 @@ class RangePath {
     private readonly done: (outcome: RangeOutcome) => void,
   ) {
     const { row } = locate(parts, { ...request, sort: request.from ?? NO_BYTES });
-    this.cursor = row;
-    this.to = request.to === undefined ? positionBehindKey(row) : rowWithSort(row, request.to);
+    this.span = { from: row, to: request.to === undefined ? positionBehindKey(row) : rowWithSort(row, request.to) };
     this.pageCells = request.cellsMax;
     this.time = new RequestTime(parts.clock, request.deadlineMs);
   }
 
   nextPage(): void {
-    const { bucket, level, hedge, readRepair } = this.request;
-    const span = { from: this.cursor, to: this.to };
+    const { bucket, level, hedge, readRepair, isReverse = false } = this.request;
     const page = {
       bucket,
-      span,
+      span: this.span,
+      isReverse,
       cellsMax: this.pageCells,
       level,
       hedge,
@@ -272,19 +303,24 @@ class RangePath {
   }
 
   private onPage(outcome: RangePageOutcome): void {
+    const { from, to } = this.span;
+    const { isReverse } = this.request;
     if (!outcome.ok) {
       // If earlier pages had cells, the range ends before this failure: the next one will fail then.
       if (this.cellsSeen === 0) this.done(outcome);
-      else this.answer(this.cursor);
+      else this.answer(isReverse ? to : from);
       return;
     }
     this.replicas = outcome.replicas;
     for (const node of outcome.repaired) this.repaired.add(node);
     const { next } = outcome;
     const last = this.takeUntilFull(outcome);
-    if (last !== undefined) return this.answer(positionAfter(rowWithSort(this.cursor, last)));
+    if (last !== undefined) {
+      const row = rowWithSort(from, last);
+      return this.answer(isReverse ? row : positionAfter(row));
+    }
     if (next === undefined) return this.answer(undefined);
-    this.cursor = next;
+    this.span = isReverse ? { from, to: next } : { from: next, to };
     this.pageCells = Math.min(this.pageCells * PAGE_GROWTH, this.parts.limits.rangeItemsMax);
     if (this.hasWorkedEnough()) return this.answer(next);
     // In a later turn: if this node owns everything, the whole range would be one long turn.
@@ -295,10 +331,12 @@ class RangePath {
   private takeUntilFull({ cells, createdAtUs }: MergedPage): Uint8Array | undefined {
     const lattice = this.parts.latticeOf(this.request.bucket);
     const nowMs = this.parts.hybridClock.nowMs();
-    for (const { sort, state } of cells) {
+    for (const { sort, state } of this.request.isReverse ? cells.toReversed() : cells) {
       this.cellsSeen++;
       const view = lattice.view(state, nowMs);
       if (view.contents.length === 0) continue;
+      this.count++;
+      if (this.request.isCount) continue;
       this.cells.push({ sort, view, found: { state, encoded: () => lattice.encode(state), createdAtUs } });
       for (const { value } of view.contents) this.valueBytes += value.length;
       if (this.cells.length >= this.request.cellsMax || this.valueBytes >= this.parts.limits.rangeBytesMax) return sort;
@@ -308,7 +346,8 @@ class RangePath {
 
   private answer(position: Uint8Array | undefined): void {
     const next = position === undefined ? undefined : sortOfRow(position);
-    this.done({ ok: true, cells: this.cells, next, replicas: this.replicas, repaired: [...this.repaired] });
+    const counted = this.request.isCount ? { count: this.count } : {};
+    this.done({ ok: true, cells: this.cells, ...counted, next, replicas: this.replicas, repaired: [...this.repaired] });
   }
 
   private hasWorkedEnough(): boolean {

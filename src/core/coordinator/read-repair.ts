@@ -8,7 +8,7 @@
 import { equalBytes } from "../../util/bytes.js";
 import type { Lattice } from "../crdt/lattice.js";
 import type { NodeId } from "../ports.js";
-import type { Entry, RequestOf } from "../rpc/messages.js";
+import type { Entry, Range, RequestOf } from "../rpc/messages.js";
 import type { CoordinatorParts, Failed, FailureKind, ReadRequest, ReplicaCall } from "./coordinator.js";
 import { type Plan, ReadTally } from "./quorum.js";
 import { QuorumRequest } from "./quorum-request.js";
@@ -22,7 +22,10 @@ export interface Repaired {
 }
 
 /** A read that merges the owners' states, and repairs those that are behind: of one key, or of one page of a range. */
-export abstract class RepairingRead<Kind extends "read" | "range", State, Answer> extends QuorumRequest<Kind, Answer> {
+export abstract class RepairingRead<Kind extends "read" | Range["kind"], State, Answer> extends QuorumRequest<
+  Kind,
+  Answer
+> {
   protected readonly tally: ReadTally<State>;
   private readonly repairs: boolean;
   /** States by their bytes. Equal answers are decoded once, and are then the same object. */

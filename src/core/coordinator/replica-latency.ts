@@ -250,5 +250,5 @@ export function measured({ self, clock, meter }: MeasuredHost, latencies: Latenc
 }
 
 function isReading({ kind }: Request): boolean {
-  return kind === "read" || kind === "scan" || kind === "range";
+  return kind === "read" || kind === "scan" || kind === "range" || kind === "reverse-range";
 }

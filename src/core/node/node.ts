@@ -505,6 +505,7 @@ export class Member implements NodeApi {
       case "scan":
         return reply({ kind: "scan-reply", pages: store.pages.scan(request) });
       case "range":
+      case "reverse-range":
         return reply({ kind: "range-reply", pages: store.ranges.range(request) });
       case "tombstone-vote":
         return reply(store.tombstones.vote(request.rows));

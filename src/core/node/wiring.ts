@@ -498,6 +498,7 @@ function openCoordinators({ node, incarnation, store, network }: Opened) {
     canAgree,
     isBeforeAgreement,
     isDraining: (peer) => node.host.isAwaitedBy(peer) && world.transport.can?.(peer, "stopping") === true,
+    canReadReverse: (peer) => peer === self || world.transport.can?.(peer, "reverse-range") === true,
     canEditRedis: (peer) => peer === self || world.transport.can?.(peer, "redis") === true,
   });
   const datacenterOf = (peer: NodeId) => ring.datacenterOf(peer);

@@ -86,9 +86,11 @@ function readsOf(request: Request, { scanRowsMax, scanBytesMax, rangeBytesMax }:
       return withRecords(rowsOf(request.rows));
     case "accept":
       return withRecords(rowsOf(request.proposals));
-    case "range": {
+    case "range":
+    case "reverse-range": {
       const rowsMax = shareOf(request.cellsMax, request.spans.length);
-      return request.spans.map(({ from, to }) => ({ from, to, rowsMax, bytesMax: rangeBytesMax }));
+      const order = request.kind === "range" ? "ascending" : "descending";
+      return request.spans.map(({ from, to }) => ({ from, to, rowsMax, bytesMax: rangeBytesMax, order }));
     }
     case "scan": {
       const rowsMax = shareOf(request.keysMax, request.positions.length);

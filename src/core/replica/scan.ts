@@ -25,7 +25,7 @@ import {
   TOKEN_MAX,
   tokenOfRow,
 } from "./rows.js";
-import { readSlice, type SliceSize } from "./slice.js";
+import { readReverseSlice, readSlice, type SliceSize } from "./slice.js";
 
 /** Rows and bytes that one message may still read. */
 interface Allowance {
@@ -154,10 +154,20 @@ function positionBehind(row: Uint8Array, bucket: string): Uint8Array | undefined
   return next > TOKEN_MAX ? undefined : positionAt(placementOfRow(row), next, bucket);
 }
 
+interface ReadCells {
+  /** All that were read from the disk. */
+  readonly rows: readonly Row[];
+  /** In ascending order, also in a reverse range. */
+  readonly cells: Cell<Uint8Array>[];
+  /** The bound of the cells that are left; undefined: none is. */
+  readonly next: Uint8Array | undefined;
+  readonly hasDamage: boolean;
+}
+
 const NO_ANSWER: RangePage = { isReady: false, state: undefined, next: undefined };
 
 /**
- * Reads the cells of one key in the order of their sort keys.
+ * Reads the cells of one key in the order of their sort keys, from the first or from the last one on.
  *
  * Tombstones are included, because another replica may have an older value for the cell, and only the merge of both
  * replicas' pages shows which one wins. So a page is limited by its cells, deleted ones included, and by their bytes,
@@ -172,37 +182,54 @@ export class RangeReader {
   ) {}
 
   /** One page of each span, or of as many of the first ones as one message may read. */
-  range({ cellsMax, spans }: Range): RangePage[] {
+  range({ kind, cellsMax, spans }: Range): RangePage[] {
     const { scanRowsMax, rangeBytesMax } = this.parts.limits;
     const allowance = { rows: scanRowsMax, bytes: rangeBytesMax };
     const pages: RangePage[] = [];
     for (const span of spans) {
       if (allowance.rows <= 0 || allowance.bytes <= 0) break;
-      pages.push(this.page(span, Math.max(1, cellsMax), allowance));
+      pages.push(this.page(kind, span, Math.max(1, cellsMax), allowance));
       // An empty page costs something too.
       allowance.rows--;
     }
     return pages;
   }
 
-  private page(span: Span, cellsMax: number, allowance: Allowance): RangePage {
-    const { owners, readiness, world } = this.parts;
+  private page(kind: Range["kind"], span: Span, cellsMax: number, allowance: Allowance): RangePage {
+    const { owners, readiness } = this.parts;
     const { from, to } = span;
     if (!isSpan(from, to) || !ownsAt(owners, from)) return NO_ANSWER;
     const size: SliceSize = { rowsMax: Math.min(cellsMax, allowance.rows), bytesMax: allowance.bytes };
-    const slice = readSlice(world.storage, from, to, size);
-    const { cells, stoppedAt } = this.soundCells(slice.rows);
-    allowance.rows -= slice.rows.length;
-    for (const { value } of slice.rows) allowance.bytes -= value.length;
-    const next = stoppedAt ?? slice.gapFrom ?? slice.next;
-    const isRead = next === undefined || cells.length > 0;
-    if (slice.gapFrom !== undefined || stoppedAt !== undefined) world.meter.count("murmur_damaged_rows_total");
-    if (!isRead) return NO_ANSWER;
+    const { rows, cells, next, hasDamage } =
+      kind === "range" ? this.firstCells(span, size) : this.lastCells(span, size);
+    allowance.rows -= rows.length;
+    for (const { value } of rows) allowance.bytes -= value.length;
+    if (hasDamage) this.parts.world.meter.count("murmur_damaged_rows_total");
+    if (next !== undefined && cells.length === 0) return NO_ANSWER;
+    const isAtEnd =
+      next === undefined || (kind === "range" ? compareBytes(next, to) >= 0 : compareBytes(next, from) <= 0);
     return {
       isReady: readiness.has(placementOfRow(from), partitionOfRow(from, owners.partitions)),
       state: cells.length === 0 ? undefined : encodeCells(cells),
-      next: next !== undefined && compareBytes(next, to) < 0 ? next : undefined,
+      next: isAtEnd ? undefined : next,
     };
+  }
+
+  private firstCells({ from, to }: Span, size: SliceSize): ReadCells {
+    const { rows, next, gapFrom } = readSlice(this.parts.world.storage, from, to, size);
+    const { cells, stoppedAt } = this.soundCells(rows);
+    const damagedFrom = stoppedAt ?? gapFrom;
+    return { rows, cells, next: damagedFrom ?? next, hasDamage: damagedFrom !== undefined };
+  }
+
+  private lastCells({ from, to }: Span, size: SliceSize): ReadCells {
+    const slice = readReverseSlice(this.parts.world.storage, from, to, size);
+    if (slice === undefined) return { rows: [], cells: [], next: to, hasDamage: true };
+    const { rows } = slice;
+    const { cells, stoppedAt } = this.soundCells(rows);
+    const hasDamage = stoppedAt !== undefined;
+    const next = hasDamage ? (rows[cells.length - 1]?.key ?? to) : slice.next;
+    return { rows, cells: cells.reverse(), next, hasDamage };
   }
 
   /** The cells before the first damaged one. */

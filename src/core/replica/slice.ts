@@ -8,7 +8,7 @@
  */
 
 import { Writer } from "../../util/bytes.js";
-import { type Row, type Storage, StorageDamage } from "../ports.js";
+import { type Row, type ScanOrder, type Storage, StorageDamage } from "../ports.js";
 import { ALL_ROWS, positionAfter, SPACE } from "./rows.js";
 
 export interface Slice {
@@ -45,12 +45,34 @@ export function readSlice(storage: Scannable, from: Uint8Array, to: Uint8Array, 
       hasDisorder ||= rows.isDisorder;
       continue;
     }
-    const bytes = rows.reduce((sum, { value }) => sum + value.length, 0);
     const last = rows.at(-1);
-    const isEnd = last === undefined || (rows.length < rowsMax && bytes < size.bytesMax);
+    const isEnd = last === undefined || isAll(rows, rowsMax, size.bytesMax);
     return { rows, next: isEnd ? undefined : positionAfter(last.key), gapFrom: undefined, hasDisorder };
   }
   return { rows: [], ...gapAt(storage, from, to), hasDisorder };
+}
+
+/**
+ * Reads the last rows with `from` <= key < `to`, in descending order. It ends before a row that cannot be read, and skips
+ * nothing. `next` is the `to` of the next slice. Undefined: not even the last row can be read.
+ */
+export function readReverseSlice(
+  storage: Scannable,
+  from: Uint8Array,
+  to: Uint8Array,
+  size: SliceSize,
+): Pick<Slice, "rows" | "next"> | undefined {
+  for (let rowsMax = size.rowsMax; rowsMax >= 1; rowsMax >>= 1) {
+    const rows = readable(storage, from, to, rowsMax, size.bytesMax, "descending");
+    if (rows instanceof StorageDamage) continue;
+    return { rows, next: isAll(rows, rowsMax, size.bytesMax) ? undefined : rows.at(-1)?.key };
+  }
+  return undefined;
+}
+
+/** Whether a scan has ended before one of its limits. */
+function isAll(rows: readonly Row[], rowsMax: number, bytesMax: number): boolean {
+  return rows.length < rowsMax && rows.reduce((sum, { value }) => sum + value.length, 0) < bytesMax;
 }
 
 function readable(
@@ -59,9 +81,10 @@ function readable(
   to: Uint8Array,
   rowsMax: number,
   bytesMax: number,
+  order?: ScanOrder,
 ): Row[] | StorageDamage {
   try {
-    return storage.scan(from, to, rowsMax, bytesMax);
+    return storage.scan(from, to, rowsMax, bytesMax, order);
   } catch (error) {
     if (!(error instanceof StorageDamage)) throw error;
     return error;

@@ -82,7 +82,7 @@ const rangePage = checked(
     isReady: bool,
     /** An encoded row (core/crdt/row.ts); undefined: no cells. */
     state: bytesOrNone,
-    /** Where the next page begins; undefined: the span ends here. */
+    /** The `from` of the next page, or its `to` in a reverse range; undefined: the span ends here. */
     next: bytesOrNone,
   }),
   "an empty page that says that more cells follow",
@@ -105,6 +105,11 @@ const READ_MESSAGES = {
   /** Reads the cells of a key in the order of their sort keys, tombstones included, page by page (core/replica/scan.ts). */
   range: message({ code: 28, lane: "bulk", work: "scan", reply: "range-reply", items: "spans" }).of({
     /** For each page. */
+    cellsMax: u32,
+    spans: list(span),
+  }),
+  /** The same from the last cell on. It is a kind of its own, because an earlier release would ignore a further field. */
+  "reverse-range": message({ code: 74, lane: "bulk", work: "scan", reply: "range-reply", items: "spans" }).of({
     cellsMax: u32,
     spans: list(span),
   }),
@@ -508,7 +513,7 @@ export type Scan = MessageOf<"scan">;
 export type ScanReply = MessageOf<"scan-reply">;
 export type ScanPage = TypeOf<typeof scanPage>;
 export type ScannedKey = TypeOf<typeof scannedKey>;
-export type Range = MessageOf<"range">;
+export type Range = MessageOf<"range" | "reverse-range">;
 export type RangeReply = MessageOf<"range-reply">;
 export type RangePage = TypeOf<typeof rangePage>;
 export type Span = TypeOf<typeof span>;

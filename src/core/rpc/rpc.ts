@@ -328,7 +328,7 @@ export class Rpc {
 
 const SMALL_FRAME_BYTES = 512;
 /** The requests that go to the asked owners only (core/ring/topology.ts). */
-const ASKING: ReadonlySet<Request["kind"]> = new Set(["read", "scan", "range", "update", "prepare"]);
+const ASKING: ReadonlySet<Request["kind"]> = new Set(["read", "scan", "range", "reverse-range", "update", "prepare"]);
 const CANCEL = { kind: "cancel" } as const;
 const RECALLED = { kind: "refused", reason: "recalled" } as const;
 const CANCEL_BYTE = kindByte("cancel");

@@ -92,6 +92,10 @@ export interface KeyQuery {
   to: Uint8Array | undefined;
   /** What the keys of a listing, or the sort keys of a range, begin with. */
   prefix: Uint8Array | undefined;
+  /** A range begins with its last cell. */
+  isReverse: boolean;
+  /** A range answers the number of its cells. */
+  isCount: boolean;
 }
 
 export type Operation = "read" | "put" | "post" | "delete" | "list" | "range" | "range-delete";
@@ -135,6 +139,8 @@ export const PARAMETERS: Readonly<Record<Operation, ReadonlyMap<string, Paramete
     ["from", takeFrom],
     ["to", takeTo],
     ["prefix", takePrefix],
+    ["reverse", flag("reverse", "isReverse")],
+    ["count", flag("count", "isCount")],
     ["limit", takeCells],
     ["r", takeReadLevel],
     ["timeout", takeTimeout],
@@ -198,6 +204,8 @@ export function defaultQuery(operation: Operation, bucket: BucketConfig, limits:
     from: undefined,
     to: undefined,
     prefix: undefined,
+    isReverse: false,
+    isCount: false,
   };
 }
 
@@ -228,6 +236,7 @@ export function parseQuery(
     const problem = parameter(query, value, bucket, limits);
     if (problem !== undefined) return inWordsOf(given, name, problem);
   }
+  if (query.isCount && seen.includes("limit")) return badRequest("limit: a count has none; leave one of them out");
   return cellRefusal(operation, query.sort, bucket) ?? query;
 }
 
@@ -379,6 +388,14 @@ function takePrefix(query: KeyQuery, value: string, _bucket: BucketConfig, limit
 function takeDeletedPrefix(query: KeyQuery, value: string, bucket: BucketConfig, limits: Limits): Problem | undefined {
   if (value !== "") return takePrefix(query, value, bucket, limits);
   return badRequest("prefix is empty, and all cells would be deleted: leave it out if you mean that");
+}
+
+function flag(name: string, field: "isReverse" | "isCount"): Parameter {
+  return (query, value) => {
+    if (value !== "true" && value !== "false") return badRequest(`${name} takes true or false, not ${quoted(value)}`);
+    query[field] = value === "true";
+    return undefined;
+  };
 }
 
 /** routes/list.ts checks the page token, because it is tied to the name of the bucket. */

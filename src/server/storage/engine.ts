@@ -17,7 +17,7 @@
 import { fdatasync, fstatSync } from "node:fs";
 import type { Durability } from "../../core/config/cluster.js";
 import type { Limits } from "../../core/config/limits.js";
-import type { Log, Row, StorageError, Write } from "../../core/ports.js";
+import type { Log, Row, ScanOrder, StorageError, Write } from "../../core/ports.js";
 import { Folding, HELD_AT_LIMITS } from "./checkpoint.js";
 import type { Space } from "./disk-room.js";
 import { diskBroken } from "./errors.js";
@@ -29,7 +29,7 @@ export interface StorageEngine {
   /** The durable value. `isPending`: the group that is being written may contain this key. */
   read(key: Uint8Array, isPending: boolean): Uint8Array | undefined;
   /** Durable rows; see `Storage.scan`. */
-  scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax: number): Row[];
+  scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax: number, order?: ScanOrder): Row[];
   /** Makes the rows durable, all or none; one group at a time, keys distinct. `mustSync`: see `Write`. */
   write(rows: Iterable<Write>, onDone: (error?: StorageError) => void, mustSync?: boolean): void;
   /** See `Storage.identity`. */
@@ -100,8 +100,8 @@ export class SyncedLogEngine implements StorageEngine {
     return (isPending && this.isSyncing ? this.before : this.written).get(key);
   }
 
-  scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax: number): Row[] {
-    return (this.isSyncing ? this.before : this.written).scan(from, to, rowsMax, bytesMax);
+  scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax: number, order?: ScanOrder): Row[] {
+    return (this.isSyncing ? this.before : this.written).scan(from, to, rowsMax, bytesMax, order);
   }
 
   write(rows: Iterable<Write>, onDone: (error?: StorageError) => void, mustSync = false): void {

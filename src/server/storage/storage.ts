@@ -12,7 +12,7 @@
 import { join } from "node:path";
 import type { Durability } from "../../core/config/cluster.js";
 import type { Limits } from "../../core/config/limits.js";
-import type { Log, Meter, Read, Row, Storage, StorageError, Write } from "../../core/ports.js";
+import type { Log, Meter, Read, Row, ScanOrder, Storage, StorageError, Write } from "../../core/ports.js";
 import { assert } from "../../util/assert.js";
 import { bytesToMapKey } from "../../util/bytes.js";
 import { HELD_AT_LIMITS } from "./checkpoint.js";
@@ -125,12 +125,21 @@ export class SqliteStorage implements Storage {
     return this.read(key, isPending === true);
   }
 
-  scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax = Number.POSITIVE_INFINITY): Row[] {
+  scan(
+    from: Uint8Array,
+    to: Uint8Array,
+    rowsMax: number,
+    bytesMax = Number.POSITIVE_INFINITY,
+    order?: ScanOrder,
+  ): Row[] {
     assert(Number.isSafeInteger(rowsMax) && rowsMax >= 0, "a scan needs a limit of rows");
     const startedMs = performance.now();
-    const rows = this.engine.scan(from, to, rowsMax, bytesMax);
+    const rows = this.engine.scan(from, to, rowsMax, bytesMax, order);
     const bytes = rows.reduce((sum, { value }) => sum + value.length, 0);
-    this.ahead.onScan(from, diskWaitMs(performance.now() - startedMs, rows.length, bytes));
+    this.ahead.onScan(
+      order === "descending" ? to : from,
+      diskWaitMs(performance.now() - startedMs, rows.length, bytes),
+    );
     return rows;
   }
 

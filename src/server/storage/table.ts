@@ -13,7 +13,7 @@
  * An id counts only if its row in `large` has the same key. So a flipped bit in an id or a key cannot show, change or
  * delete the value of another key. The row then reads as empty, which fails its checksum, and is repaired like any other.
  */
-import { type Row, StorageDamage, type StorageError, type Write } from "../../core/ports.js";
+import { type Row, type ScanOrder, StorageDamage, type StorageError, type Write } from "../../core/ports.js";
 import { compareBytes } from "../../util/bytes.js";
 import { commitErrorOf, damageOf } from "./errors.js";
 import { formatOf, hasLargeTable } from "./format.js";
@@ -36,6 +36,7 @@ export const JOINED = `(SELECT key, CASE typeof(value)
 export class Table {
   private readonly getValue;
   private readonly getRange;
+  private readonly getReverseRange;
   private readonly large: LargeValues | undefined;
   private readonly replace;
   private readonly remove;
@@ -56,9 +57,9 @@ export class Table {
     this.large = hasLargeTable(formatOf(connection)) ? new LargeValues(connection) : undefined;
     const rows = this.large === undefined ? "rows" : JOINED;
     this.getValue = connection.prepare<[Uint8Array], Uint8Array>(`SELECT value FROM ${rows} WHERE key = ?`).pluck();
-    this.getRange = connection.prepare<[Uint8Array, Uint8Array, number], Row>(
-      `SELECT key, ${scanned} AS value FROM ${rows} WHERE key >= ? AND key < ? ORDER BY key LIMIT ?`,
-    );
+    const range = `SELECT key, ${scanned} AS value FROM ${rows} WHERE key >= ? AND key < ? ORDER BY key`;
+    this.getRange = connection.prepare<[Uint8Array, Uint8Array, number], Row>(`${range} LIMIT ?`);
+    this.getReverseRange = connection.prepare<[Uint8Array, Uint8Array, number], Row>(`${range} DESC LIMIT ?`);
     this.replace = connection.prepare<[Uint8Array, Uint8Array]>("REPLACE INTO rows (key, value) VALUES (?, ?)");
     this.remove = connection.prepare<[Uint8Array]>("DELETE FROM rows WHERE key = ?");
     this.touch = connection.prepare<[]>("SELECT 1 FROM sqlite_schema");
@@ -81,16 +82,17 @@ export class Table {
   }
 
   /** The rows with `from` <= key < `to` in the order of unsigned bytes; see `Storage.scan`. */
-  scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax: number): Row[] {
+  scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax: number, order?: ScanOrder): Row[] {
+    const isDescending = order === "descending";
     try {
       const rows: Row[] = [];
       let bytes = 0;
-      for (const row of this.getRange.iterate(from, to, rowsMax)) {
+      for (const row of (isDescending ? this.getReverseRange : this.getRange).iterate(from, to, rowsMax)) {
         soundBytes(row.key);
         soundBytes(row.value);
         // SQLite compares keys only to find the first row and the end. In a damaged tree any key may be between them.
         const last = rows.at(-1)?.key;
-        const isInOrder = last === undefined ? compareBytes(from, row.key) <= 0 : compareBytes(last, row.key) < 0;
+        const isInOrder = isDescending ? compareBytes(row.key, last ?? to) < 0 : follows(row.key, last, from);
         if (!isInOrder) throw new StorageDamage("the keys of the store are out of order", true);
         rows.push(row);
         bytes += row.value.length;
@@ -171,6 +173,11 @@ export class Table {
   logFrames(): number {
     return this.logState.get()?.[1] ?? 0;
   }
+}
+
+/** Whether a key may come next in an ascending scan. `last` is undefined for its first key. */
+function follows(key: Uint8Array, last: Uint8Array | undefined, from: Uint8Array): boolean {
+  return last === undefined ? compareBytes(from, key) <= 0 : compareBytes(last, key) < 0;
 }
 
 /** A flipped bit in a row's header can turn its bytes into text or a number. */

@@ -27,6 +27,7 @@ export interface PageAsked extends Pick<RangeReading, "key" | "client" | "level"
   readonly name: string;
   readonly from: Uint8Array | undefined;
   readonly to: Uint8Array | undefined;
+  readonly isReverse?: boolean | undefined;
   readonly readRepair: boolean;
   readonly datacenter: string | undefined;
 }
@@ -122,7 +123,8 @@ export class RowChecker {
     for (const { sort, onAnswer } of checks) {
       const view = shown.get(textOf(sort));
       shown.delete(textOf(sort));
-      if (view !== undefined || isBetween(sort, undefined, page.next)) onAnswer(view, judge);
+      const isCovered = asked.isReverse ? isBetween(sort, page.next, undefined) : isBetween(sort, undefined, page.next);
+      if (view !== undefined || isCovered) onAnswer(view, judge);
     }
     for (const sort of shown.keys()) this.violate(asked, `read a cell that nobody wrote: ${sort}`);
   }
@@ -130,17 +132,20 @@ export class RowChecker {
   private checkShape(asked: PageAsked, { cells, next }: Page): void {
     if (cells.length > asked.cellsMax)
       this.violate(asked, `${cells.length} cells, and ${asked.cellsMax} were asked for`);
+    const direction = asked.isReverse ? -1 : 1;
     let last: Uint8Array | undefined;
     for (const { sort } of cells) {
-      if (last !== undefined && compareBytes(last, sort) >= 0)
+      if (last !== undefined && direction * compareBytes(last, sort) >= 0)
         this.violate(asked, `cells out of order: ${textOf(sort)}`);
       if (!isBetween(sort, asked.from, asked.to)) this.violate(asked, `a cell outside of the range: ${textOf(sort)}`);
       last = sort;
     }
     if (next === undefined) return;
     this.noted.add(RANGE_CUT);
-    if (last !== undefined && compareBytes(last, next) >= 0) this.violate(asked, "goes on at what it told already");
-    if (asked.from !== undefined && compareBytes(asked.from, next) >= 0) this.violate(asked, "does not go on");
+    const [restFrom, restTo] = asked.isReverse ? [undefined, next] : [next, undefined];
+    if (last !== undefined && isBetween(last, restFrom, restTo)) this.violate(asked, "goes on at what it told already");
+    const start = asked.isReverse ? asked.to : asked.from;
+    if (start !== undefined && direction * compareBytes(start, next) >= 0) this.violate(asked, "does not go on");
   }
 
   private violate({ name }: PageAsked, what: string): void {
@@ -154,8 +159,19 @@ export class RowChecker {
 
 /** The request as a node takes it. */
 export function requestOf(asked: PageAsked, { deadlineMs }: RangeReading, hedge: Hedge): RangeRequest {
-  const { key, from, to, level, cellsMax, readRepair } = asked;
-  return { bucket: rowBucketOf(key), key: keyOf(key), from, to, level, cellsMax, readRepair, deadlineMs, hedge };
+  const { key, from, to, isReverse, level, cellsMax, readRepair } = asked;
+  return {
+    bucket: rowBucketOf(key),
+    key: keyOf(key),
+    from,
+    to,
+    isReverse,
+    level,
+    cellsMax,
+    readRepair,
+    deadlineMs,
+    hedge,
+  };
 }
 
 function isBetween(sort: Uint8Array, from: Uint8Array | undefined, to: Uint8Array | undefined): boolean {

@@ -49,7 +49,8 @@ export function drawScript(seed: number): Script {
   const requests = updates.steps.length === 0 ? withRows(random.fork("rows"), operations) : operations;
   const hasChanges = updates.steps.length > 0;
   const { swarm, faults } = withRottenKeys(random.fork("rotten keys"), usual, shape, durationMs, hasChanges);
-  const steps = [...faults, ...requests, ...updates.steps].sort((a, b) => a.atMs - b.atMs);
+  const inOrder = [...faults, ...requests, ...updates.steps].sort((a, b) => a.atMs - b.atMs);
+  const steps = withReverseRanges(random.fork("directions"), inOrder);
   const scrubbed = withScrubber(updates.shape, drawScrubber(random.fork("scrub"), swarm));
   const last = random.fork(changesLayout ? "layouts" : "night");
   const script = { seed, shape: scrubbed, hedge: pick(random.fork("hedge"), HEDGES), swarm, steps };
@@ -310,6 +311,18 @@ function withCounterCells(random: Random, { steps, shape }: DrawnChanges): Drawn
     return { ...step, deed: { range: drawRange(random, { ...request, key }, COUNTER_CELLS, COUNTER_PAGES) } };
   };
   return { steps: steps.map(inRow), shape };
+}
+
+const REVERSE_RANGES_CHANCE = 0.3;
+
+/** In some runs, many ranges begin with their last cell. */
+function withReverseRanges(random: Random, steps: Step[]): Step[] {
+  if (!happens(random, REVERSE_RANGES_CHANCE)) return steps;
+  const share = pick(random, [0.5, 0.9]);
+  return steps.map((step) => {
+    if (!("range" in step.deed) || !happens(random, share)) return step;
+    return { ...step, deed: { range: { ...step.deed.range, isReverse: true } } };
+  });
 }
 
 function drawRange(random: Random, request: Request, cells: number, pages: readonly number[]): RangeReading {

@@ -115,6 +115,8 @@ export interface RangeReading extends Request {
   /** Sort keys; undefined: no bound. */
   readonly from: string | undefined;
   readonly to: string | undefined;
+  /** From the last cell on. */
+  readonly isReverse?: true;
   /** In one page. */
   readonly cellsMax: number;
 }

@@ -42,16 +42,18 @@ interface RowChange {
   readonly bucket?: string;
   readonly from?: string | undefined;
   readonly to?: string | undefined;
+  readonly isReverse?: boolean;
   readonly cellsMax?: number;
   readonly level?: Level;
 }
 
-function requestOf({ key = "k", bucket = "b", from, to, cellsMax = 100, level = "QUORUM" }: RowChange): RangeRequest {
+function requestOf(options: RowChange): RangeRequest {
+  const { key = "k", bucket = "b", from, to, isReverse, cellsMax = 100, level = "QUORUM" } = options;
   const bounds = {
     from: from === undefined ? undefined : utf8(from),
     to: to === undefined ? undefined : utf8(to),
   };
-  const rest = { level, cellsMax, deadlineMs: DEADLINE_MS, hedge: DEFAULT_HEDGE, readRepair: true };
+  const rest = { level, isReverse, cellsMax, deadlineMs: DEADLINE_MS, hedge: DEFAULT_HEDGE, readRepair: true };
   return { bucket, key: utf8(key), ...bounds, ...rest };
 }
 
@@ -78,13 +80,13 @@ function page(cluster: SimCluster, at: string, options: RowChange = {}): string[
 /** Reads all pages. */
 function rangeAll(cluster: SimCluster, at: string, options: RowChange, between: () => void = () => {}): string[] {
   const cells: string[] = [];
-  let from = options.from;
+  let rest = options;
   for (;;) {
-    const answer = pageOf(cluster.range(at, requestOf({ ...options, from })));
+    const answer = pageOf(cluster.range(at, requestOf(rest)));
     assert.ok(answer.cells.length <= (options.cellsMax ?? 100));
     cells.push(...cellsOf(answer));
     if (answer.next === undefined) return cells;
-    from = Buffer.from(answer.next).toString();
+    rest = { ...options, [options.isReverse ? "to" : "from"]: Buffer.from(answer.next).toString() };
     between();
   }
 }
@@ -117,9 +119,34 @@ for (const level of ["ONE", "QUORUM", "ALL", "LOCAL_QUORUM"] as const) {
       put(cluster, "n1", sorts.toReversed());
       cluster.run(100);
       for (const at of ["n2", "n5"]) assert.deepEqual(rangeAll(cluster, at, { level, cellsMax }), asCells(sorts));
+      assert.deepEqual(rangeAll(cluster, "n3", { level, cellsMax, isReverse: true }), asCells(sorts).reverse());
     });
   }
 }
+
+test("a reverse range asks only owners that understand it, and is refused if they are too few", () => {
+  const cluster = clusterOf({ nodes: 3 });
+  put(cluster, "n1", ["a", "b"], { level: "ALL" });
+  cluster.network.lacking.set("n2", ["reverse-range"]);
+  const { replicas } = pageOf(cluster.range("n1", requestOf({ isReverse: true })));
+  assert.deepEqual(replicas.map(({ node }) => node).sort(), ["n1", "n3"]);
+  const { kind, detail } = failureOf(cluster.range("n1", requestOf({ isReverse: true, level: "ALL" })));
+  assert.equal(kind, "unavailable");
+  assert.match(detail, /in reverse at ALL; .* before 0.3.0: n2$/);
+  assert.deepEqual(page(cluster, "n1", { level: "ALL" }), asCells(["a", "b"]));
+});
+
+test("a count leaves out deleted cells, and says where to go on when it has worked enough", () => {
+  const cluster = clusterOf({ limits: { listRowsMax: 20 } });
+  const sorts = sortsNamed(50);
+  put(cluster, "n1", sorts);
+  for (const sort of sorts.slice(10, 17)) write(cluster, "n2", sort, DELETE);
+  const countFrom = (from: Uint8Array | undefined) =>
+    pageOf(cluster.range("n3", { ...requestOf({ cellsMax: 10 }), from, isCount: true }));
+  const first = countFrom(undefined);
+  const second = countFrom(first.next);
+  assert.deepEqual([first.count, first.cells, second.count], [23, [], 20]);
+});
 
 test("a key without cells is one empty page with no next, and so is a range that ends before it begins", () => {
   const cluster = clusterOf();
@@ -337,8 +364,26 @@ test("a range at ALL returns the same as a slow merge of all disks, whatever the
       const living = [...slowModel(cluster)].filter(([, state]) => !register.isDead(state, 0));
       const within = living.filter(([sort]) => (from ?? "") <= sort && (to === undefined || sort < to));
       const expected = within.map(([sort, state]) => `${sort}=${Buffer.from(state?.value ?? [])}`);
-      assert.deepEqual(rangeAll(cluster, pick(random, cluster.ids), { level: "ALL", cellsMax, from, to }), expected);
+      const isReverse = happens(random, 0.5);
+      const cells = rangeAll(cluster, pick(random, cluster.ids), { level: "ALL", cellsMax, from, to, isReverse });
+      assert.deepEqual(cells, isReverse ? expected.reverse() : expected);
     }),
-    { numRuns: 60 },
+    { numRuns: 100 },
   );
+});
+
+test("a reverse range ends before a cell that no owner can read, and takes others from owners that can", () => {
+  for (const kind of ["flip", "damage"] as const) {
+    const cluster = clusterOf();
+    put(cluster, "n1", ["a", "b", "c", "d", "e"], { level: "ALL" });
+    const damage = (node: string, sort: string) => {
+      if (kind === "flip") cluster.disk(node).flip(rowOfCell(cluster, sort), 200);
+      else cluster.disk(node).damage(rowOfCell(cluster, sort));
+    };
+    for (const id of cluster.ids) damage(id, "b");
+    damage("n1", "d");
+    const first = pageOf(cluster.range("n1", requestOf({ isReverse: true })));
+    assert.deepEqual([cellsOf(first), String(first.next)], [asCells(["e", "d", "c"]), "c"], kind);
+    assert.equal(failureOf(cluster.range("n1", requestOf({ isReverse: true, to: "c" }))).kind, "failed", kind);
+  }
 });

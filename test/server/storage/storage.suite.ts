@@ -272,6 +272,19 @@ function scanTests(check: Check): void {
     assert.deepEqual([1, 100, 101, 250, 10_000].map(lengthOf), [1, 1, 2, 3, 5]);
   });
 
+  check("a descending scan has the same bounds and limits, and begins with the last row", async (harness) => {
+    const { storage } = harness;
+    // Large values lie in a table of their own.
+    for (let key = 0; key < 6; key++) commit(storage, [{ key: bytes(key), value: new Uint8Array(100 * key + 1) }]);
+    await harness.settle();
+    const found = (to: Uint8Array, rowsMax: number, bytesMax: number) =>
+      storage.scan(bytes(1), to, rowsMax, bytesMax, "descending").map(({ key, value }) => `${key[0]} ${value.length}`);
+    assert.deepEqual(found(bytes(4), 10, 10_000), ["3 301", "2 201", "1 101"]);
+    assert.deepEqual(found(LAST, 2, 10_000), ["5 501", "4 401"]);
+    assert.deepEqual(found(LAST, 10, 1), ["5 501"]);
+    assert.deepEqual(found(bytes(1), 10, 10_000), []);
+  });
+
   check("a scan shows what is durable, whatever is under way", async (harness) => {
     const { storage } = harness;
     commit(storage, [put("a", "1"), put("b", "1")]);

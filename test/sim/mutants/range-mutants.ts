@@ -17,10 +17,16 @@ export const RANGE_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: RANGE_PAGE,
-        find: "if (isReady && isBefore(next, this.cut))",
-        replace: "if (isReady && next !== undefined && !isBefore(next, this.cut ?? next))",
+        find: "if (isReady && this.isShorter(next, this.cut))",
+        replace: "if (isReady && next !== undefined && !this.isShorter(next, this.cut ?? next))",
       },
     ],
+  },
+  {
+    name: "reverse-page-goes-on-past-the-shortest",
+    defect: "a page of a reverse range is cut at the lowest end of its owners' pages, as a forward one is",
+    needs: ({ steps }) => steps.some(({ deed }) => "range" in deed && deed.range.isReverse),
+    edits: [{ file: RANGE_PAGE, find: "compareBytes(end, other) > 0", replace: "compareBytes(end, other) < 0" }],
   },
   {
     name: "page-of-the-dead-is-the-end",

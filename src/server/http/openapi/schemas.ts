@@ -335,7 +335,8 @@ export const RANGE_SCHEMA = {
         },
       },
     },
-    next: { type: ["string", "null"], description: "The `from` of the next request." },
+    next: { type: ["string", "null"], description: "The `from` of the next request; with `reverse`, its `to`." },
+    count: { type: "integer", minimum: 0, description: "Only with `count`: how many cells there are up to `next`." },
     type: WRAPPED_TYPE,
   },
 };

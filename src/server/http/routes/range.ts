@@ -1,6 +1,6 @@
 /**
  * Ranges: `GET` and `DELETE` of `/v1/buckets/{bucket}/partitions/{key}`, for the cells of one key of a row bucket.
- * Cells come in the order of their sort keys, a page with each request.
+ * Cells come in the order of their sort keys or in reverse, a page with each request.
  */
 import type { IncomingHttpHeaders } from "node:http";
 import type { WriteOutcome, WriteRequest } from "../../../core/coordinator/coordinator.js";
@@ -129,8 +129,10 @@ function take(call: HttpCall): Problem | undefined {
   if (refusal !== undefined) return refusal;
   const startedMs = performance.now();
   const { from, to } = boundsOf(query);
-  const { keysMax: cellsMax, level, deadlineMs, hedge, readRepair } = query;
-  edge.store.range({ ...address, from, to, cellsMax, level, deadlineMs, hedge, readRepair }, (outcome) => {
+  const { isReverse, isCount, level, deadlineMs, hedge, readRepair } = query;
+  const cellsMax = isCount ? edge.limits.rangeItemsMax : query.keysMax;
+  const asked = { ...address, from, to, isReverse, isCount, cellsMax, level, deadlineMs, hedge, readRepair };
+  edge.store.range(asked, (outcome) => {
     edge.leave(0);
     edge.record("read", address.bucket, level, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
     if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
@@ -140,7 +142,8 @@ function take(call: HttpCall): Problem | undefined {
     for (const { view } of outcome.cells) edge.siblingWarnings.check(address.bucket, address.key, view);
     const type = wrappedType(edge.bucket(address.bucket));
     const cells = outcome.cells.map((cell) => cellOf(address, cell));
-    sendText(edge, response, 200, JSON_TYPE, JSON.stringify({ cells, next, type }), headers);
+    const body = isCount ? { cells, count: outcome.count ?? 0, next } : { cells, next, type };
+    sendText(edge, response, 200, JSON_TYPE, JSON.stringify(body), headers);
   });
   return undefined;
 }

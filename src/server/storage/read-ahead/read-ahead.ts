@@ -215,11 +215,13 @@ function isGet(job: Job | undefined): boolean {
 }
 
 function keyOf(read: Read): Uint8Array {
-  return read instanceof Uint8Array ? read : read.from;
+  if (read instanceof Uint8Array) return read;
+  return read.order === "descending" ? read.to : read.from;
 }
 
 /** Keys go to a thread as text. Of a view of bytes, all the memory under it would be copied. */
 function asText(read: Read): ThreadRead {
   if (read instanceof Uint8Array) return bytesToMapKey(read);
-  return { from: bytesToMapKey(read.from), to: bytesToMapKey(read.to), rowsMax: read.rowsMax, bytesMax: read.bytesMax };
+  const { from, to, rowsMax, bytesMax, order } = read;
+  return { from: bytesToMapKey(from), to: bytesToMapKey(to), rowsMax, bytesMax, order };
 }

@@ -2,7 +2,7 @@
  * A thread that reads ahead (read-ahead.ts). It answers each order, and its start, with how long it waited for the disk.
  */
 import { parentPort, workerData } from "node:worker_threads";
-import { StorageDamage } from "../../../core/ports.js";
+import { type ScanOrder, StorageDamage } from "../../../core/ports.js";
 import { assert } from "../../../util/assert.js";
 import { connectReader } from "../open.js";
 import { Table } from "../table.js";
@@ -20,6 +20,7 @@ interface ThreadScan {
   readonly to: string;
   readonly rowsMax: number;
   readonly bytesMax: number;
+  readonly order: ScanOrder | undefined;
 }
 
 /** A `Read` of ports.ts, with a character for each byte. */
@@ -44,16 +45,18 @@ function get(key: string): number {
   return diskWaitMs(performance.now() - startedMs, 1, bytes);
 }
 
-function scan({ from, to, rowsMax, bytesMax }: ThreadScan): number {
-  const [startedMs, end] = [performance.now(), Buffer.from(to, "latin1")];
+function scan({ from, to, rowsMax, bytesMax, order }: ThreadScan): number {
+  const startedMs = performance.now();
+  let end: Uint8Array = Buffer.from(to, "latin1");
   let [position, count, bytes] = [Buffer.from(from, "latin1"), 0, 0];
   while (count < rowsMax && bytes < bytesMax) {
     const rows = throughGate(gate, () =>
-      table.scan(position, end, Math.min(STEP_ROWS, rowsMax - count), bytesMax - bytes),
+      table.scan(position, end, Math.min(STEP_ROWS, rowsMax - count), bytesMax - bytes, order),
     );
     const last = rows.at(-1);
     if (last === undefined) break;
-    position = Buffer.concat([last.key, Uint8Array.of(0)]);
+    if (order === "descending") end = last.key;
+    else position = Buffer.concat([last.key, Uint8Array.of(0)]);
     count += rows.length;
     for (const { value } of rows) bytes += value.length;
   }
