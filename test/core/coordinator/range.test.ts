@@ -387,3 +387,13 @@ test("a reverse range ends before a cell that no owner can read, and takes other
     assert.equal(failureOf(cluster.range("n1", requestOf({ isReverse: true, to: "c" }))).kind, "failed", kind);
   }
 });
+
+test("a reverse page is cut at the highest end of its owners' pages: below it one owner has not looked", () => {
+  const cluster = clusterOf();
+  put(cluster, "n1", ["a", "b"], { level: "ALL" });
+  cluster.network.partition([["n1"], ["n2", "n3"]]);
+  for (const sort of ["b", "c", "d"]) write(cluster, "n1", sort, DELETE, { level: "ONE" });
+  cluster.network.heal();
+  // The first page of n1 has the tombstones of d and c. Those of the others have b, which n1 has deleted.
+  assert.deepEqual(rangeAll(cluster, "n2", { level: "ALL", cellsMax: 2, isReverse: true }), asCells(["a"]));
+});

@@ -23,10 +23,10 @@ export const RANGE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: "reverse-page-goes-on-past-the-shortest",
-    defect: "a page of a reverse range is cut at the lowest end of its owners' pages, as a forward one is",
+    name: "reverse-page-drops-its-last-cell",
+    defect: "a page of a reverse range leaves the cell at its cut to the next page, as a forward one does",
     needs: ({ steps }) => steps.some(({ deed }) => "range" in deed && deed.range.isReverse),
-    edits: [{ file: RANGE_PAGE, find: "compareBytes(end, other) > 0", replace: "compareBytes(end, other) < 0" }],
+    edits: [{ file: RANGE_PAGE, find: "order >= 0", replace: "order > 0" }],
   },
   {
     name: "page-of-the-dead-is-the-end",
