@@ -217,7 +217,15 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await press("Next");
     await sees("at day-161");
     await look("cells");
-    await press("Back");
+    await press("Start at the end");
+    await sees(/at day-161.*at day-102/s);
+    await press("Next");
+    await sees(/at day-101.*at day-100/s);
+    await page.getByLabel("Prefix of the sort keys").fill("day-10");
+    await press("Filter");
+    await sees(/at day-109.*at day-100/s);
+    await press("Count");
+    await sees("10 cells");
     await page.getByRole("link", { name: "day-100" }).click();
     await sees(/at day-100.*--sort day-100/s);
     assertQuiet();

@@ -6,6 +6,7 @@ import { type ComponentChildren, h, html, useEffect, useState, type VNode } from
 import { linkTo, Section } from "../parts/shell.js";
 import { ask, listKeys, queryOf, useLoaded } from "./api.js";
 import { bucketNames, settingsOf } from "./buckets.js";
+import { CellChoice, type CellQuery } from "./cell-choice.js";
 import { Key } from "./key.js";
 import { type Column, table } from "./table.js";
 import { whenLoaded } from "./texts.js";
@@ -65,11 +66,20 @@ function Lookup({ bucket, name }: { readonly bucket: string; readonly name: stri
   </form>`;
 }
 
+interface Pages {
+  readonly actions: ComponentChildren;
+  readonly content: ComponentChildren;
+  /** Where the present page begins. */
+  readonly start: string | undefined;
+  /** Shows another page. Back leads from there to the present one. */
+  goTo(start: string): void;
+}
+
 /** Pages through a listing. `load` gets the `next` of the page before. */
 function usePages<Page extends { readonly next: string | null }>(
   load: (start: string | undefined) => Promise<Page>,
   draw: (page: Page) => ComponentChildren,
-): { readonly actions: ComponentChildren; readonly content: ComponentChildren } {
+): Pages {
   const [starts, setStarts] = useState<readonly string[]>([]);
   const page = useLoaded(String(starts.length), () => load(starts.at(-1)));
   const next = page.value?.next ?? null;
@@ -77,7 +87,8 @@ function usePages<Page extends { readonly next: string | null }>(
     (starts.length > 0 || next !== null) &&
     html`<button type="button" disabled=${starts.length === 0} onClick=${() => setStarts(starts.slice(0, -1))}>Back</button>
       <button type="button" disabled=${next === null} onClick=${() => setStarts([...starts, next as string])}>Next</button>`;
-  return { actions, content: whenLoaded(page, draw) };
+  const goTo = (start: string) => setStarts([...starts, start]);
+  return { actions, content: whenLoaded(page, draw), start: starts.at(-1), goTo };
 }
 
 const notShown = (keys: number) =>
@@ -108,9 +119,25 @@ function Cells({ bucket, row: key }: { readonly bucket: string; readonly row: st
       cell: (cell) => (cell.siblings ?? [cell as Content]).map((content) => h(Value, { content, form: "short" })),
     },
   ];
-  const { actions, content } = usePages(
-    (from) => ask<{ cells: Cell[]; next: string | null }>(path + queryOf({ from, limit: String(PAGE_ITEMS) })),
+  const { actions, content, start, goTo } = usePages(
+    (pageStart) => cellsAt(path, cellQueryOf(pageStart)),
     ({ cells }) => (cells.length === 0 ? html`<p class="quiet">No cells here.</p>` : table("Cells", cells, columns)),
   );
-  return h(Section, { title: "Cells", note: "in the order of their sort keys", actions }, content);
+  const query = cellQueryOf(start);
+  const choice = h(CellChoice, { path, query, onChoice: (chosen: CellQuery) => goTo(JSON.stringify(chosen)) });
+  const note = `in the ${query.reverse === undefined ? "" : "reverse "}order of their sort keys`;
+  return h(Section, { title: "Cells", note, actions: [choice, actions] }, content);
+}
+
+/** The start of a page of cells is its whole query, so that going back also restores the prefix and the direction. */
+function cellQueryOf(start: string | undefined): CellQuery {
+  return JSON.parse(start ?? "{}");
+}
+
+async function cellsAt(path: string, query: CellQuery): Promise<{ cells: Cell[]; next: string | null }> {
+  const { cells, next } = await ask<{ cells: Cell[]; next: string | null }>(
+    path + queryOf({ ...query, limit: String(PAGE_ITEMS) }),
+  );
+  const bound = query.reverse === undefined ? "from" : "to";
+  return { cells, next: next === null ? null : JSON.stringify({ ...query, [bound]: next }) };
 }
