@@ -118,17 +118,18 @@ test("a node that the others refuse answers no client", async () => {
   const nodes = ["n1", "n2"].map(
     (id, index) => `{ id: ${id}, host: 127.0.0.1, http: ${ports[2 * index]}, peer: ${ports[2 * index + 1]} }`,
   );
-  // With one replica a node has all its data at once. It stops to wait for its peer before the verdict.
-  const limits = "{ startSettleMs: 200, pingIntervalMs: 50, peerSilenceMsMax: 200, handshakeVerdictMs: 1000 }";
-  const configWith = (secret: string) => {
+  // With one replica a node has all its data at once.
+  const configWith = (secret: string, startSettleMs: number) => {
+    const limits = `{ startSettleMs: ${startSettleMs}, handshakeVerdictMs: 1000 }`;
     writeFileSync(join(folder, secret), secret.repeat(64), { mode: 0o600 });
     const text = `cluster: test\npartitions: 2\nreplication: 1\nnodes: [${nodes}]\nlimits: ${limits}\n`;
     const config = parseClusterFile(`${text}security: { secretFile: ${secret} }`, join(folder, "cluster.yaml"));
     return { ...(config as ClusterConfig), data: join(folder, "unready") };
   };
-  const first = await started(configWith("a"));
+  const first = await started(configWith("a", 200));
   let outcome: StartOutcome | undefined;
-  void start(configWith("b"), "n2").then((each) => {
+  // It waits for the answer of its peer, however busy the machine is.
+  void start(configWith("b", 60_000), "n2").then((each) => {
     outcome = each;
   });
   const reasons = new Set<string>();
