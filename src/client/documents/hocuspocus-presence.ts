@@ -3,18 +3,25 @@
  *
  * A server that opens the document says hello, and the others answer with the cursors that they know. A lost message heals
  * by itself, because clients renew their cursors every 15 seconds. A stateless message is sent once, and its failure is reported.
+ *
+ * Stateless messages that wait share a batch, but only while all other servers have shown that they read batches. One of release
+ * 0.2.0 does not: its hello is empty, and it does not answer ours with `readsBatches`.
  */
 import { randomBytes } from "node:crypto";
 import type { Document } from "@hocuspocus/server";
 import { applyAwarenessUpdate, encodeAwarenessUpdate } from "y-protocols/awareness";
-import { asBuffer, NO_BYTES } from "../../util/bytes.js";
+import { asBuffer } from "../../util/bytes.js";
 import type { MurmurClient } from "../client.js";
 import { MurmurError } from "../errors.js";
+import type { PublishResult } from "../messaging/types.js";
 import { oneAtATime } from "./channels.js";
 import { CALL } from "./retry.js";
 
 /** A message has the id of its sender, one of these kinds, and its content. */
-const KINDS = { hello: 0, cursors: 1, stateless: 2 } as const;
+const KINDS = { hello: 0, cursors: 1, stateless: 2, readsBatches: 3, batch: 4 } as const;
+const HELLO = Uint8Array.of(1);
+/** In characters. So a batch fits into one message, even if JSON escapes each of them. */
+const BATCH_LENGTH_MAX = 100_000;
 const ID_BYTES = 8;
 /** A stateless message that has waited so long for those before it is given up, so that an outage builds no endless queue. */
 const STATELESS_WAIT_MS_MAX = 30_000;
@@ -43,6 +50,11 @@ export class Presence {
   });
   /** True while the cursors of another server are applied. The origin alone does not tell, since other extensions use it too. */
   private isApplying = false;
+  /** The other servers that got our last hello, and the ids of those that have answered it. */
+  private others = Number.POSITIVE_INFINITY;
+  private readonly batchReaders = new Set<string>();
+  private hasHeardOldServer = false;
+  private readonly waiting: { readonly payload: string; readonly endMs: number }[] = [];
   private lastStateless: Promise<void> = Promise.resolve();
 
   constructor(private readonly parts: PresenceParts) {}
@@ -51,7 +63,7 @@ export class Presence {
   async start(): Promise<void> {
     const { client, channel, document, origin } = this.parts;
     const onGap = () => {
-      this.publish(KINDS.hello, NO_BYTES).catch(() => {});
+      this.sayHello().catch(() => {});
       this.tell([...document.awareness.getStates().keys()]);
     };
     const onMessage = (message: Uint8Array) => this.onMessage(asBuffer(message));
@@ -77,19 +89,40 @@ export class Presence {
     document.broadcastStateless = (payload, filter) => {
       broadcastHere(payload, filter);
       if (filter) onFiltered();
-      else this.publishStateless(Buffer.from(payload));
+      else this.publishStateless(payload);
     };
   }
 
+  private async sayHello(): Promise<void> {
+    this.others = Number.POSITIVE_INFINITY;
+    this.batchReaders.clear();
+    this.others = (await this.publish(KINDS.hello, HELLO)).receivers - 1;
+  }
+
   /** Publishes one message at a time, so that they arrive in order. */
-  private publishStateless(content: Uint8Array): void {
-    const endMs = performance.now() + STATELESS_WAIT_MS_MAX;
-    const publish = () => {
-      if (performance.now() < endMs) return this.publish(KINDS.stateless, content);
+  private publishStateless(payload: string): void {
+    this.waiting.push({ payload, endMs: performance.now() + STATELESS_WAIT_MS_MAX });
+    this.lastStateless = this.lastStateless.then(() => this.publishWaiting()).catch(this.parts.onError);
+  }
+
+  private async publishWaiting(): Promise<void> {
+    const first = this.waiting.shift();
+    if (first === undefined) return;
+    if (performance.now() > first.endMs) {
       const detail = `a stateless message has waited ${STATELESS_WAIT_MS_MAX / 1000} s, and is not sent to the other servers`;
       throw new MurmurError({ code: "timeout", detail });
-    };
-    this.lastStateless = this.lastStateless.then(publish).catch(this.parts.onError);
+    }
+    const batch = [first.payload];
+    let room =
+      !this.hasHeardOldServer && this.batchReaders.size >= this.others ? BATCH_LENGTH_MAX - first.payload.length : 0;
+    for (const { payload } of this.waiting) {
+      room -= payload.length + 1;
+      if (room < 0) break;
+      batch.push(payload);
+    }
+    this.waiting.splice(0, batch.length - 1);
+    if (batch.length === 1) await this.publish(KINDS.stateless, Buffer.from(first.payload));
+    else await this.publish(KINDS.batch, Buffer.from(JSON.stringify(batch)));
   }
 
   private tell(clients: readonly number[]): void {
@@ -97,23 +130,34 @@ export class Presence {
     if (clients.length > 0) this.publishChanged();
   }
 
-  private async publish(kind: number, content: Uint8Array): Promise<void> {
+  private publish(kind: number, content: Uint8Array): Promise<PublishResult> {
     const { client, channel } = this.parts;
-    await client.publish(channel, Buffer.concat([this.id, Uint8Array.of(kind), content]));
+    return client.publish(channel, Buffer.concat([this.id, Uint8Array.of(kind), content]));
   }
 
   private onMessage(message: Buffer): void {
-    const { document, onError } = this.parts;
-    if (this.id.equals(message.subarray(0, ID_BYTES))) return;
+    const sender = message.subarray(0, ID_BYTES);
+    if (this.id.equals(sender)) return;
     const [kind, content] = [message[ID_BYTES], message.subarray(ID_BYTES + 1)];
     try {
-      if (kind === KINDS.hello) this.tell([...document.awareness.getStates().keys()]);
+      if (kind === KINDS.hello) this.onHello(sender, content);
+      else if (kind === KINDS.readsBatches && this.id.equals(content)) this.batchReaders.add(sender.toString("hex"));
       else if (kind === KINDS.cursors) this.applyCursors(content);
-      else if (kind === KINDS.stateless)
-        for (const each of document.getConnections()) each.sendStateless(String(content));
+      else if (kind === KINDS.stateless) this.sendToAll(String(content));
+      else if (kind === KINDS.batch) for (const payload of JSON.parse(String(content))) this.sendToAll(String(payload));
     } catch (error) {
-      onError(error as Error);
+      this.parts.onError(error as Error);
     }
+  }
+
+  private onHello(sender: Uint8Array, content: Uint8Array): void {
+    if (content.length === 0) this.hasHeardOldServer = true;
+    else this.publish(KINDS.readsBatches, sender).catch(() => {});
+    this.tell([...this.parts.document.awareness.getStates().keys()]);
+  }
+
+  private sendToAll(payload: string): void {
+    for (const connection of this.parts.document.getConnections()) connection.sendStateless(payload);
   }
 
   private applyCursors(update: Uint8Array): void {

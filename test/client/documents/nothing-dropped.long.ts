@@ -8,6 +8,7 @@ import { type Connection, type Document, Hocuspocus } from "@hocuspocus/server";
 import { Awareness, applyAwarenessUpdate, encodeAwarenessUpdate } from "y-protocols/awareness";
 import * as Y from "yjs";
 import { MurmurClient, type MurmurError, TimeoutError } from "../../../src/client/client.js";
+import { channelOf } from "../../../src/client/documents/channels.js";
 import { Murmur } from "../../../src/client/documents/hocuspocus.js";
 import { MurmurPubSub, MurmurShareDB } from "../../../src/client/documents/sharedb.js";
 import { YjsStore } from "../../../src/client/documents/yjs.js";
@@ -193,6 +194,29 @@ describe("Hocuspocus", () => {
     context.mock.method(own, "publish", () => Promise.reject(new TimeoutError({ code: "timeout", detail: "" })));
     near.document.broadcastStateless("lost");
     await eventually(() => near.errors.length === 1);
+  });
+
+  test("broadcasts share messages, unless a server of release 0.2.0 listens, which would drop those", async (context) => {
+    const words = Array.from({ length: 20 }, (_, index) => String(index));
+    const own = newClient();
+    const [near, far] = [await opened(context, "batches", own), await opened(context, "batches")];
+    const publish = context.mock.method(own, "publish");
+    await eventually(async () => {
+      publish.mock.resetCalls();
+      far.heard.length = 0;
+      for (const word of words) near.document.broadcastStateless(word);
+      await eventually(() => far.heard.length === words.length);
+      return publish.mock.callCount() === 1;
+    });
+    assert.deepEqual(far.heard, words);
+
+    // A message has eight bytes of its sender, and then its kind. 2 is one stateless message.
+    const heardByOld: string[] = [];
+    const listen = (message: Uint8Array) => message[8] === 2 && heardByOld.push(String(message.subarray(9)));
+    await client.subscribe(channelOf("recent", "presence", "beside old"), listen);
+    const { document } = await opened(context, "beside old");
+    for (const word of words) document.broadcastStateless(word);
+    await eventually(() => heardByOld.join() === words.join());
   });
 
   test("a closed client is an error for a direct connection, and no unhandled rejection for others", async (context) => {
