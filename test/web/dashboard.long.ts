@@ -4,6 +4,7 @@ import { type TestContext, test } from "node:test";
 import type { Page } from "playwright-core";
 import { MurmurClient } from "../../src/client/client.js";
 import type { Overview } from "../../src/server/http/reports/survey-reports.js";
+import { commandName } from "../../src/server/http/web-files.js";
 import type { TestCluster } from "../../src/testing/test-cluster.js";
 import { Deadline, eventually } from "../eventually.js";
 import { DETECTS_FAILURES, PATIENCE_MS } from "../patience.js";
@@ -33,6 +34,8 @@ async function startScene(context: TestContext): Promise<Scene> {
         users: { type: "register" },
         carts: { type: "siblings" },
         visits: { type: "counter" },
+        tags: { type: "set" },
+        profiles: { type: "map" },
         timelines: { type: "row" },
         locks: { type: "register", writes: "agreed" },
       },
@@ -116,7 +119,7 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
         await Promise.all([...cluster.urls.map(readAt), db.bucket("visits").add("about", 1)]);
     };
     await Promise.all([seen, load()]);
-    await sees("64 with all copies");
+    await sees("64 partitions with all copies");
     await press("n2");
     await sees("64 owned by n2");
     await look("now");
@@ -150,7 +153,10 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await look("key");
     await press("Copy the command");
     await page.getByRole("button", { name: "Copied" }).waitFor();
-    assert.equal(await page.evaluate("navigator.clipboard.readText()"), "murmur get users ada --trace");
+    assert.equal(
+      await page.evaluate("navigator.clipboard.readText()"),
+      `${commandName(process.env)} get users ada --trace`,
+    );
     await save(scene, "Edit", '{"id":12345678901234567890,"city":"Oslo"}');
     await sees('"id": 12345678901234567890');
     assert.match(JSON.stringify((await db.bucket("users").get("ada")).value), /Oslo/);
@@ -168,12 +174,84 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     assertQuiet(status(400, 404));
   },
 
+  async "no change replaces a value that the page has not shown, whatever its type"(scene) {
+    const { page, ask, db, go, sees, press, look, assertQuiet } = scene;
+    const ALL = { consistency: "ALL" } as const;
+    const writers: Readonly<Record<string, (text: string) => Promise<unknown>>> = {
+      users: (text) => db.bucket("users").put("raced", text, ALL),
+      carts: (text) => db.bucket("carts").put("raced", text, ALL),
+      locks: (text) => db.bucket("locks").put("raced", text),
+      "timelines/day": (text) => db.bucket("timelines").put("raced", text, { ...ALL, sort: "day" }),
+      visits: () => db.bucket("visits").add("raced", 1, ALL),
+      tags: (text) => db.bucket("tags").addTo("raced", [text], ALL),
+      profiles: (text) => db.bucket("profiles").editMap("raced", { set: { name: text } }, ALL),
+    };
+    for (const [place, write] of Object.entries(writers)) {
+      const [bucket = "", ...sort] = place.split("/");
+      const path = `/v1/buckets/${bucket}/keys/raced?r=ALL${sort.map((each) => `&sort=${each}`).join("")}`;
+      const stored = async () => (await ask("GET", path)).text();
+      const isRefusedAfter = async (text: string, button: string) => {
+        await write(text);
+        const newer = await stored();
+        await press(button);
+        await sees(
+          new RegExp(`your change was not made.*${bucket === "visits" ? JSON.parse(newer).value : text}`, "s"),
+        );
+        assert.equal(await stored(), newer, place);
+      };
+      await write("first");
+      await go("keys", bucket, "raced", ...sort);
+      await sees(`get ${bucket} raced`);
+      await page.getByRole("button", { name: /^(Edit|Change)$/ }).click();
+      await isRefusedAfter("second", "Save");
+      await press("Cancel");
+      await press("Delete");
+      await isRefusedAfter("third", "Yes, delete it");
+      await press("Cancel");
+    }
+
+    // The edit is kept. A key that changes all the time can be saved by insisting.
+    await go("keys", "users", "raced");
+    await sees("get users raced");
+    await press("Edit");
+    await page.locator("textarea").fill("mine");
+    for (const text of ["fourth", "fifth"]) {
+      await writers.users?.(text);
+      await press("Save");
+      await sees(new RegExp(`your change was not made.*${text}`, "s"));
+    }
+    await look("outdated");
+    await writers.users?.("sixth");
+    await press("Save over whatever is there");
+    await page.getByRole("button", { name: "Edit" }).waitFor();
+    assert.equal((await db.bucket("users").get("raced")).value, "mine");
+
+    await sees(/^(?!.*fifth).*mine/s);
+    await page.route("**/v1/batch", async (route) => {
+      if (route.request().postData()?.includes('"delete"')) await writers.users?.("between the read and the delete");
+      await route.continue();
+    });
+    await press("Delete");
+    await press("Yes, delete it");
+    await sees(/a newer value was written meanwhile, and has stayed.*between the read and the delete/s);
+    await page.unrouteAll();
+    await db.bucket("locks").delete("raced");
+    await go("keys", "usres", "raced");
+    await sees(/No bucket usres is known here.*has no value/s);
+    await look("no-such-key");
+    assertQuiet(status(404));
+  },
+
   async "keys and values stay text, and an edit keeps the expiry"(scene) {
     const { page, db, ask, go, sees, look, assertQuiet } = scene;
     const key = `../${MARKUP} %2F#?${"é".repeat(200)}`;
     await db.bucket("users").put(key, MARKUP, { contentType: "text/html", ttl: "1h", consistency: "ALL" });
     await db.bucket("users").put("..", Buffer.of(0, 255, 16), { consistency: "ALL" });
+    const odd = [" ", " lead", "a\nb", "a\u200bb"];
+    for (const each of odd) await db.bucket("users").put(each, 1, { consistency: "ALL" });
     await go("keys", "users");
+    for (const name of ['" "', '" lead"', '"a\\nb"', '"a\\u200bb"'])
+      await page.getByRole("link", { name, exact: true }).waitFor();
     await look("key-list");
     await page.getByRole("link", { name: key }).click();
     await sees("expires in 60 min");
@@ -215,7 +293,10 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await Promise.all(days.map((sort) => db.bucket("timelines").put("ada", `at ${sort}`, { sort })));
     await go("keys", "timelines", "ada");
     await press("Next");
-    await sees("at day-161");
+    await page.getByRole("link", { name: "day-161" }).click();
+    await sees("--sort day-161");
+    await page.goBack();
+    await sees(/at day-160.*at day-161/s);
     await look("cells");
     await press("Start at the end");
     await sees(/at day-161.*at day-102/s);
@@ -243,7 +324,9 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     }
     await go("keys", "visits", "home");
     await press("Change");
-    await page.route("**/v1/batch", (route) => route.abort());
+    await page.route("**/v1/batch", (route) =>
+      route.request().postData()?.includes('"writes"') ? route.abort() : route.continue(),
+    );
     await press("Save");
     await sees("The change may have been made");
     await page.unrouteAll();
@@ -275,11 +358,12 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await lock.renew();
     await press("Delete");
     await press("Yes, delete it");
-    await sees("somebody else has changed the key meanwhile");
+    await sees("The value has changed since you read it");
     await lock.release();
     await go("locks");
     await sees("No lock is held.");
-    assertQuiet();
+    // After the refused delete the page has read the key again, perhaps after its release.
+    assertQuiet(status(404));
   },
 
   async "a node that is down is named, with the command that helps"(scene) {
@@ -288,7 +372,7 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await cluster.kill("n3");
     await sees(/n3 is down\. Every key still answers\..*murmur node n3/);
     await db.bucket("users").put("eve", "missed by n3");
-    await sees(/waits? for it.*64 without 1 copy/);
+    await sees(/waits? for it.*64 partitions with 1 copy down/);
     await look("one-down");
     await go("keys", "users", "eve");
     await sees("Nothing is known of n3.");

@@ -167,16 +167,36 @@ describe("the playground", { skip }, () => {
     await send("Write", "ALL", /You have written/);
   });
 
+  test("a node that was started by hand is up, is not started again, and can be started here after its end", async () => {
+    await disturb("Stop n2", "Start n2");
+    await cluster.start("n2");
+    await seen(rowOf("n2"), "Started elsewhere");
+    await send("Write", "ALL", /You have written/);
+    await tab.look("playground-outside");
+    assert.equal(await post("/api/heal", "{}"), 200);
+    assert.equal(await post("/api/act", JSON.stringify({ node: "n2", action: "stop" })), 409);
+    await cluster.kill("n2");
+    await button("Start n2").click();
+    await button("Stop n2").waitFor();
+    await send("Write", "ALL", /You have written/);
+  });
+
   test("the experiments draw what they have measured", async () => {
     await page.getByLabel("Some traffic").uncheck();
     await button("Measure").click();
     const columns = section("Fresh or fast?").getByRole("listitem");
-    await seen(columns.last(), "for both");
+    await seen(columns.last(), "to write and read");
     assert.ok((await columns.first().locator(".fresh, .stale").count()) > 0);
     assert.equal(await columns.nth(1).locator(".stale").count(), 0);
     await button("Race").click();
     await seen(section("The slow one in a hundred"), /hedging on: 1 in 100 took \d/);
     await tab.look("playground-measured");
+    const json = { kind: "tail", off: [1, 400], on: [1, 430], failed: 0, unmade: 996 };
+    await page.route("**/api/race", (route) => route.fulfill({ json }));
+    await button("Race").click();
+    await seen(section("The slow one in a hundred"), /The time ran out after 4 reads/);
+    await tab.look("playground-cut-short");
+    await page.unrouteAll();
     tab.assertQuiet();
   });
 
@@ -225,7 +245,10 @@ describe("the playground", { skip }, () => {
     await page.goto(`${url}/#/`);
     await button("Pause n1").click();
     await seen(rowOf("n1"), "paused");
-    assert.equal((await fetch(`${url}/dashboard`, { redirect: "manual" })).headers.get("location"), cluster.url("n2"));
+    await page.getByRole("link", { name: "Dashboard" }).click();
+    await page.waitForURL(`${cluster.url("n2")}/**`);
+    await page.getByRole("link", { name: "Playground" }).click();
+    await seen(rowOf("n1"), "paused");
     tab.assertQuiet();
     up.process.kill("SIGINT");
     const { code, stderr } = await up.ended;

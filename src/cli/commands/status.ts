@@ -21,7 +21,7 @@ import {
 } from "../shared/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../shared/exit.js";
 import { visible } from "../shared/one-line.js";
-import { bar, counted, grouped, paint, print, printJson, shown, span, table } from "../shared/terminal.js";
+import { asTyped, bar, counted, grouped, paint, print, printJson, shown, span, table } from "../shared/terminal.js";
 
 /** A node that is seen as down may only be cut off, so it is asked too. Mostly it is not there, so not for long. */
 const DOWN_PATIENCE_MS = 1000;
@@ -128,8 +128,8 @@ function ifAnswered<Report>(cluster: Cluster, path: string): Promise<Report | un
 }
 
 function printVerdict({ level, sentence, findings }: Verdict): void {
-  print(paint(["bold", COLOURS[level]], visible(sentence)));
-  for (const other of findings.slice(1)) print(paint(COLOURS[other.level], visible(other.sentence)));
+  print(paint(["bold", COLOURS[level]], visible(asTyped(sentence))));
+  for (const other of findings.slice(1)) print(paint(COLOURS[other.level], visible(asTyped(other.sentence))));
   print("");
 }
 

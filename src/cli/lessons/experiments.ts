@@ -79,7 +79,13 @@ export async function raceHedging({ send, urls, bucket }: Ground, reads: number)
       else failed++;
     }
   });
-  return { kind: "tail", off: sorted(off), on: sorted(on), failed };
+  return {
+    kind: "tail",
+    off: sorted(off),
+    on: sorted(on),
+    failed,
+    unmade: 2 * reads - off.length - on.length - failed,
+  };
 }
 
 /** The time within which this share of the sorted `times` lies. */

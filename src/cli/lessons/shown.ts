@@ -12,6 +12,8 @@ export interface NodeShown {
   readonly state: "up" | "starting" | "slow" | "cut" | "paused" | "down";
   /** The nodes from which it is cut off. */
   readonly apart: readonly string[];
+  /** It runs in a process that the playground has not started, and so cannot disturb. */
+  readonly isOutside?: boolean;
 }
 
 /** The way of one request to its replicas. */
@@ -53,6 +55,8 @@ export interface TailPicture {
   readonly off: readonly number[];
   readonly on: readonly number[];
   readonly failed: number;
+  /** The reads for which the time ran out. */
+  readonly unmade: number;
 }
 
 /** A value that became several, and perhaps one again. */

@@ -12,7 +12,7 @@ import { ms } from "../lessons/words.js";
 import { EXIT, type ExitCode, usage } from "../shared/exit.js";
 import { invocation } from "../shared/invocation.js";
 import { drawTrace, serverTimingLines } from "../shared/request-trace.js";
-import { commandLine, paint, print, printJson, say, table } from "../shared/terminal.js";
+import { asTyped, commandLine, paint, print, printJson, say, table } from "../shared/terminal.js";
 import { wrapped } from "../shared/width.js";
 
 const FILLS = { full: "●", hollow: "○", lit: "★" };
@@ -68,7 +68,7 @@ async function walk(chosen: Lesson, run: LessonRun): Promise<void> {
     input.close();
   }
   const { text, code } = chosen.moral;
-  print(`\n${paint("bold", "In practice")}\n${prose(text)}\n\n${code.replace(/^/gm, "  ")}`);
+  print(`\n${paint("bold", "In practice")}\n${prose(text)}\n\n${asTyped(code).replace(/^/gm, "  ")}`);
   const next = LESSONS[LESSONS.indexOf(chosen) + 1];
   if (next !== undefined) print(`\nNext: ${commandLine("lesson", [next.name], {})}`);
 }
@@ -117,6 +117,8 @@ function draw(picture: Picture): void {
   } else if (picture.kind === "tail") {
     const row = (side: "off" | "on") => [`  ${side}`, ...[0.5, 0.9, 0.99].map((p) => ms(quantile(picture[side], p)))];
     print(table([["  hedging", "p50", "p90", "p99"], row("off"), row("on")], [1, 2, 3]));
+    if (picture.unmade > 0)
+      print(`  The time ran out before the last ${picture.unmade} reads, so this run tells little.`);
   } else {
     const joined = picture.joined === undefined ? "" : `  ->  [${picture.joined}]`;
     print(`  [${picture.from}]  ->  ${picture.values.map((value) => `[${value}]`).join(" and ")}${joined}`);

@@ -42,7 +42,7 @@ export class Play {
   async look(hasTraffic: boolean): Promise<PlayScene> {
     const { stage, watch, trouble } = this;
     watch.keepOn(hasTraffic && trouble === undefined && !this.isMeasuring);
-    const [kept] = await Promise.all([hintsKept(this.send, stage.nodes), this.learnOwners()]);
+    const [kept] = await Promise.all([hintsKept(this.send, stage.nodes), this.learnOwners(), stage.findOutside()]);
     return { nodes: stage.nodes, kept, seconds: watch.seconds, key: KEY, owners: this.owners, trouble };
   }
 

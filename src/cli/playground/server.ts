@@ -48,8 +48,9 @@ export async function servePlayground(
   const agent = nodeAgent(urls[0] as string, { keepAlive: true });
   const server = createServer();
   await once(server.listen(port, LOOPBACK), "listening");
-  const stage = new Stage(processes, urls);
-  const play = new Play(stage, senderWith(agent), config);
+  const send = senderWith(agent);
+  const stage = new Stage(processes, urls, send);
+  const play = new Play(stage, send, config);
   const classroom = new Classroom();
   server.on("request", appOf(config, stage, play, classroom));
   return {
@@ -93,9 +94,10 @@ function appOf(config: ClusterConfig, stage: Stage, play: Play, classroom: Class
   post("lesson/begin", z.strictObject({ name: z.string() }), ({ name }) => classroom.begin(name));
   post("lesson/step", STEP, ({ id, index, guess }) => classroom.step(id, index, guess));
   post("lesson/leave", z.strictObject({ id: z.int() }), ({ id }) => classroom.leave(id));
-  app.get("/dashboard", (_request, response) => {
+  app.get("/dashboard", (request, response) => {
     const { nodes, running } = stage;
-    response.redirect((running.find(({ state }) => state === "up") ?? running[0] ?? nodes[0])?.url as string);
+    const node = running.find(({ state }) => state === "up") ?? running[0] ?? nodes[0];
+    response.redirect(`${node?.url}/?playground=${request.socket.localPort}`);
   });
   app.use(({ method, path, headers: asked }, response) => {
     const file = path === "/" ? PAGE : webFile(path);

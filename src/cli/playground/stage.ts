@@ -3,6 +3,7 @@
  */
 
 import { CleanupProcess } from "../../testing/cleanup.js";
+import type { Send } from "../lessons/requests.js";
 import type { NodeShown } from "../lessons/shown.js";
 // This import tells the harness where the files of its processes are.
 import "../../testing/start-cluster.js";
@@ -12,9 +13,12 @@ import type { NodeProcess } from "./node-process.js";
 import { Refusal } from "./refusal.js";
 
 const SLOW: Slowness = { percent: 100, delayMs: 100 };
+const OUTSIDE_PATIENCE_MS = 1000;
 
 export class Stage {
   private readonly faults = new Map<NodeProcess, "slow" | "cut">();
+  /** The nodes whose process here has ended, and which somebody has started by hand. */
+  private readonly outside = new Set<NodeProcess>();
   /** Of all nodes without a fault, during an experiment. */
   private weather = NO_FAULTS.slowness;
   /** A paused node would not notice that `murmur up` was killed, and would keep its ports for ever. */
@@ -24,14 +28,16 @@ export class Stage {
   constructor(
     private readonly processes: readonly NodeProcess[],
     private readonly urls: readonly string[],
+    private readonly send: Send,
   ) {
     process.on("SIGCONT", this.resumeAll);
   }
 
   get nodes(): NodeShown[] {
     return this.processes.map((node, index) => {
-      const state = node.state === "running" ? (this.faults.get(node) ?? "up") : node.state;
-      return { id: node.id, url: this.urls[index] as string, state, apart: [] };
+      const isOutside = this.isOutside(node);
+      const state = node.state === "running" || isOutside ? (this.faults.get(node) ?? "up") : node.state;
+      return { id: node.id, url: this.urls[index] as string, state, apart: [], isOutside };
     });
   }
 
@@ -40,11 +46,17 @@ export class Stage {
     return this.nodes.filter(({ state }) => state === "up" || state === "slow" || state === "cut");
   }
 
+  /** Asks at the ports of the stopped nodes whether they run in another process. */
+  async findOutside(): Promise<void> {
+    await Promise.all(this.processes.map((node) => this.probe(node)));
+  }
+
   /** Resolves when it is in effect. */
   async act(id: string, action: Action): Promise<void> {
     const node = this.processes.find((each) => each.id === id);
     if (node === undefined) throw new Refusal(404, `there is no node ${id}`);
     if (action === "heal") return this.heal(node);
+    if (this.isOutside(node)) throw new Refusal(409, `${id} was started elsewhere: stop it there, and start it here`);
     if (action === "pause") {
       this.cleanup ??= new CleanupProcess();
       await this.cleanup.listening;
@@ -93,8 +105,38 @@ export class Stage {
     this.faults.delete(node);
     node.resume();
     this.reportPaused();
-    if (node.state === "down") await node.restart();
+    await this.probe(node);
+    if (node.state === "down" && !this.isOutside(node)) await this.restart(node);
     await node.setFaults(this.faultsOf(node));
+  }
+
+  /** A node that is being started by hand holds its store before it answers at its port. */
+  private async restart(node: NodeProcess): Promise<void> {
+    try {
+      await node.restart();
+    } catch (error) {
+      if (!(error as Error).message.includes("in use by another process")) throw error;
+      throw new Refusal(
+        409,
+        `${node.id} was started elsewhere, and does not answer yet: wait for it, or stop it there`,
+      );
+    }
+  }
+
+  private isOutside(node: NodeProcess): boolean {
+    return node.state === "down" && this.outside.has(node);
+  }
+
+  private async probe(node: NodeProcess): Promise<void> {
+    if (node.state !== "down") return void this.outside.delete(node);
+    const url = this.urls[this.processes.indexOf(node)] as string;
+    const request = { method: "GET", path: "/health/live" } as const;
+    const { body, elapsedMs } = await this.send<{ live?: boolean } | undefined>(url, request, OUTSIDE_PATIENCE_MS);
+    // A closed port refuses at once. A node that is only late stays what it was.
+    if (body?.live === undefined && elapsedMs < OUTSIDE_PATIENCE_MS / 2) this.outside.delete(node);
+    if (body?.live === undefined || node.state !== "down") return;
+    this.outside.add(node);
+    this.faults.delete(node);
   }
 
   private faultsOf(node: NodeProcess): Faults {

@@ -150,6 +150,11 @@ function ownName(): string {
   return invocation().env.npm_lifecycle_event === undefined ? "murmur" : "npx murmur";
 }
 
+/** Our own advice, with the commands in it as the reader has to type them. They begin a line, or are in backticks. */
+export function asTyped(advice: string): string {
+  return advice.replace(/(?<=^|`)murmur(?= )/gm, ownName());
+}
+
 /** Words that need no quotes. An equals sign at the beginning has a meaning in zsh, so it needs them. */
 const PLAIN = /^[\p{L}\p{N}_@%+:,./-][\p{L}\p{N}_@%+:,./=-]*$/u;
 const VISIBLE = /^[\p{L}\p{N}\p{P}\p{S}\p{M} ]*$/u;

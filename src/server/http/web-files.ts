@@ -5,10 +5,10 @@
  * pages stay those of the server's own release when another one is installed. They hold no data of the cluster.
  */
 import { hash } from "node:crypto";
-import { readdirSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import type { IncomingHttpHeaders } from "node:http";
 import { createRequire } from "node:module";
-import { dirname, extname, join, sep } from "node:path";
+import { delimiter, dirname, extname, join, sep } from "node:path";
 import { fileURLToPath } from "node:url";
 
 /** The paths of all files begin with this. */
@@ -77,19 +77,27 @@ export function webFile(path: string): WebFile | undefined {
 /** The HTML for `/`. Its links are relative, so a proxy may put the server below a path. */
 export function webPage({ title, script, styles }: WebPage): WebFile {
   const sheets = ["parts/style.css", ...styles].map((path) => `<link rel="stylesheet" href="web/${path}">`);
+  const command = commandName(process.env);
   const lines = [
     "<!doctype html>",
     '<html lang="en">',
     '<meta charset="utf-8">',
     '<meta name="viewport" content="width=device-width, initial-scale=1">',
+    `<meta name="murmur-command" content="${command}">`,
     `<title>${title}</title>`,
     '<link rel="icon" href="web/parts/icon.svg">',
     ...sheets,
     `<script type="module" src="web/${script}"></script>`,
-    "<body><noscript>This page needs JavaScript. In a terminal, try: murmur status</noscript></body>",
+    `<body><noscript>This page needs JavaScript. In a terminal, try: ${command} status</noscript></body>`,
     "</html>",
   ];
   return fileOf("text/html; charset=utf-8", Buffer.from(`${lines.join("\n")}\n`));
+}
+
+/** How the command is typed in a terminal of this machine. npm and npx add `murmur` to the PATH only for what they start. */
+export function commandName({ PATH = "", npm_lifecycle_event }: NodeJS.ProcessEnv): "murmur" | "npx murmur" {
+  const isOnPath = PATH.split(delimiter).some((folder) => folder !== "" && existsSync(join(folder, "murmur")));
+  return isOnPath && npm_lifecycle_event === undefined ? "murmur" : "npx murmur";
 }
 
 /** The answer with a file. `headers` are names and values in turn. A browser asks each time whether its copy is good. */

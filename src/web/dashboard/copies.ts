@@ -68,11 +68,19 @@ function Grid({ owners, down, picked }: GridProps): VNode {
     const across = Math.min(isNarrow ? 32 : 64, Math.max(32, 2 ** Math.ceil(Math.log2(Math.sqrt(shown.length * 4)))));
     const kinds = [...new Map(cells.map((cell) => [cell.gone, { ...cell, isPicked: false }])).values()].reverse();
     const legend = kinds.map(
-      (kind) => [kind, `${number(cells.filter(({ gone }) => gone === kind.gone).length)} ${wordsOf(kind)}`] as const,
+      (kind) =>
+        [
+          kind,
+          `${count(cells.filter(({ gone }) => gone === kind.gone).length, "partition")} ${wordsOf(kind)}`,
+        ] as const,
     );
     const mine = cells.filter(({ isPicked }) => isPicked);
     if (mine[0] !== undefined) legend.push([mine[0], `${number(mine.length)} owned by ${picked}`]);
-    return html`<div class="copies">${picture(shown, across)}</div>
+    const isWhole = cells.every(({ gone }) => gone === 0);
+    return html`<p class="quiet small copies-about">
+        ${isWhole ? "Every copy of every partition answers. " : ""}Each stack is a partition, and each bar one of its copies.
+      </p>
+      <div class="copies">${picture(shown, across)}</div>
       <div class="legend copies">${legend.map(([cell, words]) => html`<span>${picture([cell], 1)}${words}</span>`)}</div>`;
   }, [owners, down.join(), picked, isNarrow]);
 }
@@ -81,7 +89,7 @@ const hasQuorum = ({ copies, gone }: Cell) => copies - gone >= needOf("QUORUM", 
 
 function wordsOf(cell: Cell): string {
   if (cell.gone === 0) return "with all copies";
-  return `without ${count(cell.gone, "copy", "copies")}${hasQuorum(cell) ? "" : ": no QUORUM"}`;
+  return `with ${count(cell.gone, "copy", "copies")} down${hasQuorum(cell) ? "" : ": no QUORUM"}`;
 }
 
 function picture(cells: readonly Cell[], across: number): VNode {

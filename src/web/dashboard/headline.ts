@@ -53,11 +53,16 @@ function down({ level, nodes: ids, sentence, command }: Finding, nodes: readonly
   const sentences = [
     silentMs >= 1000 && `Silent for ${duration(silentMs / 1000)}.`,
     level === "warning" && hints > 0 && `${count(hints, "write waits", "writes wait")} for ${them}.`,
-    level === "error" ? sentence.replace(/: [^:]*$/, ".") : "Only levels above QUORUM may fail.",
+    level === "error" ? effectOf(sentence) : "Only levels above QUORUM may fail.",
     2 * ids.length > nodes.length && `Perhaps ${self} is the one that is cut off.`,
   ];
   const title = `${are(ids)} down. ${level === "error" ? "Some keys may not answer." : "Every key still answers."}`;
   return { level, title, text: sentences.filter(Boolean).join(" "), command, why: "starts it again, on its own host" };
+}
+
+/** Of "n1 is down, so QUORUM fails in 3 of 64 partitions: run …", the part that the title and the command do not say. */
+function effectOf(sentence: string): string {
+  return sentence.replace(/: [^:]*$/, ".").replace(/^.*, (?:so|and) (?=QUORUM)/, "");
 }
 
 function allIsWell({ cluster, missing }: Overview, nodes: readonly NodeView[]): Headline {

@@ -1,32 +1,21 @@
 /**
  * The value of a key, and its changes: edit, keep one of the siblings, delete.
  *
- * Each change carries the context of the read that is on the screen. So it replaces only what its user has seen, as far
- * as the type of the bucket allows.
+ * A change is not made if the value has changed since it was shown. The screen then shows the newer value, and keeps the edit.
  */
-import type { ClusterStatus } from "#built/server/http/reports/reports.js";
 import { h, html, useEffect, useRef, useState, type VNode } from "../lib/preact.js";
 import { Fork } from "../parts/fork.js";
 import { Section } from "../parts/shell.js";
 import { duration } from "../parts/words.js";
-import { batch, Refusal } from "./api.js";
-import { Failure, type KeyName } from "./texts.js";
+import { Refusal } from "./api.js";
+import { type Change, type Expiring, makeChange, type Outcome, type Shown } from "./key-change.js";
+import { Failure } from "./texts.js";
 import { base64Of, type Content, sizeOf, textOf, Value } from "./values.js";
 
-export type Expiring = Content & { readonly expiresAt?: string | undefined };
-
-export interface Stored {
-  /** None, one, or siblings. */
-  readonly contents: readonly Expiring[];
-  readonly context: string;
-}
-
-interface KeyValueProps {
-  readonly name: KeyName;
-  readonly settings: ClusterStatus["defaults"];
-  readonly stored: Stored;
+interface KeyValueProps extends Shown {
   readonly nowMs: number;
-  onChanged(): void;
+  /** The key has to be read again. */
+  onChanged(outcome: Outcome): void;
 }
 
 /** Types that take operations in the place of values, each with an example. */
@@ -36,34 +25,50 @@ const OPERATIONS: Readonly<Record<string, string>> = {
   map: '{"set": {}, "remove": []}',
 };
 const EDITED_MAX = 200_000;
+/** After so many changes in a row that came too late, the user may insist: a busy key changes faster than anybody clicks. */
+const OUTDATED_MAX = 2;
+const OUTDATED =
+  "The value has changed since you read it, so your change was not made. This is the newer value: look at it, and try again if you still want to.";
+const GONE = "The value was deleted or has expired since you read it, so your change was not made.";
+const OUTLIVED = "What you had seen is deleted, but a newer value was written meanwhile, and has stayed.";
 
 export function KeyValue(props: KeyValueProps): VNode {
   const { settings, stored, nowMs, onChanged } = props;
   const [mode, setMode] = useState<"shown" | "edited" | "deleted">("shown");
   const [isBusy, setBusy] = useState(false);
   const [error, setError] = useState<Error | undefined>(undefined);
+  const [timesOutdated, setTimesOutdated] = useState(0);
+  const [isOutlived, setOutlived] = useState(false);
   const body = useRef<HTMLElement>(null);
   // The focus is in the editor when that goes. The keyboard then goes on from here, and not from the top of the page.
   const show = () => {
     setMode("shown");
     setError(undefined);
+    setTimesOutdated(0);
     body.current?.focus({ preventScroll: true });
   };
   const { contents } = stored;
   const [first] = contents;
   const type = settings.cells ?? settings.type;
   const example = OPERATIONS[type];
-  const change = async (what: object, operation?: string) => {
+  const change = async (wanted: Change) => {
     setBusy(true);
-    const failure = await write(props, what, operation).catch((thrown: Error) => thrown);
+    const outcome = await makeChange(props, wanted).catch((thrown: Error) => thrown);
     setBusy(false);
-    if (failure !== undefined) return setError(failure);
-    show();
-    onChanged();
+    setOutlived(outcome === "outlived");
+    if (outcome instanceof Error) return setError(outcome);
+    setError(undefined);
+    if (outcome === "outdated") setTimesOutdated(timesOutdated + 1);
+    else show();
+    onChanged(outcome);
   };
   // A value that would have expired must not become one that stays.
-  const put = ({ contentType, value, expiresAt }: Expiring) =>
-    change({ contentType, value, ttl: expiresAt && `${Math.max(1, Math.round(Date.parse(expiresAt) - nowMs))}ms` });
+  const put = ({ contentType, value, expiresAt }: Expiring, isForced = false) => {
+    const ttl = expiresAt && `${Math.max(1, Math.round(Date.parse(expiresAt) - nowMs))}ms`;
+    return change({ fields: { contentType, value, ttl }, isForced });
+  };
+  const mayForce = timesOutdated >= OUTDATED_MAX;
+  const remove = (isForced: boolean) => () => change({ fields: { delete: true }, isForced });
   const button = (words: string, onClick: () => unknown, style?: string) =>
     html`<button type="button" class=${style} disabled=${isBusy} onClick=${onClick}>${words}</button>`;
   const text = first === undefined ? "" : editable(first);
@@ -72,13 +77,17 @@ export function KeyValue(props: KeyValueProps): VNode {
   const cancel = button("Cancel", show);
   const actions = {
     shown: [canEdit && button(editWords, () => setMode("edited")), first && button("Delete", () => setMode("deleted"))],
-    deleted: [button("Yes, delete it", () => change({ delete: true }), "main"), cancel],
+    deleted: [
+      first && button("Yes, delete it", remove(false), "main"),
+      first && mayForce && button("Delete whatever is there", remove(true)),
+      cancel,
+    ],
     edited: undefined,
   }[mode];
-  const save = (edited: string, contentType: string) =>
+  const save = (edited: string, contentType: string, isForced: boolean) =>
     example === undefined
-      ? put({ contentType, value: base64Of(edited), expiresAt: lastExpiry(contents) })
-      : change({}, edited);
+      ? put({ contentType, value: base64Of(edited), expiresAt: lastExpiry(contents) }, isForced)
+      : change({ fields: {}, operation: edited, isForced });
   const contentType = example === undefined ? (first?.contentType ?? "application/json") : undefined;
   const expiryOf = (expiresAt: string) => `expires in ${duration((Date.parse(expiresAt) - nowMs) / 1000)}`;
   const branch = (content: Expiring) => [
@@ -96,10 +105,12 @@ export function KeyValue(props: KeyValueProps): VNode {
     Section,
     { title: contents.length > 1 ? "Values" : "Value", note, actions },
     html`<div class="stack" ref=${body} tabindex="-1">
+      ${timesOutdated > 0 && html`<p class="wrong" role="alert" key=${timesOutdated}>${first === undefined ? GONE : OUTDATED}</p>`}
+      ${isOutlived && first && html`<p class="wrong" role="alert">${OUTLIVED}</p>`}
       ${contents.length > 1 && h(Fork, {}, contents.map(branch))}
       ${contents.length === 1 && first && h(Value, { content: first, form: "full" })}
       ${first === undefined && mode === "shown" && html`<p class="quiet">Nothing is stored here.</p>`}
-      ${mode === "edited" && h(Editor, { text: example ?? text ?? "", contentType, isBusy, cancel, onSave: save })}
+      ${mode === "edited" && h(Editor, { text: example ?? text ?? "", contentType, isBusy, mayForce, cancel, onSave: save })}
       ${error && h(Failure, { what: failed, error })}
     </div>`,
   );
@@ -125,11 +136,13 @@ interface EditorProps {
   /** Undefined: the text is an operation. */
   readonly contentType: string | undefined;
   readonly isBusy: boolean;
+  /** Offers to save whatever the key holds by now. */
+  readonly mayForce: boolean;
   readonly cancel: VNode;
-  onSave(text: string, contentType: string): void;
+  onSave(text: string, contentType: string, isForced: boolean): void;
 }
 
-function Editor({ text: first, contentType: firstType, isBusy, cancel, onSave }: EditorProps): VNode {
+function Editor({ text: first, contentType: firstType, isBusy, mayForce, cancel, onSave }: EditorProps): VNode {
   const [text, setText] = useState(first);
   const [contentType, setContentType] = useState(firstType ?? "application/json");
   const field = useRef<HTMLTextAreaElement>(null);
@@ -137,7 +150,7 @@ function Editor({ text: first, contentType: firstType, isBusy, cancel, onSave }:
   const mistake = /[/+]json\b/.test(contentType) ? jsonMistake(text) : undefined;
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
-    onSave(text, contentType);
+    onSave(text, contentType, event.submitter?.getAttribute("name") === "force");
   };
   const typed = (set: (text: string) => void) => (event: InputEvent) => set((event.target as HTMLInputElement).value);
   return html`<form class="stack editor" onSubmit=${submit}>
@@ -146,7 +159,9 @@ function Editor({ text: first, contentType: firstType, isBusy, cancel, onSave }:
     </label>
     ${firstType !== undefined && html`<label>Content type<input required value=${contentType} onInput=${typed(setContentType)} /></label>`}
     <div class="actions">
-      <button type="submit" class="main" disabled=${isBusy || mistake !== undefined}>Save</button>${cancel}
+      <button type="submit" class="main" disabled=${isBusy || mistake !== undefined}>Save</button>
+      ${mayForce && html`<button type="submit" name="force" disabled=${isBusy || mistake !== undefined}>Save over whatever is there</button>`}
+      ${cancel}
       <span class="quiet small" role="status">${mistake && `This is no JSON: ${mistake}`}</span>
     </div>
   </form>`;
@@ -159,17 +174,4 @@ function jsonMistake(text: string): string | undefined {
   } catch (error) {
     return (error as Error).message;
   }
-}
-
-/** Throws why it was not done. `operation` is JSON, and is sent as it was typed, so that its numbers keep their digits. */
-async function write({ name, settings, stored }: KeyValueProps, what: object, operation?: string): Promise<undefined> {
-  const { context, contents } = stored;
-  const ifUnchanged = contents.length === 0 ? { ifAbsent: true } : { ifVersion: context };
-  const item = JSON.stringify({ ...name, ...what, ...(settings.writes === "agreed" ? ifUnchanged : { context }) });
-  const [result] = await batch(
-    `{"writes":[${operation === undefined ? item : `{"op":${operation},${item.slice(1)}`}]}`,
-  );
-  if (result?.status === 412) throw new Error("somebody else has changed the key meanwhile; read it again");
-  if (result !== undefined && result.status < 400) return;
-  throw new Refusal(result?.status ?? 0, result?.detail ?? "the node has not said why", result?.mayHaveApplied);
 }

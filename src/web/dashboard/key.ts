@@ -1,5 +1,5 @@
 /**
- * One key: its value, what each owner holds, and the way of the read. Looking at it repairs nothing, so that a
+ * One key: its value, what each owner holds, and the trace of the read. Looking at it repairs nothing, so that a
  * difference between the owners stays to be seen.
  */
 import type { ReplicasReport } from "#built/server/http/reports/reports.js";
@@ -10,9 +10,10 @@ import { Section } from "../parts/shell.js";
 import { type Call, callsOf, needOf } from "../parts/trace.js";
 import { Way } from "../parts/way.js";
 import { count, list, shellWord } from "../parts/words.js";
-import { ask, batch, type Loaded, queryOf, refusalOf, send, useLoaded } from "./api.js";
+import { ask, type Loaded, queryOf, refusalOf, send, useLoaded } from "./api.js";
 import { settingsOf } from "./buckets.js";
-import { type Expiring, KeyValue, type Stored } from "./key-value.js";
+import { type Outcome, readStored, type Stored } from "./key-change.js";
+import { KeyValue } from "./key-value.js";
 import { ago, Failure, type KeyName, whenLoaded } from "./texts.js";
 import { key64Of, Value } from "./values.js";
 
@@ -54,6 +55,11 @@ export function Key({ overview, name }: { readonly overview: Overview; readonly 
     setRepairFailure(answer instanceof Error ? answer : isAnswer(answer) ? undefined : await refusalOf(answer));
     again();
   };
+  const onChanged = (outcome: Outcome) => {
+    // One replica may not have the newer value that the screen must show.
+    if (outcome !== "done" && level === "ONE" && reached.length >= needOf("QUORUM", copies)) setLevel("QUORUM");
+    again();
+  };
   const isBehind = owners.some(({ state }) => state === "behind");
   const settings = settingsOf(cluster, name.bucket);
   const copies = owners.length || copiesOf(settings.replication);
@@ -73,7 +79,7 @@ export function Key({ overview, name }: { readonly overview: Overview; readonly 
         ${
           stored === undefined
             ? h(Section, { title: "Value" }, h(Failure, { what: "The read has failed", error: failure as Error }))
-            : h(KeyValue, { name, settings, stored, nowMs: at, onChanged: again })
+            : h(KeyValue, { name, settings, stored, level: look.value.level, nowMs: at, onChanged })
         }
         ${h(
           Section,
@@ -89,7 +95,8 @@ export function Key({ overview, name }: { readonly overview: Overview; readonly 
       ${h(
         Section,
         {
-          title: "The way of this read",
+          title: "Trace of this read",
+          note: "which replica answered when",
           actions: html`${h(Choice, { name: "How many must answer", of: ["ONE", "QUORUM", "ALL"], value: level, onPick: setLevel })}
             <button type="button" onClick=${again}>Read again</button>`,
         },
@@ -140,16 +147,17 @@ function sentenceOf({ replicas: { value: owners = [] }, stored }: Look): Compone
 
 function holderOf({ node, state, values, written, rebuilding }: Replica, nowMs: number): VNode {
   const isKnown = state === "same" || state === "behind";
-  const nothing = written === undefined ? "nothing" : "deleted or expired";
+  const holds = state === "same" && values.length === 0 ? "has no value" : HOLDS[state];
+  const nothing = written !== undefined ? "deleted or expired" : state === "behind" && "nothing";
   return html`<li class=${state}>
     <b class="mono">${node}</b>
     <div>
       <p>
-        <span class="holds">${HOLDS[state]}${rebuilding && ", and is still fetching its data"}</span>
+        <span class="holds">${holds}${rebuilding && ", and is still fetching its data"}</span>
         ${written && html`<span class="quiet small">written ${ago(written.time, nowMs)}${written.node && ` through ${written.node}`}</span>`}
       </p>
       ${values.map((content) => h(Value, { content, form: "short" }))}
-      ${isKnown && values.length === 0 && html`<p class="quiet small">${nothing}</p>`}
+      ${isKnown && values.length === 0 && nothing && html`<p class="quiet small">${nothing}</p>`}
     </div>
   </li>`;
 }
@@ -179,10 +187,8 @@ async function lookAt(name: KeyName, level: string): Promise<Look> {
     return { ...about, stored: undefined, failure };
   }
   void answer.body?.cancel();
-  // Only a batch tells when values expire, and a change must keep that.
-  const request = { reads: [name], r: level, readRepair: "never", merge: "never", details: true };
-  const [result] = await batch<Expiring & { siblings?: Expiring[]; context?: string }>(JSON.stringify(request));
-  if (result?.context === undefined) return { ...about, stored: undefined, failure: new Error(result?.detail) };
-  const contents = result.status === 200 ? [result] : (result.siblings ?? []);
-  return { ...about, stored: { contents, context: result.context }, failure: undefined };
+  return readStored(name, level).then(
+    (stored) => ({ ...about, stored, failure: undefined }),
+    (failure: Error) => ({ ...about, stored: undefined, failure }),
+  );
 }

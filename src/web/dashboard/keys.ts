@@ -3,13 +3,14 @@
  */
 import type { Overview } from "#built/server/http/reports/survey-reports.js";
 import { type ComponentChildren, h, html, useEffect, useState, type VNode } from "../lib/preact.js";
+import { useHistoryState } from "../parts/hooks.js";
 import { linkTo, Section } from "../parts/shell.js";
 import { ask, listKeys, queryOf, useLoaded } from "./api.js";
 import { bucketNames, settingsOf } from "./buckets.js";
 import { CellChoice, type CellQuery } from "./cell-choice.js";
 import { Key } from "./key.js";
 import { type Column, table } from "./table.js";
-import { whenLoaded } from "./texts.js";
+import { keyText, whenLoaded } from "./texts.js";
 import { type Content, key64Of, Value } from "./values.js";
 
 type Cell = Partial<Content> & { readonly sort: string; readonly siblings?: readonly Content[] };
@@ -38,11 +39,15 @@ export function Keys({
     if (settingsOf(cluster, bucket).type === "row" && sort === undefined)
       return h(Cells, { key: place, bucket, row: key });
     const cell = html`<p class="quiet key">
-      The cell <bdi class="mono">${sort}</bdi> of <a href=${linkTo("keys", bucket, key)}>this row</a>
+      The cell <span class="mono">${keyText(sort ?? "")}</span> of <a href=${linkTo("keys", bucket, key)}>this row</a>
     </p>`;
     return [sort !== undefined && cell, h(Key, { key: place, overview, name: { bucket, key, sort } })];
   };
-  return html`<div class="stack"><h1 class="hidden">Keys</h1>${h(Lookup, { bucket, name: key })}${content()}</div>`;
+  const unknown =
+    bucket !== "" &&
+    !bucketNames(cluster).includes(bucket) &&
+    html`<p class="quiet key">No bucket <bdi class="mono">${bucket}</bdi> is known here. Check its spelling: a write would begin it, with the default settings.</p>`;
+  return html`<div class="stack"><h1 class="hidden">Keys</h1>${h(Lookup, { bucket, name: key })}${unknown}${content()}</div>`;
 }
 
 function Lookup({ bucket, name }: { readonly bucket: string; readonly name: string }): VNode {
@@ -80,7 +85,7 @@ function usePages<Page extends { readonly next: string | null }>(
   load: (start: string | undefined) => Promise<Page>,
   draw: (page: Page) => ComponentChildren,
 ): Pages {
-  const [starts, setStarts] = useState<readonly string[]>([]);
+  const [starts, setStarts] = useHistoryState<readonly string[]>("pages", []);
   const page = useLoaded(String(starts.length), () => load(starts.at(-1)));
   const next = page.value?.next ?? null;
   const actions =
@@ -95,8 +100,7 @@ const notShown = (keys: number) =>
   html`<p class="quiet">Not shown: ${keys} more of Redis' databases 1 to 15, or with names that are not text.</p>`;
 
 function KeyList({ bucket }: { readonly bucket: string }): VNode {
-  const link = (key: string) =>
-    html`<li><a class="mono" href=${linkTo("keys", bucket, key)}><bdi>${key}</bdi></a></li>`;
+  const link = (key: string) => html`<li><a class="mono" href=${linkTo("keys", bucket, key)}>${keyText(key)}</a></li>`;
   const { actions, content } = usePages(
     (after) => listKeys(bucket, after, PAGE_ITEMS),
     ({ keys, keys64 = [] }) =>
@@ -112,7 +116,7 @@ function Cells({ bucket, row: key }: { readonly bucket: string; readonly row: st
   const columns: Column<Cell>[] = [
     {
       title: "Cell",
-      cell: ({ sort }) => html`<a class="mono key" href=${linkTo("keys", bucket, key, sort)}><bdi>${sort}</bdi></a>`,
+      cell: ({ sort }) => html`<a class="mono key" href=${linkTo("keys", bucket, key, sort)}>${keyText(sort)}</a>`,
     },
     {
       title: "Value",

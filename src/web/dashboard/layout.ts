@@ -15,6 +15,8 @@ import { ago, bytesText, whenLoaded, withCode } from "./texts.js";
 type Change = NonNullable<LayoutReport["change"]>;
 
 const EVERY_MS = 1500;
+const ABOUT_LEADER =
+  "The leader only orders changes of members and buckets, in the cluster's Raft log. Reads and writes need no leader.";
 const PHASES: Readonly<Record<string, string>> = {
   "write-both": "Writes go to old and new owners",
   copy: "New owners fetch their data",
@@ -53,7 +55,7 @@ export function Layout({ nowMs }: { readonly nowMs: number }): VNode {
       </section>`
     }
     ${staged.length > 0 && h(Plan, {})}
-    ${h(Section, { title: "Members" }, table("Members", members, MEMBER_COLUMNS))}
+    ${h(Section, { title: "Members" }, table("Members", members, MEMBER_COLUMNS), html`<p class="quiet small lacking">${ABOUT_LEADER}</p>`)}
     ${h(Log, { nowMs })}
   `;
 }

@@ -2,8 +2,9 @@
  * The screen of locks. A lock is a key of an agreed bucket with `{ holder, ttlMs }`, so they are found by listing.
  */
 import type { Overview } from "#built/server/http/reports/survey-reports.js";
-import { h, html, useState, type VNode } from "../lib/preact.js";
+import { h, html, type VNode } from "../lib/preact.js";
 import { Command } from "../parts/controls.js";
+import { useHistoryState } from "../parts/hooks.js";
 import { Head, Section } from "../parts/shell.js";
 import { count, duration } from "../parts/words.js";
 import { batch, listKeys, useLoaded } from "./api.js";
@@ -47,7 +48,7 @@ export function Locks({ overview: { cluster, at } }: { readonly overview: Overvi
 }
 
 function LocksOf({ bucket, nowMs }: { readonly bucket: string; readonly nowMs: number }): VNode {
-  const [after, setAfter] = useState<string | undefined>(undefined);
+  const [after, setAfter] = useHistoryState<string | undefined>(`locks of ${bucket}`, undefined);
   const found = useLoaded(after ?? "", () => findLocks(bucket, after), { everyMs: EVERY_MS });
   const ageMs = ({ fence }: Lock) => nowMs - fence / 1000;
   const columns: Column<Lock>[] = [

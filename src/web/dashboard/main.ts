@@ -2,7 +2,7 @@
  * The dashboard, which every node serves at `/`.
  */
 import { h, html, render, useMemo, useState, type VNode } from "../lib/preact.js";
-import { Head, type Screen, Shell } from "../parts/shell.js";
+import { Head, remembered, type Screen, Shell } from "../parts/shell.js";
 import { hasToken, setToken } from "./api.js";
 import { Buckets } from "./buckets.js";
 import { type Headline, headlineOf } from "./headline.js";
@@ -16,6 +16,15 @@ import { Nodes } from "./nodes.js";
 import { Now } from "./now.js";
 import { withCode } from "./texts.js";
 import { TokenForm } from "./token-form.js";
+
+/** A node does not know of a playground. The playground's link to the dashboard names its port, which this tab keeps. */
+function playgroundLinks(): { readonly name: string; readonly href: string }[] {
+  const given = new URLSearchParams(location.search).get("playground") ?? undefined;
+  const port = remembered("sessionStorage", "murmur-playground", given) ?? "";
+  return /^\d{1,5}$/.test(port) ? [{ name: "Playground", href: `http://127.0.0.1:${port}/` }] : [];
+}
+
+const PLAYGROUND = playgroundLinks();
 
 function Dashboard(): VNode {
   const [round, setRound] = useState(0);
@@ -46,7 +55,13 @@ function Dashboard(): VNode {
     .map(({ id, member }) => html` <a href=${`${member.url}/${location.hash}`}>${id}</a>`);
   const notice =
     trouble && html`This page is not live: ${withCode(trouble.message)}. ${links.length > 0 && ["Try", links]}`;
-  return h(Shell, { title: cluster, screens: screensOf(live, nodes, headline, trouble !== undefined), end, notice });
+  return h(Shell, {
+    title: cluster,
+    screens: screensOf(live, nodes, headline, trouble !== undefined),
+    links: PLAYGROUND,
+    end,
+    notice,
+  });
 }
 
 function screensOf(live: Live, nodes: readonly NodeView[], headline: Headline, isStale: boolean): Screen[] {

@@ -67,12 +67,7 @@ function HotKeys(): VNode {
       )}
     </ol>`;
   };
-  return h(
-    Section,
-    { title: "Asked for most" },
-    whenLoaded(top, draw),
-    h(Lacking, { missing: top.value?.missing ?? [] }),
-  );
+  return h(Section, { title: "Hot keys" }, whenLoaded(top, draw), h(Lacking, { missing: top.value?.missing ?? [] }));
 }
 
 function Healed({ nodes }: { readonly nodes: readonly NodeView[] }): VNode {

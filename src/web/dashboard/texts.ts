@@ -3,13 +3,14 @@
  */
 import type { Missing } from "#built/server/http/reports/survey-reports.js";
 import { type ComponentChildren, html, type VNode } from "../lib/preact.js";
+import { asTyped } from "../parts/command-name.js";
 import { linkTo } from "../parts/shell.js";
 import { duration, list } from "../parts/words.js";
 import type { Loaded } from "./api.js";
 
 /** A sentence of a node, where commands are in backticks. */
 export function withCode(text: string): ComponentChildren {
-  return text.split("`").map((part, index) => (index % 2 === 0 ? part : html`<code>${part}</code>`));
+  return text.split("`").map((part, index) => (index % 2 === 0 ? part : html`<code>${asTyped(part)}</code>`));
 }
 
 export function Failure({ what, error }: { readonly what: string; readonly error: Error }): VNode {
@@ -31,10 +32,21 @@ export interface KeyName {
   readonly sort?: string | undefined;
 }
 
+/** Spaces at the ends or in a row, other white space, invisible characters, and a quote that would pass for ours. */
+const MISLEADING = /^$|^[ "]| $| {2}|[^\S ]|\p{C}/u;
+
+/** A key or a sort key. One that the eye could take for another is in quotes, with escapes as in JSON. */
+export function keyText(key: string): VNode {
+  if (!MISLEADING.test(key)) return html`<bdi>${key}</bdi>`;
+  const unit = (each: string) => `\\u${each.charCodeAt(0).toString(16).padStart(4, "0")}`;
+  const quoted = JSON.stringify(key).replace(/[^\S ]|\p{C}/gu, (each) => each.split("").map(unit).join(""));
+  return html`<bdi class="quoted">${quoted}</bdi>`;
+}
+
 export function KeyLink({ name: { bucket, key, sort } }: { readonly name: KeyName }): VNode {
   const href = linkTo("keys", bucket, key, ...(sort === undefined ? [] : [sort]));
-  const cell = sort !== undefined && html` · <bdi>${sort}</bdi>`;
-  return html`<a class="mono key" href=${href}>${bucket}/<bdi>${key}</bdi>${cell}</a>`;
+  const cell = sort !== undefined && html` · ${keyText(sort)}`;
+  return html`<a class="mono key" href=${href}>${bucket}/${keyText(key)}${cell}</a>`;
 }
 
 const WHY_MISSING: Readonly<Record<Missing["why"], string>> = {

@@ -64,10 +64,10 @@ function Rows(props: WavesProps & { readonly most: Rates }): VNode {
   return html`<table class="table waves ${nodes.length > 6 ? "dense" : ""}" aria-label="Requests of each node">
     <thead><tr>
       <th scope="col">Node</th>
-      <th scope="col">Reads up, writes down<span class="wide-only">, each second</span></th>
+      <th scope="col">Reads above<span class="wide-only"> the line</span>, writes below</th>
       <th scope="col" class="right"><span class="wide-only">Requests</span>/s</th>
       <th scope="col" class="right wide-only">Slowest 1 %</th>
-      <th scope="col" class="right wide-only">Waiting for it</th>
+      <th scope="col" class="right wide-only">Hints kept for it</th>
     </tr></thead>
     <tbody>${nodes.map(rowOf)}</tbody>
     <tfoot aria-hidden="true"><tr>

@@ -2,12 +2,14 @@
  * Things to click that several screens have.
  */
 import { h, html, useEffect, useRef, useState, type VNode } from "../lib/preact.js";
+import { asTyped } from "./command-name.js";
 import { Icon } from "./marks.js";
 
 const COPIED_MS = 1500;
 
 /** A command to copy. `why` stands beside it. */
-export function Command({ text, why }: { readonly text: string; readonly why?: string | undefined }): VNode {
+export function Command({ text: command, why }: { readonly text: string; readonly why?: string | undefined }): VNode {
+  const text = asTyped(command);
   const [isCopied, setCopied] = useState(false);
   const words = useRef<HTMLElement>(null);
   useEffect(() => {

@@ -18,6 +18,16 @@ export function useMedia(query: string): boolean {
 /** Whether the page has one column. The same width is in style.css. */
 export const useNarrow = (): boolean => useMedia("(max-width: 860px)");
 
+/** State that belongs to the current entry of the browser's history, so that it is there again after Back. */
+export function useHistoryState<Value>(name: string, first: Value): readonly [Value, (value: Value) => void] {
+  const [value, setValue] = useState<Value>(history.state?.[name] ?? first);
+  const set = (next: Value) => {
+    history.replaceState({ ...history.state, [name]: next }, "");
+    setValue(next);
+  };
+  return [value, set];
+}
+
 /** The width of the element that gets the returned `ref`, in pixels; 0 until it is drawn. */
 export function useWidth(): readonly [ref: { current: HTMLElement | null }, widthPx: number] {
   const ref = useRef<HTMLElement>(null);

@@ -13,6 +13,7 @@ import type {
 } from "#built/cli/lessons/shown.js";
 import type { Scene, Walk } from "#built/cli/playground/api.js";
 import { type ComponentChildren, h, html, useEffect, useRef, useState, type VNode } from "../lib/preact.js";
+import { asTyped } from "../parts/command-name.js";
 import { useMedia } from "../parts/hooks.js";
 import { Icon } from "../parts/marks.js";
 import { Head, linkTo, remembered } from "../parts/shell.js";
@@ -120,7 +121,7 @@ function Steps({ lesson, next, scene, isBusy, trouble, act }: StepsProps): VNode
   };
   const onward = next === undefined ? linkTo() : linkTo("lessons", next.name);
   const moral = html`<p class="quiet">${prose(lesson.moral.text)}</p>
-    <pre class="value">${lesson.moral.code}</pre>
+    <pre class="value">${asTyped(lesson.moral.code)}</pre>
     <p><a href=${onward}>${next === undefined ? "Back to the playground" : `Next: ${next.title}`}</a></p>`;
   return html`<div class="lesson">
     <ol class="steps">

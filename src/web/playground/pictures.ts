@@ -3,12 +3,13 @@
  */
 import type { ForkPicture, Freshness, NodeShown, Picture, TailPicture, WayPicture } from "#built/cli/lessons/shown.js";
 import { type ComponentChildren, h, html, type VNode } from "../lib/preact.js";
+import { asTyped } from "../parts/command-name.js";
 import { useWidth } from "../parts/hooks.js";
 import { State } from "../parts/marks.js";
 import { pointsOf, Tail } from "../parts/tail.js";
 import { callsOf } from "../parts/trace.js";
 import { Way } from "../parts/way.js";
-import { count, ms } from "../parts/words.js";
+import { count, ms, number } from "../parts/words.js";
 
 export const LEVELS = ["ONE", "QUORUM", "ALL"] as const;
 const DOTS = 100;
@@ -16,7 +17,7 @@ const TAIL_HEIGHT_PX = 280;
 
 /** A sentence in which backticks mark code. */
 export function prose(text: string): ComponentChildren {
-  return text.split("`").map((part, index) => (index % 2 === 0 ? part : html`<code>${part}</code>`));
+  return text.split("`").map((part, index) => (index % 2 === 0 ? part : html`<code>${asTyped(part)}</code>`));
 }
 
 export function Failure({ text }: { readonly text: string | undefined }): VNode {
@@ -49,7 +50,7 @@ export function RequestWay({ picture }: { readonly picture: WayPicture }): Compo
   return h(Way, { trace: { asked, verb, need, copies: owners.length, calls, down } });
 }
 
-/** A dot for each read right after a write. Without `levels` it shows the empty places. */
+/** A dot for each read right after a write. The places of reads that were not made stay faint. */
 export function Fresh({ levels }: { readonly levels?: readonly Freshness[] | undefined }): VNode {
   const longestMs = Math.max(...(levels ?? []).map(({ medianMs = 0 }) => medianMs));
   const column = (level: string, { fresh = 0, stale = 0, failed = 0, medianMs }: Partial<Freshness> = {}) => {
@@ -62,16 +63,20 @@ export function Fresh({ levels }: { readonly levels?: readonly Freshness[] | und
       ${
         medianMs !== undefined &&
         html`<div class="length" style=${{ width: `${(medianMs / longestMs) * 100}%` }} />
-          <span><b>${ms(medianMs)}</b> for both</span>`
+          <span><b>${ms(medianMs)}</b> to write and read</span>`
       }
     </li>`;
   };
-  return html`<ul class="fresh-dots small quiet num">${LEVELS.map((level, index) => column(level, levels?.[index]))}</ul>`;
+  const isCutShort = levels?.some(({ fresh, stale, failed }) => fresh + stale + failed < DOTS);
+  return html`<div>
+    <ul class="fresh-dots small quiet num">${LEVELS.map((level, index) => column(level, levels?.[index]))}</ul>
+    ${isCutShort && html`<p class="small quiet">The time ran out before all ${DOTS} reads at each level were made. The faint dots are the missing ones.</p>`}
+  </div>`;
 }
 
 export function Race({ picture }: { readonly picture?: TailPicture | undefined }): VNode {
   const [ref, widthPx] = useWidth();
-  const { off = [], on = [], failed = 0 } = picture ?? {};
+  const { off = [], on = [], failed = 0, unmade = 0 } = picture ?? {};
   const named = (name: string, times: readonly number[]) =>
     times.length === 0 ? name : `${name}: 1 in 100 took ${ms(times[Math.floor(times.length * 0.99)])}`;
   const curves = [
@@ -80,6 +85,11 @@ export function Race({ picture }: { readonly picture?: TailPicture | undefined }
   ] as const;
   return html`<div ref=${ref}>
     ${widthPx > 0 && h(Tail, { curves, widthPx, heightPx: TAIL_HEIGHT_PX })}
+    ${
+      unmade > 0 &&
+      html`<p class="small wrong">The time ran out after ${count(off.length + on.length + failed, "read")}, and ${number(unmade)} were
+        not made. The machine is too busy, or the cluster too slow, for this run to tell what hedging gains.</p>`
+    }
     ${failed > 0 && html`<p class="small wrong">${count(failed, "read")} failed, and are not drawn.</p>`}
   </div>`;
 }

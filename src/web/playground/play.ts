@@ -57,12 +57,12 @@ function Nodes({
   refresh(): Promise<void>;
   toggle: VNode;
 }): ComponentChildren {
-  const { failure, run } = useWork();
+  const { isBusy, failure, run } = useWork();
   const beats = scene.seconds.map((seconds) => seconds.map((second) => second ?? undefined));
   const most = mostOf(beats.flatMap((each) => each.slice(-WAVE_SECONDS)));
   const isWhole = scene.nodes.every(({ state }) => state === "up");
   const healAll = () => run(() => post("heal").finally(refresh));
-  const actions = html`${toggle}<button type="button" aria-disabled=${isWhole} onClick=${healAll}>Heal all</button>`;
+  const actions = html`${toggle}<button type="button" aria-disabled=${isWhole || isBusy} onClick=${healAll}>${isBusy ? "Healing…" : "Heal all"}</button>`;
   const rows = scene.nodes.map((node, index) => {
     const hints = scene.kept.filter(({ owner }) => owner === node.id).reduce((sum, kept) => sum + kept.hints, 0);
     return h(NodeRow, { key: node.id, node, hints, beats: beats[index] ?? [], most, refresh });
@@ -101,7 +101,9 @@ function NodeRow({ node, hints, beats, most, refresh }: NodeRowProps): VNode {
   return html`<li class="actor">
     ${h(Name, { node })}
     ${hints > 0 ? h(Notes, { hints, most: 48, words }) : h(Wave, { beats, seconds, most, isSmall: true })}
-    <div class="acts" role="group" aria-label=${node.id} tabindex="-1">${offers.map(button)}</div>
+    <div class="acts" role="group" aria-label=${node.id} tabindex="-1">
+      ${node.isOutside ? html`<span class="quiet small">Started elsewhere: stop it there.</span>` : offers.map(button)}
+    </div>
     ${h(Failure, { text: failure })}
   </li>`;
 }
@@ -176,7 +178,7 @@ function useExperiment<Result>(name: string, word: string) {
 function Freshness(): ComponentChildren {
   const { result, actions, failure } = useExperiment<FreshPicture>("measure", "Measure");
   const words =
-    "Each dot is a read right after a write, through another node. Hollow: it got an older value. Meanwhile each message between nodes takes 5 ms.";
+    "Each dot is a read right after a write, through another node. A red ring: it got an older value. Meanwhile each message between nodes takes 5 ms.";
   const picture = h(Fresh, { levels: result?.levels });
   return h(Section, { title: "Fresh or fast?", actions }, html`<p class="about quiet">${words}</p>`, failure, picture);
 }

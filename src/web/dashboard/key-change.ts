@@ -1,0 +1,84 @@
+/**
+ * Reads and changes the value of a key. A change is made only while the key has the value that its user has seen.
+ *
+ * In an agreed bucket that is a condition of the write. Other buckets have no conditions, and a register takes any later write
+ * whatever its context is. So the key is read again just before the write.
+ */
+import type { ClusterStatus } from "#built/server/http/reports/reports.js";
+import { batch, Refusal } from "./api.js";
+import type { KeyName } from "./texts.js";
+import type { Content } from "./values.js";
+
+export type Expiring = Content & { readonly expiresAt?: string | undefined };
+
+export interface Stored {
+  /** None, one, or siblings. */
+  readonly contents: readonly Expiring[];
+  readonly context: string;
+}
+
+/** A key as its screen shows it. */
+export interface Shown {
+  readonly name: KeyName;
+  readonly settings: ClusterStatus["defaults"];
+  readonly stored: Stored;
+  /** The consistency level of the read on the screen. */
+  readonly level: string;
+}
+
+export interface Change {
+  /** The fields of a write in a batch. */
+  readonly fields: { readonly delete?: true } & Partial<Content> & { readonly ttl?: string | undefined };
+  /** It is JSON, and is sent as it was typed, so that its numbers keep their digits. */
+  readonly operation?: string;
+  /** The user wants it whatever the key holds by now. */
+  readonly isForced?: boolean;
+}
+
+/** `outdated`: nothing was written, because the value has changed. `outlived`: a newer value has stayed after a delete. */
+export type Outcome = "done" | "outdated" | "outlived";
+
+/** Only a batch tells when values expire, and a change must keep that. Throws why the read has failed. */
+export async function readStored(name: KeyName, level: string): Promise<Stored> {
+  const request = { reads: [name], r: level, readRepair: "never", merge: "never", details: true };
+  const [result] = await batch<Expiring & { siblings?: Expiring[]; context?: string }>(JSON.stringify(request));
+  if (result?.context === undefined) throw new Error(result?.detail);
+  return { contents: result.status === 200 ? [result] : (result.siblings ?? []), context: result.context };
+}
+
+/** Throws why the change has failed. */
+export async function makeChange(shown: Shown, change: Change): Promise<Outcome> {
+  const isAgreed = shown.settings.writes === "agreed";
+  const base = isAgreed && !change.isForced ? shown.stored : await readAgain(shown);
+  if (!change.isForced && summaryOf(base) !== summaryOf(shown.stored)) return "outdated";
+  const { context, contents } = base;
+  const ifUnchanged = contents.length === 0 ? { ifAbsent: true } : { ifVersion: context };
+  const item = JSON.stringify({ ...shown.name, ...change.fields, ...(isAgreed ? ifUnchanged : { context }) });
+  const [result] = await batch(
+    `{"writes":[${change.operation === undefined ? item : `{"op":${change.operation},${item.slice(1)}`}]}`,
+  );
+  if (result?.status === 412) return "outdated";
+  if (result === undefined || result.status >= 400)
+    throw new Refusal(result?.status ?? 0, result?.detail ?? "the node has not said why", result?.mayHaveApplied);
+  const after = change.fields.delete ? await readAgain(shown).catch(() => undefined) : undefined;
+  return after !== undefined && after.contents.length > 0 ? "outlived" : "done";
+}
+
+/** One replica may lack the newer value, so a quorum is asked. The level of the screen is the last resort. */
+async function readAgain({ name, level }: Shown): Promise<Stored> {
+  try {
+    if (level !== "ONE") return await readStored(name, level);
+    return await readStored(name, "QUORUM").catch(() => readStored(name, level));
+  } catch (error) {
+    // This is no Refusal, because no write was sent that could have been applied.
+    throw new Error(`the key could not be read to see whether it has changed (${(error as Error).message})`);
+  }
+}
+
+/** All that the screen shows of a value, and that a change would replace. */
+function summaryOf({ contents }: Stored): string {
+  return contents
+    .map(({ contentType, value, expiresAt }) => JSON.stringify([contentType, value, expiresAt]))
+    .sort()
+    .join();
+}
