@@ -123,6 +123,16 @@ describe("the playground", { skip }, () => {
     assert.equal((await cluster.get("n1", "users", "ada", "?r=ONE")).status, 200);
   });
 
+  test("the dashboard that it opens links back", async () => {
+    await page.getByRole("link", { name: "Dashboard" }).click();
+    await page.waitForURL(`${cluster.url("n1")}/**`);
+    await page.getByRole("link", { name: "Playground" }).waitFor();
+    await tab.look("dashboard-of-playground");
+    await page.getByRole("link", { name: "Playground" }).click();
+    await button("Write").waitFor();
+    tab.assertQuiet();
+  });
+
   test("a write and a read show their way, and a slow node is in it", async () => {
     await button("Write").waitFor();
     await send("Write", "ALL", /You have written/);
@@ -245,10 +255,8 @@ describe("the playground", { skip }, () => {
     await page.goto(`${url}/#/`);
     await button("Pause n1").click();
     await seen(rowOf("n1"), "paused");
-    await page.getByRole("link", { name: "Dashboard" }).click();
-    await page.waitForURL(`${cluster.url("n2")}/**`);
-    await page.getByRole("link", { name: "Playground" }).click();
-    await seen(rowOf("n1"), "paused");
+    const { headers } = await fetch(`${url}/dashboard`, { redirect: "manual" });
+    assert.equal(new URL(headers.get("location") ?? "").origin, cluster.url("n2"));
     tab.assertQuiet();
     up.process.kill("SIGINT");
     const { code, stderr } = await up.ended;

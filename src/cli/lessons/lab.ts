@@ -30,6 +30,8 @@ const BUCKETS = {
 
 /** The deadline is long, so that a busy machine does not turn an answer into a timeout. */
 const LIMITS = { peerSilenceMsMax: SILENCE_MS, requestDeadlineMs: 10_000, hintRetryMs: 200 };
+/** Five nodes that start at once take long on a busy machine. */
+const START_MS_MAX = 90_000;
 const WAIT_MS_MAX = 30_000;
 const REPEAT_MS = 20;
 
@@ -60,7 +62,7 @@ export class Lab {
   }
 
   static async start(): Promise<Lab> {
-    return new Lab(await startCluster({ nodes: 5, buckets: BUCKETS, limits: LIMITS }));
+    return new Lab(await startCluster({ nodes: 5, buckets: BUCKETS, limits: LIMITS, deadlineMs: START_MS_MAX }));
   }
 
   /** Ends the nodes, and deletes their data. */

@@ -70,7 +70,7 @@ export function Fresh({ levels }: { readonly levels?: readonly Freshness[] | und
   const isCutShort = levels?.some(({ fresh, stale, failed }) => fresh + stale + failed < DOTS);
   return html`<div>
     <ul class="fresh-dots small quiet num">${LEVELS.map((level, index) => column(level, levels?.[index]))}</ul>
-    ${isCutShort && html`<p class="small quiet">The time ran out before all ${DOTS} reads at each level were made. The faint dots are the missing ones.</p>`}
+    ${isCutShort && html`<p class="small quiet cut-short">The time ran out before all ${DOTS} reads at each level were made. The faint dots are the missing ones.</p>`}
   </div>`;
 }
 
@@ -87,7 +87,7 @@ export function Race({ picture }: { readonly picture?: TailPicture | undefined }
     ${widthPx > 0 && h(Tail, { curves, widthPx, heightPx: TAIL_HEIGHT_PX })}
     ${
       unmade > 0 &&
-      html`<p class="small wrong">The time ran out after ${count(off.length + on.length + failed, "read")}, and ${number(unmade)} were
+      html`<p class="small wrong cut-short">The time ran out after ${count(off.length + on.length + failed, "read")}, and ${number(unmade)} were
         not made. The machine is too busy, or the cluster too slow, for this run to tell what hedging gains.</p>`
     }
     ${failed > 0 && html`<p class="small wrong">${count(failed, "read")} failed, and are not drawn.</p>`}
