@@ -1,0 +1,94 @@
+/**
+ * Follows the pages that lead a reader step by step, and compares what their commands print. A comment above a code block
+ * says what the reader does with it:
+ *
+ *     <!-- file: NAME -->       saves it
+ *     <!-- program: NAME -->    saves it, and runs it with Node.js
+ *     <!-- run -->              pastes it into a shell
+ *     <!-- output -->           expects it from the last command; "…" stands for any text
+ *     <!-- up -->               runs `murmur up`; here the nodes are those of a test cluster, on free ports
+ */
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+import { parse } from "yaml";
+import type { ClusterOptions, TestCluster } from "../src/testing/start-cluster.js";
+import { pageText } from "./pages.js";
+import { COMMAND_MS_MAX, DETECTS_FAILURES_SLOWLY } from "./patience.js";
+import { startCluster } from "./patient-cluster.js";
+import { MAIN_FILE } from "./process-cluster.js";
+import { WALKTHROUGHS } from "./samples.js";
+
+const STEP = /^<!-- (\w+)(?:: (\S+))? -->\n```\w*\n(.*?)^```$/gms;
+
+/** A reader with a project and a cluster. */
+class Reader {
+  /** Inside the package, so that `murmurdb/…` is this checkout. */
+  private readonly folder = mkdtempSync(fileURLToPath(new URL("./walkthrough-", import.meta.url)));
+  private options: ClusterOptions = {};
+  private cluster: TestCluster | undefined;
+  private printed = "";
+
+  async follow(action: string, name: string, code: string): Promise<void> {
+    if (action === "file") return this.save(name, code);
+    if (action === "run") return this.run(code);
+    if (action === "up") return this.up();
+    if (action === "output") return this.expect(code);
+    assert.equal(action, "program");
+    this.save(name, code);
+    return this.run(`node ${name}`);
+  }
+
+  async leave(): Promise<void> {
+    await this.cluster?.stop();
+    rmSync(this.folder, { recursive: true });
+  }
+
+  private save(name: string, code: string): void {
+    if (name === "cluster.yaml") {
+      const { nodes, replication, buckets } = parse(code);
+      this.options = { nodes: nodes.length, replication, buckets };
+    }
+    const urlOf = (_: string, number: string) => (this.cluster as TestCluster).node(`n${number}`).url;
+    writeFileSync(join(this.folder, name), code.replace(/http:\/\/127\.0\.0\.1:810(\d)/g, urlOf));
+  }
+
+  private async up(): Promise<void> {
+    if (this.cluster !== undefined) return this.cluster.start();
+    this.cluster = await startCluster(this.options, DETECTS_FAILURES_SLOWLY);
+  }
+
+  private async run(commands: string): Promise<void> {
+    const { NODE_TEST_CONTEXT: _context, FORCE_COLOR: _color, ...inherited } = process.env;
+    const env = { ...inherited, MURMUR_CONFIG: this.cluster?.file };
+    const script = commands.replaceAll("npx murmur", `node "${MAIN_FILE}"`);
+    const options = { cwd: this.folder, env, timeout: COMMAND_MS_MAX };
+    const { stdout } = await promisify(execFile)("sh", ["-ec", `exec 2>&1\n${script}`], options).catch((error) =>
+      assert.fail(`${commands}\nhas failed:\n${error.stdout}`),
+    );
+    this.printed = stdout;
+  }
+
+  private expect(output: string): void {
+    const parts = output
+      .trimEnd()
+      .split("…")
+      .map((part) => part.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&"));
+    assert.match(this.printed.trimEnd(), new RegExp(`^${parts.join(".*")}$`, "s"));
+  }
+}
+
+for (const page of WALKTHROUGHS) {
+  test(`${page} works from top to bottom, and prints what it says`, async (context) => {
+    const reader = new Reader();
+    context.after(() => reader.leave());
+    const text = pageText(page);
+    const steps = [...text.matchAll(STEP)];
+    assert.doesNotMatch(text.replace(STEP, ""), /^```(?!sh\nnpm ci\n)\w/m, "only the installation is not followed");
+    for (const [, action = "", name = "", code = ""] of steps) await reader.follow(action, name, code);
+  });
+}
