@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { test } from "node:test";
 import { z } from "zod";
+import * as client from "../src/client/client.js";
 import { clusterShape } from "../src/server/cluster-file/schema.js";
 import { PROBLEMS } from "../src/server/http/problem.js";
 import { METRICS, type Metric } from "../src/server/system/metrics.js";
@@ -15,6 +16,22 @@ for (const page of Object.keys(TABLES)) {
     assert.equal(text, renewed(page, text), `${page}: \`npm run build && node dist/test/pages.js\` writes it anew`);
   });
 }
+
+test("docs/README.md leads to every page", () => {
+  const index = pageText("docs/README.md");
+  const pages = readdirSync(new URL("docs/", ROOT)).filter((name) => name.endsWith(".md") && name !== "README.md");
+  const missing = pages.filter((name) => !index.includes(`](${name}) |`));
+  assert.deepEqual(missing, []);
+});
+
+test("docs/client-reference.md has each method of a bucket, and each class that the client exports", () => {
+  const headings = pageText("docs/client-reference.md").match(/(?<=^##+ ).*/gm) as string[];
+  const declared = /^export interface Bucket \{$.*?^\}/ms.exec(pageText("src/client/options.ts"))?.[0] ?? "";
+  const methods = [...declared.matchAll(/^ {2}(\w+)[<(]/gm)].map(([, name]) => `bucket.${name}`);
+  assert.ok(methods.includes("bucket.get"));
+  const missing = [...methods, ...Object.keys(client)].filter((name) => !headings.includes(name));
+  assert.deepEqual(missing, []);
+});
 
 test("docs/configuration.md has each key of a cluster file, and no others", () => {
   const named = [...pageText("docs/configuration.md").matchAll(/^\| `([^`]+)` \| /gm)].map(([, key]) => key as string);

@@ -7,11 +7,13 @@ import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { HOUR_MS, KIB, LIMITS, MIB, MINUTE_MS, SECOND_MS, YEAR_MS } from "../src/core/config/limits.js";
 import { METRIC_GROUPS } from "../src/server/system/metrics.js";
+import { clientReference } from "./client-reference.js";
 
 export const ROOT = new URL("../../", import.meta.url);
 
 /** By page: the content of its tables, by name. */
 export const TABLES: Readonly<Record<string, Readonly<Record<string, () => string>>>> = {
+  "docs/client-reference.md": { reference: clientReference },
   "docs/limits.md": {
     limits: limitsTable,
   },
