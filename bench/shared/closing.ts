@@ -5,7 +5,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { onStopSignals } from "../../src/cli/shared/exit.js";
+import { onStopSignals } from "../../src/cli/exit.js";
 
 /** The exit code of a process that Ctrl-C has ended. */
 export const INTERRUPTED = 130;

@@ -10,8 +10,8 @@ import { existsSync, readFileSync } from "node:fs";
 if (process.argv[2] === "node") await import("../server/system/v8-flags.js");
 const [{ run }, { EXIT }, { sayFailure }] = await Promise.all([
   import("./program.js"),
-  import("./shared/exit.js"),
-  import("./shared/terminal.js"),
+  import("./exit.js"),
+  import("./output/terminal.js"),
 ]);
 
 /** In `murmur ring | head`, `head` closes the pipe early. This is no error, but an earlier failure keeps its code. */

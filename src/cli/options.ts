@@ -2,7 +2,7 @@
  * How commands are declared, and the options that several of them have.
  */
 import { Argument, type Command, Option } from "commander";
-import { dashedKey, textOfWord } from "./shared/one-line.js";
+import { dashedKey, textOfWord } from "./output/one-line.js";
 
 /** A command tells its exit code with this. */
 export type OnExit = (exitCode: number) => void;
@@ -35,13 +35,17 @@ export const IF_VERSION = () =>
   );
 export const FENCE = () =>
   new Option("--fence <token>", "only if the key has seen no higher fencing token, in such a bucket");
-export const CONTENT_TYPE = "the type of the value (default: JSON for a JSON object or list, otherwise text or bytes)";
-export const KEYS_FORMAT = `
-Keys come in the order of their tokens (hashes). One with a tab or a line break is printed as a JSON string, which
-all commands read back: murmur keys users | while IFS= read -r key; do murmur get users "$key"; done`;
 const LEVELS = "ONE, TWO, THREE, QUORUM, ALL, LOCAL_ONE, LOCAL_QUORUM, EACH_QUORUM or a number";
 export const READ_LEVEL = () => new Option("--consistency <level>", `how many replicas must answer: ${LEVELS}`);
 export const WRITE_LEVEL = () => new Option("--consistency <level>", `how many replicas must answer: ANY, ${LEVELS}`);
+
+const TOKEN_FILE = () => new Option("--token-file <file>", "a file with your access token (default: MURMUR_TOKEN)");
+
+/** Every command that talks to nodes can present a token. */
+export function withTokenOption(command: Command): void {
+  if (command.options.some(({ long }) => long === "--node")) command.addOption(TOKEN_FILE());
+  for (const each of command.commands) withTokenOption(each);
+}
 
 /** Every command that talks to nodes can be told which certificates to trust. */
 export function withCaOption(command: Command): void {

@@ -1,33 +1,55 @@
 /**
- * The program `murmur`, put together from the declarations of its commands. What a
- * command does is in the file that it imports when it runs.
+ * The program `murmur`, put together from its families of commands. Each family is a folder, whose `declare.ts` has the
+ * arguments, options and help texts. What a command does is in a file beside it, which is imported only when the command
+ * runs. All families use `connection/` to reach the cluster, and `output/` to print.
  */
 
 import { readFileSync } from "node:fs";
 import { Command, CommanderError, Help } from "commander";
-import { addBenchCommand } from "./bench-command.js";
-import { addBackupCommands, addClusterCommands, addHealthCommands } from "./cluster-commands.js";
-import { addFileCommands } from "./file-commands.js";
-import { addKeyCommands } from "./key-commands.js";
-import { addLayoutCommands } from "./layout-commands.js";
-import {
-  CONFIG,
-  DATA,
-  declare,
-  examples,
-  JSON_OUT,
-  type OnExit,
-  withCaOption,
-  withDashedKey,
-  withDashRemedy,
-} from "./options.js";
-import { addSetupCommands } from "./setup/commands.js";
-import { CommandFailure, EXIT, type ExitCode } from "./shared/exit.js";
-import { invocation } from "./shared/invocation.js";
-import { visible } from "./shared/one-line.js";
-import { print, printJson, say, sayFailure } from "./shared/terminal.js";
-import { useTokenFile } from "./shared/token.js";
-import { addTokenCommands, withTokenOption } from "./token-commands.js";
+import { addBenchCommand } from "./bench/declare.js";
+import { addBucketCommands } from "./bucket/declare.js";
+import { addLogCommands } from "./cluster-log/declare.js";
+import { addConfigCommands } from "./config/declare.js";
+import { useTokenFile } from "./connection/token.js";
+import { CommandFailure, EXIT, type ExitCode } from "./exit.js";
+import { addExportCommand } from "./export/declare.js";
+import { addImportCommand } from "./import/declare.js";
+import { invocation } from "./invocation.js";
+import { addKeyCommands } from "./keys/declare.js";
+import { addLayoutCommands } from "./layout/declare.js";
+import { addLockCommand } from "./lock/declare.js";
+import { addMaintenanceCommands } from "./maintenance/declare.js";
+import { addMonitoringCommands } from "./monitoring/declare.js";
+import { examples, type OnExit, withCaOption, withDashedKey, withDashRemedy, withTokenOption } from "./options.js";
+import { visible } from "./output/one-line.js";
+import { print, printJson, say, sayFailure } from "./output/terminal.js";
+import { addLessonCommand } from "./playground/declare.js";
+import { addRunCommands } from "./run/declare.js";
+import { addSetupCommands } from "./setup/declare.js";
+import { addSimulateCommand } from "./simulate/declare.js";
+import { addStoreCommands } from "./stores/declare.js";
+import { addTokenCommands } from "./token/declare.js";
+
+/** The families of commands, in the order of `murmur --help`. */
+const FAMILIES = [
+  addRunCommands,
+  addSetupCommands,
+  addKeyCommands,
+  addLockCommand,
+  addMonitoringCommands,
+  addMaintenanceCommands,
+  addLayoutCommands,
+  addLogCommands,
+  addBucketCommands,
+  addStoreCommands,
+  addExportCommand,
+  addImportCommand,
+  addBenchCommand,
+  addSimulateCommand,
+  addLessonCommand,
+  addConfigCommands,
+  addTokenCommands,
+];
 
 /** How the command went. */
 interface Outcome {
@@ -86,26 +108,14 @@ export function buildProgram(outcome: Outcome): Command {
     const { json, ca, tokenFile } = command.opts();
     outcome.json = json === true;
     if (tokenFile !== undefined) useTokenFile(tokenFile);
-    if (ca !== undefined) (await import("./shared/tls.js")).useCaFile(ca);
+    if (ca !== undefined) (await import("./connection/tls.js")).useCaFile(ca);
   });
   program.on("option:version", () => {
     const version = ownVersion();
     print(version);
     throw new CommanderError(EXIT.ok, "commander.version", version);
   });
-  addProcessCommands(program, onExit);
-  addSetupCommands(program, onExit);
-  addKeyCommands(program, onExit);
-  addHealthCommands(program, onExit);
-  addClusterCommands(program, onExit);
-  addLayoutCommands(program, onExit);
-  addBackupCommands(program, onExit);
-  addFileCommands(program, onExit);
-  addBenchCommand(program, onExit);
-  addSimulateCommand(program, onExit);
-  addLessonCommand(program, onExit);
-  addConfigCommands(program, onExit);
-  addTokenCommands(program, onExit);
+  for (const addFamily of FAMILIES) addFamily(program, onExit);
   withTokenOption(program);
   withCaOption(program);
   return program;
@@ -114,78 +124,6 @@ export function buildProgram(outcome: Outcome): Command {
 /** With its options, the line of `lock` would be so long that no description in the list is wrapped any more. */
 function termOf(command: Command): string {
   return command.name() === "lock" ? "lock <bucket> <name> -- <command...>" : new Help().subcommandTerm(command);
-}
-
-function addProcessCommands(program: Command, onExit: OnExit): void {
-  declare(program, "up", "start all nodes of the cluster on this machine, one process each", [
-    "murmur up",
-    "murmur up --data /tmp/murmur",
-  ])
-    .addOption(CONFIG())
-    .addOption(DATA())
-    .option("--playground <port>", "the port of the playground, on loopback (default: 8100; none with --json)")
-    .option("--no-playground", "start the nodes alone")
-    .addOption(JSON_OUT())
-    .action(async (options) => onExit(await (await import("./commands/up.js")).up(options)));
-  declare(program, "node", "run one node in the foreground", ["murmur node n1 --config /etc/murmur/cluster.yaml"])
-    .argument("<id>", "the id of a node in the cluster file")
-    .addOption(CONFIG())
-    .addOption(DATA())
-    .option(
-      "--new-cluster",
-      "for the first start of a new cluster: be ready before the other nodes are up; ignored once the node has data",
-    )
-    .addOption(JSON_OUT())
-    .action(async (id, options) => (await import("./commands/node.js")).node(id, options));
-}
-
-function addSimulateCommand(program: Command, onExit: OnExit): void {
-  declare(program, "simulate", "run simulated clusters with random faults; a seed always gives the same run", [
-    "murmur simulate --seeds 100",
-    "murmur simulate --seed 7 --trace",
-    "murmur simulate --seed 7 --shrink",
-  ])
-    .option("--seed <first>", "the seed, or the first one with --seeds", "1")
-    .option("--seeds <count>", "how many seeds to run, each of them twice", "1")
-    .option("--once", "run each seed once: twice as fast, but does not show that it repeats")
-    .option("--trace", "print every event of one seed")
-    .option("--shrink", "after a failure, find fewer steps that still fail, and print them")
-    .addOption(JSON_OUT())
-    .action(async (options) => onExit(await (await import("./commands/simulate.js")).simulate(options)));
-}
-
-function addLessonCommand(program: Command, onExit: OnExit): void {
-  declare(program, "lesson", "guess what a cluster does in trouble, and see it happen on five nodes of its own", [
-    "murmur lesson",
-    "murmur lesson quorums",
-  ])
-    .argument("[name]", "the lesson (default: list all)")
-    .addOption(JSON_OUT())
-    .action(async (name, options) => onExit(await (await import("./playground/lesson.js")).lesson(name, options)));
-}
-
-function addConfigCommands(program: Command, onExit: OnExit): void {
-  const config = declare(program, "config", "check the cluster file", ["murmur config check"]).helpCommand(false);
-  declare(
-    config,
-    "check",
-    "list the mistakes in a cluster file (exit code 2 if there are any), and warn of settings that are rarely meant",
-    ["murmur config check", "murmur config check /etc/murmur/cluster.yaml"],
-  )
-    .argument("[file]", "the cluster file (default: --config, then MURMUR_CONFIG, then the project's cluster.yaml)")
-    .addOption(CONFIG())
-    .addOption(JSON_OUT())
-    .action(async (file, options) =>
-      onExit(await (await import("./commands/cluster-file.js")).configCheck(file, options)),
-    );
-  declare(config, "limits", "list the limits: the value of each in the cluster file, its default, range and reason", [
-    "murmur config limits",
-    "murmur config limits hint",
-  ])
-    .argument("[word]", "only the limits with this word in their name or their reason")
-    .addOption(CONFIG())
-    .addOption(JSON_OUT())
-    .action(async (word, options) => onExit((await import("./commands/config-limits.js")).configLimits(word, options)));
 }
 
 function ownVersion(): string {

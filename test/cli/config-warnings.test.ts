@@ -1,7 +1,7 @@
 /** `murmur config check` warns of settings that are valid and rarely meant. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { warningsOf } from "../../src/cli/shared/config-warnings.js";
+import { warningsOf } from "../../src/cli/config/warnings.js";
 import { parseClusterFile } from "../../src/server/cluster-file/cluster-file.js";
 
 /** The warnings about a cluster of nodes in these racks; an empty rack is left out. */

@@ -9,7 +9,7 @@ import { parse } from "csv-parse/sync";
 import fc from "fast-check";
 import { csvLine, jsonLine, type Write, writeOfRow, writesOfLine } from "../../src/cli/export/exported.js";
 import { OutputFile } from "../../src/cli/export/output.js";
-import { compact, membersOf } from "../../src/cli/shared/exact-json.js";
+import { compact, membersOf } from "../../src/util/exact-json.js";
 import { temporaryFolder } from "./harness.js";
 
 const TYPES = ["application/json", "text/plain", "image/png", "application/json; charset=utf-8"];

@@ -12,8 +12,8 @@ import { join } from "node:path";
 import { PassThrough } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";
+import { within } from "../../src/cli/invocation.js";
 import { run } from "../../src/cli/program.js";
-import { within } from "../../src/cli/shared/invocation.js";
 import { PATIENT, type Pace, withPace } from "../patience.js";
 
 export const MAIN: string = fileURLToPath(new URL("../../src/cli/main.js", import.meta.url));

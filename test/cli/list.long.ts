@@ -1,7 +1,7 @@
 /** `murmur keys` and `murmur range`: they read all pages up to the limit, and print how to continue. */
 import assert from "node:assert/strict";
 import { after, before, beforeEach, test } from "node:test";
-import { textOfLine } from "../../src/cli/shared/one-line.js";
+import { textOfLine } from "../../src/cli/output/one-line.js";
 import { ProcessCluster } from "../process-cluster.js";
 import { FakeNode, murmur, problem, reply } from "./harness.js";
 

@@ -1,7 +1,7 @@
 /** Which log lines of its nodes `murmur up` shows, and when. */
 import assert from "node:assert/strict";
 import { mock, test } from "node:test";
-import { NodeLogs } from "../../src/cli/commands/up.js";
+import { NodeLogs } from "../../src/cli/run/up.js";
 
 test("a slow start shows the warnings of the nodes, and holds back the other lines until it ends", () => {
   const shown: string[] = [];

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { mkdirSync, readFileSync, realpathSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
-import { defaultFile, expectNoneLeft, projectAt } from "../../src/cli/shared/project.js";
+import { defaultFile, expectNoneLeft, projectAt } from "../../src/cli/connection/project.js";
 import type { ClusterConfig } from "../../src/core/config/cluster.js";
 import { parseClusterFile } from "../../src/server/cluster-file/cluster-file.js";
 import { murmurIn, temporaryFolder } from "./harness.js";

@@ -1,7 +1,7 @@
 /** How a command handles refused requests: the exit code, and whether it tries another node. */
 import assert from "node:assert/strict";
 import { after, before, beforeEach, describe, test } from "node:test";
-import { Cluster, exitCodeOf, problemFailure } from "../../src/cli/shared/cluster.js";
+import { Cluster, exitCodeOf, problemFailure } from "../../src/cli/connection/cluster.js";
 import { FakeNode, problem, reply } from "./harness.js";
 
 describe("refused requests", () => {

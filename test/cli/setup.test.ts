@@ -6,7 +6,7 @@ import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { certificatesIn } from "../../src/cli/setup/certificate-facts.js";
 import { newAuthority, newNodeCertificate } from "../../src/cli/setup/certificates.js";
-import { fileMistakes, fileWarnings, startTrouble } from "../../src/cli/setup/check.js";
+import { fileMistakes, fileWarnings, startTrouble } from "../../src/cli/setup/check-security-files.js";
 import { type AuthorityChange, type IssuedFiles, issueFiles, type NodeCertificate } from "../../src/cli/setup/issue.js";
 import type { ClusterConfig, TlsFiles } from "../../src/core/config/cluster.js";
 import type { Clock } from "../../src/core/ports.js";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { after, before, beforeEach, test } from "node:test";
 import { add, addToFields, editFields, setFields } from "../../src/cli/keys/add-set-map.js";
 import { resolve } from "../../src/cli/keys/resolve.js";
-import { cut } from "../../src/cli/shared/width.js";
+import { cut } from "../../src/cli/output/width.js";
 import { FakeNode, murmur, problem, reply } from "./harness.js";
 
 const base64 = (text: string | Uint8Array) => Buffer.from(text).toString("base64");

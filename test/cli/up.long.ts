@@ -8,7 +8,7 @@ import { existsSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { after, afterEach, before, test } from "node:test";
-import { runtimeTrouble } from "../../src/cli/commands/node.js";
+import { runtimeTrouble } from "../../src/cli/run/node.js";
 import { eventually } from "../eventually.js";
 import { ProcessCluster } from "../process-cluster.js";
 import { type Running, start } from "./harness.js";

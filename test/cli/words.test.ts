@@ -5,7 +5,6 @@ import { createInterface } from "node:readline";
 import { Readable } from "node:stream";
 import { test } from "node:test";
 import { withDashedKey } from "../../src/cli/options.js";
-import { buildProgram } from "../../src/cli/program.js";
 import {
   bytesLine,
   inOneLine,
@@ -18,9 +17,10 @@ import {
   valueLine,
   visible,
   wordFor,
-} from "../../src/cli/shared/one-line.js";
-import { commandLine, shellWord } from "../../src/cli/shared/terminal.js";
-import { blocksOf, cut, width } from "../../src/cli/shared/width.js";
+} from "../../src/cli/output/one-line.js";
+import { commandLine, shellWord } from "../../src/cli/output/terminal.js";
+import { blocksOf, cut, width } from "../../src/cli/output/width.js";
+import { buildProgram } from "../../src/cli/program.js";
 
 const STRANGE = [
   "plain-1.2_3",

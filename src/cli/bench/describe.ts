@@ -5,7 +5,7 @@ import { availableParallelism } from "node:os";
 import { SCAN_KEYS_MAX } from "../../testing/load/mix.js";
 import { type Histogram, PERCENTILES } from "../../testing/load/report.js";
 import type { Curve } from "../../web/parts/tail.js";
-import { counted, figure, grouped } from "../shared/terminal.js";
+import { counted, figure, grouped } from "../output/terminal.js";
 import { FAULT_TEXTS } from "./own-cluster.js";
 import type { CurvePanel } from "./svg.js";
 import type { Figures, Judged } from "./verdict.js";

@@ -13,8 +13,8 @@ import { loadClusterFile, parseClusterFile } from "../../server/cluster-file/clu
 import { TURN_MS } from "../../testing/load/plan.js";
 import { type ClusterOptions, startCluster, type TestCluster } from "../../testing/start-cluster.js";
 import { durationText } from "../../util/text.js";
-import { loadConfig } from "../shared/cluster.js";
-import { CommandFailure, EXIT, usage } from "../shared/exit.js";
+import { loadConfig } from "../connection/cluster.js";
+import { CommandFailure, EXIT, usage } from "../exit.js";
 import type { Fault } from "./settings.js";
 
 /** More nodes on one machine would measure how they wait for its cores. */

@@ -5,9 +5,9 @@ import { MIXES } from "../../testing/load/mix.js";
 import { type Distribution, KEYS_MAX, type Mix, type Turn } from "../../testing/load/plan.js";
 import { samplesFor } from "../../testing/load/report.js";
 import { type Random, shuffled } from "../../util/seeded-random.js";
-import { checkBucket, countOf } from "../shared/arguments.js";
-import type { ClusterOptions } from "../shared/cluster.js";
-import { usage } from "../shared/exit.js";
+import { checkBucket, countOf } from "../arguments.js";
+import type { ClusterOptions } from "../connection/cluster.js";
+import { usage } from "../exit.js";
 
 export type Fault = "stall" | "late" | "none";
 

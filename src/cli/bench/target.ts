@@ -19,10 +19,10 @@ import {
   problemFailure,
   sourceOf,
   urlOf,
-} from "../shared/cluster.js";
-import { usage } from "../shared/exit.js";
-import { trustedCa } from "../shared/tls.js";
-import { presentedToken, tokenHeaders } from "../shared/token.js";
+} from "../connection/cluster.js";
+import { trustedCa } from "../connection/tls.js";
+import { presentedToken, tokenHeaders } from "../connection/token.js";
+import { usage } from "../exit.js";
 import { optionsLike, settingsIn, startOwn } from "./own-cluster.js";
 import type { Settings } from "./settings.js";
 

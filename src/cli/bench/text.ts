@@ -1,8 +1,8 @@
 /**
  * A result for the terminal: settings, sentence, table, curves, counts and warnings.
  */
-import { visible } from "../shared/one-line.js";
-import { paint, table } from "../shared/terminal.js";
+import { visible } from "../output/one-line.js";
+import { paint, table } from "../output/terminal.js";
 import { countLines, distributions, FLOOR_TEXT, settingLines, tableRows } from "./describe.js";
 import { decadesOf, place, powersOf, tickText } from "./svg.js";
 import type { Judged } from "./verdict.js";

@@ -11,7 +11,7 @@ import {
   PERCENTILES,
   samplesFor,
 } from "../../testing/load/report.js";
-import { counted, figure, grouped } from "../shared/terminal.js";
+import { counted, figure, grouped } from "../output/terminal.js";
 import type { Measurement } from "./measure.js";
 import { NEVER, secondsFor } from "./settings.js";
 

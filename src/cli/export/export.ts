@@ -10,8 +10,8 @@ import type { ClusterStatus } from "../../server/http/node-api.js";
 import { utf8 } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
 import { partitionPath } from "../../util/network.js";
-import { checkBucket } from "../shared/arguments.js";
-import { sayIfUnknown, settingsIn } from "../shared/bucket-names.js";
+import { checkBucket } from "../arguments.js";
+import { sayIfUnknown, settingsIn } from "../connection/bucket-names.js";
 import {
   askJson,
   type Cluster,
@@ -21,9 +21,9 @@ import {
   limitFromRefusal,
   openCluster,
   problemFailure,
-} from "../shared/cluster.js";
-import { CommandFailure, EXIT, type ExitCode, onStopSignals, usage } from "../shared/exit.js";
-import { counted, grouped, ProgressLine, say, shown, span } from "../shared/terminal.js";
+} from "../connection/cluster.js";
+import { CommandFailure, EXIT, type ExitCode, onStopSignals, usage } from "../exit.js";
+import { counted, grouped, ProgressLine, say, shown, span } from "../output/terminal.js";
 import { COLUMNS, COLUMNS_WITH_KEY64, type Column, csvLine, jsonLine, type Write } from "./exported.js";
 import { type ExportProgress, type Output, OutputFile, Stdout } from "./output.js";
 

@@ -13,9 +13,9 @@
 
 import { isUtf8 } from "node:buffer";
 import { textOf } from "../../util/bytes.js";
+import { compact, jsonAt } from "../../util/exact-json.js";
 import { essenceOf, JSON_TYPE } from "../../util/json-value.js";
 import { parseStoredName } from "../../util/redis-keys.js";
-import { compact, jsonAt } from "../shared/exact-json.js";
 
 /** One write of a key, or of a cell of it. */
 export interface Write {

@@ -16,9 +16,9 @@ import {
   writeSync,
 } from "node:fs";
 import { gzipSync } from "node:zlib";
-import { usage } from "../shared/exit.js";
-import { invocation } from "../shared/invocation.js";
-import { say, shellWord } from "../shared/terminal.js";
+import { usage } from "../exit.js";
+import { invocation } from "../invocation.js";
+import { say, shellWord } from "../output/terminal.js";
 
 /** What must be the same when an export is resumed. */
 export interface ExportIdentity {

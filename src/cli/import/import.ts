@@ -14,13 +14,13 @@ import { existsSync } from "node:fs";
 import { JsonOp, KEY64 } from "../../client/batch.js";
 import { LEVEL_NAMES } from "../../core/config/limits.js";
 import type { ClusterStatus } from "../../server/http/node-api.js";
+import { checkBucket, countOf } from "../arguments.js";
+import { settingsIn } from "../connection/bucket-names.js";
+import { askJson, type Cluster, type ClusterOptions, openCluster } from "../connection/cluster.js";
+import { CommandFailure, EXIT, type ExitCode, onStopSignals, usage } from "../exit.js";
 import type { Write } from "../export/exported.js";
-import { checkBucket, countOf } from "../shared/arguments.js";
-import { settingsIn } from "../shared/bucket-names.js";
-import { askJson, type Cluster, type ClusterOptions, openCluster } from "../shared/cluster.js";
-import { CommandFailure, EXIT, type ExitCode, onStopSignals, usage } from "../shared/exit.js";
-import { inOneLine } from "../shared/one-line.js";
-import { counted, grouped, ProgressLine, print, printJson, say, shown, span } from "../shared/terminal.js";
+import { inOneLine } from "../output/one-line.js";
+import { counted, grouped, ProgressLine, print, printJson, say, shown, span } from "../output/terminal.js";
 import { type Batch, batchesOf, idOf, type Rejected } from "./batches.js";
 import {
   type Checkpoint,

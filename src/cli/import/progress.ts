@@ -3,7 +3,7 @@
  * later run may skip only the beginning of the file up to the first record without a result.
  */
 import { readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { usage } from "../shared/exit.js";
+import { usage } from "../exit.js";
 import type { Batch, Rejected } from "./batches.js";
 
 /** Identifies an import: `--resume` refuses the checkpoint of any other one. */

@@ -4,9 +4,12 @@
  * bad line does not end an import.
  */
 
+import { compact, jsonAt, membersOf } from "../../util/exact-json.js";
 import { JSON_TYPE, TEXT_TYPE } from "../../util/json-value.js";
 import { parseSentJson, sentInteger } from "../../util/sent-json.js";
 import { nearestName } from "../../util/text.js";
+import { keyTrouble } from "../arguments.js";
+import { usage } from "../exit.js";
 import {
   bytesOfText,
   type Change,
@@ -16,10 +19,7 @@ import {
   writeOfRow,
   writesOfLine,
 } from "../export/exported.js";
-import { keyTrouble } from "../shared/arguments.js";
-import { compact, jsonAt, membersOf } from "../shared/exact-json.js";
-import { usage } from "../shared/exit.js";
-import { shellWord, shown } from "../shared/terminal.js";
+import { shellWord, shown } from "../output/terminal.js";
 import { csvRows, type Row } from "./csv.js";
 import { jsonFormOf, jsonTexts } from "./json.js";
 import type { Source } from "./source.js";

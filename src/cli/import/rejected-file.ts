@@ -5,7 +5,7 @@
  */
 import { isUtf8 } from "node:buffer";
 import { closeSync, fstatSync, openSync, readSync, truncateSync, writeSync } from "node:fs";
-import { usage } from "../shared/exit.js";
+import { usage } from "../exit.js";
 import type { Rejected } from "./batches.js";
 
 const FIRST_BYTES = '{"place":';

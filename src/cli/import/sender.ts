@@ -8,10 +8,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { BinaryKey } from "../../client/batch.js";
 import { type BatchChange, type BatchPut, type MurmurClient, MurmurError } from "../../client/client.js";
-import type { Cluster } from "../shared/cluster.js";
-import { CommandFailure, EXIT } from "../shared/exit.js";
-import { OtherCluster, UNMET } from "../shared/expected-cluster.js";
-import { clientOf, commandFailureOf } from "../shared/library.js";
+import type { Cluster } from "../connection/cluster.js";
+import { OtherCluster, UNMET } from "../connection/expected-cluster.js";
+import { clientOf, commandFailureOf } from "../connection/library.js";
+import { CommandFailure, EXIT } from "../exit.js";
 
 export type Item = (BatchPut | BatchChange) & BinaryKey;
 

@@ -10,10 +10,10 @@ import { pipeline, Readable } from "node:stream";
 import { createGunzip } from "node:zlib";
 import iconv from "iconv-lite";
 import { nearestName } from "../../util/text.js";
-import { usage } from "../shared/exit.js";
-import { invocation } from "../shared/invocation.js";
-import { inOneLine } from "../shared/one-line.js";
-import { say } from "../shared/terminal.js";
+import { usage } from "../exit.js";
+import { invocation } from "../invocation.js";
+import { inOneLine } from "../output/one-line.js";
+import { say } from "../output/terminal.js";
 
 export type Chunks = AsyncIterable<Buffer>;
 

@@ -6,9 +6,9 @@
  * refused, and the message names the option that makes it clear.
  */
 import { nearestName } from "../../util/text.js";
+import { usage } from "../exit.js";
 import { isExportHeader } from "../export/exported.js";
-import { usage } from "../shared/exit.js";
-import { shown } from "../shared/terminal.js";
+import { shown } from "../output/terminal.js";
 import { firstRows, type Row } from "./csv.js";
 import type { Source } from "./source.js";
 

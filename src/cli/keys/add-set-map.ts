@@ -6,13 +6,13 @@
  * `--json` prints all of them.
  */
 
+import { jsonAt } from "../../util/exact-json.js";
 import { keyPath } from "../../util/network.js";
-import { settingsOf } from "../shared/bucket-names.js";
-import { type Cluster, jsonOf, problemFailure } from "../shared/cluster.js";
-import { jsonAt } from "../shared/exact-json.js";
-import { EXIT, type ExitCode, usage } from "../shared/exit.js";
-import { inJsonLine, jsonLine } from "../shared/one-line.js";
-import { counted, print, say, shellWord } from "../shared/terminal.js";
+import { settingsOf } from "../connection/bucket-names.js";
+import { type Cluster, jsonOf, problemFailure } from "../connection/cluster.js";
+import { EXIT, type ExitCode, usage } from "../exit.js";
+import { inJsonLine, jsonLine } from "../output/one-line.js";
+import { counted, print, say, shellWord } from "../output/terminal.js";
 import { changeHeaders, target, traceHeader, type WriteOptions } from "./get-put.js";
 
 /** The answer to an update. */

@@ -2,12 +2,11 @@
  * `murmur delete`: one key or cell, many keys, or all cells of a key.
  */
 import { keyPath, partitionPath } from "../../util/network.js";
-import { checkBucket, checkKey } from "../shared/arguments.js";
-import { askJson, type Cluster, problemFailure } from "../shared/cluster.js";
-import { CommandFailure, EXIT, type ExitCode, usage } from "../shared/exit.js";
-import { batchesOf, keysOf } from "../shared/given-keys.js";
-import { textOfWord } from "../shared/one-line.js";
-import { counted, printJson, say, shown } from "../shared/terminal.js";
+import { checkBucket, checkKey } from "../arguments.js";
+import { askJson, type Cluster, problemFailure } from "../connection/cluster.js";
+import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
+import { textOfWord } from "../output/one-line.js";
+import { counted, printJson, say, shown } from "../output/terminal.js";
 import {
   changeHeaders,
   conditionHeaders,
@@ -18,6 +17,7 @@ import {
   type WriteOptions,
   written,
 } from "./get-put.js";
+import { batchesOf, keysOf } from "./given-keys.js";
 
 interface DeleteOptions extends WriteOptions {
   readonly cells?: boolean;

@@ -7,7 +7,7 @@
 import { isUtf8 } from "node:buffer";
 import { keyPath } from "../../util/network.js";
 import { parseDurationMs } from "../../util/text.js";
-import { checkBucket } from "../shared/arguments.js";
+import { checkBucket } from "../arguments.js";
 import {
   type Cluster,
   type ClusterResponse,
@@ -15,13 +15,13 @@ import {
   jsonOf,
   limitFromRefusal,
   problemFailure,
-} from "../shared/cluster.js";
-import { CommandFailure, EXIT, type ExitCode, usage } from "../shared/exit.js";
-import { type BatchLimits, batchesOf, keysOf } from "../shared/given-keys.js";
-import { invocation } from "../shared/invocation.js";
-import { bytesLine, inOneLine, keyLine, valueLine, visible } from "../shared/one-line.js";
-import { print, printJson, say, shown } from "../shared/terminal.js";
+} from "../connection/cluster.js";
+import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
+import { invocation } from "../invocation.js";
+import { bytesLine, inOneLine, keyLine, valueLine, visible } from "../output/one-line.js";
+import { print, printJson, say, shown } from "../output/terminal.js";
 import { ENVELOPE_TYPE, isTextType, openForKeys, type ReadOptions } from "./get-put.js";
+import { type BatchLimits, batchesOf, keysOf } from "./given-keys.js";
 
 /** The result of one key in the answer to a batch. */
 interface Result {

@@ -8,8 +8,8 @@ import { isUtf8 } from "node:buffer";
 import { fstatSync, readFileSync } from "node:fs";
 import { keyPath } from "../../util/network.js";
 import { parseDurationMs } from "../../util/text.js";
-import { checkBucket, checkKey } from "../shared/arguments.js";
-import { settingsOf } from "../shared/bucket-names.js";
+import { checkBucket, checkKey } from "../arguments.js";
+import { settingsOf } from "../connection/bucket-names.js";
 import {
   type Cluster,
   type ClusterOptions,
@@ -17,13 +17,13 @@ import {
   jsonOf,
   openCluster,
   problemFailure,
-} from "../shared/cluster.js";
-import { CommandFailure, EXIT, type ExitCode, usage } from "../shared/exit.js";
-import { invocation } from "../shared/invocation.js";
-import { visible, wordFor } from "../shared/one-line.js";
-import { drawTrace, serverTimingLines, type TraceLine, toldOf } from "../shared/request-trace.js";
-import { printSiblings, type Sibling } from "../shared/siblings.js";
-import { commandLine, counted, printJson, say, shellWord, shown } from "../shared/terminal.js";
+} from "../connection/cluster.js";
+import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
+import { invocation } from "../invocation.js";
+import { visible, wordFor } from "../output/one-line.js";
+import { drawTrace, serverTimingLines, type TraceLine, toldOf } from "../output/request-trace.js";
+import { commandLine, counted, printJson, say, shellWord, shown } from "../output/terminal.js";
+import { printSiblings, type Sibling } from "./siblings.js";
 
 export interface KeyOptions extends ClusterOptions {
   readonly consistency?: string;

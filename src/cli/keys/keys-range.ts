@@ -5,16 +5,16 @@
 
 import { isUtf8 } from "node:buffer";
 import { partitionPath } from "../../util/network.js";
-import { checkBucket, checkKey } from "../shared/arguments.js";
-import { sayIfUnknown } from "../shared/bucket-names.js";
-import { askJson, type Cluster, type ClusterRequest } from "../shared/cluster.js";
-import { EXIT, type ExitCode } from "../shared/exit.js";
-import { invocation } from "../shared/invocation.js";
-import { jsonLine, keyBeforeZero, keyLine, sortLine, wordFor } from "../shared/one-line.js";
-import { type Listing, printPages } from "../shared/pages.js";
-import { contentLine, type Sibling } from "../shared/siblings.js";
-import { counted, printJson, say, shellWord } from "../shared/terminal.js";
+import { checkBucket, checkKey } from "../arguments.js";
+import { sayIfUnknown } from "../connection/bucket-names.js";
+import { askJson, type Cluster, type ClusterRequest } from "../connection/cluster.js";
+import { EXIT, type ExitCode } from "../exit.js";
+import { invocation } from "../invocation.js";
+import { jsonLine, keyBeforeZero, keyLine, sortLine, wordFor } from "../output/one-line.js";
+import { counted, printJson, say, shellWord } from "../output/terminal.js";
 import { type KeyOptions, openForKeys } from "./get-put.js";
+import { type Listing, printPages } from "./pages.js";
+import { contentLine, type Sibling } from "./siblings.js";
 
 interface ListOptions extends KeyOptions {
   readonly limit?: string;

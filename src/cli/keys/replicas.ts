@@ -3,12 +3,12 @@
  * nothing, so it shows replicas that differ for as long as they do.
  */
 import type { ReplicasReport, StampReport } from "../../server/http/node-api.js";
-import { jsonOf, problemFailure } from "../shared/cluster.js";
-import { CommandFailure, EXIT, type ExitCode } from "../shared/exit.js";
-import { contentLine } from "../shared/siblings.js";
-import { paint, print, printJson, say, shown, table } from "../shared/terminal.js";
-import { withLastCut } from "../shared/width.js";
+import { jsonOf, problemFailure } from "../connection/cluster.js";
+import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
+import { paint, print, printJson, say, shown, table } from "../output/terminal.js";
+import { withLastCut } from "../output/width.js";
 import { type ReadOptions, target } from "./get-put.js";
+import { contentLine } from "./siblings.js";
 
 type Copy = ReplicasReport["replicas"][number];
 

@@ -8,11 +8,10 @@
  */
 
 import { keyPath } from "../../util/network.js";
-import { EXIT, type ExitCode, usage } from "../shared/exit.js";
-import { invocation } from "../shared/invocation.js";
-import { wordFor } from "../shared/one-line.js";
-import { printSiblings, type Sibling } from "../shared/siblings.js";
-import { commandLine, printJson, say } from "../shared/terminal.js";
+import { EXIT, type ExitCode, usage } from "../exit.js";
+import { invocation } from "../invocation.js";
+import { wordFor } from "../output/one-line.js";
+import { commandLine, printJson, say } from "../output/terminal.js";
 import {
   changeHeaders,
   contentTypeOf,
@@ -24,6 +23,7 @@ import {
   type WriteOptions,
   written,
 } from "./get-put.js";
+import { printSiblings, type Sibling } from "./siblings.js";
 
 interface ResolveOptions extends WriteOptions {
   readonly pick?: string;

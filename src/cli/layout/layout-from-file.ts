@@ -5,7 +5,7 @@
 import type { ClusterConfig, Replication } from "../../core/config/cluster.js";
 import { replicationText } from "../../core/ring/ring.js";
 import type { LayoutReport } from "../../server/http/reports/layout-reports.js";
-import { usage } from "../shared/exit.js";
+import { usage } from "../exit.js";
 
 interface Edit {
   readonly verb: "add" | "remove" | "set";

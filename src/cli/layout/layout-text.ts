@@ -1,12 +1,14 @@
 /**
  * The status of the layout, for people.
  */
+
 import type { Replication } from "../../core/config/cluster.js";
 import { replicationText } from "../../core/ring/ring.js";
+import type { ClusterStatus } from "../../server/http/node-api.js";
 import type { LayoutReport } from "../../server/http/reports/layout-reports.js";
 import { bytesText } from "../../util/text.js";
-import { visible } from "../shared/one-line.js";
-import { grouped, paint, span, table } from "../shared/terminal.js";
+import { visible } from "../output/one-line.js";
+import { grouped, paint, span, table } from "../output/terminal.js";
 
 export function statusText(report: LayoutReport): string {
   const { version, members, placements, staged, change, waitsFor, obstacles = [] } = report;
@@ -44,4 +46,17 @@ function phaseText({ change }: LayoutReport): string {
   if (phase !== "copy") return `phase ${phase}`;
   const left = leftMs === undefined ? "" : `, about ${span(leftMs)} left`;
   return `phase copy, ${Math.floor(100 * done)} % done, ${bytesText(copiedBytes)} copied${left}`;
+}
+
+/** The first characters of the digest are enough to see whether two nodes have the same layout. */
+export function layoutText({ version, digest }: ClusterStatus["layout"]): string {
+  return `layout ${version} (${digest.slice(0, 8)})`;
+}
+
+/** `3`, or `dc1: 3, dc2: 2`. */
+export function replicaCountsText(replication: unknown): string {
+  if (typeof replication !== "object" || replication === null) return String(replication);
+  return Object.entries(replication)
+    .map(([datacenter, count]) => `${datacenter}: ${count}`)
+    .join(", ");
 }

@@ -5,9 +5,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { LayoutReport, PlanReport } from "../../server/http/reports/layout-reports.js";
 import { bytesText, parseDurationMs } from "../../util/text.js";
-import { type AskLog, openLog } from "../shared/changes.js";
-import { type ClusterOptions, configPath, loadConfig, Unanswered } from "../shared/cluster.js";
-import { CommandFailure, EXIT, type ExitCode, usage } from "../shared/exit.js";
+import { type AskLog, openLog } from "../cluster-log/requests.js";
+import { type ClusterOptions, configPath, loadConfig, Unanswered } from "../connection/cluster.js";
+import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
 import {
   commandLine,
   counted,
@@ -18,7 +18,7 @@ import {
   printJson,
   say,
   table,
-} from "../shared/terminal.js";
+} from "../output/terminal.js";
 import { editsForFile } from "./layout-from-file.js";
 import { progressText, statusText } from "./layout-text.js";
 

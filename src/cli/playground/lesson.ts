@@ -3,17 +3,17 @@
  */
 import { createInterface } from "node:readline";
 import { nearestName } from "../../util/text.js";
+import { EXIT, type ExitCode, usage } from "../exit.js";
+import { invocation } from "../invocation.js";
 import { LESSONS } from "../lessons/course/all.js";
 import { quantile } from "../lessons/experiments.js";
 import { Lab } from "../lessons/lab.js";
 import { type Lesson, LessonRun } from "../lessons/lesson.js";
 import type { Picture, Seen, StepShown } from "../lessons/shown.js";
 import { ms } from "../lessons/words.js";
-import { EXIT, type ExitCode, usage } from "../shared/exit.js";
-import { invocation } from "../shared/invocation.js";
-import { drawTrace, serverTimingLines } from "../shared/request-trace.js";
-import { asTyped, commandLine, paint, print, printJson, say, table } from "../shared/terminal.js";
-import { wrapped } from "../shared/width.js";
+import { drawTrace, serverTimingLines } from "../output/request-trace.js";
+import { asTyped, commandLine, paint, print, printJson, say, table } from "../output/terminal.js";
+import { wrapped } from "../output/width.js";
 
 const FILLS = { full: "●", hollow: "○", lit: "★" };
 

@@ -2,9 +2,9 @@
  * Whether `murmur up` has a playground, and on which port.
  */
 import type { ClusterConfig } from "../../core/config/cluster.js";
-import { usage } from "../shared/exit.js";
-import { say } from "../shared/terminal.js";
-import type { NodeProcess } from "./node-process.js";
+import { usage } from "../exit.js";
+import { say } from "../output/terminal.js";
+import type { NodeProcess } from "../run/node-process.js";
 import type { Playground } from "./server.js";
 
 const USUAL_PORT = 8100;

@@ -8,8 +8,8 @@ import type { NodeShown } from "../lessons/shown.js";
 // This import tells the harness where the files of its processes are.
 import "../../testing/start-cluster.js";
 import { type Faults, NO_FAULTS, type Slowness } from "../../testing/fault-transport.js";
+import type { NodeProcess } from "../run/node-process.js";
 import type { Action } from "./api.js";
-import type { NodeProcess } from "./node-process.js";
 import { Refusal } from "./refusal.js";
 
 const SLOW: Slowness = { percent: 100, delayMs: 100 };

@@ -4,10 +4,10 @@
 import { randomInt } from "node:crypto";
 import type { Rates, StatsEvent } from "../../server/http/reports/events.js";
 import type { HintsReport } from "../../server/http/reports/reports.js";
+import { EventFollower } from "../connection/event-stream.js";
 import { EXPIRING } from "../lessons/experiments.js";
 import { pathOf, type Send } from "../lessons/requests.js";
 import type { NodeShown } from "../lessons/shown.js";
-import { EventFollower } from "../shared/event-stream.js";
 import type { Kept, Second } from "./api.js";
 import type { Stage } from "./stage.js";
 

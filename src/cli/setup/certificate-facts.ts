@@ -14,7 +14,7 @@ import {
   NEW_AUTHORITY,
   readTlsFiles,
 } from "../../server/system/tls.js";
-import { shown } from "../shared/terminal.js";
+import { shown } from "../output/terminal.js";
 
 /** The node of a certificate, and the names and addresses that others dial. */
 export interface NodeNames {

@@ -24,7 +24,7 @@ import {
   X509CertificateGenerator,
 } from "@peculiar/x509";
 import { nodeUri } from "../../core/config/cluster.js";
-import { CommandFailure, EXIT } from "../shared/exit.js";
+import { CommandFailure, EXIT } from "../exit.js";
 import type { NodeNames } from "./certificate-facts.js";
 
 /** A certificate and its private key, as PEM. */

@@ -6,10 +6,10 @@ import { basename, relative, sep } from "node:path";
 import { parseDocument } from "yaml";
 import type { TlsFiles } from "../../core/config/cluster.js";
 import { isLoopback } from "../../util/network.js";
-import { configPath, loadConfig } from "../shared/cluster.js";
-import { EXIT, type ExitCode, usage } from "../shared/exit.js";
-import { invocation } from "../shared/invocation.js";
-import { print, printJson, say, shellWord, shown, table } from "../shared/terminal.js";
+import { configPath, loadConfig } from "../connection/cluster.js";
+import { EXIT, type ExitCode, usage } from "../exit.js";
+import { invocation } from "../invocation.js";
+import { print, printJson, say, shellWord, shown, table } from "../output/terminal.js";
 import { type AuthorityChange, type IssuedFiles, issueFiles } from "./issue.js";
 import { keepOutputPrivate } from "./private-files.js";
 

@@ -11,7 +11,7 @@
 import { existsSync } from "node:fs";
 import { dirname, isAbsolute, join, relative, resolve, sep } from "node:path";
 import { type ClusterConfig, type NodeConfig, nodeUri, type TlsFiles, tlsFilesOf } from "../../core/config/cluster.js";
-import { usage } from "../shared/exit.js";
+import { usage } from "../exit.js";
 import { certificatesIn, type NodeNames, urisOf } from "./certificate-facts.js";
 
 export const HOSTS = "hosts";

@@ -9,7 +9,7 @@ import type { ClusterConfig, TlsFiles } from "../../core/config/cluster.js";
 import { hashOfToken, newToken, tokenLine } from "../../server/http/tokens.js";
 import { readSecret } from "../../server/system/secret-files.js";
 import { dayOf, endOf, isIssuer, NEW_AUTHORITY } from "../../server/system/tls.js";
-import { CommandFailure, EXIT } from "../shared/exit.js";
+import { CommandFailure, EXIT } from "../exit.js";
 import {
   authorityEnding,
   authorityEndOf,

@@ -3,8 +3,8 @@
  */
 import { appendFileSync, existsSync, fchmodSync, fstatSync, mkdirSync, readFileSync } from "node:fs";
 import { basename, join } from "node:path";
-import { invocation } from "../shared/invocation.js";
-import { say } from "../shared/terminal.js";
+import { invocation } from "../invocation.js";
+import { say } from "../output/terminal.js";
 
 /** Called before a token is printed. The shell makes `> shop.token` readable for all, and commands refuse such a file. */
 export function keepOutputPrivate(): void {

@@ -1,7 +1,7 @@
 /** A client of `/v1/events` for tests: keeps all events, and lets a test wait for one. */
 import assert from "node:assert/strict";
 import { type IncomingHttpHeaders, type IncomingMessage, request } from "node:http";
-import { EventParser } from "../../../src/cli/shared/event-stream.js";
+import { EventParser } from "../../../src/cli/connection/event-stream.js";
 import type { EventData } from "../../../src/server/http/routes/events.js";
 import { eventually } from "../../eventually.js";
 

@@ -11,7 +11,7 @@
  */
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
-import { table } from "../../../src/cli/shared/terminal.js";
+import { table } from "../../../src/cli/output/terminal.js";
 import { hunt, type Kill, SEEDS_MAX, SoundBuild } from "./hunt.js";
 import type { Mutant } from "./mutant.js";
 import { MUTANTS } from "./mutants.js";

@@ -1,0 +1,42 @@
+/**
+ * Checks of arguments before a request is sent: names of buckets and keys, by the
+ * rules of the client, and counts.
+ */
+import { checkBucket as checkBucketName, checkKey as checkKeyName } from "../client/arguments.js";
+import { BadRequestError } from "../client/errors.js";
+import { usage } from "./exit.js";
+
+export function checkBucket(bucket: string): void {
+  refuse(troubleWith(() => checkBucketName(bucket)));
+}
+
+/** Why a key is not valid, or undefined. */
+export function keyTrouble(key: string): string | undefined {
+  return troubleWith(() => checkKeyName(key));
+}
+
+export function checkKey(key: string): void {
+  refuse(keyTrouble(key));
+}
+
+function troubleWith(check: () => void): string | undefined {
+  try {
+    check();
+    return undefined;
+  } catch (error) {
+    if (error instanceof BadRequestError) return error.detail;
+    throw error;
+  }
+}
+
+function refuse(trouble: string | undefined): void {
+  if (trouble !== undefined) throw usage(trouble);
+}
+
+/** The value of an option that takes a whole number from 1 to `most`. */
+export function countOf(option: string, value: string, most: number = Number.MAX_SAFE_INTEGER): number {
+  const count = /^\d{1,16}$/.test(value) ? Number(value) : 0;
+  if (count >= 1 && count <= most) return count;
+  const range = most === Number.MAX_SAFE_INTEGER ? "of at least 1" : `from 1 to ${most}`;
+  throw usage(`${option}: expected a number ${range}, found ${JSON.stringify(value)}`);
+}

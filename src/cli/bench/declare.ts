@@ -1,0 +1,63 @@
+/**
+ * Declares `murmur bench`.
+ */
+
+import { type Command, Option } from "commander";
+import { CONFIG, declare, JSON_OUT, NODE, type OnExit, READ_LEVEL } from "../options.js";
+import type { WordedOptions } from "../output/terminal.js";
+
+const FAULT =
+  "start a cluster of its own, with the settings of the cluster file, and disturb one replica. " +
+  "stall: it stands still for 150 ms in each second; late: 1.5 % of its messages leave 100 ms late";
+
+const MIX =
+  "a workload of YCSB. A: half reads, half writes; B: 95 % reads; C or reads: only reads; D: 95 % reads of the " +
+  "latest keys, 5 % inserts; E: 95 % short scans, 5 % inserts; F: half reads, half read-modify-writes";
+
+const NOTES = `
+Requests go through MurmurClient, or with --node as plain HTTP to that node alone. At most 4,096 are under way; one more
+waits, and its wait counts. The exit code is 1 if more than 1 % of the requests failed, or the run was stopped.`;
+
+export function addBenchCommand(program: Command, onExit: OnExit): void {
+  declare(program, "bench", "measure the latency of this cluster, or what hedging gains when a replica is slow", [
+    "murmur bench --compare --fault stall --html tail.html",
+    "murmur bench",
+    "murmur bench --compare --hedge 10ms --rate 500 --seconds 30",
+    "murmur bench --mix A --value-bytes 1024 --distribution uniform --consistency ONE",
+  ])
+    .option("--compare", "measure reads without hedging and with it, in turns")
+    .addOption(new Option("--fault <name>", FAULT).choices(["stall", "late", "none"]).conflicts("node"))
+    .option(
+      "--hedge <policy>",
+      "when a read calls one more replica, such as never or p95 (default: the bucket's policy)",
+    )
+    .option("--rate <count>", "requests a second, sent without waiting for earlier answers", "1000")
+    .option("--seconds <count>", "how long to measure (with --compare, each policy)", "20")
+    .option("--warm-up <seconds>", "how long to send requests that do not count (default: as --seconds, 10 at most)")
+    .option("--mix <name>", MIX, "reads")
+    .option("--keys <count>", "how many different keys: murmur-bench-0, murmur-bench-1, …", "10000")
+    .addOption(
+      new Option("--distribution <name>", "zipfian: a few keys get most requests; uniform: all keys get equally many")
+        .choices(["zipfian", "uniform"])
+        .default("zipfian"),
+    )
+    .option("--value-bytes <count>", "length of each value", "100")
+    .option("--bucket <bucket>", "the bucket to write the keys to; they are not deleted afterwards", "murmur-bench")
+    .addOption(READ_LEVEL())
+    .option("--read-consistency <level>", "the level of reads alone (default: --consistency, then the bucket's)")
+    .option("--write-consistency <level>", "the level of writes alone, also ANY (default: likewise)")
+    .option("--html <file>", "write the result as one page, with nothing to fetch")
+    .option("--svg <file>", "write the curves as a picture")
+    .addOption(CONFIG())
+    .addOption(NODE())
+    .addOption(JSON_OUT())
+    .addHelpText("after", NOTES)
+    .action(async (options, command: Command) => {
+      onExit(await (await import("./bench.js")).bench(options, givenOptions(command)));
+    });
+}
+
+function givenOptions(command: Command): WordedOptions {
+  const given = command.options.filter((option) => command.getOptionValueSource(option.attributeName()) === "cli");
+  return Object.fromEntries(given.map((option) => [option.name(), command.getOptionValue(option.attributeName())]));
+}

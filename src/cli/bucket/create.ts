@@ -1,0 +1,26 @@
+/**
+ * `murmur bucket create`: adds a bucket through the cluster log, while the cluster runs.
+ */
+import type { CreatedBucket } from "../../server/http/reports/layout-reports.js";
+import { checkBucket } from "../arguments.js";
+import { openLog } from "../cluster-log/requests.js";
+import type { ClusterOptions } from "../connection/cluster.js";
+import { EXIT, type ExitCode } from "../exit.js";
+import { printJson, say } from "../output/terminal.js";
+
+const SETTINGS = ["type", "cells", "writes", "replication", "read", "write", "ttl", "coalesce"] as const;
+
+type BucketOptions = ClusterOptions &
+  Partial<Record<(typeof SETTINGS)[number], string>> & { readonly clientStamps?: boolean };
+
+export async function createBucket(name: string, options: BucketOptions): Promise<ExitCode> {
+  checkBucket(name);
+  const ask = await openLog(options);
+  const settings = Object.fromEntries(SETTINGS.map((setting) => [setting, options[setting]]));
+  const clientStamps = options.clientStamps ? "true" : undefined;
+  const report = await ask<CreatedBucket>("POST", "/v1/buckets", { name, ...settings, clientStamps });
+  if (options.json) printJson(report);
+  else
+    say(`bucket ${name} (${report.type}) ${report.created ? "is created" : "is there already, with these settings"}`);
+  return EXIT.ok;
+}

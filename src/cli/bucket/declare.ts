@@ -1,0 +1,29 @@
+/**
+ * Declares `murmur bucket create`.
+ */
+import type { Command } from "commander";
+import { declare, type OnExit, withClusterOptions } from "../options.js";
+
+export function addBucketCommands(program: Command, onExit: OnExit): void {
+  const bucket = declare(program, "bucket", "create a bucket while the cluster runs", [
+    "murmur bucket create orders --type set",
+  ]).helpCommand(false);
+  const create = declare(bucket, "create", "create a bucket, with the settings that cluster.yaml has for buckets", [
+    "murmur bucket create orders --type set",
+    "murmur bucket create locks --writes agreed",
+    "murmur bucket create sessions --ttl 30m --read ONE --write ONE",
+  ])
+    .argument("<name>")
+    .option("--type <type>", "register (the default), siblings, counter, set, map, row or redis")
+    .option("--cells <type>", "in a row bucket: the type of its cells")
+    .option("--writes <how>", "agreed: a majority agrees on each write, for compare-and-set and locks")
+    .option("--replication <replicas>", "a number, or such as dc1:3,dc2:2 (default: that of the defaults)")
+    .option("--read <level>", "the default level of reads")
+    .option("--write <level>", "the default level of writes")
+    .option("--ttl <duration>", "how long values live, such as 60s")
+    .option("--coalesce <duration>", "for counters: how long increments wait for others, such as 5ms")
+    .option("--client-stamps", "for registers: clients may set the timestamps of their writes");
+  withClusterOptions(create).action(async (name, options) =>
+    onExit(await (await import("./create.js")).createBucket(name, options)),
+  );
+}

@@ -1,0 +1,21 @@
+/**
+ * Declares the commands of the cluster log: `murmur log` and `murmur log recover`.
+ */
+import type { Command } from "commander";
+import { declare, type OnExit, withClusterOptions } from "../options.js";
+
+export function addLogCommands(program: Command, onExit: OnExit): void {
+  const log = declare(program, "log", "show what was done to the cluster, when and by whom", [
+    "murmur log",
+    "murmur log --limit 5 --json",
+  ]).helpCommand(false);
+  const show = declare(log, "show", "show the newest entries; the same as murmur log", ["murmur log show"], true);
+  withClusterOptions(show.option("--limit <count>", "show at most this many (default: 50)")).action(async (options) =>
+    onExit(await (await import("./log.js")).showLog(options)),
+  );
+  withClusterOptions(
+    declare(log, "recover", "begin a new log when most of its voters are lost for good; refuses while they answer", [
+      "murmur log recover",
+    ]),
+  ).action(async (options) => onExit(await (await import("./log.js")).recover(options)));
+}

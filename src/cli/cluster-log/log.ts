@@ -1,0 +1,38 @@
+/**
+ * `murmur log` shows the entries of the cluster log, and `murmur log recover` begins a new log.
+ */
+import type { LogReport } from "../../server/http/reports/layout-reports.js";
+import type { ClusterOptions } from "../connection/cluster.js";
+import { EXIT, type ExitCode } from "../exit.js";
+import { visible } from "../output/one-line.js";
+import { print, printJson, say, table } from "../output/terminal.js";
+import { openLog } from "./requests.js";
+
+export async function showLog(options: ClusterOptions & { readonly limit?: string }): Promise<ExitCode> {
+  const ask = await openLog(options);
+  const report = await ask<LogReport>("GET", "/v1/log", { limit: options.limit ?? "50" });
+  if (options.json) printJson(report);
+  else {
+    const rows = report.entries.map(({ index, at, by = "", text }) => {
+      return [String(index), at === undefined ? "" : `${at.slice(0, 19)}Z`, visible(by), visible(text)];
+    });
+    print(table([["entry", "when", "by", "what"], ...rows], [0]));
+    say(votersText(report));
+  }
+  return EXIT.ok;
+}
+
+export async function recover(options: ClusterOptions): Promise<ExitCode> {
+  const ask = await openLog(options);
+  const report = await ask<LogReport>("POST", "/v1/log/recover");
+  if (options.json) printJson(report);
+  else
+    say(
+      `the cluster has a new log; ${votersText(report)}\nreplace the lost nodes with murmur layout, or start them with empty folders`,
+    );
+  return EXIT.ok;
+}
+
+function votersText({ node, voters, leader }: LogReport): string {
+  return `voters: ${voters.join(", ")}; ${leader === undefined ? `${node} knows no leader` : `leader: ${leader}`}`;
+}

@@ -1,0 +1,33 @@
+/**
+ * Requests that read or change the cluster's log.
+ */
+import {
+  type ClusterOptions,
+  type ClusterRequest,
+  jsonOf,
+  openCluster,
+  problemFailure,
+} from "../connection/cluster.js";
+import { CommandFailure, EXIT } from "../exit.js";
+
+/** A node waits for an election before it gives up. */
+const PATIENCE_MS = 20_000;
+
+export type AskLog = <Report>(
+  method: ClusterRequest["method"],
+  path: string,
+  query?: ClusterRequest["query"],
+) => Promise<Report>;
+
+export async function openLog(options: ClusterOptions): Promise<AskLog> {
+  const cluster = await openCluster(options, PATIENCE_MS);
+  return async <Report>(method: ClusterRequest["method"], path: string, query: ClusterRequest["query"] = {}) => {
+    const answer = await cluster.ask({ method, path, query });
+    if (answer.status === 200) return jsonOf(answer) as Report;
+    if (answer.status !== 404) throw problemFailure(answer);
+    throw new CommandFailure(
+      EXIT.failure,
+      `${answer.url} runs a version without this command: upgrade all nodes first`,
+    );
+  };
+}

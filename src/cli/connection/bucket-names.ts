@@ -1,0 +1,43 @@
+/**
+ * What the cluster knows of a bucket. Any name is a bucket, so a misspelt one is no error: the bucket is empty. A
+ * command that finds nothing names the nearest bucket that the cluster knows.
+ */
+import type { ClusterStatus } from "../../server/http/node-api.js";
+import { nearestName } from "../../util/text.js";
+import { CommandFailure } from "../exit.js";
+import { say } from "../output/terminal.js";
+import { askJson, Cluster, type ClusterOptions, openCluster, PATIENCE_MS, urlOf } from "./cluster.js";
+
+/** The settings of a bucket; one that the cluster file does not name has the default ones. */
+export function settingsIn({ buckets, defaults }: ClusterStatus, bucket: string): ClusterStatus["defaults"] {
+  return buckets.find((each) => each.bucket === bucket) ?? defaults;
+}
+
+export async function settingsOf(cluster: Cluster, bucket: string): Promise<ClusterStatus["defaults"]> {
+  return settingsIn(await askJson<ClusterStatus>(cluster, "/v1/cluster"), bucket);
+}
+
+/** Says that a bucket holds nothing, unless a node stores rows of it, the cluster file names it, or that is unknown. */
+export async function sayIfUnknown(bucket: string, options: ClusterOptions): Promise<void> {
+  const known = await knownBuckets(options);
+  if (known === undefined || known.has(bucket)) return;
+  const nearest = nearestName(bucket, [...known]);
+  say(`no bucket of this name holds anything${nearest === undefined ? "" : `; did you mean ${nearest}?`}`);
+}
+
+/** Undefined when a node does not answer, or does not say which buckets it stores: the bucket may be there. */
+async function knownBuckets(options: ClusterOptions): Promise<ReadonlySet<string> | undefined> {
+  try {
+    const { nodes, buckets } = await askJson<ClusterStatus>(await openCluster(options), "/v1/cluster");
+    const known = new Set(buckets.map(({ bucket }) => bucket));
+    const each = nodes.map((node) => askJson<ClusterStatus>(new Cluster([urlOf(node)], PATIENCE_MS), "/v1/cluster"));
+    for (const { storedBuckets } of await Promise.all(each)) {
+      if (storedBuckets === undefined) return undefined;
+      for (const bucket of storedBuckets) known.add(bucket);
+    }
+    return known;
+  } catch (error) {
+    if (!(error instanceof CommandFailure)) throw error;
+    return undefined;
+  }
+}

@@ -1,0 +1,430 @@
+/**
+ * The cluster that a command works on: which cluster file is meant, and the HTTP
+ * requests to its nodes. The only module of the command that knows axios.
+ */
+
+import type { Agent } from "node:http";
+import { createRequire } from "node:module";
+import { relative } from "node:path";
+import type { AxiosResponse, AxiosStatic } from "axios";
+import type { ClusterConfig, NodeConfig } from "../../core/config/cluster.js";
+import {
+  type ConfigMistake,
+  loadClusterFile,
+  mistakeLine,
+  parseClusterFile,
+} from "../../server/cluster-file/cluster-file.js";
+import type { MembersReport } from "../../server/http/reports/layout-reports.js";
+import { authority, isLocalUrl } from "../../util/network.js";
+import { TIMER_MS_MAX } from "../../util/text.js";
+import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
+import { invocation, perInvocation } from "../invocation.js";
+import { commandLine, say, shown } from "../output/terminal.js";
+import { ExpectedCluster, OtherCluster, UNMET } from "./expected-cluster.js";
+import { defaultFile, projectAt } from "./project.js";
+import {
+  hasCaFile,
+  hasTlsTrouble,
+  nodeAgent,
+  nodeProtocol,
+  reasonOf,
+  useAddress,
+  useSecurityOf,
+  wasNeverSent,
+} from "./tls.js";
+import { presentedToken, tokenHeaders } from "./token.js";
+
+/** The options of every command that name its cluster. */
+export interface ClusterOptions {
+  readonly config?: string;
+  readonly node?: string;
+  readonly json?: boolean;
+}
+
+export interface ClusterRequest {
+  readonly method: "GET" | "PUT" | "DELETE" | "POST";
+  /** Sending it twice does no harm, although it is no GET. */
+  readonly isRepeatable?: boolean;
+  readonly path: string;
+  readonly query?: Readonly<Record<string, string | undefined>>;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: Uint8Array;
+}
+
+export interface ClusterResponse {
+  readonly url: string;
+  readonly status: number;
+  readonly body: Buffer;
+  readonly elapsedMs: number;
+  header(name: string): string;
+}
+
+/** A node waits for its replicas until the deadline of a request. After this much more it counts as silent. */
+const BEYOND_DEADLINE_MS = 1000;
+export const PATIENCE_MS = 5000;
+
+/**
+ * Sends requests to the first node that answers. The next node is tried when the
+ * request was certainly not sent, when the node refuses all requests at present, or when
+ * sending it twice does no harm. A write that was sent and got no answer may have been
+ * applied: that is reported, and the write is not sent again.
+ */
+export class Cluster {
+  private readonly agent: Agent;
+
+  constructor(
+    /** Base URLs of its nodes, tried in this order. */
+    readonly urls: readonly string[],
+    private readonly timeoutMs: number,
+    /** Undefined: any cluster that answers there. */
+    readonly expected?: ExpectedCluster,
+  ) {
+    this.agent = nodeAgent(urls[0] ?? "", { keepAlive: true });
+  }
+
+  /** The answer of the first node that takes requests, with any status. If all refuse, the refusal of the first. */
+  async ask(question: ClusterRequest): Promise<ClusterResponse> {
+    const axios = loadAxios();
+    const failures: string[] = [];
+    let refusal: ClusterResponse | undefined;
+    let otherCluster: OtherCluster | undefined;
+    let isUp = false;
+    for (const url of this.urls) {
+      const started = performance.now();
+      try {
+        const response = await this.send(axios, url, question);
+        const answer = answerOf(url, response, performance.now() - started);
+        if (!refusesAllRequests(answer)) return answer;
+        refusal ??= answer;
+      } catch (error) {
+        if (error instanceof OtherCluster) {
+          otherCluster ??= error;
+          continue;
+        }
+        if (!axios.isAxiosError(error)) throw error;
+        const reason = reasonOf(error);
+        failures.push(`${url} (${reason})`);
+        isUp ||= hasTlsTrouble(error);
+        if (question.method === "GET" || question.isRepeatable || wasNeverSent(error)) continue;
+        const sentence = `${url} took the request and did not answer (${reason}): it may have been applied`;
+        throw new CommandFailure(EXIT.unreachable, sentence, { code: "unreachable", mayHaveApplied: true });
+      }
+    }
+    if (refusal !== undefined) return refusal;
+    if (otherCluster !== undefined) throw otherCluster;
+    throw new Unanswered(failures, isUp);
+  }
+
+  private async send(axios: AxiosStatic, url: string, question: ClusterRequest): Promise<AxiosResponse<Buffer>> {
+    const response = await this.sendOnce(axios, url, question);
+    if (response.status !== UNMET || this.expected === undefined) return response;
+    await this.expected.confirm(url);
+    return this.sendOnce(axios, url, question);
+  }
+
+  private async sendOnce(axios: AxiosStatic, url: string, question: ClusterRequest): Promise<AxiosResponse<Buffer>> {
+    const adminUrl = adminUrls().get(url);
+    // The routes take time to load, and most nodes have no port of their own for administration.
+    const rules = adminUrl === undefined ? undefined : await import("../../server/http/access-rules.js");
+    return axios.request<Buffer>({
+      baseURL: rules?.neededFor(question.method, question.path)?.role === "admin" ? (adminUrl as string) : url,
+      url: question.path,
+      method: question.method,
+      params: question.query,
+      // By default axios writes a space as a plus, and a node reads a plus as a plus.
+      paramsSerializer: { encode: encodeURIComponent },
+      headers: {
+        "User-Agent": "murmur",
+        "Accept-Encoding": "identity",
+        ...tokenHeaders(url),
+        ...this.expected?.headersFor(url),
+        ...question.headers,
+      },
+      data: question.body,
+      responseType: "arraybuffer",
+      timeout: Math.min(this.timeoutMs, TIMER_MS_MAX),
+      httpAgent: this.agent,
+      httpsAgent: this.agent,
+      proxy: false,
+      maxRedirects: 0,
+      decompress: false,
+      maxBodyLength: Number.POSITIVE_INFINITY,
+      maxContentLength: Number.POSITIVE_INFINITY,
+      validateStatus: () => true,
+      transformRequest: (data) => data,
+    });
+  }
+}
+
+/** The CommonJS build is one file instead of eighty, and loads in half the time. */
+function loadAxios(): AxiosStatic {
+  return createRequire(import.meta.url)("axios") as AxiosStatic;
+}
+
+export async function openCluster(options: ClusterOptions, timeoutMs?: number): Promise<Cluster> {
+  const beyond = (deadlineMs: number) => deadlineMs + BEYOND_DEADLINE_MS;
+  if (options.node !== undefined) {
+    return new Cluster(
+      [nodeUrl(options.node, options.config)],
+      timeoutMs === undefined ? PATIENCE_MS : beyond(timeoutMs),
+    );
+  }
+  const { config, expected } = await configOf(options);
+  return new Cluster(config.nodes.map(urlOf), beyond(timeoutMs ?? config.limits.requestDeadlineMs), expected);
+}
+
+/** One node, for requests that each node answers for itself. */
+export interface Target {
+  /** Its id. With `--node` its URL, until the node has told its id. */
+  readonly node: string;
+  readonly url: string;
+  readonly expected?: ExpectedCluster;
+}
+
+/** All members, or the node of `--node`. `withOthers`: also nodes of the cluster file that are no members. */
+export async function targetsOf(options: ClusterOptions, withOthers = false): Promise<readonly Target[]> {
+  if (options.node !== undefined) {
+    const url = nodeUrl(options.node, options.config);
+    return [{ node: url, url }];
+  }
+  const { config, expected } = await configOf(options);
+  const listed = config.nodes.map((node) => ({ node: node.id, url: urlOf(node), expected }));
+  const members = await changedMembers(listed);
+  if (members === undefined) return listed;
+  const added = members.filter(({ node }) => !listed.some((target) => target.node === node));
+  const kept = listed.filter((target) => withOthers || members.some(({ node }) => node === target.node));
+  return [...kept, ...added.map((member) => ({ node: member.node, url: urlOf(member), expected }))];
+}
+
+const MEMBERS_PATIENCE_MS = 1000;
+
+/** The members as the best informed node knows them; undefined: nobody says that they have ever changed. */
+async function changedMembers(listed: readonly Target[]): Promise<MembersReport["nodes"] | undefined> {
+  const asked = listed.map(({ url, expected }) =>
+    askJson<MembersReport>(new Cluster([url], MEMBERS_PATIENCE_MS, expected), "/v1/members"),
+  );
+  const reports = (await Promise.allSettled(asked)).flatMap((each) => (each.status === "fulfilled" ? each.value : []));
+  return reports.filter((report) => report?.step > 1).sort((a, b) => b.step - a.step)[0]?.nodes;
+}
+
+/** The addresses for administration, by the address for clients, of nodes that have a port of its own for it. */
+const adminUrls = perInvocation(() => new Map<string, string>());
+
+/** The cluster file is read only when it is needed: that takes longer than most requests. */
+async function configOf(options: ClusterOptions): Promise<{ config: ClusterConfig; expected: ExpectedCluster }> {
+  const path = configPath(options.config);
+  const config = loadConfig(path);
+  for (const node of config.nodes) {
+    if (node.admin !== undefined) adminUrls().set(urlOf(node), urlOf({ ...node, http: node.admin }));
+  }
+  return { config, expected: expectedOf(config, path) };
+}
+
+export function urlOf({ host, http }: Pick<NodeConfig, "host" | "http">): string {
+  return `${nodeProtocol()}//${authority(host, http)}`;
+}
+
+/** `--node` as a base URL; `127.0.0.1:8101` is one too. */
+function nodeUrl(option: string, file: string | undefined): string {
+  const text = option.includes("://") ? option : `http://${option}`;
+  const url = URL.canParse(text) ? new URL(text) : undefined;
+  if ((url?.protocol === "http:" || url?.protocol === "https:") && url.hostname !== "") {
+    if (url.protocol === "https:" && !hasCaFile()) trustAsListed(url, configPath(file));
+    if (url.protocol === "http:" && hasCaFile())
+      say(`--ca does nothing for ${url.origin}: TLS needs an https:// address`);
+    useAddress(url);
+    return url.origin;
+  }
+  throw usage(`--node: expected a URL such as http://127.0.0.1:8101, found ${JSON.stringify(option)}`);
+}
+
+/** A node that the cluster file lists has a certificate of its authority, also if `--node` names it. */
+function trustAsListed({ host }: URL, path: string | undefined): void {
+  const config = path === undefined ? undefined : loadClusterFile(path);
+  if (config === undefined || Array.isArray(config)) return;
+  const ports = config.nodes.flatMap((node) => [node.http, node.admin].map((port) => ({ host: node.host, port })));
+  if (ports.some(({ host: name, port }) => port !== undefined && authority(name, port) === host)) useSecurityOf(config);
+}
+
+/** The JSON of an answer. Anything else does not come from a MurmurDB node. */
+export function jsonOf(answer: ClusterResponse): unknown {
+  try {
+    return JSON.parse(answer.body.toString("utf8"));
+  } catch {
+    throw new CommandFailure(
+      EXIT.failure,
+      `${answer.url} answered ${answer.status} without JSON: is it a murmur node?`,
+    );
+  }
+}
+
+/** The JSON of an answer with status 200. Any other status ends the command with the node's reason. */
+export async function askJson<Status>(cluster: Cluster, question: string | ClusterRequest): Promise<Status> {
+  const answer = await cluster.ask(typeof question === "string" ? { method: "GET", path: question } : question);
+  if (answer.status !== 200) throw problemFailure(answer);
+  return jsonOf(answer) as Status;
+}
+
+/** None of the nodes that were tried has answered, and nothing was changed. */
+export class Unanswered extends CommandFailure {
+  /** `tried`: each URL, with the reason. `isUp`: one of them is there, but TLS with it has failed. */
+  constructor(
+    readonly tried: readonly string[],
+    readonly isUp: boolean,
+  ) {
+    const isHere = tried.some((each) => isLocalUrl(urlIn(each)));
+    const remedy = isHere ? `${commandLine("up", [], {})} starts one` : "can this machine reach its ports?";
+    const advice = isUp ? "" : `; is the cluster up? ${remedy}`;
+    const sentence = `no node answers: ${byReason(tried).join(", ")}${advice}`;
+    super(EXIT.unreachable, sentence, { code: "unreachable", mayHaveApplied: false });
+  }
+}
+
+/** `URL (reason)` of several nodes: a reason that they have in common comes once, after the last of them. */
+function byReason(tried: readonly string[]): readonly string[] {
+  const reasonIn = (each = "") => each.slice(urlIn(each).length);
+  return tried.map((each, index) => (reasonIn(each) === reasonIn(tried[index + 1]) ? urlIn(each) : each));
+}
+
+function urlIn(tried: string): string {
+  return tried.slice(0, tried.indexOf(" "));
+}
+
+interface Problem {
+  readonly code?: string;
+  readonly detail?: string;
+  readonly mayHaveApplied?: boolean;
+}
+
+/** Problems of the cluster, not of the request: the same command may succeed later. */
+const LEVEL_NOT_MET = new Set([
+  "unavailable",
+  "timeout",
+  "failed",
+  "overloaded",
+  "draining",
+  "clock-skew",
+  "disk-full",
+]);
+/** Problems of one node, with which it refuses all requests; it has changed nothing. */
+const REFUSES_ALL = new Set(["draining", "clock-skew"]);
+
+/** The failure that ends the command, from an answer that reports a problem. */
+export function problemFailure(answer: ClusterResponse): CommandFailure {
+  return failureOf(jsonOf(answer) as Problem, answer.status);
+}
+
+export function failureOf(problem: Problem, status?: number): CommandFailure {
+  const { code = `status ${status}`, detail = "", mayHaveApplied } = problem;
+  const outcome = mayHaveApplied ? "; it may have been applied" : "";
+  const isOfCommand = code === "bad-request" || code === "type-mismatch";
+  const sentence = isOfCommand ? detail.replace(PARAMETER, optionOf) : withTokenRemedy(code, detail);
+  return new CommandFailure(exitCodeOf(code), `${code}: ${sentence}${outcome}`, problem);
+}
+
+/** A user of the command sends no headers. */
+function withTokenRemedy(code: string, detail: string): string {
+  if (code !== "unauthorized" || presentedToken() !== undefined) return detail;
+  return "this cluster needs a token: name its file with --token-file, or set MURMUR_TOKEN";
+}
+
+/** The parameter or header at the beginning of a refusal, such as `w` in "w takes …". */
+const PARAMETER =
+  /^(?:reads\[\d+\]\.)?(r|w|timeout|ttl|hedge|merge|stamp|fence|sort|from|to|after|limit|If-None-Match|If-Match)(?=:| (?:takes|is|has|addresses) )/;
+
+const OPTIONS: ReadonlyMap<string, string> = new Map([
+  ["r", "--consistency"],
+  ["w", "--consistency"],
+  ["If-None-Match", "--if-absent"],
+  ["If-Match", "--if-version"],
+]);
+
+/** The option of the command line for this parameter. */
+function optionOf(_place: string, name: string): string {
+  return OPTIONS.get(name) ?? `--${name}`;
+}
+
+/** The exit code for the code of a problem. */
+export function exitCodeOf(code: string): ExitCode {
+  if (LEVEL_NOT_MET.has(code)) return EXIT.levelNotMet;
+  if (code === "too-many-siblings") return EXIT.siblings;
+  if (code === "precondition-failed" || code === "fenced") return EXIT.unmet;
+  return code === "bad-request" ? EXIT.usage : EXIT.failure;
+}
+
+function refusesAllRequests(answer: ClusterResponse): boolean {
+  if (answer.status !== 503) return false;
+  try {
+    return REFUSES_ALL.has((JSON.parse(answer.body.toString("utf8")) as Problem).code ?? "");
+  } catch {
+    return false;
+  }
+}
+
+function answerOf(url: string, response: AxiosResponse<Buffer>, elapsedMs: number): ClusterResponse {
+  return {
+    url,
+    status: response.status,
+    body: response.data,
+    elapsedMs,
+    header: (name) => String(response.headers[name] ?? ""),
+  };
+}
+
+/**
+ * The path of the cluster file: `--config`, else MURMUR_CONFIG, else the project's cluster.yaml. Without any of them it
+ * is undefined, and the command works on the project's default cluster.
+ */
+export function configPath(option: string | undefined): string | undefined {
+  const path = option ?? (invocation().env.MURMUR_CONFIG || undefined);
+  if (path !== undefined) return path;
+  const folder = process.cwd();
+  const { file } = projectAt(folder);
+  return file === undefined ? undefined : relative(folder, file);
+}
+
+/** The cluster of the file, or the default one. A file with mistakes ends the command, which lists all of them. */
+export function loadConfig(path: string | undefined): ClusterConfig {
+  const result = path === undefined ? defaultConfig() : loadClusterFile(path);
+  if (!Array.isArray(result)) {
+    useSecurityOf(result);
+    return result;
+  }
+  const lines = ["the cluster file has mistakes:", ...result.map(mistakeLine)];
+  throw new CommandFailure(EXIT.usage, lines.join("\n"), { ok: false, mistakes: result });
+}
+
+/** The same as with the file that `murmur init` writes. */
+function defaultConfig(): ClusterConfig | ConfigMistake[] {
+  const { path, text } = defaultFile(projectAt(process.cwd()));
+  return parseClusterFile(text, path);
+}
+
+/** The cluster that nodes must belong to. */
+export function expectedOf({ cluster }: ClusterConfig, path: string | undefined): ExpectedCluster {
+  return new ExpectedCluster(cluster, path ?? `the cluster.yaml that ${commandLine("init", [], {})} writes`, clusterAt);
+}
+
+/** The name of the node's cluster, which nodes of every release tell at `/`. */
+async function clusterAt(url: string): Promise<string> {
+  const index = await askJson<{ cluster?: unknown } | null>(new Cluster([url], PATIENCE_MS), "/");
+  if (typeof index?.cluster === "string") return index.cluster;
+  throw new CommandFailure(EXIT.failure, `${url} does not say which cluster it belongs to`);
+}
+
+/** Where a cluster is described, for messages: its file, or the project whose default cluster it is. */
+export function sourceOf(path: string | undefined): string {
+  return path ?? `the default cluster of ${shown(projectAt(process.cwd()).root)}`;
+}
+
+/**
+ * The limit `name`, from the answer of a node that has refused a request because of it; undefined for any other answer.
+ * If the command has chosen the size of the request, it sends a smaller one. If the user has, the request stays
+ * refused.
+ */
+export function limitFromRefusal(answer: ClusterResponse, name: string): number | undefined {
+  if (answer.status !== 400 && answer.status !== 413) return undefined;
+  const { limits } = jsonOf(answer) as { limits?: Readonly<Record<string, unknown>> };
+  const value = limits?.[name];
+  return typeof value === "number" && value >= 1 ? value : undefined;
+}

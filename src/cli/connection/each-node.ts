@@ -1,0 +1,130 @@
+/**
+ * Sends one request to every node, for facts that each node knows only of itself. A
+ * node that does not answer is reported; if no node answers, the command fails.
+ */
+import type { ClusterStatus } from "../../server/http/node-api.js";
+import { nearestName } from "../../util/text.js";
+import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
+import { visible } from "../output/one-line.js";
+import { say } from "../output/terminal.js";
+import {
+  askJson,
+  Cluster,
+  type ClusterOptions,
+  type ClusterRequest,
+  openCluster,
+  PATIENCE_MS,
+  type Target,
+  targetsOf,
+  Unanswered,
+  urlOf,
+} from "./cluster.js";
+import { OtherCluster } from "./expected-cluster.js";
+
+/** The answer of one node, or the reason why there is none. */
+export interface NodeAnswer<Status> {
+  readonly target: Target;
+  readonly status?: Status;
+  readonly failure?: CommandFailure;
+}
+
+/** Sends one request to all nodes at the same time, and fails only when none answers. */
+export function askEach<Status>(
+  options: ClusterOptions,
+  question: string | ClusterRequest,
+): Promise<readonly NodeAnswer<Status>[]> {
+  return eachNode(options, 0, (node) => askJson<Status>(node, question));
+}
+
+/**
+ * Calls `ask` for all nodes at the same time, and fails only when none answers. `waitMs`: how long a node may wait
+ * before it answers, such as for hints to be delivered.
+ */
+export async function eachNode<Status>(
+  options: ClusterOptions,
+  waitMs: number,
+  ask: (node: Cluster) => Promise<Status>,
+): Promise<readonly NodeAnswer<Status>[]> {
+  return askTargets(await targetsOf(options), waitMs, ask);
+}
+
+/** The same for these nodes. */
+export async function askTargets<Status>(
+  targets: readonly Target[],
+  waitMs: number,
+  ask: (node: Cluster) => Promise<Status>,
+): Promise<readonly NodeAnswer<Status>[]> {
+  const timeoutMs = waitMs + PATIENCE_MS;
+  const pending = targets.map(async (target): Promise<NodeAnswer<Status>> => {
+    try {
+      return { target, status: await ask(new Cluster([target.url], timeoutMs, target.expected)) };
+    } catch (error) {
+      if (!(error instanceof CommandFailure)) throw error;
+      return { target, failure: error };
+    }
+  });
+  const answers = await Promise.all(pending);
+  const failures = answers.flatMap(({ failure }) => failure ?? []);
+  const [first] = failures;
+  if (first === undefined || failures.length < answers.length) return answers.map(withoutAdvice);
+  const otherCluster = failures.find((failure) => failure instanceof OtherCluster);
+  if (otherCluster !== undefined) throw otherCluster;
+  const silent = failures.flatMap((failure) => (failure instanceof Unanswered ? failure : []));
+  if (silent.length === failures.length) {
+    throw new Unanswered(
+      silent.flatMap(({ tried }) => tried),
+      silent.some(({ isUp }) => isUp),
+    );
+  }
+  throw new CommandFailure(first.exitCode, failures.map(({ message }) => message).join("\n"), first.data);
+}
+
+/** Other nodes have answered, so the advice to start the cluster is left out. */
+function withoutAdvice<Status>(answer: NodeAnswer<Status>): NodeAnswer<Status> {
+  const { target, failure } = answer;
+  if (!(failure instanceof Unanswered)) return answer;
+  const sentence = `does not answer: ${failure.tried.join(", ")}`;
+  return { target, failure: new CommandFailure(failure.exitCode, sentence, failure.data) };
+}
+
+/** The node with this id: of the cluster file, or of the cluster to which the node of `--node` belongs. */
+export async function targetNamed(id: string, options: ClusterOptions): Promise<Target> {
+  const targets = options.node === undefined ? await targetsOf(options, true) : await membersOf(options);
+  const ids = targets.map(({ node }) => node);
+  expectKnown([id], ids);
+  return targets[ids.indexOf(id)] as Target;
+}
+
+async function membersOf(options: ClusterOptions): Promise<readonly Target[]> {
+  const { nodes } = await askJson<ClusterStatus>(await openCluster(options), "/v1/cluster");
+  return nodes.map((node) => ({ node: node.node, url: urlOf(node) }));
+}
+
+/** Refuses ids that no node of the cluster has. */
+export function expectKnown(ids: readonly string[], known: readonly string[]): void {
+  const unknown = ids.find((id) => !known.includes(id));
+  if (unknown === undefined) return;
+  const nearest = nearestName(unknown, known);
+  const hint = nearest === undefined ? `it has ${known.join(", ")}` : `did you mean ${nearest}?`;
+  throw usage(`the cluster has no node ${JSON.stringify(unknown)}; ${hint}`);
+}
+
+/** What `--json` prints for a node. */
+export function reportOf<Status>({ target, status, failure }: NodeAnswer<Status>): unknown {
+  return status ?? { node: target.node, failure: failure?.message };
+}
+
+/** The nodes that have not answered. */
+export function silentOf(answers: readonly NodeAnswer<unknown>[]): readonly string[] {
+  return answers.flatMap(({ target, failure }) => (failure === undefined ? [] : target.node));
+}
+
+export function sayFailures(answers: readonly NodeAnswer<unknown>[]): void {
+  for (const { target, failure } of answers)
+    if (failure !== undefined) say(`${target.node}: ${visible(failure.message)}`);
+}
+
+/** 0 only if all nodes have answered: a script may look for something that only the silent node knows. */
+export function exitCodeOfAll(answers: readonly NodeAnswer<unknown>[]): ExitCode {
+  return silentOf(answers).length === 0 ? EXIT.ok : EXIT.failure;
+}

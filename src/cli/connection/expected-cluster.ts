@@ -1,0 +1,51 @@
+/**
+ * The header `Expect: cluster=NAME`, which names the command's cluster in each request.
+ * A node of another cluster refuses the request and changes nothing: two projects
+ * with the same ports never write into each other's data.
+ *
+ * A node of release 0.1.0 refuses each such header, because it does not know it. It is
+ * asked for the name of its cluster once, and then gets requests without the header.
+ */
+import { CommandFailure, EXIT } from "../exit.js";
+import { shown } from "../output/terminal.js";
+
+/** 417 Expectation Failed: the node belongs to another cluster, or does not know the header. */
+export const UNMET = 417;
+
+/** A node of another cluster answers at this URL; nothing was changed there. */
+export class OtherCluster extends CommandFailure {
+  constructor(
+    url: string,
+    readonly found: string,
+    { name, file }: ExpectedCluster,
+  ) {
+    const other = shown(found);
+    const remedy = `stop ${other}, or give ${name} other ports in ${file}; if you mean ${other}, name its file with --config`;
+    const sentence = `${url} belongs to the cluster ${other}, not to ${name}: ${remedy}`;
+    super(EXIT.failure, sentence, { code: "other-cluster", mayHaveApplied: false });
+  }
+}
+
+export class ExpectedCluster {
+  /** URLs of nodes that belong to it, but do not know the header. */
+  private readonly confirmed = new Set<string>();
+
+  constructor(
+    readonly name: string,
+    /** Its cluster file, for messages. */
+    readonly file: string,
+    /** Asks a node for the name of its cluster. */
+    private readonly clusterAt: (url: string) => Promise<string>,
+  ) {}
+
+  headersFor(url: string): Readonly<Record<string, string>> {
+    return this.confirmed.has(url) ? {} : { Expect: `cluster=${this.name}` };
+  }
+
+  /** After a 417: resolves when the request may be sent again, and fails when the node belongs to another cluster. */
+  async confirm(url: string): Promise<void> {
+    const found = await this.clusterAt(url);
+    if (found !== this.name) throw new OtherCluster(url, found, this);
+    this.confirmed.add(url);
+  }
+}

@@ -1,0 +1,26 @@
+/**
+ * The client library, for commands that work for long: it chooses among the nodes, and repeats what is safe to repeat.
+ */
+import { MurmurClient, type MurmurError } from "../../client/client.js";
+import { CommandFailure, EXIT } from "../exit.js";
+import { type Cluster, failureOf } from "./cluster.js";
+import { trustedCa } from "./tls.js";
+import { tokenHeaders } from "./token.js";
+
+/** A client that sends requests to these nodes alone, with the command's token, authorities and cluster name. */
+export function clientOf({ urls, expected }: Pick<Cluster, "urls" | "expected">): MurmurClient {
+  const headers = new Map(urls.map((url) => [url, tokenHeaders(url)]));
+  return new MurmurClient({
+    nodes: urls,
+    onlyGivenNodes: true,
+    ca: urls[0]?.startsWith("https:") ? trustedCa() : undefined,
+    headersFor: (url) => ({ ...headers.get(url), ...expected?.headersFor(url) }),
+  });
+}
+
+/** The failure that ends the command, from an error of the library. Without a status, no node has answered. */
+export function commandFailureOf({ code, detail, status, mayHaveApplied }: MurmurError): CommandFailure {
+  const isUnanswered = status === undefined && (code === "connection" || code === "timeout");
+  if (isUnanswered) return new CommandFailure(EXIT.unreachable, detail, { code: "unreachable", mayHaveApplied });
+  return failureOf({ code, detail, mayHaveApplied });
+}

@@ -1,0 +1,43 @@
+/**
+ * The access token that a command presents: of `--token-file`, else of MURMUR_TOKEN. There is no option for the token
+ * itself, because every user of a machine can see the words of a command.
+ */
+
+import { readSecret } from "../../server/system/secret-files.js";
+import { isLocalUrl } from "../../util/network.js";
+import { CommandFailure, EXIT, usage } from "../exit.js";
+import { invocation, perInvocation } from "../invocation.js";
+
+const given = perInvocation<{ file?: string; token?: string | undefined }>(() => ({}));
+
+/** Called before the command runs. */
+export function useTokenFile(path: string): void {
+  given().file = path;
+}
+
+/** The token; undefined if the command has none. */
+export function presentedToken(): string | undefined {
+  const own = given();
+  own.token ??= own.file === undefined ? invocation().env.MURMUR_TOKEN?.trim() || undefined : tokenIn(own.file);
+  return own.token;
+}
+
+/** The header with the token, for a request to this address. */
+export function tokenHeaders(url: string): { readonly Authorization?: string } {
+  const text = presentedToken();
+  if (text === undefined) return {};
+  if (!url.startsWith("https:") && !isLocalUrl(url)) {
+    throw new CommandFailure(EXIT.failure, `the token would travel unencrypted to ${url}: use an https:// address`);
+  }
+  return { Authorization: `Bearer ${text}` };
+}
+
+function tokenIn(path: string): string {
+  try {
+    const text = readSecret(path).toString("utf8").trim();
+    if (/^[\x21-\x7e]+$/.test(text)) return text;
+  } catch (error) {
+    throw usage(`--token-file: ${(error as Error).message}`);
+  }
+  throw usage(`--token-file: expected a file with one token, as \`murmur token create\` prints it`);
+}

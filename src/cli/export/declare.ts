@@ -1,0 +1,26 @@
+/**
+ * Declares `murmur export`.
+ */
+import { type Command, Option } from "commander";
+import { CONFIG, declare, NODE, type OnExit, READ_LEVEL } from "../options.js";
+
+export function addExportCommand(program: Command, onExit: OnExit): void {
+  declare(program, "export", "write all that a bucket has, in lines that import takes back", [
+    "murmur export users > users.ndjson",
+    "murmur export users --output users.csv.gz --resume",
+  ])
+    .argument("<bucket>")
+    .option("--output <file>", "write this file, which appears when it is complete; .gz: packed (default: stdout)")
+    .addOption(
+      new Option(
+        "--format <name>",
+        "the form of the lines (default: csv for a file that ends so, else ndjson)",
+      ).choices(["ndjson", "csv"]),
+    )
+    .option("--resume", "continue where an earlier run with the same --output ended")
+    .option("--after <next>", "to stdout: begin behind the page that an earlier run named")
+    .addOption(READ_LEVEL())
+    .addOption(CONFIG())
+    .addOption(NODE())
+    .action(async (bucket, options) => onExit(await (await import("./export.js")).exportBucket(bucket, options)));
+}

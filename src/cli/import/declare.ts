@@ -1,0 +1,42 @@
+/**
+ * Declares `murmur import`.
+ */
+import { type Command, Option } from "commander";
+import { declare, type OnExit, WRITE_LEVEL, withClusterOptions } from "../options.js";
+
+const KEY_FIELDS = () =>
+  new Option(
+    "--key <field>",
+    "the field that is the key; a.b is the field b of the object a; several --key make one key (needed unless the file is an export)",
+  ).argParser((field: string, before: readonly string[] | undefined) => [...(before ?? []), field]);
+
+export function addImportCommand(program: Command, onExit: OnExit): void {
+  const command = declare(
+    program,
+    "import",
+    "store each record of a CSV or JSON file, with one of its fields as the key",
+    [
+      "murmur import cities.ndjson --bucket cities --key cityId",
+      "murmur import towns.csv --bucket towns --key country --key code --rejected bad.ndjson",
+      "murmur import visits.csv --bucket visits --key page --value count --resume",
+      "murmur export users | murmur import - --bucket users --config other.yaml",
+    ],
+  )
+    .argument("<file>", "CSV with a header row, NDJSON, a JSON array, or an export; .gz too; -: stdin")
+    .requiredOption("--bucket <bucket>", "the bucket to store the records in")
+    .addOption(KEY_FIELDS())
+    .option("--key-separator <text>", "what stands between the fields of a key", ":")
+    .option("--value <field>", "the field that is the value (default: the whole record)")
+    .option("--sort <field>", "in a row bucket: the field that is the sort key")
+    .option("--encoding <name>", "the encoding of a text that is not UTF-8, such as windows-1252")
+    .option("--columns <names>", "names of the columns of a CSV file, in place of its own: id,name,city")
+    .option("--header-line <number>", "the line of a CSV file that names the columns; 0: there is none")
+    .option("--rejected <file>", "write the records that were not stored to this file, with the reasons")
+    .addOption(WRITE_LEVEL().default("QUORUM"))
+    .option("--concurrency <count>", "how many records to send at the same time", "1024")
+    .option("--resume", "continue where an earlier run of the same import ended")
+    .option("--state <file>", "where to keep the checkpoint (default: FILE.murmur-import)");
+  withClusterOptions(command).action(async (file, options) =>
+    onExit(await (await import("./import.js")).importFile(file, options)),
+  );
+}

@@ -1,0 +1,236 @@
+/**
+ * Declares the commands that read and write keys.
+ */
+
+import { type Command, Option } from "commander";
+import {
+  declare,
+  FENCE,
+  IF_VERSION,
+  JSON_VALUES,
+  KEY,
+  type OnExit,
+  READ_LEVEL,
+  SORT,
+  TIMEOUT,
+  TRACE,
+  withClusterOptions,
+  withListOptions,
+  withWriteOptions,
+} from "../options.js";
+import { textOfWord } from "../output/one-line.js";
+
+const CONTENT_TYPE = "the type of the value (default: JSON for a JSON object or list, otherwise text or bytes)";
+const KEYS_FORMAT = `
+Keys come in the order of their tokens (hashes). One with a tab or a line break is printed as a JSON string, which
+all commands read back: murmur keys users | while IFS= read -r key; do murmur get users "$key"; done`;
+
+export function addKeyCommands(program: Command, onExit: OnExit): void {
+  const get = declare(program, "get", "print the value of a key, or of several keys", [
+    "murmur get users ada",
+    "murmur get users ada --consistency ONE --hedge p95 --trace",
+    "murmur get users ada --replicas",
+    "murmur get users ada grace alan",
+    "cut -f1 names.tsv | murmur get users - --json",
+  ])
+    .argument("<bucket>")
+    .argument(
+      "<keys...>",
+      "one key prints its value alone, several print a line KEY, tab, VALUE each; - reads keys from stdin, in the format of murmur keys",
+    )
+    .addOption(READ_LEVEL())
+    .addOption(TIMEOUT())
+    .option(
+      "--hedge <policy>",
+      "when to call one more replica, such as p95, 10ms, tied or never (default: the bucket's policy)",
+    )
+    .addOption(SORT())
+    .option("--merge <when>", "never: print siblings as they are, even if the bucket has a merge function")
+    .addOption(TRACE())
+    .addOption(
+      new Option("--replicas", "show what each owner holds, with stamp and writer, and repair nothing").conflicts([
+        ...["consistency", "hedge", "merge", "trace"],
+      ]),
+    );
+  withClusterOptions(get, JSON_VALUES()).action(async (bucket, keys, options) => {
+    const key = textOfWord(keys[0]);
+    if (keys.length > 1 || keys[0] === "-")
+      onExit(await (await import("./get-many.js")).getMany(bucket, keys, options));
+    else if (options.replicas) onExit(await (await import("./replicas.js")).getReplicas(bucket, key, options));
+    else onExit(await (await import("./get-put.js")).get(bucket, key, options));
+  });
+  addListCommands(program, onExit);
+  addWriteCommands(program, onExit);
+}
+
+function addListCommands(program: Command, onExit: OnExit): void {
+  const keys = declare(program, "keys", "list the keys of a bucket, one a line", [
+    "murmur keys users",
+    "murmur keys users --prefix tmp: --limit 10 --json",
+    "murmur keys users | murmur get users -",
+    "murmur keys users -0 | xargs -0 murmur delete users --",
+  ])
+    .addHelpText("after", KEYS_FORMAT)
+    .argument("<bucket>")
+    .option("--prefix <text>", "only keys that begin with this text", textOfWord)
+    .option("--limit <count>", "print at most this many keys (default: all)")
+    .option("--after <token>", "continue a listing that ended with this token")
+    .addOption(
+      new Option("-0, --null", "end each key with a zero byte instead of a line break, for xargs -0").conflicts("json"),
+    );
+  withListOptions(keys).action(async (bucket, options) =>
+    onExit(await (await import("./keys-range.js")).list(bucket, options)),
+  );
+  const range = declare(program, "range", "list the cells of a key in a row bucket, ordered by sort key", [
+    "murmur range timelines ada",
+    "murmur range timelines ada --from 2026-11 --to 2026-12",
+    "murmur range timelines ada --reverse --limit 10 --json",
+    "murmur range timelines ada --prefix 2026-11 --count",
+  ])
+    .argument("<bucket>")
+    .addArgument(KEY())
+    .option("--from <sort>", "the first sort key (default: the first of the key)", textOfWord)
+    .addOption(
+      new Option("--after <sort>", "start after this sort key, to continue an earlier range")
+        .argParser(textOfWord)
+        .conflicts(["from", "reverse"]),
+    )
+    .option("--to <sort>", "stop before this sort key (default: at the end)", textOfWord)
+    .option("--prefix <text>", "only cells whose sort keys begin with this text", textOfWord)
+    .option("--reverse", "begin with the last cell; --from stays the lower bound, and --to the upper one")
+    .addOption(new Option("--count", "print only how many cells there are").conflicts(["limit", "reverse"]))
+    .option("--limit <count>", "print at most this many cells (default: all)");
+  withListOptions(range, JSON_VALUES()).action(async (bucket, key, options) =>
+    onExit(await (await import("./keys-range.js")).range(bucket, key, options)),
+  );
+}
+
+function addWriteCommands(program: Command, onExit: OnExit): void {
+  const put = declare(program, "put", "store a value", [
+    'murmur put users ada \'{"name":"Ada"}\'',
+    "murmur put users photo --file ada.jpg --content-type image/jpeg",
+    "date | murmur put users now --ttl 60s",
+  ])
+    .argument("<bucket>")
+    .addArgument(KEY())
+    .argument("[value]", "the value; without it, or with -, it is read from stdin")
+    .option("--file <file>", "store the bytes of this file")
+    .option("--content-type <type>", CONTENT_TYPE)
+    .option("--ttl <duration>", "delete the value after this time, such as 60s or 2h")
+    .option("--stamp <microseconds>", "the timestamp of the write, in a bucket with clientStamps: true")
+    .addOption(
+      new Option("--if-absent", "only if the key has no value, in a bucket with writes: agreed").conflicts("ifVersion"),
+    )
+    .addOption(IF_VERSION())
+    .addOption(FENCE());
+  withWriteOptions(put).action(async (bucket, key, value, options) =>
+    onExit(await (await import("./get-put.js")).put(bucket, key, value, options)),
+  );
+  const remove = declare(program, "delete", "delete keys, or cells of a key in a row bucket", [
+    "murmur delete users ada",
+    "murmur keys old | murmur delete old -",
+    "murmur delete timelines ada --sort 2026-11-02",
+    "murmur delete timelines ada --cells",
+  ])
+    .argument("<bucket>")
+    .argument("<keys...>", "one key or several; - reads keys from stdin, in the format of murmur keys")
+    .addOption(
+      new Option("--cells", "delete all cells of the key").conflicts([
+        ...["sort", "context", "idempotencyKey", "trace", "ifVersion", "fence"],
+      ]),
+    )
+    .addOption(IF_VERSION())
+    .addOption(FENCE());
+  withWriteOptions(remove).action(async (bucket, keys, options) =>
+    onExit(await (await import("./delete.js")).remove(bucket, keys, options)),
+  );
+  const resolve = declare(program, "resolve", "replace the siblings of a key (its concurrent values) with one value", [
+    "murmur resolve carts ada",
+    "murmur resolve carts ada --pick 2",
+    'murmur resolve carts ada --value \'["book","pen"]\'',
+  ])
+    .argument("<bucket>")
+    .addArgument(KEY())
+    .option(
+      "--pick <number>",
+      "keep the sibling with this number; with --context, only if the siblings are still the same",
+    )
+    .option("--value <value>", "store this value instead of the siblings")
+    .option("--content-type <type>", CONTENT_TYPE);
+  withWriteOptions(resolve).action(async (bucket, key, options) =>
+    onExit(await (await import("./resolve.js")).resolve(bucket, key, options)),
+  );
+  addCounterCommand(program, onExit);
+  addSetCommands(program, onExit);
+  addMapCommands(program, onExit);
+}
+
+function addCounterCommand(program: Command, onExit: OnExit): void {
+  const add = declare(program, "add", "add to a counter, and print its new value", [
+    "murmur add visits home 1",
+    "murmur add visits home -5",
+  ])
+    .argument("<bucket>")
+    .addArgument(KEY())
+    .argument("[n]", "an integer; it may be negative", "1");
+  withWriteOptions(add).action(async (bucket, key, by, options) =>
+    onExit(await (await import("./add-set-map.js")).add(bucket, key, by, options)),
+  );
+}
+
+function addSetCommands(program: Command, onExit: OnExit): void {
+  const set = declare(program, "set", "add elements to a set, or remove them", [
+    "murmur set add tags ada red blue",
+    "murmur set remove tags ada red",
+  ]).helpCommand(false);
+  for (const [change, description] of [
+    ["add", "add elements to a set"],
+    ["remove", "remove elements from a set; with --context, one that was added again after that read stays"],
+  ] as const) {
+    const lines = [`murmur set ${change} tags ada new`, `murmur set ${change} tags ada red blue`];
+    const command = declare(set, change, description, lines)
+      .argument("<bucket>")
+      .addArgument(KEY())
+      .argument("<items...>");
+    withWriteOptions(command).action(async (bucket, key, items, options) =>
+      onExit(await (await import("./add-set-map.js")).editSet(change, bucket, key, items, options)),
+    );
+  }
+}
+
+function addMapCommands(program: Command, onExit: OnExit): void {
+  const map = declare(program, "map", "change fields of a map: all of them, or none", [
+    "murmur map set profiles ada name=Ada age=36",
+    "murmur map add profiles ada logins=1",
+    "murmur map remove profiles ada age",
+  ]).helpCommand(false);
+  const declareEdit = (name: string, description: string, ...lines: string[]) =>
+    declare(map, name, description, lines).argument("<bucket>").addArgument(KEY());
+  const set = declareEdit("set", "set fields", "murmur map set profiles ada name=Ada age=36 'langs=[\"en\"]'").argument(
+    "<pairs...>",
+    "FIELD=VALUE; a VALUE that is valid JSON, such as 36, 1.10 or true, is stored as JSON, and any other as text; " +
+      "so are 2e73600 and '\"36\"'",
+  );
+  withWriteOptions(set).action(async (bucket, key, pairs, options) =>
+    onExit(await (await import("./add-set-map.js")).setFields(bucket, key, pairs, options)),
+  );
+  const add = declareEdit("add", "add to counters in a map", "murmur map add profiles ada logins=1 credit=-5").argument(
+    "<pairs...>",
+    "FIELD=N",
+  );
+  withWriteOptions(add).action(async (bucket, key, pairs, options) =>
+    onExit(await (await import("./add-set-map.js")).addToFields(bucket, key, pairs, options)),
+  );
+  const remove = declareEdit("remove", "remove fields", "murmur map remove profiles ada age").argument("<fields...>");
+  withWriteOptions(remove).action(async (bucket, key, fields, options) =>
+    onExit(await (await import("./add-set-map.js")).removeFields(bucket, key, fields, options)),
+  );
+  const edit = declareEdit(
+    "edit",
+    "apply several changes at once, as JSON with set, counters, sets, maps or remove",
+    'murmur map edit profiles ada \'{"set":{"name":"Ada"},"sets":{"tags":{"add":["new"]}}}\'',
+  ).argument("<json>");
+  withWriteOptions(edit).action(async (bucket, key, json, options) =>
+    onExit(await (await import("./add-set-map.js")).editFields(bucket, key, json, options)),
+  );
+}

@@ -1,0 +1,109 @@
+/**
+ * Long listings, which nodes send in pages: the keys of a bucket, the cells of a key. Each
+ * page is printed before the next is requested, because all of them may not fit in memory.
+ * A listing that ends early prints the option that continues it.
+ */
+
+import { once } from "node:events";
+import { countOf } from "../arguments.js";
+import {
+  type Cluster,
+  type ClusterRequest,
+  type ClusterResponse,
+  jsonOf,
+  limitFromRefusal,
+  problemFailure,
+} from "../connection/cluster.js";
+import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
+import { invocation } from "../invocation.js";
+import { say } from "../output/terminal.js";
+
+export interface Listing<Item> {
+  /** The name of the list in the JSON of a page. */
+  readonly items: "keys" | "cells";
+  /** The node's limit for the items of one page. */
+  readonly limitName: "listKeysMax" | "rangeItemsMax";
+  /** `--limit`. */
+  readonly limit: string | undefined;
+  /** Where the first page begins; undefined: at the beginning. */
+  readonly from: string | undefined;
+  question(from: string | undefined, limit: string): ClusterRequest;
+  lineOf(item: Item): string;
+  /** The lines for the keys of a page that are not text, which come in base64url. */
+  linesOf64?(keys64: readonly string[]): readonly string[];
+  /** What ends each line, if not a line break. */
+  readonly lineEnd?: string;
+  /** The option that continues the listing at `next`. */
+  wayOn(next: string): string;
+  /** Called after a whole listing without any item. */
+  onNothing?(): Promise<void>;
+}
+
+interface Page<Item> {
+  readonly items: readonly Item[];
+  readonly keys64: readonly string[];
+  readonly next: string | undefined;
+}
+
+const PAGE_ITEMS = 1000;
+
+export async function printPages<Item>(cluster: Cluster, listing: Listing<Item>): Promise<ExitCode> {
+  const pages = new Pages(cluster, listing);
+  let left = limitOf(listing);
+  let next: string | undefined;
+  let isEmpty = listing.from === undefined;
+  try {
+    do {
+      const page = await pages.ask(next ?? listing.from, left);
+      const lines = [...page.items.map(listing.lineOf), ...(listing.linesOf64?.(page.keys64) ?? [])];
+      await printLines(lines, listing.lineEnd);
+      left -= lines.length;
+      isEmpty &&= lines.length === 0;
+      next = page.next;
+    } while (next !== undefined && left > 0);
+  } catch (error) {
+    if (error instanceof CommandFailure && next !== undefined) say(`go on with ${listing.wayOn(next)}`);
+    throw error;
+  }
+  if (isEmpty) await listing.onNothing?.();
+  if (next !== undefined) say(`there may be more: go on with ${listing.wayOn(next)}`);
+  return EXIT.ok;
+}
+
+function limitOf({ limit }: Pick<Listing<never>, "limit">): number {
+  return limit === undefined ? Number.POSITIVE_INFINITY : countOf("--limit", limit);
+}
+
+/** Requests pages of at most PAGE_ITEMS items, or fewer if the node's limit is lower. */
+class Pages<Item> {
+  private itemsMax = PAGE_ITEMS;
+
+  constructor(
+    private readonly cluster: Cluster,
+    private readonly listing: Listing<Item>,
+  ) {}
+
+  async ask(from: string | undefined, items: number): Promise<Page<Item>> {
+    const limit = Math.min(items, this.itemsMax);
+    const answer = await this.cluster.ask(this.listing.question(from, String(limit)));
+    const nodeLimit = limitFromRefusal(answer, this.listing.limitName);
+    if (nodeLimit === undefined || nodeLimit >= limit) return this.pageOf(answer);
+    this.itemsMax = nodeLimit;
+    return this.ask(from, items);
+  }
+
+  private pageOf(answer: ClusterResponse): Page<Item> {
+    if (answer.status !== 200) throw problemFailure(answer);
+    const { items: name } = this.listing;
+    type Answer = { keys64?: string[]; next?: string | null } & Partial<Record<typeof name, Item[]>>;
+    const { [name]: items, keys64 = [], next } = jsonOf(answer) as Answer;
+    if (Array.isArray(items) && next !== undefined) return { items, keys64, next: next ?? undefined };
+    throw new CommandFailure(EXIT.failure, `${answer.url} answered without ${name}: is it a murmur node?`);
+  }
+}
+
+/** Waits while the reader of stdout is slow. */
+async function printLines(lines: readonly string[], lineEnd = "\n"): Promise<void> {
+  if (!invocation().stdout.write(lines.map((line) => line + lineEnd).join("")))
+    await once(invocation().stdout, "drain");
+}

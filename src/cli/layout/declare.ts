@@ -1,0 +1,102 @@
+/**
+ * Declares the commands that show and change which nodes store what: `murmur ring`, `owners` and `layout`.
+ */
+import type { Command } from "commander";
+import { CONFIG, declare, JSON_OUT, KEY, NODE, type OnExit, withClusterOptions } from "../options.js";
+
+const WEIGHT = "with twice the weight, a node owns twice the partitions";
+const WAIT = "return when the change is done, and those who leave have handed everything over";
+const TIMEOUT = "with --wait: fail after this time, such as 2h; the change goes on (default: never)";
+
+const load = () => import("./layout.js");
+
+export function addLayoutCommands(program: Command, onExit: OnExit): void {
+  addRingCommands(program, onExit);
+  const layout = declare(program, "layout", "add, remove and replace nodes, or change replication, while it serves", [
+    "murmur layout add n4 n5",
+    "murmur layout plan",
+    "murmur layout commit --wait",
+  ]).helpCommand(false);
+  addStagingCommands(layout, onExit);
+  withClusterOptions(
+    declare(layout, "plan", "show who gains and loses what by the staged changes: exit code 1 if they cannot be made", [
+      "murmur layout plan",
+      "murmur layout plan --from-file",
+    ]).option("--from-file", "first stage the nodes, racks and replication of the cluster file, and nothing else"),
+  ).action(async (options) => onExit(await (await load()).plan(options)));
+  withClusterOptions(
+    declare(layout, "commit", "make the staged changes", ["murmur layout commit 482913", "murmur layout commit --wait"])
+      .argument("[plan]", "the number that plan has printed: refuse if the plan is another by now")
+      .option("--wait", WAIT)
+      .option("--timeout <duration>", TIMEOUT),
+  ).action(async (plan, options) => onExit(await (await load()).commit(plan, options)));
+  withClusterOptions(
+    declare(layout, "status", "show the members, how far a change has come, and whom it waits for", [
+      "murmur layout status",
+      "murmur layout status --wait --timeout 2h",
+    ])
+      .option("--wait", WAIT)
+      .option("--timeout <duration>", TIMEOUT),
+  ).action(async (options) => onExit(await (await load()).status(options)));
+  withClusterOptions(
+    declare(layout, "cancel", "drop what is staged, or cancel the change under way while it still copies", [
+      "murmur layout cancel",
+    ]),
+  ).action(async (options) => onExit(await (await load()).cancel(options)));
+}
+
+function addRingCommands(program: Command, onExit: OnExit): void {
+  declare(program, "ring", "show how the partitions are spread over the nodes", [
+    "murmur ring",
+    "murmur ring --partition 17",
+  ])
+    .option("--partition <number>", "show the owners of this partition only")
+    .addOption(CONFIG())
+    .addOption(NODE())
+    .addOption(JSON_OUT())
+    .action(async (options) => onExit(await (await import("./ring.js")).ring(options)));
+  declare(program, "owners", "show which nodes store a key", ["murmur owners users ada"])
+    .argument("<bucket>")
+    .addArgument(KEY())
+    .addOption(CONFIG())
+    .addOption(NODE())
+    .addOption(JSON_OUT())
+    .action(async (bucket, key, options) => onExit(await (await import("./ring.js")).owners(bucket, key, options)));
+}
+
+function addStagingCommands(layout: Command, onExit: OnExit): void {
+  const withTraits = (command: Command) =>
+    command
+      .option("--rack <name>", "what fails together, such as its host")
+      .option("--datacenter <name>", "its datacenter")
+      .option("--weight <number>", WEIGHT);
+  const add = declare(layout, "add", "stage new members, with the rack and datacenter of their cluster files", [
+    "murmur layout add n4 n5",
+    "murmur layout add n6 --weight 2",
+  ]).argument("<node...>", "ids of nodes that run, and wait to be added");
+  withClusterOptions(withTraits(add)).action(async (nodes, options) =>
+    onExit(await (await load()).add(nodes, options)),
+  );
+  const remove = declare(layout, "remove", "stage that members leave, running or dead", [
+    "murmur layout remove n4 n5",
+  ]).argument("<node...>", "ids of members");
+  withClusterOptions(remove).action(async (nodes, options) => onExit(await (await load()).remove(nodes, options)));
+  const replace = declare(layout, "replace", "stage that a new node takes the place of a member, running or dead", [
+    "murmur layout replace n3 n7",
+  ])
+    .argument("<member>", "the id of the one that leaves")
+    .argument("<node>", "the id of a node that runs, and waits to be added");
+  withClusterOptions(withTraits(replace)).action(async (member, node, options) =>
+    onExit(await (await load()).replace(member, node, options)),
+  );
+  const set = declare(layout, "set", "stage another rack or weight for members, or another replication", [
+    "murmur layout set n2 --weight 2",
+    "murmur layout set --replication 3",
+    "murmur layout set --replication dc1:3,dc2:2 --bucket users",
+  ]).argument("[node...]", "ids of members");
+  withClusterOptions(
+    withTraits(set)
+      .option("--replication <replicas>", "a number, or one for each datacenter, such as dc1:3,dc2:2")
+      .option("--bucket <bucket>", "the replication of this bucket and those that share it (default: of the defaults)"),
+  ).action(async (nodes, options) => onExit(await (await load()).set(nodes, options)));
+}

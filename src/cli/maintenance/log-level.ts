@@ -1,0 +1,34 @@
+/**
+ * `murmur log-level`: shows or sets what nodes log, while they run.
+ */
+import type { LogLevel } from "../../core/ports.js";
+import type { LogLevelReport } from "../../server/http/node-api.js";
+import { askJson, type ClusterOptions, type ClusterRequest, targetsOf } from "../connection/cluster.js";
+import { askTargets, reportOf, sayFailures, targetNamed } from "../connection/each-node.js";
+import { EXIT, type ExitCode } from "../exit.js";
+import { print, printJson, table } from "../output/terminal.js";
+
+const LOG_LEVEL_PATH = "/v1/log-level";
+
+/** Shows or sets what nodes log, until they end. `level` undefined: only shows it. `ids` empty: of all nodes. */
+export async function logLevel(
+  level: LogLevel | undefined,
+  ids: readonly string[],
+  options: ClusterOptions,
+): Promise<ExitCode> {
+  const named = ids.map((id) => targetNamed(id, options));
+  const targets = ids.length > 0 ? await Promise.all(named) : await targetsOf(options);
+  const request: ClusterRequest =
+    level === undefined
+      ? { method: "GET", path: LOG_LEVEL_PATH }
+      : { method: "POST", path: LOG_LEVEL_PATH, query: { level }, isRepeatable: true };
+  const answers = await askTargets(targets, 0, (node) => askJson<LogLevelReport>(node, request));
+  if (options.json) {
+    printJson(answers.map(reportOf));
+  } else {
+    const rows = answers.flatMap(({ status }) => (status === undefined ? [] : [[status.node, status.level ?? "?"]]));
+    print(table(rows));
+    sayFailures(answers);
+  }
+  return answers.every(({ failure }) => failure === undefined) ? EXIT.ok : EXIT.failure;
+}

@@ -1,0 +1,142 @@
+/**
+ * `murmur repair`: makes every node check its rows against their checksums and sync with
+ * its peers now, and waits until all are done. The nodes do the work, so it goes on after
+ * Ctrl-C.
+ */
+import type { RepairReport } from "../../server/http/node-api.js";
+import { sayIfUnknown } from "../connection/bucket-names.js";
+import type { ClusterOptions } from "../connection/cluster.js";
+import { askEach, type NodeAnswer, reportOf, sayFailures } from "../connection/each-node.js";
+import { EXIT, type ExitCode, Waits } from "../exit.js";
+import { counted, grouped, ProgressLine, paint, print, printJson, say, table } from "../output/terminal.js";
+
+export interface RepairOptions extends ClusterOptions {
+  readonly check?: boolean;
+  readonly bucket?: string;
+}
+
+const EVERY_MS = 250;
+/** After so many requests in a row without an answer, a node is not waited for any more. */
+const SILENT_TIMES_MAX = 8;
+
+export async function repair(options: RepairOptions): Promise<ExitCode> {
+  const query = { check: options.check ? "true" : undefined, bucket: options.bucket };
+  const started = await askEach<RepairReport>(options, {
+    method: "POST",
+    path: "/v1/repair",
+    isRepeatable: true,
+    query,
+  });
+  for (const { target, status } of started) {
+    if (status?.begun === false) say(`${target.node}: a repair was already running; waiting for that one`);
+  }
+  const answers = await follow(options, started);
+  if (answers === undefined) {
+    say("the repair goes on at the nodes; murmur repair waits for it again, GET /v1/repair shows the progress");
+    return EXIT.failure;
+  }
+  if (options.json) printJson(answers.map(reportOf));
+  else show(answers);
+  if (options.bucket !== undefined) await sayIfUnknown(options.bucket, options);
+  return answers.every(({ status }) => status !== undefined && isWhole(status)) ? EXIT.ok : EXIT.failure;
+}
+
+/** The last report of every node; undefined after Ctrl-C. */
+async function follow(
+  options: RepairOptions,
+  started: readonly NodeAnswer<RepairReport>[],
+): Promise<readonly NodeAnswer<RepairReport>[] | undefined> {
+  let answers = started;
+  const waits = new Waits(() => process.exit(EXIT.failure));
+  const progress = new ProgressLine(() => progressOf(answers.flatMap(({ status }) => status ?? [])));
+  const silentTimes = new Map<string, number>();
+  try {
+    while (answers.some((each) => isAwaited(each, silentTimes))) {
+      if (!(await waits.wait(EVERY_MS))) return undefined;
+      answers = merged(answers, await askEach<RepairReport>(options, "/v1/repair"), silentTimes);
+    }
+  } finally {
+    progress.end();
+    waits.end();
+  }
+  return answers;
+}
+
+/** A node that has not started a repair is not waited for. */
+function isAwaited({ target, status, failure }: NodeAnswer<RepairReport>, silentTimes: Map<string, number>): boolean {
+  if (failure !== undefined) return (silentTimes.get(target.url) ?? SILENT_TIMES_MAX) < SILENT_TIMES_MAX;
+  return status?.state === "running";
+}
+
+/** Replaces the reports of the nodes that are still waited for. */
+function merged(
+  before: readonly NodeAnswer<RepairReport>[],
+  now: readonly NodeAnswer<RepairReport>[],
+  silentTimes: Map<string, number>,
+): NodeAnswer<RepairReport>[] {
+  return before.map((each, index) => {
+    const next = now[index];
+    if (next === undefined || !isAwaited(each, silentTimes)) return each;
+    const times = next.failure === undefined ? 0 : (silentTimes.get(each.target.url) ?? 0) + 1;
+    silentTimes.set(each.target.url, times);
+    return next;
+  });
+}
+
+function progressOf(reports: readonly RepairReport[]): { share: number; text: string } {
+  const shares = reports.map(({ scrubbed, peers }) => {
+    const compared = peers.filter(({ state }) => state === "complete" || state === "broken").length;
+    return (scrubbed + compared) / (1 + peers.length);
+  });
+  const share = shares.reduce((sum, each) => sum + each, 0) / Math.max(1, shares.length);
+  const sum = (of: (report: RepairReport) => number) => reports.reduce((total, report) => total + of(report), 0);
+  const moved = sum((report) => total(report, "pulled") + total(report, "pushed"));
+  const rows = counted(
+    sum(({ scrubbedRows }) => scrubbedRows),
+    "row",
+  );
+  return { share, text: `${rows} checked, ${grouped(moved)} moved, ${grouped(sum(damagedOf))} damaged` };
+}
+
+function show(answers: readonly NodeAnswer<RepairReport>[]): void {
+  const heads = ["node", "partitions", "differing", "pulled", "pushed", "rows checked", "damaged", "repaired", ""];
+  const rows = answers.flatMap(({ target, status }) => (status === undefined ? [] : [rowOf(target.node, status)]));
+  print(table([heads.map((head) => paint("bold", head)), ...rows], [1, 2, 3, 4, 5, 6, 7]));
+  sayFailures(answers);
+  for (const { status } of answers) {
+    const broken = status?.peers.filter(({ state }) => state === "broken") ?? [];
+    if (broken.length > 0)
+      say(`${status?.node}: the comparison did not finish with ${broken.map(({ node }) => node).join(", ")}`);
+  }
+}
+
+function rowOf(target: string, report: RepairReport): string[] {
+  const counts = (["partitions", "differing", "pulled", "pushed"] as const).map((name) => total(report, name));
+  const figures = [...counts, report.scrubbedRows, damagedOf(report), report.healedRows];
+  const verdict = isWhole(report) ? paint("green", "whole") : paint("red", troubleOf(report));
+  return [report.node ?? target, ...figures.map(grouped), verdict];
+}
+
+/** The node has compared and checked everything, and no difference or damage is left. */
+function isWhole(report: RepairReport): boolean {
+  return !hasFaults(report) && report.state === "done" && report.peers.every((peer) => peer.state === "complete");
+}
+
+/** Why a node is not whole. `incomplete`: no fault was found, but not everything was checked. */
+function troubleOf(report: RepairReport): string {
+  if (!hasFaults(report)) return "incomplete";
+  return report.check ? "differs" : "not whole";
+}
+
+function hasFaults(report: RepairReport): boolean {
+  const { damagedRows, check, found } = report;
+  return damagedRows > 0 || found.order > 0 || (check && (damagedOf(report) > 0 || total(report, "differing") > 0));
+}
+
+function total({ peers }: RepairReport, name: "partitions" | "differing" | "pulled" | "pushed"): number {
+  return peers.reduce((sum, peer) => sum + peer[name], 0);
+}
+
+function damagedOf({ found }: RepairReport): number {
+  return Object.values(found).reduce((sum, count) => sum + count, 0);
+}

@@ -1,0 +1,205 @@
+/**
+ * Stopping nodes: `murmur ok-to-stop` checks whether nodes can be stopped now, or lose their disks, and `murmur drain`
+ * stops one in order.
+ *
+ * The check asks each node itself whether it is ready, because what other nodes know of it may be seconds old. Then it
+ * counts the ready replicas that each partition would have left.
+ */
+import { setTimeout as sleep } from "node:timers/promises";
+import type { ClusterStatus, HintsReport, RingStatus } from "../../server/http/node-api.js";
+import type { LayoutReport } from "../../server/http/reports/layout-reports.js";
+import { isLocalUrl } from "../../util/network.js";
+import {
+  askJson,
+  Cluster,
+  type ClusterOptions,
+  jsonOf,
+  openCluster,
+  PATIENCE_MS,
+  problemFailure,
+  Unanswered,
+  urlOf,
+} from "../connection/cluster.js";
+import { expectKnown, targetNamed } from "../connection/each-node.js";
+import { askReadiness } from "../connection/readiness.js";
+import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
+import { commandLine, counted, paint, print, printJson, say } from "../output/terminal.js";
+
+export interface OkToStopOptions extends ClusterOptions {
+  readonly disk?: boolean;
+}
+
+/** The partitions of one replication setting that would have fewer than `needed` of their `replicas`. */
+interface Shortage {
+  readonly replicas: number;
+  readonly needed: number;
+  readonly partitions: number;
+}
+
+export async function okToStop(stopped: readonly string[], options: OkToStopOptions): Promise<ExitCode> {
+  const isDisk = options.disk === true;
+  const cluster = await openCluster(options);
+  const { nodes } = await askJson<ClusterStatus>(cluster, "/v1/cluster");
+  const ids = nodes.map(({ node }) => node);
+  const outside = stopped.every((id) => ids.includes(id)) ? [] : await nonMembers(cluster);
+  expectKnown(stopped, [...ids, ...outside.map(({ node }) => node)]);
+  const { placements, alsoWritten = [] } = await askJson<RingStatus>(cluster, "/v1/ring");
+  const troubles = await Promise.all(nodes.map((node) => notReadyReason(urlOf(node))));
+  const isLeft = (node: string) => !stopped.includes(node) && troubles[ids.indexOf(node)] === undefined;
+  const shortagesFor = (neededOf: (replicas: number) => number) =>
+    [...placements, ...alsoWritten].flatMap(({ owners }) => shortageOf(owners, isLeft, neededOf) ?? []);
+  const names = stopped.join(", ");
+  const otherTroubles = ids.flatMap((node, index) =>
+    stopped.includes(node) || troubles[index] === undefined ? [] : `${node} ${troubles[index]}`,
+  );
+  const forQuorum = shortagesFor(majorityOf);
+  const reasons = reasonsFor(isDisk ? shortagesFor(survivorsOf) : forQuorum, isDisk, names, otherTroubles);
+  const hints = isDisk ? await hintsAt(nodes.filter(({ node }) => stopped.includes(node)).map(urlOf)) : 0;
+  if (hints > 0)
+    reasons.push(`these disks have ${counted(hints, "hint")} for other nodes: murmur hints --wait delivers them`);
+  for (const { node, role } of outside) {
+    if (isDisk && role === "leaving" && stopped.includes(node))
+      reasons.push(`${node} still hands over its rows: murmur layout status --wait returns when it is done`);
+  }
+  const ok = reasons.length === 0;
+  if (options.json) printJson({ ok, stopped, disk: isDisk, reasons });
+  else if (!ok) for (const reason of reasons) print(paint("red", `no: ${reason}`));
+  else
+    print(
+      paint("green", isDisk ? `all data survive without the disks of ${names}` : `QUORUM goes on without ${names}`),
+    );
+  if (ok && isDisk && forQuorum.length > 0) say(`QUORUM does not go on while ${names} are down`);
+  return ok ? EXIT.ok : EXIT.failure;
+}
+
+/** The nodes that have left or wait to be added. A cluster without a log has none. */
+async function nonMembers(cluster: Cluster): Promise<LayoutReport["members"]> {
+  const answer = await cluster.ask({ method: "GET", path: "/v1/layout" });
+  const members = answer.status === 200 ? (jsonOf(answer) as LayoutReport).members : [];
+  return members.filter(({ role }) => role === "waiting" || role === "leaving");
+}
+
+/** Why a node is not ready, or undefined when it is. */
+async function notReadyReason(url: string): Promise<string | undefined> {
+  try {
+    const { isReady, reason } = await askReadiness(new Cluster([url], PATIENCE_MS));
+    if (isReady) return undefined;
+    return `is not ready${reason === undefined ? "" : ` (${reason})`}`;
+  } catch (error) {
+    if (!(error instanceof CommandFailure)) throw error;
+    return "does not answer";
+  }
+}
+
+/** The number of hints on the disks of these nodes. */
+async function hintsAt(urls: readonly string[]): Promise<number> {
+  const counts = urls.map(async (url) => {
+    try {
+      const { targets } = await askJson<HintsReport>(new Cluster([url], PATIENCE_MS), "/v1/hints");
+      return targets.reduce((sum, target) => sum + target.hints, 0);
+    } catch (error) {
+      if (!(error instanceof CommandFailure)) throw error;
+      say(`${url} does not answer: hints for other nodes may be on its disk`);
+      return 0;
+    }
+  });
+  return (await Promise.all(counts)).reduce((sum, count) => sum + count, 0);
+}
+
+function majorityOf(replicas: number): number {
+  return Math.floor(replicas / 2) + 1;
+}
+
+/**
+ * How many replicas must survive: so many always include one of each majority, and with it each write acknowledged at
+ * QUORUM.
+ */
+function survivorsOf(replicas: number): number {
+  return replicas - majorityOf(replicas) + 1;
+}
+
+function shortageOf(
+  owners: readonly (readonly string[])[],
+  isLeft: (node: string) => boolean,
+  neededOf: (replicas: number) => number,
+): Shortage | undefined {
+  const replicas = owners[0]?.length ?? 0;
+  const needed = neededOf(replicas);
+  const partitions = owners.filter((each) => each.filter(isLeft).length < needed).length;
+  return partitions === 0 ? undefined : { replicas, needed, partitions };
+}
+
+/** `isDisk`: why data could be lost, else why QUORUM fails. `otherTroubles`: other nodes that are not ready. */
+function reasonsFor(
+  shortages: readonly Shortage[],
+  isDisk: boolean,
+  names: string,
+  otherTroubles: readonly string[],
+): string[] {
+  const without = isDisk ? `without the disks of ${names}` : `without ${names}`;
+  return shortages.map(({ replicas, needed, partitions }) => {
+    const fewer = `${counted(partitions, "partition")} would have`;
+    if (replicas === 1) return `${fewer} no replica ${without}, because their replication is 1`;
+    const purpose = isDisk ? "hold all that was acknowledged at QUORUM" : "are a QUORUM";
+    const cause = otherTroubles.length === 0 ? "" : `; ${otherTroubles.join(", ")}`;
+    return `${needed} of ${replicas} replicas ${purpose}, and ${fewer} fewer ${without}${cause}`;
+  });
+}
+
+const EVERY_MS = 100;
+
+/** Stops a node as SIGTERM does, and waits until it has stopped. */
+export async function drain(id: string, options: ClusterOptions): Promise<ExitCode> {
+  const { url, expected } = await targetNamed(id, options);
+  const node = new Cluster([url], PATIENCE_MS, expected);
+  const answer = await node.ask({ method: "POST", path: "/v1/drain" }).catch((error: unknown) => {
+    if (!(error instanceof Unanswered)) throw error;
+    throw new CommandFailure(EXIT.unreachable, `${id} does not answer at ${url}: it is not running`, error.data);
+  });
+  const { code, drainMsMax = 0, pid } = jsonOf(answer) as { code?: string; drainMsMax?: number; pid?: number };
+  if (answer.status === 404)
+    throw new CommandFailure(EXIT.failure, `${id} runs a version without this command: send SIGTERM to its process`);
+  // A node that is stopping already is waited for.
+  if (answer.status !== 200 && code !== "draining") throw problemFailure(answer);
+  const left = await leftOf(node, isLocalUrl(url) ? pid : undefined, drainMsMax + PATIENCE_MS);
+  if (left !== undefined) throw new CommandFailure(EXIT.failure, `${id} is stopping, but ${left}: see its log`);
+  if (options.json) printJson({ node: id, stopped: true });
+  else say(`${id} has stopped. To start it again: ${commandLine("node", [id], { config: options.config })}`);
+  return EXIT.ok;
+}
+
+/**
+ * Waits until the node has stopped. Returns what is still running after `timeoutMs`, or undefined.
+ *
+ * A stopping node refuses connections before it has finished its requests. Its folder is free only when its process has
+ * ended. The process of another machine cannot be seen from here.
+ */
+async function leftOf(node: Cluster, pid: number | undefined, timeoutMs: number): Promise<string | undefined> {
+  const untilMs = performance.now() + timeoutMs;
+  let isAnswering = true;
+  while (isAnswering || (pid !== undefined && isRunning(pid))) {
+    if (performance.now() > untilMs) return isAnswering ? "still answers" : `its process ${pid} goes on`;
+    if (isAnswering) isAnswering = await answers(node);
+    await sleep(EVERY_MS);
+  }
+  return undefined;
+}
+
+async function answers(node: Cluster): Promise<boolean> {
+  try {
+    await node.ask({ method: "GET", path: "/health/live" });
+    return true;
+  } catch (error) {
+    if (error instanceof Unanswered) return false;
+    throw error;
+  }
+}
+
+/** Signal 0 only checks. A process of another user may not be signalled, but is there. */
+function isRunning(pid: number): boolean {
+  try {
+    return process.kill(pid, 0);
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === "EPERM";
+  }
+}

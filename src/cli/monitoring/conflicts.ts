@@ -1,0 +1,64 @@
+/**
+ * `murmur conflicts`: the lost updates of all nodes. In a register the last write wins;
+ * an update is lost when the writer of the next value had not read it.
+ *
+ * Each node remembers the latest lost updates among the writes that it coordinated. The
+ * values are not shown: a person who may list conflicts may not be allowed to read them.
+ */
+import type { ConflictsReport, StampReport } from "../../server/http/node-api.js";
+import { checkBucket, countOf } from "../arguments.js";
+import type { ClusterOptions } from "../connection/cluster.js";
+import { askEach, exitCodeOfAll, sayFailures, silentOf } from "../connection/each-node.js";
+import { EXIT, type ExitCode } from "../exit.js";
+import { paint, print, printJson, say, shown, table } from "../output/terminal.js";
+import { cut, wrapped } from "../output/width.js";
+
+export interface ConflictsOptions extends ClusterOptions {
+  readonly bucket?: string;
+  readonly limit?: string;
+}
+
+type Conflict = ConflictsReport["conflicts"][number] & { readonly through: string };
+
+const SHOWN = 20;
+/** The room for a key on a terminal. */
+const NAME_COLUMNS = 30;
+const SHOWN_MAX = 999_999;
+const COLOURS = { stale: "yellow", blind: "dim", beaten: "red", apart: "red" } as const;
+
+export async function conflicts(options: ConflictsOptions): Promise<ExitCode> {
+  const limit = options.limit === undefined ? SHOWN : countOf("--limit", options.limit, SHOWN_MAX);
+  if (options.bucket !== undefined) checkBucket(options.bucket);
+  const query = { bucket: options.bucket, limit: String(limit) };
+  const answers = await askEach<ConflictsReport>(options, { method: "GET", path: "/v1/conflicts", query });
+  const all = answers
+    .flatMap(({ status }) => status?.conflicts.map((each): Conflict => ({ ...each, through: status.node })) ?? [])
+    .sort((a, b) => Date.parse(b.at) - Date.parse(a.at))
+    .slice(0, limit);
+  const exitCode = exitCodeOfAll(answers);
+  if (options.json) {
+    printJson({ silent: silentOf(answers), conflicts: all });
+    return exitCode;
+  }
+  if (all.length > 0) print(table([HEADS.map((head) => paint("bold", head)), ...all.map(rowOf)], [], 1));
+  else if (exitCode === EXIT.ok) say("no conflicts: no node remembers a lost update");
+  else say("no conflicts at the nodes that answer");
+  if (all.length > 0) say(paint("dim", wrapped(LEGEND, process.stderr), process.stderr));
+  sayFailures(answers);
+  return exitCode;
+}
+
+const HEADS = ["bucket", "key", "kind", "lost", "by", "in favour of", "by", "through"];
+const LEGEND =
+  "stale: the writer had read an older value; blind: the writer sent no context; beaten: a write with a newer timestamp was there; apart: written on both sides of a network partition";
+
+function rowOf({ bucket, key, sort, kind, lost, kept, through }: Conflict): string[] {
+  const name = sort === undefined ? shown(key) : `${shown(key)} ${shown(sort)}`;
+  const cells = [shown(bucket), process.stdout.isTTY ? cut(name, NAME_COLUMNS) : name, paint(COLOURS[kind], kind)];
+  return [...cells, lost.time, writerOf(lost), kept.time, writerOf(kept), through];
+}
+
+function writerOf({ node, actor }: StampReport): string {
+  if (/^0+$/.test(actor)) return "a client's stamp";
+  return node ?? `an earlier incarnation (${actor})`;
+}

@@ -1,0 +1,84 @@
+/**
+ * Declares the commands that show how the cluster is doing, and change nothing.
+ */
+
+import type { Command } from "commander";
+import { CONFIG, declare, JSON_OUT, NODE, type OnExit } from "../options.js";
+
+export function addMonitoringCommands(program: Command, onExit: OnExit): void {
+  addHealthCommands(program, onExit);
+  addTrafficCommands(program, onExit);
+}
+
+function addHealthCommands(program: Command, onExit: OnExit): void {
+  declare(program, "health", "ask each node whether it is ready: exit code 0 (all are), 1 (some) or 5 (none answers)", [
+    "murmur health",
+    "murmur health --node http://127.0.0.1:8103",
+    "until murmur health; do sleep 1; done",
+  ])
+    .addOption(CONFIG())
+    .addOption(NODE())
+    .addOption(JSON_OUT())
+    .action(async (options) => onExit(await (await import("./health-info.js")).health(options)));
+  declare(program, "info", "show version, uptime, process, memory and data folder of each node, or of one", [
+    "murmur info",
+    "murmur info n2",
+    "murmur info --json | jq '.[].pid'",
+  ])
+    .argument("[node]", "the id of a node (default: all nodes)")
+    .addOption(CONFIG())
+    .addOption(NODE())
+    .addOption(JSON_OUT())
+    .action(async (node, options) => onExit(await (await import("./health-info.js")).info(node, options)));
+  declare(program, "status", "say whether all is well, and show the nodes: exit code 1 unless all are up and ready", [
+    "murmur status",
+    "murmur status --node http://127.0.0.1:8103",
+  ])
+    .addOption(CONFIG())
+    .addOption(NODE())
+    .addOption(JSON_OUT())
+    .action(async (options) => onExit(await (await import("./status.js")).status(options)));
+}
+
+function addTrafficCommands(program: Command, onExit: OnExit): void {
+  declare(program, "watch", "show load, latency and events of all nodes live, one line a second", [
+    "murmur watch",
+    "murmur watch --node http://127.0.0.1:8103",
+    "murmur watch --json --count 10",
+  ])
+    .option("--count <lines>", "stop after this many lines of figures (default: at Ctrl-C)")
+    .addOption(CONFIG())
+    .addOption(NODE())
+    .addOption(JSON_OUT())
+    .action(async (options) => onExit(await (await import("./watch.js")).watch(options)));
+  declare(program, "latency", "show how long each node waits for reads from each other node", [
+    "murmur latency",
+    "murmur latency --node http://127.0.0.1:8103 --json",
+  ])
+    .addOption(CONFIG())
+    .addOption(NODE())
+    .addOption(JSON_OUT())
+    .action(async (options) => onExit(await (await import("./latency.js")).latency(options)));
+  declare(program, "top", "show the keys with the most requests, live", [
+    "murmur top",
+    "murmur top --once --limit 5",
+    "murmur top --json | jq -c '.keys[0]'",
+  ])
+    .option("--once", "print one table and stop (default: a new one every two seconds until Ctrl-C)")
+    .option("--limit <count>", "show at most this many keys (default: 20)")
+    .addOption(CONFIG())
+    .addOption(NODE())
+    .addOption(JSON_OUT())
+    .action(async (options) => onExit(await (await import("./top.js")).top(options)));
+  declare(program, "conflicts", "list lost updates: values that a writer replaced without having read them", [
+    "murmur conflicts",
+    "murmur conflicts --bucket users --limit 100",
+    "murmur conflicts --json | jq '.conflicts[].key'",
+  ])
+    .option("--bucket <bucket>", "only those in this bucket")
+    .option("--limit <count>", "show at most this many (default: 20)")
+    .addOption(CONFIG())
+    .addOption(NODE())
+    .addOption(JSON_OUT())
+    .action(async (options) => onExit(await (await import("./conflicts.js")).conflicts(options)));
+}

@@ -1,0 +1,86 @@
+/**
+ * Commands that ask each node about itself. `murmur health` shows whether it is ready, and `murmur info` its process.
+ *
+ * `murmur status` differs: it shows what one node knows of the others, which may be seconds old.
+ */
+
+import type { ClusterStatus } from "../../server/http/node-api.js";
+import { askJson, type ClusterOptions, targetsOf } from "../connection/cluster.js";
+import {
+  askTargets,
+  eachNode,
+  exitCodeOfAll,
+  type NodeAnswer,
+  sayFailures,
+  targetNamed,
+} from "../connection/each-node.js";
+import { askReadiness, type Readied } from "../connection/readiness.js";
+import { EXIT, type ExitCode } from "../exit.js";
+import { grouped, paint, print, printJson, shown, span, table } from "../output/terminal.js";
+
+const MIB = 1024 * 1024;
+
+export async function health(options: ClusterOptions): Promise<ExitCode> {
+  const answers = await eachNode(options, 0, askReadiness);
+  if (options.json) printJson(answers.map(healthOf));
+  else print(table(answers.map(healthRow)));
+  return answers.every(({ status }) => status?.isReady) ? EXIT.ok : EXIT.failure;
+}
+
+function healthOf({ target, status, failure }: NodeAnswer<Readied>): object {
+  return {
+    node: target.node,
+    ready: status?.isReady === true,
+    reason: status?.reason ?? failure?.message,
+    disk: status?.disk,
+  };
+}
+
+function healthRow({ target, status, failure }: NodeAnswer<Readied>): string[] {
+  if (status === undefined) return [target.node, paint("red", failure?.message ?? "")];
+  const disk = status.disk === undefined ? "" : ` (${diskMark(status.disk)})`;
+  if (status.isReady) return [target.node, paint("green", "ready") + disk];
+  const reason = status.reason === undefined ? "" : `: ${status.reason}`;
+  return [target.node, paint("yellow", `not ready${reason}`) + disk];
+}
+
+function diskMark(disk: "low" | "full"): string {
+  return disk === "full"
+    ? paint("red", "its disk is full: it accepts only deletes")
+    : paint("yellow", "its disk is getting full");
+}
+
+export async function info(id: string | undefined, options: ClusterOptions): Promise<ExitCode> {
+  const targets = id === undefined ? await targetsOf(options) : [await targetNamed(id, options)];
+  const answers = await askTargets(targets, 0, (node) => askJson<ClusterStatus>(node, "/v1/cluster"));
+  if (options.json) {
+    printJson(answers.map(infoOf));
+    return exitCodeOfAll(answers);
+  }
+  const heads = ["node", "version", "up for", "pid", "rows", "memory", "connections", "data"];
+  const rows = answers.flatMap(({ status }) => (status === undefined ? [] : [infoRow(status)]));
+  print(table([heads, ...rows], [3, 4, 5, 6]));
+  sayFailures(answers);
+  return exitCodeOfAll(answers);
+}
+
+function infoOf({ target, status, failure }: NodeAnswer<ClusterStatus>): object {
+  if (status === undefined) return { node: target.node, failure: failure?.message };
+  const { self, version, uptimeMs, rows, process } = status;
+  return { node: self, version, uptimeMs, rows, ...process };
+}
+
+/** Nodes of earlier versions do not report their process. */
+function infoRow({ self, version, uptimeMs, rows, process }: ClusterStatus): string[] {
+  const ofProcess =
+    process === undefined
+      ? ["?", grouped(rows), "?", "?", "?"]
+      : [
+          String(process.pid),
+          grouped(rows),
+          `${grouped(process.memoryBytes / MIB)} MiB`,
+          grouped(process.connections),
+          shown(process.data),
+        ];
+  return [self, version, span(uptimeMs), ...ofProcess];
+}

@@ -1,0 +1,203 @@
+/**
+ * `murmur status`: the cluster as one of its nodes sees it. For its verdict, the command also asks the other nodes what
+ * only they know: their versions, disks, certificates and hints.
+ */
+
+import type { ClusterConfig, Replication } from "../../core/config/cluster.js";
+import { type MissingCopies, missingCopiesOf } from "../../core/ring/missing-copies.js";
+import type { ClusterStatus, NodeStatus, RingStatus } from "../../server/http/node-api.js";
+import { type Finding, type NodeReport, type Verdict, verdictOf } from "../../server/http/verdict.js";
+import { authority } from "../../util/network.js";
+import {
+  askJson,
+  Cluster,
+  type ClusterOptions,
+  configPath,
+  loadConfig,
+  openCluster,
+  PATIENCE_MS,
+  urlOf,
+} from "../connection/cluster.js";
+import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
+import { layoutText, replicaCountsText } from "../layout/layout-text.js";
+import { visible } from "../output/one-line.js";
+import { asTyped, counted, grouped, paint, print, printJson, shown, span, table } from "../output/terminal.js";
+
+/** A node that is seen as down may only be cut off, so it is asked too. Mostly it is not there, so not for long. */
+const DOWN_PATIENCE_MS = 1000;
+/** The exit code tells whether all nodes are up and ready. Other findings leave it 0. */
+const NOT_READY: readonly Finding["kind"][] = ["down", "clock", "not-ready"];
+const COLOURS = { ok: "green", warning: "yellow", error: "red" } as const;
+
+export async function status(options: ClusterOptions): Promise<ExitCode> {
+  const asked = await openCluster(options);
+  const cluster = await askJson<ClusterStatus>(asked, "/v1/cluster");
+  // The file may have been edited since the nodes have read it.
+  const path = options.node === undefined ? configPath(options.config) : undefined;
+  const inFile = path === undefined ? [] : missingCopiesIn(loadConfig(path), cluster);
+  const first = inFile.length === 0 ? cluster : { ...cluster, missingCopies: inFile };
+  const reports = [first, ...(await reportsOfOthers(cluster))] as const;
+  const isAnyDown = reports.some(({ nodes }) => nodes.some(({ state }) => state === "down"));
+  const answering = new Cluster(cluster.nodes.filter(({ state }) => state === "up").map(urlOf), PATIENCE_MS);
+  const ring = isAnyDown
+    ? await ifAnswered<RingStatus>(options.node === undefined ? answering : asked, "/v1/ring")
+    : undefined;
+  const verdict = verdictOf(reports, ring?.placements && [...ring.placements, ...(ring.alsoWritten ?? [])]);
+  const isReady = isWhole(cluster) && !verdict.findings.some(({ kind }) => NOT_READY.includes(kind));
+  const exitCode = isReady ? EXIT.ok : EXIT.failure;
+  const nodes = cluster.nodes.map((node) => {
+    const own: NodeReport | undefined = reports.find(({ self }) => self === node.node);
+    return { ...node, version: own?.version, disk: own?.disk };
+  });
+  if (options.json) {
+    printJson({ verdict, ...cluster, nodes });
+    return exitCode;
+  }
+  printVerdict(verdict);
+  const { layout, change } = cluster;
+  const up = nodes.filter(({ state }) => state === "up").length;
+  print(`${paint("bold", cluster.cluster)}: ${up} of ${nodes.length} nodes up, ${durabilityOf(cluster)}`);
+  const layouts = change === undefined ? layoutText(layout) : `layout ${change.from}, changing to ${change.to}`;
+  print(`${layouts}, ${counted(cluster.partitions, "partition")}`);
+  print(
+    `as ${cluster.self} sees it: version ${cluster.version}, up for ${span(cluster.uptimeMs)}, ${counted(cluster.rows, "row")}`,
+  );
+  if (cluster.refusing !== undefined)
+    print(paint("red", `${cluster.self} refuses all client requests: ${cluster.refusing}`));
+  for (const line of lossOf(cluster)) print(paint("red", line));
+  const head = [
+    "state",
+    "node",
+    "rack",
+    "datacenter",
+    "http",
+    "peer",
+    "partitions",
+    "rebuilding",
+    "clock",
+    "disk",
+    "version",
+  ];
+  print(`\n${table([head, ...nodes.map((node) => nodeRow(node, cluster.self))], [6, 7, 8], 1)}`);
+  for (const line of membersAdviceOf(cluster)) print(line);
+  for (const warning of nodes.flatMap((node) => warningsOf(node, cluster.self))) print(paint("yellow", warning));
+  for (const line of differencesOf(cluster)) print(paint("yellow", line));
+  const buckets = cluster.buckets.map(({ bucket, type, writes, replication }) => {
+    return [bucket, writes === undefined ? type : `${type}, ${writes}`, replicaCountsText(replication)];
+  });
+  if (buckets.length > 0) print(`\n${table([["bucket", "type", "replication"], ...buckets])}`);
+  return exitCode;
+}
+
+/** During a change nothing is told: it may be about to add the copies. */
+function missingCopiesIn(file: ClusterConfig, { phase, buckets, defaults }: ClusterStatus): MissingCopies[] {
+  if (phase !== undefined) return [];
+  return missingCopiesOf(file, (name) => {
+    const served = name === "" ? defaults : buckets.find(({ bucket }) => bucket === name);
+    return served?.replication as Replication | undefined;
+  });
+}
+
+/** The nodes that wait to be added, and what to do about a member that will not come back. */
+function membersAdviceOf({ nodes, waiting = [], change }: ClusterStatus): string[] {
+  const lines = waiting.map((id) => `${shown(id)} runs, but is no member: murmur layout add ${shown(id)} stages it`);
+  const down = nodes.find(({ state }) => state === "down")?.node;
+  if (down === undefined || change !== undefined || waiting.length > 0) return lines;
+  return [
+    `if ${down} is lost for good, start it on any host with an empty folder, or stage murmur layout remove ${down}`,
+  ];
+}
+
+/** The reports of the other nodes that answer. */
+async function reportsOfOthers({ cluster, self, nodes }: ClusterStatus): Promise<ClusterStatus[]> {
+  const pending = nodes.map(async (node) => {
+    if (node.node === self) return [];
+    const other = new Cluster([urlOf(node)], node.state === "up" ? PATIENCE_MS : DOWN_PATIENCE_MS);
+    const report = await ifAnswered<ClusterStatus>(other, "/v1/cluster");
+    // Behind a tunnel or in containers, a node's address may be another node's from here.
+    return report?.cluster === cluster && report.self === node.node ? [report] : [];
+  });
+  return (await Promise.all(pending)).flat();
+}
+
+function ifAnswered<Report>(cluster: Cluster, path: string): Promise<Report | undefined> {
+  return askJson<Report>(cluster, path).catch((error: unknown) => {
+    if (error instanceof CommandFailure) return undefined;
+    throw error;
+  });
+}
+
+function printVerdict({ level, sentence, findings }: Verdict): void {
+  print(paint(["bold", COLOURS[level]], visible(asTyped(sentence))));
+  for (const other of findings.slice(1)) print(paint(COLOURS[other.level], visible(asTyped(other.sentence))));
+  print("");
+}
+
+/** All nodes are up, and none is known not to be ready. */
+function isWhole({ nodes, refusing }: ClusterStatus): boolean {
+  return refusing === undefined && nodes.every(({ state, rebuilding = 0 }) => state === "up" && rebuilding === 0);
+}
+
+function lossOf({ dataLoss }: ClusterStatus): string[] {
+  if (dataLoss === undefined) return [];
+  const { nodes, partitions, empty } = dataLoss;
+  const all =
+    empty === 0 ? "" : `; of ${grouped(empty)} of them no replica kept anything, and reads of missing keys fail`;
+  const cause =
+    nodes.length === 1
+      ? `the disk of ${nodes[0]} was replaced, and too few others hold what was on it`
+      : `the disks of ${nodes.join(", ")} were replaced at the same time`;
+  return [
+    `writes may be lost in ${counted(partitions, "partition")}: ${cause}${all}`,
+    "  write again what a backup still has; then: murmur accept-data-loss",
+  ];
+}
+
+/** Where the nodes have different cluster files. */
+function differencesOf({ self, differences = [] }: ClusterStatus): string[] {
+  if (differences.length === 0) return [];
+  const lines = differences.map(({ node, field, here, there }) => {
+    const isRefused = [here, there].includes("unknown");
+    const effect = isRefused ? "; requests for this bucket are refused until all nodes know it" : "";
+    return `${node} has another setting: ${field} is ${here} at ${self} and ${there} at ${node}${effect}`;
+  });
+  return [...lines, "  give all nodes the same cluster.yaml, and restart those that have read another one"];
+}
+
+function durabilityOf({ durability }: ClusterStatus): string {
+  return durability === "group" ? "on disk before acknowledged (group)" : `durability ${durability}`;
+}
+
+/** Where this node (`self`) and the cluster's membership disagree whether a node is up. */
+function warningsOf({ node, state, membership }: NodeStatus, self: string): string[] {
+  if (state === "up" && membership === "suspect")
+    return [`${node} may be down: some of its peers get no answer from it`];
+  if (state === "down" && membership === "alive")
+    return [`${node} answers its other peers, but not ${self}: check the network between the two`];
+  return [];
+}
+
+function nodeRow(
+  node: NodeStatus & Pick<NodeReport, "disk"> & { readonly version: string | undefined },
+  self: string,
+): string[] {
+  const offset = node.clockOffsetMs;
+  return [
+    node.state === "up" ? paint("green", "UP") : paint("red", "DOWN"),
+    node.node,
+    node.rack,
+    node.datacenter,
+    authority(node.host, node.http),
+    authority(node.host, node.peer),
+    grouped(node.partitions),
+    node.rebuilding === undefined ? "?" : grouped(node.rebuilding),
+    node.node === self ? "here" : offset == null ? "?" : clockText(offset),
+    node.disk === "full" ? paint("red", "FULL") : node.disk === "low" ? paint("yellow", "low") : (node.disk ?? "?"),
+    node.version === undefined ? "?" : shown(node.version),
+  ];
+}
+
+function clockText(offsetMs: number): string {
+  if (Math.abs(offsetMs) >= 10_000) return `${offsetMs < 0 ? "-" : "+"}${span(Math.abs(offsetMs))}`;
+  return `${offsetMs < 0 ? "" : "+"}${offsetMs.toFixed(1)} ms`;
+}

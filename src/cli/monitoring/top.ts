@@ -1,0 +1,76 @@
+/**
+ * `murmur top`: shows the hottest keys of the cluster, live.
+ *
+ * Each node counts the requests that it coordinates, in a sketch of bounded size. This
+ * command adds up the rates of all nodes. A rate may be wrong by the error beside it. A key
+ * that is in no node's list of hottest keys is not shown, even if its sum would be high.
+ */
+import type { TopReport } from "../../server/http/node-api.js";
+import { countOf } from "../arguments.js";
+import type { ClusterOptions } from "../connection/cluster.js";
+import { askEach, exitCodeOfAll, type NodeAnswer, sayFailures, silentOf } from "../connection/each-node.js";
+import { EXIT, type ExitCode, Waits } from "../exit.js";
+import { invocation } from "../invocation.js";
+import { figure, paint, print, printJson, say, shown, table } from "../output/terminal.js";
+import { withLastCut } from "../output/width.js";
+
+export interface TopOptions extends ClusterOptions {
+  readonly once?: boolean;
+  readonly limit?: string;
+}
+
+type TopKey = TopReport["keys"][number];
+
+const EVERY_MS = 2000;
+const KEYS_SHOWN = 20;
+const KEYS_SHOWN_MAX = 9999;
+const CLEAR = "\u001b[H\u001b[2J";
+
+/** Ends at Ctrl-C, or after one table with `--once`. */
+export async function top(options: TopOptions): Promise<ExitCode> {
+  const keysMax = options.limit === undefined ? KEYS_SHOWN : countOf("--limit", options.limit, KEYS_SHOWN_MAX);
+  const waits = new Waits(() => process.exit(EXIT.ok));
+  try {
+    for (;;) {
+      const answers = await askEach<TopReport>(options, "/v1/top");
+      show(answers, keysMax, options);
+      if (options.once) return exitCodeOfAll(answers);
+      if (!(await waits.wait(EVERY_MS))) return EXIT.ok;
+    }
+  } finally {
+    waits.end();
+  }
+}
+
+function show(answers: readonly NodeAnswer<TopReport>[], keysMax: number, { json, once }: TopOptions): void {
+  const keys = summedUp(answers.flatMap(({ status }) => status ?? [])).slice(0, keysMax);
+  if (json) return printJson({ at: Date.now(), silent: silentOf(answers), keys });
+  const { stdout } = invocation();
+  if (stdout.isTTY && !once) stdout.write(CLEAR);
+  const rows = keys.map(({ bucket, key, readsPerSecond, writesPerSecond, errorPerSecond }) => [
+    ...[readsPerSecond, writesPerSecond].map(figure),
+    errorPerSecond === 0 ? "" : `± ${figure(errorPerSecond)}`,
+    ...[bucket, key].map(shown),
+  ]);
+  const [heads = [], ...cutRows] = withLastCut([["reads/s", "writes/s", "", "bucket", "key"], ...rows]);
+  print(table([heads.map((head) => paint("bold", head)), ...cutRows], [0, 1, 2]));
+  if (keys.length === 0) say("no requests for any key at present");
+  sayFailures(answers);
+}
+
+/** The sum of each key over all nodes, the hottest key first. */
+function summedUp(reports: readonly TopReport[]): TopKey[] {
+  const sums = new Map<string, TopKey>();
+  for (const each of reports.flatMap(({ keys }) => keys)) {
+    const name = `${each.bucket}\n${each.key}`;
+    const sum = sums.get(name);
+    sums.set(name, {
+      ...each,
+      readsPerSecond: each.readsPerSecond + (sum?.readsPerSecond ?? 0),
+      writesPerSecond: each.writesPerSecond + (sum?.writesPerSecond ?? 0),
+      errorPerSecond: each.errorPerSecond + (sum?.errorPerSecond ?? 0),
+    });
+  }
+  const heat = ({ readsPerSecond, writesPerSecond }: TopKey) => readsPerSecond + writesPerSecond;
+  return [...sums.values()].sort((a, b) => heat(b) - heat(a));
+}

@@ -1,0 +1,90 @@
+/**
+ * `--trace`: draws one request as a timeline of the replicas that were called. It
+ * shows which replica the request waited for, and which was behind.
+ */
+
+import { parseServerTiming } from "../../client/values.js";
+import { invocation } from "../invocation.js";
+import { bar, paint, say, shown } from "./terminal.js";
+
+/** The call to one replica. `endMs` is undefined when the request was over before this replica answered. */
+export interface TraceLine {
+  readonly node: string;
+  readonly startMs: number;
+  readonly endMs: number | undefined;
+  /** It was called because another replica was late. */
+  readonly isHedge: boolean;
+  /** Why it was called, and whether its copy was up to date, in words. */
+  readonly note: string;
+}
+
+const CELLS = 40;
+
+/** Draws the timeline on stderr. `elapsedMs` is the time of the whole request, as this command has measured it. */
+export function drawTrace(title: string, elapsedMs: number, lines: readonly TraceLine[]): void {
+  const total = Math.max(0.001, ...lines.map((line) => line.endMs ?? line.startMs));
+  const nodeWidth = Math.max(4, ...lines.map((line) => line.node.length));
+  say(`${title}: ${milliseconds(elapsedMs)} in total, ${milliseconds(total)} at the replicas`);
+  for (const line of lines) {
+    const end = line.endMs === undefined ? "-" : milliseconds(line.endMs);
+    const times = `${milliseconds(line.startMs).padStart(8)} -> ${end.padStart(8)}`;
+    say(`  ${shown(line.node).padEnd(nodeWidth)} ${times}  |${picture(line, total)}|  ${line.note}`);
+  }
+  for (const line of lines) if (line.isHedge) say(`  ${hedgeSentence(line, lines)}`);
+}
+
+/** Whether a hedge has saved time. */
+function hedgeSentence(
+  { node, startMs, endMs = Number.POSITIVE_INFINITY }: TraceLine,
+  lines: readonly TraceLine[],
+): string {
+  const called = `${shown(node)} was called as a hedge after ${milliseconds(startMs)}`;
+  const isLater = (line: TraceLine) => line.startMs < startMs && (line.endMs ?? Number.POSITIVE_INFINITY) > endMs;
+  const overtaken = lines.filter((line) => !line.isHedge && isLater(line)).map((line) => shown(line.node));
+  if (overtaken.length > 0) return `${called} and answered before ${overtaken.join(" and ")}`;
+  return endMs < Number.POSITIVE_INFINITY
+    ? `${called}, but the late replica answered first`
+    : `${called}: no answer yet`;
+}
+
+/** The bar of one replica: spaces before its call, dots when it has not answered. */
+function picture(line: TraceLine, total: number): string {
+  const before = Math.min(CELLS - 1, Math.floor((line.startMs / total) * CELLS));
+  if (line.endMs === undefined)
+    return " ".repeat(before) + paint("dim", "·".repeat(CELLS - before), invocation().stderr);
+  const share = (line.endMs - line.startMs) / total;
+  const drawn = bar(share, CELLS).slice(0, CELLS - before) || "▏";
+  return (
+    " ".repeat(before) +
+    paint(line.isHedge ? "magenta" : "cyan", drawn, invocation().stderr) +
+    " ".repeat(CELLS - before - drawn.length)
+  );
+}
+
+function milliseconds(durationMs: number): string {
+  return `${durationMs.toFixed(durationMs < 10 ? 2 : 1)} ms`;
+}
+
+/** The replicas in the Server-Timing header of an answer. */
+export function serverTimingLines(header: string): TraceLine[] {
+  const entries = header.split(", ");
+  return parseServerTiming(header).map(({ node, askedMs, ms, role, state }, index) => {
+    const endMs = ms === undefined ? undefined : askedMs + ms;
+    const owner = /;for=([^;]+)/.exec(entries[index] ?? "")?.[1];
+    const note = role === "hint" || owner !== undefined ? hintText(state, owner) : toldOf(role, state);
+    return { node, startMs: askedMs, endMs, isHedge: role === "hedge", note };
+  });
+}
+
+/** Nodes of earlier releases do not say for which owner a hint is. */
+function hintText(state: string, owner: string | undefined): string {
+  const whom = owner === undefined ? "an owner that has missed it" : shown(owner);
+  if (state === "pending") return `asked to keep it for ${whom}, no answer yet`;
+  return state === "failed" ? `could not keep it for ${whom}` : `keeps it for ${whom}`;
+}
+
+/** The role `late` is left out: a write calls all replicas and waits for some. The others are not slow. */
+export function toldOf(role: string, state: string): string {
+  const stateText = state === "pending" ? "no answer yet" : state;
+  return role === "late" ? stateText : `${role}, ${stateText}`;
+}

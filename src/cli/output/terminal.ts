@@ -1,0 +1,197 @@
+/**
+ * Output of the command: lines, tables, progress, and commands to copy into a shell.
+ *
+ * Data goes to stdout and messages go to stderr, so that a pipe gets only data. Colours
+ * are for terminals only; NO_COLOR and FORCE_COLOR are respected.
+ */
+
+import { styleText } from "node:util";
+import { invocation, type OutputStream } from "../invocation.js";
+import { jsonLine, visible } from "./one-line.js";
+import { blocksOf, GAP, width, widthsOf } from "./width.js";
+
+type Format = Parameters<typeof styleText>[0];
+
+/** Prints data: one line or several. */
+export function print(text: string): void {
+  invocation().stdout.write(`${text}\n`);
+}
+
+export function printJson(value: unknown): void {
+  print(jsonLine(value));
+}
+
+/** Prints a message: progress, advice, a problem. */
+export function say(text: string): void {
+  invocation().stderr.write(`${text}\n`);
+}
+
+/** Prints why the command has failed. The sentence may have names from users. */
+export function sayFailure(sentence: string): void {
+  say(`${paint("red", "murmur:", invocation().stderr)} ${visible(sentence)}`);
+}
+
+export function paint(format: Format, text: string, stream: OutputStream = invocation().stdout): string {
+  return stream.hasColors?.() ? styleText(format, text) : text;
+}
+
+/** A name from a user or a node, quoted if it has characters that a terminal would not show, such as control codes. */
+export function shown(name: string): string {
+  return /^[\p{L}\p{N}\p{P}\p{S}]+$/u.test(name) ? name : JSON.stringify(name).replace(/\p{Cc}/gu, "\ufffd");
+}
+
+/**
+ * Aligns rows of cells in columns. `right`: the indexes of the columns that are aligned right, such as numbers. Columns
+ * that do not fit the terminal follow below, behind the column `name`, which names the rows.
+ */
+export function table(rows: readonly (readonly string[])[], right: readonly number[] = [], name = 0): string {
+  const widths = widthsOf(rows);
+  const cellOf = (row: readonly string[], column: number) => {
+    const cell = row[column] ?? "";
+    const gap = " ".repeat((widths[column] ?? 0) - width(cell));
+    return right.includes(column) ? gap + cell : cell + gap;
+  };
+  const lineOf = (row: readonly string[], columns: readonly number[]) =>
+    columns.map((column) => cellOf(row, column)).join(GAP);
+  const blocks = blocksOf(widths, name).map((columns) => rows.map((row) => lineOf(row, columns).trimEnd()).join("\n"));
+  return blocks.join("\n\n");
+}
+
+const EIGHTHS = ["", "▏", "▎", "▍", "▌", "▋", "▊", "▉"];
+
+/** A bar of `share` (0 to 1) of `cells` characters, exact to an eighth of one. */
+export function bar(share: number, cells: number): string {
+  const eighths = Math.round(Math.min(1, Math.max(0, share)) * cells * 8);
+  return "█".repeat(Math.floor(eighths / 8)) + (EIGHTHS[eighths % 8] ?? "");
+}
+
+/** `1,234,567`, the same in every locale. */
+export function grouped(count: number): string {
+  return String(Math.round(count)).replace(/\B(?=(\d{3})+$)/g, ",");
+}
+
+/** A measured value with three digits: `0.42`, `12.3`, `1,234`; `-` when nothing was measured. */
+export function figure(value: number | undefined): string {
+  if (value === undefined || !Number.isFinite(value)) return "-";
+  return value < 100 ? value.toFixed(value < 10 ? 2 : 1) : grouped(value);
+}
+
+/** `1 row`, `1,234 rows`. */
+export function counted(count: number, thing: string): string {
+  return `${grouped(count)} ${thing}${count === 1 ? "" : "s"}`;
+}
+
+/** `4 s`, `3 m 20 s`, `5 h 2 m`, `8 d 3 h`: the two largest units. */
+export function span(durationMs: number): string {
+  let rest = Math.max(0, Math.round(durationMs / 1000));
+  const parts: string[] = [];
+  for (const [unit, seconds] of [
+    ["d", 86_400],
+    ["h", 3600],
+    ["m", 60],
+    ["s", 1],
+  ] as const) {
+    const count = Math.floor(rest / seconds);
+    rest -= count * seconds;
+    if (count > 0) parts.push(`${count} ${unit}`);
+  }
+  return parts.slice(0, 2).join(" ") || "0 s";
+}
+
+const REDRAW_MS = 200;
+const LINE_EVERY_MS = 5000;
+const CELLS = 24;
+const CLEAR_LINE = "\r\u001b[K";
+
+interface Progressed {
+  /** The part that is done, from 0 to 1; undefined: the end is unknown. */
+  readonly share: number | undefined;
+  readonly text: string;
+}
+
+/** The progress of a long command on stderr: a line that is redrawn on a terminal, else a new line every 5 seconds. */
+export class ProgressLine {
+  private readonly startedMs = performance.now();
+  private readonly isTerminal = invocation().stderr.isTTY === true && invocation().env.TERM !== "dumb";
+  private readonly timer: NodeJS.Timeout;
+
+  /** `current` is called each time the line is drawn. */
+  constructor(private readonly current: () => Progressed) {
+    this.timer = setInterval(() => this.draw(), this.isTerminal ? REDRAW_MS : LINE_EVERY_MS);
+  }
+
+  get elapsedMs(): number {
+    return performance.now() - this.startedMs;
+  }
+
+  /** Prints a message above the progress line. */
+  interject(text: string): void {
+    if (this.isTerminal) invocation().stderr.write(CLEAR_LINE);
+    say(text);
+  }
+
+  end(): void {
+    clearInterval(this.timer);
+    if (this.isTerminal) invocation().stderr.write(CLEAR_LINE);
+  }
+
+  private draw(): void {
+    const { share, text } = this.current();
+    const line = share === undefined ? text : `${Math.floor(Math.min(1, share) * 100)} %, ${text}`;
+    if (this.isTerminal && share === undefined) invocation().stderr.write(`${CLEAR_LINE}${line}`);
+    else if (this.isTerminal)
+      invocation().stderr.write(`${CLEAR_LINE}${bar(share as number, CELLS).padEnd(CELLS)} ${line}`);
+    else say(line);
+  }
+}
+
+/** Started by `npm start` or npx, there is no `murmur` on the path. */
+function ownName(): string {
+  return invocation().env.npm_lifecycle_event === undefined ? "murmur" : "npx murmur";
+}
+
+/** Our own advice, with the commands in it as the reader has to type them. They begin a line, or are in backticks. */
+export function asTyped(advice: string): string {
+  return advice.replace(/(?<=^|`)murmur(?= )/gm, ownName());
+}
+
+/** Words that need no quotes. An equals sign at the beginning has a meaning in zsh, so it needs them. */
+const PLAIN = /^[\p{L}\p{N}_@%+:,./-][\p{L}\p{N}_@%+:,./=-]*$/u;
+const VISIBLE = /^[\p{L}\p{N}\p{P}\p{S}\p{M} ]*$/u;
+const ESCAPES: Readonly<Record<string, string>> = { "\t": "\\t", "\n": "\\n", "\r": "\\r", "\\": "\\\\" };
+
+/**
+ * Quotes a word so that a shell reads exactly that word, when a user copies a printed command. Keys may come from
+ * strangers and contain shell code. The word must not contain a zero byte: no argument of a command can.
+ */
+export function shellWord(word: string): string {
+  if (PLAIN.test(word)) return word;
+  if (VISIBLE.test(word)) return `'${word.replaceAll("'", "'\\''")}'`;
+  return `$'${Array.from(word, escaped).join("")}'`;
+}
+
+/**
+ * Escapes quotes and `!` by number, because not all shells accept a backslash there. Shells expand `!` from their
+ * history.
+ */
+function escaped(character: string): string {
+  const known = ESCAPES[character];
+  if (known !== undefined) return known;
+  if (VISIBLE.test(character) && character !== "'" && character !== "!") return character;
+  return Array.from(Buffer.from(character), (byte) => `\\${byte.toString(8).padStart(3, "0")}`).join("");
+}
+
+/** Undefined and false: the option is left out. True: an option without a value. */
+export type WordedOptions = Readonly<Record<string, string | boolean | undefined>>;
+
+/** A `murmur` command to copy into a shell. `--` stands before the arguments if one of them begins with a dash. */
+export function commandLine(name: string, words: readonly string[], options: WordedOptions): string {
+  const quotedOptions = Object.entries(options).flatMap(([option, value]) => {
+    if (value === undefined || value === false) return [];
+    return value === true ? [`--${option}`] : [`--${option}`, shellWord(value)];
+  });
+  const quotedWords = words.map(shellWord);
+  const isDashed = words.some((word) => word.startsWith("-"));
+  const rest = isDashed ? [...quotedOptions, "--", ...quotedWords] : [...quotedWords, ...quotedOptions];
+  return [ownName(), name, ...rest].join(" ");
+}

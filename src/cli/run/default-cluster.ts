@@ -1,0 +1,53 @@
+/**
+ * The default cluster of a project has the buckets `locks` and `redis`. Before release 0.2.0 those were names of ordinary
+ * buckets, and a node refuses data that were stored as another type. So a project that has used one keeps it as it is.
+ */
+import { existsSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { storedBuckets } from "../../core/replica/stored-buckets.js";
+import { withBackup } from "../../server/storage/backup-rows.js";
+import { configPath, loadConfig } from "../connection/cluster.js";
+import { defaultFile, projectAt } from "../connection/project.js";
+import { say, shown } from "../output/terminal.js";
+
+/** These buckets, and what their users need in their place. */
+const REMEDIES: Readonly<Record<string, string>> = {
+  locks: "for murmur lock, add one with writes: agreed",
+  redis: "for Redis' clients, add one with type: redis, and a rule",
+};
+
+/** The cluster.yaml for a project without one. `data`: the folder of `--data`. */
+export function fittingFile(data?: string): {
+  readonly path: string;
+  readonly text: string;
+  readonly isDefault: boolean;
+  /** The buckets that stay ordinary ones. */
+  readonly kept: readonly string[];
+} {
+  const { path, text } = defaultFile(projectAt(process.cwd()));
+  const config = loadConfig(undefined);
+  const stored = config.nodes.flatMap(({ id }) => ordinaryBuckets(join(data ?? config.data, id, "store.db")));
+  const kept = Object.keys(REMEDIES).filter((name) => stored.includes(name));
+  const keep = (all: string, name: string) =>
+    all.replace(new RegExp(`^  ${name}: .*$`, "m"), `  ${name}: { type: register }`);
+  return { path, text: kept.reduce(keep, text), isDefault: kept.length === 0, kept };
+}
+
+/** Called before nodes start. If the default cluster does not fit the data, the project gets a file that does. */
+export function keepDataReadable({ config, data }: { readonly config?: string; readonly data?: string }): void {
+  if (configPath(config) !== undefined) return;
+  const { path, text, isDefault, kept } = fittingFile(data);
+  if (isDefault) return;
+  writeFileSync(path, text, { flag: "wx" });
+  for (const name of kept) say(`${shown(path)}: written, so that ${name} stays an ordinary bucket; ${REMEDIES[name]}`);
+}
+
+function ordinaryBuckets(store: string): readonly string[] {
+  if (!existsSync(store)) return [];
+  try {
+    return withBackup([store], storedBuckets).flatMap(({ bucket, type }) => (type === "register" ? bucket : []));
+  } catch {
+    // The node says what is wrong with its store.
+    return [];
+  }
+}

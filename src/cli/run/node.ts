@@ -1,0 +1,189 @@
+/**
+ * `murmur node`: runs one node in the foreground, until a signal, a fatal error, or the
+ * end of the `murmur up` that started it.
+ */
+
+import { createRequire } from "node:module";
+import { join, resolve } from "node:path";
+import type { ClusterConfig } from "../../core/config/cluster.js";
+import type { Log } from "../../core/ports.js";
+import { type RunningNode, type StartOptions, type StartOutcome, startNode } from "../../server/start.js";
+import { type LogFormat, openLog } from "../../server/system/log.js";
+import { FaultTransport } from "../../testing/fault-transport.js";
+import type { NodeMessage, Numbered } from "../../testing/node-messages.js";
+import { nearestName } from "../../util/text.js";
+import { configPath, loadConfig, sourceOf } from "../connection/cluster.js";
+import { expectNoneLeft, keepPrivate } from "../connection/project.js";
+import { CommandFailure, EXIT, type ExitCode, onStopSignals, usage } from "../exit.js";
+import { printJson, sayFailure } from "../output/terminal.js";
+import { startTrouble } from "../setup/check-security-files.js";
+import { keepDataReadable } from "./default-cluster.js";
+import { type NodeReport, STARTED_BY_UP } from "./node-report.js";
+
+interface NodeOptions {
+  readonly config?: string;
+  readonly data?: string;
+  readonly newCluster?: boolean;
+  readonly json?: boolean;
+}
+
+/** A node that needs this much longer than `drainMsMax` to stop is hanging. */
+const STOP_GRACE_MS = 2000;
+/** The nodes of a new cluster wait for each other at first. Only a longer wait is worth a warning. */
+const READY_EXPECTED_MS = 10_000;
+
+/** Never returns: the process ends with its node, even if something still keeps the event loop busy. */
+export async function node(id: string, options: NodeOptions): Promise<never> {
+  try {
+    process.exit(await runNode(id, options));
+  } catch (error) {
+    if (!(error instanceof CommandFailure)) throw error;
+    await report({ type: "failed", message: error.message }, options);
+    // A program reads a JSON log, so the error becomes its last line. A wrong command is reported to the user as text.
+    if (formatOf(options) === "json" && error.exitCode !== EXIT.usage) openLog(id, "json").error?.(error.message);
+    else if (process.env[STARTED_BY_UP] === undefined) sayFailure(error.message);
+    process.exit(error.exitCode);
+  }
+}
+
+async function runNode(id: string, options: NodeOptions): Promise<ExitCode> {
+  const isStartedByUp = process.env[STARTED_BY_UP] !== undefined;
+  let stop = () => {};
+  const stopRequested = new Promise<undefined>((resolve) => {
+    stop = () => resolve(undefined);
+    // Ctrl-C in the terminal reaches `murmur up` too, which decides when its nodes stop.
+    onStopSignals(stop, () => process.exit(EXIT.failure), isStartedByUp ? "SIGINT" : undefined);
+    process.once("disconnect", stop);
+    // `murmur up` may have died while this process was still loading.
+    if (isStartedByUp && !process.connected) stop();
+  });
+  const log = openLog(id, formatOf(options));
+  const config = await checkedConfig(id, options);
+  const dataDir = join(options.data ?? config.data, id);
+  const newCluster = options.newCluster === true;
+  const start = { config, id, dataDir, newCluster, log, file: sourceOf(configPath(options.config)) };
+  const faults = isStartedByUp ? { wrapTransport: takingFaults(config) } : {};
+  const started = new Promise<StartOutcome>((resolve) => startNode({ ...start, ...faults }, resolve));
+  const outcome = await Promise.race([started, stopRequested]);
+  if (outcome === undefined) return EXIT.ok;
+  if (!outcome.ok) throw new CommandFailure(EXIT.failure, `${id} cannot start: ${outcome.message}`);
+  keepPrivate(dataDir);
+  const { running } = outcome;
+  running.onFatal((message) => {
+    log.warn(`the node stops at once: ${message}`);
+    process.exit(EXIT.failure);
+  });
+  running.onStopRequest(() => {
+    log.info("an operator asks this node to stop (POST /v1/drain)");
+    stop();
+  });
+  const { httpUrl: http, peerPort: peer } = running;
+  const facts = { node: id, http, peer, pid: process.pid, data: resolve(dataDir) };
+  const sayReady = () => {
+    if (!isStartedByUp) log.info(`ready at ${http}`, { peerPort: peer, pid: process.pid });
+    return report({ type: "ready", ...facts }, options);
+  };
+  const waitsFor = running.waitsFor();
+  if (waitsFor === undefined) {
+    await sayReady();
+  } else {
+    log.info(`started at ${http}, and not ready yet: ${waitsFor}`);
+    setTimeout(() => warnIfWaiting(running, log), READY_EXPECTED_MS).unref();
+    if (isStartedByUp) await report({ type: "started", ...facts, waitsFor }, options);
+    running.onReady(() => void sayReady());
+  }
+  await stopRequested;
+  log.info("stopping: finishing the running requests");
+  const isDrained = await stopped(running, config.limits.drainMsMax + STOP_GRACE_MS);
+  if (isDrained) log.info("stopped");
+  else log.warn("stopped without finishing all requests: they took too long");
+  return isDrained ? EXIT.ok : EXIT.failure;
+}
+
+/** The playground of `murmur up` slows its nodes down and cuts them off, with the commands of `murmurdb/testing`. */
+function takingFaults({ limits }: ClusterConfig): NonNullable<StartOptions["wrapTransport"]> {
+  return (inner, clock, random) => {
+    const transport = new FaultTransport(inner, clock, random, limits.peerQueueBytesMax);
+    process.on("message", (command: Numbered) => {
+      if (command.kind !== "fault") return;
+      transport.faults = command.faults;
+      process.send?.({ kind: "done", number: command.number } satisfies NodeMessage, undefined, undefined, () => {});
+    });
+    return transport;
+  };
+}
+
+function warnIfWaiting(running: RunningNode, log: Log): void {
+  const waitsFor = running.waitsFor();
+  if (waitsFor !== undefined) log.warn(`started at ${running.httpUrl}, but not ready yet: ${waitsFor}`);
+}
+
+/** The log is JSON with `--json`, and also when it goes into a file or a pipe, because a program reads it there. */
+function formatOf({ json }: NodeOptions): LogFormat {
+  const isRead = process.env[STARTED_BY_UP] !== undefined || process.stderr.isTTY;
+  return json || !isRead ? "json" : "line";
+}
+
+async function checkedConfig(id: string, options: NodeOptions): Promise<ClusterConfig> {
+  if (process.env[STARTED_BY_UP] === undefined) keepDataReadable(options);
+  const path = configPath(options.config);
+  const config = loadConfig(path);
+  const ids = config.nodes.map((candidate) => candidate.id);
+  if (!ids.includes(id)) {
+    const nearest = nearestName(id, ids);
+    const hint = nearest === undefined ? `it has ${ids.join(", ")}` : `did you mean ${nearest}?`;
+    throw usage(`${sourceOf(path)} has no node ${JSON.stringify(id)}; ${hint}`);
+  }
+  if (options.data === undefined) expectNoneLeft(path, config.data);
+  const trouble = (path === undefined ? undefined : startTrouble(config, id, path)) ?? (await runtimeTrouble());
+  if (trouble !== undefined) throw new CommandFailure(EXIT.failure, trouble);
+  return config;
+}
+
+/** Sends a message to the process that started this one, and waits until it is sent. */
+function report(message: NodeReport, options: NodeOptions): Promise<void> {
+  if (process.send === undefined || !process.connected) {
+    if (options.json) printJson(message);
+    return Promise.resolve();
+  }
+  return new Promise((resolve) => process.send?.(message, undefined, undefined, () => resolve()));
+}
+
+/** Stops the node. False: it was not drained within `timeoutMs`. */
+function stopped(running: RunningNode, timeoutMs: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    setTimeout(resolve, timeoutMs, false);
+    running.stop(() => resolve(true));
+  });
+}
+
+/** The first supported minor version of each major version. All major versions after LATEST_LISTED are supported. */
+const LEAST_MINOR: Readonly<Record<number, number>> = { 20: 19, 22: 14, 23: 6 };
+const LATEST_LISTED = 23;
+
+/**
+ * Why a node cannot run here, or undefined: it needs a tested Node.js, and a better-sqlite3 whose binary fits it. One
+ * sentence is clearer than the stack, or the segmentation fault, that would follow.
+ */
+export async function runtimeTrouble(nodeVersion = process.versions.node): Promise<string | undefined> {
+  const [major = 0, minor = 0] = nodeVersion.split(".").map(Number);
+  if (!isSupported(major, minor)) {
+    return `Node.js ${nodeVersion} is not supported; install 20.19 or later, 22.14 or later, 23.6 or later, or 24`;
+  }
+  const { version } = createRequire(import.meta.url)("better-sqlite3/package.json") as { version: string };
+  try {
+    const { default: Database } = await import("better-sqlite3");
+    new Database(":memory:").close();
+    return undefined;
+  } catch (error) {
+    const [reason] = (error as Error).message.split("\n");
+    const remedy =
+      "run `npm rebuild better-sqlite3`, or with pnpm `pnpm approve-builds` (it downloads a binary, or compiles one in about a minute)";
+    return `better-sqlite3 ${version} has no binary that fits Node.js ${nodeVersion}: ${reason}; ${remedy}`;
+  }
+}
+
+function isSupported(major: number, minor: number): boolean {
+  const leastMinor = LEAST_MINOR[major];
+  return leastMinor === undefined ? major > LATEST_LISTED : minor >= leastMinor;
+}

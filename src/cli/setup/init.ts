@@ -1,0 +1,25 @@
+/**
+ * `murmur init`: writes the project's default cluster to a cluster file. The cluster's data stay where they are.
+ */
+import { writeFileSync } from "node:fs";
+import { configPath, loadConfig } from "../connection/cluster.js";
+import { expectNoneLeft } from "../connection/project.js";
+import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
+import { print, printJson, shown } from "../output/terminal.js";
+import { fittingFile } from "../run/default-cluster.js";
+
+export async function init(options: { readonly json?: boolean }): Promise<ExitCode> {
+  const existing = configPath(undefined);
+  if (existing !== undefined) throw usage(`there is a cluster file already: ${existing}; murmur config check reads it`);
+  expectNoneLeft(undefined, loadConfig(undefined).data);
+  const { path, text } = fittingFile();
+  try {
+    writeFileSync(path, text, { flag: "wx" });
+  } catch (error) {
+    throw new CommandFailure(EXIT.failure, `cannot write the cluster file: ${(error as Error).message}`);
+  }
+  const { cluster, data } = loadConfig(path);
+  if (options.json) printJson({ file: path, cluster, data });
+  else print(`${shown(path)}: written; the data of the cluster ${cluster} are in ${shown(data)}`);
+  return EXIT.ok;
+}

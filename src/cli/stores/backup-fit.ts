@@ -1,0 +1,50 @@
+/**
+ * What `murmur backup` and `murmur restore` say about backups of nodes that were made under different layouts.
+ */
+import { nodesOf } from "../../core/cluster-log/next-command.js";
+import { type Backup, backupAt, filesOf, type NodeBackup } from "../../server/storage/backup-folder.js";
+import { type MissingRows, newestPart, type Part, readPart } from "../../server/storage/backup-parts.js";
+import { counted, grouped, say } from "../output/terminal.js";
+
+/** More partitions are only counted. `--json` has them all. */
+const PARTITIONS_NAMED_MAX = 8;
+
+/** The ids of all nodes that have a backup among these. */
+export function nodesIn(backups: readonly Backup[]): string[] {
+  return [...new Set(backups.flatMap(({ nodes }) => Object.keys(nodes)))];
+}
+
+/** The newest part of each node up to `at`, if it has one. A part that cannot be read is named, and left out. */
+export function partsAt(dir: string, backups: readonly Backup[], nodes: readonly string[], at?: string): Part[] {
+  return nodes.flatMap((node) => {
+    const backup = backupAt(backups, node, at);
+    if (backup === undefined) return [];
+    try {
+      return readPart(node, backup.time, filesOf(dir, node, backup.nodes[node] as NodeBackup));
+    } catch (error) {
+      say(`the backup ${backup.time} of ${node} is not compared with the others: ${(error as Error).message}`);
+      return [];
+    }
+  });
+}
+
+/** The members that a cluster has after a restore of these parts; empty if the parts do not tell. */
+export function membersOf(parts: readonly Part[]): string[] {
+  const state = newestPart(parts)?.record.state;
+  return state === undefined ? (parts[0]?.layout?.members.map(({ id }) => id) ?? []) : nodesOf(state.topology);
+}
+
+/** Says where rows may be missing, in one line for all and one for each node. */
+export function missingRowsText(parts: readonly Part[], missing: readonly MissingRows[]): string {
+  const { node, time, layout } = newestPart(parts) as Part;
+  const count = new Set(missing.flatMap(({ partitions }) => partitions)).size;
+  const share = `${grouped(count)} of ${counted(layout?.partitions ?? count, "partition")}`;
+  const lines = missing.map((each) => {
+    const named = each.partitions.slice(0, PARTITIONS_NAMED_MAX).join(", ");
+    const list = each.partitions.length > PARTITIONS_NAMED_MAX ? `${named}, …` : named;
+    const owned = `${counted(each.partitions.length, "partition")} (${list})`;
+    return `  the backup ${each.time} of ${each.node} is from before that node got the rows of ${owned}`;
+  });
+  const cause = `the backups of the nodes have different layouts, and that of ${node} (${time}) is the newest`;
+  return [`rows may be missing in ${share}, because ${cause}:`, ...lines].join("\n");
+}

@@ -1,0 +1,187 @@
+/**
+ * `murmur backup`: backs up the nodes of the cluster file that are on this machine, while
+ * they run or stopped. It reads their files, and sends no requests.
+ */
+
+import { isUtf8 } from "node:buffer";
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { ClusterConfig } from "../../core/config/cluster.js";
+import { FIRST_STEP } from "../../core/ring/topology.js";
+import { type Backup, BackupError, backupsIn, NewBackup } from "../../server/storage/backup-folder.js";
+import { missingRowsOf, type Part, readPart } from "../../server/storage/backup-parts.js";
+import type { Copied } from "../../server/storage/backup-rows.js";
+import { type JobResult, runJobs } from "../../server/storage/backup-threads.js";
+import { errorCode } from "../../server/storage/errors.js";
+import { nearestName, parseDurationMs } from "../../util/text.js";
+import { configPath, loadConfig, sourceOf } from "../connection/cluster.js";
+import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
+import { inOneLine } from "../output/one-line.js";
+import { commandLine, counted, grouped, print, printJson, say, sayFailure, span, table } from "../output/terminal.js";
+import { membersOf, missingRowsText, partsAt } from "./backup-fit.js";
+
+export interface BackupOptions {
+  readonly config?: string;
+  readonly data?: string;
+  readonly list?: boolean;
+  readonly timeout?: string;
+  readonly json?: boolean;
+}
+
+const MIB = 1024 * 1024;
+/** How long a backup waits for others in its folder. There is a limit, so that cron jobs do not pile up for ever. */
+const WAIT = "6h";
+const RETRY_MS = 250;
+
+export async function backup(dir: string, ids: readonly string[], options: BackupOptions): Promise<ExitCode> {
+  if (options.list) return list(dir, ids, options);
+  const startedMs = performance.now();
+  const { config, nodes } = nodesHere(ids, options);
+  const fresh = await backupInTurn(dir, config.cluster, options.timeout ?? WAIT);
+  const plans = nodes.map((node) => ({ node, ...fresh.plan(node) }));
+  const storeOf = (node: string) => join(options.data ?? config.data, node, "store.db");
+  const results = await runJobs(
+    plans.map(({ node, earlier, target }) => ({ store: storeOf(node), files: earlier, target })),
+  );
+  let isWhole = true;
+  const ownParts: Part[] = [];
+  for (const [index, { node, chain, earlier, target }] of plans.entries()) {
+    const result = results[index] as JobResult;
+    if ("error" in result) {
+      sayFailure(`${node} was not backed up: ${result.error}`);
+      isWhole = false;
+      continue;
+    }
+    const { rows, written, gone, damaged, gaps, bytes } = result;
+    fresh.add(node, { rows, written, gone, damaged, bytes, chain });
+    ownParts.push(readPart(node, fresh.time, [...earlier, target]));
+    if (damaged + gaps === 0) continue;
+    sayDamage(node, result);
+    say(`other replicas have what ${node} lacks: ${commandLine("repair", [], { config: options.config })} fetches it`);
+    isWhole = false;
+  }
+  const hasChanged = ownParts.some(({ record }) => (record?.state.topology.step ?? FIRST_STEP) > FIRST_STEP);
+  const done = withRemedy(dir, () => fresh.finish(hasChanged ? 2 : 1));
+  // A restore would take the newest part of each node, so those of members on other hosts count too.
+  const members = membersOf(ownParts);
+  const others = members.filter((node) => done.nodes[node] === undefined);
+  const parts = [...ownParts, ...partsAt(dir, fresh.earlier, others)];
+  const missing = missingRowsOf(parts);
+  if (missing.length > 0) {
+    const remedy = `back up ${missing.map(({ node }) => node).join(", ")} again; until then a restore needs an earlier backup`;
+    sayFailure(`the backup is kept, but it is not whole: ${missingRowsText(parts, missing)}\n${remedy}`);
+    isWhole = false;
+  }
+  const unlisted = ids.length > 0 ? [] : members.filter((id) => !config.nodes.some((node) => node.id === id));
+  for (const node of unlisted) {
+    const leftOut = `${node} is a member, but has no line in the cluster file, so it was not backed up`;
+    if (existsSync(storeOf(node))) {
+      sayFailure(`${leftOut}: give it one, and run this again`);
+      isWhole = false;
+    } else say(`${leftOut}: run this command on its host too`);
+  }
+  if (options.json) printJson({ ok: isWhole, ...done, missing });
+  else if (Object.keys(done.nodes).length > 0) {
+    print(table([HEAD, ...linesOf(done)], NUMBERS));
+    const saved = Object.keys(done.nodes);
+    const words = saved.length === config.nodes.length ? [dir] : [dir, ...saved];
+    const command = commandLine("restore", words, { at: done.time, config: options.config, data: options.data });
+    const next = missing.length === 0 ? `; to restore it: ${command}` : "";
+    say(`backed up in ${span(performance.now() - startedMs)}${next}`);
+  }
+  return isWhole ? EXIT.ok : EXIT.failure;
+}
+
+/** Begins a backup when no other is written into the folder: the hosts of a cluster may share it. */
+async function backupInTurn(dir: string, cluster: string, timeout: string): Promise<NewBackup> {
+  const timeoutMs = parseDurationMs(timeout);
+  if (timeoutMs === undefined)
+    throw usage(`--timeout: expected a duration such as 30m, found ${JSON.stringify(timeout)}`);
+  const untilMs = performance.now() + timeoutMs;
+  for (let isFirst = true; ; isFirst = false) {
+    const fresh = withRemedy(dir, () => NewBackup.ifFree(dir, cluster, Date.now()));
+    if (fresh !== undefined) return fresh;
+    if (performance.now() >= untilMs) {
+      throw new CommandFailure(
+        EXIT.failure,
+        `another backup into ${dir} is running: wait for its end, or give a longer --timeout`,
+      );
+    }
+    if (isFirst) say(`another backup into ${dir} is running: waiting for its end, for at most ${timeout}`);
+    // Two that try at the same moment can both fail, so their pauses differ.
+    await sleep(RETRY_MS * (1 + Math.random()));
+  }
+}
+
+function list(dir: string, ids: readonly string[], options: BackupOptions): ExitCode {
+  const backups = withRemedy(dir, () => backupsIn(dir)).filter(
+    ({ nodes }) => ids.length === 0 || ids.some((id) => nodes[id] !== undefined),
+  );
+  if (options.json) printJson({ backups });
+  else if (backups.length === 0) say(`there is no backup in ${dir}`);
+  else print(table([HEAD, ...backups.flatMap(linesOf)], NUMBERS));
+  return EXIT.ok;
+}
+
+const HEAD = ["TIME", "NODE", "ROWS", "STORED", "GONE", "MIB"];
+const NUMBERS = [2, 3, 4, 5];
+
+function linesOf({ time, nodes }: Backup): string[][] {
+  return Object.entries(nodes).map(([node, { rows, written, gone, bytes }]) => {
+    return [time, node, grouped(rows), grouped(written), grouped(gone), (bytes / MIB).toFixed(1)];
+  });
+}
+
+/** The nodes that a command names, or all of the cluster file. */
+export function nodesNamed(
+  ids: readonly string[],
+  options: { readonly config?: string },
+): { readonly config: ClusterConfig; readonly nodes: readonly string[] } {
+  const path = configPath(options.config);
+  const config = loadConfig(path);
+  const known = config.nodes.map(({ id }) => id);
+  const unknown = ids.find((id) => !known.includes(id));
+  if (unknown === undefined) return { config, nodes: ids.length === 0 ? known : [...new Set(ids)] };
+  const nearest = nearestName(unknown, known);
+  const hint = nearest === undefined ? `it has ${known.join(", ")}` : `did you mean ${nearest}?`;
+  throw usage(`${sourceOf(path)} has no node ${JSON.stringify(unknown)}; ${hint}`);
+}
+
+/** The nodes that a command names, or those of this machine: all but the ones on hosts of which no store is here. */
+export function nodesHere(
+  ids: readonly string[],
+  options: Pick<BackupOptions, "config" | "data">,
+): ReturnType<typeof nodesNamed> {
+  const named = nodesNamed(ids, options);
+  const { config } = named;
+  const stored = config.nodes.filter(({ id }) => existsSync(join(options.data ?? config.data, id)));
+  if (ids.length > 0 || stored.length === 0) return named;
+  const others = config.nodes.filter(({ host }) => !stored.some((node) => node.host === host)).map(({ id }) => id);
+  if (others.length > 0) say(`left out, as on other hosts: ${others.join(", ")}; run this command there too`);
+  return { config, nodes: named.nodes.filter((id) => !others.includes(id)) };
+}
+
+/** Tells which rows were left out. Other replicas have them. */
+export function sayDamage(node: string, { damaged, firstDamaged, gaps }: Copied): void {
+  for (const { bucket, key } of firstDamaged) {
+    const bytes = Buffer.from(key, "base64");
+    const name = isUtf8(bytes) ? inOneLine(bytes.toString()) : `base64:${key}`;
+    sayFailure(`${node}: a damaged row was left out: bucket ${inOneLine(bucket)}, key ${name}`);
+  }
+  const unnamed = damaged - firstDamaged.length;
+  if (unnamed > 0) sayFailure(`${node}: ${counted(unnamed, "more damaged row")} left out`);
+  if (gaps > 0) sayFailure(`${node}: ${counted(gaps, "part")} of the file cannot be read, and may have had rows`);
+}
+
+/** Runs `use` on the folder of backups. An error that an operator can do something about ends the command. */
+export function withRemedy<Result>(dir: string, use: () => Result): Result {
+  try {
+    return use();
+  } catch (error) {
+    const code = errorCode(error);
+    if (error instanceof BackupError) throw new CommandFailure(EXIT.failure, error.message);
+    if (code === "") throw error;
+    throw new CommandFailure(EXIT.failure, `the folder ${dir} cannot be used for backups: ${(error as Error).message}`);
+  }
+}

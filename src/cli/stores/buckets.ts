@@ -1,0 +1,51 @@
+/**
+ * `murmur buckets`: the rows and the size of each bucket on the nodes of this machine. It reads their files, as `murmur
+ * backup` does, and sends the nodes no requests.
+ */
+import { join } from "node:path";
+import { readStateRecord } from "../../core/cluster-log/records.js";
+import { withBackup } from "../../server/storage/backup-rows.js";
+import { type BucketSize, bucketSizesIn } from "../../server/storage/bucket-sizes.js";
+import { EXIT, type ExitCode } from "../exit.js";
+import { grouped, print, printJson, say, sayFailure, table } from "../output/terminal.js";
+import { nodesHere } from "./backup.js";
+
+export interface BucketsOptions {
+  readonly config?: string;
+  readonly data?: string;
+  readonly json?: boolean;
+}
+
+const MIB = 1024 * 1024;
+
+export function buckets(ids: readonly string[], options: BucketsOptions): ExitCode {
+  const { config, nodes } = nodesHere(ids, options);
+  const sums = new Map<string, BucketSize>();
+  const types = new Map([...config.buckets].map(([name, { type }]) => [name, type]));
+  const typeOf = ({ bucket }: BucketSize) => types.get(bucket) ?? config.defaults.type;
+  let isWhole = true;
+  for (const node of nodes) {
+    const store = join(options.data ?? config.data, node, "store.db");
+    try {
+      for (const size of bucketSizesIn(store)) sums.set(size.bucket, sumOf(size, sums.get(size.bucket)));
+      const logged = withBackup([store], readStateRecord)?.state.buckets ?? [];
+      for (const [name, { settings, isFromFile }] of logged) if (!isFromFile) types.set(name, settings.type);
+    } catch (error) {
+      sayFailure(`${node} is not counted: ${store} cannot be read: ${(error as Error).message}`);
+      isWhole = false;
+    }
+  }
+  const sizes = [...sums.values()].sort((a, b) => b.bytes - a.bytes);
+  if (options.json) printJson(sizes.map((size) => ({ ...size, type: typeOf(size) })));
+  else if (sizes.length > 0) print(table([["BUCKET", "TYPE", "ROWS", "MIB"], ...sizes.map(lineOf)], [2, 3]));
+  else if (isWhole) say("no bucket holds anything");
+  return isWhole ? EXIT.ok : EXIT.failure;
+
+  function lineOf(size: BucketSize): string[] {
+    return [size.bucket, typeOf(size), grouped(size.rows), (size.bytes / MIB).toFixed(1)];
+  }
+}
+
+function sumOf(a: BucketSize, b: BucketSize | undefined): BucketSize {
+  return b === undefined ? a : { bucket: a.bucket, rows: a.rows + b.rows, bytes: a.bytes + b.bytes };
+}

@@ -1,0 +1,52 @@
+/**
+ * Declares the commands that work on the stores of this machine, and send no requests: `murmur backup`, `buckets`,
+ * `restore` and `upgrade-store`.
+ */
+import type { Command } from "commander";
+import { CONFIG, DATA, declare, JSON_OUT, type OnExit } from "../options.js";
+
+export function addStoreCommands(program: Command, onExit: OnExit): void {
+  declare(program, "backup", "back up the nodes on this machine, while they run; later backups store only changes", [
+    "murmur backup /backup/shop",
+    "murmur backup /backup/shop --list",
+  ])
+    .argument("<dir>", "the folder of all backups of this cluster")
+    .argument("[node...]", "ids of nodes (default: those of this machine)")
+    .option("--list", "list the backups in the folder, and make none")
+    .option("--timeout <duration>", "wait at most this long for other backups into the folder (default: 6h)")
+    .addOption(CONFIG())
+    .addOption(DATA())
+    .addOption(JSON_OUT())
+    .action(async (dir, nodes, options) => onExit(await (await import("./backup.js")).backup(dir, nodes, options)));
+  declare(program, "buckets", "show the rows and the size of each bucket on this machine", [
+    "murmur buckets",
+    "murmur buckets n1 --json",
+  ])
+    .argument("[node...]", "ids of nodes (default: those of this machine)")
+    .addOption(CONFIG())
+    .addOption(DATA())
+    .addOption(JSON_OUT())
+    .action(async (nodes, options) => onExit((await import("./buckets.js")).buckets(nodes, options)));
+  declare(program, "restore", "write the data of stopped nodes anew from a backup", [
+    "murmur restore /backup/shop",
+    "murmur restore /backup/shop --at 2026-12-20T13:57 --replace",
+  ])
+    .argument("<dir>", "the folder of the backups")
+    .argument("[node...]", "ids of nodes (default: all of the cluster file)")
+    .option("--at <time>", "the last backup until this time in UTC (default: the newest)")
+    .option("--replace", "move data that are there aside, and say where (default: refuse)")
+    .option("--force", "restore although the layout changed between the nodes' backups, and rows may be missing")
+    .addOption(CONFIG())
+    .addOption(DATA())
+    .addOption(JSON_OUT())
+    .action(async (dir, nodes, options) => onExit(await (await import("./restore.js")).restore(dir, nodes, options)));
+  declare(program, "upgrade-store", "copy the data of stopped nodes into the newest storage format", [
+    "murmur upgrade-store n1",
+    "murmur upgrade-store n1 --data /var/lib/murmur",
+  ])
+    .argument("[node...]", "ids of nodes (default: those of this machine)")
+    .addOption(CONFIG())
+    .addOption(DATA())
+    .addOption(JSON_OUT())
+    .action(async (nodes, options) => onExit((await import("./upgrade-store.js")).upgradeStores(nodes, options)));
+}

@@ -1,0 +1,251 @@
+/**
+ * `murmur restore`: writes the data directories of stopped nodes anew from a backup.
+ *
+ * Everything is checked before the first byte is written, and the new stores change places with the old ones when all
+ * of them are complete.
+ */
+import { existsSync } from "node:fs";
+import { resolve } from "node:path";
+import { nodesOf } from "../../core/cluster-log/next-command.js";
+import { readStateRecord } from "../../core/cluster-log/records.js";
+import type { ClusterConfig } from "../../core/config/cluster.js";
+import type { Storage } from "../../core/ports.js";
+import { misfit } from "../../server/data-directory.js";
+import {
+  type Backup,
+  backupAt,
+  backupsIn,
+  filesOf,
+  isUpTo,
+  type NodeBackup,
+} from "../../server/storage/backup-folder.js";
+import { type MissingRows, missingRowsOf, type Part } from "../../server/storage/backup-parts.js";
+import { type Copied, withBackup } from "../../server/storage/backup-rows.js";
+import { runJobs } from "../../server/storage/backup-threads.js";
+import { StorageOpenError } from "../../server/storage/errors.js";
+import { RestoredStore } from "../../server/storage/restored-store.js";
+import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
+import { commandLine, grouped, print, printJson, say, table } from "../output/terminal.js";
+import { nodesNamed, sayDamage, withRemedy } from "./backup.js";
+import { membersOf, missingRowsText, nodesIn, partsAt } from "./backup-fit.js";
+import { keepRevocations, type RestoredTokens, sayTokens } from "./restore-tokens.js";
+
+export interface RestoreOptions {
+  readonly config?: string;
+  readonly data?: string;
+  readonly at?: string;
+  readonly replace?: boolean;
+  readonly force?: boolean;
+  readonly json?: boolean;
+}
+
+/** A node, its backup, and the place for its new store. */
+interface Plan {
+  readonly node: string;
+  readonly time: string;
+  readonly files: readonly string[];
+  readonly dataDir: string;
+  readonly store: RestoredStore;
+}
+
+export async function restore(dir: string, ids: readonly string[], options: RestoreOptions): Promise<ExitCode> {
+  const at = timeOf(options.at);
+  const { config, nodes } = nodesNamed(ids, options);
+  const backups = withRemedy(dir, () => backupsIn(dir));
+  const chosen = nodes.map((node) => ({ node, backup: chosenBackup(backups, node, nodes, at, dir) }));
+  const sources = chosen.map(({ node, backup }) => sourceFor(dir, node, backup, config));
+  const parts = partsAt(dir, backups, nodes, at);
+  const missing = checkFit(dir, backups, parts, at, options);
+  const plans: Plan[] = [];
+  try {
+    for (const source of sources) {
+      const dataDir = resolve(options.data ?? config.data, source.node);
+      plans.push({ ...source, dataDir, store: lockedStore(dataDir) });
+    }
+    const full = plans.filter(({ store }) => store.hasData);
+    if (full.length > 0 && !options.replace) {
+      const places = full.map(({ dataDir }) => dataDir).join(", ");
+      throw failure(`there are data in ${places}: --replace moves them aside, or name another folder with --data`);
+    }
+    const mounted = full.find(({ store }) => store.isMountPoint);
+    if (mounted !== undefined) {
+      throw failure(`${mounted.dataDir} is a mount point and cannot be renamed: move the files in it elsewhere first`);
+    }
+    const results = await runJobs(plans.map(({ files, store }) => ({ store: undefined, files, target: store.target })));
+    const copied = results.map((result, index) => {
+      if (!("error" in result)) return result;
+      throw failure(`${plans[index]?.node} cannot be restored, and nothing was changed: ${result.error}`);
+    });
+    const tokens = keepRevocations(plans, { config, data: options.data, dir, backups });
+    const exitCode = finish(plans, copied, tokens, missing, options);
+    sayWhoStaysOff(parts, [...config.nodes.map(({ id }) => id), ...nodesIn(backups)]);
+    return exitCode;
+  } catch (error) {
+    for (const { store } of plans) store.cancel();
+    throw error;
+  }
+}
+
+/** Whether the parts are those of all members of their time. */
+function isWholeCluster(parts: readonly Part[]): boolean {
+  const members = membersOf(parts);
+  return members.length > 0 && members.every((id) => parts.some(({ node }) => node === id));
+}
+
+/**
+ * Ends the command if rows may be missing, unless that is forced. Members that are not restored here may be restored on
+ * their own hosts, so their parts count too. One node alone only gets a warning: mostly it joins a running cluster,
+ * from which it fetches what it lacks.
+ */
+function checkFit(
+  dir: string,
+  backups: readonly Backup[],
+  own: readonly Part[],
+  at: string | undefined,
+  { force }: RestoreOptions,
+): MissingRows[] {
+  const others = isWholeCluster(own) ? [] : nodesIn(backups).filter((id) => !own.some(({ node }) => node === id));
+  const parts = [...own, ...partsAt(dir, backups, others, at)];
+  const absent = membersOf(parts).filter((id) => !parts.some(({ node }) => node === id));
+  if (absent.length > 0) {
+    const condition = "their rows are missing unless they keep their data, or are restored from another folder";
+    say(`${dir} has no backup of that time of these members: ${absent.join(", ")}; ${condition}`);
+  }
+  const missing = missingRowsOf(parts);
+  if (missing.length === 0) return missing;
+  const text = missingRowsText(parts, missing);
+  if (force) {
+    say(`warning: ${text}`);
+    return missing;
+  }
+  const time = lastFittingTime(dir, backups, at);
+  const earlier =
+    time === undefined ? "no earlier backup in this folder is whole" : `--at ${time} takes the last whole backup`;
+  if (own.length > 1) {
+    const sentence = `nothing was restored: ${text}\n${earlier}; --force restores this one anyway`;
+    throw new CommandFailure(EXIT.failure, sentence, { ok: false, missing });
+  }
+  say(
+    `warning: if the other nodes are restored too, ${text}\n${earlier}; beside nodes that keep their data, nothing is missing`,
+  );
+  return missing;
+}
+
+/** The last time up to `at` at which all members had a part, and these fit together. */
+function lastFittingTime(dir: string, backups: readonly Backup[], at: string | undefined): string | undefined {
+  const nodes = nodesIn(backups);
+  return backups.findLast((backup) => {
+    if (!isUpTo(backup, at)) return false;
+    const parts = partsAt(dir, backups, nodes, backup.time);
+    return isWholeCluster(parts) && missingRowsOf(parts).length === 0;
+  })?.time;
+}
+
+/** A node that joined after the backup has the later layout, and rows that the restored cluster must not get. */
+function sayWhoStaysOff(parts: readonly Part[], known: readonly string[]): void {
+  const members = membersOf(parts);
+  const others = [...new Set(known)].filter((id) => !members.includes(id));
+  if (!isWholeCluster(parts) || others.length === 0) return;
+  say(`the restored cluster has the members ${members.join(", ")}. ${staysOffText(others)}`);
+}
+
+function staysOffText(nodes: readonly string[]): string {
+  const remedy = "take the lines out of the cluster file, or move the data directories away";
+  return `${nodes.join(", ")} must stay off, because a folder of another time can bring back its layout: ${remedy}`;
+}
+
+/** Puts the new stores in place, and says what became of the old ones. */
+function finish(
+  plans: readonly Plan[],
+  results: readonly Copied[],
+  tokens: RestoredTokens,
+  missing: readonly MissingRows[],
+  options: RestoreOptions,
+): ExitCode {
+  const suffix = `.replaced-${new Date().toISOString().replaceAll(":", "-")}`;
+  const nodes = plans.map(({ node, time, dataDir, store }, index) => {
+    const { rows, damaged, gaps } = results[index] as Copied;
+    const aside = dataDir + suffix;
+    store.finish(aside);
+    return {
+      node,
+      time,
+      rows: rows - damaged,
+      damaged,
+      gaps,
+      data: dataDir,
+      ...(store.hasData && { replaced: aside }),
+    };
+  });
+  for (const [index, { node }] of plans.entries()) sayDamage(node, results[index] as Copied);
+  const isWhole = nodes.every(({ damaged, gaps }) => damaged + gaps === 0);
+  if (options.json) printJson({ ok: isWhole, nodes, tokens, missing });
+  else {
+    const lines = nodes.map(({ node, time, rows, data }) => [node, time, grouped(rows), data]);
+    print(table([["NODE", "BACKUP", "ROWS", "DATA"], ...lines], [2]));
+    for (const { node, replaced } of nodes)
+      if (replaced !== undefined) say(`the old data of ${node} are in ${replaced}`);
+    sayTokens(tokens);
+    say("start the nodes together: each is ready when it has compared its rows with the others");
+  }
+  return isWhole ? EXIT.ok : EXIT.failure;
+}
+
+function lockedStore(dataDir: string): RestoredStore {
+  try {
+    return new RestoredStore(dataDir);
+  } catch (error) {
+    if (error instanceof StorageOpenError) throw failure(error.message);
+    throw error;
+  }
+}
+
+/** `named`: all nodes that are to be restored. */
+function chosenBackup(
+  backups: readonly Backup[],
+  node: string,
+  named: readonly string[],
+  at: string | undefined,
+  dir: string,
+): Backup {
+  const chosen = backupAt(backups, node, at);
+  if (chosen !== undefined) return chosen;
+  const until = at === undefined ? "" : ` until ${at}`;
+  const remedy = `${commandLine("backup", [dir], { list: true })} shows them all; to restore only some nodes, name them`;
+  const members = membersOf(partsAt(dir, backups, nodesIn(backups), at));
+  const isLater = members.length > 0 && !members.includes(node);
+  const later = `. The members of that time were ${members.join(", ")}. ${staysOffText(named.filter((id) => !members.includes(id)))}`;
+  throw failure(`${dir} has no backup of ${node}${until}: ${remedy}${isLater ? later : ""}`);
+}
+
+/** The files of a node's backup, which must be there and fit the cluster file. */
+function sourceFor(dir: string, node: string, { time, nodes }: Backup, config: ClusterConfig) {
+  const files = filesOf(dir, node, nodes[node] as NodeBackup);
+  const missing = files.find((file) => !existsSync(file));
+  if (missing !== undefined) throw failure(`the backup ${time} of ${node} needs ${missing}, which is missing`);
+  const reason = withRemedy(dir, () =>
+    withBackup(files, (storage) => misfit(storage, config) ?? absentMembers(storage, config)),
+  );
+  if (reason !== undefined) throw failure(`the backup ${time} of ${node} does not fit the cluster file: ${reason}`);
+  return { node, time, files };
+}
+
+/** Nodes would look for members that the file lacks at their former addresses, where another cluster may run. */
+function absentMembers(storage: Pick<Storage, "durable">, config: ClusterConfig): string | undefined {
+  const state = readStateRecord(storage)?.state;
+  const members = state === undefined ? [] : nodesOf(state.topology);
+  const absent = members.filter((id) => !config.nodes.some((node) => node.id === id));
+  if (absent.length === 0) return undefined;
+  return `its members were ${members.join(", ")}; give ${absent.join(", ")} a line in the file too`;
+}
+
+/** `--at` as the beginning of a backup's name. */
+function timeOf(text: string | undefined): string | undefined {
+  const time = text?.replace(" ", "T").replaceAll(":", "-");
+  if (time === undefined || /^\d{4}(-\d\d(-\d\d(T\d\d(-\d\d(-\d\dZ?)?)?)?)?)?$/.test(time)) return time;
+  throw usage(`--at: expected a time in UTC such as 2026-12-20 or 2026-12-20T13:57, found ${JSON.stringify(text)}`);
+}
+
+function failure(sentence: string): CommandFailure {
+  return new CommandFailure(EXIT.failure, sentence);
+}

@@ -1,0 +1,42 @@
+/**
+ * `murmur upgrade-store`: copies the stores of stopped nodes into the newest format, one after the other.
+ */
+import { join } from "node:path";
+import { DiskBroken, StorageOpenError } from "../../server/storage/errors.js";
+import { NEWEST_FORMAT } from "../../server/storage/format.js";
+import { type Upgraded, upgradeStore } from "../../server/storage/upgrade.js";
+import { EXIT, type ExitCode } from "../exit.js";
+import { grouped, print, printJson, sayFailure } from "../output/terminal.js";
+import { nodesHere } from "./backup.js";
+
+export interface UpgradeOptions {
+  readonly config?: string;
+  readonly data?: string;
+  readonly json?: boolean;
+}
+
+const MIB = 1024 * 1024;
+
+export function upgradeStores(ids: readonly string[], options: UpgradeOptions): ExitCode {
+  const { config, nodes } = nodesHere(ids, options);
+  const done: object[] = [];
+  for (const node of nodes) {
+    try {
+      const upgraded = upgradeStore(join(options.data ?? config.data, node));
+      done.push({ node, format: NEWEST_FORMAT, ...upgraded });
+      if (!options.json) print(`${node} ${inWords(upgraded)}`);
+    } catch (error) {
+      if (!(error instanceof StorageOpenError || error instanceof DiskBroken)) throw error;
+      sayFailure(`${node} is not upgraded: ${error.message}`);
+    }
+  }
+  const ok = done.length === nodes.length;
+  if (options.json) printJson({ ok, nodes: done });
+  return ok ? EXIT.ok : EXIT.failure;
+}
+
+function inWords({ formatBefore, bytesBefore, bytes }: Upgraded): string {
+  if (formatBefore === NEWEST_FORMAT) return `has format ${NEWEST_FORMAT} already`;
+  const size = (count: number) => `${grouped(Math.ceil(count / MIB))} MiB`;
+  return `has format ${NEWEST_FORMAT} now, ${size(bytes)}; it had format ${formatBefore}, ${size(bytesBefore)}`;
+}
