@@ -17,7 +17,7 @@ const SHORT_BYTES = 64;
 /** Up to this length bytes are copied one by one. */
 const SHORT_COPY_BYTES = 256;
 
-/** Memory that is not cleared. Short pieces come from Node's pool. */
+/** Allocates memory that is not cleared. Short pieces come from Node's pool. */
 export function newBytes(length: number): Buffer {
   return Bytes.allocUnsafe(length);
 }
@@ -133,7 +133,7 @@ export function utf8(text: string): Uint8Array {
   return putAscii(bytes, 0, text) ? bytes : Bytes.from(text, "utf8");
 }
 
-/** Strict UTF-8 to text; undefined when the bytes are not UTF-8. */
+/** Decodes UTF-8 strictly. Returns undefined if the bytes are not UTF-8. */
 export function textOf(bytes: Uint8Array): string | undefined {
   if (bytes.length <= SHORT_TEXT_BYTES && isAscii(bytes)) return asciiText(bytes);
   try {
@@ -145,7 +145,7 @@ export function textOf(bytes: Uint8Array): string | undefined {
 
 export type NativeBuffer = Buffer & { latin1Slice(start: number, end: number): string };
 
-/** The same memory as a Buffer, whose methods are native. */
+/** A Buffer over the same memory as `bytes`, because the methods of a Buffer are native. */
 export function asBuffer(bytes: Uint8Array): NativeBuffer {
   const buffer = Bytes.isBuffer(bytes) ? bytes : Bytes.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   return buffer as NativeBuffer;
@@ -222,7 +222,7 @@ export class Writer {
     return this.u8(bytes.length).raw(bytes);
   }
 
-  /** As `short`, for a text. Names are mostly ASCII, which needs no encoder. */
+  /** Writes a text as `short` writes bytes. Names are mostly ASCII, which needs no encoder. */
   shortText(value: string): this {
     this.reserve(1 + value.length);
     if (!putAscii(this.buffer, this.length + 1, value)) return this.short(utf8(value));
@@ -320,7 +320,7 @@ export class Reader {
     }
   }
 
-  /** A double that is a number. */
+  /** Reads a double, and refuses NaN and the infinities. */
   finite(): number {
     const value = this.buffer.readDoubleBE(this.take(8));
     if (!Number.isFinite(value)) throw new MalformedBytes("not a finite number");
@@ -354,7 +354,10 @@ export class Reader {
     return this.raw(this.u8());
   }
 
-  /** Undefined when the bytes are not UTF-8. `likely`: an ASCII text that is not decoded again if it is the one. */
+  /**
+   * Reads what `Writer.shortText` wrote, or returns undefined if the bytes are not UTF-8. `likely` is an ASCII text
+   * that the caller expects: if the bytes are that text, it is returned without decoding.
+   */
   shortText(likely = ""): string | undefined {
     const length = this.u8();
     if (!isTextAt(this.buffer, this.offset, this.offset + length, likely)) return this.utf8(length);

@@ -70,7 +70,7 @@ function writeHeader(target: Buffer, offset: number, payload: Uint8Array): numbe
 export interface Parsed {
   /** The payloads of the frames that this chunk completed. */
   readonly payloads: readonly Uint8Array[];
-  /** The error in the stream, if there is one: then no further frames come. */
+  /** The error in the stream, if there is one. No further frames come after an error. */
   readonly malformed: string | undefined;
 }
 
@@ -135,7 +135,7 @@ export class FrameParser {
     this.partialBytes = needed;
   }
 
-  /** The total length of the frame at `offset`; undefined: its header is incomplete or malformed. */
+  /** The total length of the frame at `offset`, or undefined if its header is incomplete or malformed. */
   private frameBytes(source: Buffer, offset: number, end: number): number | undefined {
     if (end - offset < FRAME_HEADER_BYTES) return undefined;
     const first = wordAt(source, offset);

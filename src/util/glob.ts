@@ -28,7 +28,9 @@ function afterMatch(pattern: string, at: number, character: string): number | un
   return pattern[literal] === character ? literal + 1 : undefined;
 }
 
-/** A set without `]` ends with the pattern. */
+/**
+ * Like `afterMatch`, for a set in brackets whose content begins at `first`. A set without `]` ends with the pattern.
+ */
 function afterSet(pattern: string, first: number, character: string): number | undefined {
   const isNegated = pattern[first] === "^";
   let isMember = false;

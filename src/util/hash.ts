@@ -76,7 +76,7 @@ function inputFor(length: number): Input {
   return length <= SCRATCH_BYTES ? SCRATCH : inputOf(length);
 }
 
-/** Room for so many bytes, and for the zeros behind them. */
+/** Allocates room for `length` bytes, and for the zeros that pad them to a whole block. */
 function inputOf(length: number): Input {
   const bytes = new Uint8Array(length + BLOCK_BYTES);
   return { bytes, words: new DataView(bytes.buffer) };

@@ -12,7 +12,7 @@ const CAPACITY_AT_FIRST = 64;
 export class Heap<Item> {
   private readonly items: Item[] = [];
   private keys = new Float64Array(CAPACITY_AT_FIRST);
-  /** The number of items that were added before each one. */
+  /** For each item, how many items were added before it. This orders items with equal keys. */
   private sequences = new Float64Array(CAPACITY_AT_FIRST);
   private nextSequence = 0;
 

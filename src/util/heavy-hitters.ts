@@ -33,10 +33,10 @@ interface Place {
 }
 
 export class HeavyHitters {
-  /** The largest count first. */
+  /** The names that are being counted, the one with the largest count first. */
   private readonly places: Place[] = [];
   private readonly byName = new TransientMap<string, Place>();
-  /** By count, the index of the first place that has it. */
+  /** For each count, the index of the first place that has it. */
   private readonly firstOf = new TransientMap<number, number>();
 
   constructor(private readonly placesMax: number) {

@@ -8,8 +8,8 @@ export const TEXT_TYPE = "text/plain; charset=utf-8";
 export const BYTES_TYPE = "application/octet-stream";
 
 /**
- * Parsed JSON, a string, or the bytes. A value that does not match its type is returned as bytes, so it can still be
- * read.
+ * Decodes a stored value by its content type: as JSON, as a string, or as bytes. A value that does not match its type
+ * is returned as bytes, so it can still be read.
  */
 export function decodeValue(bytes: Uint8Array, contentType: string): unknown {
   if (contentType === BYTES_TYPE) return ownBytes(bytes);

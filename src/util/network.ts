@@ -87,12 +87,12 @@ const UNKNOWN_AUTHORITY: ReadonlySet<string> = new Set([
   "CERT_SIGNATURE_FAILURE",
 ]);
 
-/** The answer to a TLS handshake was something else. */
+/** Matches OpenSSL's errors for a server that answers a TLS handshake with something that is not TLS. */
 const NO_TLS = /wrong.version.number|packet.length.too.long/i;
 
 /**
- * Why a client cannot speak https with a node, and what to do; undefined for other errors. `ca`: what names the
- * authorities that the client trusts, such as an option.
+ * Says why a client cannot speak https with a node, and what to do. Returns undefined for other errors. `ca` is the
+ * name of the setting, such as an option, that gives the client its trusted certificate authorities.
  */
 export function tlsTrouble({ code = "", message }: NodeJS.ErrnoException, ca: string): string | undefined {
   if (UNKNOWN_AUTHORITY.has(code)) {

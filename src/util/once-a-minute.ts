@@ -8,7 +8,10 @@ export class OnceAMinute {
   private loggedMs = Number.NEGATIVE_INFINITY;
   private times = 0;
 
-  /** Counts one more time. If a line is due or urgent, it returns the times since the last line; otherwise 0. */
+  /**
+   * Counts one occurrence. If a log line is due or urgent, returns the number of occurrences since the last line;
+   * otherwise returns 0.
+   */
   count(nowMs: number, isUrgent = false): number {
     const times = ++this.times;
     if (nowMs < this.loggedMs + INTERVAL_MS && !isUrgent) return 0;

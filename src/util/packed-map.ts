@@ -25,7 +25,7 @@ interface Part {
 
 export class PackedMap {
   private readonly slotBytes: number;
-  /** By the first byte of their keys; undefined: no key begins with it. */
+  /** The parts, indexed by the first byte of their keys. A part is undefined while no key begins with its byte. */
   private readonly parts: (Part | undefined)[] = new Array(PARTS).fill(undefined);
   private count = 0;
 
@@ -78,8 +78,8 @@ export class PackedMap {
   }
 
   /**
-   * Removes values that are no longer wanted, and releases memory. It begins with the part `from` and stops after about
-   * `slotsMax` slots. Returns the part with which to continue; undefined: all parts are done.
+   * Removes values that are no longer wanted, and releases memory. The work begins with the part `from` and stops after
+   * about `slotsMax` slots. Returns the part with which to continue, or undefined when all parts are done.
    */
   keep(isWanted: (value: Buffer) => boolean, from = 0, slotsMax = Number.POSITIVE_INFINITY): number | undefined {
     let seen = 0;

@@ -16,7 +16,7 @@ import { assert } from "./assert.js";
 
 const LEAST_MS = 0.05;
 const BUCKETS_PER_DOUBLING = 8;
-/** Up to about 200 s: longer than any request may take. */
+/** The number of buckets. They reach up to about 200 s, which is longer than any request may take. */
 const BUCKETS = 22 * BUCKETS_PER_DOUBLING;
 /** Weights are scaled back to 1 before their sums lose precision. */
 const WEIGHT_MAX = 2 ** 20;
@@ -57,8 +57,8 @@ export class Quantiles {
   }
 
   /**
-   * The duration that this share of all does not exceed: 0.95 gives the p95. At most 9 % too high; undefined: too few
-   * samples.
+   * The duration that this share of all durations does not exceed: 0.95 gives the p95. The estimate is at most 9 % too
+   * high. Returns undefined if there are too few samples.
    */
   quantile(share: number): number | undefined {
     assert(share > 0 && share < 1, "a share is between 0 and 1");
@@ -133,7 +133,7 @@ export class Durations {
     this.total++;
   }
 
-  /** Undefined: none was recorded. */
+  /** The duration that this share of all durations does not exceed, or undefined if none was recorded. */
   quantile(share: number): number | undefined {
     if (this.total === 0) return undefined;
     let left = share * this.total;

@@ -12,15 +12,21 @@
 
 const MARK = "\xff";
 const MARK_BYTES = 2;
-/** So many databases exist without any rule. */
+/** The number of databases that exist without any rule in the cluster file. */
 export const DATABASES = 16;
 
-/** All names are binary strings, with one character for each byte. `db` is 0 for the bucket's own database. */
+/**
+ * The name under which a key is stored. Both names are binary strings, with one character for each byte. `db` is 0 for
+ * the bucket's own database.
+ */
 export function storedName(db: number, name: string): string {
   return db === 0 && !name.startsWith(MARK) ? name : MARK + String.fromCharCode(db) + name;
 }
 
-/** The reverse of `storedName`. Undefined if that gives no such name, which can then have come only over HTTP. */
+/**
+ * The reverse of `storedName`. Returns undefined for a name that `storedName` never gives: such a key can only have
+ * been written over HTTP.
+ */
 export function parseStoredName(stored: string): { readonly db: number; readonly name: string } | undefined {
   if (!stored.startsWith(MARK)) return { db: 0, name: stored };
   const db = stored.charCodeAt(1);

@@ -13,23 +13,26 @@
 
 import { asBuffer, type NativeBuffer, newBytes, putLatin1, putWord, wordAt } from "./bytes.js";
 
-/** What `Upgrade` names. Another protocol gets another number. */
+/** The protocol's name in the `Upgrade` header. A changed protocol gets another number. */
 export const REQUEST_FRAMES = "murmur/1";
 export const FRAMES_PATH = "/v1/frames";
 
-/** Larger requests go over HTTP: they would delay the others, and fill the node's memory before it can refuse them. */
+/**
+ * The largest request in a frame. Larger ones go over HTTP: they would delay the others, and fill the node's memory
+ * before it can refuse them.
+ */
 export const REQUEST_BYTES_MAX = 64 * 1024;
 
 /**
- * A node works on so many requests of a connection at once, because all their answers may be large. Clients keep further ones
- * back, so that those are not lost with the connection.
+ * The most requests of one connection that a node works on at once, because all their answers may be large. Clients
+ * keep further ones back, so that those are not lost with the connection.
  */
 export const UNDER_WAY_MAX = 128;
 
-/** The length of a text has two bytes. */
+/** The longest path or header value, because the length of a text is sent in two bytes. */
 export const TEXT_BYTES_MAX = 0xffff;
 
-/** By number, which is part of the protocol. */
+/** The methods. A method is sent as its index, so their order is part of the protocol. */
 const METHODS = ["", "GET", "HEAD", "PUT", "POST", "DELETE"];
 export const CANCEL = METHODS[0] as string;
 
@@ -75,7 +78,7 @@ export interface AnswerMessage {
   readonly body: Uint8Array;
 }
 
-/** `headers`: names in any case, and values, in turn. */
+/** Encodes a request. `headers` alternates names, which may have any case, and values. */
 export function encodeRequest(
   id: number,
   method: string,
@@ -105,7 +108,7 @@ export function encodeAnswer(id: number, status: number, headers: readonly strin
   return bytes;
 }
 
-/** Undefined: the bytes are no request. The body is a view of them. */
+/** Decodes a request, or returns undefined if the bytes are malformed. The body is a view of `payload`. */
 export function decodeRequest(payload: Uint8Array): RequestMessage | undefined {
   const bytes = asBuffer(payload);
   if (bytes.length < 8) return undefined;
@@ -117,7 +120,7 @@ export function decodeRequest(payload: Uint8Array): RequestMessage | undefined {
   return { id: wordAt(bytes, 0), method, path, headers, body: reader.rest() };
 }
 
-/** Undefined: the bytes are no answer. The body is a view of them. */
+/** Decodes an answer, or returns undefined if the bytes are malformed. The body is a view of `payload`. */
 export function decodeAnswer(payload: Uint8Array): AnswerMessage | undefined {
   const bytes = asBuffer(payload);
   if (bytes.length < 7) return undefined;
@@ -158,7 +161,7 @@ function writeText(bytes: Buffer, start: number, text: string): number {
   return start + 2 + text.length;
 }
 
-/** By the spelling that callers use, so that no name is converted for each request. */
+/** The numbers of headers under the spelling that callers use, so that no name is converted for each request. */
 const SPELLED = new Map<string, number>();
 
 function numberOf(name: string): number {

@@ -25,7 +25,7 @@ export function between(random: Random, least: number, most: number): number {
   return least + below(random, most - least + 1);
 }
 
-/** True with this chance, from 0 to 1. */
+/** Returns true with the probability `chance`, from 0 to 1. */
 export function happens(random: Random, chance: number): boolean {
   return fraction(random) < chance;
 }

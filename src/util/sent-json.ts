@@ -16,10 +16,13 @@ const LEVELS_MAX = 100;
 /** The texts of members that `JSON.stringify` would write differently, by their object or list. */
 const texts = new WeakMap<object, Texts>();
 
-/** By name or index. An object without a prototype, so that `__proto__` is a name like any other. */
+/**
+ * The texts of the members of one object or list, by name or index. This object has no prototype, so that `__proto__`
+ * is a name like any other.
+ */
 type Texts = Record<string, string | undefined>;
 
-/** The same value as `JSON.parse`, and the same errors. */
+/** Parses JSON and remembers how its members were written. The value and the errors are those of `JSON.parse`. */
 export function parseSentJson(text: string): unknown {
   const value: unknown = JSON.parse(text);
   if (!MAY_CHANGE.test(text)) return value;
@@ -55,7 +58,7 @@ function isWhole(text: string): boolean {
 
 interface Sent {
   readonly value: unknown;
-  /** Undefined if `JSON.stringify` writes the same. */
+  /** The value's text as it was sent, or undefined if `JSON.stringify` writes the same text. */
   readonly text: string | undefined;
 }
 

@@ -18,14 +18,15 @@ export function parseDurationMs(text: string): number | undefined {
   return Number.isSafeInteger(durationMs) ? durationMs : undefined;
 }
 
-/** The inverse, in the largest unit without a fraction. */
+/** The inverse of `parseDurationMs`: writes a duration in the largest unit that needs no fraction. */
 export function durationText(durationMs: number): string {
   const [unit, unitMs] = Object.entries(UNIT_MS).findLast(([, each]) => durationMs % each === 0) ?? ["ms", 1];
   return `${durationMs / unitMs}${unit}`;
 }
 
 /**
- * The candidate that a misspelt `name` probably means; undefined: none is similar enough. Error messages suggest it.
+ * The candidate that a misspelt `name` probably means, for an error message to suggest. Returns undefined if none is
+ * similar enough.
  */
 export function nearestName(name: string, candidates: readonly string[]): string | undefined {
   const wanted = name.toLowerCase();
@@ -62,7 +63,7 @@ function at(row: readonly number[], column: number): number {
   return row[column] ?? Number.POSITIVE_INFINITY;
 }
 
-/** `512 B`, `1.5 MiB`: in the largest unit of which there is a whole one. */
+/** Writes a size such as `512 B` or `1.5 MiB`, in the largest unit of which there is a whole one. */
 export function bytesText(bytes: number): string {
   const units = ["B", "KiB", "MiB", "GiB", "TiB"];
   const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));

@@ -9,7 +9,7 @@ import { assert } from "./assert.js";
 export class TokenBucket {
   private saved: number;
 
-  /** Full at first. */
+  /** A new bucket is full. */
   constructor(private readonly tokensMax: number) {
     this.saved = tokensMax;
   }

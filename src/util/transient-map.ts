@@ -31,12 +31,12 @@ export class TransientMap<Key, Value> {
     return this.entries.delete(key);
   }
 
-  /** In the order in which the keys were added. Do not add any meanwhile. */
+  /** The keys, in the order in which they were added. Do not add any while iterating. */
   keys(): IterableIterator<Key> {
     return this.entries.keys();
   }
 
-  /** See `keys`. */
+  /** The values, in the order in which their keys were added. Do not add any while iterating. */
   values(): IterableIterator<Value> {
     return this.entries.values();
   }
@@ -53,13 +53,13 @@ export class TransientMap<Key, Value> {
 }
 
 /**
- * After so many additions the entries move: before the table has survived two collections and is moved itself. Large maps
- * wait longer, so that copying costs little for each addition.
+ * The least number of additions after which the entries move to a new `Map`: before the table has survived two
+ * collections and is moved itself. Large maps wait longer, so that copying costs little for each addition.
  */
 const ADDED_MIN = 64;
 const COPY_FACTOR = 2;
 
-/** The same as a set. */
+/** A set whose members come and go quickly. `TransientMap` explains why a plain `Set` is slow for that. */
 export class TransientSet<Value> {
   private readonly entries = new TransientMap<Value, true>();
 

@@ -17,13 +17,15 @@ export interface HedgeSettings {
   readonly budgetPercent?: number | undefined;
 }
 
-/** Editors propose these names. Any text compiles, because a name in a variable has the type `string`. */
+/**
+ * A text for which editors propose these names. Any text compiles, because a name in a variable has the type `string`.
+ */
 type OneOf<Name extends string> = Name | (string & {});
 
 type CellType = "register" | "siblings" | "counter" | "set" | "map";
 
 export interface BucketSettings {
-  /** Default: `register`. */
+  /** The data type of the bucket's values. Default: `register`. */
   readonly type?: OneOf<CellType | "row" | "redis"> | undefined;
   /** The type of the cells, in a bucket of type `row`. */
   readonly cells?: OneOf<CellType> | undefined;
@@ -38,16 +40,22 @@ export interface BucketSettings {
   readonly merge?: string | undefined;
   /** How long nodes collect increments to apply them together, such as `5ms`, in a bucket of type `counter`. */
   readonly coalesce?: string | undefined;
-  /** `agreed`: a majority agrees on each write of a register, as compare-and-set and locks need it. */
+  /**
+   * With `agreed`, a majority of the replicas decides each write of a register by consensus, as compare-and-set and
+   * locks need it.
+   */
   readonly writes?: OneOf<"agreed"> | undefined;
 }
 
 /** Where the keys of Redis' clients lie. */
 export interface RedisSettings {
-  /** The first rule that matches counts, such as `{ keys: "lock:*", bucket: "locks" }` or `{ db: 1, bucket: "cache" }`. */
+  /**
+   * The rules that give keys their buckets, such as `{ keys: "lock:*", bucket: "locks" }` or `{ db: 1, bucket: "cache"
+   * }`. The first rule that matches counts.
+   */
   readonly rules?:
     | readonly { readonly keys?: string | undefined; readonly db?: number | undefined; readonly bucket: string }[]
     | undefined;
-  /** `ordered`: a MULTI over several keys runs as a pipeline, and is not refused. */
+  /** With `ordered`, a MULTI over several keys runs as a pipeline, and is not refused. */
   readonly multi?: OneOf<"ordered"> | undefined;
 }

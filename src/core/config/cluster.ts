@@ -8,21 +8,21 @@ import type { Level, Limits } from "./limits.js";
 export type HedgePolicy =
   /** `always`: at once. `never`: only when the first replica refuses or fails. */
   | { readonly kind: "always" | "never" }
-  /** After the time of a quick answer and as much again: a replica that has not answered by then has a queue. */
+  /** Hedges after twice the time of a quick answer: a replica that has not answered by then has a queue. */
   | { readonly kind: "tied" }
   | { readonly kind: "after"; readonly ms: number }
-  /** After the time in which this share of a replica's answers usually arrives: 0.95 hedges the slowest 5 %. */
+  /** Hedges after the time in which this share of a replica's answers usually arrives: 0.95 hedges the slowest 5 %. */
   | { readonly kind: "quantile"; readonly share: number }
   /** The shortest or the longest of several delays. */
   | { readonly kind: "min" | "max"; readonly of: readonly HedgePolicy[] };
 
 export interface Hedge {
   readonly after: HedgePolicy;
-  /** The additional requests, in percent of all reads, in the long run. */
+  /** The most additional requests that hedging may send in the long run, in percent of all reads. */
   readonly budgetPercent: number;
 }
 
-/** A hedge waits for at least 2 ms, because most pauses of the garbage collector are shorter. */
+/** The default policy. A hedge waits for at least 2 ms, because most pauses of the garbage collector are shorter. */
 export const DEFAULT_HEDGE: Hedge = {
   after: {
     kind: "max",
@@ -56,29 +56,29 @@ export interface NodeConfig {
   readonly bind: string;
   readonly http: number;
   readonly peer: number;
-  /** A port of its own for administration; undefined: the port for clients has these routes too. */
+  /** A separate port for administration. If it is undefined, the port for clients serves these routes too. */
   readonly admin?: number | undefined;
   readonly rack: string;
   readonly datacenter: string;
 }
 
 export interface BucketConfig {
-  /** As in the file: the name of its lattice, or `row`. */
+  /** The bucket's type as the file has it: the name of its lattice, or `row`. */
   readonly type: string;
-  /** For type `row`: the lattice of the cells, each of which has a sort key. Otherwise undefined. */
+  /** The lattice of the cells in a bucket of type `row`, each of which has a sort key. Other types have none. */
   readonly cells: string | undefined;
   readonly replication: Replication;
   readonly consistency: Consistency;
   readonly hedge: Hedge;
-  /** The lifetime of a value whose write has none; undefined: for ever. */
+  /** The lifetime of a value whose write gives none. If it is undefined, such values never expire. */
   readonly ttlMs: number | undefined;
-  /** For registers: clients may set the timestamps of their writes. */
+  /** Whether clients may set the timestamps of their writes. Only registers allow this. */
   readonly clientStamps: boolean;
-  /** For siblings: the absolute path of the user's merge function; undefined: clients resolve conflicts. */
+  /** The absolute path of the user's merge function for siblings. Without one, clients resolve conflicts. */
   readonly mergeFile: string | undefined;
-  /** For counters: how long an increment waits for others, to be written together; undefined: not at all. */
+  /** How long an increment of a counter waits for others, to be written together. If it is undefined, none waits. */
   readonly coalesceMs: number | undefined;
-  /** For registers: a majority of the owners agrees on each write, one after the other. */
+  /** Whether a majority of the owners agrees on each write, one after the other. Only registers allow this. */
   readonly isAgreed?: boolean;
 }
 
@@ -96,7 +96,7 @@ export interface ClusterConfig {
   readonly data: string;
   readonly durability: Durability;
   readonly nodes: readonly NodeConfig[];
-  /** Buckets by name. All others have the settings in `defaults`. */
+  /** The declared buckets by name. All others have the settings in `defaults`. */
   readonly buckets: ReadonlyMap<string, BucketConfig>;
   readonly defaults: BucketConfig;
   readonly limits: Limits;
@@ -111,7 +111,7 @@ export interface ClusterConfig {
 /** The bucket for keys of Redis' clients that no rule places. */
 export const REDIS_BUCKET = "redis";
 
-/** The keys of this database that begin so lie in this bucket. */
+/** A rule that puts the keys of database `db` that begin with `prefix` into `bucket`. */
 export interface RedisRule {
   readonly db: number;
   readonly prefix: string;
@@ -119,15 +119,15 @@ export interface RedisRule {
 }
 
 export interface RedisConfig {
-  /** The first one that matches counts. */
+  /** The rules that give keys their buckets. The first one that matches counts. */
   readonly rules: readonly RedisRule[];
-  /** A MULTI over several keys runs as a pipeline, and is not refused. */
+  /** Whether a MULTI over several keys runs as a pipeline, instead of being refused. */
   readonly isMultiOrdered: boolean;
 }
 
 /** Absolute paths of PEM files. `{id}` in a path stands for the node's id. */
 export interface TlsFiles {
-  /** The authorities that are trusted. More than one, while they are changed. */
+  /** The file with the trusted certificate authorities. It has more than one while the CA is being replaced. */
   readonly ca: string;
   readonly cert: string;
   readonly key: string;
@@ -138,7 +138,7 @@ export function isLocal({ nodes }: Pick<ClusterConfig, "nodes">): boolean {
   return nodes.every(({ host, bind }) => isLoopback(host) && isLoopback(bind));
 }
 
-/** The name by which the nodes of a cluster let each other in. */
+/** The URI in a node's certificate, by which the nodes of a cluster let each other in. */
 export function nodeUri(cluster: string, id: string): string {
   return `murmur://${cluster}/${id}`;
 }
@@ -162,14 +162,14 @@ export interface SecurityConfig {
   readonly secret: Uint8Array | undefined;
   /** The file of the secret, to read it again when it changes. */
   readonly secretFile?: string | undefined;
-  /** The file with the first tokens. Undefined: requests need no token. */
+  /** The file with the first tokens. If it is undefined, requests need no token. */
   readonly tokensFile?: string | undefined;
   readonly tls?: TlsFiles | undefined;
-  /** Clients may use plain HTTP although there is TLS, or because a proxy has it. */
+  /** Whether clients may use plain HTTP: although there is TLS, or because a proxy has it. */
   readonly plainHttp?: boolean;
-  /** Nodes may connect without TLS and without the secret too, while a running cluster is being secured. */
+  /** Whether nodes may also connect without TLS and without the secret, while a running cluster is being secured. */
   readonly plainPeers?: boolean | undefined;
-  /** Requests without a token are served although there are tokens. */
+  /** Whether requests without a token are served although there are tokens. */
   readonly anonymous?: boolean;
   /** Host names that clients may use besides the node's own. */
   readonly allowedHosts: readonly string[];

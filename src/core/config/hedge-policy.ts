@@ -9,14 +9,17 @@ import type { HedgePolicy } from "./cluster.js";
 export const HEDGE_EXPECTED =
   "p50 to p999, a duration such as 10ms, min(p99,50ms), max(p95,5ms), tied, always or never";
 
-/** The quickest answers found no queue, so their time is that of the network. */
+/**
+ * The quantile that stands for a quick answer. The quickest answers found no queue, so their time is that of the
+ * network.
+ */
 const QUICK_SHARE = 0.01;
 /** A replica has a queue if it takes this many times as long as for a quick answer. */
 const QUEUED_FACTOR = 2;
-/** Terms of a `min` or `max`. Each read computes all of them, and a batch has room for a million. */
+/** The most terms of a `min` or `max`. Each read computes all of them, and a batch has room for a million. */
 const TERMS_MAX = 64;
 
-/** Undefined: `text` is not a policy. */
+/** Parses the text form of a policy. Returns undefined if `text` is not a policy. */
 export function parseHedgePolicy(text: string): HedgePolicy | undefined {
   if (text === "tied" || text === "always" || text === "never") return { kind: text };
   const [, kind, list] = /^(min|max)\(([^()]*)\)$/.exec(text) ?? [];
@@ -46,8 +49,8 @@ export function hedgePolicyText(policy: HedgePolicy): string {
 }
 
 /**
- * How long a read waits before it is also sent to another replica, in milliseconds; undefined: for ever. `quantileMs`
- * estimates the latency of the first replica.
+ * How long a read waits before it is also sent to another replica, in milliseconds, or undefined if it never is.
+ * `quantileMs` estimates the latency of the first replica.
  */
 export function hedgeAfterMs(policy: HedgePolicy, quantileMs: (share: number) => number): number | undefined {
   switch (policy.kind) {

@@ -24,7 +24,7 @@ export interface Limit {
   readonly value: number;
   /** The smallest value that a cluster file may set. */
   readonly least: number;
-  /** The largest one. */
+  /** The largest value that a cluster file may set. */
   readonly most: number;
   /** What the limit is for. */
   readonly reason: string;
@@ -56,7 +56,7 @@ const CORE_LIMITS = {
     1024 * MIB,
     "data that waits for one peer, in each of the lanes for small and for bulk messages; more is dropped",
   ),
-  // Small, because the next ping repeats the news.
+  // This queue is small, because the next ping repeats what a dropped one would have said.
   controlQueueBytesMax: limit(MIB, 64 * KIB, 64 * MIB, "the same for failure detection"),
   breakerPatienceMs: limit(250, 1, MINUTE_MS, "a request with a shorter timeout does not count as a failure of a peer"),
   breakerOpenMs: limit(
@@ -66,7 +66,7 @@ const CORE_LIMITS = {
     "how long a peer gets no requests after ten failures in a row; each further time is twice as long",
   ),
   breakerOpenMsMax: limit(4 * SECOND_MS, 1, 10 * MINUTE_MS, "the longest of these times"),
-  // Short, because a slow owner must not hold up the others' reads.
+  // This wait is short, because a slow owner must not hold up the others' reads.
   coalesceWaitMs: limit(
     5,
     0,
@@ -98,7 +98,7 @@ const CORE_LIMITS = {
     "a node whose event loop lags by this refuses its peers' scans; by twice as much repair, by three times reads, by four times writes",
   ),
   dialRetryMsMin: limit(50, 1, MINUTE_MS, "the first wait after a failed connection to a peer"),
-  // Short, so that a returning peer is found soon.
+  // This wait is short, so that a returning peer is found soon.
   dialRetryMsMax: limit(SECOND_MS, 1, MINUTE_MS, "the longest of these waits"),
   handshakeDeadlineMs: limit(2 * SECOND_MS, 10, MINUTE_MS, "a connection whose handshake takes longer is closed"),
   handshakeVerdictMs: limit(
@@ -119,12 +119,12 @@ const CORE_LIMITS = {
     10 * MINUTE_MS,
     "a peer that has not answered for so long, not even a ping, counts as down",
   ),
-  // All others in a cluster of five. In a larger one the load of a node does not grow.
+  // The default covers all other nodes of a cluster of five. In a larger one the load of a node does not grow.
   probedPeersMax: limit(4, 1, 64, "peers pinged in one interval"),
   helpingPeersMax: limit(3, 0, 16, "peers that are asked to ping one that did not answer"),
-  // News takes about log(n) intervals each way.
+  // Gossip takes about log(n) intervals to reach the suspect, and as many to bring its refutation back.
   suspicionFactor: limit(5, 1, 100, "a suspected member may refute for so many intervals times log10(n)"),
-  // The accuser itself may be the slow one.
+  // The node that raises a suspicion may itself be the slow one.
   suspicionSpreadFactor: limit(6, 1, 100, "a suspicion that no other node confirms waits so many times longer"),
   awarenessFactorMax: limit(
     8,
@@ -132,9 +132,9 @@ const CORE_LIMITS = {
     64,
     "a node that misses answers waits for others up to so many times longer, in addition to the usual time",
   ),
-  // Then very probably all know it.
+  // After so many transmissions, all nodes very probably know an update.
   gossipFactor: limit(3, 1, 20, "each news item is sent this times ln(n) times"),
-  // The message is still one packet.
+  // With the default, a message still fits into one packet.
   gossipBytesMax: limit(512, 512, 64 * KIB, "news of members in one message: about twenty"),
   pushPullIntervalMs: limit(
     30 * SECOND_MS,
@@ -206,9 +206,9 @@ const CORE_LIMITS = {
   // Reads and writes.
   hedgeUnmeasuredMs: limit(20, 1, MINUTE_MS, "the delay of a hedged read while a replica's latency is not known"),
   hedgeMsMin: limit(1, 1, MINUTE_MS, "the shortest delay of a hedged read"),
-  // As many as there are reads during one stall, before it is noticed.
+  // The default is about the number of reads during one stall, before the stall is noticed.
   hedgeTokensMax: limit(256, 1, 1_000_000, "additional requests of hedged reads that quiet times save up for a stall"),
-  // Long enough for a p99, short enough to follow the load of the day.
+  // The default is long enough for a p99, and short enough to follow the load of the day.
   latencyHalfLifeMs: limit(10 * SECOND_MS, 100, 60 * MINUTE_MS, "a measured latency counts half after this time"),
   peerProbeIntervalMs: limit(
     100,
@@ -238,7 +238,7 @@ const CORE_LIMITS = {
   hintAnyAfterMs: limit(100, 1, MINUTE_MS, "a write at ANY without any acknowledgement is kept as hints after this"),
   hintBatchRows: limit(128, 1, 10_000, "rows delivered in one message"),
   hintBatchBytes: limit(MIB / 4, KIB, 16 * MIB, "the same in bytes; a larger row is sent alone"),
-  // An owner that is back has clients to serve.
+  // The rate is limited because an owner that is back has clients to serve.
   hintSecondBytes: limit(8 * MIB, KIB, 1024 * MIB, "the rate of delivery, in bytes per second"),
   hintRetryMs: limit(SECOND_MS, 10, 10 * MINUTE_MS, "the wait before an owner that took no hints gets them again"),
   hintFlushesPendingMax: limit(64, 1, 10_000, "requests that may wait until hints are delivered"),
@@ -262,7 +262,7 @@ const CORE_LIMITS = {
     100_000,
     "damaged rows that wait to be repaired; further ones are repaired when they are read again",
   ),
-  // Such a row fails the whole group commit.
+  // A row that the disk cannot store fails the whole group commit, so it is not tried again at once.
   healRetryMs: limit(
     SECOND_MS,
     1,
@@ -290,7 +290,7 @@ const CORE_LIMITS = {
     "how long `murmur repair` waits for a busy peer, and for damaged rows to be repaired",
   ),
   syncLeaseMs: limit(500, 10, MINUTE_MS, "an exchange of rows ends when the peer sends no request for so long"),
-  // 1.3 MB by default: 150 rows for each leaf at 10 million rows.
+  // The default takes 1.3 MB, and gives each leaf 150 rows at 10 million rows.
   treeLeavesMax: limit(65_536, 1, 4_194_304, "leaves of the hash trees, at 20 bytes of memory each"),
   treeNoteIntervalMs: limit(
     10 * MINUTE_MS,
@@ -316,7 +316,7 @@ const EDGE_LIMITS = {
   // Requests.
   keyBytesMax: limit(KIB, 1, KIB, "the length of one key in bytes"),
   valueBytesMax: limit(MIB, 1, 16 * MIB, "while a value is written, it is in the memory of each owner as a whole"),
-  // Its length takes one byte.
+  // The length of a content type is stored in one byte.
   contentTypeBytesMax: limit(255, 1, 255, "the `Content-Type` that is stored with a value"),
   contextBytesMax: limit(4 * KIB, 64, 8 * KIB, "the context travels in a header, and servers limit headers"),
   siblingsMax: limit(
@@ -363,7 +363,7 @@ const EDGE_LIMITS = {
 
   // Batches and listings.
   batchItemsMax: limit(1000, 1, 10_000, "items of one batch; each counts as a request in requestsPendingMax"),
-  // It is parsed in one go, which blocks the event loop. A value of valueBytesMax fits in base64.
+  // A batch is parsed in one go, which blocks the event loop. A value of valueBytesMax fits in base64.
   batchBytesMax: limit(4 * MIB, 64 * KIB, 64 * MIB, "the body of one batch"),
   batchAnswerBytesMax: limit(
     16 * MIB,
@@ -385,7 +385,7 @@ const EDGE_LIMITS = {
     1000,
     "sums of coalesced increments of one counter that are being written at once; meanwhile the next sum grows, for 20 windows at most",
   ),
-  // A response of about a megabyte at most.
+  // The default keeps a response to about a megabyte at most.
   listKeysMax: limit(1000, 1, 10_000, "keys on one page of a list"),
   listRowsMax: limit(
     65_536,
@@ -411,7 +411,7 @@ const EDGE_LIMITS = {
     10 * SECOND_MS,
     "the longest delay of a refusal, so that clients do not try again at once",
   ),
-  // One is accepted in each turn of the event loop. A client that waits for longer has given up.
+  // The node accepts one connection in each turn of the event loop. A client further back in the queue would give up.
   connectionsPendingMax: limit(128, 1, 65_535, "connections that wait in the kernel to be accepted"),
   connectionsMax: limit(
     10_000,
@@ -438,7 +438,7 @@ const EDGE_LIMITS = {
     60 * MINUTE_MS,
     "the time for a whole request: enough for 1 MiB over a slow line",
   ),
-  // Longer than with usual clients and proxies.
+  // The default is longer than that of usual clients and proxies.
   keepAliveMs: limit(
     75 * SECOND_MS,
     0,
@@ -462,7 +462,7 @@ const EDGE_LIMITS = {
     16 * MIB,
     "events that wait for one listener; a slower one is disconnected",
   ),
-  // More often than usual proxies close idle connections.
+  // The default is shorter than the time after which usual proxies close idle connections.
   eventHeartbeatMs: limit(
     15 * SECOND_MS,
     10,
@@ -505,7 +505,7 @@ const RELAY_LIMITS = {
     1000,
     "with so many owners of a key in another datacenter, a write is sent to one of them, which forwards it to the others; 1000: never",
   ),
-  // One slow write to its disk must not matter.
+  // One slow write to a relay's disk must not make it count as late.
   relayPatienceMsMin: limit(20, 1, MINUTE_MS, "the least time before a relay counts as late"),
   relayRestMs: limit(2 * SECOND_MS, 1, 10 * MINUTE_MS, "how long an owner that failed as a relay is not used as one"),
 };
@@ -568,5 +568,5 @@ export const LEVEL_NAMES = [
 /** A consistency level: how many replicas must answer a request. A number is a count of replicas. */
 export type Level = (typeof LEVEL_NAMES)[number] | number;
 
-/** All but ANY: a hint cannot answer a read. */
+/** The levels that a read may have: all but ANY, because a hint cannot answer a read. */
 export const READ_LEVEL_NAMES: readonly (typeof LEVEL_NAMES)[number][] = LEVEL_NAMES.filter((name) => name !== "ANY");

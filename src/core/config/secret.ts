@@ -17,7 +17,7 @@ export function secretsIn(bytes: Buffer): Uint8Array[] {
   return lines.filter((line) => line.trim() !== "").map((line) => Buffer.from(line.trim(), "latin1"));
 }
 
-/** What is wrong with the secrets of a file; undefined: nothing. */
+/** What is wrong with the secrets of a file, or undefined if they are fine. */
 export function secretTrouble(secrets: readonly Uint8Array[]): string | undefined {
   const shortest = Math.min(...secrets.map(({ length }) => length));
   if (secrets.length === 0) return "expected a secret in it, found none";

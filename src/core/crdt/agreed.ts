@@ -1,7 +1,7 @@
 /**
  * The agreed register: the value of a cell on whose changes a majority of its owners agrees, one after the other.
  *
- * A state is never changed at one replica, so `mutate` does not exist here: coordinator/agreement/ makes each state from
+ * A state is never changed at one replica, so `mutate` does not exist here: coordinator/proposer.ts makes each state from
  * the one before, and only decided states are merged. So the merge is simple: the later decision wins.
  *
  * A state has two stamps:
@@ -21,7 +21,7 @@ export interface Agreed {
   readonly tombstone: boolean;
   readonly contentType: string;
   readonly value: Uint8Array;
-  /** The highest fencing token that a change had; 0: none had one. */
+  /** The highest fencing token that any change of the cell had, or 0 if none had one. */
   readonly fence: number;
   readonly known: KnownChanges;
 }
@@ -55,7 +55,7 @@ function view(state: State): View {
   return { contents: tombstone ? [] : [{ contentType, value }], context: contextOf(version) };
 }
 
-/** What a client has seen that has read this version. */
+/** The causal context of a client that has read this version. */
 export function contextOf(version: Stamp) {
   return compareStamps(version, NO_VERSION) === 0 ? EMPTY_CONTEXT : contextUpTo(version);
 }
@@ -97,8 +97,9 @@ function readKnown(reader: Reader): KnownChanges {
 }
 
 /**
- * `blind` is false and `accepts` refuses all operations, so that nothing but an agreement changes a cell. In particular
- * no ordinary write of a node that takes the bucket for an ordinary one does.
+ * The lattice of agreed registers. `blind` is false and `accepts` refuses all operations, so that only consensus
+ * changes a cell. In particular, a node that takes the bucket for an ordinary one cannot change it with an ordinary
+ * write.
  */
 export const agreed: Lattice<State> = {
   name: "agreed",

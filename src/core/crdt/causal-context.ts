@@ -28,12 +28,12 @@ export interface Context {
 
 export const EMPTY_CONTEXT: Context = { vector: [], dots: [] };
 
-/** Covers every change of the stamp's actor up to `stamp`. */
+/** The context that covers every change of the stamp's actor up to `stamp`. */
 export function contextUpTo(stamp: Stamp): Context {
   return { vector: [stamp], dots: [] };
 }
 
-/** Covers this change alone. */
+/** The context that covers only the change with this dot. */
 export function contextOfDot(dot: Stamp): Context {
   return { vector: [], dots: [dot] };
 }
@@ -167,7 +167,7 @@ export interface ContextOwner {
 const FORMAT = 3;
 const CHECK_SEED = 0x63747874;
 const HEAD_BYTES = 5;
-/** Reused for every check. */
+/** The buffer in which `checkOf` builds the bytes to hash. Every call reuses it. */
 const checked = new Writer(256);
 
 /**
@@ -203,7 +203,10 @@ export function isUncheckedContext(token: Uint8Array): boolean {
   return decodeContext(token) !== undefined;
 }
 
-/** Different owners hash different bytes: the key has its length before it, and no sort key is empty. */
+/**
+ * The check of a key in a context token. Different keys hash different bytes: the key has its length before it, and no
+ * sort key is empty.
+ */
 function checkOf({ bucket, key, sort }: ContextOwner): number {
   checked.clear();
   checked.shortText(bucket).u16(key.length).raw(key);

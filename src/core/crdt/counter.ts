@@ -99,8 +99,8 @@ export function foldPending(pending: Pending, upToUs: number): Pending {
 }
 
 /**
- * One dot has one increment, so two different ones come only from damaged or hand-made states. All replicas must choose
- * the same one even then.
+ * Chooses between two increments with the same dot. They differ only in damaged or hand-made states, and all replicas
+ * must choose the same one even then.
  */
 function larger(ours: Addition, theirs: Addition): Addition {
   return ours.by >= theirs.by ? ours : theirs;
@@ -137,7 +137,7 @@ interface Reading {
 interface Shard {
   readonly actor: Actor;
   readonly total: Reading;
-  /** The last reading that a reset has removed, never above `total`; undefined: none. */
+  /** The last reading that a reset has removed, never above `total`. It is undefined if there is none. */
   readonly base: Reading | undefined;
 }
 
@@ -163,7 +163,10 @@ const NO_SHARDS: Shards = [];
 const VALUE_MAX = BigInt(Number.MAX_SAFE_INTEGER);
 /** The most bytes that one shard takes. */
 export const SHARD_BYTES = 41;
-/** The byte before a shard's base: `none`: it has no base. `all`: the base is the total. `part`: the base follows. */
+/**
+ * The values of the byte before a shard's base. With `none` the shard has no base, with `all` the base equals the
+ * total, and with `part` the base follows.
+ */
 export const BASE = { none: 0, all: 1, part: 2 } as const;
 
 /** The join: the later total and the later base of each actor. Returns `a` ITSELF when `b` adds nothing. */
@@ -209,8 +212,8 @@ export function resetShards(shards: Shards, seen?: Context): Shards {
 }
 
 /**
- * Resets shards like `resetShards`, and records the delete in the shard of the stamp's actor. Undefined when that shard
- * is not reset: a new time would make it look as if the actor had counted on.
+ * Resets shards like `resetShards`, and records the delete in the shard of the stamp's actor. Returns undefined if that
+ * shard is not reset: a new time would make it look as if the actor had counted on.
  */
 function deleteFromShards(shards: Shards, stamp: Stamp, seen?: Context): Shards | undefined {
   const left = resetShards(shards, seen);
@@ -237,7 +240,7 @@ export function areReset(shards: Shards): boolean {
   return shards.every(isResetShard);
 }
 
-/** The value. Single changes keep it within 2^53, but concurrent ones may lead beyond. */
+/** The sum of the shards. Single changes keep it within 2^53, but concurrent ones may lead beyond. */
 export function valueOfShards(shards: Shards): bigint {
   return shards.reduce((value, { total, base }) => value + total.sum - (base?.sum ?? 0n), 0n);
 }
@@ -247,7 +250,10 @@ export function contextOfShards(shards: Shards): Context {
   return { vector: shards.map(({ actor, total }) => ({ actor, timeUs: total.timeUs })), dots: [] };
 }
 
-/** Canonical: equal shards <=> equal bytes. Their number is not written: they must come last, or after their length. */
+/**
+ * Writes shards canonically: equal shards have equal bytes. Their number is not written, so they must come last, or
+ * after their length.
+ */
 export function writeShards(writer: Writer, shards: Shards): void {
   for (const shard of shards) {
     const { actor, total, base } = shard;
@@ -307,8 +313,8 @@ function later(a: Reading | undefined, b: Reading | undefined): Reading | undefi
 }
 
 /**
- * An actor's times never repeat, so the sums differ only in damaged or hand-made states. All replicas must choose the
- * same reading even then.
+ * Orders readings by time, then by sum. An actor's times never repeat, so the sums decide only in damaged or hand-made
+ * states. All replicas must choose the same reading even then.
  */
 function compareReadings(a: Reading, b: Reading): number {
   if (a.timeUs !== b.timeUs) return a.timeUs < b.timeUs ? -1 : 1;
@@ -333,7 +339,7 @@ export interface Counter {
 }
 
 const TAG = 3;
-/** For a counter that has, or had, changes with an id. */
+/** The tag of a counter that has, or once had, changes with an id. */
 const TAG_WITH_PENDING = 8;
 const BOTTOM: Counter = { shards: NO_SHARDS, pending: NOTHING_PENDING, seenPending: EMPTY_CONTEXT };
 
@@ -402,8 +408,8 @@ function seenShown(state: Counter, before: Context = EMPTY_CONTEXT): Context {
 }
 
 /**
- * The reply to an increment has the counter's value. The reply to a delete has none, and increments that its client has
- * not seen may be left.
+ * The context of a client after its change. The reply to an increment shows the counter's value. The reply to a delete
+ * shows none, and increments that its client has not seen may be left.
  */
 function seenBy(after: Counter, { op, context, stamp }: Change): Context {
   if (op.kind === "add") return seenShown(after);

@@ -39,12 +39,14 @@ export interface JoinContexts {
   readonly both: Context;
 }
 
-/** A list of items or entries. An entry whose store is empty is left out, unless it remembers a removal. */
+/**
+ * A dot store: a list of items or entries. An entry whose store is empty is left out, unless it remembers a removal.
+ */
 export type Store = readonly unknown[];
 
 /**
- * A store under a name. The name has one character for each byte of its UTF-8 (`nameOf` in encoding.ts), so names are
- * in the order of these bytes.
+ * A dot store under a name. The name has one character for each byte of its UTF-8 (`entryNameOf` in encoding.ts), so
+ * names are in the order of these bytes.
  */
 export interface Entry<Inner extends Store> {
   readonly name: string;
@@ -56,7 +58,7 @@ export interface Entry<Inner extends Store> {
   readonly removed: Context;
 }
 
-/** In ascending order of names, none twice. */
+/** A list of entries in ascending order of names, with no name twice. */
 export type Entries<Inner extends Store> = readonly Entry<Inner>[];
 
 type JoinStores<Inner extends Store> = (name: string, a: Inner, b: Inner, contexts: JoinContexts) => Inner;
@@ -86,7 +88,10 @@ export function joinItems<Kept extends Stamp>(
   });
 }
 
-/** True for nearly all elements that two sets have in common: a shortcut. */
+/**
+ * Whether a list has exactly one item. That is so for nearly all elements of sets, so `joinItems` has a shortcut for
+ * it.
+ */
 function isOne<Kept>(kept: readonly Kept[]): kept is readonly [Kept] {
   return kept.length === 1;
 }
@@ -236,7 +241,9 @@ export function hasMet(seen: Context, { from, learnt }: Renaming): boolean {
   return from !== undefined || learnt.some((dot) => covers(seen, dot));
 }
 
-/** The latest actors that a pruned context keeps. With those of all siblings added, it stays under 4 KiB. */
+/**
+ * How many of the latest actors a pruned context keeps. With the actors of all siblings added, it stays under 4 KiB.
+ */
 const ACTORS_MAX = 128;
 /** The most actors in a pruned context. */
 const PRUNED_ACTORS_MAX = 240;
@@ -296,7 +303,7 @@ export function mergeCausal<Store>(stores: Stores<Store>, a: Causal<Store>, b: C
   return contexts.both === a.context && store === a.store ? a : { context: contexts.both, store };
 }
 
-/** See `rename` of a lattice. */
+/** Implements `Lattice.rename` for a causal state. */
 export function renameCausal<Store>(stores: Stores<Store>, state: Causal<Store>, renaming: Renaming): Causal<Store> {
   const context = renameSeen(state.context, renaming);
   const store = stores.rename(state.store, state.context, renaming);
@@ -304,7 +311,7 @@ export function renameCausal<Store>(stores: Stores<Store>, state: Causal<Store>,
 }
 
 /**
- * The state after a change that removes what `taken` covers and adds `brought` under the dot `stamp`.
+ * The state after a change that removes what `removed` covers and adds `added` under the dot `stamp`.
  *
  * The change is joined like a state of its own, whose context is its own dot and what it removes (a delta, as in the
  * paper above). So it can only move the state up. Then the dot goes into the vector, because the owner has all earlier
@@ -314,12 +321,12 @@ export function changeCausal<Store>(
   stores: Stores<Store>,
   { context, store }: Causal<Store>,
   stamp: Stamp,
-  taken: Context,
-  brought: Store,
+  removed: Context,
+  added: Store,
 ): Causal<Store> {
-  const both = joinContexts(joinContexts(context, taken), contextUpTo(stamp));
-  const contexts = { ours: context, theirs: joinContexts(taken, contextOfDot(stamp)), both };
-  return { context: both, store: stores.join(store, brought, contexts) };
+  const both = joinContexts(joinContexts(context, removed), contextUpTo(stamp));
+  const contexts = { ours: context, theirs: joinContexts(removed, contextOfDot(stamp)), both };
+  return { context: both, store: stores.join(store, added, contexts) };
 }
 
 /** The context of a client that was shown the whole state. */

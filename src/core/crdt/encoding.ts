@@ -89,7 +89,7 @@ export interface Place {
   readonly removed: Context;
 }
 
-/** Added to twice the length of an entry's name. */
+/** The flag of an entry that remembers removals. It is added to twice the length of the entry's name. */
 const HAS_REMOVED = 1;
 
 export function noteEntries<Inner extends readonly unknown[]>(
@@ -119,8 +119,8 @@ export function writeEachEntry<Inner extends readonly unknown[]>(
 }
 
 /**
- * `read` gets the name of an entry and the surroundings of its store. `count` is the number of entries, if the bytes do
- * not begin with it.
+ * Reads a list of entries. `read` reads the store of one entry, given its name and the contexts around it. `count` is
+ * the number of entries, if the bytes do not begin with it.
  */
 export function readEntries<Inner extends readonly unknown[]>(
   reader: Reader,
@@ -154,7 +154,7 @@ function readRemoved(stamps: StampUnpacker, { context, removed }: Place): Contex
   return more;
 }
 
-/** `write` writes the data of an item after its dot. */
+/** Writes a list of items. `write` writes the data of one item, after its dot. */
 export function writeKept<Kept extends Stamp>(
   writer: Writer,
   stamps: StampPacker,
@@ -196,7 +196,7 @@ export type SkimStore = (reader: PartialReader, letter: number, depth: number) =
 export interface Skimmed {
   readonly nameAt: number;
   readonly nameEnd: number;
-  /** The size of its store, as limits count it. */
+  /** The size of the entry's store, as limits count it. */
   readonly storeBytes: number;
 }
 

@@ -25,9 +25,9 @@ import { StampPacker, StampUnpacker } from "./stamp-encoding.js";
 
 /** A change that has an id. */
 interface NamedChange {
-  /** Its id and the hash of its operation, one character for each byte. */
+  /** The change's id and the hash of its operation, with one character for each byte. */
   readonly name: string;
-  /** The stamps under which owners applied it, ascending. The first one counts. */
+  /** The stamps under which owners applied the change, ascending. The first one counts. */
   readonly dots: readonly [Stamp, ...Stamp[]];
 }
 
@@ -43,7 +43,7 @@ const NO_IDS: Ids = [];
 const NAME_BYTES = ID_BYTES + BODY_BYTES;
 
 interface JoinedIds {
-  /** The first of both ITSELF when the second adds nothing. */
+  /** The union of both lists of ids. It is our list ITSELF when theirs adds nothing. */
   readonly ids: Ids;
   readonly inOurs: readonly Renaming[];
   readonly inTheirs: readonly Renaming[];
@@ -84,7 +84,10 @@ function joinNamed(a: NamedChange, b: NamedChange): NamedChange {
   return { name: a.name, dots: [first, ...others] };
 }
 
-/** The first stamp of the change; undefined: it is not known. `other-body`: another operation has its id. */
+/**
+ * The first stamp of the change with this id. Returns undefined if the id is not known, and `other-body` if another
+ * operation has used it.
+ */
 function findId(ids: Ids, { id, body }: ChangeId): Stamp | "other-body" | undefined {
   const [idName, bodyName] = [bytesToMapKey(id), bytesToMapKey(body)];
   const name = idName + bodyName;
@@ -100,7 +103,7 @@ function withId(ids: Ids, { id, body }: ChangeId, dot: Stamp): Ids {
   return ids.toSpliced(indexOf(ids, name), 0, { name, dots: [dot] });
 }
 
-/** `context`, which also covers the first stamp of each change of which it covers a later stamp. */
+/** Extends `context` by the first stamp of each change of which it covers a later stamp. */
 function withFirstStamps(ids: Ids, context: Context): Context {
   let seen = context;
   for (const { dots } of ids) {
@@ -116,14 +119,14 @@ function idsAfter(ids: Ids, timeUs: number): Ids {
   return after.length === ids.length ? ids : after;
 }
 
-/** The time of the last change that is not among the latest `count`; 0: there are no more than these. */
+/** The time of the last change that is not among the latest `count`, or 0 if there are no more than `count`. */
 function timeOfAllBut(ids: Ids, count: number): number {
   if (ids.length <= count) return 0;
   const times = ids.map(({ dots }) => dots[0].timeUs).sort((a, b) => a - b);
   return times[ids.length - count - 1] as number;
 }
 
-/** Canonical. `readIds` finds the end of the ids by itself, so the inner state can follow without a length. */
+/** Writes ids canonically. `readIds` finds their end by itself, so the inner state can follow without a length. */
 function writeIds(writer: Writer, ids: Ids): void {
   writer.varint(ids.length);
   if (ids.length === 0) return;
@@ -175,7 +178,7 @@ const TAG = 7;
 /** A state that has ids, or had ids that are forgotten now. */
 class Identified<State> {
   constructor(
-    /** The ids of changes whose first stamp is up to this time are forgotten; 0: none. */
+    /** The ids of changes whose first stamp is up to this time are forgotten. It is 0 while none are. */
     readonly floorUs: number,
     readonly ids: Ids,
     readonly inner: State,
@@ -186,9 +189,12 @@ type WithIds<State> = State | Identified<State>;
 
 /** The operations by which owners forget old ids together. */
 interface Forgetting<State> {
-  /** The time up to which ids can be forgotten: those up to `beforeUs`, and all but the latest `idsKept`. 0: none. */
+  /**
+   * The time up to which ids can be forgotten: those up to `beforeUs`, and all but the latest `idsKept`. Returns 0 if
+   * no id can be forgotten.
+   */
   forgettableUs(state: State, beforeUs: number, idsKept: number): number;
-  /** Everything that `forget` would change, encoded: the owners must have the same. */
+  /** Everything that `forget` would change, encoded. All owners must have the same bytes before any of them forgets. */
   forgettable(state: State, upToUs: number): Uint8Array;
   /** The state without the ids up to `upToUs`. This does not move up the lattice: see core/replica/tombstones.ts. */
   forget(state: State, upToUs: number): State;
@@ -405,8 +411,8 @@ function changePacked(
 }
 
 /**
- * Returns the time of an id, not `beforeUs`, which may come from a clock that is ahead. So all later changes have
- * higher stamps.
+ * Implements `Forgetting.forgettableUs`. The result is the time of an id, and not `beforeUs`, which may come from a
+ * clock that is ahead. So all later changes have higher stamps.
  */
 function forgettableUs(ids: Ids, beforeUs: number, idsKept: number): number {
   const upToUs = Math.max(timeOfAllBut(ids, idsKept), beforeUs);

@@ -12,8 +12,9 @@ import { BODY_BYTES, type ChangeId, ID_BYTES } from "./operation.js";
 import { readStamp, type Stamp, writeStamp } from "./stamp.js";
 
 export interface KnownChange extends ChangeId {
-  /** The version that it made. */
+  /** The version that the change gave the cell. */
   readonly version: Stamp;
+  /** When the change is forgotten, in milliseconds since 1970. */
   readonly untilMs: number;
 }
 
@@ -36,7 +37,7 @@ export class KnownChanges implements Iterable<KnownChange> {
     return this.bytes.length / KNOWN_CHANGE_BYTES;
   }
 
-  /** The change with this id; `other-body`: its id was used for another operation. */
+  /** The change with this id, if it is known. Returns `other-body` if the id was used for another operation. */
   find({ id, body }: ChangeId): KnownChange | "other-body" | undefined {
     for (let index = this.count - 1; index >= 0; index--) {
       const start = index * KNOWN_CHANGE_BYTES;
@@ -48,14 +49,14 @@ export class KnownChanges implements Iterable<KnownChange> {
     return undefined;
   }
 
-  /** Without the oldest ones for which `isOver` is true. */
+  /** These changes without the oldest ones, which are dropped for as long as `isOver` is true. */
   without(isOver: (untilMs: number, index: number) => boolean): KnownChanges {
     let index = 0;
     while (index < this.count && isOver(this.at(index).untilMs, index)) index++;
     return index === 0 ? this : new KnownChanges(this.bytes.subarray(index * KNOWN_CHANGE_BYTES));
   }
 
-  /** With one more, and at most `countMax` in all. */
+  /** These changes and one more. The oldest are dropped, so that there are at most `countMax` in all. */
   with(change: KnownChange, countMax: number): KnownChanges {
     const kept = this.without((_untilMs, index) => this.count - index >= countMax).bytes;
     const added = KnownChanges.of(change).bytes;

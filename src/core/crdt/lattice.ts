@@ -20,11 +20,11 @@ import type { Renaming, Stamp } from "./stamp.js";
 export interface Content {
   readonly contentType: string;
   readonly value: Uint8Array;
-  /** When the value expires, in milliseconds since 1970. Absent: never. */
+  /** When the value expires, in milliseconds since 1970. It is absent if the value never expires. */
   readonly expiresAtMs?: number | undefined;
   /**
-   * Only of a map: its fields with their types, which the JSON value does not show. `editJson` makes an edit from them
-   * that copies the map.
+   * The fields of a map with their types, which the JSON value does not show. Other types have none. `editJson` makes
+   * an edit from them that copies the map.
    */
   readonly fields?: unknown;
 }
@@ -40,13 +40,14 @@ export interface View {
 export type GrowthLimits = Pick<Limits, "siblingsMax" | "elementBytesMax" | "stateBytesMax" | "keptIdsMax">;
 
 export interface Lattice<State> {
-  /** As in cluster.yaml. */
+  /** The name of the type, as in cluster.yaml. */
   readonly name: string;
-  /** First byte of every encoded state; an encoding is frozen for ever under its tag. */
+  /** The first byte of every encoded state. The encoding under a tag never changes. */
   readonly tag: number;
   /**
-   * True for the register alone. Its `mutate` does not depend on the present state, so a coordinator stamps the change
-   * without a read. Replicas also take it to mean that one of two values wins, and report lost updates.
+   * Whether writes are blind, which is true for the register alone. Its `mutate` does not depend on the present state,
+   * so a coordinator stamps the change without a read. Replicas also take the flag to mean that one of two values wins,
+   * and report lost updates.
    */
   readonly blind: boolean;
   /** The state of a key that has no row. */
@@ -61,16 +62,18 @@ export interface Lattice<State> {
    */
   readsFirst(op: Op, context: Context): boolean;
   /**
-   * Removes from `state` what the change removes, as far as its client has seen it. So later additions stay. A
+   * Removes from `state` what the change removes, as far as its client has observed it. So later additions stay. A
    * coordinator calls this with the state that it has read before the change. Returns `state` ITSELF when nothing is
-   * removed, and undefined when the seen part can no longer be separated from later additions. Absent where all parts
-   * have dots of their own: there the updating replica separates them by itself.
+   * removed, and undefined when the observed part can no longer be separated from later additions.
+   *
+   * A lattice whose parts all have dots of their own lacks this method: there the updating replica separates them by
+   * itself.
    */
   takeSeen?(state: State, change: Wanted): State | undefined;
   /**
-   * Whether two owners may apply the same change with an id, one of them late. Not if the change removes everything
-   * that the owner has, instead of what its client has seen: the late owner would remove writes that were acknowledged
-   * in between.
+   * Whether two owners may apply the same change with an id, one of them late. They may not if the change removes
+   * everything that the owner has, instead of what its client has seen: the late owner would remove writes that were
+   * acknowledged in between.
    */
   isRepeatable(op: Op, context: Context): boolean;
   /** Why this change to `state` is refused; undefined when it is allowed. Merges are never refused. */
@@ -87,39 +90,40 @@ export interface Lattice<State> {
   isDead(state: State, nowMs: number): boolean;
   /** The highest stamp in `state`; undefined for bottom. A node that receives it sets its hybrid clock above it. */
   lastStamp(state: State): Stamp | undefined;
-  /** Canonical: equal states <=> equal bytes. Bottom is never encoded. */
+  /** Encodes a state canonically: states are equal exactly if their bytes are. Bottom is never encoded. */
   encode(state: State): Uint8Array;
-  /** Throws MalformedBytes for bytes that `encode` cannot have written. */
+  /** Decodes a state. Throws MalformedBytes for bytes that `encode` cannot have written. */
   decode(bytes: Uint8Array): State;
   /**
-   * The same state, after it is known that one change got several stamps because several owners applied it. Absent in a
-   * register, which does not keep changes apart: there a change that is applied twice counts twice.
+   * Returns `state` as it is once it is known that one change got several stamps, because several owners applied it. A
+   * register lacks this method, since it does not keep changes apart: there a change that is applied twice counts
+   * twice.
    */
   rename?(state: State, renaming: Renaming): State;
   /**
-   * The context of everything in `state`, removals included: `rename` can only concern these changes. Present where
-   * `rename` is.
+   * The context of everything in `state`, removals included: `rename` can only concern these changes. Every lattice
+   * that has `rename` has this method too.
    */
   seenIn?(state: State): Context;
   /**
-   * The pending increments up to `upToUs`, encoded. They keep their own stamps only for the sake of `rename`. No bytes:
-   * there are none.
+   * The pending increments up to `upToUs`, encoded, or no bytes if there are none. They keep their own stamps only for
+   * the sake of `rename`.
    */
   pendingUpTo?(state: State, upToUs: number): Uint8Array;
-  /** The same state, with these pending increments added up under the last of their stamps. */
+  /** Returns `state` with its pending increments up to `upToUs` added up, under the last of their stamps. */
   fold?(state: State, upToUs: number): State;
-  /** Partial decoding. Absent where decoding a whole state is always cheap. */
+  /** The operations with partial decoding. A lattice whose whole state is always cheap to decode has none. */
   readonly packed?: PackedLattice;
-  /** Where not `blind`: whether this operation needs no present state all the same. */
+  /** Whether this operation needs no present state, although the lattice as a whole is not `blind`. */
   isBlind?(op: Op): boolean;
-  /** Whether `incoming` comes from such an operation, and needs a higher stamp to replace `present`. */
+  /** Whether `incoming` comes from a blind operation (`isBlind`), and needs a higher stamp to replace `present`. */
   supersedes?(present: State, incoming: State): boolean;
-  /** What a change to `state` answers, where the state after it does not tell. */
+  /** The answers to a change of `state`, for lattices in which the state after the change does not tell them. */
   answersTo?(state: State, change: Change): Answered;
 }
 
 export interface Answered {
-  /** One for each edit. */
+  /** One answer for each edit of the change. */
   readonly answers: readonly Answer[];
   /** Whether the change has dropped concurrent writes of another type. */
   readonly hasLost: boolean;
@@ -139,15 +143,15 @@ export interface PackedLattice {
 
 /** The join of two encoded states. */
 export interface MergedBytes {
-  /** The first ITSELF when the second adds nothing. */
+  /** The joined state. It is the first argument ITSELF when the second adds nothing. */
   readonly state: Uint8Array;
-  /** The last stamp of the second. */
+  /** The highest stamp in the second of the two states. */
   readonly theirLast: Stamp | undefined;
 }
 
 /** An encoded state after a change; the same bytes ITSELF if the change was known already. */
 export interface ChangedBytes {
   readonly state: Uint8Array;
-  /** As `seenBy` of a lattice. */
+  /** The client's context after the change, as `Lattice.seenBy` gives it. */
   readonly seen: Context;
 }

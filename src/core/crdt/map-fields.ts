@@ -82,7 +82,7 @@ const FIELD_OVERHEAD_BYTES = 10;
 /** The operations on one kind of field. */
 interface Kind<Store> {
   join(a: Store, b: Store, contexts: JoinContexts): Store;
-  /** See `rename` of a lattice; `store` ITSELF when that changes nothing. */
+  /** Implements `Lattice.rename` for this kind. Returns `store` ITSELF when nothing changes. */
   rename(store: Store, seen: Context, renaming: Renaming): Store;
   /** Whether the store has no value. */
   isNone(store: Store): boolean;
@@ -97,7 +97,7 @@ interface Kind<Store> {
   bytes(store: Store): number;
   note(stamps: StampPacker, store: Store): void;
   write(writer: Writer, stamps: StampPacker, store: Store): void;
-  /** `count` is the number of fields, if the bytes do not begin with it. */
+  /** Reads a store of this kind. For a map, `count` is the number of fields, if the bytes do not begin with it. */
   read(reader: Reader, stamps: StampUnpacker, place: Place, depth: number, count?: number): Store;
 }
 
@@ -178,7 +178,8 @@ export type FieldStore = readonly Assigned[] | Shards | Pending | Elements | Fie
 export interface Field extends Entry<FieldStore> {}
 
 /**
- * The first letter of a field's name is its kind, and the rest is the name that clients use: `cvisits` is a counter.
+ * The fields of one map. The first letter of a field's name is its kind, and the rest is the name that clients use:
+ * `cvisits` is the counter `visits`.
  */
 export type Fields = readonly Field[];
 
@@ -264,9 +265,9 @@ const KINDS: Readonly<Record<string, Kind<FieldStore>>> = {
 interface ShownField {
   readonly name: string;
   readonly kind: string;
-  /** The stamp of its last change. */
+  /** The stamp of the field's last change. */
   readonly last: Stamp;
-  /** One field, or two for a counter with pending increments. */
+  /** The stored fields behind the shown one: one, or two for a counter with pending increments. */
   readonly parts: readonly Field[];
 }
 

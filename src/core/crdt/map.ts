@@ -61,11 +61,11 @@ import { StampPacker } from "./stamp-encoding.js";
 
 /** The data that an edit needs besides the fields. */
 interface Editing extends EditingElements {
-  /** Whether its client may retry it: then its increments stay pending. */
+  /** Whether the edit has an id. Its client may then retry it, so its increments stay pending. */
   readonly hasId: boolean;
 }
 
-/** The edit as fields that are then joined to the present ones. */
+/** The delta of an edit: the fields that are joined to the present ones to apply it. */
 function editOfFields(edit: EditMap, fields: Fields, editing: Editing): Fields {
   const { dot, held, seen, hasId } = editing;
   const brought: Field[] = [];
@@ -220,7 +220,10 @@ function mutate(state: FieldMap, change: Change): FieldMap {
   return changeCausal(FIELDS, state, stamp, EMPTY_CONTEXT, edit);
 }
 
-/** `elsewhereBytes` is the size of fields that are not in `state`, because they were not decoded. */
+/**
+ * Why a change is refused. `elsewhereBytes` is the size of fields that are not in `state`, because they were not
+ * decoded.
+ */
 function refusal(state: FieldMap, change: Change, limits: GrowthLimits, elsewhereBytes = 0): OpRefusal | undefined {
   const { op, stamp } = change;
   if (op.kind !== "edit-map") return undefined;

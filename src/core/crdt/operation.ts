@@ -10,7 +10,7 @@ export interface Put {
   readonly kind: "put";
   readonly contentType: string;
   readonly value: Uint8Array;
-  /** Milliseconds since 1970; undefined: never. */
+  /** When the value expires, in milliseconds since 1970, or undefined if it never does. */
   readonly expiresAtMs: number | undefined;
 }
 
@@ -22,7 +22,7 @@ export interface Delete {
 /** Increments a counter, or decrements it. */
 export interface Add {
   readonly kind: "add";
-  /** A safe integer. */
+  /** The amount to add, a safe integer. */
   readonly by: number;
 }
 
@@ -36,7 +36,7 @@ export interface EditSet {
 /** Changes several fields of a map at once; no field is in two of the lists. */
 export interface EditMap {
   readonly kind: "edit-map";
-  /** Registers: a name and a JSON text each. */
+  /** The registers to set, each as a name and a JSON text. */
   readonly set: readonly (readonly [string, string])[];
   readonly counters: readonly (readonly [string, Add])[];
   readonly sets: readonly (readonly [string, EditSet])[];
@@ -47,7 +47,7 @@ export interface EditMap {
 /** Changes a key of the type `redis`: one edit after the other, and nothing in between. */
 export interface EditRedis {
   readonly kind: "edit-redis";
-  /** What expires up to this time is gone. Milliseconds since 1970. */
+  /** The time of the edits, in milliseconds since 1970. Whatever expires up to this time is gone. */
   readonly nowMs: number;
   readonly edits: readonly AnyEdit[];
 }
@@ -86,18 +86,21 @@ export const BODY_BYTES = 8;
 /** An operation with everything that its effect depends on. */
 export interface Change {
   readonly op: Op;
-  /** Its dot, above all stamps of the key on the node that applies it. */
+  /** The change's dot, which is above all stamps of the key on the node that applies it. */
   readonly stamp: Stamp;
   /** The client's causal context; empty when it sent none. */
   readonly context: Context;
-  /** Undefined: every retry is another change. */
+  /** The change's identity, if it has an idempotency key. Without one, every retry is another change. */
   readonly id?: ChangeId | undefined;
   /**
-   * Every trusted clock has passed this time, so values that expire up to it have expired. Milliseconds since 1970;
-   * undefined: no value has.
+   * A time that every trusted clock has passed, in milliseconds since 1970: values that expire up to it have expired.
+   * If it is undefined, no value counts as expired.
    */
   readonly expiredMs?: number;
-  /** For a change with an id: ids up to this time are forgotten; see `replaced` in dot-store.ts. */
+  /**
+   * The time up to which the key's ids are forgotten. Only a change with an id has it; see `replacedContext` in
+   * dot-store.ts.
+   */
   readonly floorUs?: number;
 }
 

@@ -30,16 +30,16 @@ import type { Stamp } from "./stamp.js";
 import { StampPacker, StampUnpacker } from "./stamp-encoding.js";
 
 interface MergedStates<State> {
-  /** The first ITSELF when the second adds nothing. */
+  /** The joined state. It is our state ITSELF when theirs adds nothing. */
   readonly both: StateInBytes<State>;
-  /** The last stamp of the second. */
+  /** The highest stamp in their state. */
   readonly theirLast: Stamp | undefined;
 }
 
 interface ChangedState<State> {
-  /** ITSELF when the change was known already. */
+  /** The state after the change. It is the former state ITSELF when the change was known already. */
   readonly after: StateInBytes<State>;
-  /** As `seenBy` of a lattice. */
+  /** The client's context after the change, as `Lattice.seenBy` gives it. */
   readonly seen: Context;
 }
 
@@ -53,7 +53,7 @@ export class StateInBytes<State> {
 
   private constructor(private readonly lattice: Lattice<State>) {}
 
-  /** From encoded bytes; undefined: bottom. */
+  /** Wraps an encoded state. Undefined stands for bottom. */
   static of<State>(lattice: Lattice<State>, bytes: Uint8Array | undefined): StateInBytes<State> {
     const created = new StateInBytes(lattice);
     created.encoded = bytes;
@@ -66,13 +66,13 @@ export class StateInBytes<State> {
     return created;
   }
 
-  /** Throws for bottom. */
+  /** The encoded state. Throws for bottom, which has no encoding. */
   get bytes(): Uint8Array {
     this.encoded ??= this.lattice.encode(this.state);
     return this.encoded;
   }
 
-  /** Throws MalformedBytes. */
+  /** The decoded state. Throws MalformedBytes if the bytes are no state. */
   get state(): State {
     const { lattice, encoded } = this;
     this.decoded ??= { state: encoded === undefined ? lattice.bottom : lattice.decode(encoded) };
@@ -83,7 +83,10 @@ export class StateInBytes<State> {
     return this.packedLast ?? this.lattice.lastStamp(this.state);
   }
 
-  /** Throws MalformedBytes when `theirs` is not a valid state. Entries that both sides have are not checked. */
+  /**
+   * Joins both states. Throws MalformedBytes when `theirs` is not a valid state, but entries that both sides have are
+   * not checked.
+   */
   merge(theirs: StateInBytes<State>): MergedStates<State> {
     const { lattice } = this;
     const packed = this.isPacked && theirs.isPacked ? lattice.packed?.merge(this.bytes, theirs.bytes) : undefined;
@@ -128,7 +131,7 @@ export interface Packing<Inner extends Store> {
   read(reader: PartialReader, stamps: StampUnpacker, place: Place, count: number): Entries<Inner>;
   note(stamps: StampPacker, entries: Entries<Inner>): void;
   write(writer: Writer, stamps: StampPacker, entries: Entries<Inner>): void;
-  /** The names of the entries that a change concerns, ascending, none twice; undefined: all entries. */
+  /** The names of the entries that a change concerns, ascending, none twice. Returns undefined if it concerns all. */
   namesIn(op: Op): readonly string[] | undefined;
 }
 
@@ -138,7 +141,7 @@ interface Slot {
   readonly to: number;
 }
 
-/** The new content of a slot; undefined: no entry. */
+/** The new content of a slot. An undefined `entry` leaves the slot empty. */
 interface Patch<Inner extends Store> {
   readonly slot: Slot;
   readonly entry: Entry<Inner> | undefined;
@@ -214,7 +217,7 @@ interface Differing {
 }
 
 interface Difference {
-  /** In the order of their names. */
+  /** The entries that differ, in the order of their names. */
   readonly entries: readonly Differing[];
   /** Whether an entry that is equal in both has a stamp of the earliest time. */
   readonly keepsEarliest: boolean;
@@ -335,7 +338,10 @@ export function packedCausal<Inner extends Store>(
   };
 }
 
-/** Undefined when entries remember removals: then the whole state has to be decoded. */
+/**
+ * The highest stamp of a state. Returns undefined when entries remember removals: then the whole state has to be
+ * decoded.
+ */
 function lastStampOfAll<Inner extends Store>({ packing, reader, context, count }: Packed<Inner>): Stamp | undefined {
   for (let left = count; left > 0; left--) reader.entry(packing.skim);
   return reader.metRemoved ? undefined : lastStampOf(context);

@@ -22,9 +22,9 @@ export function isLooking(edit: AnyEdit): edit is LookingEdit {
 }
 
 export interface Decision {
-  /** Undefined: nothing is changed. */
+  /** The plain edit that has the same effect on the present value, or undefined if nothing is to change. */
   readonly plain: Edit | undefined;
-  /** It holds unless the plain edit is refused. */
+  /** The answer for the client, which holds unless the plain edit is refused. */
   readonly answer: Answer;
 }
 
@@ -55,7 +55,10 @@ function decided(plain: Edit | undefined, text: string | undefined): Decision {
   return { plain, answer: { status: "done", text } };
 }
 
-/** A pipeline may ask for one large string hundreds of times. The owner's message has it once, or it would not fit. */
+/**
+ * Replaces each answer that repeats the previous string by a mark. A pipeline may ask for one large string hundreds of
+ * times, and the owner's message would not fit with all the copies.
+ */
 export function withoutRepeats(edits: readonly AnyEdit[], answers: readonly Answer[]): Answer[] {
   let last: string | undefined;
   return answers.map((answer, index) => {

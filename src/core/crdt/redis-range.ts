@@ -7,8 +7,9 @@ export type Scored = readonly [member: string, score: number];
 export const RANGE_KINDS = ["RANK", "BYSCORE", "BYLEX"] as const;
 
 /**
- * The bounds are written as in Redis, but scores as `scoreText` gives them. A bound that begins with `(` is not a part of
- * the range. Members begin with `[` otherwise, and `-` and `+` are below and above all members.
+ * A range of a sorted set. The bounds are written as in Redis, but scores as `scoreText` gives them. A bound that
+ * begins with `(` is not a part of the range. Members begin with `[` otherwise, and `-` and `+` are below and above all
+ * members.
  */
 export interface Range {
   readonly by: (typeof RANGE_KINDS)[number];

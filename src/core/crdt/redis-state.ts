@@ -22,17 +22,18 @@ export interface Sum extends Stamp {
 /** One write of an entry. */
 export interface Item {
   readonly dot: Stamp;
+  /** The stamp at which the life of the key began to which this item belongs (see redis.ts). */
   readonly life: Stamp;
-  /** Undefined: an increment has made the item, or the expiry was taken away. */
+  /** The text that was written. It is undefined if an increment has made the item, or if the expiry was taken away. */
   readonly text: string | undefined;
-  /** In ascending order of actors. */
+  /** What each owner has added to the item, in ascending order of actors. */
   readonly sums: readonly Sum[];
 }
 
 export interface Entry {
-  /** The letter of its type and then its own name, or `EXPIRY`. */
+  /** The letter of the entry's type followed by its own name, or `EXPIRY`. */
   readonly name: string;
-  /** Several if they were written concurrently, in ascending order of dots. */
+  /** The writes of the entry, in ascending order of dots. There are several if they were concurrent. */
   readonly items: readonly Item[];
 }
 
@@ -41,9 +42,12 @@ export interface RedisState {
   readonly base: Register;
   /** The dots of all edits. */
   readonly context: Context;
-  /** The time of the first edit that this state knows; infinite without one. Its context says nothing of earlier ones. */
+  /**
+   * The time of the first edit that this state knows, or infinity without one. The context says nothing of earlier
+   * edits.
+   */
   readonly sinceUs: number;
-  /** In ascending order of names. */
+  /** The fields, members, increments and expiry that edits have written, in ascending order of names. */
   readonly entries: readonly Entry[];
 }
 
@@ -53,7 +57,7 @@ export const EXPIRY = "e";
 
 const TYPES = new Map(Object.entries(LETTERS).map(([type, letter]) => [letter, type as ValueType]));
 
-/** Undefined for the expiry. */
+/** The type of value to which an entry belongs, or undefined for the entry of the expiry. */
 export function typeOfEntry(name: string): ValueType | undefined {
   return TYPES.get(name.charAt(0));
 }
@@ -98,7 +102,7 @@ function writeItem(writer: Writer, stamps: StampPacker, { dot, life, text, sums 
   }
 }
 
-/** The length and 1 more, or 0 for none. */
+/** Writes a text behind its length plus 1. A length of 0 stands for undefined. */
 function writeText(writer: Writer, text: string | undefined): void {
   writer.varint(text === undefined ? 0 : text.length + 1);
   if (text) writer.raw(bytesOfText(text));
@@ -167,7 +171,10 @@ function fits(name: string, { text, sums }: Item): boolean {
   return text === undefined ? type !== "set" : isTextOf(type, text);
 }
 
-/** Sums of scores are finite, so that no merge of them gives NaN. */
+/**
+ * Whether `text` is a valid sum for a value of this type. Sums of scores are finite, so that no merge of them gives
+ * NaN.
+ */
 export function isSum(type: ValueType, text: string): boolean {
   return type === "zset" ? isScore(text) && Number.isFinite(Number(text)) : type !== "set" && isInteger(text);
 }

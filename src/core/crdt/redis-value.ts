@@ -14,13 +14,16 @@ export type ValueType = "string" | Collection;
 
 export interface Value {
   readonly type: ValueType;
-  /** Never empty. A string is one entry without a name, the members of a set have no text, and a score is `scoreText`. */
+  /**
+   * The value's entries, of which there is at least one. A string is one entry without a name, the members of a set
+   * have no text, and a score is written by `scoreText`.
+   */
   readonly entries: Map<string, string>;
-  /** Milliseconds since 1970; undefined: never. */
+  /** When the key expires, in milliseconds since 1970, or undefined if it never does. */
   expiresAtMs: number | undefined;
 }
 
-/** The end of the year 9999: later times have no date that all programs read. */
+/** The latest expiry, the end of the year 9999. Later times have no date that all programs read. */
 export const EXPIRY_MS_MAX = 253_402_300_799_999;
 
 /** Which expiry a key must have to get a new one. `later` and `earlier` say what the new one is. */
@@ -44,7 +47,7 @@ export type Edit =
   | { readonly kind: "remove"; readonly type: Collection; readonly entries: Pairs<string | undefined> }
   | { readonly kind: "add"; readonly type: Exclude<ValueType, "set">; readonly name: string; readonly by: string };
 
-/** `repeated` is only for messages: see `withoutRepeats` in redis-looking.ts. */
+/** The outcomes of an edit. `repeated` occurs only in messages: see `withoutRepeats` in redis-dependent-edits.ts. */
 export const ANSWER_STATUSES = ["done", "wrong-type", "not-a-number", "overflow", "repeated"] as const;
 
 /** The outcome of an edit. Unless it is `done`, nothing has changed. */
@@ -134,7 +137,9 @@ export function sumOf(type: ValueType, a: string, b: string): string {
   return type === "zset" ? scoreText(Number(a) + Number(b)) : String(BigInt(a) + BigInt(b));
 }
 
-/** An integer in its one spelling: no plus sign, no zeros or spaces before it. */
+/**
+ * Whether `text` is an integer in its canonical spelling: without a plus sign, and without zeros or spaces before it.
+ */
 export function isInteger(text: string): boolean {
   return /^(0|-?[1-9][0-9]{0,39})$/.test(text);
 }
@@ -169,7 +174,10 @@ export function bytesOfText(text: string): Uint8Array {
  */
 export const VALUE_JSON = "application/vnd.murmur.redis+json";
 
-/** A string is its bytes, and any other value is JSON. The expiry stands beside them. */
+/**
+ * The content that HTTP shows for a value: a string as its bytes, and any other value as JSON. The expiry stands beside
+ * them.
+ */
 export function contentOf(value: Value): Content {
   const { type, entries, expiresAtMs } = value;
   if (type !== "string") return { ...jsonOf({ type, entries, expiresAtMs: undefined }), expiresAtMs };

@@ -78,8 +78,9 @@ function merge(a: RedisState, b: RedisState): RedisState {
 }
 
 /**
- * A state that lacks an item that it has seen has removed it. The context alone does not tell: an owner that has collected
- * an expired key covers its own old edits with its next one. That would take the expiry from the copy of another owner.
+ * Whether a state has seen an item: if so, and it lacks the item, it has removed it. The context alone does not tell,
+ * because an owner that has collected an expired key covers its own old edits with its next one. That would take the
+ * expiry from the state of another owner.
  */
 function hasSeen({ context, sinceUs }: RedisState, { dot }: Item): boolean {
   return dot.timeUs >= sinceUs && covers(context, dot);
@@ -98,7 +99,7 @@ function baseOf({ contentType, value, expiresAtMs }: Content, stamp: Stamp): Wri
   return { stamp, tombstone: false, contentType, value, expiresAtMs };
 }
 
-/** In ascending order. */
+/** The stamps at which the lives of a state began, in ascending order. */
 function livesOf({ base, entries }: RedisState): Stamp[] {
   const lives = base?.tombstone === false ? [base.stamp] : [];
   for (const { items } of entries) {
@@ -107,7 +108,7 @@ function livesOf({ base, entries }: RedisState): Stamp[] {
   return lives.sort(compareStamps);
 }
 
-/** The expiry that was written last; with `upTo`, in the lives up to that one. */
+/** The expiry that was written last. With `upTo`, only the lives up to that one count. */
 function expiryOf({ base, entries: [first] }: RedisState, upTo?: Stamp): number | undefined {
   const items = first?.name === EXPIRY ? first.items : [];
   const last = items.findLast(({ life }) => upTo === undefined || compareStamps(life, upTo) <= 0);
@@ -126,7 +127,10 @@ function withoutExpired(state: RedisState, nowMs: number): RedisState {
   }, state);
 }
 
-/** Of types that were written concurrently the first one counts: a single Redis would have refused the others. */
+/**
+ * The type of the key. If several types were written concurrently, the first one counts: a single Redis would have
+ * refused the others.
+ */
 function typeOf({ base, entries }: RedisState): ValueType | undefined {
   if (base?.tombstone === false) return "string";
   let first: { readonly life: Stamp; readonly name: string } | undefined;
@@ -154,7 +158,7 @@ function textOfItems(type: ValueType, items: readonly Item[], baseText = "0"): s
   return text;
 }
 
-/** Of a state without expired lives. */
+/** The value of a state from which `withoutExpired` has removed the expired lives. */
 function valueOfState(state: RedisState): Value | undefined {
   const { base } = state;
   const type = typeOf(state);
@@ -170,7 +174,10 @@ function valueOfState(state: RedisState): Value | undefined {
   return { type, entries, expiresAtMs };
 }
 
-/** Edits at one owner. `applyEdit` decides what each does to the value, and the items follow. */
+/**
+ * Applies edits at one owner. `applyEdit` decides what each does to the value, and this class changes the items to
+ * match.
+ */
 class Editing implements Editable {
   value: Value | undefined;
   /** Whether items of another type were dropped. */
@@ -232,7 +239,7 @@ class Editing implements Editable {
     this.items.set(name, [{ dot: this.stamp, life: this.life, text, sums: NO_SUMS }]);
   }
 
-  /** Returns the sum as reads will show it. */
+  /** Adds to this owner's sum in an entry, and returns the total as reads will show it. */
   private add({ type, name: ownName, by }: Extract<Edit, { kind: "add" }>, total: string): string {
     const { timeUs, actor } = this.stamp;
     const name = LETTERS[type] + ownName;
@@ -262,7 +269,10 @@ class Editing implements Editable {
   }
 }
 
-/** A put of a string needs no owner. One of `VALUE_JSON`, as an import sends it, becomes items. */
+/**
+ * Whether an operation needs no present state, which is so for a put of a string. A put of `VALUE_JSON`, as an import
+ * sends it, becomes items, so an owner has to apply it.
+ */
 function isBlind(op: Op): boolean {
   return op.kind === "put" && op.contentType !== VALUE_JSON;
 }
@@ -292,7 +302,10 @@ interface Changed extends Answered {
   readonly after: RedisState;
 }
 
-/** An owner asks for the refusal, the state and the answers of a change, and it is made only once for all three. */
+/**
+ * The result of each change. An owner asks separately for the refusal, the state and the answers of a change, and this
+ * cache lets it be computed once for all three.
+ */
 const CHANGED = new WeakMap<Change, Changed>();
 
 function changed(before: RedisState, change: Change): Changed {

@@ -21,7 +21,7 @@ export interface Written {
   readonly tombstone: boolean;
   readonly contentType: string;
   readonly value: Uint8Array;
-  /** Milliseconds since 1970; undefined: never. */
+  /** When the value expires, in milliseconds since 1970, or undefined if it never does. */
   readonly expiresAtMs: number | undefined;
 }
 
@@ -30,12 +30,12 @@ export type Register = Written | undefined;
 const TAG = 1;
 const IS_TOMBSTONE = 1;
 const HAS_EXPIRY = 2;
-/** Tag, flags, stamp, and the length of the content type. */
+/** The bytes of the tag, the flags, the stamp, and the length of the content type. */
 const HEAD_BYTES = 19;
 
 /**
- * Two values may have the same stamp if clients chose it. Then their bytes decide, so that all replicas keep the same
- * value.
+ * Orders two writes by their stamps. Two values may have the same stamp if clients chose it. Then their bytes decide,
+ * so that all replicas keep the same value.
  */
 function compare(a: Written, b: Written): number {
   const byStamp = compareStamps(a.stamp, b.stamp);

@@ -22,7 +22,7 @@ const BUILT: readonly AnyLattice[] = [register, siblings, counter, set, map].map
 /** The register of buckets with `writes: agreed`. It is no type of its own for users. */
 const AGREED = withIds(agreed as Lattice<unknown>);
 
-/** Redis' clients know no sort keys, so no cell has this type. */
+/** The lattice of Redis' keys. Redis' clients know no sort keys, so no cell has this type. */
 const REDIS = withIds(redis as Lattice<unknown>);
 
 /** The types that a row's cells may have. */

@@ -12,11 +12,11 @@ import type { Lattice } from "./lattice.js";
 
 export interface Cell<State> {
   readonly sort: Uint8Array;
-  /** Never bottom. */
+  /** The cell's state, which is never bottom. */
   readonly state: State;
 }
 
-/** In ascending order of sort keys, by their bytes, none twice. */
+/** The cells of a row, in ascending order of the bytes of their sort keys, none twice. */
 export type Row<State> = readonly Cell<State>[];
 
 export type RowLattice<State> = Pick<Lattice<Row<State>>, "name" | "tag" | "bottom" | "merge" | "encode" | "decode">;

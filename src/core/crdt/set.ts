@@ -78,7 +78,7 @@ export interface EditingElements extends Pick<Change, "floorUs" | "context"> {
   readonly seen: Context;
 }
 
-/** The edit as elements that are then joined to the present ones. */
+/** The delta of an edit: the elements that are joined to the present ones to apply it. */
 export function editOfElements({ add, remove }: EditSet, elements: Elements, editing: EditingElements): Elements {
   const { dot, held, seen } = editing;
   const edit = new Map<string, Entry<Dots>>();
@@ -97,7 +97,7 @@ export function areNone(elements: Elements): boolean {
 
 /**
  * Why an edit of these elements is refused. An edit that only removes is always allowed. `elsewhereBytes` is the size
- * of the set's other elements, `isNamed` whether the edit has an id.
+ * of the set's other elements, and `hasId` says whether the edit has an id.
  */
 export function refusalOfEdit(
   { add }: EditSet,
@@ -153,7 +153,7 @@ function writeEachElement(writer: Writer, stamps: StampPacker, elements: Element
   writeEachEntry(writer, stamps, elements, ({ store }) => writeKept(writer, stamps, store));
 }
 
-/** `count` is the number of elements, if the bytes do not begin with it. */
+/** Reads the elements of a set. `count` is their number, if the bytes do not begin with it. */
 export function readElements(reader: Reader, stamps: StampUnpacker, place: Place, count?: number): Elements {
   return readEntries(reader, stamps, place, (_name, within) => readKept(reader, stamps, within, (dot) => dot), count);
 }
@@ -200,7 +200,10 @@ function mutate(state: TextSet, change: Change): TextSet {
   return changeCausal(ELEMENTS, state, stamp, EMPTY_CONTEXT, edit);
 }
 
-/** `elsewhereBytes` is the size of elements that are not in `store`, because they were not decoded. */
+/**
+ * Why a change is refused. `elsewhereBytes` is the size of elements that are not in `store`, because they were not
+ * decoded.
+ */
 function refusal(
   { store }: TextSet,
   { op, id }: Change,
@@ -248,7 +251,7 @@ export const set: Lattice<TextSet> = {
   packed: packedCausal(PACKING, { refusal, mutate }),
 };
 
-/** A removal needs a context: the client's, or else that of a quorum. */
+/** Whether a change must read a quorum first. A removal needs a context: the client's, or else that of a quorum. */
 function readsFirst(op: Change["op"], context: Context): boolean {
   const removes = op.kind === "delete" || (op.kind === "edit-set" && op.remove.length > 0);
   return removes && isEmptyContext(context);

@@ -42,11 +42,11 @@ import type { Stamp } from "./stamp.js";
 interface Sibling extends Stamp {
   readonly contentType: string;
   readonly value: Uint8Array;
-  /** Milliseconds since 1970; undefined: never. */
+  /** When the value expires, in milliseconds since 1970, or undefined if it never does. */
   readonly expiresAtMs: number | undefined;
 }
 
-/** Values in ascending order of their dots. */
+/** The concurrent values of a key, in ascending order of their dots, beside its context. */
 export type Siblings = Causal<readonly Sibling[]>;
 
 const TAG = 2;
@@ -111,8 +111,8 @@ function view(state: Siblings, nowMs: number): View {
 }
 
 /**
- * Dots never repeat, so two values with one dot come only from damaged or hand-made states. All replicas must choose
- * the same one even then.
+ * Chooses between two values with the same dot. Dots never repeat, so they differ only in damaged or hand-made states.
+ * All replicas must choose the same one even then.
  */
 function pick(ours: Sibling, theirs: Sibling): Sibling {
   return compareBytes(contentOf(ours), contentOf(theirs)) >= 0 ? ours : theirs;

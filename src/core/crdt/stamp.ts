@@ -52,7 +52,7 @@ export function readStamp(reader: Reader): Stamp {
 
 /** A change that has more stamps than one side of a merge knew; see idempotency.ts. */
 export interface Renaming {
-  /** The stamp of the change on that side; undefined: the change was not known there. */
+  /** The stamp of the change on that side, or undefined if the change was not known there. */
   readonly from: Stamp | undefined;
   /** The earliest stamp, which counts. */
   readonly to: Stamp;

@@ -27,18 +27,21 @@ export interface Topic {
 
 export interface Subscriber {
   onMessage(message: Published): void;
-  /** Messages of any channel may have been missed. */
+  /** Called when messages of any channel may have been missed. */
   onGap?(): void;
 }
 
 export interface PublishOutcome {
-  /** For each message: the subscriptions that it has matched, at all nodes that have answered. */
+  /** How many subscriptions each message has matched, at all nodes that have answered. */
   readonly receivers: readonly number[];
   /** Nodes that are down, late or of an earlier release. */
   readonly unreached: readonly NodeId[];
 }
 
-/** What servers for clients use. They call it outside of turns, and are called back outside of turns. */
+/**
+ * The methods that the HTTP and Redis servers use. They call them outside of turns, and are called back outside of
+ * turns.
+ */
 export type PubSubApi = Pick<PubSub, "publish" | "count" | "sendToInbox" | "subscribe" | "topics">;
 
 interface PubSubParts {
@@ -48,17 +51,23 @@ interface PubSubParts {
     Limits,
     "publishWaitMs" | "subscribedItemsMax" | "patternBytesMax" | "requestDeadlineMs" | "pingIntervalMs"
   >;
-  /** The list changes with the members. */
+  /** The other members of the cluster. The list changes when the members do. */
   readonly others: readonly NodeId[];
   isAlive(node: NodeId): boolean;
 }
 
-/** A message to an inbox whose name is this and a channel reaches nobody, and counts the subscribers of that channel. */
+/**
+ * The prefix of a question for the number of subscribers. A message to the inbox whose name is this prefix and a
+ * channel reaches nobody, and is answered with the count of that channel's subscribers.
+ */
 const COUNTING = "subscribers of ";
 
 type Publish = MessageOf<"publish">;
 
-/** The bucket whose roles a token needs for a channel or pattern: the name before its first colon. Undefined: all. */
+/**
+ * The bucket whose roles a token needs for a channel or pattern: the name before its first colon. Returns undefined if
+ * there is no such name, and then the token needs the roles for all buckets.
+ */
 export function scopeOf(name: string): string | undefined {
   return /^([\w.-]+):/.exec(name)?.[1];
 }
@@ -82,7 +91,7 @@ export class PubSub {
     this.session = Math.max(0, Math.floor(parts.turn.world.clock.wallMs()));
   }
 
-  /** Sends messages to all nodes. `done` comes once: when all have answered, or after `publishWaitMs`. */
+  /** Sends messages to all nodes. `done` is called exactly once: when all have answered, or after `publishWaitMs`. */
   publish(messages: readonly Published[], done: (outcome: PublishOutcome) => void): void {
     this.parts.turn.run(() => {
       this.parts.turn.world.meter.count("murmur_published_total", undefined, messages.length);
@@ -90,19 +99,22 @@ export class PubSub {
     });
   }
 
-  /** Sends a message to an inbox, at whichever node that is. `done` comes once. */
+  /** Sends a message to an inbox, at whichever node that is. `done` is called exactly once. */
   sendToInbox(name: string, bytes: Uint8Array, done: (hasArrived: boolean) => void): void {
     const onOutcome = ({ receivers: [count = 0] }: PublishOutcome) => done(count > 0);
     this.parts.turn.run(() => this.broadcast([{ channel: name, bytes }], true, onOutcome));
   }
 
-  /** The subscriptions of each channel, without patterns, at all nodes that answer. `done` comes once. */
+  /**
+   * Counts the subscriptions of each channel, without patterns, at all nodes that answer. `done` is called exactly
+   * once.
+   */
   count(channels: readonly string[], done: (counts: readonly number[]) => void): void {
     const questions = channels.map((name) => ({ channel: COUNTING + name, bytes: NO_BYTES }));
     this.parts.turn.run(() => this.broadcast(questions, true, ({ receivers }) => done(receivers)));
   }
 
-  /** Returns the function that ends the subscription; undefined if this node has too many. */
+  /** Subscribes to a topic. Returns the function that ends the subscription, or undefined if this node has too many. */
   subscribe({ kind, name }: Topic, subscriber: Subscriber): Cancel | undefined {
     if (this.subscriptions >= this.parts.limits.subscribedItemsMax) return undefined;
     const byName = this.subscribers[kind];
@@ -142,7 +154,10 @@ export class PubSub {
     if (this.sequence > 0 && this.parts.isAlive(peer)) this.send(peer, [], false, () => {});
   }
 
-  /** Called as well when a peer goes down: it may only be cut off, and go on publishing. */
+  /**
+   * Tells all subscribers that they may have missed messages. This is also called when a peer goes down: it may only be
+   * cut off, and go on publishing.
+   */
   onGap(): void {
     const { turn } = this.parts;
     if (this.subscriptions === 0) return;
@@ -182,7 +197,7 @@ export class PubSub {
     }
   }
 
-  /** `onAnswer` gets undefined if the peer may not have got the request. */
+  /** Sends messages to one peer. `onAnswer` gets undefined if the peer may not have got the request. */
   private send(
     peer: NodeId,
     messages: readonly Published[],
@@ -209,7 +224,7 @@ export class PubSub {
     this.reminders.set(peer, cancel);
   }
 
-  /** Returns how many subscriptions the message matches. They get it after the turn. */
+  /** Delivers a message to this node's subscribers after the turn, and returns how many subscriptions it matches. */
   private deliver(message: Published, isDirect: boolean): number {
     const { channel, pattern, inbox } = this.subscribers;
     if (isDirect && message.channel.startsWith(COUNTING)) {

@@ -15,7 +15,7 @@ import { assert } from "../../util/assert.js";
 import { below, type Random, shuffled } from "../../util/seeded-random.js";
 import type { Group } from "./placement.js";
 
-/** For each partition its owners, as indexes of members. */
+/** The owners of each partition, as indexes of members. */
 export type OwnerRows = readonly (readonly number[])[];
 
 /** The content of a slot without a member. */

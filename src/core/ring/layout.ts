@@ -26,7 +26,7 @@ export interface LayoutMember {
   readonly id: NodeId;
   readonly rack: string;
   readonly datacenter: string;
-  /** Relative to other members: a member with twice the capacity owns twice the partitions. */
+  /** The member's weight, relative to the others: a member with twice the capacity owns twice the partitions. */
   readonly capacity: number;
 }
 
@@ -36,7 +36,7 @@ export interface Placement {
 }
 
 export interface LayoutSpec {
-  /** A power of two. */
+  /** The number of partitions, a power of two. */
   readonly partitions: number;
   readonly members: readonly LayoutMember[];
   readonly placements: readonly Placement[];
@@ -47,11 +47,11 @@ export interface Layout {
   /** A hash of everything but the version, in hexadecimal. */
   readonly digest: string;
   readonly partitions: number;
-  /** In order of ids. */
+  /** The members, in order of their ids. */
   readonly members: readonly LayoutMember[];
-  /** A placement keeps its number for ever, since the addresses of rows begin with it. */
+  /** The placements. Each keeps its index for ever, since the addresses of rows begin with it. */
   readonly placements: readonly Placement[];
-  /** Per placement and partition, in preference order. */
+  /** The owners of each partition of each placement, in preference order: `owners[placement][partition]`. */
   readonly owners: readonly (readonly (readonly NodeId[])[])[];
 }
 
@@ -60,9 +60,9 @@ export interface LayoutRefusal {
   readonly refusal: string;
 }
 
-/** Bounds the memory of a node: each partition of each placement has a hash tree. */
+/** The most partitions. This bounds the memory of a node, since each partition of each placement has a hash tree. */
 export const PARTITIONS_MAX = 65_536;
-/** The number of a placement is one byte of every row's address. */
+/** The most placements, because the number of a placement is one byte of every row's address. */
 export const PLACEMENTS_MAX = 255;
 
 const TOKEN_LEAST = -(1n << 63n);
@@ -75,8 +75,8 @@ export function computeLayout(previous: Layout | undefined, spec: LayoutSpec): L
 }
 
 /**
- * The same for placements that are given by their numbers. So one can get another replication and keep its rows, and
- * two can have the same.
+ * Like `computeLayout`, but `spec` gives each placement at its own number. So a placement can get another replication
+ * and keep its rows, and two placements can have the same replication.
  */
 export function changeLayout(previous: Layout | undefined, spec: LayoutSpec): Layout | LayoutRefusal {
   const members = spec.members.map(({ id, rack, datacenter, capacity }) => ({ id, rack, datacenter, capacity }));
@@ -198,7 +198,8 @@ function numbersOf(members: readonly LayoutMember[]): ReadonlyMap<NodeId, number
 }
 
 /**
- * Existing placements keep their numbers. New ones follow, in an order that does not depend on the order of the input.
+ * Adds the wanted placements to the previous ones, which keep their numbers. New ones follow, in an order that does not
+ * depend on the order of the input.
  */
 function withPlacements(previous: readonly Placement[], wanted: readonly Placement[]): Placement[] {
   const added = [...wanted].sort((a, b) => compareText(replicationText(a), replicationText(b)));

@@ -6,14 +6,18 @@ import type { ClusterConfig, Replication } from "../config/cluster.js";
 import { replicationText } from "./ring.js";
 
 export interface MissingCopies {
-  /** `*` stands for the defaults. */
+  /** The name of the bucket, or `*` for the defaults. */
   readonly bucket: string;
-  /** That of the layout. */
+  /** The bucket's replication in the layout. */
   readonly replication: Replication;
+  /** The replication that the cluster file asks for. */
   readonly inFile: Replication;
 }
 
-/** `replicationOf`: that of a bucket in the layout, and for "" that of the defaults; undefined: it is not known. */
+/**
+ * The buckets for which the file asks for more replicas than the layout has. `replicationOf` gives a bucket's
+ * replication in the layout, that of the defaults for "", and undefined if it is not known.
+ */
 export function missingCopiesOf(
   file: Pick<ClusterConfig, "buckets" | "defaults">,
   replicationOf: (bucket: string) => Replication | undefined,
@@ -38,7 +42,10 @@ export function totalOf(replication: Replication): number {
     : Object.values(replication).reduce((sum, each) => sum + each, 0);
 }
 
-/** What follows "the cluster file" in a sentence, with the remedy. `has`: the verb, such as "would have". */
+/**
+ * The rest of a sentence that begins with "the cluster file", including the remedy. `has` is the verb for the layout,
+ * such as "would have".
+ */
 export function missingCopiesText({ bucket, replication, inFile }: MissingCopies, has = "has"): string {
   const wished = replicationText(inFile);
   const [subject, option] = bucket === "*" ? ["", ""] : [` for the bucket ${bucket}`, ` --bucket ${bucket}`];

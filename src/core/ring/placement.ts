@@ -139,7 +139,7 @@ function quotasOf(replication: Replication): [datacenter: string | undefined, re
   return typeof replication === "number" ? [[undefined, replication]] : byDatacenter(replication);
 }
 
-/** Why this replication is impossible with these members; undefined: it is possible. */
+/** Why this replication is impossible with these members, or undefined if it is possible. */
 export function refusalOfReplication(members: readonly Located[], replication: Replication): string | undefined {
   const quotas = quotasOf(replication);
   if (quotas.length === 0) return "a replication by datacenter names at least one datacenter";
@@ -218,8 +218,8 @@ function slotsOf(group: Group, before: OwnerRows | undefined, random: Random): S
 }
 
 /**
- * The lead of a member is the number of partitions in which it comes first, minus its fair part. Two owners may differ
- * by this.
+ * The most by which the leads of two owners of a partition may differ. The lead of a member is the number of partitions
+ * in which it comes first, minus its fair part.
  */
 const LEAD_MAX = 1 + 1e-9;
 

@@ -15,7 +15,10 @@ export function replicaGroupsOf({ members, placements }: LayoutSpec): { members:
   );
 }
 
-/** A node without a rack has one of its own, so only racks that are given can be too few. */
+/**
+ * One warning for each group of members that has fewer racks than replicas. A node without a rack has one of its own,
+ * so only racks that are given can be too few.
+ */
 export function rackWarningsOf(spec: LayoutSpec): string[] {
   const sentences = replicaGroupsOf(spec).flatMap(({ members, replicas }) => {
     const racks = [...new Set(members.map(({ datacenter, rack }) => `${datacenter}/${rack}`))];

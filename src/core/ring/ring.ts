@@ -33,9 +33,11 @@ export function replicationText(replication: Replication): string {
     .join(",");
 }
 
-/** The partitions that two nodes both own, in ascending order. */
+/** A set of partitions across all placements, in ascending order. */
 export interface Shared {
+  /** The numbers of the partitions, indexed by placement. */
   readonly byPlacement: readonly ReadonlySet<number>[];
+  /** The same partitions as one list. */
   readonly all: readonly (readonly [placement: number, partition: number])[];
 }
 
@@ -87,7 +89,7 @@ export class Ring {
     return this.layout.placements.length;
   }
 
-  /** Goes on to a later topology, which may skip steps or keep the step. One of an earlier step is ignored. */
+  /** Goes on to a later topology, which may skip steps or keep the step. A topology of an earlier step is ignored. */
   follow(topology: Topology): void {
     const previous = this.present;
     if (topology.step < previous.step || topology === previous) return;
@@ -96,7 +98,10 @@ export class Ring {
     for (const listener of this.listeners) listener(previous);
   }
 
-  /** Listeners are called in the order of their registration, when the ring already answers by the new topology. */
+  /**
+   * Registers a listener for changes of the topology. Listeners are called in the order of their registration, when the
+   * ring already answers by the new topology.
+   */
   onTopology(listener: (previous: Topology) => void): void {
     this.listeners.push(listener);
   }
@@ -113,7 +118,10 @@ export class Ring {
     return numbered ?? this.placementWith((settings ?? this.config.defaults).replication);
   }
 
-  /** For a bucket without a number from the log. Its rows lie where its replication was when the cluster began. */
+  /**
+   * The placement of a bucket to which the cluster log has given none. Its rows lie where its replication was when the
+   * cluster began.
+   */
   private placementWith(replication: Replication): number {
     const known = this.index.placementBySetting.get(replication);
     if (known !== undefined) return known;
@@ -126,7 +134,10 @@ export class Ring {
     return placement;
   }
 
-  /** All who keep a partition's rows: in a change the owners of both layouts, those who are asked first. */
+  /**
+   * All nodes that keep a partition's rows. During a change these are the owners in both layouts, beginning with those
+   * that reads ask.
+   */
   ownersOf(placement: number, partition: number): readonly NodeId[] {
     return this.index.owners[placement]?.[partition] ?? [];
   }
@@ -136,7 +147,7 @@ export class Ring {
     return ownersIn(this.layout, placement, partition);
   }
 
-  /** The sets of owners in each of which a write must meet its level; the asked owners are the first. */
+  /** The sets of owners in each of which a write must meet its level. The first set has the owners that reads ask. */
   heldOf(placement: number, partition: number): readonly (readonly NodeId[])[] {
     const asked = this.askedOf(placement, partition);
     const { other } = this.index;
@@ -187,7 +198,7 @@ export class Ring {
     return shared;
   }
 
-  /** Of a node that is in no layout, the cluster file tells it. */
+  /** The datacenter of a node. For a node that is in no layout, the cluster file tells it. */
   datacenterOf(node: NodeId): string {
     return this.index.datacenters.get(node) ?? this.config.nodes.find(({ id }) => id === node)?.datacenter ?? "";
   }
@@ -195,13 +206,14 @@ export class Ring {
 
 /** What is computed once for each topology. */
 interface Index {
+  /** The layout whose owners reads ask. */
   readonly asked: Layout;
-  /** The layout of a change that is not asked. */
+  /** The other layout of a running change, whose owners reads do not ask. */
   readonly other: Layout | undefined;
   readonly members: readonly LayoutMember[];
   readonly datacenters: ReadonlyMap<NodeId, string>;
   readonly owners: Layout["owners"];
-  /** By node, then by placement. */
+  /** The partitions that each node owns, indexed by placement. */
   readonly owned: ReadonlyMap<NodeId, readonly number[][]>;
   readonly shared: Map<NodeId, Shared>;
   readonly placementBySetting: Map<Replication, number>;

@@ -19,7 +19,7 @@ import {
 } from "./layout.js";
 import { replicationText } from "./ring.js";
 
-/** What an edit says of a member. Undefined: it stays as it is. */
+/** The properties of a member that an edit changes. One that is undefined stays as it is. */
 export type Traits = { readonly [Name in "rack" | "datacenter" | "capacity"]?: LayoutMember[Name] | undefined };
 
 export type Edit =
@@ -113,7 +113,7 @@ export interface Share {
 /** What a node has before a change, and what it gains and loses by it. */
 export type Moves = Readonly<Record<"has" | "gains" | "loses", Share>>;
 
-/** The moves of all members of both layouts. `partitionBytes`: the mean size of a partition, by placement. */
+/** The moves of all members of both layouts. `partitionBytes` has the mean size of a partition for each placement. */
 export function movesOf(from: Layout, to: Layout, partitionBytes: readonly number[]): Map<NodeId, Moves> {
   const none = (): Share => ({ partitions: 0, bytes: 0 });
   const ids = [...from.members, ...to.members].map(({ id }) => id);

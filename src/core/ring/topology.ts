@@ -6,8 +6,8 @@ import type { NodeId } from "../ports.js";
 import type { Layout } from "./layout.js";
 
 /**
- * The phases of a change, in their order. `asked`: whose answers a read or a prepare needs. `held`: who must hold what
- * is written, accepted or answered; the level is met in each of these sets.
+ * The phases of a change, in their order. `reads` is the layout whose owners must answer a read or a prepare. `writes`
+ * has the layouts whose owners must hold what is written, accepted or answered; the level is met in each of them.
  */
 export const PHASES = {
   stable: { asked: "old", held: ["old"] },
@@ -22,22 +22,33 @@ export type Phase = keyof typeof PHASES;
 
 /** What requests and replicas need to know of a change. */
 export interface Topology {
-  /** It rises with every phase, from 1. A frame carries the step in which its operation began. */
+  /**
+   * The number of the step. It begins at 1 and rises with every phase. A frame carries the step in which its operation
+   * began.
+   */
   readonly step: number;
   readonly phase: Phase;
   /** The present owners. A layout's `version` is the step at which it was planned, so no version comes twice. */
   readonly old: Layout;
-  /** The coming owners, with the same placements. Undefined while the phase is `stable`. */
+  /** The coming owners, with the same placements. It is undefined while the phase is `stable`. */
   readonly new: Layout | undefined;
-  /** New ballots are above this, so that none which only former owners know can win. It never falls. */
+  /** A time that new ballots must exceed, so that no ballot which only former owners know can win. It never falls. */
   readonly aboveUs: number;
-  /** The store of each member, as far as the log has entered it. In a change only that store's votes count. */
+  /**
+   * The id of each member's store, as far as the cluster log has entered it. During a change only that store's votes
+   * count.
+   */
   readonly stores: Readonly<Record<NodeId, string>>;
   /** Nodes that may still have rows of partitions which they no longer own. No tombstone is forgotten meanwhile. */
   readonly leaving: readonly NodeId[];
-  /** The members that the change removes as dead. It does not wait for them, even if a datacenter has no others. */
+  /**
+   * The members that the change removes as dead. The change does not wait for them, even if a datacenter has no others.
+   */
   readonly dead?: readonly NodeId[] | undefined;
-  /** The placement of each bucket, and under "" that of all unnamed buckets. Without it the replication decides. */
+  /**
+   * The placement of each bucket, and under "" that of all undeclared buckets. Without this map a bucket's replication
+   * decides its placement.
+   */
   readonly bucketPlacements?: ReadonlyMap<string, number>;
 }
 
@@ -63,13 +74,14 @@ export function firstTopology(layout: Layout): Topology {
 export interface Progress {
   /** The step that this node's replica obeys. */
   readonly step: number;
-  /** How many of its partitions in each layout lack their vote. */
+  /** How many partitions this node owns in the old layout but is not ready in. */
   readonly unreadyOld: number;
+  /** How many partitions this node owns in the new layout but is not ready in. */
   readonly unreadyNew: number;
-  /** How many partitions it still has to hand over and drop. */
+  /** How many partitions this node still has to hand over and drop. */
   readonly undropped: number;
-  /** The highest ballot that it has promised, or its floor, as of `step`. */
+  /** The highest ballot that this node has promised, or its floor, as of `step`. */
   readonly highestBallotUs: number;
-  /** The bytes that it has fetched in this change. */
+  /** The bytes that this node has fetched in the present change. */
   readonly copiedBytes: number;
 }
