@@ -4,7 +4,7 @@
  * option-checks.ts decides by this meaning whether the call may ignore the option.
  */
 
-import { editsBetween } from "../util/text.js";
+import { editDistance } from "../util/text.js";
 
 interface Rule {
   /** Names in lower case, without `_` and `-`. A name with one slip of the finger counts as the same. */
@@ -126,7 +126,7 @@ const LONG_WORD_LETTERS = 6;
 function isSlip(given: string, known: string): boolean {
   if (Math.abs(given.length - known.length) > 1 || known.length < 3) return false;
   const isLong = Math.max(given.length, known.length) >= LONG_WORD_LETTERS;
-  return (isLong || sortedLetters(given) === sortedLetters(known)) && editsBetween(given, known) === 1;
+  return (isLong || sortedLetters(given) === sortedLetters(known)) && editDistance(given, known) === 1;
 }
 
 function sortedLetters(word: string): string {

@@ -237,7 +237,7 @@ function nodeStatus(member: Member, node: NodeConfig, security: SecurityConfig):
 function ringStatus(member: Member): RingStatus {
   const { layout, topology } = member.ring;
   const { partitions, version, digest } = layout;
-  const other = PHASES[topology.phase].held.map((name) => topology[name]).find((each) => each !== layout);
+  const other = PHASES[topology.phase].writes.map((name) => topology[name]).find((each) => each !== layout);
   const placementsOf = ({ placements, owners }: Layout) =>
     placements.map(({ replication }, index) => ({ replication, owners: owners[index] ?? [] }));
   return {

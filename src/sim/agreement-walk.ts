@@ -315,8 +315,8 @@ class Walk {
     this.ids = Array.from({ length: options.nodes }, (_, index) => `n${index + 1}`);
     this.ring = {
       ...{ partitions: 1, placements: 1, placementOf: () => 0, datacenterOf: () => "dc1" },
-      ...{ step: 1, topology: { aboveUs: 0 }, heldOf: () => [this.ids] },
-      ...{ ownersOf: () => this.ids, askedOf: () => this.ids, ownedBy: () => [0], hintCandidates: () => [] },
+      ...{ step: 1, topology: { aboveUs: 0 }, writeOwnerSetsOf: () => [this.ids] },
+      ...{ ownersOf: () => this.ids, readOwnersOf: () => this.ids, ownedBy: () => [0], hintCandidates: () => [] },
     };
     this.history = new AgreementHistory(options.trace ?? (() => {}));
     if (happens(random, 0.2)) this.victim = this.reached = pick(random, this.ids);

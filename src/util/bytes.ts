@@ -85,7 +85,7 @@ export function putWord(into: Uint8Array, at: number, value: number): void {
 }
 
 /** Compares two byte strings of the same length. */
-export function isEqual(a: Uint8Array, b: Uint8Array): boolean {
+export function equalBytesOfSameLength(a: Uint8Array, b: Uint8Array): boolean {
   if (a.length > SHORT_BYTES) return Bytes.compare(a, b) === 0;
   for (let index = 0; index < a.length; index++) if (a[index] !== b[index]) return false;
   return true;
@@ -116,7 +116,7 @@ export function compareBytes(a: Uint8Array, b: Uint8Array): number {
 }
 
 export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
-  return a === b || (a.length === b.length && isEqual(a, b));
+  return a === b || (a.length === b.length && equalBytesOfSameLength(a, b));
 }
 
 /**

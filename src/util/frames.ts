@@ -67,7 +67,7 @@ function writeHeader(target: Buffer, offset: number, payload: Uint8Array): numbe
   return offset + FRAME_HEADER_BYTES;
 }
 
-export interface Parsed {
+export interface ParsedFrames {
   /** The payloads of the frames that this chunk completed. */
   readonly payloads: readonly Uint8Array[];
   /** The error in the stream, if there is one. No further frames come after an error. */
@@ -90,7 +90,7 @@ export class FrameParser {
   constructor(public payloadBytesMax: number) {}
 
   /** Takes the next bytes of the stream. The payloads are views of `chunk` where they can be. */
-  push(chunk: Buffer): Parsed {
+  push(chunk: Buffer): ParsedFrames {
     const payloads: Uint8Array[] = [];
     if (this.malformed !== undefined) return { payloads, malformed: this.malformed };
     let offset = this.partialBytes > 0 ? this.completePartial(chunk, payloads) : 0;

@@ -45,7 +45,7 @@ export class HeavyHitters {
 
   /** Counts one event of this name. `isMarked` puts it into one of two kinds, such as reads and writes. */
   record(name: string, isMarked: boolean): void {
-    const place = this.byName.get(name) ?? this.take(name);
+    const place = this.byName.get(name) ?? this.placeFor(name);
     if (isMarked) place.marked++;
     this.raise(place);
   }
@@ -61,7 +61,7 @@ export class HeavyHitters {
     return this.places.slice(0, namesMax).map(({ name, count, error, marked }) => ({ name, count, error, marked }));
   }
 
-  private take(name: string): Place {
+  private placeFor(name: string): Place {
     const index = this.places.length;
     if (index < this.placesMax) {
       const place = { name, count: 0, error: 0, marked: 0, index };

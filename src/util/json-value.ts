@@ -14,7 +14,7 @@ export const BYTES_TYPE = "application/octet-stream";
 export function decodeValue(bytes: Uint8Array, contentType: string): unknown {
   if (contentType === BYTES_TYPE) return ownBytes(bytes);
   const essence = essenceOf(contentType);
-  if (essence === JSON_TYPE) return parsedJson(bytes);
+  if (essence === JSON_TYPE) return jsonOrBytes(bytes);
   return essence.startsWith("text/") ? asBuffer(bytes).toString("utf8") : ownBytes(bytes);
 }
 
@@ -39,7 +39,7 @@ function refuseEmptied(_name: string, value: unknown): unknown {
   return value;
 }
 
-function parsedJson(bytes: Uint8Array): unknown {
+function jsonOrBytes(bytes: Uint8Array): unknown {
   try {
     return JSON.parse(asBuffer(bytes).toString("utf8"));
   } catch {

@@ -57,10 +57,10 @@ interface Listening {
 
 /** Why a port could not be opened, with the remedy in the message. */
 export function listenError(listening: Listening, error: NodeJS.ErrnoException): Error {
-  return new Error(sentenceOf(listening, error), { cause: error });
+  return new Error(listenErrorText(listening, error), { cause: error });
 }
 
-function sentenceOf({ node, purpose, field, bind, port }: Listening, error: NodeJS.ErrnoException): string {
+function listenErrorText({ node, purpose, field, bind, port }: Listening, error: NodeJS.ErrnoException): string {
   // A host such as localhost has two addresses. The error says which one failed.
   const { address = bind } = error as { readonly address?: string };
   const start = `node ${node} cannot listen for ${purpose} on ${authority(address, port)}`;

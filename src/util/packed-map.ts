@@ -6,7 +6,7 @@
  * volume 3, section 6.4, algorithms L and R). The slots are in 256 parts, which grow one by one, so no turn copies more
  * than a few thousand.
  */
-import { isEqual, wordAt } from "./bytes.js";
+import { equalBytesOfSameLength, wordAt } from "./bytes.js";
 
 const KEY_BYTES = 8;
 /** The first byte of a slot says whether it is in use. */
@@ -67,7 +67,7 @@ export class PackedMap {
     part.count--;
     this.count--;
     // A search ends at a free slot. So a later entry moves into it, unless that entry's own place is behind it.
-    for (let at = this.behind(slots, free); slots[at] === 1; at = this.behind(slots, at)) {
+    for (let at = this.nextSlot(slots, free); slots[at] === 1; at = this.nextSlot(slots, at)) {
       const home = this.homeOf(slots, slots.subarray(at + MARK_BYTES));
       const distance = (from: number) => (at - from + slots.length) % slots.length;
       if (distance(home) < distance(free)) continue;
@@ -89,7 +89,7 @@ export class PackedMap {
       if (seen >= slotsMax) return index;
       const slots = this.slotsOf(part);
       const shrinks = slots > SLOTS_MIN && part.count < slots * SHARE_MIN;
-      const left = this.refilled(part, shrinks ? slots / 2 : slots, isWanted);
+      const left = this.rehashed(part, shrinks ? slots / 2 : slots, isWanted);
       this.count += left.count - part.count;
       this.parts[index] = left.count > 0 ? left : undefined;
       seen += slots;
@@ -101,13 +101,13 @@ export class PackedMap {
     const part = this.partOf(key) ?? this.newPart(SLOTS_MIN);
     const slots = this.slotsOf(part);
     const hasRoom = part.count + 1 <= slots * SHARE_MAX;
-    const after = hasRoom ? part : this.refilled(part, 2 * slots, () => true);
+    const after = hasRoom ? part : this.rehashed(part, 2 * slots, () => true);
     this.parts[key[0] as number] = after;
     return after;
   }
 
   /** A new part with the wanted values of `part`. */
-  private refilled(part: Part, slotsWanted: number, isWanted: (value: Buffer) => boolean): Part {
+  private rehashed(part: Part, slotsWanted: number, isWanted: (value: Buffer) => boolean): Part {
     const { slotBytes } = this;
     const after = this.newPart(slotsWanted);
     for (let at = 0; at < part.slots.length; at += slotBytes) {
@@ -135,19 +135,19 @@ export class PackedMap {
   /** The position of the slot where a key is, or would be. */
   private slotFor(slots: Buffer, key: Uint8Array): number {
     let at = this.homeOf(slots, key);
-    while (slots[at] === 1 && !this.isAt(slots, at, key)) at = this.behind(slots, at);
+    while (slots[at] === 1 && !this.isAt(slots, at, key)) at = this.nextSlot(slots, at);
     return at;
   }
 
   private isAt(slots: Buffer, at: number, key: Uint8Array): boolean {
-    return isEqual(slots.subarray(at + MARK_BYTES, at + MARK_BYTES + KEY_BYTES), key.subarray(0, KEY_BYTES));
+    return equalBytesOfSameLength(slots.subarray(at + MARK_BYTES, at + MARK_BYTES + KEY_BYTES), key.subarray(0, KEY_BYTES));
   }
 
   private homeOf(slots: Buffer, key: Uint8Array): number {
     return (wordAt(key, KEY_BYTES / 2) % (slots.length / this.slotBytes)) * this.slotBytes;
   }
 
-  private behind(slots: Buffer, at: number): number {
+  private nextSlot(slots: Buffer, at: number): number {
     return (at + this.slotBytes) % slots.length;
   }
 }

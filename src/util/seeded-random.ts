@@ -115,7 +115,7 @@ const GOLDEN_RATIO = 0x9e3779b9;
  * The generator of layouts. All nodes must compute the same layout, so its numbers must never change. It is splitmix32
  * (Steele, Lea and Flood, 2014), which counts from a seed and scrambles the count. Not for secrets.
  */
-export class ChanceOfSeed implements Random {
+export class SplitMix32 implements Random {
   constructor(private count: number) {}
 
   u32(): number {

@@ -35,14 +35,14 @@ export function nearestName(name: string, candidates: readonly string[]): string
   for (const candidate of candidates) {
     // The difference of the lengths is the least number of edits. So a very long name costs nothing.
     if (Math.abs(name.length - candidate.length) >= nearestEdits) continue;
-    const edits = editsBetween(wanted, candidate.toLowerCase());
+    const edits = editDistance(wanted, candidate.toLowerCase());
     if (edits < nearestEdits) [nearest, nearestEdits] = [candidate, edits];
   }
   return nearest;
 }
 
 /** The number of letters to insert, delete, replace or swap with their neighbour (optimal string alignment). */
-export function editsBetween(from: string, to: string): number {
+export function editDistance(from: string, to: string): number {
   let beforeLast: number[] = [];
   let last = Array.from({ length: to.length + 1 }, (_, column) => column);
   for (let row = 1; row <= from.length; row++) {

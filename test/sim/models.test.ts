@@ -48,7 +48,7 @@ class Clients {
 
   change(change: Wish, level: Level = "QUORUM"): Attempt {
     const { client = 0 } = change;
-    const asked = this.askedOf(level, client, change.wish);
+    const asked = this.readOwnersOf(level, client, change.wish);
     const request = { client, node: 0, retries: 0, key: 1, level, deadlineMs: 1, readRepair: true, isAware: false };
     return this.models[this.type].change(asked, { ...request, type: this.type, ...change });
   }
@@ -62,12 +62,12 @@ class Clients {
     texts: readonly string[],
     { level = "QUORUM", client = 0, context = SEEN, readRepair = true }: Reading = {},
   ): string[] {
-    const onView = this.models[this.type].read(this.askedOf(level, client), readRepair);
+    const onView = this.models[this.type].read(this.readOwnersOf(level, client), readRepair);
     onView({ contents: texts.map((text) => ({ contentType: "", value: utf8(text) })), context });
     return this.violations.splice(0).map((violation) => violation.replace(/^.*?: /, ""));
   }
 
-  private askedOf(level: Level, client: number, wish = ""): Asked {
+  private readOwnersOf(level: Level, client: number, wish = ""): Asked {
     const parts = this.owners.partsOf(1, level, this.datacenter);
     const firstParts = this.owners.partsOf(1, level === "LOCAL_QUORUM" ? level : "QUORUM", this.datacenter);
     return { name: `${++this.count}`, wish, key: 1, client, parts, firstParts };

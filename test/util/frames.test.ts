@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { SimRandom } from "../../src/sim/random.js";
-import { FRAME_HEADER_BYTES, FrameParser, type Parsed, packFrames } from "../../src/util/frames.js";
+import { FRAME_HEADER_BYTES, FrameParser, type ParsedFrames, packFrames } from "../../src/util/frames.js";
 import { below } from "../../src/util/seeded-random.js";
 
 const PAYLOAD_BYTES_MAX = 40_000;
@@ -12,7 +12,7 @@ function streamOf(payloads: readonly Uint8Array[]): Buffer {
 }
 
 /** Parses `stream` in chunks; the list of their sizes is repeated. */
-function parse(stream: Buffer, chunkSizes: readonly number[], parser = new FrameParser(PAYLOAD_BYTES_MAX)): Parsed {
+function parse(stream: Buffer, chunkSizes: readonly number[], parser = new FrameParser(PAYLOAD_BYTES_MAX)): ParsedFrames {
   const payloads: Uint8Array[] = [];
   let malformed: string | undefined;
   for (let offset = 0, chunk = 0; offset < stream.length; chunk++) {

@@ -12,8 +12,8 @@ import type { Hedge } from "../config/cluster.js";
 import type { Level, Limits } from "../config/limits.js";
 import { type Context, lastStampOf } from "../crdt/causal-context.js";
 import type { View } from "../crdt/lattice.js";
-import { type ChangeId, type Op, withoutTaking } from "../crdt/operation.js";
-import type { Answer } from "../crdt/redis-value.js";
+import { type ChangeId, type Op, withoutRemovals } from "../crdt/operation.js";
+import type { EditAnswer } from "../crdt/redis-value.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import { CLIENT, type Stamp, stampAfter } from "../crdt/stamp.js";
 import type { Clock, Meter, NodeId } from "../ports.js";
@@ -35,7 +35,7 @@ interface Ring extends Owners {
   readonly step: number;
   readonly topology: Pick<Topology, "aboveUs">;
   /** The sets of owners that must hold a write; the first is the one that reads ask. */
-  heldOf(placement: number, partition: number): readonly (readonly NodeId[])[];
+  writeOwnerSetsOf(placement: number, partition: number): readonly (readonly NodeId[])[];
   placementOf(bucket: string): number;
   /** Nodes that can keep hints for an owner that is down, the next on the ring first. */
   hintCandidates(placement: number, partition: number): Iterable<NodeId>;
@@ -118,7 +118,7 @@ export function placeOf(parts: CoordinatorParts, row: Uint8Array): Place {
     alive: parts.isAlive(node),
     avoided: node !== parts.self && parts.latencies.isAvoided(node, nowMs, canHedge),
   });
-  const [asked = [], other] = ring.heldOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
+  const [asked = [], other] = ring.writeOwnerSetsOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
   return { row, owners: asked.map(ownerOf), alsoHeldBy: other?.map(ownerOf) };
 }
 
@@ -216,7 +216,7 @@ export interface WriteRequest {
 /** The operation that is left to do; undefined if there is none, because the client has seen nothing that it could remove. */
 export function remainingOp({ op, sawNothing, takesLatest, stampUs }: WriteRequest): Op | undefined {
   const takesSeen = takesLatest !== true && stampUs === undefined;
-  return sawNothing === true && takesSeen ? withoutTaking(op) : op;
+  return sawNothing === true && takesSeen ? withoutRemovals(op) : op;
 }
 
 /**
@@ -332,7 +332,7 @@ export type WriteOutcome =
       /** The value after an add or an edit; a put or a delete does not return it. */
       readonly view?: View;
       /** In place of it, for `edit-redis`: one for each edit. */
-      readonly answers?: readonly Answer[];
+      readonly answers?: readonly EditAnswer[];
       readonly replicas: readonly ReplicaCall[];
     }
   | Failed;

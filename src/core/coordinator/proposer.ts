@@ -36,7 +36,7 @@ import { type Answer, confirmed, judgeAll, type Step, type Waiting } from "./agr
 import type { CoordinatorParts } from "./coordinator.js";
 import { quorumOf } from "./quorum.js";
 
-type Ring = Pick<CoordinatorParts["ring"], "step" | "topology" | "partitions" | "heldOf">;
+type Ring = Pick<CoordinatorParts["ring"], "step" | "topology" | "partitions" | "writeOwnerSetsOf">;
 
 /** Who decides the changes of a cell in one step of the topology. */
 export interface Acceptors {
@@ -50,7 +50,7 @@ export interface Acceptors {
 }
 
 export function acceptorsOf(ring: Ring, row: Uint8Array): Acceptors {
-  const held = ring.heldOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
+  const held = ring.writeOwnerSetsOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
   return { step: ring.step, asked: held[0] ?? [], held, aboveUs: ring.topology.aboveUs };
 }
 

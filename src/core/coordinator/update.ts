@@ -124,8 +124,8 @@ export class UpdatePath {
     if (lattice.blind && ownStampOf(this.request) !== undefined) return this.host.onRead(found);
     const { state, createdAtUs } = found;
     let remaining = state;
-    if (lattice.takeSeen !== undefined && !isEmptyContext(change.context)) {
-      remaining = lattice.takeSeen(state, change);
+    if (lattice.removeObserved !== undefined && !isEmptyContext(change.context)) {
+      remaining = lattice.removeObserved(state, change);
       if (remaining === undefined) return this.host.onNotUpdated("outdated-context", OUTDATED);
     }
     const encoded = () => (remaining === state ? found.encoded() : lattice.encode(remaining));

@@ -158,7 +158,7 @@ export function readContext(reader: Reader): Context {
 }
 
 /** The key, or the cell of a key, to which a context belongs. */
-export interface ContextOwner {
+export interface ContextKey {
   readonly bucket: string;
   readonly key: Uint8Array;
   readonly sort?: Uint8Array | undefined;
@@ -183,7 +183,7 @@ const checked = new Writer(256);
  *
  * Canonical: equal contexts of one key are equal bytes, those of two keys are not.
  */
-export function encodeContextToken(owner: ContextOwner, context: Context): Uint8Array {
+export function encodeContextToken(owner: ContextKey, context: Context): Uint8Array {
   const writer = new Writer(HEAD_BYTES + bytesOf(context)).u8(FORMAT).u32(checkOf(owner));
   return writeContext(writer, context).finish();
 }
@@ -194,7 +194,7 @@ export function decodeContextToken(token: Uint8Array): Context | undefined {
 }
 
 /** Whether a token, which can be decoded, belongs to this key. */
-export function isContextOf(owner: ContextOwner, token: Uint8Array): boolean {
+export function isContextOf(owner: ContextKey, token: Uint8Array): boolean {
   return wordAt(token, 1) === checkOf(owner);
 }
 
@@ -207,7 +207,7 @@ export function isUncheckedContext(token: Uint8Array): boolean {
  * The check of a key in a context token. Different keys hash different bytes: the key has its length before it, and no
  * sort key is empty.
  */
-function checkOf({ bucket, key, sort }: ContextOwner): number {
+function checkOf({ bucket, key, sort }: ContextKey): number {
   checked.clear();
   checked.shortText(bucket).u16(key.length).raw(key);
   if (sort !== undefined) checked.raw(sort);

@@ -10,7 +10,7 @@
  *
  * A delete removes what its client has seen, or without a context everything that was acknowledged: so the coordinator
  * reads a majority first. A shard is one sum. If its owner has counted on since the client read it, the part that the
- * client has seen cannot be separated from the rest, and the delete is refused (`takeSeen`).
+ * client has seen cannot be separated from the rest, and the delete is refused (`removeObserved`).
  *
  * A deleted counter is absent. A counter with increments that cancel out is 0.
  */
@@ -36,13 +36,13 @@ import {
   unseenItems,
 } from "./dot-store.js";
 import type { Lattice, View } from "./lattice.js";
-import type { Change, OpRefusal, Wanted } from "./operation.js";
+import type { Change, OpRefusal, UnstampedChange } from "./operation.js";
 import type { Renaming } from "./stamp.js";
 import { type Actor, compareStamps, type Stamp } from "./stamp.js";
 import { StampPacker, StampUnpacker } from "./stamp-encoding.js";
 
 /** A pending increment under the stamp of its change. */
-interface Addition extends Stamp {
+interface PendingIncrement extends Stamp {
   readonly by: bigint;
 }
 
@@ -56,7 +56,7 @@ interface Addition extends Stamp {
  * A context that covers this dot covers them all, because the owners do this only when all of them have the same
  * increments (core/replica/tombstones.ts).
  */
-export type Pending = readonly Addition[];
+export type Pending = readonly PendingIncrement[];
 
 export const NOTHING_PENDING: Pending = [];
 
@@ -65,7 +65,7 @@ export function joinPending(a: Pending, b: Pending, contexts: JoinContexts): Pen
 }
 
 /** The pending increments with one more. */
-export function withAddition(pending: Pending, { timeUs, actor }: Stamp, by: number): Pending {
+export function withIncrement(pending: Pending, { timeUs, actor }: Stamp, by: number): Pending {
   return [...pending, { timeUs, actor, by: BigInt(by) }].sort(compareStamps);
 }
 
@@ -102,7 +102,7 @@ export function foldPending(pending: Pending, upToUs: number): Pending {
  * Chooses between two increments with the same dot. They differ only in damaged or hand-made states, and all replicas
  * must choose the same one even then.
  */
-function larger(ours: Addition, theirs: Addition): Addition {
+function larger(ours: PendingIncrement, theirs: PendingIncrement): PendingIncrement {
   return ours.by >= theirs.by ? ours : theirs;
 }
 
@@ -116,7 +116,7 @@ function writePending(writer: Writer, stamps: StampPacker, pending: Pending): vo
 
 /** Throws MalformedBytes for bytes that `writePending` cannot have written. */
 function readPending(reader: Reader, stamps: StampUnpacker): Pending {
-  const pending: Addition[] = [];
+  const pending: PendingIncrement[] = [];
   for (let left = reader.varint(); left > 0; left--) {
     const { timeUs, actor } = stamps.read();
     const addition = { timeUs, actor, by: BigInt.asIntN(64, reader.u64()) };
@@ -364,7 +364,7 @@ function mutate(state: Counter, { op, stamp, id, context }: Change): Counter {
     return { shards: resetShards(shards, removed), pending: left, seenPending: withDelete };
   }
   if (id === undefined) return { ...state, shards: addToShards(shards, stamp, op.by) };
-  return { shards, pending: withAddition(pending, stamp, op.by), seenPending: seen };
+  return { shards, pending: withIncrement(pending, stamp, op.by), seenPending: seen };
 }
 
 function refusal({ shards, pending }: Counter, { op, stamp }: Change): OpRefusal | undefined {
@@ -387,10 +387,10 @@ function view(state: Counter): View {
   // The digits come from the big integer: a value that concurrent increments led beyond 2^53 is still exact.
   const value = valueOfShards(state.shards) + sumPending(state.pending);
   const contents = isReset(state) ? [] : [{ contentType: "application/json", value: utf8(`{"value":${value}}`) }];
-  return { contents, context: seenShown(state) };
+  return { contents, context: contextAfterRead(state) };
 }
 
-function takeSeen(state: Counter, { op, context }: Wanted): Counter | undefined {
+function removeObserved(state: Counter, { op, context }: UnstampedChange): Counter | undefined {
   if (op.kind !== "delete") return state;
   if (isMixed(state.shards, context) || isMixedPending(state.pending, context)) return undefined;
   const [shards, pending] = [resetShards(state.shards, context), unseenItems(state.pending, context)];
@@ -398,7 +398,7 @@ function takeSeen(state: Counter, { op, context }: Wanted): Counter | undefined 
 }
 
 /** The context of a client that was shown the counter and had the context `before`. */
-function seenShown(state: Counter, before: Context = EMPTY_CONTEXT): Context {
+function contextAfterRead(state: Counter, before: Context = EMPTY_CONTEXT): Context {
   return prunedContextOf(joinContexts(contextOf(state), before), (stamps) => {
     for (const { actor, total } of state.shards.filter((shard) => !isResetShard(shard))) {
       stamps.note({ actor, timeUs: total.timeUs });
@@ -412,8 +412,8 @@ function seenShown(state: Counter, before: Context = EMPTY_CONTEXT): Context {
  * shows none, and increments that its client has not seen may be left.
  */
 function seenBy(after: Counter, { op, context, stamp }: Change): Context {
-  if (op.kind === "add") return seenShown(after);
-  return isReset(after) ? seenShown(after, context) : joinContexts(context, contextOfDot(stamp));
+  if (op.kind === "add") return contextAfterRead(after);
+  return isReset(after) ? contextAfterRead(after, context) : joinContexts(context, contextOfDot(stamp));
 }
 
 function rename(state: Counter, renaming: Renaming): Counter {
@@ -484,7 +484,7 @@ export const counter: Lattice<Counter> = {
   merge,
   accepts: (kind) => kind === "add" || kind === "delete",
   readsFirst: ({ kind }) => kind === "delete",
-  takeSeen,
+  removeObserved,
   isRepeatable: ({ kind }) => kind === "add",
   refusal,
   mutate,

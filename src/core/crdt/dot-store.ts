@@ -42,13 +42,13 @@ export interface JoinContexts {
 /**
  * A dot store: a list of items or entries. An entry whose store is empty is left out, unless it remembers a removal.
  */
-export type Store = readonly unknown[];
+export type DotStore = readonly unknown[];
 
 /**
  * A dot store under a name. The name has one character for each byte of its UTF-8 (`entryNameOf` in encoding.ts), so
  * names are in the order of these bytes.
  */
-export interface Entry<Inner extends Store> {
+export interface Entry<Inner extends DotStore> {
   readonly name: string;
   readonly store: Inner;
   /**
@@ -59,9 +59,9 @@ export interface Entry<Inner extends Store> {
 }
 
 /** A list of entries in ascending order of names, with no name twice. */
-export type Entries<Inner extends Store> = readonly Entry<Inner>[];
+export type Entries<Inner extends DotStore> = readonly Entry<Inner>[];
 
-type JoinStores<Inner extends Store> = (name: string, a: Inner, b: Inner, contexts: JoinContexts) => Inner;
+type JoinStores<Inner extends DotStore> = (name: string, a: Inner, b: Inner, contexts: JoinContexts) => Inner;
 
 export function joinContextsOf(ours: Context, theirs: Context): JoinContexts {
   return { ours, theirs, both: joinContexts(ours, theirs) };
@@ -73,17 +73,17 @@ export function joinContextsOf(ours: Context, theirs: Context): JoinContexts {
  * hand-made states, and all replicas must choose the same one even then. Items are in ascending order of their dots,
  * none twice.
  */
-export function joinItems<Kept extends Stamp>(
-  a: readonly Kept[],
-  b: readonly Kept[],
+export function joinItems<Item extends Stamp>(
+  a: readonly Item[],
+  b: readonly Item[],
   { ours: seenByA, theirs: seenByB }: JoinContexts,
-  pick: (ours: Kept, theirs: Kept) => Kept = (ours) => ours,
-): readonly Kept[] {
+  pick: (ours: Item, theirs: Item) => Item = (ours) => ours,
+): readonly Item[] {
   if (b.length === 0) return unseenItems(a, seenByB);
   if (a.length === 0) return b.every((one) => covers(seenByA, one)) ? a : unseenItems(b, seenByA);
   if (isOne(a) && isOne(b) && compareStamps(a[0], b[0]) === 0 && pick(a[0], b[0]) === a[0]) return a;
   return joinSorted(a, b, compareStamps, (ours, theirs) => {
-    if (ours === undefined) return unlessSeen(theirs as Kept, seenByA);
+    if (ours === undefined) return unlessSeen(theirs as Item, seenByA);
     return theirs === undefined ? unlessSeen(ours, seenByB) : pick(ours, theirs);
   });
 }
@@ -92,21 +92,21 @@ export function joinItems<Kept extends Stamp>(
  * Whether a list has exactly one item. That is so for nearly all elements of sets, so `joinItems` has a shortcut for
  * it.
  */
-function isOne<Kept>(kept: readonly Kept[]): kept is readonly [Kept] {
+function isOne<Item>(kept: readonly Item[]): kept is readonly [Item] {
   return kept.length === 1;
 }
 
 /** The items that `seen` does not cover; `kept` ITSELF when it covers none. */
-export function unseenItems<Kept extends Stamp>(kept: readonly Kept[], seen: Context): readonly Kept[] {
+export function unseenItems<Item extends Stamp>(kept: readonly Item[], seen: Context): readonly Item[] {
   return kept.some((one) => covers(seen, one)) ? kept.filter((one) => !covers(seen, one)) : kept;
 }
 
-function unlessSeen<Kept extends Stamp>(kept: Kept, seen: Context): Kept | undefined {
+function unlessSeen<Item extends Stamp>(kept: Item, seen: Context): Item | undefined {
   return covers(seen, kept) ? undefined : kept;
 }
 
 /** The join of two lists of entries, store by store. Returns `a` ITSELF when `b` changes nothing. */
-export function joinEntries<Inner extends Store>(
+export function joinEntries<Inner extends DotStore>(
   a: Entries<Inner>,
   b: Entries<Inner>,
   contexts: JoinContexts,
@@ -115,7 +115,7 @@ export function joinEntries<Inner extends Store>(
   return joinSorted(a, b, compareNames, (ours, theirs) => joinEntry(ours, theirs, contexts, join));
 }
 
-function joinEntry<Inner extends Store>(
+function joinEntry<Inner extends DotStore>(
   ours: Entry<Inner> | undefined,
   theirs: Entry<Inner> | undefined,
   contexts: JoinContexts,
@@ -127,15 +127,15 @@ function joinEntry<Inner extends Store>(
   const isPlain = isEmptyContext(removedByA) && isEmptyContext(removedByB);
   const removed = isPlain
     ? removedByA
-    : joinContexts(beyond(removedByA, contexts.both), beyond(removedByB, contexts.both));
+    : joinContexts(subtractContext(removedByA, contexts.both), subtractContext(removedByB, contexts.both));
   const store = join(name, a, b, isPlain ? contexts : seenWithin(contexts, removedByA, removedByB));
   if (store.length === 0 && isEmptyContext(removed)) return undefined;
   if (ours !== undefined && store === a && removed === removedByA) return ours;
   return { name, store, removed };
 }
 
-function storeOf<Inner extends Store>(entry: Entry<Inner> | undefined): Inner {
-  return entry?.store ?? ([] as Store as Inner);
+function storeOf<Inner extends DotStore>(entry: Entry<Inner> | undefined): Inner {
+  return entry?.store ?? ([] as DotStore as Inner);
 }
 
 function seenWithin({ ours, theirs, both }: JoinContexts, removedByA: Context, removedByB: Context): JoinContexts {
@@ -147,7 +147,7 @@ function seenWithin({ ours, theirs, both }: JoinContexts, removedByA: Context, r
 }
 
 /** The part of `context` that `seen` does not cover; `context` ITSELF when that is all of it. */
-export function beyond(context: Context, seen: Context): Context {
+export function subtractContext(context: Context, seen: Context): Context {
   const upTo: Context = { vector: seen.vector, dots: [] };
   const vector = context.vector.filter((stamp) => !covers(upTo, stamp));
   const dots = context.dots.filter((dot) => !covers(seen, dot));
@@ -155,18 +155,18 @@ export function beyond(context: Context, seen: Context): Context {
   return isAll ? context : { vector, dots };
 }
 
-function compareNames(a: Entry<Store>, b: Entry<Store>): number {
+function compareNames(a: Entry<DotStore>, b: Entry<DotStore>): number {
   return a.name < b.name ? -1 : a.name > b.name ? 1 : 0;
 }
 
 /** The entry of this name, if there is one. */
-export function entryAt<Inner extends Store>(entries: Entries<Inner>, name: string): Entry<Inner> | undefined {
+export function entryAt<Inner extends DotStore>(entries: Entries<Inner>, name: string): Entry<Inner> | undefined {
   const entry = entries[countBefore(entries, (each) => each.name < name)];
   return entry?.name === name ? entry : undefined;
 }
 
 /** Everything that the entries remember of removals, but not the entries within their stores. */
-export function removedFrom(entries: Entries<Store>): Context {
+export function removedFrom(entries: Entries<DotStore>): Context {
   return entries.reduce(
     (seen, { removed }) => (isEmptyContext(removed) ? seen : joinContexts(seen, removed)),
     EMPTY_CONTEXT,
@@ -184,7 +184,7 @@ export function removedFrom(entries: Entries<Store>): Context {
  * change with an id replaces only what its client has seen, which is the same at every owner. It also replaces items
  * that are as old as forgotten ids, because otherwise items would pile up.
  */
-export function replaced(
+export function replacedContext(
   kept: readonly Stamp[],
   ownerContext: Context,
   { floorUs, context }: Pick<Change, "floorUs" | "context">,
@@ -195,22 +195,22 @@ export function replaced(
 }
 
 /** Moves the item of a change to the earlier stamp that now counts. Returns `kept` ITSELF when it has no such item. */
-export function renameItem<Kept extends Stamp>(
-  kept: readonly Kept[],
+export function renameItem<Item extends Stamp>(
+  kept: readonly Item[],
   seen: Context,
   { from, to, learnt }: Renaming,
-): readonly Kept[] {
+): readonly Item[] {
   const at = from === undefined ? -1 : kept.findIndex((one) => compareStamps(one, from) === 0);
   if (at < 0) return kept;
   // The change was removed here already, under a stamp that was not known to be the same change.
   if (learnt.some((dot) => covers(seen, dot))) return kept.toSpliced(at, 1);
   if (from === to) return kept;
   const { timeUs, actor } = to;
-  return kept.with(at, { ...(kept[at] as Kept), timeUs, actor }).toSorted(compareStamps);
+  return kept.with(at, { ...(kept[at] as Item), timeUs, actor }).toSorted(compareStamps);
 }
 
 /** Renames a change in all entries, store by store; `entries` ITSELF when nothing changes. */
-export function renameEntries<Inner extends Store>(
+export function renameEntries<Inner extends DotStore>(
   entries: Entries<Inner>,
   seen: Context,
   rename: (name: string, store: Inner, seen: Context) => Inner,
@@ -223,7 +223,7 @@ export function renameEntries<Inner extends Store>(
     const store = rename(entry.name, entry.store, isPlain ? seen : joinContexts(seen, entry.removed));
     const removed = isPlain
       ? entry.removed
-      : beyond(renameSeen(entry.removed, { ...renaming, from: undefined }), seenAfter);
+      : subtractContext(renameSeen(entry.removed, { ...renaming, from: undefined }), seenAfter);
     if (store === entry.store && removed === entry.removed) return entry;
     isSame = false;
     return { name: entry.name, store, removed };
@@ -233,11 +233,11 @@ export function renameEntries<Inner extends Store>(
 
 /** A context that covers any stamp of a change also covers the stamp to which the change is renamed. */
 export function renameSeen(seen: Context, renaming: Renaming): Context {
-  return hasMet(seen, renaming) ? joinContexts(seen, contextOfDot(renaming.to)) : seen;
+  return coversAnyStampOf(seen, renaming) ? joinContexts(seen, contextOfDot(renaming.to)) : seen;
 }
 
 /** Whether `seen` covers any stamp of the change: otherwise there is nothing to rename. */
-export function hasMet(seen: Context, { from, learnt }: Renaming): boolean {
+export function coversAnyStampOf(seen: Context, { from, learnt }: Renaming): boolean {
   return from !== undefined || learnt.some((dot) => covers(seen, dot));
 }
 
@@ -283,7 +283,7 @@ export interface Causal<Store> {
 }
 
 /** The operations on one kind of store. */
-export interface Stores<Store> {
+export interface DotStoreKind<Store> {
   readonly empty: Store;
   /** Returns `a` ITSELF when `b` changes nothing. */
   join(a: Store, b: Store, contexts: JoinContexts): Store;
@@ -296,7 +296,7 @@ export interface Stores<Store> {
 }
 
 /** Returns `a` ITSELF when `b` adds nothing new. */
-export function mergeCausal<Store>(stores: Stores<Store>, a: Causal<Store>, b: Causal<Store>): Causal<Store> {
+export function mergeCausal<Store>(stores: DotStoreKind<Store>, a: Causal<Store>, b: Causal<Store>): Causal<Store> {
   if (a === b) return a;
   const contexts = joinContextsOf(a.context, b.context);
   const store = stores.join(a.store, b.store, contexts);
@@ -304,7 +304,7 @@ export function mergeCausal<Store>(stores: Stores<Store>, a: Causal<Store>, b: C
 }
 
 /** Implements `Lattice.rename` for a causal state. */
-export function renameCausal<Store>(stores: Stores<Store>, state: Causal<Store>, renaming: Renaming): Causal<Store> {
+export function renameCausal<Store>(stores: DotStoreKind<Store>, state: Causal<Store>, renaming: Renaming): Causal<Store> {
   const context = renameSeen(state.context, renaming);
   const store = stores.rename(state.store, state.context, renaming);
   return context === state.context && store === state.store ? state : { context, store };
@@ -318,7 +318,7 @@ export function renameCausal<Store>(stores: Stores<Store>, state: Causal<Store>,
  * changes of its actor.
  */
 export function changeCausal<Store>(
-  stores: Stores<Store>,
+  stores: DotStoreKind<Store>,
   { context, store }: Causal<Store>,
   stamp: Stamp,
   removed: Context,
@@ -330,13 +330,13 @@ export function changeCausal<Store>(
 }
 
 /** The context of a client that was shown the whole state. */
-export function seenShown<Store>(stores: Stores<Store>, { context, store }: Causal<Store>): Context {
+export function contextAfterRead<Store>(stores: DotStoreKind<Store>, { context, store }: Causal<Store>): Context {
   return prunedContextOf(context, (stamps) => stores.note(stamps, store));
 }
 
 /** The context of a client whose change was answered with the new state: that of the state and its own. */
-export function seenEdited<Store>(stores: Stores<Store>, after: Causal<Store>, { context }: Change): Context {
-  return seenShown(stores, { ...after, context: joinContexts(after.context, context) });
+export function contextAfterShownChange<Store>(stores: DotStoreKind<Store>, after: Causal<Store>, { context }: Change): Context {
+  return contextAfterRead(stores, { ...after, context: joinContexts(after.context, context) });
 }
 
 /**
@@ -347,11 +347,11 @@ export function seenEdited<Store>(stores: Stores<Store>, after: Causal<Store>, {
  * client that writes again and again without reading would grow without end. A smaller context is safe: it removes
  * less.
  */
-export function seenUnshown<Store>(stores: Stores<Store>, after: Causal<Store>, { context, stamp }: Change): Context {
+export function contextAfterUnshownChange<Store>(stores: DotStoreKind<Store>, after: Causal<Store>, { context, stamp }: Change): Context {
   const seen = joinContexts(context, contextOfDot(stamp));
   const contexts = { ours: after.context, theirs: seen, both: after.context };
   return stores.isNone(stores.join(after.store, stores.empty, contexts))
-    ? seenShown(stores, { ...after, context: joinContexts(after.context, seen) })
+    ? contextAfterRead(stores, { ...after, context: joinContexts(after.context, seen) })
     : newestDots(seen);
 }
 

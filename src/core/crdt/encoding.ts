@@ -10,7 +10,7 @@
  */
 import { bytesToMapKey, MalformedBytes, Reader, textOf, utf8, Writer } from "../../util/bytes.js";
 import { type Context, covers, EMPTY_CONTEXT, isEmptyContext, joinContexts } from "./causal-context.js";
-import { beyond, type Causal, type Entries, type Entry, type Stores } from "./dot-store.js";
+import { subtractContext, type Causal, type Entries, type Entry, type DotStoreKind } from "./dot-store.js";
 import type { Lattice } from "./lattice.js";
 import { compareStamps, type Stamp } from "./stamp.js";
 import { StampPacker, StampUnpacker } from "./stamp-encoding.js";
@@ -18,14 +18,14 @@ import { StampPacker, StampUnpacker } from "./stamp-encoding.js";
 /** How a type writes and reads its store. */
 interface StoreEncoding<Store> {
   write(writer: Writer, stamps: StampPacker, store: Store): void;
-  read(reader: Reader, stamps: StampUnpacker, place: Place): Store;
+  read(reader: Reader, stamps: StampUnpacker, place: EnclosingContexts): Store;
 }
 
 /** `encode` and `decode` of a type whose state is a context and a dot store. `noun` names it in errors. */
 export function causalEncoding<Store>(
   tag: number,
   noun: string,
-  stores: Stores<Store>,
+  stores: DotStoreKind<Store>,
   { write, read }: StoreEncoding<Store>,
 ): Pick<Lattice<Causal<Store>>, "encode" | "decode"> {
   return {
@@ -59,7 +59,7 @@ export function causalEncoding<Store>(
  * Such strings are in the order of their bytes, which is the same on all platforms. They compare fast, and are copied
  * to bytes and back without a decoder.
  */
-export function nameOf(text: string): string {
+export function entryNameOf(text: string): string {
   return isAscii(text) ? text : bytesToMapKey(utf8(text));
 }
 
@@ -82,7 +82,7 @@ function isAscii(text: string): boolean {
 }
 
 /** The surroundings of a store while it is read: they decide which dots it may have. */
-export interface Place {
+export interface EnclosingContexts {
   /** The context beside the store. */
   readonly context: Context;
   /** What the entries around the store remember of removals. */
@@ -125,8 +125,8 @@ export function writeEachEntry<Inner extends readonly unknown[]>(
 export function readEntries<Inner extends readonly unknown[]>(
   reader: Reader,
   stamps: StampUnpacker,
-  place: Place,
-  read: (name: string, within: Place) => Inner,
+  place: EnclosingContexts,
+  read: (name: string, within: EnclosingContexts) => Inner,
   count = reader.varint(),
 ): Entries<Inner> {
   const entries: Entry<Inner>[] = [];
@@ -146,20 +146,20 @@ export function readEntries<Inner extends readonly unknown[]>(
   return entries;
 }
 
-function readRemoved(stamps: StampUnpacker, { context, removed }: Place): Context {
+function readRemoved(stamps: StampUnpacker, { context, removed }: EnclosingContexts): Context {
   const more = stamps.readContext();
-  if (isEmptyContext(more) || beyond(more, joinContexts(context, removed)) !== more) {
+  if (isEmptyContext(more) || subtractContext(more, joinContexts(context, removed)) !== more) {
     throw new MalformedBytes("a removal that its context covers");
   }
   return more;
 }
 
 /** Writes a list of items. `write` writes the data of one item, after its dot. */
-export function writeKept<Kept extends Stamp>(
+export function writeItems<Item extends Stamp>(
   writer: Writer,
   stamps: StampPacker,
-  kept: readonly Kept[],
-  write?: (one: Kept) => void,
+  kept: readonly Item[],
+  write?: (one: Item) => void,
 ): void {
   writer.varint(kept.length);
   for (const one of kept) {
@@ -168,13 +168,13 @@ export function writeKept<Kept extends Stamp>(
   }
 }
 
-export function readKept<Kept extends Stamp>(
+export function readItems<Item extends Stamp>(
   reader: Reader,
   stamps: StampUnpacker,
-  { context, removed }: Place,
-  read: (dot: Stamp) => Kept,
-): readonly Kept[] {
-  const kept: Kept[] = [];
+  { context, removed }: EnclosingContexts,
+  read: (dot: Stamp) => Item,
+): readonly Item[] {
+  const kept: Item[] = [];
   for (let left = reader.varint(); left > 0; left--) {
     const dot = stamps.read();
     const last = kept.at(-1);

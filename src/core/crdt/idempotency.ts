@@ -17,14 +17,14 @@
 import { bytesToMapKey, MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
 import { countBefore, joinSorted } from "../../util/sorted.js";
 import { type Context, contextOfDot, covers, joinContexts } from "./causal-context.js";
-import { hasMet } from "./dot-store.js";
+import { coversAnyStampOf } from "./dot-store.js";
 import type { ChangedBytes, GrowthLimits, Lattice, MergedBytes, PackedLattice } from "./lattice.js";
-import { BODY_BYTES, type Change, type ChangeId, ID_BYTES, type OpRefusal, type Wanted } from "./operation.js";
+import { BODY_BYTES, type Change, type ChangeId, ID_BYTES, type OpRefusal, type UnstampedChange } from "./operation.js";
 import { compareStamps, isAmong, type Renaming, type Stamp } from "./stamp.js";
 import { StampPacker, StampUnpacker } from "./stamp-encoding.js";
 
 /** A change that has an id. */
-interface NamedChange {
+interface IdempotentChange {
   /** The change's id and the hash of its operation, with one character for each byte. */
   readonly name: string;
   /** The stamps under which owners applied the change, ascending. The first one counts. */
@@ -36,7 +36,7 @@ interface NamedChange {
  *
  * Another operation with the same id is another change here. An owner that knows the first one refuses it.
  */
-type Ids = readonly NamedChange[];
+type Ids = readonly IdempotentChange[];
 
 const NO_IDS: Ids = [];
 
@@ -55,7 +55,7 @@ function joinIds(ours: Ids, theirs: Ids): JoinedIds {
   if (ours === theirs) return { ids: ours, inOurs: NO_RENAMINGS, inTheirs: NO_RENAMINGS };
   const [inOurs, inTheirs]: [Renaming[], Renaming[]] = [[], []];
   const ids = joinSorted(ours, theirs, compareNames, (a, b) => {
-    const both = a === undefined || b === undefined ? ((a ?? b) as NamedChange) : joinNamed(a, b);
+    const both = a === undefined || b === undefined ? ((a ?? b) as IdempotentChange) : joinStampsOfChange(a, b);
     noteRenaming(inOurs, a, both);
     noteRenaming(inTheirs, b, both);
     return both;
@@ -63,11 +63,11 @@ function joinIds(ours: Ids, theirs: Ids): JoinedIds {
   return { ids, inOurs, inTheirs };
 }
 
-function compareNames(a: NamedChange, b: NamedChange): number {
+function compareNames(a: IdempotentChange, b: IdempotentChange): number {
   return a.name < b.name ? -1 : a.name > b.name ? 1 : 0;
 }
 
-function noteRenaming(renamings: Renaming[], known: NamedChange | undefined, { dots }: NamedChange): void {
+function noteRenaming(renamings: Renaming[], known: IdempotentChange | undefined, { dots }: IdempotentChange): void {
   if (known?.dots.length === dots.length) return;
   renamings.push({ from: known?.dots[0], to: dots[0], learnt: without(dots, known?.dots ?? []) });
 }
@@ -77,7 +77,7 @@ function without(dots: readonly Stamp[], known: readonly Stamp[]): Stamp[] {
 }
 
 /** Returns `a` ITSELF when `b` adds no stamp. */
-function joinNamed(a: NamedChange, b: NamedChange): NamedChange {
+function joinStampsOfChange(a: IdempotentChange, b: IdempotentChange): IdempotentChange {
   const added = without(b.dots, a.dots);
   if (added.length === 0) return a;
   const [first, ...others] = [...a.dots, ...added].sort(compareStamps) as [Stamp, ...Stamp[]];
@@ -145,7 +145,7 @@ function readIds(reader: Reader): Ids {
   if (count === 0) return NO_IDS;
   if (count > reader.remaining / NAME_BYTES) throw new MalformedBytes("more ids than bytes");
   const stamps = new StampUnpacker(reader);
-  const ids: NamedChange[] = [];
+  const ids: IdempotentChange[] = [];
   for (let index = 0; index < count; index++) {
     const name = reader.mapKey(NAME_BYTES);
     const last = ids.at(-1);
@@ -234,8 +234,8 @@ export function withIds<State>(inner: Lattice<State>): LatticeWithIds<WithIds<St
     decode: (bytes) => decode(inner, bytes),
     forgettableUs: (state, beforeUs, idsKept) => forgettableUs(idsOf(state), beforeUs, idsKept),
     forgettable: (state, upToUs) => forgettable(inner, state, upToUs),
-    forget: (state, upToUs) => raised(inner, state, upToUs),
-    ...(inner.takeSeen === undefined ? {} : { takeSeen: (state, change) => takeSeen(inner, state, change) }),
+    forget: (state, upToUs) => withFloor(inner, state, upToUs),
+    ...(inner.removeObserved === undefined ? {} : { removeObserved: (state, change) => removeObserved(inner, state, change) }),
     ...(inner.packed === undefined ? {} : { packed: packedWithIds(inner.packed) }),
     ...(isBlind && { isBlind }),
     ...(supersedes && { supersedes: (present, incoming) => supersedes(innerOf(present), innerOf(incoming)) }),
@@ -243,10 +243,10 @@ export function withIds<State>(inner: Lattice<State>): LatticeWithIds<WithIds<St
   };
 }
 
-function takeSeen<State>(inner: Lattice<State>, state: WithIds<State>, change: Wanted): WithIds<State> | undefined {
+function removeObserved<State>(inner: Lattice<State>, state: WithIds<State>, change: UnstampedChange): WithIds<State> | undefined {
   const [before, ids] = [innerOf(state), idsOf(state)];
   if (isKnown(ids, change)) return state;
-  const after = inner.takeSeen?.(before, { ...change, context: withFirstStamps(ids, change.context) });
+  const after = inner.removeObserved?.(before, { ...change, context: withFirstStamps(ids, change.context) });
   if (after === before) return state;
   return after !== undefined && state instanceof Identified ? new Identified(state.floorUs, ids, after) : after;
 }
@@ -256,7 +256,7 @@ function merge<State>(inner: Lattice<State>, a: WithIds<State>, b: WithIds<State
   if (a === b || b === inner.bottom) return a;
   if (a === inner.bottom) return b;
   const floorUs = Math.max(floorOf(a), floorOf(b));
-  const [ours, theirs] = [raised(inner, a, floorUs), raised(inner, b, floorUs)];
+  const [ours, theirs] = [withFloor(inner, a, floorUs), withFloor(inner, b, floorUs)];
   const { ids, inOurs, inTheirs } = joinIds(ours.ids, theirs.ids);
   const state = inner.merge(renamed(inner, ours.inner, inOurs), renamed(inner, theirs.inner, inTheirs));
   const isOurs = ours === a && ids === ours.ids && state === ours.inner;
@@ -264,7 +264,7 @@ function merge<State>(inner: Lattice<State>, a: WithIds<State>, b: WithIds<State
 }
 
 /** The state after ids up to `floorUs` are forgotten; `state` ITSELF when they are already. */
-function raised<State>(inner: Lattice<State>, state: WithIds<State>, floorUs: number): Identified<State> {
+function withFloor<State>(inner: Lattice<State>, state: WithIds<State>, floorUs: number): Identified<State> {
   if (state instanceof Identified && state.floorUs >= floorUs) return state;
   const before = innerOf(state);
   return new Identified(floorUs, idsAfter(idsOf(state), floorUs), inner.fold?.(before, floorUs) ?? before);
@@ -276,7 +276,7 @@ function renamed<State>(inner: Lattice<State>, state: State, renamings: readonly
   // A renaming goes over the whole state, and an owner that was away lacks thousands of ids. So only those are done
   // that concern changes in this state.
   const seen = seenIn(state);
-  return renamings.filter((renaming) => hasMet(seen, renaming)).reduce(rename, state);
+  return renamings.filter((renaming) => coversAnyStampOf(seen, renaming)).reduce(rename, state);
 }
 
 function refusal<State>(
@@ -307,7 +307,7 @@ function refusalOfId(ids: Ids, { id }: Change, limits: GrowthLimits): OpRefusal 
   return undefined;
 }
 
-function isKnown(ids: Ids, { id }: Wanted): boolean {
+function isKnown(ids: Ids, { id }: UnstampedChange): boolean {
   return id !== undefined && findId(ids, id) !== undefined;
 }
 
@@ -389,7 +389,7 @@ function mergePacked(inner: PackedLattice, a: Uint8Array, b: Uint8Array): Merged
 
 function isRenamed(inner: PackedLattice, state: Uint8Array, renamings: readonly Renaming[]): boolean {
   const seen = inner.context(state);
-  return renamings.some((renaming) => hasMet(seen, renaming));
+  return renamings.some((renaming) => coversAnyStampOf(seen, renaming));
 }
 
 function changePacked(

@@ -12,8 +12,8 @@
  */
 import type { Limits } from "../config/limits.js";
 import type { Context } from "./causal-context.js";
-import type { Change, Op, OpRefusal, Wanted } from "./operation.js";
-import type { Answer } from "./redis-value.js";
+import type { Change, Op, OpRefusal, UnstampedChange } from "./operation.js";
+import type { EditAnswer } from "./redis-value.js";
 import type { Renaming, Stamp } from "./stamp.js";
 
 /** One value, as clients receive it. */
@@ -69,7 +69,7 @@ export interface Lattice<State> {
    * A lattice whose parts all have dots of their own lacks this method: there the updating replica separates them by
    * itself.
    */
-  takeSeen?(state: State, change: Wanted): State | undefined;
+  removeObserved?(state: State, change: UnstampedChange): State | undefined;
   /**
    * Whether two owners may apply the same change with an id, one of them late. They may not if the change removes
    * everything that the owner has, instead of what its client has seen: the late owner would remove writes that were
@@ -119,12 +119,12 @@ export interface Lattice<State> {
   /** Whether `incoming` comes from a blind operation (`isBlind`), and needs a higher stamp to replace `present`. */
   supersedes?(present: State, incoming: State): boolean;
   /** The answers to a change of `state`, for lattices in which the state after the change does not tell them. */
-  answersTo?(state: State, change: Change): Answered;
+  answersTo?(state: State, change: Change): ChangeAnswers;
 }
 
-export interface Answered {
+export interface ChangeAnswers {
   /** One answer for each edit of the change. */
-  readonly answers: readonly Answer[];
+  readonly answers: readonly EditAnswer[];
   /** Whether the change has dropped concurrent writes of another type. */
   readonly hasLost: boolean;
 }

@@ -43,16 +43,16 @@ import {
   renameItem,
 } from "./dot-store.js";
 import {
-  nameOf,
+  entryNameOf,
   noteEntries,
   type PartialReader,
-  type Place,
+  type EnclosingContexts,
   readEntries,
-  readKept,
+  readItems,
   type SkimStore,
   textOfName,
   writeEachEntry,
-  writeKept,
+  writeItems,
 } from "./encoding.js";
 import type { EditMap, Op } from "./operation.js";
 import {
@@ -98,7 +98,7 @@ interface Kind<Store> {
   note(stamps: StampPacker, store: Store): void;
   write(writer: Writer, stamps: StampPacker, store: Store): void;
   /** Reads a store of this kind. For a map, `count` is the number of fields, if the bytes do not begin with it. */
-  read(reader: Reader, stamps: StampUnpacker, place: Place, depth: number, count?: number): Store;
+  read(reader: Reader, stamps: StampUnpacker, place: EnclosingContexts, depth: number, count?: number): Store;
 }
 
 const registers: Kind<readonly Assigned[]> = {
@@ -113,13 +113,13 @@ const registers: Kind<readonly Assigned[]> = {
     for (const assigned of store) stamps.note(assigned);
   },
   write(writer, stamps, store) {
-    writeKept(writer, stamps, store, ({ json }) => {
+    writeItems(writer, stamps, store, ({ json }) => {
       const bytes = utf8(json);
       writer.varint(bytes.length).raw(bytes);
     });
   },
   read: (reader, stamps, place) =>
-    readKept(reader, stamps, place, (dot) => {
+    readItems(reader, stamps, place, (dot) => {
       const json = reader.utf8(reader.varint());
       if (json === undefined) throw new MalformedBytes("a JSON text that is not UTF-8");
       return { timeUs: dot.timeUs, actor: dot.actor, json };
@@ -157,10 +157,10 @@ const pendingIncrements: Kind<Pending> = {
     for (const addition of store) stamps.note(addition);
   },
   write(writer, stamps, store) {
-    writeKept(writer, stamps, store, ({ by }) => writer.u64(BigInt.asUintN(64, by)));
+    writeItems(writer, stamps, store, ({ by }) => writer.u64(BigInt.asUintN(64, by)));
   },
   read: (reader, stamps, place) =>
-    readKept(reader, stamps, place, (dot) => ({
+    readItems(reader, stamps, place, (dot) => ({
       timeUs: dot.timeUs,
       actor: dot.actor,
       by: BigInt.asIntN(64, reader.u64()),
@@ -239,7 +239,7 @@ export const maps: Kind<Fields> = {
   },
   read(reader, stamps, place, depth, count) {
     if (depth > MAP_DEPTH_MAX) throw new MalformedBytes("maps within maps, too deep");
-    const readOne = (name: string, within: Place) => {
+    const readOne = (name: string, within: EnclosingContexts) => {
       const kind = KINDS[name.charAt(0)];
       if (kind === undefined) throw new MalformedBytes("a field of no kind");
       return kind.read(reader, stamps, within, depth + 1);
@@ -435,13 +435,13 @@ const SKIPS: ReadonlyMap<number, (reader: PartialReader, depth: number) => numbe
 );
 
 /**
- * `takeSeen` of the map: resets the counters that a change removes, as far as its client has seen them. All other
+ * `removeObserved` of the map: resets the counters that a change removes, as far as its client has seen them. All other
  * fields have dots, of which the updating replica removes those that the client has seen.
  *
  * Returns `fields` ITSELF when there is nothing to reset, and undefined when the part that the client has seen cannot
  * be separated from later increments.
  */
-export function takeSeenCounters(fields: Fields, op: Op, seen: Context): Fields | undefined {
+export function resetObservedCounters(fields: Fields, op: Op, seen: Context): Fields | undefined {
   let isSeparable = true;
   const taken = (kind: string, store: FieldStore): FieldStore => {
     if (kind === MAP) return mapped(store as Fields, taken);
@@ -451,8 +451,8 @@ export function takeSeenCounters(fields: Fields, op: Op, seen: Context): Fields 
     return resetShards(store as Shards, seen);
   };
   const edited = (inner: Fields, { remove, maps }: EditMap): Fields => {
-    const removed = new Set(remove.map(nameOf));
-    const within = new Map(maps.map(([text, edit]) => [nameOf(text), edit]));
+    const removed = new Set(remove.map(entryNameOf));
+    const within = new Map(maps.map(([text, edit]) => [entryNameOf(text), edit]));
     return mapped(inner, (kind, store, name) => {
       const edit = kind === MAP ? within.get(name) : undefined;
       if (edit !== undefined) return edited(store as Fields, edit);

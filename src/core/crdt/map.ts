@@ -16,7 +16,7 @@ import {
   resetShards,
   type Shards,
   sumPending,
-  withAddition,
+  withIncrement,
 } from "./counter.js";
 import {
   type Causal,
@@ -24,13 +24,13 @@ import {
   entryAt,
   mergeCausal,
   renameCausal,
-  replaced,
-  type Stores,
-  seenEdited,
-  seenShown,
-  seenUnshown,
+  replacedContext,
+  type DotStoreKind,
+  contextAfterShownChange,
+  contextAfterRead,
+  contextAfterUnshownChange,
 } from "./dot-store.js";
-import { causalEncoding, nameOf } from "./encoding.js";
+import { causalEncoding, entryNameOf } from "./encoding.js";
 import type { GrowthLimits, Lattice, View } from "./lattice.js";
 import {
   type Assigned,
@@ -50,12 +50,12 @@ import {
   SET,
   shownFields,
   skimField,
-  takeSeenCounters,
+  resetObservedCounters,
   writeEachField,
 } from "./map-fields.js";
-import type { Change, EditMap, OpRefusal, Wanted } from "./operation.js";
+import type { Change, EditMap, OpRefusal, UnstampedChange } from "./operation.js";
 import { type Packing, packedCausal } from "./partial-decoding.js";
-import { type EditingElements, type Elements, editOfElements, refusalOfEdit } from "./set.js";
+import { type EditingElements, type Elements, deltaOfElements, refusalOfEdit } from "./set.js";
 import type { Stamp } from "./stamp.js";
 import { StampPacker } from "./stamp-encoding.js";
 
@@ -66,24 +66,24 @@ interface Editing extends EditingElements {
 }
 
 /** The delta of an edit: the fields that are joined to the present ones to apply it. */
-function editOfFields(edit: EditMap, fields: Fields, editing: Editing): Fields {
+function deltaOfFields(edit: EditMap, fields: Fields, editing: Editing): Fields {
   const { dot, held, seen, hasId } = editing;
-  const brought: Field[] = [];
+  const delta: Field[] = [];
   const bring = (kind: string, text: string, store: FieldStore, removed = EMPTY_CONTEXT) =>
-    brought.push({ name: kind + nameOf(text), store, removed });
+    delta.push({ name: kind + entryNameOf(text), store, removed });
   for (const [text, json] of edit.set) {
     const kept = storeAt<readonly Assigned[]>(fields, REGISTER, text);
-    bring(REGISTER, text, [{ ...dot, json }], replaced(kept, held, editing));
+    bring(REGISTER, text, [{ ...dot, json }], replacedContext(kept, held, editing));
   }
   for (const [text, { by }] of edit.counters) {
-    if (hasId) bring(PENDING, text, withAddition(NOTHING_PENDING, dot, by));
+    if (hasId) bring(PENDING, text, withIncrement(NOTHING_PENDING, dot, by));
     else bring(COUNTER, text, addToShards(storeAt<Shards>(fields, COUNTER, text), dot, by));
   }
   for (const [text, elements] of edit.sets) {
-    bring(SET, text, editOfElements(elements, storeAt<Elements>(fields, SET, text), editing));
+    bring(SET, text, deltaOfElements(elements, storeAt<Elements>(fields, SET, text), editing));
   }
   for (const [text, inner] of edit.maps) {
-    bring(MAP, text, editOfFields(inner, storeAt<Fields>(fields, MAP, text), editing));
+    bring(MAP, text, deltaOfFields(inner, storeAt<Fields>(fields, MAP, text), editing));
   }
   for (const text of edit.remove) {
     bring(COUNTER, text, resetShards(storeAt<Shards>(fields, COUNTER, text), seen));
@@ -93,7 +93,7 @@ function editOfFields(edit: EditMap, fields: Fields, editing: Editing): Fields {
       bring(kind, text, store, seen);
     }
   }
-  return brought.sort((a, b) => (a.name < b.name ? -1 : 1));
+  return delta.sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
 /**
@@ -103,7 +103,7 @@ function editOfFields(edit: EditMap, fields: Fields, editing: Editing): Fields {
 function namesOfEdit(edit: EditMap): string[] {
   const texts = [...editedKinds(edit).map(([text]) => text), ...edit.remove];
   const kinds = [COUNTER, ...KINDS_OF_DOTS];
-  return [...new Set(texts.flatMap((text) => kinds.map((kind) => kind + nameOf(text))))].sort();
+  return [...new Set(texts.flatMap((text) => kinds.map((kind) => kind + entryNameOf(text))))].sort();
 }
 
 /** Whether an edit removes fields, or elements of sets, at any depth. */
@@ -126,16 +126,16 @@ function refusalOfFields(
   const edited = editedKinds(edit);
   const shown = new Map(shownFields(fields).map(({ name, kind }) => [name, kind]));
   return (
-    first(edited, ([text]) => refusalOfName(text, limits)) ??
-    first(edited, ([text, kind]) => refusalOfKind(text, kind, shown)) ??
-    first(edit.counters, ([text, { by }]) => {
+    firstRefusal(edited, ([text]) => refusalOfName(text, limits)) ??
+    firstRefusal(edited, ([text, kind]) => refusalOfKind(text, kind, shown)) ??
+    firstRefusal(edit.counters, ([text, { by }]) => {
       const pending = sumPending(storeAt<Pending>(fields, PENDING, text));
       return refusalOfAdd(storeAt<Shards>(fields, COUNTER, text), dot, by, pending);
     }) ??
-    first(edit.sets, ([text, inner]) => {
+    firstRefusal(edit.sets, ([text, inner]) => {
       return refusalOfEdit(inner, storeAt<Elements>(fields, SET, text), limits);
     }) ??
-    first(edit.maps, ([text, inner]) =>
+    firstRefusal(edit.maps, ([text, inner]) =>
       refusalOfFields(inner, storeAt<Fields>(fields, MAP, text), dot, limits, depth + 1),
     )
   );
@@ -158,17 +158,17 @@ function refusalOfName(text: string, { elementBytesMax }: GrowthLimits): OpRefus
 }
 
 function refusalOfKind(text: string, kind: string, shown: ReadonlyMap<string, string>): OpRefusal | undefined {
-  const present = shown.get(nameOf(text));
+  const present = shown.get(entryNameOf(text));
   if (present === undefined || present === kind) return undefined;
   const detail = `the field ${JSON.stringify(text)} is ${KIND_NAMES[present]}, not ${KIND_NAMES[kind]}: remove it first`;
   return { kind: "type-mismatch", detail };
 }
 
 function storeAt<Store extends FieldStore>(fields: Fields, kind: string, text: string): Store {
-  return (entryAt(fields, kind + nameOf(text))?.store ?? []) as FieldStore as Store;
+  return (entryAt(fields, kind + entryNameOf(text))?.store ?? []) as FieldStore as Store;
 }
 
-function first<Item>(items: readonly Item[], refusalOf: (item: Item) => OpRefusal | undefined): OpRefusal | undefined {
+function firstRefusal<Item>(items: readonly Item[], refusalOf: (item: Item) => OpRefusal | undefined): OpRefusal | undefined {
   for (const item of items) {
     const refusal = refusalOf(item);
     if (refusal !== undefined) return refusal;
@@ -187,7 +187,7 @@ export type FieldMap = Causal<Fields>;
 
 const TAG = 5;
 const BOTTOM: FieldMap = { context: EMPTY_CONTEXT, store: [] };
-const FIELDS: Stores<Fields> = {
+const FIELDS: DotStoreKind<Fields> = {
   empty: BOTTOM.store,
   join: maps.join,
   rename: maps.rename,
@@ -210,7 +210,7 @@ function mutate(state: FieldMap, change: Change): FieldMap {
   // Without a context, a change removes everything that this owner has.
   const seen = isEmptyContext(context) ? state.context : context;
   if (op.kind !== "edit-map") return changeCausal(FIELDS, state, stamp, seen, maps.emptied(state.store, seen));
-  const edit = editOfFields(op, state.store, {
+  const edit = deltaOfFields(op, state.store, {
     ...change,
     dot: stamp,
     held: state.context,
@@ -237,14 +237,14 @@ function refusal(state: FieldMap, change: Change, limits: GrowthLimits, elsewher
 
 function view(state: FieldMap): View {
   const { store } = state;
-  const context = seenShown(FIELDS, state);
+  const context = contextAfterRead(FIELDS, state);
   if (maps.isNone(store)) return { contents: [], context };
   const value = utf8(`{"value":${maps.json(store)}}`);
   return { contents: [{ contentType: "application/json", value, fields: store }], context };
 }
 
-function takeSeen(state: FieldMap, { op, context }: Wanted): FieldMap | undefined {
-  const store = takeSeenCounters(state.store, op, context);
+function removeObserved(state: FieldMap, { op, context }: UnstampedChange): FieldMap | undefined {
+  const store = resetObservedCounters(state.store, op, context);
   if (store === undefined) return undefined;
   return store === state.store ? state : { ...state, store };
 }
@@ -276,14 +276,14 @@ export const map: Lattice<FieldMap> = {
   merge: (a, b) => mergeCausal(FIELDS, a, b),
   accepts: (kind) => kind === "edit-map" || kind === "delete",
   readsFirst: (op) => op.kind === "delete" || (op.kind === "edit-map" && hasRemovals(op)),
-  takeSeen,
+  removeObserved,
   // Without a context, a removal takes away everything that its owner has.
   isRepeatable: (op) => op.kind === "edit-map" && !hasRemovals(op),
   refusal,
   mutate,
   // The reply to an edit has the new map.
   seenBy: (after, change) =>
-    change.op.kind === "edit-map" ? seenEdited(FIELDS, after, change) : seenUnshown(FIELDS, after, change),
+    change.op.kind === "edit-map" ? contextAfterShownChange(FIELDS, after, change) : contextAfterUnshownChange(FIELDS, after, change),
   view,
   isDead: (state) => state !== BOTTOM && maps.isNone(state.store),
   lastStamp: (state) => lastStampOf(seenIn(state)),

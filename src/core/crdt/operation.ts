@@ -2,7 +2,7 @@
  * Operations: the changes that clients make, of all lattices, and the data that a replica needs to apply one.
  */
 import type { Context } from "./causal-context.js";
-import type { AnyEdit } from "./redis-looking.js";
+import type { AnyEdit } from "./redis-dependent-edits.js";
 import type { Stamp } from "./stamp.js";
 
 /** Replaces the value. */
@@ -66,16 +66,16 @@ export interface ChangeId {
 /**
  * The operation without its removals, for a client that has seen nothing of the key; undefined: nothing is left of it.
  */
-export function withoutTaking(op: Op): Op | undefined {
+export function withoutRemovals(op: Op): Op | undefined {
   if (op.kind === "edit-set") return { ...op, remove: [] };
-  return op.kind === "edit-map" ? withoutRemovals(op) : op.kind === "delete" ? undefined : op;
+  return op.kind === "edit-map" ? mapEditWithoutRemovals(op) : op.kind === "delete" ? undefined : op;
 }
 
-function withoutRemovals(edit: EditMap): EditMap {
+function mapEditWithoutRemovals(edit: EditMap): EditMap {
   return {
     ...edit,
     sets: edit.sets.map(([name, inner]) => [name, { ...inner, remove: [] }]),
-    maps: edit.maps.map(([name, inner]) => [name, withoutRemovals(inner)]),
+    maps: edit.maps.map(([name, inner]) => [name, mapEditWithoutRemovals(inner)]),
     remove: [],
   };
 }
@@ -105,7 +105,7 @@ export interface Change {
 }
 
 /** A change that is not stamped yet. */
-export type Wanted = Pick<Change, "op" | "context" | "id">;
+export type UnstampedChange = Pick<Change, "op" | "context" | "id">;
 
 /** Why an operation is refused in the key's present state. */
 export interface OpRefusal {

@@ -20,10 +20,10 @@ import {
   entryAt,
   isWholeWhenPruned,
   joinContextsOf,
-  type Store,
-  type Stores,
+  type DotStore,
+  type DotStoreKind,
 } from "./dot-store.js";
-import { PartialReader, type Place, type Skimmed, type SkimStore } from "./encoding.js";
+import { PartialReader, type EnclosingContexts, type Skimmed, type SkimStore } from "./encoding.js";
 import type { ChangedBytes, GrowthLimits, Lattice, MergedBytes, PackedLattice } from "./lattice.js";
 import type { Change, Op, OpRefusal } from "./operation.js";
 import type { Stamp } from "./stamp.js";
@@ -124,11 +124,11 @@ export class StateInBytes<State> {
 }
 
 /** The parts of a lattice (set, map) that partial decoding needs. */
-export interface Packing<Inner extends Store> {
+export interface Packing<Inner extends DotStore> {
   readonly tag: number;
-  readonly stores: Stores<Entries<Inner>>;
+  readonly stores: DotStoreKind<Entries<Inner>>;
   readonly skim: SkimStore;
-  read(reader: PartialReader, stamps: StampUnpacker, place: Place, count: number): Entries<Inner>;
+  read(reader: PartialReader, stamps: StampUnpacker, place: EnclosingContexts, count: number): Entries<Inner>;
   note(stamps: StampPacker, entries: Entries<Inner>): void;
   write(writer: Writer, stamps: StampPacker, entries: Entries<Inner>): void;
   /** The names of the entries that a change concerns, ascending, none twice. Returns undefined if it concerns all. */
@@ -142,7 +142,7 @@ interface Slot {
 }
 
 /** The new content of a slot. An undefined `entry` leaves the slot empty. */
-interface Patch<Inner extends Store> {
+interface Patch<Inner extends DotStore> {
   readonly slot: Slot;
   readonly entry: Entry<Inner> | undefined;
 }
@@ -151,7 +151,7 @@ interface Patch<Inner extends Store> {
 const PATCH_BYTES = 256;
 
 /** An encoded state whose context is decoded, and whose entries are not. */
-class Packed<Inner extends Store> {
+class Packed<Inner extends DotStore> {
   readonly context: Context;
   /** The position of the first entry. */
   readonly start: number;
@@ -227,7 +227,7 @@ interface Difference {
  * Finds the entries in which two states with the same table of stamps differ, by comparing bytes. Undefined when
  * `theirs` is malformed, or when entries remember removals: then a join may also change entries that are equal.
  */
-function differenceOf<Inner extends Store>(ours: Packed<Inner>, theirs: Packed<Inner>): Difference | undefined {
+function differenceOf<Inner extends DotStore>(ours: Packed<Inner>, theirs: Packed<Inner>): Difference | undefined {
   const [left, right] = [new Walk(ours), new Walk(theirs)];
   const entries: Differing[] = [];
   let [keepsEarliest, wasSame] = [false, true];
@@ -248,7 +248,7 @@ function differenceOf<Inner extends Store>(ours: Packed<Inner>, theirs: Packed<I
 }
 
 /** Goes through the entries of one state. */
-class Walk<Inner extends Store> {
+class Walk<Inner extends DotStore> {
   metEarliest = false;
   isOutOfOrder = false;
   private before: Skimmed | undefined;
@@ -312,7 +312,7 @@ function compareNames(a: Uint8Array, ours: Skimmed, b: Uint8Array, theirs: Skimm
 }
 
 /** `refusal` and `mutate` of a lattice, for some of its entries. `elsewhereBytes` is the size of all others. */
-interface ChangingPart<Inner extends Store> {
+interface ChangingPart<Inner extends DotStore> {
   refusal(
     part: Causal<Entries<Inner>>,
     change: Change,
@@ -323,7 +323,7 @@ interface ChangingPart<Inner extends Store> {
 }
 
 /** Partial decoding for a lattice whose states are entries beside a context: the set and the map. */
-export function packedCausal<Inner extends Store>(
+export function packedCausal<Inner extends DotStore>(
   packing: Packing<Inner>,
   changing: ChangingPart<Inner>,
 ): PackedLattice {
@@ -342,13 +342,13 @@ export function packedCausal<Inner extends Store>(
  * The highest stamp of a state. Returns undefined when entries remember removals: then the whole state has to be
  * decoded.
  */
-function lastStampOfAll<Inner extends Store>({ packing, reader, context, count }: Packed<Inner>): Stamp | undefined {
+function lastStampOfAll<Inner extends DotStore>({ packing, reader, context, count }: Packed<Inner>): Stamp | undefined {
   for (let left = count; left > 0; left--) reader.entry(packing.skim);
   return reader.metRemoved ? undefined : lastStampOf(context);
 }
 
 /** Applies a change that concerns only the entries of these names. */
-function changeSome<Inner extends Store>(
+function changeSome<Inner extends DotStore>(
   packed: Packed<Inner>,
   names: readonly string[],
   change: Change,
@@ -369,7 +369,7 @@ function changeSome<Inner extends Store>(
 }
 
 /** Finds the slots of the entries with these names; undefined when entries remember removals. */
-function find<Inner extends Store>({ packing, reader, count, start, end }: Packed<Inner>, names: readonly string[]) {
+function find<Inner extends DotStore>({ packing, reader, count, start, end }: Packed<Inner>, names: readonly string[]) {
   const slots: Slot[] = [];
   let [elsewhereBytes, keepsEarliest, from] = [0, false, start];
   for (let left = count; left > 0; left--, from = reader.position) {
@@ -391,7 +391,7 @@ function find<Inner extends Store>({ packing, reader, count, start, end }: Packe
   return reader.metRemoved ? undefined : { slots, elsewhereBytes, keepsEarliest };
 }
 
-function merge<Inner extends Store>(ours: Packed<Inner>, theirs: Packed<Inner>): MergedBytes | undefined {
+function merge<Inner extends DotStore>(ours: Packed<Inner>, theirs: Packed<Inner>): MergedBytes | undefined {
   const difference = isSameTable(ours.stamps, theirs.stamps) ? differenceOf(ours, theirs) : undefined;
   if (difference === undefined) return undefined;
   const differing = difference.entries.map((each) => {

@@ -5,7 +5,7 @@
  */
 import { unreachable } from "../../util/assert.js";
 import { bytesToMapKey, textOf, utf8 } from "../../util/bytes.js";
-import { nameOf } from "./encoding.js";
+import { entryNameOf } from "./encoding.js";
 import type { Content } from "./lattice.js";
 
 export const COLLECTIONS = ["hash", "set", "zset"] as const;
@@ -51,7 +51,7 @@ export type Edit =
 export const ANSWER_STATUSES = ["done", "wrong-type", "not-a-number", "overflow", "repeated"] as const;
 
 /** The outcome of an edit. Unless it is `done`, nothing has changed. */
-export interface Answer {
+export interface EditAnswer {
   readonly status: (typeof ANSWER_STATUSES)[number];
   /** The sum of an `add`, the former string of a `set`, or else how many keys or entries were added or changed. */
   readonly text: string | undefined;
@@ -62,11 +62,11 @@ export interface Editable {
   value: Value | undefined;
 }
 
-const done = (text: string | number | undefined): Answer => ({ status: "done", text: text?.toString() });
-const refused = (status: Answer["status"]): Answer => ({ status, text: undefined });
+const done = (text: string | number | undefined): EditAnswer => ({ status: "done", text: text?.toString() });
+const refused = (status: EditAnswer["status"]): EditAnswer => ({ status, text: undefined });
 
 /** Changes `key` in place. Its value must not have expired at `nowMs`. */
-export function applyEdit(key: Editable, edit: Edit, nowMs: number): Answer {
+export function applyEdit(key: Editable, edit: Edit, nowMs: number): EditAnswer {
   const answer = "type" in edit ? editEntries(key, edit) : editWhole(key, edit);
   key.value = key.value?.entries.size === 0 ? undefined : unlessExpired(key.value, nowMs);
   return answer;
@@ -80,7 +80,7 @@ export function stringValue(text: string, expiresAtMs: number | undefined): Valu
   return { type: "string", entries: new Map<string, string>().set("", text), expiresAtMs };
 }
 
-function editWhole(key: Editable, edit: Exclude<Edit, { type: string }>): Answer {
+function editWhole(key: Editable, edit: Exclude<Edit, { type: string }>): EditAnswer {
   const { value } = key;
   switch (edit.kind) {
     case "set":
@@ -107,7 +107,7 @@ function mayExpire(presentMs: number | undefined, edit: Extract<Edit, { kind: "e
   return when === "later" ? atMs > presentMs : atMs < presentMs;
 }
 
-function editEntries(key: Editable, edit: Extract<Edit, { type: string }>): Answer {
+function editEntries(key: Editable, edit: Extract<Edit, { type: string }>): EditAnswer {
   if (key.value !== undefined && key.value.type !== edit.type) return refused("wrong-type");
   key.value ??= { type: edit.type, entries: new Map(), expiresAtMs: undefined };
   const { entries } = key.value;
@@ -122,7 +122,7 @@ function editEntries(key: Editable, edit: Extract<Edit, { type: string }>): Answ
   return done(Math.abs(entries.size - sizeBefore));
 }
 
-function add(entries: Value["entries"], { type, name, by }: Extract<Edit, { kind: "add" }>): Answer {
+function add(entries: Value["entries"], { type, name, by }: Extract<Edit, { kind: "add" }>): EditAnswer {
   const present = entries.get(name) ?? "0";
   const isNumber = type === "zset" ? isScore : isInt64;
   if (!isNumber(present) || !isNumber(by) || (type === "string" && name !== "")) return refused("not-a-number");
@@ -203,7 +203,7 @@ function toJson(text: string): string | { base64: string } {
 /** The value in a content of any type; undefined if it has the type `VALUE_JSON`, and is no such JSON. */
 export function valueIn({ contentType, value, expiresAtMs }: Content): Value | undefined {
   if (contentType !== VALUE_JSON) return stringValue(bytesToMapKey(value), expiresAtMs);
-  const { type, entries: pairs, expiresAtMs: ownMs = expiresAtMs } = parsed(value) ?? {};
+  const { type, entries: pairs, expiresAtMs: ownMs = expiresAtMs } = parseJsonOrNull(value) ?? {};
   const isType = type === "string" || COLLECTIONS.includes(type as Collection);
   const isTime =
     ownMs === undefined || (Number.isInteger(ownMs) && Number(ownMs) >= 0 && Number(ownMs) <= EXPIRY_MS_MAX);
@@ -218,7 +218,7 @@ export function valueIn({ contentType, value, expiresAtMs }: Content): Value | u
   return { type: type as ValueType, entries, expiresAtMs: ownMs as number | undefined };
 }
 
-function parsed(json: Uint8Array): Readonly<Record<string, unknown>> | null {
+function parseJsonOrNull(json: Uint8Array): Readonly<Record<string, unknown>> | null {
   try {
     return JSON.parse(textOf(json) ?? "");
   } catch {
@@ -227,7 +227,7 @@ function parsed(json: Uint8Array): Readonly<Record<string, unknown>> | null {
 }
 
 function fromJson(shown: unknown): string | undefined {
-  if (typeof shown === "string") return nameOf(shown);
+  if (typeof shown === "string") return entryNameOf(shown);
   const base64 = (shown as { base64?: unknown } | null)?.base64;
   return typeof base64 === "string" ? Buffer.from(base64, "base64").toString("latin1") : undefined;
 }

@@ -15,9 +15,9 @@
 import { bytesToMapKey, NO_BYTES } from "../../util/bytes.js";
 import { joinSorted } from "../../util/sorted.js";
 import { contextUpTo, covers, EMPTY_CONTEXT, isEmptyContext, joinContexts, lastStampOf } from "./causal-context.js";
-import type { Answered, Content, GrowthLimits, Lattice, View } from "./lattice.js";
+import type { ChangeAnswers, Content, GrowthLimits, Lattice, View } from "./lattice.js";
 import type { Change, EditRedis, Op, OpRefusal } from "./operation.js";
-import { type AnyEdit, decide, isLooking, withoutRepeats } from "./redis-looking.js";
+import { type AnyEdit, resolveEdit, dependsOnValue, withoutRepeats } from "./redis-dependent-edits.js";
 import {
   BOTTOM,
   decode,
@@ -34,7 +34,7 @@ import {
   typeOfEntry,
 } from "./redis-state.js";
 import {
-  type Answer,
+  type EditAnswer,
   applyEdit,
   contentOf,
   type Edit,
@@ -48,7 +48,7 @@ import {
   type ValueType,
   valueIn,
 } from "./redis-value.js";
-import { register, type Written } from "./register.js";
+import { register, type WrittenRegister } from "./register.js";
 import { compareStamps, type Stamp, stampAfter } from "./stamp.js";
 
 const byName = (a: Entry, b: Entry) => (a.name < b.name ? -1 : a.name > b.name ? 1 : 0);
@@ -91,11 +91,11 @@ function joinSums(a: readonly Sum[], b: readonly Sum[]): readonly Sum[] {
   return joinSorted(a, b, byActor, (ours, theirs) => ((ours?.timeUs ?? -1) >= (theirs?.timeUs ?? -1) ? ours : theirs));
 }
 
-function tombstone(stamp: Stamp): Written {
+function tombstone(stamp: Stamp): WrittenRegister {
   return { stamp, tombstone: true, contentType: "", value: NO_BYTES, expiresAtMs: undefined };
 }
 
-function baseOf({ contentType, value, expiresAtMs }: Content, stamp: Stamp): Written {
+function baseOf({ contentType, value, expiresAtMs }: Content, stamp: Stamp): WrittenRegister {
   return { stamp, tombstone: false, contentType, value, expiresAtMs };
 }
 
@@ -208,14 +208,14 @@ class Editing implements Editable {
     return { base, context, sinceUs: Math.min(before.sinceUs, stamp.timeUs), entries };
   }
 
-  apply(edit: AnyEdit): Answer {
-    if (!isLooking(edit)) return this.applyPlain(edit);
-    const { plain, answer } = decide(this.value, edit);
+  apply(edit: AnyEdit): EditAnswer {
+    if (!dependsOnValue(edit)) return this.applyPlain(edit);
+    const { plain, answer } = resolveEdit(this.value, edit);
     const made = plain === undefined ? answer : this.applyPlain(plain);
     return made.status === "done" ? answer : made;
   }
 
-  private applyPlain(edit: Edit): Answer {
+  private applyPlain(edit: Edit): EditAnswer {
     const answer = applyEdit(this, edit, this.nowMs);
     if (answer.status !== "done" || (edit.kind === "expire" && answer.text === "0")) return answer;
     const { value, stamp } = this;
@@ -297,7 +297,7 @@ function editsOf(state: RedisState, { op, context, stamp }: Change): Omit<EditRe
   return { nowMs, edits: [{ kind: "delete" }, put, { kind: "expire", atMs: expiresAtMs, when: "none" }] };
 }
 
-interface Changed extends Answered {
+interface Changed extends ChangeAnswers {
   readonly before: RedisState;
   readonly after: RedisState;
 }

@@ -16,7 +16,7 @@ import type { Change } from "./operation.js";
 import { compareStamps, readStamp, type Stamp, writeStamp } from "./stamp.js";
 
 /** A written register; bottom is undefined. */
-export interface Written {
+export interface WrittenRegister {
   readonly stamp: Stamp;
   readonly tombstone: boolean;
   readonly contentType: string;
@@ -25,7 +25,7 @@ export interface Written {
   readonly expiresAtMs: number | undefined;
 }
 
-export type Register = Written | undefined;
+export type Register = WrittenRegister | undefined;
 
 const TAG = 1;
 const IS_TOMBSTONE = 1;
@@ -37,7 +37,7 @@ const HEAD_BYTES = 19;
  * Orders two writes by their stamps. Two values may have the same stamp if clients chose it. Then their bytes decide,
  * so that all replicas keep the same value.
  */
-function compare(a: Written, b: Written): number {
+function compare(a: WrittenRegister, b: WrittenRegister): number {
   const byStamp = compareStamps(a.stamp, b.stamp);
   return byStamp !== 0 ? byStamp : compareBytes(encode(a), encode(b));
 }
@@ -50,7 +50,7 @@ function merge(a: Register, b: Register): Register {
 }
 
 function mutate(state: Register, { op, stamp }: Change): Register {
-  const next: Written =
+  const next: WrittenRegister =
     op.kind === "put"
       ? { stamp, tombstone: false, contentType: op.contentType, value: op.value, expiresAtMs: op.expiresAtMs }
       : { stamp, tombstone: true, contentType: "", value: NO_BYTES, expiresAtMs: undefined };
@@ -61,7 +61,7 @@ function isGone(state: Register, nowMs: number): boolean {
   return state === undefined || state.tombstone || (state.expiresAtMs !== undefined && state.expiresAtMs <= nowMs);
 }
 
-function contentOf({ contentType, value, expiresAtMs }: Written): Content {
+function contentOf({ contentType, value, expiresAtMs }: WrittenRegister): Content {
   return expiresAtMs === undefined ? { contentType, value } : { contentType, value, expiresAtMs };
 }
 

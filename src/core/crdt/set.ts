@@ -27,23 +27,23 @@ import {
   renameCausal,
   renameEntries,
   renameItem,
-  replaced,
-  type Stores,
-  seenEdited,
-  seenShown,
-  seenUnshown,
+  replacedContext,
+  type DotStoreKind,
+  contextAfterShownChange,
+  contextAfterRead,
+  contextAfterUnshownChange,
 } from "./dot-store.js";
 import {
   causalEncoding,
-  nameOf,
+  entryNameOf,
   noteEntries,
   type PartialReader,
-  type Place,
+  type EnclosingContexts,
   readEntries,
-  readKept,
+  readItems,
   textOfName,
   writeEachEntry,
-  writeKept,
+  writeItems,
 } from "./encoding.js";
 import type { GrowthLimits, Lattice, View } from "./lattice.js";
 import type { Change, EditSet, OpRefusal } from "./operation.js";
@@ -79,13 +79,13 @@ export interface EditingElements extends Pick<Change, "floorUs" | "context"> {
 }
 
 /** The delta of an edit: the elements that are joined to the present ones to apply it. */
-export function editOfElements({ add, remove }: EditSet, elements: Elements, editing: EditingElements): Elements {
+export function deltaOfElements({ add, remove }: EditSet, elements: Elements, editing: EditingElements): Elements {
   const { dot, held, seen } = editing;
   const edit = new Map<string, Entry<Dots>>();
-  for (const name of remove.map(nameOf)) edit.set(name, { name, store: [], removed: seen });
-  for (const name of add.map(nameOf)) {
+  for (const name of remove.map(entryNameOf)) edit.set(name, { name, store: [], removed: seen });
+  for (const name of add.map(entryNameOf)) {
     const kept = entryAt(elements, name)?.store ?? [];
-    edit.set(name, { name, store: [dot], removed: replaced(kept, held, editing) });
+    edit.set(name, { name, store: [dot], removed: replacedContext(kept, held, editing) });
   }
   return [...edit.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
@@ -103,7 +103,7 @@ export function refusalOfEdit(
   { add }: EditSet,
   elements: Elements,
   limits: GrowthLimits,
-  { elsewhereBytes = 0, isNamed = false } = {},
+  { elsewhereBytes = 0, hasId = false } = {},
 ): OpRefusal | undefined {
   const lengths = add.map((text) => utf8(text).length);
   const longest = lengths.reduce((most, length) => Math.max(most, length), 0);
@@ -115,9 +115,9 @@ export function refusalOfEdit(
   }
   const bytes = elsewhereBytes + bytesOfElements(elements);
   const more = add.reduce((sum, text, index) => {
-    // An element that is present takes no more space, unless its former dot has to stay: see `replaced`.
-    const isPresent = entryAt(elements, nameOf(text)) !== undefined;
-    return sum + (isPresent ? 0 : (lengths[index] as number)) + (isPresent && !isNamed ? 0 : DOT_BYTES);
+    // An element that is present takes no more space, unless its former dot has to stay: see `replacedContext`.
+    const isPresent = entryAt(elements, entryNameOf(text)) !== undefined;
+    return sum + (isPresent ? 0 : (lengths[index] as number)) + (isPresent && !hasId ? 0 : DOT_BYTES);
   }, 0);
   if (more === 0 || bytes + more <= limits.stateBytesMax) return undefined;
   return {
@@ -150,12 +150,12 @@ export function writeElements(writer: Writer, stamps: StampPacker, elements: Ele
 
 /** Writes the elements without their number. */
 function writeEachElement(writer: Writer, stamps: StampPacker, elements: Elements): void {
-  writeEachEntry(writer, stamps, elements, ({ store }) => writeKept(writer, stamps, store));
+  writeEachEntry(writer, stamps, elements, ({ store }) => writeItems(writer, stamps, store));
 }
 
 /** Reads the elements of a set. `count` is their number, if the bytes do not begin with it. */
-export function readElements(reader: Reader, stamps: StampUnpacker, place: Place, count?: number): Elements {
-  return readEntries(reader, stamps, place, (_name, within) => readKept(reader, stamps, within, (dot) => dot), count);
+export function readElements(reader: Reader, stamps: StampUnpacker, place: EnclosingContexts, count?: number): Elements {
+  return readEntries(reader, stamps, place, (_name, within) => readItems(reader, stamps, within, (dot) => dot), count);
 }
 
 /** Skips the dots of one element, and returns their size. */
@@ -165,14 +165,14 @@ export function skimElement(reader: PartialReader): number {
 
 /** The names of the elements that an edit concerns, ascending, none twice. */
 function namesOfEdit({ add, remove }: EditSet): string[] {
-  return [...new Set([...add, ...remove].map(nameOf))].sort();
+  return [...new Set([...add, ...remove].map(entryNameOf))].sort();
 }
 
 export type TextSet = Causal<Elements>;
 
 const TAG = 4;
 const BOTTOM: TextSet = { context: EMPTY_CONTEXT, store: [] };
-const ELEMENTS: Stores<Elements> = {
+const ELEMENTS: DotStoreKind<Elements> = {
   empty: BOTTOM.store,
   join: joinElements,
   rename: renameElements,
@@ -196,7 +196,7 @@ function mutate(state: TextSet, change: Change): TextSet {
   const seen = isEmptyContext(context) ? state.context : context;
   if (op.kind !== "edit-set") return changeCausal(ELEMENTS, state, stamp, seen, BOTTOM.store);
   // The removals are in the entries of `edit`: the client's context must not remove other elements.
-  const edit = editOfElements(op, state.store, { ...change, dot: stamp, held: state.context, seen });
+  const edit = deltaOfElements(op, state.store, { ...change, dot: stamp, held: state.context, seen });
   return changeCausal(ELEMENTS, state, stamp, EMPTY_CONTEXT, edit);
 }
 
@@ -211,12 +211,12 @@ function refusal(
   elsewhereBytes = 0,
 ): OpRefusal | undefined {
   if (op.kind !== "edit-set") return undefined;
-  return refusalOfEdit(op, store, limits, { elsewhereBytes, isNamed: id !== undefined });
+  return refusalOfEdit(op, store, limits, { elsewhereBytes, hasId: id !== undefined });
 }
 
 function view(state: TextSet): View {
   const { store } = state;
-  const context = seenShown(ELEMENTS, state);
+  const context = contextAfterRead(ELEMENTS, state);
   if (areNone(store)) return { contents: [], context };
   return {
     contents: [{ contentType: "application/json", value: utf8(`{"value":${jsonOfElements(store)}}`) }],
@@ -241,7 +241,7 @@ export const set: Lattice<TextSet> = {
   mutate,
   // The reply to an edit has the new set.
   seenBy: (after, change) =>
-    change.op.kind === "edit-set" ? seenEdited(ELEMENTS, after, change) : seenUnshown(ELEMENTS, after, change),
+    change.op.kind === "edit-set" ? contextAfterShownChange(ELEMENTS, after, change) : contextAfterUnshownChange(ELEMENTS, after, change),
   view,
   isDead: (state) => state !== BOTTOM && areNone(state.store),
   lastStamp: (state) => lastStampOf(seenIn(state)),

@@ -28,12 +28,12 @@ import {
   mergeCausal,
   renameCausal,
   renameItem,
-  type Stores,
-  seenShown,
-  seenUnshown,
+  type DotStoreKind,
+  contextAfterRead,
+  contextAfterUnshownChange,
   unseenItems,
 } from "./dot-store.js";
-import { causalEncoding, readKept, writeKept } from "./encoding.js";
+import { causalEncoding, readItems, writeItems } from "./encoding.js";
 import type { GrowthLimits, Lattice, View } from "./lattice.js";
 import type { Change, OpRefusal, Put } from "./operation.js";
 import type { Stamp } from "./stamp.js";
@@ -54,7 +54,7 @@ const NEVER_EXPIRES = 0;
 const EXPIRES = 1;
 const BOTTOM: Siblings = { context: EMPTY_CONTEXT, store: [] };
 
-const VALUES: Stores<readonly Sibling[]> = {
+const VALUES: DotStoreKind<readonly Sibling[]> = {
   empty: BOTTOM.store,
   join: (a, b, contexts) => joinItems(a, b, contexts, pick),
   rename: renameItem,
@@ -76,8 +76,8 @@ function supersededBy({ context: present, store }: Siblings, { op, context, expi
 
 function mutate(state: Siblings, change: Change): Siblings {
   const { op, stamp } = change;
-  const brought = op.kind === "put" ? [siblingOf(op, stamp)] : [];
-  return changeCausal(VALUES, state, stamp, supersededBy(state, change), brought);
+  const delta = op.kind === "put" ? [siblingOf(op, stamp)] : [];
+  return changeCausal(VALUES, state, stamp, supersededBy(state, change), delta);
 }
 
 function siblingOf({ contentType, value, expiresAtMs }: Put, { timeUs, actor }: Stamp): Sibling {
@@ -107,7 +107,7 @@ function view(state: Siblings, nowMs: number): View {
   const contents = alive.map(({ contentType, value, expiresAtMs }) =>
     expiresAtMs === undefined ? { contentType, value } : { contentType, value, expiresAtMs },
   );
-  return { contents, context: seenShown(VALUES, state) };
+  return { contents, context: contextAfterRead(VALUES, state) };
 }
 
 /**
@@ -145,13 +145,13 @@ export const siblings: Lattice<Siblings> = {
   isRepeatable: ({ kind }, context) => kind === "put" || !isEmptyContext(context),
   refusal,
   mutate,
-  seenBy: (after, change) => seenUnshown(VALUES, after, change),
+  seenBy: (after, change) => contextAfterUnshownChange(VALUES, after, change),
   view,
   isDead: (state, nowMs) => state !== BOTTOM && !state.store.some((sibling) => isAlive(sibling, nowMs)),
   lastStamp: ({ context }) => lastStampOf(context),
   ...causalEncoding(TAG, "siblings", VALUES, {
-    write: (writer, stamps, store) => writeKept(writer, stamps, store, (sibling) => writer.raw(contentOf(sibling))),
-    read: (reader, stamps, place) => readKept(reader, stamps, place, (dot) => readSibling(reader, dot)),
+    write: (writer, stamps, store) => writeItems(writer, stamps, store, (sibling) => writer.raw(contentOf(sibling))),
+    read: (reader, stamps, place) => readItems(reader, stamps, place, (dot) => readSibling(reader, dot)),
   }),
   rename: (state, renaming) => renameCausal(VALUES, state, renaming),
   seenIn: ({ context }) => context,

@@ -45,7 +45,7 @@ export class LiveConfig {
     this.state = state;
     this.fileBuckets = placedBuckets(this.file, this.first, state);
     const all = allBuckets(this.fileBuckets, state);
-    const { buckets, defaults } = replicatedAs(topology[PHASES[topology.phase].asked] as Layout, all);
+    const { buckets, defaults } = replicatedAs(topology[PHASES[topology.phase].reads] as Layout, all);
     this.defaults = defaults;
     for (const [name, bucket] of buckets) this.buckets.set(name, bucket);
     const placements = [...all].map(([name, { placement }]) => [name, placement] as const);

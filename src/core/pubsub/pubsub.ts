@@ -14,7 +14,7 @@ import type { MessageOf } from "../rpc/messages.js";
 import type { Rpc } from "../rpc/rpc.js";
 import type { Turn } from "../turn.js";
 
-export interface Published {
+export interface PublishedMessage {
   readonly channel: string;
   readonly bytes: Uint8Array;
 }
@@ -26,7 +26,7 @@ export interface Topic {
 }
 
 export interface Subscriber {
-  onMessage(message: Published): void;
+  onMessage(message: PublishedMessage): void;
   /** Called when messages of any channel may have been missed. */
   onGap?(): void;
 }
@@ -83,7 +83,7 @@ export class PubSub {
   private readonly session: number;
   private sequence = 0;
   /** The last request of each peer. */
-  private readonly heard = new Map<NodeId, Pick<Publish, "session" | "sequence">>();
+  private readonly lastRequests = new Map<NodeId, Pick<Publish, "session" | "sequence">>();
   /** Peers that may have missed a request, and will be told the sequence. */
   private readonly reminders = new Map<NodeId, Cancel>();
 
@@ -92,7 +92,7 @@ export class PubSub {
   }
 
   /** Sends messages to all nodes. `done` is called exactly once: when all have answered, or after `publishWaitMs`. */
-  publish(messages: readonly Published[], done: (outcome: PublishOutcome) => void): void {
+  publish(messages: readonly PublishedMessage[], done: (outcome: PublishOutcome) => void): void {
     this.parts.turn.run(() => {
       this.parts.turn.world.meter.count("murmur_published_total", undefined, messages.length);
       this.broadcast(messages, false, done);
@@ -125,10 +125,10 @@ export class PubSub {
     }
     const all = byName.get(name) ?? new Set();
     byName.set(name, all.add(subscriber));
-    this.note(1);
+    this.countSubscriptions(1);
     return () => {
       if (!all.delete(subscriber)) return;
-      this.note(-1);
+      this.countSubscriptions(-1);
       if (all.size > 0) return;
       byName.delete(name);
       this.patternBytes -= bytes;
@@ -141,10 +141,10 @@ export class PubSub {
   }
 
   onRequest(from: NodeId, { session, sequence, isDirect, messages }: Publish): MessageOf<"publish-reply"> {
-    const last = this.heard.get(from);
+    const last = this.lastRequests.get(from);
     const known = last?.session === session ? last.sequence : 0;
     if (sequence <= known) return { kind: "publish-reply", receivers: [] };
-    this.heard.set(from, { session, sequence });
+    this.lastRequests.set(from, { session, sequence });
     if (sequence > known + 1 || messages.length === 0) this.onGap();
     return { kind: "publish-reply", receivers: messages.map((message) => this.deliver(message, isDirect)) };
   }
@@ -172,7 +172,7 @@ export class PubSub {
     for (const cancel of this.reminders.values()) cancel();
   }
 
-  private broadcast(messages: readonly Published[], isDirect: boolean, done: (outcome: PublishOutcome) => void): void {
+  private broadcast(messages: readonly PublishedMessage[], isDirect: boolean, done: (outcome: PublishOutcome) => void): void {
     const { turn, limits, others, isAlive } = this.parts;
     const receivers = messages.map((message) => this.deliver(message, isDirect));
     const unreached = new Set(others);
@@ -200,7 +200,7 @@ export class PubSub {
   /** Sends messages to one peer. `onAnswer` gets undefined if the peer may not have got the request. */
   private send(
     peer: NodeId,
-    messages: readonly Published[],
+    messages: readonly PublishedMessage[],
     isDirect: boolean,
     onAnswer: (receivers: readonly number[] | undefined) => void,
   ): void {
@@ -225,7 +225,7 @@ export class PubSub {
   }
 
   /** Delivers a message to this node's subscribers after the turn, and returns how many subscriptions it matches. */
-  private deliver(message: Published, isDirect: boolean): number {
+  private deliver(message: PublishedMessage, isDirect: boolean): number {
     const { channel, pattern, inbox } = this.subscribers;
     if (isDirect && message.channel.startsWith(COUNTING)) {
       return channel.get(message.channel.slice(COUNTING.length))?.size ?? 0;
@@ -240,7 +240,7 @@ export class PubSub {
     return matched.length;
   }
 
-  private note(change: number): void {
+  private countSubscriptions(change: number): void {
     this.subscriptions += change;
     this.parts.turn.world.meter.gauge("murmur_subscriptions", this.subscriptions);
   }

@@ -21,7 +21,7 @@ import type { Acceptor } from "../replica/acceptor.js";
 import type { Met } from "../replica/readiness.js";
 import { isRow, partitionOfRow, placementOfRow } from "../replica/rows.js";
 import { ownersIn } from "../ring/layout.js";
-import type { Ring, Shared } from "../ring/ring.js";
+import type { Ring, PartitionSet } from "../ring/ring.js";
 
 export interface CopyingParts extends SyncParts {
   readonly sync: Pick<Sync, "run">;
@@ -34,7 +34,7 @@ export interface CopyingParts extends SyncParts {
 const FLAWED_MAX = 3;
 
 /** The moving partitions of which this node is a new owner, also if it is an old one. */
-export function partitionsToCopy(ring: Ring): Shared {
+export function partitionsToCopy(ring: Ring): PartitionSet {
   const { new: coming } = ring.topology;
   return partitionsWhere(
     ring,
@@ -48,7 +48,7 @@ export function partitionsToCopy(ring: Ring): Shared {
 /** The copying of one step, in one incarnation of the store. */
 export class Copying {
   private readonly step: number;
-  private readonly wanted: Shared;
+  private readonly wanted: PartitionSet;
   /** The other old owners, with the next to be met first. */
   private readonly sources: NodeId[];
   /** Those with which a session was complete, or `FLAWED_MAX` have compared all but some rows. */
@@ -67,7 +67,7 @@ export class Copying {
     this.step = ring.step;
     this.wanted = partitionsToCopy(ring);
     this.met = this.wanted.byPlacement.map(() => new Map());
-    const owners = new Set(this.wanted.all.flatMap(([placement, partition]) => ring.askedOf(placement, partition)));
+    const owners = new Set(this.wanted.all.flatMap(([placement, partition]) => ring.readOwnersOf(placement, partition)));
     owners.delete(ring.self);
     this.sources = shuffled(random, [...owners]);
   }
@@ -105,7 +105,7 @@ export class Copying {
   private needs(source: NodeId, placement: number, partition: number): boolean {
     const { ring, readiness } = this.parts;
     if (!this.wanted.byPlacement[placement]?.has(partition)) return false;
-    if (!ring.askedOf(placement, partition).includes(source)) return false;
+    if (!ring.readOwnersOf(placement, partition).includes(source)) return false;
     if (!this.tried.has(source)) return true;
     return !readiness.hasCopied(placement, partition) && !this.metIn(placement, partition).ready.has(source);
   }
@@ -148,7 +148,7 @@ export class Copying {
   /** Page by page. `onDone` gets whether the source remembers all its promises, or undefined after a failure. */
   private copyRecords(
     source: NodeId,
-    partitions: Shared,
+    partitions: PartitionSet,
     from: Uint8Array,
     onDone: (isMember: boolean | undefined) => void,
   ): void {
@@ -174,7 +174,7 @@ export class Copying {
     const { ring, readiness } = this.parts;
     if (readiness.hasCopied(placement, partition)) return;
     const met = this.metIn(placement, partition);
-    const isOldOwner = ring.askedOf(placement, partition).includes(ring.self);
+    const isOldOwner = ring.readOwnersOf(placement, partition).includes(ring.self);
     if (isOldOwner && readiness.has(placement, partition)) met.ready.add(ring.self);
     if (readiness.isCovered(placement, partition, met)) readiness.markCopied(placement, partition);
   }

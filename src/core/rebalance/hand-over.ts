@@ -20,14 +20,14 @@ import type { HybridClock } from "../replica/hybrid-clock.js";
 import { countOf } from "../replica/merkle/leaves.js";
 import { isSoundRecord, partitionBounds } from "../replica/rows.js";
 import { readSlice } from "../replica/slice.js";
-import type { Shared } from "../ring/ring.js";
+import type { PartitionSet } from "../ring/ring.js";
 
 export interface HandOverParts extends SyncParts {
   readonly sync: Pick<Sync, "run">;
   readonly hybridClock: Pick<HybridClock, "advance">;
 }
 
-type Partition = Shared["all"][number];
+type Partition = PartitionSet["all"][number];
 
 /** Whether a partition has rows or records of agreements. */
 export function isStored(storage: Storage, partitions: number, [placement, partition]: Partition): boolean {
@@ -48,7 +48,7 @@ export class HandOver {
 
   constructor(
     private readonly parts: HandOverParts,
-    partitions: Shared,
+    partitions: PartitionSet,
     /** Whether the node has stopped or gone on to another step, in which it may own the partitions again. */
     private readonly isOver: () => boolean,
   ) {
@@ -68,7 +68,7 @@ export class HandOver {
     const partitions = partitionsWhere(
       ring,
       (placement, partition) =>
-        this.left[placement]?.has(partition) === true && ring.askedOf(placement, partition).includes(peer),
+        this.left[placement]?.has(partition) === true && ring.readOwnersOf(placement, partition).includes(peer),
     );
     const synced: Partition[] = [];
     const onSynced = (placement: number, partition: number) => void synced.push([placement, partition]);
@@ -85,7 +85,7 @@ export class HandOver {
     const isNear = (node: NodeId) => ring.datacenterOf(node) === ring.datacenterOf(ring.self);
     const candidates = this.left.flatMap((numbers, placement) =>
       [...numbers].flatMap((partition) => {
-        const up = ring.askedOf(placement, partition).filter(isAlive);
+        const up = ring.readOwnersOf(placement, partition).filter(isAlive);
         return up.some(isNear) ? up.filter(isNear) : up;
       }),
     );

@@ -16,7 +16,7 @@ import { ALL_AGREEMENTS } from "../replica/acceptor.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import { positionAfter } from "../replica/rows.js";
 import { ownersIn } from "../ring/layout.js";
-import type { Shared } from "../ring/ring.js";
+import type { PartitionSet } from "../ring/ring.js";
 import { FIRST_STEP, type Progress } from "../ring/topology.js";
 import { Copying, type CopyingParts, partitionsToCopy } from "./copying.js";
 import { HandOver, type HandOverParts, isStored } from "./hand-over.js";
@@ -36,8 +36,8 @@ type MovesParts = CopyingParts &
 interface Work {
   readonly step: number;
   readonly actor: Actor;
-  readonly old: Shared;
-  readonly toCopy: Shared;
+  readonly old: PartitionSet;
+  readonly toCopy: PartitionSet;
   /** What was left in the partitions that this node gains. */
   readonly stale: HandOver;
   readonly lost: HandOver;
@@ -96,7 +96,7 @@ export class Moves {
       const unreadyOld = Math.max(unknown, readiness.rebuilding);
       return { step: ring.step - unknown, unreadyOld, unreadyNew: unknown, undropped: unknown, ...facts };
     }
-    const lacking = ({ all }: Shared, has: "has" | "hasCopied") =>
+    const lacking = ({ all }: PartitionSet, has: "has" | "hasCopied") =>
       missesPromises()
         ? all.length
         : all.filter(([placement, partition]) => !readiness[has](placement, partition)).length;
@@ -224,14 +224,14 @@ export class Moves {
     };
   }
 
-  private staleNow(): Shared {
+  private staleNow(): PartitionSet {
     const { readiness } = this.parts;
     return this.storedWhere(
       (placement, partition) => !readiness.isEmptied && readiness.isNewcomer(placement, partition),
     );
   }
 
-  private storedWhere(isWanted: (placement: number, partition: number) => boolean): Shared {
+  private storedWhere(isWanted: (placement: number, partition: number) => boolean): PartitionSet {
     const { ring, storage } = this.parts;
     return partitionsWhere(
       ring,

@@ -243,7 +243,7 @@ export class AgreementJoin {
     const { ring, readiness } = this.parts;
     if (!isRow(row) || !ownsAt(ring, row)) return true;
     const [placement, partition] = [placementOfRow(row), partitionOfRow(row, ring.partitions)];
-    const isSole = ring.askedOf(placement, partition).every((owner) => owner === ring.self);
+    const isSole = ring.readOwnersOf(placement, partition).every((owner) => owner === ring.self);
     return !isSole && readiness.isCovered(placement, partition, { synced: NOBODY, ready: this.ready });
   }
 

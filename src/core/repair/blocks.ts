@@ -20,7 +20,7 @@ import type { Replica } from "../replica/replica.js";
 import { bucketOfRow, digestOfRecord, partitionOfRow, rowBounds, TOKEN_BITS, tokenOfRow } from "../replica/rows.js";
 import { readSlice, SCAN_COST_ROWS, type Slice } from "../replica/slice.js";
 import type { Tombstones } from "../replica/tombstones.js";
-import type { Ring, Shared } from "../ring/ring.js";
+import type { Ring, PartitionSet } from "../ring/ring.js";
 import type { BlockSum, ListedRow, SummedBlock, TokenBlock } from "../rpc/messages.js";
 import type { Rpc } from "../rpc/rpc.js";
 import type { DiskNewsExchange } from "./disk-news.js";
@@ -132,7 +132,7 @@ export class Blocks {
 
   constructor(
     private readonly parts: SyncParts,
-    compared: Shared,
+    compared: PartitionSet,
   ) {
     this.shared = compared.byPlacement;
   }

@@ -20,7 +20,7 @@ import { equalBytes } from "../../util/bytes.js";
 import type { NodeId } from "../ports.js";
 import { isReadyIn } from "../replica/readiness.js";
 import { bucketOfRow, partitionOfRow, placementOfRow, TOKEN_BITS } from "../replica/rows.js";
-import type { Shared } from "../ring/ring.js";
+import type { PartitionSet } from "../ring/ring.js";
 import type {
   BlockAnswer,
   BlockSum,
@@ -70,7 +70,7 @@ export interface Move {
   readonly kind: "copy" | "hand-over";
   /** The step of the topology for which the partitions were chosen. */
   readonly step: number;
-  readonly partitions: Shared;
+  readonly partitions: PartitionSet;
   /** Called for each partition that is in sync. */
   onSynced(placement: number, partition: number, isPeerReady: boolean): void;
   onPulled?(bytes: number): void;
@@ -107,8 +107,8 @@ export class Session {
   private readonly transfer: Transfer;
   /** Blocks to compare, the lowest on top. */
   private readonly stack: PendingBlock[] = [];
-  private readonly partitions: Shared;
-  private readonly shared: Shared["all"];
+  private readonly partitions: PartitionSet;
+  private readonly shared: PartitionSet["all"];
   /** The session ends when this node goes on to another step. */
   private readonly step: number;
   private readonly scope: SyncScope | undefined;

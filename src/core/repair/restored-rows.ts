@@ -93,7 +93,7 @@ export class RestoredRows {
   private doOthersDecide(row: Uint8Array): boolean | undefined {
     const { owners, reportOf } = this.parts;
     const [placement, partition] = this.placeOf(row);
-    const others = owners.askedOf(placement, partition).filter((owner) => owner !== owners.self);
+    const others = owners.readOwnersOf(placement, partition).filter((owner) => owner !== owners.self);
     const ready = others.filter((owner) => isReadyIn(reportOf(owner), placement, partition));
     if (this.doCover(row, new Set(ready))) return true;
     return others.some((owner) => reportOf(owner) === undefined) ? undefined : false;

@@ -24,7 +24,7 @@ export function readOthers(
   timeoutMs: number,
   onAnswers: (answers: ReadonlyMap<NodeId, RowAnswer>, ready: Set<NodeId>) => void,
 ): void {
-  const owners = ring.askedOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
+  const owners = ring.readOwnersOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
   const others = owners.filter((owner) => owner !== ring.self);
   const answers = new Map<NodeId, RowAnswer>();
   const ready = new Set<NodeId>();

@@ -11,11 +11,11 @@ import type { NodeId } from "../ports.js";
 import { placementsOf } from "../replica/merkle/leaves.js";
 import type { Merkle } from "../replica/merkle/tree.js";
 import { mustBeReady } from "../replica/readiness.js";
-import type { Ring, Shared } from "../ring/ring.js";
+import type { Ring, PartitionSet } from "../ring/ring.js";
 import { FIRST_STEP } from "../ring/topology.js";
 import type { SyncScope } from "../rpc/messages.js";
 
-export function partitionsWhere(ring: Ring, isWanted: (placement: number, partition: number) => boolean): Shared {
+export function partitionsWhere(ring: Ring, isWanted: (placement: number, partition: number) => boolean): PartitionSet {
   const numbers = Array.from({ length: ring.partitions }, (_, partition) => partition);
   const wanted = placementsOf(ring).map((placement) => numbers.filter((partition) => isWanted(placement, partition)));
   return {
@@ -25,17 +25,17 @@ export function partitionsWhere(ring: Ring, isWanted: (placement: number, partit
 }
 
 /** What anti-entropy compares with a peer. Newcomers are left out: each fetches its rows once, in copying.ts. */
-export function usualPartitions(ring: Ring, peer: NodeId): Shared {
+export function usualPartitions(ring: Ring, peer: NodeId): PartitionSet {
   if (ring.topology.phase === "stable") return ring.sharedWith(peer);
   return partitionsWhere(
     ring,
     (placement, partition) =>
-      ring.askedOf(placement, partition).includes(peer) && mustBeReady(ring, placement, partition),
+      ring.readOwnersOf(placement, partition).includes(peer) && mustBeReady(ring, placement, partition),
   );
 }
 
 /** Undefined: the layout has never changed, and the peer may be of a release that knows no scope. */
-export function scopeOf(ring: Ring, peer: NodeId, compared: Shared): SyncScope | undefined {
+export function scopeOf(ring: Ring, peer: NodeId, compared: PartitionSet): SyncScope | undefined {
   const { step } = ring;
   if (compared === ring.sharedWith(peer)) return step === FIRST_STEP ? undefined : { step, partitions: [] };
   const partitions = compared.byPlacement.map((numbers) => {
@@ -51,11 +51,11 @@ export function isAtSameStep(ring: Ring, scope: SyncScope | undefined): boolean 
 }
 
 /** The partitions that a peer compares. */
-export function partitionsIn(ring: Ring, peer: NodeId, scope: SyncScope | undefined): Shared {
+export function partitionsIn(ring: Ring, peer: NodeId, scope: SyncScope | undefined): PartitionSet {
   if (scope === undefined || scope.partitions.length === 0) return ring.sharedWith(peer);
   return partitionsWhere(ring, (placement, partition) => hasBit(scope.partitions[placement] ?? NO_BYTES, partition));
 }
 
-export function digestOfPartitions(merkle: Merkle, { byPlacement }: Shared): Uint8Array {
+export function digestOfPartitions(merkle: Merkle, { byPlacement }: PartitionSet): Uint8Array {
   return merkle.digestOf((placement, partition) => byPlacement[placement]?.has(partition) === true);
 }

@@ -24,7 +24,7 @@ import type { Actor } from "../crdt/stamp.js";
 import type { Cancel, NodeId, World, Write } from "../ports.js";
 import { ownersIn } from "../ring/layout.js";
 import type { Ring } from "../ring/ring.js";
-import { askedLayout, PHASES, type Topology } from "../ring/topology.js";
+import { layoutForReads, PHASES, type Topology } from "../ring/topology.js";
 import { type EmptyDisk, READINESS_KEY } from "./empty-disk.js";
 import type { HybridClock } from "./hybrid-clock.js";
 import { readBitmaps, writeBitmaps } from "./lost-data.js";
@@ -46,7 +46,7 @@ export interface Owners {
 }
 
 /** The same, with the change of the layout that may be under way. */
-export type ChangingOwners = Owners & Pick<Ring, "topology" | "askedOf" | "isMoving">;
+export type ChangingOwners = Owners & Pick<Ring, "topology" | "readOwnersOf" | "isMoving">;
 
 /** Whether the layout makes a node an owner of a row or position. False for a placement that does not exist. */
 export function ownsAt(owners: Owners, row: Uint8Array, node = owners.self): boolean {
@@ -129,7 +129,7 @@ export class Readiness {
     const { self, topology } = this.owners;
     if (topology.new === undefined || this.areNewAsked) return false;
     const isIn = (owners: readonly NodeId[]) => owners.includes(self);
-    return isIn(ownersIn(topology.new, placement, partition)) && !isIn(this.owners.askedOf(placement, partition));
+    return isIn(ownersIn(topology.new, placement, partition)) && !isIn(this.owners.readOwnersOf(placement, partition));
   }
 
   /** Whether the partitions that this node gains have no rows from an earlier time. */
@@ -256,7 +256,7 @@ export class Readiness {
   /** Whether these other replicas together have everything that this one ever acknowledged. */
   isCovered(placement: number, partition: number, progress: Met): boolean {
     const { self } = this.owners;
-    const owners = this.owners.askedOf(placement, partition);
+    const owners = this.owners.readOwnersOf(placement, partition);
     if (owners.every((owner) => owner === self || progress.synced.has(owner))) return true;
     return this.doReadyCover(placement, partition, progress);
   }
@@ -264,7 +264,7 @@ export class Readiness {
   /** The same, counting only the ready ones. */
   private doReadyCover(placement: number, partition: number, progress: Met): boolean {
     const { self } = this.owners;
-    const owners = this.owners.askedOf(placement, partition);
+    const owners = this.owners.readOwnersOf(placement, partition);
     const home = this.owners.datacenterOf(self);
     const homeOwners = owners.filter((owner) => this.owners.datacenterOf(owner) === home);
     const covers = (group: readonly NodeId[], unable: readonly NodeId[]) => {
@@ -278,7 +278,7 @@ export class Readiness {
   }
 
   private get areNewAsked(): boolean {
-    return PHASES[this.owners.topology.phase].asked === "new";
+    return PHASES[this.owners.topology.phase].reads === "new";
   }
 
   /** Ends readiness where it does not hold in the present topology. This node may have skipped the steps between. */
@@ -300,14 +300,14 @@ export class Readiness {
 
   private staysReady(placement: number, partition: number, previous: Topology, before: Change): boolean {
     const isCopiedIn = ({ copied }: Change) => hasBit(copied[placement] ?? NO_BYTES, partition);
-    const asked = this.owners.askedOf(placement, partition);
+    const asked = this.owners.readOwnersOf(placement, partition);
     if (!asked.includes(this.owners.self)) return !this.isNewcomer(placement, partition) || isCopiedIn(this.change);
     if (this.areNewAsked && this.owners.isMoving(placement, partition)) return isCopiedIn(this.change);
     const hasAsked = (layout: Topology["new"]) => {
       const owners = layout === undefined ? [] : ownersIn(layout, placement, partition);
       return owners.length === asked.length && owners.every((owner) => asked.includes(owner));
     };
-    return hasAsked(askedLayout(previous)) || (hasAsked(previous.new) && isCopiedIn(before));
+    return hasAsked(layoutForReads(previous)) || (hasAsked(previous.new) && isCopiedIn(before));
   }
 
   private revoke(placement: number, partition: number): void {
@@ -316,7 +316,7 @@ export class Readiness {
 
   private grantLoneOwners(): void {
     this.forEachOwned((placement, partition) => {
-      const owners = this.owners.askedOf(placement, partition);
+      const owners = this.owners.readOwnersOf(placement, partition);
       if (owners.length === 1 && owners[0] === this.owners.self) this.grant(placement, partition, 0);
     });
   }
@@ -334,7 +334,7 @@ export class Readiness {
     setBit(this.granted[placement] as Uint8Array, partition);
     // The new owners have everything once they are asked, so a sync with them is as good as a copy.
     if (this.areNewAsked) setBit(this.change.copied[placement] as Uint8Array, partition);
-    const owners = this.owners.askedOf(placement, partition).length;
+    const owners = this.owners.readOwnersOf(placement, partition).length;
     if (this.disk.isEmpty) this.disk.onReady(placement, partition, owners, 1 + othersEmpty);
     // One commit serves all partitions that become ready in this turn, because its record is made after the turn.
     this.schedulePersist(0);
@@ -378,7 +378,7 @@ export class Readiness {
 /** Whether this node's answers in a partition count only if it is ready: it is asked, or old owners still must hold. */
 export function mustBeReady(owners: ChangingOwners, placement: number, partition: number): boolean {
   const { self, topology } = owners;
-  if (owners.askedOf(placement, partition).includes(self)) return true;
+  if (owners.readOwnersOf(placement, partition).includes(self)) return true;
   return topology.phase !== "write-new" && ownersIn(topology.old, placement, partition).includes(self);
 }
 
@@ -511,7 +511,7 @@ export function rebuildingText({ readiness, owners, isAlive, readyPartitionsOf }
     owned += partitions.length;
     for (const partition of partitions) {
       if (readiness.has(placement, partition)) continue;
-      const others = owners.askedOf(placement, partition).filter((node) => node !== owners.self);
+      const others = owners.readOwnersOf(placement, partition).filter((node) => node !== owners.self);
       const synced = new Set(others.filter(isAlive));
       const ready = new Set([...synced].filter((node) => isReadyIn(readyPartitionsOf(node), placement, partition)));
       if (readiness.isCovered(placement, partition, { synced, ready })) continue;

@@ -16,7 +16,7 @@ import { below, type Random, shuffled } from "../../util/seeded-random.js";
 import type { Group } from "./placement.js";
 
 /** The owners of each partition, as indexes of members. */
-export type OwnerRows = readonly (readonly number[])[];
+export type OwnerTable = readonly (readonly number[])[];
 
 /** The content of a slot without a member. */
 const EMPTY = -1;
@@ -109,7 +109,7 @@ export class SlotAssignment {
    * Gives the slots to the previous owners. Where the rules do not allow all of them, those furthest below their share
    * stay. `owned` is the number of partitions that each member owned; it is changed to the number that it keeps.
    */
-  keep(before: OwnerRows, shares: readonly number[], owned: number[]): void {
+  keep(before: OwnerTable, shares: readonly number[], owned: number[]): void {
     const excess = (member: number) => (owned[member] as number) - (shares[member] as number);
     for (const [partition, row] of before.entries()) {
       let slot = partition * this.group.replicas;
@@ -158,7 +158,7 @@ const CHOICES = 8;
  * above its share. A path may not cross racks twice in one partition: each step is checked against the slots as they
  * are, and two steps into the same new rack would break the rule together.
  */
-export function rebalance(slots: SlotAssignment, shares: readonly number[], before: OwnerRows, random: Random): void {
+export function rebalance(slots: SlotAssignment, shares: readonly number[], before: OwnerTable, random: Random): void {
   const rebalancing = new Rebalancing(slots, shares, before, random);
   rebalancing.fill();
   for (const member of shares.keys()) rebalancing.handOver(member, (slot, taker) => rebalancing.isFree(slot, taker));
@@ -173,7 +173,7 @@ class Rebalancing {
   private readonly slotsByMember: Set<number>[];
   private readonly empty: number[] = [];
   /** The members below their share. */
-  private readonly needy: number[] = [];
+  private readonly underloaded: number[] = [];
   /** The number of slots that each rack is below the shares of its members. */
   private readonly rackNeeds: number[];
   private turn = 0;
@@ -181,7 +181,7 @@ class Rebalancing {
   constructor(
     private readonly slots: SlotAssignment,
     private readonly shares: readonly number[],
-    private readonly before: OwnerRows,
+    private readonly before: OwnerTable,
     random: Random,
   ) {
     const { partitions, replicas, racks } = slots.group;
@@ -195,13 +195,13 @@ class Rebalancing {
         else this.slotsOf(member).add(slot);
       }
     }
-    for (const member of shares.keys()) if (this.excess(member) < 0) this.needy.push(member);
+    for (const member of shares.keys()) if (this.excess(member) < 0) this.underloaded.push(member);
     this.rackNeeds = racks.map((rack) => rack.reduce((needs, member) => needs - this.excess(member), 0));
   }
 
   fill(): void {
     for (const slot of this.empty) {
-      const taker = this.needyFor(slot) ?? this.slotsByMember.findIndex((_, member) => this.slots.fits(slot, member));
+      const taker = this.takerFor(slot) ?? this.slotsByMember.findIndex((_, member) => this.slots.fits(slot, member));
       assert(taker >= 0, "a partition has no more replicas than there are members");
       this.give(slot, taker);
     }
@@ -218,7 +218,7 @@ class Rebalancing {
     if (this.excess(member) <= 0) return;
     for (const slot of this.newestFirst(member)) {
       if (this.excess(member) === 0) return;
-      const taker = this.needyFor(slot, (needy) => may(slot, needy));
+      const taker = this.takerFor(slot, (underloaded) => may(slot, underloaded));
       if (taker !== undefined) this.give(slot, taker);
     }
   }
@@ -238,7 +238,7 @@ class Rebalancing {
     while (frontier.length > 0) {
       for (const from of frontier) {
         for (const slot of this.newestFirst(from.member)) {
-          const taker = this.needyFor(slot, (member) => this.mayStep(from, slot, member));
+          const taker = this.takerFor(slot, (member) => this.mayStep(from, slot, member));
           if (taker !== undefined) return { member: taker, slot, from };
         }
         frontier.push(...this.stepsFrom(from, reached, (slot, member) => this.isFree(slot, member)));
@@ -312,12 +312,12 @@ class Rebalancing {
   /**
    * Chooses among the next few members below their share that fit the slot: the one in the rack that is furthest below.
    */
-  private needyFor(slot: number, may: (member: number) => boolean = () => true): number | undefined {
+  private takerFor(slot: number, may: (member: number) => boolean = () => true): number | undefined {
     let best: number | undefined;
     let choices = 0;
-    for (let tried = this.needy.length; tried > 0 && choices < CHOICES; tried--) {
-      this.turn = (this.turn + 1) % this.needy.length;
-      const member = this.needy[this.turn] as number;
+    for (let tried = this.underloaded.length; tried > 0 && choices < CHOICES; tried--) {
+      this.turn = (this.turn + 1) % this.underloaded.length;
+      const member = this.underloaded[this.turn] as number;
       if (!this.slots.fits(slot, member) || !may(member)) continue;
       choices++;
       if (best === undefined || this.rackNeed(member) > this.rackNeed(best)) best = member;
@@ -335,8 +335,8 @@ class Rebalancing {
     this.slots.take(slot, taker);
     this.slotsOf(taker).add(slot);
     this.rackNeeds[rackOf[taker] as number] = this.rackNeed(taker) - 1;
-    const index = this.excess(taker) < 0 ? -1 : this.needy.indexOf(taker);
-    if (index >= 0) this.needy.splice(index, 1);
+    const index = this.excess(taker) < 0 ? -1 : this.underloaded.indexOf(taker);
+    if (index >= 0) this.underloaded.splice(index, 1);
   }
 
   private newestFirst(member: number): number[] {

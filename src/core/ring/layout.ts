@@ -16,10 +16,10 @@
 
 import { asBuffer, MalformedBytes, textOf, utf8 } from "../../util/bytes.js";
 import { hash128 } from "../../util/hash.js";
-import { ChanceOfSeed } from "../../util/seeded-random.js";
+import { SplitMix32 } from "../../util/seeded-random.js";
 import type { Replication } from "../config/cluster.js";
 import type { NodeId } from "../ports.js";
-import type { OwnerRows } from "./assignment.js";
+import type { OwnerTable } from "./assignment.js";
 import { byDatacenter, inPreferenceOrder, place, refusalOfReplication } from "./placement.js";
 
 export interface LayoutMember {
@@ -84,9 +84,9 @@ export function changeLayout(previous: Layout | undefined, spec: LayoutSpec): La
   const { placements } = spec;
   const refusal = refusalOf(previous, { partitions: spec.partitions, members, placements });
   if (refusal !== undefined) return { refusal };
-  const random = new ChanceOfSeed(previous?.version ?? 0);
+  const random = new SplitMix32(previous?.version ?? 0);
   const owners = placements.map(({ replication }, number) => {
-    const before = rowsOf(members, previous?.owners[number]);
+    const before = ownerTableOf(members, previous?.owners[number]);
     const placed = place(members, replication, spec.partitions, before, random);
     const rows = inPreferenceOrder(placed, members.length, before, random);
     return rows.map((row) => row.map((member) => members[member]?.id as NodeId));
@@ -159,7 +159,7 @@ type Form = readonly [
   partitions: number,
   members: readonly (readonly [id: NodeId, datacenter: string, rack: string, capacity: number])[],
   placements: readonly (number | readonly (readonly [datacenter: string, replicas: number])[])[],
-  owners: readonly OwnerRows[],
+  owners: readonly OwnerTable[],
 ];
 
 function formOf({ partitions, members, placements, owners }: Omit<Layout, "version" | "digest">): Form {
@@ -185,10 +185,10 @@ function parsedArray(bytes: Uint8Array): unknown[] {
 }
 
 /** Previous owners as indexes of members, without members that have left. */
-function rowsOf(
+function ownerTableOf(
   members: readonly LayoutMember[],
   owners: readonly (readonly NodeId[])[] | undefined,
-): OwnerRows | undefined {
+): OwnerTable | undefined {
   const numbers = numbersOf(members);
   return owners?.map((row) => row.flatMap((id) => numbers.get(id) ?? []));
 }

@@ -14,7 +14,7 @@
 import { assert } from "../../util/assert.js";
 import { type Random, shuffled } from "../../util/seeded-random.js";
 import type { Replication } from "../config/cluster.js";
-import { type OwnerRows, rebalance, SlotAssignment } from "./assignment.js";
+import { type OwnerTable, rebalance, SlotAssignment } from "./assignment.js";
 
 /**
  * The members among which the replicas of every partition are distributed: those of a cluster, or of one datacenter.
@@ -162,7 +162,7 @@ export function place(
   members: readonly Located[],
   replication: Replication,
   partitions: number,
-  previous: OwnerRows | undefined,
+  previous: OwnerTable | undefined,
   random: Random,
 ): number[][] {
   const owners = Array.from({ length: partitions }, (): number[] => []);
@@ -202,7 +202,7 @@ function groupOf(members: readonly Located[], replicas: number, partitions: numb
   return { partitions, replicas, capacities: members.map((member) => member.capacity), rackOf, racks };
 }
 
-function slotsOf(group: Group, before: OwnerRows | undefined, random: Random): SlotAssignment {
+function slotsOf(group: Group, before: OwnerTable | undefined, random: Random): SlotAssignment {
   const slots = new SlotAssignment(group);
   const owned = group.capacities.map(() => 0);
   for (const row of before ?? []) for (const member of row) owned[member] = (owned[member] as number) + 1;
@@ -230,11 +230,11 @@ const LEAD_MAX = 1 + 1e-9;
  * Previous owners stay before new ones, which have yet to receive the partition, as far as that balance allows.
  */
 export function inPreferenceOrder(
-  owners: OwnerRows,
+  owners: OwnerTable,
   members: number,
-  previous: OwnerRows | undefined,
+  previous: OwnerTable | undefined,
   random: Random,
-): OwnerRows {
+): OwnerTable {
   const rows = owners.map((row, partition) => {
     const before = previous?.[partition];
     if (before === undefined) return shuffled(random, row);

@@ -34,7 +34,7 @@ export function replicationText(replication: Replication): string {
 }
 
 /** A set of partitions across all placements, in ascending order. */
-export interface Shared {
+export interface PartitionSet {
   /** The numbers of the partitions, indexed by placement. */
   readonly byPlacement: readonly ReadonlySet<number>[];
   /** The same partitions as one list. */
@@ -73,7 +73,7 @@ export class Ring {
 
   /** The layout whose owners are asked by reads. */
   get layout(): Layout {
-    return this.index.asked;
+    return this.index.forReads;
   }
 
   /** The members of both layouts, in order of ids. */
@@ -143,24 +143,24 @@ export class Ring {
   }
 
   /** The owners whose answers a read or a prepare needs. */
-  askedOf(placement: number, partition: number): readonly NodeId[] {
+  readOwnersOf(placement: number, partition: number): readonly NodeId[] {
     return ownersIn(this.layout, placement, partition);
   }
 
   /** The sets of owners in each of which a write must meet its level. The first set has the owners that reads ask. */
-  heldOf(placement: number, partition: number): readonly (readonly NodeId[])[] {
-    const asked = this.askedOf(placement, partition);
+  writeOwnerSetsOf(placement: number, partition: number): readonly (readonly NodeId[])[] {
+    const forReads = this.readOwnersOf(placement, partition);
     const { other } = this.index;
-    const isInBoth = other !== undefined && PHASES[this.present.phase].held.length > 1;
-    return isInBoth && this.isMoving(placement, partition) ? [asked, ownersIn(other, placement, partition)] : [asked];
+    const isInBoth = other !== undefined && PHASES[this.present.phase].writes.length > 1;
+    return isInBoth && this.isMoving(placement, partition) ? [forReads, ownersIn(other, placement, partition)] : [forReads];
   }
 
   /** Whether the present change gives a partition other owners. Another order of the same owners is no move. */
   isMoving(placement: number, partition: number): boolean {
-    const { asked, other } = this.index;
+    const { forReads, other } = this.index;
     if (other === undefined) return false;
     const all = this.ownersOf(placement, partition);
-    return [asked, other].some((layout) => ownersIn(layout, placement, partition).length !== all.length);
+    return [forReads, other].some((layout) => ownersIn(layout, placement, partition).length !== all.length);
   }
 
   /**
@@ -183,7 +183,7 @@ export class Ring {
   }
 
   /** The partitions that this node and a peer both own. */
-  sharedWith(peer: NodeId): Shared {
+  sharedWith(peer: NodeId): PartitionSet {
     const known = this.index.shared.get(peer);
     if (known !== undefined) return known;
     const byPlacement = this.layout.placements.map((_, placement) => {
@@ -207,7 +207,7 @@ export class Ring {
 /** What is computed once for each topology. */
 interface Index {
   /** The layout whose owners reads ask. */
-  readonly asked: Layout;
+  readonly forReads: Layout;
   /** The other layout of a running change, whose owners reads do not ask. */
   readonly other: Layout | undefined;
   readonly members: readonly LayoutMember[];
@@ -215,19 +215,19 @@ interface Index {
   readonly owners: Layout["owners"];
   /** The partitions that each node owns, indexed by placement. */
   readonly owned: ReadonlyMap<NodeId, readonly number[][]>;
-  readonly shared: Map<NodeId, Shared>;
+  readonly shared: Map<NodeId, PartitionSet>;
   readonly placementBySetting: Map<Replication, number>;
 }
 
 function indexOf(topology: Topology): Index {
-  const isNewAsked = PHASES[topology.phase].asked === "new";
-  const [asked, other] = isNewAsked ? [topology.new as Layout, topology.old] : [topology.old, topology.new];
-  const byId = new Map([...(other?.members ?? []), ...asked.members].map((member) => [member.id, member]));
+  const readsAskNew = PHASES[topology.phase].reads === "new";
+  const [forReads, other] = readsAskNew ? [topology.new as Layout, topology.old] : [topology.old, topology.new];
+  const byId = new Map([...(other?.members ?? []), ...forReads.members].map((member) => [member.id, member]));
   const members = [...byId.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
   const owners =
     other === undefined
-      ? asked.owners
-      : asked.owners.map((partitions, placement) =>
+      ? forReads.owners
+      : forReads.owners.map((partitions, placement) =>
           partitions.map((nodes, partition) => [...new Set([...nodes, ...ownersIn(other, placement, partition)])]),
         );
   const owned = new Map(members.map(({ id }) => [id, owners.map((): number[] => [])]));
@@ -237,5 +237,5 @@ function indexOf(topology: Topology): Index {
     }
   }
   const datacenters = new Map(members.map(({ id, datacenter }) => [id, datacenter]));
-  return { asked, other, members, datacenters, owners, owned, shared: new Map(), placementBySetting: new Map() };
+  return { forReads, other, members, datacenters, owners, owned, shared: new Map(), placementBySetting: new Map() };
 }

@@ -22,13 +22,13 @@ import { replicationText } from "./ring.js";
 /** The properties of a member that an edit changes. One that is undefined stays as it is. */
 export type Traits = { readonly [Name in "rack" | "datacenter" | "capacity"]?: LayoutMember[Name] | undefined };
 
-export type Edit =
+export type LayoutEdit =
   | { readonly kind: "add"; readonly member: LayoutMember }
   | { readonly kind: "remove"; readonly id: NodeId }
   | { readonly kind: "set"; readonly id: NodeId; readonly traits: Traits }
   | { readonly kind: "replicate"; readonly placement: number; readonly replication: Replication };
 
-export function edited(spec: LayoutSpec, edits: readonly Edit[]): LayoutSpec | LayoutRefusal {
+export function applyLayoutEdits(spec: LayoutSpec, edits: readonly LayoutEdit[]): LayoutSpec | LayoutRefusal {
   let { members, placements } = spec;
   for (const edit of edits) {
     if (edit.kind === "replicate") {
@@ -68,13 +68,13 @@ export function stagedLayout(from: Layout, spec: LayoutSpec): Layout | LayoutRef
     (member: LayoutMember) =>
       !members.some(({ id }) => id === member.id);
   const newcomers = spec.members.filter(missingIn(from));
-  const heirs = new Map<NodeId, NodeId>();
+  const replacements = new Map<NodeId, NodeId>();
   for (const { id, datacenter } of from.members.filter(missingIn(spec))) {
-    const heir = newcomers.find((each) => each.datacenter === datacenter && ![...heirs.values()].includes(each.id));
-    if (heir !== undefined) heirs.set(id, heir.id);
+    const replacement = newcomers.find((each) => each.datacenter === datacenter && ![...replacements.values()].includes(each.id));
+    if (replacement !== undefined) replacements.set(id, replacement.id);
   }
-  if (isRefusal(plain) || heirs.size === 0) return plain;
-  const owners = from.owners.map((rows) => rows.map((row) => row.map((id) => heirs.get(id) ?? id)));
+  if (isRefusal(plain) || replacements.size === 0) return plain;
+  const owners = from.owners.map((rows) => rows.map((row) => row.map((id) => replacements.get(id) ?? id)));
   const inherited = changeLayout({ ...from, owners }, spec) as Layout;
   const moved = (to: Layout) =>
     [...movesOf(from, to, []).values()].reduce((sum, { gains }) => sum + gains.partitions, 0);
@@ -105,17 +105,17 @@ export function differencesOf(
 }
 
 /** An amount of data. */
-export interface Share {
+export interface DataAmount {
   partitions: number;
   bytes: number;
 }
 
 /** What a node has before a change, and what it gains and loses by it. */
-export type Moves = Readonly<Record<"has" | "gains" | "loses", Share>>;
+export type Moves = Readonly<Record<"has" | "gains" | "loses", DataAmount>>;
 
 /** The moves of all members of both layouts. `partitionBytes` has the mean size of a partition for each placement. */
 export function movesOf(from: Layout, to: Layout, partitionBytes: readonly number[]): Map<NodeId, Moves> {
-  const none = (): Share => ({ partitions: 0, bytes: 0 });
+  const none = (): DataAmount => ({ partitions: 0, bytes: 0 });
   const ids = [...from.members, ...to.members].map(({ id }) => id);
   const moves = new Map(ids.map((id) => [id, { has: none(), gains: none(), loses: none() }]));
   for (const placement of to.placements.keys()) {

@@ -10,12 +10,12 @@ import type { Layout } from "./layout.js";
  * has the layouts whose owners must hold what is written, accepted or answered; the level is met in each of them.
  */
 export const PHASES = {
-  stable: { asked: "old", held: ["old"] },
-  "write-both": { asked: "old", held: ["old", "new"] },
-  copy: { asked: "old", held: ["old", "new"] },
-  "read-new": { asked: "new", held: ["old", "new"] },
-  pause: { asked: "new", held: ["old", "new"] },
-  "write-new": { asked: "new", held: ["new"] },
+  stable: { reads: "old", writes: ["old"] },
+  "write-both": { reads: "old", writes: ["old", "new"] },
+  copy: { reads: "old", writes: ["old", "new"] },
+  "read-new": { reads: "new", writes: ["old", "new"] },
+  pause: { reads: "new", writes: ["old", "new"] },
+  "write-new": { reads: "new", writes: ["new"] },
 } as const;
 
 export type Phase = keyof typeof PHASES;
@@ -56,13 +56,13 @@ export interface Topology {
 export const FIRST_STEP = 1;
 
 /** The layout whose owners reads ask. */
-export function askedLayout(topology: Topology): Layout {
-  return topology[PHASES[topology.phase].asked] as Layout;
+export function layoutForReads(topology: Topology): Layout {
+  return topology[PHASES[topology.phase].reads] as Layout;
 }
 
 /** Whether a change is running that can still be cancelled: reads do not ask its new owners yet. */
 export function canBeCancelled({ phase }: Topology): boolean {
-  return phase !== "stable" && PHASES[phase].asked === "old";
+  return phase !== "stable" && PHASES[phase].reads === "old";
 }
 
 /** The topology of a cluster whose layout has never changed. */

@@ -16,7 +16,7 @@ import type { ReplicaCall, WriteRequest } from "../../core/coordinator/coordinat
 import type { Attempt } from "../../core/coordinator/repeated-write.js";
 import {
   type Context,
-  type ContextOwner,
+  type ContextKey,
   decodeContextToken,
   EMPTY_CONTEXT,
   encodeContextToken,
@@ -57,7 +57,7 @@ export function stampRefusal(
 }
 
 /** A context as clients get it, in `Murmur-Context` and in the results of batches and ranges. It is tied to its key. */
-export function contextText(owner: ContextOwner, context: Context): string {
+export function contextText(owner: ContextKey, context: Context): string {
   return asBuffer(encodeContextToken(owner, context)).toString("base64url");
 }
 
@@ -66,13 +66,13 @@ export const NO_CONTEXT: ClientContext = { context: EMPTY_CONTEXT };
 type ClientContext = Pick<WriteRequest, "context" | "sawNothing">;
 
 /** The causal context of a change of `owner`. `text` is as the client sent it, and `name` is its header or field. */
-export function clientContextOf(edge: Edge, owner: ContextOwner, text: string, name: string): ClientContext | Problem {
+export function clientContextOf(edge: Edge, owner: ContextKey, text: string, name: string): ClientContext | Problem {
   const context = contextFrom(edge, owner, text, name);
   if (context instanceof Problem) return context;
   return isEmptyContext(context) ? { context, sawNothing: true } : { context };
 }
 
-function contextFrom(edge: Edge, owner: ContextOwner, text: string, name: string): Context | Problem {
+function contextFrom(edge: Edge, owner: ContextKey, text: string, name: string): Context | Problem {
   const { contextBytesMax } = edge.limits;
   const bytes = base64urlDecoded(text);
   if (bytes !== undefined && bytes.length > contextBytesMax) {
@@ -111,7 +111,7 @@ interface KeyHeaders {
  * envelope. Such an answer gets an ETag of its own, which is weak, because its bytes may differ each time.
  */
 export function keyHeaders(
-  owner: ContextOwner,
+  owner: ContextKey,
   context: Context,
   replicas: readonly ReplicaCall[],
   form = "",

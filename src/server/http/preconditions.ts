@@ -6,7 +6,7 @@
  */
 import type { IncomingHttpHeaders } from "node:http";
 import type { BucketConfig } from "../../core/config/cluster.js";
-import { type ContextOwner, decodeContextToken, isContextOf, lastStampOf } from "../../core/crdt/causal-context.js";
+import { type ContextKey, decodeContextToken, isContextOf, lastStampOf } from "../../core/crdt/causal-context.js";
 import type { Stamp } from "../../core/crdt/stamp.js";
 import type { Condition } from "../../core/rpc/agreement-messages.js";
 import { base64urlDecoded } from "./address.js";
@@ -59,7 +59,7 @@ export const ONLY_AGREED =
  */
 export function conditionOf(
   headers: IncomingHttpHeaders,
-  owner: ContextOwner,
+  owner: ContextKey,
   { isAgreed }: Pick<BucketConfig, "isAgreed">,
 ): Condition | undefined | Problem {
   const { "if-match": match, "if-none-match": noneMatch, "if-unmodified-since": since } = headers;
@@ -79,7 +79,7 @@ export function conditionOf(
 /** The condition of a write in a batch. `ifVersion` has a context, which is an ETag of an agreed bucket without its quotes. */
 export function conditionOfItem(
   { ifAbsent, ifVersion }: Readonly<Record<string, unknown>>,
-  owner: ContextOwner,
+  owner: ContextKey,
   { isAgreed }: Pick<BucketConfig, "isAgreed">,
   place: string,
 ): Condition | undefined | Problem {
@@ -95,7 +95,7 @@ export function conditionOfItem(
   return { kind: "versions", versions: [versionIn(`"${ifVersion}"`, owner) ?? []].flat() };
 }
 
-function versionIn(tag: string, owner: ContextOwner): Stamp | undefined {
+function versionIn(tag: string, owner: ContextKey): Stamp | undefined {
   const token = tag.startsWith('"') ? base64urlDecoded(tag.slice(1, -1)) : undefined;
   const context = token === undefined ? undefined : decodeContextToken(token);
   if (token === undefined || context === undefined || !isContextOf(owner, token)) return undefined;

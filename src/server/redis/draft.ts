@@ -1,9 +1,9 @@
 /**
  * A draft: one key while commands work on it. They look at its value and add edits, which are then stored together.
  */
-import { type AnyEdit, decide, type LookingEdit } from "../../core/crdt/redis-looking.js";
+import { type AnyEdit, resolveEdit, type DependentEdit } from "../../core/crdt/redis-dependent-edits.js";
 import {
-  type Answer,
+  type EditAnswer,
   applyEdit,
   type Edit,
   type Editable,
@@ -22,10 +22,10 @@ export type Later = Reply | (() => Reply);
 export class Draft implements Editable {
   readonly edits: AnyEdit[] = [];
   /** One for each edit. The answers of the owner that has made them replace these. */
-  answers: readonly Answer[];
+  answers: readonly EditAnswer[];
   /** The edits that have changed the value. */
   readonly changes: Edit[] = [];
-  private readonly ownAnswers: Answer[] = [];
+  private readonly ownAnswers: EditAnswer[] = [];
   /** How many of the edits have looked at the value as it was read, and found nothing to change. */
   private needless = 0;
 
@@ -60,8 +60,8 @@ export class Draft implements Editable {
   }
 
   /** As `edit`, for one that looks at the value. */
-  lookAndEdit(edit: LookingEdit, toReply: (text: string | undefined) => Reply): Later {
-    const { plain, answer } = decide(this.value, edit);
+  lookAndEdit(edit: DependentEdit, toReply: (text: string | undefined) => Reply): Later {
+    const { plain, answer } = resolveEdit(this.value, edit);
     if (this.ownerLooks) {
       if (plain === undefined) this.needless++;
       else this.apply(plain);
@@ -78,18 +78,18 @@ export class Draft implements Editable {
     return this.edits.length > this.needless;
   }
 
-  private apply(edit: Edit): Answer {
+  private apply(edit: Edit): EditAnswer {
     const own = applyEdit(this, edit, this.nowMs);
     const isIdle = own.text === "0" && (edit.kind === "delete" || edit.kind === "expire" || edit.kind === "remove");
     if (own.status === "done" && !isIdle) this.changes.push(edit);
     return own;
   }
 
-  private add(edit: AnyEdit, own: Answer, toReply: (text: string | undefined) => Reply): () => Reply {
+  private add(edit: AnyEdit, own: EditAnswer, toReply: (text: string | undefined) => Reply): () => Reply {
     const index = this.edits.push(edit) - 1;
     this.ownAnswers.push(own);
     return () => {
-      const { status, text } = this.answers[index] as Answer;
+      const { status, text } = this.answers[index] as EditAnswer;
       return status === "done" ? toReply(text) : refusalOf(status, edit);
     };
   }
@@ -99,7 +99,7 @@ export function checkLength(bytes: number, bytesMax: number): void {
   if (bytes > bytesMax) throw unsupported(`string exceeds maximum allowed size of ${bytesMax} bytes (valueBytesMax)`);
 }
 
-function refusalOf(status: Answer["status"], edit: AnyEdit): Refusal {
+function refusalOf(status: EditAnswer["status"], edit: AnyEdit): Refusal {
   const type = "type" in edit ? edit.type : undefined;
   if (status === "wrong-type") return WRONG_TYPE;
   if (type === "zset") return new Refusal("ERR resulting score is not a number (NaN)");

@@ -10,7 +10,7 @@ import { failureBeforeSending } from "../../core/coordinator/coordinator.js";
 import { EMPTY_CONTEXT, highestTimeUs, lastStampOf } from "../../core/crdt/causal-context.js";
 import type { Content, View } from "../../core/crdt/lattice.js";
 import type { Op } from "../../core/crdt/operation.js";
-import { withRepeats } from "../../core/crdt/redis-looking.js";
+import { withRepeats } from "../../core/crdt/redis-dependent-edits.js";
 import { contentOf, jsonOf, stringValue, unlessExpired, type Value, valueIn } from "../../core/crdt/redis-value.js";
 import type { Edge } from "../http/server/edge.js";
 import type { Step } from "./command.js";

@@ -4,7 +4,7 @@
  */
 import { isUtf8 } from "node:buffer";
 import { type BucketConfig, REDIS_BUCKET, type RedisRule } from "../../core/config/cluster.js";
-import { nameOf } from "../../core/crdt/encoding.js";
+import { entryNameOf } from "../../core/crdt/encoding.js";
 import { bytesOfText } from "../../core/crdt/redis-value.js";
 import { bytesToMapKey, textOf } from "../../util/bytes.js";
 import { DATABASES, parseStoredName, storedName } from "../../util/redis-keys.js";
@@ -43,7 +43,7 @@ export class Keyspace {
     const { rules = [], isMultiOrdered = false } = edge.config.redis ?? {};
     this.isMultiOrdered = isMultiOrdered;
     const defaults = Array.from({ length: DATABASES }, (_, db) => ({ db, prefix: "", bucket: REDIS_BUCKET }));
-    this.rules = [...rules, ...defaults].map((rule) => ({ ...rule, prefix: nameOf(rule.prefix) }));
+    this.rules = [...rules, ...defaults].map((rule) => ({ ...rule, prefix: entryNameOf(rule.prefix) }));
   }
 
   /** Whether the databases that no rule names can be used. */
@@ -57,7 +57,7 @@ export class Keyspace {
     const first = this.rules.find((rule) => rule.db === db);
     if (first === undefined) throw new Refusal(NO_DATABASE);
     const tooEarly = markOf(db, first.bucket) === 0 ? undefined : this.edge.store.redisPeers.keysRefusal();
-    if (tooEarly !== undefined) throw new EarlyDatabase(`${NO_DATABASE}: ${nameOf(tooEarly)}`);
+    if (tooEarly !== undefined) throw new EarlyDatabase(`${NO_DATABASE}: ${entryNameOf(tooEarly)}`);
     return db;
   }
 

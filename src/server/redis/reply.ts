@@ -1,7 +1,7 @@
 /**
  * Replies to Redis' clients, and their form in RESP2 and RESP3. Texts are binary strings, one character for each byte.
  */
-import { nameOf } from "../../core/crdt/encoding.js";
+import { entryNameOf } from "../../core/crdt/encoding.js";
 
 export type Protocol = 2 | 3;
 
@@ -132,7 +132,7 @@ export function double(value: number): Reply {
 
 /** A refusal with a sentence of the node, which may have any characters. */
 export function refusalWith(code: string, sentence: string): Refusal {
-  return new Refusal(`${code} ${nameOf(sentence)}`);
+  return new Refusal(`${code} ${entryNameOf(sentence)}`);
 }
 
 /** A client's text in a refusal. */

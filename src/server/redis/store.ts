@@ -12,7 +12,7 @@ import type {
   WriteRequest,
 } from "../../core/coordinator/coordinator.js";
 import type { ListOutcome, ListPosition } from "../../core/coordinator/list.js";
-import { nameOf } from "../../core/crdt/encoding.js";
+import { entryNameOf } from "../../core/crdt/encoding.js";
 import type { View } from "../../core/crdt/lattice.js";
 import { resultOf } from "../http/routes/read-key.js";
 import type { Edge } from "../http/server/edge.js";
@@ -32,7 +32,7 @@ const CODES: Partial<Record<Failure["kind"], string>> = {
 export class StoreRefusal extends Refusal {
   constructor(readonly failure: Failure) {
     const { kind, detail, mayHaveApplied } = failure;
-    const sentence = nameOf(detail);
+    const sentence = entryNameOf(detail);
     super(
       mayHaveApplied
         ? `ERR timeout: ${sentence}; the write may have been applied`

@@ -11,7 +11,7 @@ import { type ClusterState, isLater, positionOf } from "../../core/cluster-log/s
 import { isBarred } from "../../core/membership/shared-settings.js";
 import type { NodeId } from "../../core/ports.js";
 import { type Layout, ownersIn } from "../../core/ring/layout.js";
-import { askedLayout, FIRST_STEP } from "../../core/ring/topology.js";
+import { layoutForReads, FIRST_STEP } from "../../core/ring/topology.js";
 import { storedLayout } from "../data-directory.js";
 import { withBackup } from "./backup-rows.js";
 
@@ -36,7 +36,7 @@ export interface MissingRows {
 export function readPart(node: NodeId, time: string, files: readonly string[]): Part {
   return withBackup(files, (storage) => {
     const record = readStateRecord(storage);
-    const layout = record === undefined ? storedLayout(storage) : askedLayout(record.state.topology);
+    const layout = record === undefined ? storedLayout(storage) : layoutForReads(record.state.topology);
     return { node, time, record, layout: layout === "damaged" ? undefined : layout };
   });
 }
@@ -56,7 +56,7 @@ export function newestPart(parts: readonly Part[]): (Part & { readonly record: S
 export function missingRowsOf(parts: readonly Part[]): MissingRows[] {
   const state = newestPart(parts)?.record.state;
   if (state === undefined || state.topology.step === FIRST_STEP) return [];
-  const { owners } = askedLayout(state.topology);
+  const { owners } = layoutForReads(state.topology);
   return parts.flatMap((part) => {
     const { node, time } = part;
     const layout = isRefused(part, state) ? undefined : part.layout;

@@ -53,7 +53,7 @@ export class ModelledKeys {
   readAll(hedge: Hedge): string | undefined {
     let failure: string | undefined;
     for (const [key, type] of this.types) {
-      const asked = this.askedOf(`last read of ${type} ${key}`, key);
+      const asked = this.readOwnersOf(`last read of ${type} ${key}`, key);
       const onView = this.models[type].read(asked, true);
       const request = { ...addressOf(key, type), level: "ALL", deadlineMs: this.deadlineMs } as const;
       const outcome = this.cluster.read(this.nodeOf(key), { ...request, hedge, readRepair: true });
@@ -66,7 +66,7 @@ export class ModelledKeys {
   /** Changes every key at ALL, with the context of its last read; returns the first failure, if any. */
   changeAll(): string | undefined {
     for (const [key, type] of this.types) {
-      const asked = this.askedOf(`last change of ${type} ${key}`, key);
+      const asked = this.readOwnersOf(`last change of ${type} ${key}`, key);
       const attempt = this.models[type].change(asked, this.changeOf(key, type));
       const { op, context } = attempt;
       const wish = { ...addressOf(key, type), op, context };
@@ -83,7 +83,7 @@ export class ModelledKeys {
     return { ...request, key, type, isAware: true, readRepair: true, ...LAST_CHANGES[type] };
   }
 
-  private askedOf(name: string, key: number): Asked {
+  private readOwnersOf(name: string, key: number): Asked {
     const parts = this.owners.partsOf(key, "ALL", undefined);
     const firstParts = this.owners.partsOf(key, "QUORUM", undefined);
     const wish = `${name} (${++this.asked})`;

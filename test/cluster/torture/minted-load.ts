@@ -118,7 +118,7 @@ export class MintedLoad {
   readings(): Reading[] {
     return this.keys.map((key) => ({
       ...{ bucket: key.type, key: key.name },
-      begin: (name) => this.modelOf(key).read(this.askedOf(name, key, SWEEPER, "ALL"), true),
+      begin: (name) => this.modelOf(key).read(this.readOwnersOf(name, key, SWEEPER, "ALL"), true),
     }));
   }
 
@@ -131,7 +131,7 @@ export class MintedLoad {
   }
 
   private async read(client: Client, key: MintedKey): Promise<void> {
-    const asked = this.askedOf(`read ${++this.number} ${key.name} at QUORUM`, key, client.number, "QUORUM");
+    const asked = this.readOwnersOf(`read ${++this.number} ${key.name} at QUORUM`, key, client.number, "QUORUM");
     const onView = this.modelOf(key).read(asked, true);
     const wish = { bucket: key.type, key: key.name, level: "QUORUM", timeoutMs: TIMEOUT_MS };
     const answer = await this.ask(client, asked, { ...wish, kind: "read", context: EMPTY_CONTEXT });
@@ -143,7 +143,7 @@ export class MintedLoad {
     const isNamed = key.kind === "named counter";
     const level = isNamed || happens(random, QUORUM_SHARE) ? "QUORUM" : pick(random, LEVELS);
     const change = this.changeOf(client, key, level);
-    const asked = this.askedOf(`${change.kind} ${++this.number} ${key.name} at ${level}`, key, client.number, level);
+    const asked = this.readOwnersOf(`${change.kind} ${++this.number} ${key.name} at ${level}`, key, client.number, level);
     const attempt = this.modelOf(key).change(asked, change);
     const { op, context } = attempt;
     const wish: Wish = {
@@ -216,7 +216,7 @@ export class MintedLoad {
     return answer;
   }
 
-  private askedOf(name: string, { number }: MintedKey, client: number, level: Level): Asked {
+  private readOwnersOf(name: string, { number }: MintedKey, client: number, level: Level): Asked {
     const { owners } = this;
     const parts = owners.partsOf(number, level, undefined);
     return { name, wish: name, key: number, client, parts, firstParts: owners.partsOf(number, "QUORUM", undefined) };

@@ -61,7 +61,7 @@ beforeEach(() => {
     hybridClock: { tick, observe: () => {}, nowMs: () => nowMs },
     entryAges: { nowUs: () => 0 },
     canAgree: () => true,
-    ring: { step: 1, topology, partitions: 1, heldOf: () => [OWNERS] },
+    ring: { step: 1, topology, partitions: 1, writeOwnerSetsOf: () => [OWNERS] },
     stepOf: () => 1,
     later,
   });

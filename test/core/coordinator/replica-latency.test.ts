@@ -5,7 +5,7 @@ import fc from "fast-check";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { Latencies } from "../../../src/core/coordinator/replica-latency.js";
 import { QUANTILE_ERROR } from "../../../src/util/quantile.js";
-import { ChanceOfSeed, fraction } from "../../../src/util/seeded-random.js";
+import { SplitMix32, fraction } from "../../../src/util/seeded-random.js";
 
 const { hedgeMsMin, hedgeUnmeasuredMs, latencyHalfLifeMs, peerProbeIntervalMs } = DEFAULT_LIMITS;
 
@@ -119,7 +119,7 @@ test("a replica that is much slower than its neighbours is avoided until it is f
  */
 function hedgedShare(seed: number, slowShare: number, slowMs: number, recalls: boolean): number {
   const latencies = latenciesOf();
-  const random = new ChanceOfSeed(seed);
+  const random = new SplitMix32(seed);
   answer(latencies, "a2", 1, 5000);
   const warmUp = 1000;
   const asked = 5000;

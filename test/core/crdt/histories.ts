@@ -129,7 +129,7 @@ class History<State, Facts> {
     const { oracle } = this.histories;
     const seen = this.seen.length > 0 && happens(random, 0.5) ? pick(random, this.seen) : undefined;
     // If the lattice needs it, the coordinator first reads enough replicas to have everything that the client has seen.
-    const readsFirst = lattice.takeSeen !== undefined && seen !== undefined;
+    const readsFirst = lattice.removeObserved !== undefined && seen !== undefined;
     const known = readsFirst ? this.join(own, seen.source) : own;
     const context = seen?.context ?? EMPTY_CONTEXT;
     const op = this.histories.op(random);
@@ -137,8 +137,8 @@ class History<State, Facts> {
     const change = { op, stamp: this.nextStamp(replica, known.state, context), context, id };
     if (lattice.refusal(known.state, change, DEFAULT_LIMITS) !== undefined) return;
     let before = known.state;
-    if (lattice.takeSeen !== undefined && readsFirst) {
-      const left = lattice.takeSeen(before, change);
+    if (lattice.removeObserved !== undefined && readsFirst) {
+      const left = lattice.removeObserved(before, change);
       if (left === undefined) return;
       before = left;
     }

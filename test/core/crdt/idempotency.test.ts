@@ -533,7 +533,7 @@ test("a removal while owners forget ids is effective at all of them", () => {
         return maps.view(agreed, 0).context;
       });
       const [, ofTwo, context = EMPTY_CONTEXT] = contexts;
-      const partly = maps.takeSeen?.(agreed, { op: removal, context: ofTwo ?? EMPTY_CONTEXT });
+      const partly = maps.removeObserved?.(agreed, { op: removal, context: ofTwo ?? EMPTY_CONTEXT });
       assert.equal(partly, undefined, "it saw two of three, which may just be put together");
       const change = { ...changeOf(removal, at(9, 9n)), context };
       const removed = maps.mutate(agreed, change);

@@ -5,7 +5,7 @@ import fc from "fast-check";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
 import { redis } from "../../../src/core/crdt/redis.js";
-import { type AnyEdit, withRepeats } from "../../../src/core/crdt/redis-looking.js";
+import { type AnyEdit, withRepeats } from "../../../src/core/crdt/redis-dependent-edits.js";
 import type { RedisState } from "../../../src/core/crdt/redis-state.js";
 import {
   applyEdit,

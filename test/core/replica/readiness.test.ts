@@ -64,7 +64,7 @@ class Bench {
         owners: [[names]],
       }),
       ownersOf: () => names,
-      askedOf: () => names,
+      readOwnersOf: () => names,
       isMoving: () => false,
       ownedBy: () => [0],
       datacenterOf: (node) => node[0] as string,

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { computeLayout, type Layout, type LayoutSpec } from "../../../src/core/ring/layout.js";
-import { edited, movesOf, stagedLayout } from "../../../src/core/ring/staging.js";
+import { applyLayoutEdits, movesOf, stagedLayout } from "../../../src/core/ring/staging.js";
 
 const member = (id: string) => ({ id, rack: id, datacenter: "dc1", capacity: 1 });
 
@@ -10,7 +10,7 @@ test("a replacement moves the partitions of the one that leaves, and no others",
     const members = Array.from({ length: count }, (_, index) => member(`n${index + 1}`));
     const from = computeLayout(undefined, { partitions: 64, members, placements: [{ replication: 3 }] }) as Layout;
     for (const { id } of members) {
-      const spec = edited(from, [
+      const spec = applyLayoutEdits(from, [
         { kind: "remove", id },
         { kind: "add", member: member("new") },
       ]);

@@ -7,7 +7,7 @@ import { isRefusal, type Layout } from "../../../core/ring/layout.js";
 import { hasFewerCopies, missingCopiesText } from "../../../core/ring/missing-copies.js";
 import { rackWarningsOf } from "../../../core/ring/racks.js";
 import { replicationText } from "../../../core/ring/ring.js";
-import { differencesOf, movesOf, type Share, stagedLayout } from "../../../core/ring/staging.js";
+import { differencesOf, movesOf, type DataAmount, stagedLayout } from "../../../core/ring/staging.js";
 import { utf8 } from "../../../util/bytes.js";
 import { tokenOf } from "../../../util/hash.js";
 import { bytesText } from "../../../util/text.js";
@@ -90,8 +90,8 @@ function numberOf(from: Layout, to: Layout, dead: readonly NodeId[]): number {
   return 100_000 + Number(BigInt.asUintN(64, hash) % 900_000n);
 }
 
-function sumOf(shares: readonly Share[]): Share {
-  const sum = (field: keyof Share) => Math.round(shares.reduce((all, share) => all + share[field], 0));
+function sumOf(shares: readonly DataAmount[]): DataAmount {
+  const sum = (field: keyof DataAmount) => Math.round(shares.reduce((all, share) => all + share[field], 0));
   return { partitions: sum("partitions"), bytes: sum("bytes") };
 }
 

@@ -15,7 +15,7 @@ import type {
   WriteOutcome,
   WriteRequest,
 } from "../../../core/coordinator/coordinator.js";
-import type { ContextOwner } from "../../../core/crdt/causal-context.js";
+import type { ContextKey } from "../../../core/crdt/causal-context.js";
 import { highestTimeUs } from "../../../core/crdt/causal-context.js";
 import type { Content } from "../../../core/crdt/lattice.js";
 import { editJson, type Fields } from "../../../core/crdt/map-fields.js";
@@ -223,7 +223,7 @@ const MINIMAL = withoutValue({ status: 204 });
  * The fields of a problem, without those that are the same for all problems of its code. A write whose condition failed
  * has the context of the present version.
  */
-function failedResult(failure: Failure, owner?: ContextOwner): object {
+function failedResult(failure: Failure, owner?: ContextKey): object {
   const { status, code } = problemOf(failure, []);
   const { detail, level, required, received, alive, mayHaveApplied } = failure;
   const context = owner && failure.context ? contextText(owner, failure.context) : undefined;

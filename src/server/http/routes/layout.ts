@@ -4,7 +4,7 @@
 import { indispensable } from "../../../core/cluster-log/next-command.js";
 import { type Command, isBeingRemoved } from "../../../core/cluster-log/state.js";
 import type { NodeId } from "../../../core/ports.js";
-import { differencesOf, type Edit, edited, type Traits, withTraits } from "../../../core/ring/staging.js";
+import { differencesOf, type LayoutEdit, applyLayoutEdits, type Traits, withTraits } from "../../../core/ring/staging.js";
 import type { ClusterView } from "../layout/cluster-view.js";
 import { awaitNewNodes, conflict, decide, look, lookAfresh } from "../layout/deciding.js";
 import { NODES, nameParameter, REPLICATION, requiredName, SOME_NODES, TRAITS } from "../layout/parameters.js";
@@ -120,7 +120,7 @@ export const LAYOUT_ROUTES: readonly Route[] = [
         return badRequest("set takes nodes with a rack, a datacenter or a weight; or a replication");
       }
       return stage(call, ({ state: { buckets } }) => {
-        const edits = ids.map((id): Edit => ({ kind: "set", id, traits }));
+        const edits = ids.map((id): LayoutEdit => ({ kind: "set", id, traits }));
         if (replication === undefined) return edits;
         const placement = buckets.get(of ?? "")?.placement;
         if (placement !== undefined) return [...edits, { kind: "replicate", placement, replication }];
@@ -186,7 +186,7 @@ async function reported(pending: Promise<ClusterView | Problem>): Promise<Layout
   return view instanceof Problem ? view : statusOf(view);
 }
 
-function stage(call: Call, editsFor: (view: ClusterView) => (Edit | Problem)[]): Promise<LayoutReport | Problem> {
+function stage(call: Call, editsFor: (view: ClusterView) => (LayoutEdit | Problem)[]): Promise<LayoutReport | Problem> {
   const choose = (view: ClusterView): Command | Problem | undefined => {
     const { staged, topology } = view.state;
     const edits = editsFor(view);
@@ -194,7 +194,7 @@ function stage(call: Call, editsFor: (view: ClusterView) => (Edit | Problem)[]):
     if (refusal !== undefined || edits.length === 0) return refusal;
     // Edits on top of a change that is cancelled later would bring it back.
     if (topology.new !== undefined) return conflict(UNDER_WAY);
-    const wanted = edited(staged ?? topology.old, edits as Edit[]);
+    const wanted = applyLayoutEdits(staged ?? topology.old, edits as LayoutEdit[]);
     if ("refusal" in wanted) return conflict(wanted.refusal);
     return differencesOf(topology.old, wanted).length > 0 ? { kind: "stage", wanted } : staged && UNSTAGE;
   };
@@ -207,7 +207,7 @@ function traitsOf(query: Omit<Traits, "capacity"> & { readonly weight: number | 
   return { rack: query.rack, datacenter: query.datacenter, capacity: query.weight };
 }
 
-function addition({ known, state }: ClusterView, id: NodeId, traits: Traits): Edit | Problem {
+function addition({ known, state }: ClusterView, id: NodeId, traits: Traits): LayoutEdit | Problem {
   const member = [...state.topology.old.members, ...known].find((each) => each.id === id);
   if (member !== undefined) return { kind: "add", member: withTraits(member, traits) };
   return conflict(

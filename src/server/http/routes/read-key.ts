@@ -7,7 +7,7 @@
 import { hash } from "node:crypto";
 import { performance } from "node:perf_hooks";
 import type { Failure, ReadOutcome } from "../../../core/coordinator/coordinator.js";
-import type { ContextOwner } from "../../../core/crdt/causal-context.js";
+import type { ContextKey } from "../../../core/crdt/causal-context.js";
 import type { Content } from "../../../core/crdt/lattice.js";
 import { asBuffer, textOf } from "../../../util/bytes.js";
 import type { Address } from "../address.js";
@@ -95,7 +95,7 @@ export function read(call: HttpCall): Problem | undefined {
 }
 
 /** `owner`: of a write whose condition failed, for the ETag of the present value. */
-export function sendFailure(edge: Edge, response: HttpResponse, failure: Failure, owner?: ContextOwner): void {
+export function sendFailure(edge: Edge, response: HttpResponse, failure: Failure, owner?: ContextKey): void {
   const { context, replicas } = failure;
   const headers = owner && context ? keyHeaders(owner, context, replicas, "", true).list : [];
   if (headers.length === 0) addTiming(headers, replicas);

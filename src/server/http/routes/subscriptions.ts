@@ -7,7 +7,7 @@
 import { randomUUID } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Cancel } from "../../../core/ports.js";
-import { type Published, scopeOf, type Topic } from "../../../core/pubsub/pubsub.js";
+import { type PublishedMessage, scopeOf, type Topic } from "../../../core/pubsub/pubsub.js";
 import { asBuffer, textOf } from "../../../util/bytes.js";
 import { overloaded, Problem } from "../problem.js";
 import { DRAINING } from "../server/connections.js";
@@ -78,9 +78,9 @@ export class Subscriptions {
 }
 
 /** The fields of a message's event. They are encoded once, however many streams get them. */
-const encoded = new WeakMap<Published, Buffer>();
+const encoded = new WeakMap<PublishedMessage, Buffer>();
 
-function fieldsOf(message: Published): Buffer {
+function fieldsOf(message: PublishedMessage): Buffer {
   const known = encoded.get(message);
   if (known !== undefined) return known;
   const { channel, bytes } = message;
@@ -109,7 +109,7 @@ class Stream {
 
   /** Subscribes to the inbox, which also brings the gaps: once for the whole stream. */
   listen(): Problem | undefined {
-    const onMessage = ({ bytes }: Published) => {
+    const onMessage = ({ bytes }: PublishedMessage) => {
       const refusal = this.change(JSON.parse(asBuffer(bytes).toString()));
       if (refusal !== undefined) this.end(refusal);
     };
@@ -164,7 +164,7 @@ class Stream {
 
   private subscribe(topic: Topic): Cancel | undefined {
     const head = `event: message\ndata: {${topic.kind === "pattern" ? `"pattern":${JSON.stringify(topic.name)},` : ""}`;
-    const onMessage = (message: Published) => {
+    const onMessage = (message: PublishedMessage) => {
       if (!this.hasRoom()) return;
       this.response.write(head);
       this.response.write(fieldsOf(message));

@@ -5,7 +5,7 @@ import type { IncomingHttpHeaders } from "node:http";
 import { performance } from "node:perf_hooks";
 import type { WriteRequest } from "../../../core/coordinator/coordinator.js";
 import { changeIdOf } from "../../../core/coordinator/update.js";
-import type { ContextOwner } from "../../../core/crdt/causal-context.js";
+import type { ContextKey } from "../../../core/crdt/causal-context.js";
 import type { Op } from "../../../core/crdt/operation.js";
 import type { Address } from "../address.js";
 import {
@@ -152,7 +152,7 @@ function write(
   });
 }
 
-function answerStored(edge: Edge, response: HttpResponse, owner: ContextOwner, outcome: Written): void {
+function answerStored(edge: Edge, response: HttpResponse, owner: ContextKey, outcome: Written): void {
   const { isAgreed } = edge.bucket(owner.bucket);
   sendTogether(edge, response, 204, keyHeaders(owner, outcome.context, outcome.replicas, "", isAgreed).list);
 }
@@ -161,7 +161,7 @@ function answerStored(edge: Edge, response: HttpResponse, owner: ContextOwner, o
 function answerChanged(
   edge: Edge,
   response: HttpResponse,
-  owner: ContextOwner,
+  owner: ContextKey,
   kind: PostKind,
   outcome: Written,
 ): void {

@@ -1,9 +1,9 @@
 /**
  * Publish and subscribe, on the channels that all clients of the cluster share (core/pubsub/pubsub.ts).
  */
-import { nameOf } from "../../../core/crdt/encoding.js";
+import { entryNameOf } from "../../../core/crdt/encoding.js";
 import { bytesOfText } from "../../../core/crdt/redis-value.js";
-import { type Published, scopeOf } from "../../../core/pubsub/pubsub.js";
+import { type PublishedMessage, scopeOf } from "../../../core/pubsub/pubsub.js";
 import { bytesToMapKey } from "../../../util/bytes.js";
 import type { Args, Commands, SessionCommand } from "../command.js";
 import { push, quoted, Refusal, type Reply, several, unsupported } from "../reply.js";
@@ -28,10 +28,10 @@ function publish(session: Session, [name, message]: Args): Promise<Reply> {
 
 function listen(session: Session, kind: TopicKind, name: string, text: string): (() => void) | undefined {
   const scope = scopeOf(text);
-  const onMessage = ({ channel, bytes }: Published) => {
+  const onMessage = ({ channel, bytes }: PublishedMessage) => {
     // The token may have been revoked since.
     if (session.refusalOf("read", scope) !== undefined) return session.client.leave();
-    const head = kind === "channel" ? ["message", name] : ["pmessage", name, nameOf(channel)];
+    const head = kind === "channel" ? ["message", name] : ["pmessage", name, entryNameOf(channel)];
     session.client.push(push([...head, bytesToMapKey(bytes)]));
   };
   // Redis loses messages only together with the connection, so that is how its clients learn of a loss.

@@ -1,13 +1,13 @@
 /**
- * Edits that look at the value: what they change, or what they answer, depends on it.
+ * Edits that depend on the value: what they change, or what they answer, depends on it.
  *
  * A merged key may change between a read and a write. So the owner that makes such an edit looks at the value itself,
  * and turns it into a plain edit in the same step. Owners know these edits with the ability `redis-databases`.
  */
 import { inRange, type Range, sortedByScore } from "./redis-range.js";
-import { type Answer, type Edit, scoreText, type Value } from "./redis-value.js";
+import { type EditAnswer, type Edit, scoreText, type Value } from "./redis-value.js";
 
-export type LookingEdit =
+export type DependentEdit =
   /** GETEX. Answers the string, and gives it this expiry or none, unless it keeps its own. */
   | { readonly kind: "get-expire"; readonly atMs: number | undefined; readonly keepsExpiry: boolean }
   /** ZREMRANGEBYRANK and its like. Answers how many members it has removed. */
@@ -15,32 +15,32 @@ export type LookingEdit =
   /** ZADD CH. Answers how many members are new, or have got another score. */
   | { readonly kind: "put-scores"; readonly entries: readonly (readonly [member: string, score: string])[] };
 
-export type AnyEdit = Edit | LookingEdit;
+export type AnyEdit = Edit | DependentEdit;
 
-export function isLooking(edit: AnyEdit): edit is LookingEdit {
+export function dependsOnValue(edit: AnyEdit): edit is DependentEdit {
   return edit.kind === "get-expire" || edit.kind === "remove-range" || edit.kind === "put-scores";
 }
 
-export interface Decision {
+export interface ResolvedEdit {
   /** The plain edit that has the same effect on the present value, or undefined if nothing is to change. */
   readonly plain: Edit | undefined;
   /** The answer for the client, which holds unless the plain edit is refused. */
-  readonly answer: Answer;
+  readonly answer: EditAnswer;
 }
 
-export function decide(value: Value | undefined, edit: LookingEdit): Decision {
+export function resolveEdit(value: Value | undefined, edit: DependentEdit): ResolvedEdit {
   if (value !== undefined && value.type !== (edit.kind === "get-expire" ? "string" : "zset")) {
     return { plain: undefined, answer: { status: "wrong-type", text: undefined } };
   }
   const present = value?.entries ?? new Map<string, string>();
   if (edit.kind === "get-expire") {
     const { atMs, keepsExpiry } = edit;
-    if (keepsExpiry) return decided(undefined, present.get(""));
-    return decided(value && { kind: "expire", atMs, when: atMs === undefined ? "some" : "always" }, present.get(""));
+    if (keepsExpiry) return resolved(undefined, present.get(""));
+    return resolved(value && { kind: "expire", atMs, when: atMs === undefined ? "some" : "always" }, present.get(""));
   }
   if (edit.kind === "remove-range") {
     const entries = inRange(sortedByScore(present), edit).map(([name, score]) => [name, scoreText(score)] as const);
-    return decided(entries.length === 0 ? undefined : { kind: "remove", type: "zset", entries }, `${entries.length}`);
+    return resolved(entries.length === 0 ? undefined : { kind: "remove", type: "zset", entries }, `${entries.length}`);
   }
   const scores = new Map<string, string>();
   let changed = 0;
@@ -48,10 +48,10 @@ export function decide(value: Value | undefined, edit: LookingEdit): Decision {
     if (score !== (scores.get(member) ?? present.get(member))) changed++;
     scores.set(member, score);
   }
-  return decided({ kind: "put", type: "zset", entries: [...scores] }, `${changed}`);
+  return resolved({ kind: "put", type: "zset", entries: [...scores] }, `${changed}`);
 }
 
-function decided(plain: Edit | undefined, text: string | undefined): Decision {
+function resolved(plain: Edit | undefined, text: string | undefined): ResolvedEdit {
   return { plain, answer: { status: "done", text } };
 }
 
@@ -59,7 +59,7 @@ function decided(plain: Edit | undefined, text: string | undefined): Decision {
  * Replaces each answer that repeats the previous string by a mark. A pipeline may ask for one large string hundreds of
  * times, and the owner's message would not fit with all the copies.
  */
-export function withoutRepeats(edits: readonly AnyEdit[], answers: readonly Answer[]): Answer[] {
+export function withoutRepeats(edits: readonly AnyEdit[], answers: readonly EditAnswer[]): EditAnswer[] {
   let last: string | undefined;
   return answers.map((answer, index) => {
     if (edits[index]?.kind !== "get-expire" || answer.text === undefined) return answer;
@@ -70,7 +70,7 @@ export function withoutRepeats(edits: readonly AnyEdit[], answers: readonly Answ
 }
 
 /** The reverse of `withoutRepeats`. */
-export function withRepeats(edits: readonly AnyEdit[], answers: readonly Answer[]): Answer[] {
+export function withRepeats(edits: readonly AnyEdit[], answers: readonly EditAnswer[]): EditAnswer[] {
   let last: string | undefined;
   return answers.map((answer, index) => {
     if (answer.status === "repeated") return { status: "done", text: last };
