@@ -14,7 +14,7 @@
 /** A member's name as in cluster.yaml, for instance `n1`. */
 export type NodeId = string;
 
-/** Cancels a timer. Harmless after it has fired. */
+/** Cancels a timer. Calling it after the timer has fired does no harm. */
 export type Cancel = () => void;
 
 export interface Clock {
@@ -88,9 +88,9 @@ export type Ability = (typeof ABILITIES)[number];
 export interface Write {
   readonly key: Uint8Array;
   readonly value: Uint8Array | undefined;
-  /** Its batch survives a power cut, also under `durability: os`. */
+  /** Set if the batch of this write must survive a power cut, even under `durability: os`. */
   readonly mustSync?: true;
-  /** From this row on the store has this format, so that releases which do not know it refuse the store. */
+  /** The storage format that the store has from this row on, so that releases which do not know it refuse the store. */
   readonly format?: number | undefined;
 }
 
@@ -103,7 +103,7 @@ export interface Row {
   readonly value: Uint8Array;
 }
 
-/** A read to come: of one key, or a scan with these arguments. */
+/** A read that is about to be made: of one key, or a scan with these arguments. */
 export type Read =
   | Uint8Array
   | {
@@ -142,11 +142,11 @@ export interface Storage {
    * order throw `StorageDamage`. A descending scan has the same bounds, and begins with the last row.
    */
   scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax?: number, order?: ScanOrder): Row[];
-  /** Whether this read would probably wait for the disk; without one, whether any may. */
+  /** Whether this read would probably wait for the disk. Without an argument, whether any read may. */
   isSlow?(read?: Read): boolean;
   /**
-   * Has the slow ones of these reads made in the background, so that they find their rows cached. False: none is slow, and
-   * `onCached` is not called. It changes only how long reads take, never what they return.
+   * Makes the slow ones of these reads in the background, so that they later find their rows cached. Returns false if
+   * none is slow: then `onCached` is not called. This changes only how long reads take, never what they return.
    */
   readAhead?(reads: readonly Read[], onCached: () => void): boolean;
   /**
@@ -162,8 +162,8 @@ export interface Storage {
    */
   claimRoom(bytes: number): boolean;
   /**
-   * Rebuilds a store whose keys are out of order, from all rows that can still be read. `onDone` gets their number;
-   * undefined: the rebuild failed. Until then commits wait, and reads may throw `StorageDamage`.
+   * Rebuilds a store whose keys are out of order, from all rows that can still be read. `onDone` gets their number, or
+   * undefined if the rebuild failed. Until then commits wait, and reads may throw `StorageDamage`.
    */
   rebuild(onDone: (rows: number | undefined) => void): void;
   /**
@@ -183,7 +183,7 @@ export class StorageDamage extends Error {
 
   constructor(
     message: string,
-    /** The keys are out of order, so no search in this store can be trusted. */
+    /** Whether the keys are out of order, so that no search in this store can be trusted. */
     readonly isDisorder = false,
   ) {
     const { stackTraceLimit } = Error;
@@ -208,18 +208,18 @@ export type Labels = Readonly<Record<string, string>>;
 export const LOG_LEVELS = ["trace", "debug", "info", "warn", "error", "fatal", "silent"] as const;
 export type LogLevel = (typeof LOG_LEVELS)[number];
 
-/** The log for operators: one sentence and its details. */
+/** The logger for operators. Each line is one sentence and its details. */
 export interface Log {
   /** The lowest level that is logged. Without this field, the level cannot be changed while the node runs. */
   level?: LogLevel;
   /**
-   * Details for finding the cause of a problem. Undefined while they are not logged: then a call `log.debug?.(…)` costs
-   * nothing, because its arguments are not evaluated either.
+   * Logs details for finding the cause of a problem. The method is undefined while they are not logged: then a call
+   * `log.debug?.(…)` costs nothing, because its arguments are not evaluated either.
    */
   debug?: ((sentence: string, facts?: Record<string, unknown>) => void) | undefined;
   info(sentence: string, facts?: Record<string, unknown>): void;
   warn(sentence: string, facts?: Record<string, unknown>): void;
-  /** For problems that an operator must solve at once. Callers use `warn` if a log has no such method. */
+  /** Logs a problem that an operator must solve at once. Callers use `warn` if a logger has no such method. */
   error?(sentence: string, facts?: Record<string, unknown>): void;
 }
 
@@ -239,6 +239,9 @@ export interface PeerAddress {
   readonly id: NodeId;
   readonly host: string;
   readonly port: number;
-  /** A label of the sent bytes: traffic between datacenters may be slow, and costs money. */
+  /**
+   * The member's datacenter, which labels the metric of sent bytes: traffic between datacenters may be slow, and costs
+   * money.
+   */
   readonly datacenter?: string;
 }

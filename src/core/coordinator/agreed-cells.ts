@@ -11,14 +11,14 @@ import type { Propose, ProposeReply } from "../rpc/agreement-messages.js";
 import type { Waiting } from "./agreed-change.js";
 import { type Promised, type ProposalParts, ProposedStep } from "./proposer.js";
 
-/** Requests that may wait, of all cells together. */
+/** The most requests that may wait, of all cells together. */
 const OPEN_MAX = 10_000;
-/** Requests that are decided in one step. */
+/** The most requests that one proposer decides together. */
 const STEP_MAX = 1000;
-/** Cells whose next ballot is promised already, and the bytes of their states. */
+/** The most cells for which a promised next ballot is kept, and the most bytes of their states. */
 const PROMISED_MAX = 10_000;
 const PROMISED_BYTES_MAX = 16 * 1024 * 1024;
-/** An older promise is below the floor of its owners soon. */
+/** How long a promised ballot is kept. An older one will soon be below the floor of its owners. */
 const PROMISED_MS_MAX = 30_000;
 const STOPPING = "this node is stopping";
 
@@ -28,11 +28,11 @@ export interface AgreedCellsParts extends ProposalParts {
 }
 
 export class AgreedCells {
-  /** By row: the requests that wait while others of their cell are being decided. */
+  /** For each row, the requests that wait while others of their cell are being decided. */
   private readonly queues = new Map<string, Waiting[]>();
   private readonly promised = new Map<string, Promised & { readonly atMs: number }>();
   private promisedBytes = 0;
-  /** Requests without an answer, and the bytes of their values. */
+  /** How many requests have no answer yet, and the bytes of their values. */
   private open = 0;
   private openBytes = 0;
   private readonly running = new Set<ProposedStep>();
@@ -88,7 +88,7 @@ export class AgreedCells {
     this.queues.clear();
   }
 
-  /** Decides all requests of a cell that wait, in one step. */
+  /** Decides all waiting requests of a cell together. */
   private next(name: string, row: Uint8Array): void {
     const nowMs = this.parts.clock.nowMs();
     const queue = this.queues.get(name) ?? [];
@@ -108,7 +108,7 @@ export class AgreedCells {
     const step: ProposedStep = new ProposedStep(this.parts, row, together, (promised) => {
       this.running.delete(step);
       if (promised !== undefined) this.keep(name, promised);
-      // Later, so that many steps do not become a deep stack.
+      // The next batch begins later in the turn, so that many batches do not become a deep stack.
       this.parts.later(() => this.next(name, row));
     });
     this.running.add(step);
@@ -125,7 +125,10 @@ export class AgreedCells {
     this.promised.set(name, { ...promised, atMs: this.parts.clock.nowMs() });
   }
 
-  /** A promised ballot is used at most once: under one ballot there must not be two states. */
+  /**
+   * Removes a cell's promised ballot and returns it. It is used at most once: under one ballot there must not be two
+   * states.
+   */
   private takePromised(name: string): Promised | undefined {
     const promised = this.promised.get(name);
     this.promised.delete(name);

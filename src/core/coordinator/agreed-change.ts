@@ -20,14 +20,15 @@ type Verdict =
 interface Moment {
   /** The stamp of the next state. */
   readonly ballot: Stamp;
-  /** Milliseconds since 1970, to forget ids. */
+  /** The time by which old ids are forgotten, in milliseconds since 1970. */
   readonly nowMs: number;
   readonly limits: Pick<Limits, "idKeptMs" | "keptIdsMax" | "requestDeadlineMsMax">;
 }
 
 /**
- * Each change writes all known ids again. The client gives one to each write, so a busy key would soon consist of them.
- * This many are kept for as long as `idKeptMs`, and all while their request may still be repeated.
+ * How many ids of a cell are kept for as long as `idKeptMs`; beyond that, an id is kept only while its request may
+ * still be repeated. Each change writes all known ids again, and the client gives one to each write, so a busy key
+ * would soon consist of them.
  */
 const OLD_IDS_MAX = 100;
 
@@ -35,16 +36,16 @@ const OLD_IDS_MAX = 100;
 export interface Waiting {
   readonly request: Omit<Propose, "kind">;
   readonly reply: (reply: ProposeReply) => void;
-  /** Its sender has given up then. */
+  /** When the request's sender gives up. */
   readonly untilMs: number;
-  /** A state with this change may be at an owner. */
+  /** Whether a state with this change may have reached an owner. */
   isSent: boolean;
 }
 
 export interface Answer {
   readonly status: ProposeReply["status"];
   readonly version: Stamp;
-  /** The state after this request. Others of the same step may have changed it further. */
+  /** The state after this request. Others of the same batch may have changed it further. */
   readonly state: Agreed | undefined;
 }
 

@@ -69,7 +69,7 @@ const READING: AgreedRequest = {
 
 type AgreedReadRequest = Omit<ReadRequest, "readRepair">;
 
-/** A linearizable read. The plan needs at least a majority of all owners. */
+/** Makes a linearizable read. The plan must require at least a majority of all owners. */
 export function readAgreed(
   parts: CoordinatorParts,
   request: AgreedReadRequest,
@@ -111,7 +111,10 @@ export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
     return this.answers.length;
   }
 
-  /** With more owners than before, a level such as TWO may be no majority any more. */
+  /**
+   * Plans the read anew. With more owners than before, a level such as TWO may be no majority any more, and becomes
+   * QUORUM.
+   */
   protected beginAgain(again: Again): void {
     const { parts, request } = this;
     const place = placeIn(parts, request);
@@ -156,13 +159,13 @@ interface Order {
 type End = { readonly failure: Failure } | (Omit<ProposeReply, "state"> & { readonly state: Agreed | undefined });
 
 /**
- * Hands a change to one owner. If that owner refuses or goes down, the next one gets it. Both may be at it then: the
- * version tells each whether the other has made the change.
+ * Forwards a change to one owner, which proposes it. If that owner refuses or goes down, the next one gets it. Both may
+ * then be working on it: the version tells each whether the other has made the change.
  */
 class HandedChange {
   private readonly calls: ReplicaCalls;
   private readonly candidates: NodeId[];
-  /** Owners that may be at it. */
+  /** The owners that were asked and may still be working on the change. */
   private readonly undecided = new Set<NodeId>();
   private isRepeated = false;
   private mayHaveApplied = false;
@@ -188,7 +191,7 @@ class HandedChange {
       if (this.undecided.size === 0) this.fail("unavailable");
       return;
     }
-    // It has gone down since this request began. Asked in vain, it would leave the outcome open.
+    // The owner has gone down since this request began. Asking it in vain would leave the outcome open.
     if (!this.parts.isAlive(node)) return this.askNext();
     const { wanted, version } = this.order;
     const { remainingMs } = this.calls;
@@ -309,7 +312,7 @@ function textOfOld(old: readonly Owner[]): string {
   return `${names} cannot agree on writes yet: it runs an earlier release and has to be updated, or has just started`;
 }
 
-/** A majority of all owners decides, and no other number. */
+/** Why a write may not have its level, if so: a majority of all owners decides, and no other number. */
 function levelRefusal(parts: CoordinatorParts, { level }: WriteRequest, owners: readonly Owner[]): string | undefined {
   const asked = planFor(level, owners, hereOf(parts));
   const isLocal = level === "ANY" || (typeof level === "string" && level.startsWith("LOCAL_"));
@@ -335,8 +338,8 @@ class AgreedWrite {
   }
 
   /**
-   * For a key whose owners have all lost their disks. If it has no state now, it may have had a value or a higher fencing
-   * token, and nobody can tell whether the condition holds.
+   * Calls `begin` only if the key has a state. This is for a key whose owners have all lost their disks: without a
+   * state now, it may have had a value or a higher fencing token, and nobody can tell whether the condition holds.
    */
   ifKnown(begin: () => void): void {
     this.readPresent((state) => {
@@ -391,7 +394,10 @@ class AgreedWrite {
   }
 }
 
-/** Clients of this release send an id with each change. Clocks do not tell exactly enough whether it was made. */
+/**
+ * The detail for a repeated change without an id: clocks do not tell exactly enough whether it was made. Clients of
+ * this release send an id with each change.
+ */
 const UNSURE =
   "this change was sent before, and may have been made: read the key, or send an Idempotency-Key with each change";
 

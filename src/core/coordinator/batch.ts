@@ -94,7 +94,7 @@ function isAlike(a: WriteRequest, b: WriteRequest): boolean {
   return a === b || (a.bucket === b.bucket && a.level === b.level && a.deadlineMs === b.deadlineMs);
 }
 
-/** The name is unique, because names of buckets and levels have no slash. */
+/** The name under which increments are summed. It is unique, because names of buckets and levels have no slash. */
 function nameOf({ bucket, key, level, deadlineMs }: WriteRequest): string {
   return `${bucket}/${level}/${deadlineMs}/${bytesToMapKey(key)}`;
 }
@@ -102,13 +102,13 @@ function nameOf({ bucket, key, level, deadlineMs }: WriteRequest): string {
 export interface BatchRequest {
   readonly reads: readonly ReadRequest[];
   /**
-   * Only increments, which have no order, may name a key twice. Two other writes of one key would each be stamped again when
-   * superseded, and the earlier one might win.
+   * The writes. Only increments, which have no order, may name a key twice. Two other writes of one key would each be
+   * stamped again when superseded, and the earlier one might win.
    */
   readonly writes: readonly WriteRequest[];
 }
 
-/** In the order of the request. */
+/** The outcomes of a batch's items, in the order of the request. */
 export interface BatchOutcome {
   readonly reads: readonly ReadOutcome[];
   readonly writes: readonly WriteOutcome[];
@@ -116,7 +116,7 @@ export interface BatchOutcome {
 
 /** Sums increments of several clients; see coalesced-increments.ts. */
 interface Merging {
-  /** False: this write cannot be summed. Otherwise `done` is called exactly once. */
+  /** Takes a write that can be summed, and calls `done` exactly once. Returns false for any other write. */
   take(request: WriteRequest, done: (outcome: WriteOutcome) => void): boolean;
 }
 
@@ -215,7 +215,10 @@ class BatchRun {
     this.countDone();
   }
 
-  /** There is no room for more values: all reads without an outcome fail, and nothing more is fetched for them. */
+  /**
+   * Fails all reads that have no outcome yet, and fetches nothing more for them, because there is no room for more
+   * values.
+   */
   private refuseReads(): void {
     const { batchAnswerBytesMax } = this.parts.limits;
     const detail = `the values of this batch are larger than ${batchAnswerBytesMax} bytes together (batchAnswerBytesMax); read this key by itself`;

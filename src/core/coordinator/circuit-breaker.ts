@@ -20,7 +20,7 @@ type Work = (typeof WORKS)[number];
 
 interface Circuit {
   failures: number;
-  /** How many times in a row it was opened. */
+  /** How many times in a row the circuit was opened. */
   openings: number;
   openUntilMs: number;
   /**
@@ -67,8 +67,9 @@ export class Breaker {
   }
 
   /**
-   * The peer was overloaded, or silent until the deadline of a request that was sent at `askedMs`. Returns whether that opened
-   * its circuit. If the peer has answered other requests since `askedMs`, for example after a restart, it is no failure.
+   * Notes that the peer was overloaded, or silent until the deadline of a request that was sent at `askedMs`. Returns
+   * whether that opened its circuit. If the peer has answered other requests since `askedMs`, for example after a
+   * restart, this counts as no failure.
    */
   onFailed(node: NodeId, work: Work, askedMs: number, nowMs: number): boolean {
     const circuit = this.circuitOf(node, work);

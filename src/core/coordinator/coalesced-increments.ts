@@ -30,14 +30,14 @@ type OnWritten = (outcome: WriteOutcome) => void;
 
 export interface IncrementsHost {
   readonly parts: CoordinatorParts;
-  /** How long increments of a bucket wait for others; undefined: they do not wait. */
+  /** How long increments of a bucket wait for others, or undefined if they do not wait. */
   windowMsOf(bucket: string): number | undefined;
 }
 
 interface Increment {
   readonly request: WriteRequest;
   readonly untilMs: number;
-  /** Undefined after it was called. */
+  /** The client's callback. It is set to undefined once it has been called. */
   done: OnWritten | undefined;
 }
 
@@ -45,7 +45,7 @@ interface Increment {
 interface Sum {
   readonly name: string;
   readonly amount: ExactSum;
-  /** When it is written at the latest, even if other sums of the counter are still being written. */
+  /** When the sum is written at the latest, even if other sums of the counter are still being written. */
   goesByMs: number;
   readonly increments: Increment[];
 }
@@ -74,7 +74,7 @@ export class CoalescedIncrements {
 
   constructor(private readonly host: IncrementsHost) {}
 
-  /** Takes an increment that can be summed, and `done` is called exactly once; false for every other write. */
+  /** Takes an increment that can be summed, and calls `done` exactly once. Returns false for every other write. */
   take(request: WriteRequest, done: OnWritten): boolean {
     const by = amountToSum(request);
     const windowMs = by === undefined ? undefined : this.host.windowMsOf(request.bucket);
@@ -247,7 +247,7 @@ function bytesOf({ key }: WriteRequest): number {
   return key.length + INCREMENT_BYTES;
 }
 
-/** The name is unique, because names of buckets and levels have no slash. */
+/** The name under which increments are summed. It is unique, because names of buckets and levels have no slash. */
 function nameOfSum({ bucket, key, level }: WriteRequest): string {
   return `${bucket}/${level}/${bytesToMapKey(key)}`;
 }

@@ -31,7 +31,7 @@ export interface CoalescedReadsHost {
   read(request: ReadRequest, done: OnOutcome): void;
 }
 
-/** Identical reads. */
+/** Identical reads of one cell, which share their requests to the owners. */
 interface Shared {
   readonly request: ReadRequest;
   running: number;
@@ -49,7 +49,8 @@ const CACHED_KEYS_MAX = 256;
 
 export class CoalescedReads {
   /**
-   * By the name of the cell. Most cells have one entry. Reads at another level or with other options have their own.
+   * The running reads, by the name of their cell. Most cells have one entry. Reads at another level or with other
+   * options have their own.
    */
   private readonly shared = new TransientMap<string, Shared[]>();
   private readonly cached = new Map<string, Cached>();
@@ -150,7 +151,10 @@ function isIdentical(a: ReadRequest, b: ReadRequest): boolean {
   );
 }
 
-/** Usually both are the object of the bucket's settings; a request with its own policy has a new object. */
+/**
+ * Whether two reads hedge alike. Usually both have the object of the bucket's settings; a request with its own policy
+ * has a new object.
+ */
 function isSameHedge(a: Hedge, b: Hedge): boolean {
   if (a === b) return true;
   return a.budgetPercent === b.budgetPercent && hedgePolicyText(a.after) === hedgePolicyText(b.after);

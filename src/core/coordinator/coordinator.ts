@@ -55,7 +55,7 @@ export interface CoordinatorParts {
   readonly latencies: Latencies;
   /** Pays for hedged requests: it keeps the extra load to a few percent (Dean and Barroso 2013). */
   readonly budget: TokenBucket;
-  /** See hinted-handoff.ts. */
+  /** The budget of memory for writes that may still become hints; see `PendingHintBytes` in hinted-handoff.ts. */
   readonly pendingHintBytes: { enter(bytes: number): boolean; leave(bytes: number): void };
   readonly lostUpdates: LostUpdates;
   readonly ring: Ring;
@@ -65,9 +65,9 @@ export interface CoordinatorParts {
   readonly lostData: Pick<LostData, "covers">;
   /** Why this node must not coordinate now; undefined when it may. */
   readonly refusal: () => string | undefined;
-  /** The same for writes, which this node would have to stamp. */
+  /** Why this node must not coordinate writes now, which it would have to stamp; undefined when it may. */
   readonly stampRefusal: () => string | undefined;
-  /** By how much the clocks of this node and its peers differ at most. */
+  /** The most by which the clocks of this node and its peers differ. */
   readonly clockSpreadMs: () => number;
   /** Whether a node is a connected peer that understands `clock-check`. */
   readonly canCheckClock: (node: NodeId) => boolean;
@@ -75,11 +75,14 @@ export interface CoordinatorParts {
   readonly bucketRefusal: (bucket: string) => string | undefined;
   /** Whether a node is connected and understands the messages of core/rpc/agreement-messages.ts. */
   readonly canAgree: (node: NodeId) => boolean;
-  /** Whether a node has never understood them since this one started: it takes agreed buckets for ordinary ones. */
+  /**
+   * Whether a node has never understood those messages since this one started: it takes agreed buckets for ordinary
+   * ones.
+   */
   readonly isBeforeAgreement: (node: NodeId) => boolean;
   /** Whether a node is connected and understands `reverse-range`. */
   readonly canReadReverse: (node: NodeId) => boolean;
-  /** Whether a node is connected and knows the type `redis`. Without this, all count as such. */
+  /** Whether a node is connected and knows the type `redis`. Without this function, all nodes count as able. */
   readonly canEditRedis?: (node: NodeId) => boolean;
   /** Whether a node counts as down because it stops, and still answers the requests that are running here. */
   readonly isDraining?: (node: NodeId) => boolean;
@@ -90,9 +93,9 @@ export interface CoordinatorParts {
 /** A row or a position, and its owners in preference order. */
 export interface Place {
   readonly row: Uint8Array;
-  /** Those whom reads ask. */
+  /** The owners that reads ask. */
   readonly owners: readonly Owner[];
-  /** While the row moves: its owners in the other layout, where a write must meet its level too. */
+  /** While the row moves, its owners in the other layout, where a write must meet its level too. */
   readonly alsoHeldBy: readonly Owner[] | undefined;
 }
 
@@ -129,7 +132,7 @@ export function hereOf({ self, ring }: CoordinatorParts): Here {
 
 type Counts = Pick<Plan | NoPlan, "required" | "alive">;
 
-/** The detail of `data-lost`. */
+/** The detail of a failure of the kind `data-lost`. */
 export const LOST: string =
   "no replica has this key, but all their disks were replaced at the same time, so it may be lost: write it again from a backup, or run `murmur accept-data-loss`, and missing keys are answered as not found";
 
@@ -162,12 +165,12 @@ export interface ReadRequest {
   /** The sort key of a cell (UTF-8); a plain key has none. */
   readonly sort?: Uint8Array | undefined;
   readonly level: Level;
-  /** Milliseconds from now. */
+  /** How long the read may take, in milliseconds from now. */
   readonly deadlineMs: number;
   readonly hedge: Hedge;
-  /** False: take the first answers that the level needs, and repair nothing. */
+  /** Whether owners that are behind are repaired. If not, the read takes the first answers that the level needs. */
   readonly readRepair: boolean;
-  /** How often it has waited to begin again; see `Restarts` in quorum-request.ts. */
+  /** How often the read has waited to begin again; see `Restarts` in quorum-request.ts. */
   readonly restarts?: number;
 }
 
@@ -177,9 +180,9 @@ export type Again = Pick<ReadRequest, "deadlineMs" | "restarts">;
 /** The merged state that a read has found. */
 export interface Found {
   readonly state: unknown;
-  /** The encoded state. Not for bottom, which has no encoding. */
+  /** The encoded state. Do not call this for bottom, which has no encoding. */
   encoded(): Uint8Array;
-  /** See `Entry`. */
+  /** When the oldest of the merged states was stamped or read from a ready replica, in microseconds since 1970. */
   readonly createdAtUs: number;
 }
 
@@ -189,25 +192,30 @@ export interface WriteRequest {
   readonly sort?: Uint8Array | undefined;
   readonly op: Op;
   /**
-   * What the client has read. The write is stamped above it, and a delete removes that and no more. Empty: the client sent no
-   * context.
+   * What the client has read. The write is stamped above it, and a delete removes that and no more. It is empty if the
+   * client sent no context.
    */
   readonly context: Context;
-  /** The client sent a context that covers nothing, so there is nothing for this write to remove. */
+  /** Whether the client sent a context that covers nothing, so that there is nothing for this write to remove. */
   readonly sawNothing?: boolean | undefined;
-  /** For a delete: removes whatever is there. The context then only says which writes it comes after. */
+  /** Whether a delete removes whatever is there. The context then only says which writes it comes after. */
   readonly takesLatest?: boolean | undefined;
   /** The state, if it was read just now: a change that reads first need not read it again. */
   readonly found?: Found;
   /** The client's own timestamp, in microseconds since 1970, for registers whose bucket allows it. It is never raised. */
   readonly stampUs?: number | undefined;
-  /** A change that is sent again with the same id counts once. */
+  /**
+   * The identity of the change, if it has an idempotency key. A change that is sent again with the same id counts once.
+   */
   readonly id?: ChangeId | undefined;
-  /** Only in agreed buckets: when the change is made. */
+  /** The condition under which the change is made. Only agreed buckets have conditions. */
   readonly condition?: Condition | undefined;
-  /** Only in agreed buckets: the change is refused if the cell has seen a higher fencing token. */
+  /** A fencing token, in agreed buckets only. The change is refused if the cell has seen a higher one. */
   readonly fence?: number | undefined;
-  /** For a put or delete of a register: the client repeats it if it gets no answer; see repeated-write.ts. */
+  /**
+   * Which attempt this is, for a put or delete of a register that the client repeats if it gets no answer; see
+   * repeated-write.ts.
+   */
   readonly attempt?: Attempt | undefined;
   readonly level: Level;
   readonly deadlineMs: number;
@@ -220,11 +228,11 @@ export function remainingOp({ op, sawNothing, takesLatest, stampUs }: WriteReque
 }
 
 /**
- * The stamp that a write to a register brings along and keeps, even if a newer write is there; undefined: the coordinator
- * stamps it.
+ * The stamp that a write to a register brings along and keeps, even if a newer write is there. Returns undefined for a
+ * write that the coordinator stamps.
  *
- * A delete of what its client has read is stamped right after that value. So it removes that value, and every later write
- * wins over it, as with a delete in Cassandra that has its own timestamp.
+ * A delete of what its client has read is stamped right after that value. So it removes that value, and every later
+ * write wins over it, as with a delete in Cassandra that has its own timestamp.
  */
 export function ownStampOf({ op, context, takesLatest, stampUs }: WriteRequest): Stamp | undefined {
   if (stampUs !== undefined) return { timeUs: stampUs, actor: CLIENT };
@@ -235,8 +243,9 @@ export function ownStampOf({ op, context, takesLatest, stampUs }: WriteRequest):
 /** One call to a replica, for Server-Timing, the envelope and `--trace`. */
 export interface ReplicaCall {
   readonly node: NodeId;
-  /** Milliseconds since the request began; `answeredMs` is undefined while there is no answer. */
+  /** When the replica was asked, in milliseconds since the request began. */
   readonly askedMs: number;
+  /** When the replica answered, in milliseconds since the request began; undefined while there is no answer. */
   readonly answeredMs: number | undefined;
   /**
    * - `first`: asked at once.
@@ -258,15 +267,15 @@ export interface ReplicaCall {
 }
 
 export type FailureKind =
-  /** Too few owners reachable; nothing was sent. */
+  /** Too few owners are reachable, and nothing was sent. */
   | "unavailable"
-  /** Some answered, not enough before the deadline. */
+  /** Too few owners answered before the deadline. */
   | "timeout"
-  /** So many refused (a full disk, a damaged row) that the level cannot be met any more. */
+  /** So many owners refused (a full disk, a damaged row) that the level cannot be met any more. */
   | "failed"
   /** No owner has the key, but the disks of all of them were replaced at the same time: it may have existed. */
   | "data-lost"
-  /** Refused before any work: come back later. */
+  /** The request was refused before any work was done, and may be sent again later. */
   | "overloaded"
   /** This node's clock is too far from its peers' to stamp anything. */
   | "clock-skew"
@@ -306,7 +315,7 @@ export interface Failure {
   /** False only when it is certain that no replica has or will have this write. Always false for reads. */
   readonly mayHaveApplied: boolean;
   readonly replicas: readonly ReplicaCall[];
-  /** For `unmet` and `fenced`: that of the present value. */
+  /** With the kinds `unmet` and `fenced`, the context of the present value. */
   readonly context?: Context | undefined;
 }
 
@@ -331,7 +340,7 @@ export type WriteOutcome =
       readonly context: Context;
       /** The value after an add or an edit; a put or a delete does not return it. */
       readonly view?: View;
-      /** In place of it, for `edit-redis`: one for each edit. */
+      /** The answer to each edit of an `edit-redis`, which has these in place of a view. */
       readonly answers?: readonly EditAnswer[];
       readonly replicas: readonly ReplicaCall[];
     }

@@ -30,7 +30,7 @@ interface OwnerCall {
   readonly to: NodeId;
   readonly merge: Merge;
   readonly timeoutMs: number;
-  /** Called once. */
+  /** Gets the owner's reply, exactly once. */
   readonly onReply: (reply: Reply) => void;
 }
 
@@ -42,9 +42,9 @@ interface RelayedWriteHost {
   readonly quantiles: Quantiles;
   /** Pays for writes that are sent to an owner twice. */
   readonly budget: Pick<TokenBucket, "spend">;
-  /** The relay is not chosen for a while. */
+  /** Keeps this relay from being chosen for a while. */
   readonly avoidRelay: () => void;
-  /** The relay has stored a write. */
+  /** Called when the relay has stored a write. */
   readonly onRelayed: (wasLate: boolean) => void;
 }
 
@@ -53,7 +53,7 @@ interface Delivery {
   /** Paths (relayed, direct) that may still bring an answer. */
   openPaths: number;
   isAnswered: boolean;
-  /** An answer came through the relay, so it has forwarded the write. */
+  /** Whether an answer came through the relay, which shows that it has forwarded the write. */
   isForwarded: boolean;
 }
 
@@ -262,8 +262,9 @@ class Relays {
   }
 
   /**
-   * A lost packet delays all that follows it on its connection, and then a healthy relay is late. So its answer ends its rest,
-   * unless it was late the last time too.
+   * Notes that a relay has stored a write. A lost packet delays all that follows it on its connection, and then a
+   * healthy relay is late. So after a late answer the relay may be chosen again at once, unless it was late the last
+   * time too.
    */
   private onRelayed(relay: NodeId, wasLate: boolean): void {
     if (!wasLate) this.lateBefore.delete(relay);

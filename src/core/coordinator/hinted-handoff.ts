@@ -17,7 +17,7 @@ import type { ReplicaCalls } from "./quorum-request.js";
 type HintedHandoffParts = Pick<CoordinatorParts, "self" | "ring" | "isAlive">;
 
 export interface HintedHandoffHost {
-  /** A node is asked to keep a hint; one `onHint` will follow. */
+  /** Called when a node is asked to keep a hint. One `onHint` will follow. */
   onHintAsked(): void;
   onHint(isKept: boolean): void;
 }
@@ -33,7 +33,7 @@ export class HintedHandoff {
     private readonly host: HintedHandoffHost,
   ) {}
 
-  /** The next healthy nodes keep hints for the owners that are down. */
+  /** Asks the next healthy nodes to keep hints for the owners that are down. */
   keepForDown(owners: readonly Owner[]): void {
     const down = owners.filter(({ alive, node }) => !alive && node !== this.parts.self);
     if (down.length === 0) return;

@@ -15,12 +15,12 @@ export interface HotKey {
   readonly key: Uint8Array;
   readonly readsPerSecond: number;
   readonly writesPerSecond: number;
-  /** The sum of both may be too small by this much. */
+  /** How much too small the sum of reads and writes per second may be. */
   readonly errorPerSecond: number;
 }
 
 const WINDOW_MS = 10_000;
-/** Keys that one window counts. */
+/** How many keys one window counts. */
 const PLACES = 256;
 /** A key is hot if it was certainly read this often in one window. */
 const HOT_READS = 500;

@@ -47,7 +47,7 @@ import { QuorumRequest } from "./quorum-request.js";
 
 interface ScanRequest {
   readonly bucket: string;
-  /** Where the page begins. It ends at the end of this partition at the latest. */
+  /** Where the page begins. The page ends at the end of this partition at the latest. */
   readonly position: Uint8Array;
   readonly keysMax: number;
   readonly level: Level;
@@ -57,14 +57,16 @@ interface ScanRequest {
 
 interface Candidate {
   readonly row: Uint8Array;
-  /** All owners that count have the row with the same digest, so it exists. Otherwise only a read can tell. */
+  /**
+   * Whether all owners that count have the row with the same digest, so that it exists. Otherwise only a read can tell.
+   */
   readonly isAgreed: boolean;
 }
 
 interface JoinedPage {
-  /** In the order of rows. */
+  /** The keys that any owner has listed, in the order of their rows. */
   readonly candidates: readonly Candidate[];
-  /** Where the page ends; undefined: at the end of the partition. */
+  /** Where the page ends, or undefined if it reaches the end of the partition. */
   readonly next: Uint8Array | undefined;
   /** The largest number of rows that one owner has looked at. */
   readonly rowsSeen: number;
@@ -139,17 +141,20 @@ export function joinPages(pages: readonly ScanPage[]): JoinedPage {
 
 /** Where a page begins: after the cells of `key` up to `sort`, or at the first key of `token` if `key` is empty. */
 export interface ListPosition {
-  /** In row order. */
+  /** The key's token, unsigned as in the order of rows. */
   readonly token: bigint;
   readonly key: Uint8Array;
-  /** Not a sort key itself, but a position after one. After a listed key it is behind all cells of the key. */
+  /** A position after a sort key, and not a sort key itself. After a listed key it is behind all cells of the key. */
   readonly sort: Uint8Array;
 }
 
 export interface ListRequest {
   readonly bucket: string;
   readonly after: ListPosition | undefined;
-  /** Only keys that begin with these bytes. Keys have no order by their bytes, so owners are asked for all of them. */
+  /**
+   * Lists only keys that begin with these bytes. Keys are not in the order of their bytes, so owners are asked for all
+   * of them.
+   */
   readonly prefix?: Uint8Array | undefined;
   readonly keysMax: number;
   readonly level: Level;
@@ -178,7 +183,7 @@ class ListPath {
   private readonly placement: number;
   private readonly time: RequestTime;
   private readonly keys: Uint8Array[] = [];
-  /** Everything before it is listed; undefined at the end. */
+  /** The position before which everything is listed. It is undefined at the end of the bucket. */
   private cursor: Uint8Array | undefined;
   private hasAdvanced = false;
   private rowsSeen = 0;
@@ -251,7 +256,7 @@ class ListPath {
     return compareBytes(next, behind) < 0 ? behind : next;
   }
 
-  /** The next wave has as many partitions as are needed for the missing keys, if they are as full as these. */
+  /** Gives the next wave as many partitions as are needed for the missing keys, if they are as full as these. */
   private adjustWidth(found: number, partitions: number): void {
     const needed = found === 0 ? Number.POSITIVE_INFINITY : Math.ceil((this.sought * partitions) / found);
     this.width = Math.max(1, Math.min(needed, this.width * WAVE_GROWTH, this.parts.limits.listRangesMax));
@@ -292,8 +297,8 @@ class ListPath {
   }
 
   /**
-   * The values did not fit into one batch, perhaps those of the first keys. So the next try reads only as many keys as
-   * fit even with the largest values.
+   * Whether a read that failed may be tried with fewer keys. That is so if the values did not fit into one batch,
+   * perhaps those of the first keys: the next try reads only as many keys as fit even with the largest values.
    */
   private mayReadFewer({ kind }: Failure): boolean {
     const { batchAnswerBytesMax, valueBytesMax } = this.parts.limits;
@@ -303,21 +308,25 @@ class ListPath {
     return mayRead;
   }
 
-  /** A page that has advanced ends before the failure, and succeeds. If the problem remains, the next page fails. */
+  /**
+   * Begins the next wave, or ends the page at a failure. A page that has advanced ends before the failure, and
+   * succeeds. If the problem remains, the next page fails.
+   */
   private goOn(failure: Failure | undefined): void {
-    // In a later turn: if this node owns everything, the whole listing would be one long turn.
+    // The wave begins in a later turn: if this node owns everything, the whole listing would otherwise be one long
+    // turn.
     if (failure === undefined) this.parts.clock.after(0, () => this.nextWave());
     else if (this.hasAdvanced) this.answer();
     else this.done({ ok: false, failure });
   }
 
-  /** A key exists if one of its cells does, and is listed once. */
+  /** Adds a key to the page. A key exists if one of its cells does, and is listed once. */
   private list(key: Uint8Array): void {
     const last = this.keys.at(-1);
     if (last === undefined || !equalBytes(last, key)) this.keys.push(key);
   }
 
-  /** Moves forward only: after a listed key, its other cells are skipped. */
+  /** Moves the cursor, but only forward: after a listed key, its other cells are skipped. */
   private moveTo(cursor: Uint8Array | undefined): void {
     if (this.cursor === undefined || (cursor !== undefined && compareBytes(cursor, this.cursor) < 0)) return;
     this.hasAdvanced ||= cursor !== this.cursor;

@@ -35,9 +35,9 @@ export interface LostUpdate {
   readonly sort: Uint8Array;
   readonly kind: LostUpdateKind;
   readonly lost: Written;
-  /** The value that replaced it. */
+  /** The write that replaced the lost one. */
   readonly kept: Written;
-  /** When it was noticed, in milliseconds since 1970. */
+  /** When the loss was noticed, in milliseconds since 1970. */
   readonly atMs: number;
 }
 
@@ -64,7 +64,7 @@ const US_PER_MS = 1000;
 /** Counts lost updates and lists the last ones. It keeps no values: it says which key to look at, and who wrote when. */
 export class LostUpdates {
   private readonly withContext = new LastItems();
-  /** A list of its own: a cache that never reads what it writes would push all others out. */
+  /** Blind writes have a list of their own: a cache that never reads what it writes would push all other losses out. */
   private readonly blind = new LastItems();
 
   constructor(private readonly host: LostUpdatesHost) {}
@@ -145,7 +145,7 @@ export class WriteLosses {
   /** The last stamp that the writer had read; undefined if it sent no context. */
   readonly seen: Stamp | undefined;
   private stamp: Stamp | undefined;
-  /** The stamp of this write's earlier round: to replace that is no loss. */
+  /** The stamp of this write's earlier round. Replacing the value of that round is no loss. */
   private formerStamp: Stamp | undefined;
   private replaced: Stamp | undefined;
   private supersededBy: Stamp | undefined;
@@ -155,7 +155,7 @@ export class WriteLosses {
   private answeredAt: Stamp | undefined;
   private isNoted = false;
 
-  /** `isValue`: the write has a value to lose; a delete has none. */
+  /** `isValue` says whether the write has a value to lose; a delete has none. */
   constructor(
     private readonly host: WriteLossesHost,
     private readonly row: Uint8Array,

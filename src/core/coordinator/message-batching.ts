@@ -31,7 +31,7 @@ function isBatchable(request: Request): request is Batchable {
   return traitsOf(request).items !== undefined;
 }
 
-/** The same message with other items. */
+/** A copy of a message with other items. */
 function withItems<Same extends Request | Reply>(message: Same, items: readonly unknown[]): Same {
   const copy = { ...message };
   copy[traitsOf(message).items as keyof Same] = items as never;
@@ -65,7 +65,7 @@ function splitReply(reply: Reply): Reply[] {
 
 /** A request about one item. */
 class ItemCall {
-  /** The message that carries it, once there is one. */
+  /** The message that carries this call, once there is one. */
   message: Message | undefined;
   isWanted = true;
 
@@ -78,7 +78,7 @@ class ItemCall {
 
 interface Message {
   recall: Recall;
-  /** How many of its answers are still wanted. */
+  /** How many of the message's answers are still wanted. */
   wanted: number;
 }
 
@@ -116,12 +116,12 @@ export class MessageBatcher {
   private isFull = false;
   /** How many calls have no answer yet, and still want one. */
   private wanted = 0;
-  /** Bytes of states that came, by node. */
+  /** The bytes of the states that each node has sent. */
   private readonly receivedBytes = new Map<NodeId, number>();
 
   constructor(private readonly host: MessageBatcherHost) {}
 
-  /** Takes the place of `host.call`. */
+  /** Sends a request as `host.call` does, but lets one about a single item share its message with others. */
   readonly call: Call = (to, request, timeoutMs, onReply) => {
     const asked: Request = request;
     const items = itemsOf<Item>(asked);
@@ -202,7 +202,8 @@ export class MessageBatcher {
       else if (this.mayAskAgain(queue, call)) left.push(call);
       else this.finish(call, undefined);
     }
-    // In a later turn: this node answers its own calls at once, and other requests must be served in between.
+    // They are asked for in a later turn: this node answers its own calls at once, and other requests must be served in
+    // between.
     if (left.length > 0) this.host.clock.after(0, () => this.queueFor(to, queue.like).calls.push(...left));
     if (this.isFull && this.wanted === 0) this.onFull();
   }
@@ -221,7 +222,7 @@ export class MessageBatcher {
     call.onReply(reply);
   }
 
-  /** A message is cancelled when none of its answers is wanted any more. */
+  /** Cancels one call. Its message is cancelled when none of its answers is wanted any more. */
   private recall(call: ItemCall): void {
     const { message, isWanted } = call;
     this.dropWanted(call);
@@ -317,7 +318,7 @@ export interface LateMergesParts {
  */
 export function withLateMerges(parts: LateMergesParts): Call {
   const batcher = new MessageBatcher(parts);
-  /** By owner and row. */
+  /** The functions that send the waiting merges, one for each owner and row. */
   const waiting = new Map<string, () => void>();
   const release = () => {
     for (const send of waiting.values()) send();

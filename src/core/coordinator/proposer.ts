@@ -41,11 +41,11 @@ type Ring = Pick<CoordinatorParts["ring"], "step" | "topology" | "partitions" | 
 /** Who decides the changes of a cell in one step of the topology. */
 export interface Acceptors {
   readonly step: number;
-  /** A majority of these promises. */
+  /** The owners of which a majority must promise a ballot. */
   readonly asked: readonly NodeId[];
-  /** A majority of each of these sets accepts. */
+  /** The sets of owners in each of which a majority must accept a state. */
   readonly held: readonly (readonly NodeId[])[];
-  /** New ballots are above this. */
+  /** The time that new ballots must exceed. */
   readonly aboveUs: number;
 }
 
@@ -70,7 +70,7 @@ export interface ProposalParts extends Pick<CoordinatorParts, "stepOf"> {
 /** What a proposer knows after a change, for its next one: the owners have promised this ballot. */
 export interface Promised {
   readonly ballot: Stamp;
-  /** The step of the topology in which they promised it. */
+  /** The step of the topology in which the owners promised the ballot. */
   readonly step: number;
   /**
    * The decided state, encoded. It is only a base for a change: whether it is still current shows when the next one is
@@ -86,14 +86,14 @@ const PAUSE_MS = 4;
 export class ProposedStep {
   private acceptors: Acceptors;
   private readonly timers = new Set<Cancel>();
-  /** Those without an answer, the lowest version first. */
+  /** The requests that have no answer yet, the one with the lowest version first. */
   private waiting: readonly Waiting[];
-  /** Answers to an earlier round do not count. */
+  /** The number of the present round of messages. Answers to an earlier round do not count. */
   private round = 0;
   private tries = 0;
   /** The highest ballot that an owner has told. */
   private above = NO_STAMP;
-  /** What was sent to be accepted. */
+  /** The states that this proposer has sent to be accepted. */
   private readonly sent: Sent[] = [];
   private isOver = false;
   private readonly reasons = new Map<NodeId, string>();
@@ -102,7 +102,7 @@ export class ProposedStep {
     private readonly parts: ProposalParts,
     private readonly row: Uint8Array,
     together: readonly Waiting[],
-    /** All have their answers. */
+    /** Called when all requests have their answers. */
     private readonly onEnd: (promised: Promised | undefined) => void,
   ) {
     this.waiting = [...together].sort((a, b) => compareStamps(a.request.version, b.request.version));
@@ -110,7 +110,7 @@ export class ProposedStep {
     this.watchDeadlines();
   }
 
-  /** `promised`: from the last step of this cell. */
+  /** Begins to decide the requests. `promised` is what the last proposer of this cell has left, if anything. */
   begin(promised: Promised | undefined): void {
     if (promised?.step !== this.acceptors.step || this.isSent) return this.tryAgain();
     const { ballot } = promised;
@@ -121,8 +121,8 @@ export class ProposedStep {
   }
 
   /**
-   * Probably nothing changes: then a majority that has the same decided state is enough. Nothing is written, and the
-   * promise is kept for the next change.
+   * Reads the cell without a promise, for requests that probably change nothing: then a majority that has the same
+   * decided state is enough. Nothing is written, and the promise is kept for the next change.
    */
   private look(promised: Promised): void {
     this.askToPrepare(undefined, (found) => {
@@ -133,7 +133,9 @@ export class ProposedStep {
     });
   }
 
-  /** This node stops: the coordinators hear nothing, and take the outcome for unknown. */
+  /**
+   * Stops without an answer, because this node stops. The coordinators hear nothing, and take the outcome for unknown.
+   */
   stop(): void {
     this.isOver = true;
     for (const cancel of this.timers) cancel();
@@ -168,10 +170,10 @@ export class ProposedStep {
     this.askAll([this.acceptors.asked], ask, onAgreed);
   }
 
-  /** A majority has promised the ballot, and told what it has. */
+  /** Goes on after a majority has promised the ballot, and told what it has. */
   private decide(ballot: Stamp, found: readonly AgreementAnswer[]): void {
     const { current, isDecided } = this.latestIn(found);
-    // A state of an earlier try: it has all that these requests have changed, and their answers are known.
+    // A state of an earlier try has all that these requests have changed, and their answers are known.
     const own = this.sent.find((sent) => current !== undefined && compareStamps(sent.ballot, current.stamp) === 0);
     const { state, answers } = own ?? judgeAll(current, this.waiting, this.momentOf(ballot));
     if (own === undefined && state !== undefined && state !== current) this.accept(state, answers);
@@ -179,7 +181,10 @@ export class ProposedStep {
     else this.accept(confirmed(current, ballot), answers);
   }
 
-  /** If no owner knows yet that the state is decided, its proposer may be gone, and the owners hear it from this one. */
+  /**
+   * The latest state in the answers. If it is decided but no owner knows that yet, its proposer may be gone, so this
+   * one tells the owners.
+   */
   private latestIn(found: readonly AgreementAnswer[]): Latest {
     const latest = latestOf(found, this.acceptors);
     const { current, isDecided, isKnown } = latest;
@@ -205,7 +210,7 @@ export class ProposedStep {
     });
   }
 
-  /** Notes which changes an owner may have from now on. Returns what takes that back. */
+  /** Notes which changes an owner may have from now on. Returns a function that takes this note back. */
   private noteSent(state: Agreed, answers: Answers): () => void {
     const changes = this.waiting.filter((waiting) => !waiting.isSent && isMade(waiting, answers.get(waiting)));
     for (const waiting of changes) waiting.isSent = true;
@@ -230,7 +235,7 @@ export class ProposedStep {
 
   /**
    * Asks all owners, and begins again under a higher ballot when a set can have no majority any more, or is late.
-   * `onOutbidByAll`: none of them has done anything, nor will.
+   * `onOutbidByAll` is called if none of the owners has done anything, nor will.
    */
   private askAll(
     sets: Acceptors["held"],
@@ -372,7 +377,7 @@ function areMajorities(sets: Acceptors["held"], nodes: { has(node: NodeId): bool
   return sets.every((set) => set.filter((node) => nodes.has(node)).length >= quorumOf(set.length));
 }
 
-/** A majority of each set has given these answers. */
+/** Called with the answers once a majority of each set has given them. */
 type OnAgreed = (answers: readonly AgreementAnswer[]) => void;
 
 type OnReply = (reply: AgreementReply | Refused | undefined) => void;
@@ -399,8 +404,9 @@ export function reasonOf(answer: AgreementAnswer | undefined, reply: AgreementRe
 export interface Latest {
   /** The state with the highest ballot. */
   readonly current: Agreed | undefined;
-  /** An owner knows it as decided, or a majority has accepted it. */
+  /** Whether that state is decided: an owner knows it as decided, or a majority has accepted it. */
   readonly isDecided: boolean;
+  /** Whether an owner knows that state as decided. */
   readonly isKnown: boolean;
 }
 
@@ -420,7 +426,10 @@ export function latestOf(answers: readonly AgreementAnswer[], { asked, held, abo
   return { current, isDecided: isKnown || (isTheirs && owners >= majority), isKnown };
 }
 
-/** Throws MalformedBytes for a state that cannot be read, while its frame can still be dropped for that. */
+/**
+ * The answer in a reply. Throws MalformedBytes for a state that cannot be read, while its frame can still be dropped
+ * for that.
+ */
 export function answerIn(reply: AgreementReply | Refused | undefined): AgreementAnswer | undefined {
   const answer = reply?.kind === "agreement-reply" ? reply.answers[0] : undefined;
   if (answer?.state !== undefined) agreed.decode(answer.state);

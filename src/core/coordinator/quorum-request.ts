@@ -28,7 +28,7 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Answer> {
   private readonly failed = new Set<NodeId>();
   /** The failed owners that were overloaded. */
   private readonly busy = new Set<NodeId>();
-  /** Too many owners are busy, and the budget for spares is spent. */
+  /** Whether too many owners are busy, and the budget for spares is spent. */
   private isSpent = false;
 
   /** `done` is called exactly once. */
@@ -58,7 +58,7 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Answer> {
   /** The number of answers that count toward the level. */
   protected abstract received(): number;
 
-  /** Calls `done`: there are enough answers. */
+  /** Calls `done` with the result, once there are enough answers. */
   protected abstract answer(): void;
 
   /** Plans the same request anew, which then calls `done` in place of this one. */
@@ -194,7 +194,9 @@ interface ReplicaCallsHost {
 export class ReplicaCalls {
   private readonly time: RequestTime;
   private readonly calls: OwnerCall[] = [];
-  /** A list of its own, because a node that keeps a hint may be an owner too. */
+  /**
+   * The requests to keep hints. They have a list of their own, because a node that keeps a hint may be an owner too.
+   */
   private readonly hintCalls: OwnerCall[] = [];
   private readonly timers: Cancel[] = [];
   private finished = false;
@@ -297,7 +299,7 @@ export class ReplicaCalls {
     return [...this.calls, ...this.hintCalls].map(reported);
   }
 
-  /** An owner that is asked a second time keeps its one entry in the report. */
+  /** The entry of an owner in the report. An owner that is asked a second time keeps its one entry. */
   private ownerCall(node: NodeId, role: "first" | "hedge"): OwnerCall {
     const known = this.callTo(node);
     if (known !== undefined) {
@@ -380,8 +382,8 @@ class Hedges {
   }
 
   /**
-   * A replica found the cancellation before it had begun the request. No work was done twice, so the request returns to the
-   * budget.
+   * Notes that a replica found the cancellation before it had begun the request. No work was done twice, so the
+   * request's token returns to the budget.
    */
   onCancelled(): void {
     this.count("cancelled");
@@ -400,7 +402,7 @@ class Hedges {
     });
   }
 
-  /** False when the budget is spent. */
+  /** Asks a spare in place of a late replica, if one is left. Returns false if the budget is spent. */
   private send(late: NodeId): boolean {
     const spare = this.host.spareFor(late);
     if (spare === undefined) return true;
@@ -415,7 +417,7 @@ class Hedges {
     return true;
   }
 
-  /** `always` is not limited by the budget. */
+  /** Whether hedges are paid from the budget. Those of the policy `always` are not. */
   private get isBudgeted(): boolean {
     return this.hedge.after.kind !== "always" && this.hedge.after.kind !== "never";
   }
@@ -440,10 +442,10 @@ const PAUSE_MS = 5;
  */
 export class Restarts {
   private step: number;
-  /** Stands for the timer that is running. */
+  /** An object that stands for the running timer, so that a cancelled timer can tell that it is no longer wanted. */
   private waiting: object | undefined;
 
-  /** `count`: how often the request has begun again so far. */
+  /** `count` says how often the request has begun again so far. */
   constructor(
     private readonly parts: Pick<CoordinatorParts, "ring" | "stepOf" | "meter">,
     private readonly timers: { after(delayMs: number, fn: () => void): void },

@@ -24,12 +24,15 @@ export interface Owner {
   readonly node: NodeId;
   readonly datacenter: string;
   readonly alive: boolean;
-  /** Late now, or much slower than others in its datacenter: the others are asked first. */
+  /** Whether the owner is late now, or much slower than others in its datacenter. The others are then asked first. */
   readonly avoided: boolean;
 }
 
 export interface Group {
-  /** In the order of asking: this node, its datacenter, other datacenters, avoided owners, owners that are down. */
+  /**
+   * The group's owners in the order of asking: this node, its datacenter, other datacenters, avoided owners, owners
+   * that are down.
+   */
   readonly owners: readonly Owner[];
   readonly needed: number;
 }
@@ -43,7 +46,7 @@ export interface Plan {
   readonly required: number;
   /** Owners in these groups that seem alive. */
   readonly alive: number;
-  /** Only for ANY: a kept hint is enough, so every owner may be down. */
+  /** Whether a kept hint is enough, so that every owner may be down. That is so for ANY only. */
   readonly takesHints: boolean;
 }
 
@@ -62,7 +65,7 @@ export interface Here {
   readonly datacenter: string;
 }
 
-/** More than half. */
+/** The smallest number that is more than half of `count`. */
 export function quorumOf(count: number): number {
   return Math.floor(count / 2) + 1;
 }
@@ -170,7 +173,7 @@ function eachDatacenter(owners: readonly Owner[], here: Here): Group[] {
   });
 }
 
-/** In the order of asking; see `Group`. */
+/** The owners in the order in which they are asked; see `Group`. */
 export function ranked(owners: readonly Owner[], here: Here): Owner[] {
   const cost = (owner: Owner) => {
     if (!owner.alive) return 5;
@@ -307,7 +310,7 @@ export class WriteTally {
   private hintsAwaited = 0;
   private isHinted = false;
 
-  /** `takesHints`: one kept hint is enough. This is so for ANY only. */
+  /** `takesHints` says that one kept hint is enough, which is so for ANY only. */
   constructor(
     private readonly groups: readonly Group[],
     private readonly takesHints: boolean,
@@ -333,12 +336,12 @@ export class WriteTally {
     if (isKept) this.isHinted = true;
   }
 
-  /** No ready owner has acknowledged the write. */
+  /** Whether no ready owner has acknowledged the write. */
   get isWithoutOwner(): boolean {
     return this.acknowledged.size === 0;
   }
 
-  /** An owner that is not ready has stored the write: as good as a hint. */
+  /** Notes that an owner that is not ready has stored the write, which is as good as a hint. */
   onStoredNotReady(): void {
     this.isHinted = true;
   }
@@ -348,7 +351,7 @@ export class WriteTally {
     return this.isInEach((group) => this.count(group, this.acknowledged) >= group.needed);
   }
 
-  /** False once so many owners refused that the level cannot be met any more. */
+  /** Whether the level can still be met. It cannot once too many owners have refused. */
   canBeEnough(): boolean {
     if (this.takesHints && this.hintsAwaited > 0) return true;
     return this.isInEach((group) => group.owners.length - this.count(group, this.refused) >= group.needed);

@@ -51,11 +51,11 @@ interface RangePageRequest {
 }
 
 interface MergedPage extends Repaired {
-  /** Deleted cells are among them. */
+  /** The merged cells of the page, deleted ones included. */
   readonly cells: Row<unknown>;
-  /** See `Entry`. */
+  /** When the oldest of the merged states was stamped or read from a ready replica, in microseconds since 1970. */
   readonly createdAtUs: number;
-  /** Where the page ends; undefined: at the end of the span. */
+  /** Where the page ends, or undefined if it reaches the end of the span. */
   readonly next: Uint8Array | undefined;
 }
 
@@ -78,7 +78,10 @@ function rangePage(
   else done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
 }
 
-/** A reverse range asks only owners that understand it. It is refused if they are too few for the level. */
+/**
+ * The plan for one page. A reverse range asks only owners that understand it, and is refused if they are too few for
+ * the level.
+ */
 function planOfPage(parts: CoordinatorParts, { span, isReverse, level, readRepair }: RangePageRequest): Plan | NoPlan {
   const { owners, alsoHeldBy } = placeOf(parts, span.from);
   const holders = readRepair ? alsoHeldBy : undefined;
@@ -135,7 +138,10 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
     if (this.isCut) this.repairBehind();
   }
 
-  /** A page that ends outside its key is no answer. Nor is a reverse one that has not moved. */
+  /**
+   * Whether an owner's page may end at `next`. A page that ends outside its key is no answer, nor is a reverse one that
+   * has not moved.
+   */
   private mayEndAt(next: Uint8Array): boolean {
     const { span, isReverse } = this.request;
     return isSpan(span.from, next) && (!isReverse || compareBytes(next, span.to) < 0);
@@ -212,19 +218,21 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
 export interface RangeRequest {
   readonly bucket: string;
   readonly key: Uint8Array;
-  /** The first sort key of the range; undefined: from the beginning. */
+  /** The first sort key of the range. Without it the range begins with the key's first cell. */
   readonly from: Uint8Array | undefined;
-  /** The first sort key after the range; undefined: to the end. */
+  /** The first sort key after the range. Without it the range ends with the key's last cell. */
   readonly to: Uint8Array | undefined;
-  /** Begin with the last cell. */
+  /** Whether the range is read from its last cell to its first. */
   readonly isReverse?: boolean | undefined;
-  /** Answer how many cells there are, and not the cells. `cellsMax` is then only the size of the first page. */
+  /**
+   * Whether the answer is the number of cells, and not the cells. `cellsMax` is then only the size of the first page.
+   */
   readonly isCount?: boolean | undefined;
   readonly cellsMax: number;
   readonly level: Level;
   readonly deadlineMs: number;
   readonly hedge: Hedge;
-  /** False: read without repairing. */
+  /** Whether owners that are behind are repaired. */
   readonly readRepair: boolean;
 }
 
@@ -238,9 +246,9 @@ export interface LivingCell {
 export type RangeOutcome =
   | {
       readonly ok: true;
-      /** There may be fewer cells than asked for, even none. Only a range without `next` is complete. */
+      /** The cells, which may be fewer than were asked for, even none. Only a range without `next` is complete. */
       readonly cells: readonly LivingCell[];
-      /** Only with `isCount`: the cells up to `next`. */
+      /** The number of cells up to `next`, if the request has `isCount`. */
       readonly count?: number;
       /** The `from` of the next request, which sorts right after the last cell that was looked at. In reverse, its `to`. */
       readonly next: Uint8Array | undefined;
@@ -323,7 +331,7 @@ class RangePath {
     this.span = isReverse ? { from, to: next } : { from: next, to };
     this.pageCells = Math.min(this.pageCells * PAGE_GROWTH, this.parts.limits.rangeItemsMax);
     if (this.hasWorkedEnough()) return this.answer(next);
-    // In a later turn: if this node owns everything, the whole range would be one long turn.
+    // The page begins in a later turn: if this node owns everything, the whole range would otherwise be one long turn.
     this.parts.clock.after(0, () => this.nextPage());
   }
 

@@ -45,7 +45,10 @@ export function read(
   readState(parts, request, onFound, ownAnswer);
 }
 
-/** False: the level needs less than a majority of all owners, so the read may see an older value; or it is refused. */
+/**
+ * Begins a linearizable read. Returns false if the read is refused, or if its level needs less than a majority of all
+ * owners, so that it may see an older value.
+ */
 function beginsAgreedRead(
   parts: CoordinatorParts,
   request: ReadRequest,
@@ -85,7 +88,7 @@ export function readState(
   else done(found);
 }
 
-/** A read that this node answers alone has nothing to wait for, to hedge, to tally or to repair. */
+/** Reads from this node's own replica alone. Such a read has nothing to wait for, to hedge, to tally or to repair. */
 function readHere(
   parts: CoordinatorParts,
   request: ReadRequest,

@@ -24,7 +24,9 @@ import { CLOCKS_DIFFER_MS, type HybridClock } from "../replica/hybrid-clock.js";
 export interface Attempt {
   /** When the client began the call, by the cluster's clock, in microseconds since 1970. */
   readonly begunUs: number;
-  /** How much later it sent this attempt, because earlier ones were not answered; undefined for the first one. */
+  /**
+   * How much later the client sent this attempt, because earlier ones were not answered; undefined for the first one.
+   */
   readonly repeatedMs: number | undefined;
 }
 
@@ -37,7 +39,7 @@ interface Write {
 
 interface Clocks {
   readonly hybridClock: Pick<HybridClock, "nowMs" | "wasAheadSince">;
-  /** By how much the clocks of this node and its peers differ at most. */
+  /** The most by which the clocks of this node and its peers differ. */
   readonly clockSpreadMs: () => number;
 }
 

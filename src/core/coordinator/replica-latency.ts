@@ -23,7 +23,7 @@ interface OpenCall {
 
 interface Estimate {
   readonly usualMs: number;
-  /** Its usual answers are late compared with its neighbours. */
+  /** Whether the replica's usual answers are late compared with those of its neighbours. */
   readonly isSlow: boolean;
   /** When the estimate must be made again. */
   readonly untilMs: number;
@@ -32,11 +32,11 @@ interface Estimate {
 interface Replica {
   readonly node: NodeId;
   readonly quantiles: Quantiles;
-  /** The oldest first. */
+  /** The calls that have no answer yet, the oldest first. */
   readonly unanswered: TransientSet<OpenCall>;
-  /** By quantile. */
+  /** The latest estimate for each quantile. */
   readonly estimates: Map<number, Estimate>;
-  /** The last call got no answer. */
+  /** Whether the last call got no answer. */
   lost: boolean;
   lastChosenMs: number;
 }
@@ -48,7 +48,7 @@ export interface LatencyStatus {
   readonly p50Ms: number | undefined;
   readonly p95Ms: number | undefined;
   readonly p99Ms: number | undefined;
-  /** Reads go to other replicas first. */
+  /** Whether the replica is late, so that reads go to other replicas first. */
   readonly overdue: boolean;
   readonly unanswered: number;
 }
@@ -60,7 +60,7 @@ const RANK_SHARE = 0.95;
 const MEDIAN = 0.5;
 /** Probes of late replicas are rarer by this factor while they cannot be hedged. */
 const BARE_PROBE_FACTOR = 30;
-/** To compute a quantile takes a microsecond: too long for every read. */
+/** How long an estimate is reused. Computing a quantile takes a microsecond, which is too long for every read. */
 const ESTIMATE_LIFE_MS = 50;
 
 /**

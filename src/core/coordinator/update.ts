@@ -37,13 +37,15 @@ import type { ReplicaCalls } from "./quorum-request.js";
 import { readState } from "./read.js";
 
 interface UpdateHost {
-  /** This owner has made the change, and stored it. */
+  /** Called when an owner has made the change, and stored it. */
   onUpdated(owner: NodeId, updated: Updated): void;
-  /** The change has its own stamp, so the coordinator can make it on the state that a quorum has. */
+  /**
+   * Called with the state that a quorum has, for a change with its own stamp, which the coordinator can make itself.
+   */
   onRead(found: Found): void;
-  /** This owner has just answered, and was of no help. */
+  /** Called when an owner has just answered, and was of no help. */
   onUncounted(owner: NodeId): void;
-  /** No owner made the change. */
+  /** Called when no owner made the change. */
   onNotUpdated(kind: FailureKind, detail: string): void;
 }
 
@@ -82,7 +84,7 @@ export class UpdatePath {
     this.candidates = inOrder.flatMap(({ node, alive }) => (alive ? [node] : []));
   }
 
-  /** An owner may have made the change. */
+  /** Whether an owner may have made the change. */
   get mayHaveUpdated(): boolean {
     return this.undecided.size > 0;
   }
@@ -133,7 +135,7 @@ export class UpdatePath {
     this.askNext({ ...change, known, hasRead: true });
   }
 
-  /** The owner has no copy of the row: it makes the change on the merged state of the others. */
+  /** Reads the other owners for one that lacks the row, so that it can make the change on their merged state. */
   private readOtherReplicas(owner: NodeId, change: RowChange): void {
     const { parts, request, row, calls } = this;
     const { level } = request;
@@ -159,7 +161,7 @@ export class UpdatePath {
   }
 
   private askOne(owner: NodeId, change: RowChange): void {
-    // It has gone down while the key was read. Asked in vain, it would leave the outcome unknown.
+    // The owner has gone down while the key was read. Asking it in vain would leave the outcome unknown.
     if (!this.parts.isAlive(owner) && !this.parts.isDraining?.(owner)) return this.askNext(change);
     this.undecided.add(owner);
     this.calls.ask(owner, "first", { kind: "update", changes: [change] }, (reply) =>
@@ -211,7 +213,7 @@ export class UpdatePath {
     else this.askNext(change);
   }
 
-  /** No owner is left to ask. */
+  /** Fails the change, because no owner is left to ask. */
   private giveUp(): void {
     // A silent owner may have made the change.
     if (this.undecided.size > 0) return;
@@ -221,7 +223,7 @@ export class UpdatePath {
     this.host.onNotUpdated(this.kindOfFailure(), `a bucket of this type is changed at a replica, and ${problem}`);
   }
 
-  /** Of several reasons, the one that may pass soonest. */
+  /** The kind of failure to report: of the owners' reasons, the one that may pass soonest. */
   private kindOfFailure(): FailureKind {
     const reasons = [...this.reasons.values()];
     if (reasons.includes("overloaded") || reasons.includes("expired")) return "overloaded";
@@ -259,7 +261,7 @@ interface OtherReplicasRequest {
 }
 
 interface OtherReplicasHost extends Pick<UpdateHost, "onUncounted"> {
-  /** `known`: the merged state of the others; undefined if none of them has the row. */
+  /** Called with the merged state of the other owners, or with undefined if none of them has the row. */
   onRead(known: RowChange["known"]): void;
   onUnread(kind: FailureKind, detail: string): void;
 }
@@ -282,7 +284,7 @@ class OtherReplicas {
   /** How many ready owners have answered. */
   private answered = 0;
   private isBusy = false;
-  /** Until `mintReadMs` have passed, all of them are awaited. */
+  /** Whether all other owners are still awaited, as they are until `mintReadMs` have passed. */
   private awaitsAll = true;
   private isDone = false;
 

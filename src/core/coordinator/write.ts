@@ -86,18 +86,23 @@ class WritePath {
   private readonly calls: ReplicaCalls;
   private tally: WriteTally;
   private hintedHandoff: HintedHandoff | undefined;
-  /** Owners that have not answered yet in this round. */
+  /** How many owners have not answered yet in this round. */
   private awaited = 0;
   private stateBytes = 0;
   private pendingBytes = 0;
-  /** It rises when the write is sent again, with a new stamp or by a new plan: earlier answers no longer count then. */
+  /**
+   * The number of the round. It rises when the write is sent again, with a new stamp or by a new plan: earlier answers
+   * no longer count then.
+   */
   private round = 1;
   private isStampedAgain = false;
   /** What was last sent to the owners. */
   private entry: Entry | undefined;
   private readonly restarts: Restarts;
   private wasSent = false;
-  /** A repeated write has read the owners, so its stamp is above all that was acknowledged before its call. */
+  /**
+   * Whether a repeated write has read the owners, so that its stamp is above all that was acknowledged before its call.
+   */
   private hasRead = false;
   /** The time of the highest stamp that superseded this write; 0 if there is none. */
   private supersededByUs = 0;
@@ -122,14 +127,17 @@ class WritePath {
     this.restarts = new Restarts(parts, this.calls, () => this.planAgain());
   }
 
-  /** All who get the write. */
+  /** All owners that get the write: while the key moves, those of both layouts. */
   private get holders(): readonly Owner[] {
     const { owners, alsoHeldBy } = this.place;
     if (alsoHeldBy === undefined) return owners;
     return [...owners, ...alsoHeldBy.filter((other) => !owners.some(({ node }) => node === other.node))];
   }
 
-  /** The same state goes to the present owners: to merge it twice does no harm. An update that nobody made is asked for anew. */
+  /**
+   * Plans the write anew after a change of the topology. The same state goes to the present owners, since merging it
+   * twice does no harm. An update that nobody made is asked for anew.
+   */
   private planAgain(): void {
     const { parts, entry } = this;
     this.place = placeOf(parts, this.place.row);
@@ -153,7 +161,7 @@ class WritePath {
   /** Writes a new value that does not depend on the present one. */
   stampAndSend(aboveUs: number): void {
     const lattice = this.parts.latticeOf(this.request.bucket);
-    // Taken before the clock ticks, so that the entry never seems younger than it is.
+    // The age is taken before the clock ticks, so that the entry never seems younger than it is.
     const createdAtUs = this.parts.entryAges.nowUs();
     const onStamp = (stamp: Stamp | undefined) => {
       if (this.calls.isFinished) return;
@@ -204,7 +212,10 @@ class WritePath {
     });
   }
 
-  /** A value counts as newer only if the owners that were read agree that clocks were right; see repeated-write.ts. */
+  /**
+   * Finds out whether a value is older or newer than this write. It counts as newer only if the owners that were read
+   * agree that clocks were right; see repeated-write.ts.
+   */
   private findAge(attempt: Attempt, timeUs: number, read: readonly ReplicaCall[], onAge: (age: Age) => void): void {
     const { parts, request, calls } = this;
     const age = ageOf(parts, request, timeUs);
@@ -400,7 +411,7 @@ class WritePath {
     for (const { node } of this.holders) if (!this.calls.hasAnswered(node)) this.hintedHandoff?.keepHere(node);
   }
 
-  /** The client gets its answer. The state is kept in memory for owners that are still silent, if there is room. */
+  /** Ends the client's wait. The state is kept in memory for owners that are still silent, if there is room. */
   private finish(isAcknowledged: boolean): void {
     this.calls.finish();
     this.losses.finish(isAcknowledged);
@@ -409,7 +420,7 @@ class WritePath {
     else this.hintedHandoff = undefined;
   }
 
-  /** All owners have answered, or their time is over. */
+  /** Frees the state that was kept for hints, because all owners have answered or their time is over. */
   private releaseHint(): void {
     this.parts.pendingHintBytes.leave(this.pendingBytes);
     this.pendingBytes = 0;

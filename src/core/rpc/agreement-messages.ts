@@ -28,7 +28,7 @@ import type { MessageOf } from "./messages.js";
 
 const preparedRow = struct({
   row: bytes,
-  /** Undefined: only asks, without a promise. */
+  /** The ballot to promise. Without one, the owner only tells what it has, and promises nothing. */
   ballot: optional(stamp),
 });
 
@@ -36,7 +36,7 @@ const proposal = struct({
   row: bytes,
   /** An encoded state of core/crdt/agreed.ts. */
   state: bytes,
-  /** The ballot of the proposer's next change, to be promised together with this one; undefined: none. */
+  /** The ballot of the proposer's next change, if there is one. The owner promises it as it accepts this state. */
   next: optional(stamp),
 });
 
@@ -46,7 +46,7 @@ const agreementAnswer = struct({
    * - `behind`: a ballot above `above` is needed.
    * - `not-member`: this owner may have forgotten a promise, or does not own the row.
    * - `other-writes`: this node does not know the bucket as agreed.
-   * - The others: as in merges and updates.
+   * - The other values mean what they mean in the results of merges and updates.
    */
   status: oneOf([
     "ok",
@@ -60,9 +60,9 @@ const agreementAnswer = struct({
     "damaged",
     "malformed",
   ]),
-  /** For `behind`. */
+  /** With the status `behind`, the ballot that the next one must exceed. */
   above: optional(stamp),
-  /** After a `prepare`: the state with the highest ballot that this owner has; undefined: none. */
+  /** In the answer to a `prepare`, the state with the highest ballot that this owner has, if it has any. */
   state: bytesOrNone,
   /** Whether `state` is known to be decided. If not, a majority may or may not have accepted it. */
   isDecided: bool,
@@ -70,20 +70,23 @@ const agreementAnswer = struct({
 
 /** What a client wants of a cell. */
 const agreedRequest = {
-  /** Undefined: only reads. */
+  /** The change to make. A request without one only reads. */
   op: optional(variant("kind", VALUE_OPS)),
-  /** When a change is made: only if the cell has no value, if it has one, or if it has one of these versions. */
+  /** The condition of the change: none, or that the cell has no value, has a value, or has one of these versions. */
   condition: variant("kind", { always: {}, absent: {}, present: {}, versions: { versions: list(stamp) } }),
-  /** For a delete: removes nothing later than this version; undefined: whatever is there. */
+  /** The latest version that a delete may remove. Without it, the delete removes whatever is there. */
   upTo: optional(stamp),
-  /** A fencing token; undefined: none. */
+  /** The request's fencing token, if it has one. */
   fence: optional(u53),
   id: optional(changeId),
 };
 
 const agreementRecord = struct({ row: bytes, promised: stamp, accepted: bytesOrNone });
 
-/** Half of an agreement is wasted work, so its second message is not refused before the first. */
+/**
+ * The traits of the messages of Paxos. Half of a round is wasted work, so under load `accept` is not refused before
+ * `prepare`.
+ */
 const AGREES = { lane: "small", work: "write", writes: true } as const;
 
 export const AGREEMENT_MESSAGES = {
@@ -93,14 +96,14 @@ export const AGREEMENT_MESSAGES = {
   accept: message({ code: 33, ...AGREES, reply: "agreement-reply" }).of({ proposals: list(proposal) }),
   "agreement-reply": message({ code: 34, lane: "small" }).of({ answers: list(agreementAnswer) }),
 
-  /** Asks an owner to bring a change to agreement. It chooses the acceptors by its own topology. */
+  /** Asks an owner to be the proposer of a change. The owner chooses the acceptors by its own topology. */
   propose: message({ code: 35, ...AGREES, isForAnyLayout: true, reply: "propose-reply" }).of({
-    /** The frame must not be handled twice; rpc.ts sets it. */
+    /** The sequence number that keeps the frame from being handled twice. rpc.ts sets it. */
     serial: omissible(serial),
     row: bytes,
     /** The version that the change will make. It tells whether another attempt has made it already. */
     version: stamp,
-    /** Another owner was asked to make this change, and may be at it. */
+    /** Whether another owner was asked to make this change, and may still be working on it. */
     isRepeated: bool,
     /** How long the sender waits. */
     timeoutMs: milliseconds,
@@ -116,12 +119,15 @@ export const AGREEMENT_MESSAGES = {
      * - `timeout`, `failed`: too few owners took part; see `mayHaveApplied`.
      */
     status: oneOf(["done", "unmet", "fenced", "id-reused", "overtaken", "unknown", "timeout", "failed"]),
-    /** The decided state of the cell after the request; undefined: none, not known, or the change was made. */
+    /**
+     * The decided state of the cell after the request. It is undefined if there is none, if it is not known, or if the
+     * change was made.
+     */
     state: bytesOrNone,
-    /** For `done`: the version that the change made. A repeated change gets that of the first. */
+    /** With the status `done`, the version that the change made. A repeated change gets that of its first attempt. */
     version: optional(stamp),
     mayHaveApplied: bool,
-    /** Why owners did not take part, for people; empty: they did. */
+    /** Why owners did not take part, as text for people. It is empty if they did. */
     detail: text,
   }),
 
@@ -135,7 +141,7 @@ export const AGREEMENT_MESSAGES = {
     /** Whether the replying node takes part in agreements itself. */
     isMember: bool,
     records: list(agreementRecord),
-    /** Where the next page begins; undefined: this was the last. */
+    /** Where the next page begins, or undefined if this was the last. */
     next: bytesOrNone,
   }),
 };

@@ -17,7 +17,7 @@ import type { Message, Once, Request, Serial } from "./messages.js";
 
 /** How far a request may fall behind later ones of the same sender. The window takes 8 KiB for each sender. */
 const WINDOW = 65_536;
-/** Processes remembered for each node: the current one, and former ones whose last frames still arrive. */
+/** How many processes of each node are remembered: the current one, and former ones whose last frames still arrive. */
 const SENDERS_MAX = 4;
 
 export class AtMostOnce {
@@ -38,7 +38,9 @@ export class AtMostOnce {
     return request.kind === "propose" ? { ...request, serial } : { kind: "once", serial, request };
   }
 
-  /** Takes a message out of its envelope; undefined: drop it, because it came before, or may have. */
+  /**
+   * Takes a message out of its envelope. Returns undefined for a message to drop, because it came before, or may have.
+   */
   open(from: NodeId, message: Message): Exclude<Message, Once> | undefined {
     if (message.kind === "update") throw new MalformedBytes("an update without a sequence number");
     if (message.kind === "propose") return this.isFirst(from, message.serial as Serial) ? message : undefined;
@@ -63,7 +65,7 @@ class Window {
   private readonly bits = new Uint32Array(WINDOW / 32);
   private highest = 0;
 
-  /** False when the number was seen before, or is below the window. */
+  /** Marks a number as seen. Returns false if it was seen before, or is below the window. */
   add(number: number): boolean {
     if (number > this.highest) this.advance(number);
     else if (this.highest - number >= WINDOW) return false;

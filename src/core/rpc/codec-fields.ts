@@ -37,7 +37,10 @@ import type { RowChange } from "./messages.js";
 export const digest = fixed(DIGEST_BYTES);
 export const stamp: Field<Stamp> = { write: writeStamp, read: readStamp };
 export const changeId = struct({ id: fixed(ID_BYTES), body: fixed(BODY_BYTES) });
-/** Per placement, one bit for each partition in which the replying node is ready. Empty: in all that it owns. */
+/**
+ * One bitmap for each placement, with a bit for each partition in which the replying node is ready. An empty list means
+ * that it is ready in all that it owns.
+ */
 export const readyPartitions = list(bytes);
 
 export const context: Field<Context> = {
@@ -49,7 +52,7 @@ export const context: Field<Context> = {
 export const serial = struct({
   /** A random id of the sending process. */
   sender: u64,
-  /** Counts up from 1, for each receiver. */
+  /** The request's number. It counts up from 1, separately for each receiver. */
   number: checked(u53, "sequence number 0: they start at 1", (number) => number > 0),
 });
 
@@ -82,7 +85,10 @@ function editMap(levelsBelow: number): Field<EditMap> {
   return checked(struct({ kind: constant("edit-map"), ...mapEdits(levelsBelow) }), TWICE, changesFieldsOnce);
 }
 
-/** Clients cannot send such a map: their JSON has fewer levels. */
+/**
+ * The field for a map beyond the greatest depth, which always fails. Clients cannot send such a map: their JSON has
+ * fewer levels.
+ */
 const TOO_DEEP: Field<EditMap> = { write: refuseDepth, read: refuseDepth };
 
 function refuseDepth(): never {
@@ -91,7 +97,9 @@ function refuseDepth(): never {
 
 const TWICE = "a field that is changed twice in one edit";
 
-/** Two changes of one field would lead to a state that cannot be decoded. */
+/**
+ * Whether an edit names each field at most once. Two changes of one field would lead to a state that cannot be decoded.
+ */
 function changesFieldsOnce(edit: Op): boolean {
   if (edit.kind !== "edit-map") return true;
   const { set, counters, sets, maps, remove } = edit;

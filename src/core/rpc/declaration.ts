@@ -16,18 +16,19 @@ export type Work = "control" | "write" | "read" | "repair" | "scan";
 export interface Traits {
   /** The first byte of the message. It never changes, and is never given to another kind. */
   readonly code: number;
-  /** See lanes.ts. A function gets the message and its size. */
+  /** The message's lane (see lanes.ts), or a function that chooses it from the message and its size. */
   readonly lane: Lane | ((message: never, bytes: number) => Lane);
   readonly work?: Work | ((request: never) => Work);
   /** The kind of the reply, unless the request is refused. */
   readonly reply?: string;
-  /** The request waits for the receiver's disk. Circuit breakers count these apart from the others. */
+  /** Set if the request waits for the receiver's disk. Circuit breakers count such requests apart from the others. */
   readonly writes?: true;
-  /** The request is served even if its sender has another layout: it moves no rows. */
+  /** Set if the request is served even when its sender has another layout, because it moves no rows. */
   readonly isForAnyLayout?: true;
   /**
-   * The name of its list. Requests that differ only in this list may be joined (message-batching.ts). The list of their
-   * reply answers the items in order, and may stop early when it is large enough.
+   * The name of the field that has the message's list of items. Requests that differ only in this list may be joined
+   * (message-batching.ts). The list of their reply answers the items in order, and may stop early when it is large
+   * enough.
    */
   readonly items?: string;
 }

@@ -16,9 +16,9 @@ import { MalformedBytes, NO_BYTES, type Reader, textOf, utf8, type Writer } from
 export interface Field<Value> {
   readonly write: (writer: Writer, value: Value) => void;
   readonly read: (reader: Reader) => Value;
-  /** What it is made of; absent for a simple field. Tests make their messages from this. */
+  /** What the field is made of, unless it is a simple one. Tests make their messages from this. */
   readonly shape?: Shape;
-  /** In a struct, its name is left out when the value is undefined. */
+  /** Whether a struct leaves out this field's name when its value is undefined. */
   readonly isOmissible?: boolean;
 }
 
@@ -88,7 +88,7 @@ export const bytesOrNone: Field<Uint8Array | undefined> = {
   },
 };
 
-/** Exactly so many bytes, such as a digest. */
+/** A byte string of a fixed length, such as a digest. */
 export function fixed(length: number): Field<Uint8Array> {
   return {
     write: (writer, value) => writer.raw(value),
@@ -115,7 +115,7 @@ export function constant<const Value>(value: Value): Field<Value> {
   return { write: () => {}, read: () => value, shape: { is: "one-of", values: [value] } };
 }
 
-/** A byte that says whether the value follows. */
+/** A value that may be undefined. It is written behind a byte that says whether it follows. */
 export function optional<Value>(field: Field<Value>): Field<Value | undefined> {
   return {
     write(writer, value) {
@@ -140,7 +140,7 @@ export function added<Value>(field: Field<Value>): Field<Value | undefined> & Om
   });
 }
 
-/** The same bytes, but objects may lack this field. */
+/** A field that objects may lack. Its bytes are those of `field`. */
 export function omissible<Value>(field: Field<Value>): Field<Value> & Omissible {
   return { ...field, isOmissible: true };
 }

@@ -11,13 +11,13 @@ const READ = MESSAGES.read.code;
 const READ_REPLY = MESSAGES["read-reply"].code;
 const MERGE = MESSAGES.merge.code;
 const MERGE_REPLY = MESSAGES["merge-reply"].code;
-/** The first of the causes of a merge. */
+/** The number of the cause `write`, which is the first of the causes of a merge. */
 const WRITE = 0;
 const BOOLEANS = [false, true] as const;
 const ROW_STATUSES = ["found", "absent", "damaged"] as const;
 const MERGE_STATUSES = ["ok", "superseded", "disk-full", "damaged", "overloaded", "refused", "stale"] as const;
 
-/** False: it is another message, and nothing was written. */
+/** Writes a message if it is one of the frequent four. For any other it writes nothing, and returns false. */
 export function writeFrequent(writer: Writer, message: Message): boolean {
   switch (message.kind) {
     case "read":
@@ -48,7 +48,10 @@ export function writeFrequent(writer: Writer, message: Message): boolean {
   }
 }
 
-/** Reads what follows the code. Undefined: it is another message, and nothing was read. */
+/**
+ * Reads what follows the code of one of the frequent four messages. For any other it reads nothing, and returns
+ * undefined.
+ */
 export function readFrequent(code: number, reader: Reader): Message | undefined {
   switch (code) {
     case READ:
@@ -65,7 +68,7 @@ export function readFrequent(code: number, reader: Reader): Message | undefined 
   }
 }
 
-/** A count that is too high fails where the bytes end. */
+/** Reads a list. Its count needs no check: one that is too high fails where the bytes end. */
 function readList<Item>(reader: Reader, readItem: (reader: Reader) => Item): Item[] {
   const items: Item[] = [];
   for (let left = reader.u32(); left > 0; left--) items.push(readItem(reader));

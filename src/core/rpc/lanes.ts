@@ -38,7 +38,7 @@ class FrameQueue {
     return this.first < this.released;
   }
 
-  /** False: there is no room, and the frame is dropped. */
+  /** Queues a frame. Returns false if there is no room, and the frame is dropped. */
   push(frame: Uint8Array): boolean {
     const bytes = this.frameBytes + frame.length;
     if (this.bytes + bytes > this.bytesMax) return false;
@@ -61,7 +61,7 @@ class FrameQueue {
       bytes += this.frameBytes + frame.length;
     }
     this.bytes -= bytes;
-    // Only when as many have left as remain, so that each frame is copied at most once.
+    // The array is compacted only when as many frames have left as remain, so that each is copied at most once.
     if (this.first > 0 && 2 * this.first >= this.frames.length) {
       this.frames = this.first === this.frames.length ? [] : this.frames.slice(this.first);
       this.released -= this.first;
@@ -70,7 +70,7 @@ class FrameQueue {
     return bytes;
   }
 
-  /** Returns the number of dropped frames. */
+  /** Drops all frames, and returns their number. */
   clear(): number {
     const count = this.frames.length - this.first;
     this.frames = [];
@@ -99,14 +99,16 @@ export class LaneQueue {
   private readonly small: FrameQueue;
   private readonly bulk: FrameQueue;
 
-  /** `frameBytes`: the cost of each frame in addition to its own bytes. */
+  /**
+   * The first argument has the size of each lane. `frameBytes` is what each frame costs in addition to its own bytes.
+   */
   constructor({ control, small, bulk }: Readonly<Record<Lane, number>>, frameBytes: number) {
     this.control = new FrameQueue(control, frameBytes);
     this.small = new FrameQueue(small, frameBytes);
     this.bulk = new FrameQueue(bulk, frameBytes);
   }
 
-  /** False: there is no room, and the frame is dropped. */
+  /** Queues a frame in a lane. Returns false if that lane has no room, and the frame is dropped. */
   push(frame: Uint8Array, lane: Lane): boolean {
     if (lane === "control") return this.control.push(frame);
     return lane === "small" ? this.small.push(frame) : this.bulk.push(frame);

@@ -26,7 +26,7 @@ export class LoadShedder {
     private readonly meter: Meter,
   ) {}
 
-  /** The reason to refuse a request whose sender waits for `remainingMs` more; undefined: execute it. */
+  /** The reason to refuse a request whose sender waits for `remainingMs` more, or undefined if it is to be executed. */
   refusal(request: Request, remainingMs: number): Refused["reason"] | undefined {
     const work = workOf(request);
     if (work !== "control" && remainingMs <= this.lag.overdueMs) {

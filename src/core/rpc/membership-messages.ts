@@ -6,12 +6,12 @@ import { digest, readyPartitions } from "./codec-fields.js";
 import { message } from "./declaration.js";
 import { bool, bytes, finite, milliseconds, text, u53, u64 } from "./fields.js";
 
-/** News of members: an encoded part of the member table (core/membership/member-table.ts). */
+/** Gossip about members: an encoded part of the member table (core/membership/member-table.ts). */
 const gossip = bytes;
 const MEMBERSHIP = { lane: "control", work: "control", isForAnyLayout: true } as const;
 
 export const MEMBERSHIP_MESSAGES = {
-  /** Failure detection, clock comparison and gossip in one. */
+  /** The probe of SWIM, which also carries gossip and compares the clocks of both nodes. */
   ping: message({ code: 0, ...MEMBERSHIP, reply: "pong" }).of({
     /** The incarnation of the sender's store. */
     actor: u64,
@@ -48,19 +48,19 @@ export const MEMBERSHIP_MESSAGES = {
 
   /** Compares the member tables of two nodes, and brings both up to date. */
   "push-pull": message({ code: 21, ...MEMBERSHIP, lane: "bulk", work: "repair", reply: "push-pull-reply" }).of({
-    /** Of the sender's whole table. */
+    /** The digest of the sender's whole member table. */
     digest,
     /** The entries that the receiver lacks; empty as long as its table is not known. */
     table: bytes,
   }),
   "push-pull-reply": message({ code: 22, lane: "bulk" }).of({
-    /** Empty when the digests agree; else the whole table of the replying node. */
+    /** The whole table of the replying node, or nothing if the digests agree. */
     table: bytes,
   }),
 
   /** Compares the access tokens of two nodes (core/repair/token-exchange.ts). A revocation must arrive whatever the load. */
   "sync-tokens": message({ code: 30, ...MEMBERSHIP, lane: "small", reply: "sync-tokens-reply" }).of({
-    /** Of the sender's whole table. */
+    /** The digest of the sender's whole table of tokens. */
     digest,
     /** The sender's table, or empty to ask only whether the tables differ. */
     table: bytes,
@@ -68,7 +68,7 @@ export const MEMBERSHIP_MESSAGES = {
   "sync-tokens-reply": message({ code: 31, lane: "small" }).of({
     /** Whether both tables are equal, after the replying node has merged what it was sent. */
     same: bool,
-    /** The table of the replying node, if they are not. */
+    /** The table of the replying node, if the tables are not equal. */
     table: bytes,
   }),
 };

@@ -58,16 +58,18 @@ const rowAnswer = checked(
 
 const scannedKey = struct({
   row: bytes,
-  /** Undefined: the row is damaged, so this replica cannot say whether the key is live. */
+  /**
+   * The row's digest. It is undefined if the row is damaged, so that this replica cannot say whether the key is live.
+   */
   digest: optional(digest),
 });
 
-/** Deleted and expired keys are left out. */
+/** One page of the keys in a partition. Deleted and expired keys are left out. */
 const scanPage = struct({
   /** False while the replica rebuilds this partition, does not own it, or cannot read it: its page does not count. */
   isReady: bool,
   keys: list(scannedKey),
-  /** Where the next page begins; undefined: the partition ends here. */
+  /** Where the next page begins, or undefined if the partition ends here. */
   next: bytesOrNone,
   /** How many rows were read, of this bucket and others. */
   rowsSeen: u32,
@@ -78,11 +80,11 @@ const span = struct({ from: bytes, to: bytes });
 
 const rangePage = checked(
   struct({
-    /** As in a page of a scan. */
+    /** False while the replica rebuilds this partition, does not own it, or cannot read it: its page does not count. */
     isReady: bool,
-    /** An encoded row (core/crdt/row.ts); undefined: no cells. */
+    /** The page's cells as an encoded row (core/crdt/row.ts), or undefined if there are none. */
     state: bytesOrNone,
-    /** The `from` of the next page, or its `to` in a reverse range; undefined: the span ends here. */
+    /** The `from` of the next page, or its `to` in a reverse range. It is undefined if the span ends here. */
     next: bytesOrNone,
   }),
   "an empty page that says that more cells follow",
@@ -96,7 +98,7 @@ const READ_MESSAGES = {
   /** Lists the live keys of a bucket, from each position (core/replica/scan.ts) to the end of its partition. */
   scan: message({ code: 12, lane: "bulk", work: "scan", reply: "scan-reply", items: "positions" }).of({
     bucket: text,
-    /** For each page. */
+    /** The most keys on each page. */
     keysMax: u32,
     positions: list(bytes),
   }),
@@ -104,11 +106,14 @@ const READ_MESSAGES = {
 
   /** Reads the cells of a key in the order of their sort keys, tombstones included, page by page (core/replica/scan.ts). */
   range: message({ code: 28, lane: "bulk", work: "scan", reply: "range-reply", items: "spans" }).of({
-    /** For each page. */
+    /** The most cells on each page. */
     cellsMax: u32,
     spans: list(span),
   }),
-  /** The same from the last cell on. It is a kind of its own, because an earlier release would ignore a further field. */
+  /**
+   * Like `range`, but begins with the last cell. It is a kind of its own, because an earlier release would ignore a
+   * further field.
+   */
   "reverse-range": message({ code: 74, lane: "bulk", work: "scan", reply: "range-reply", items: "spans" }).of({
     cellsMax: u32,
     spans: list(span),
@@ -136,20 +141,20 @@ const entries = list(struct({ row: bytes, ...datedState }));
 const writtenEntry = struct({
   row: bytes,
   ...datedState,
-  /** Of a client's write: the highest stamp that the client had read; undefined when it did not say. */
+  /** The highest stamp that the client of this write had read, or undefined if it did not say. */
   seen: omissible(optional(stamp)),
 });
 
 const mergeResult = struct({
   /**
-   * `ok`: stored durably. `superseded`: a newer write is there, durable or about to be. `stale`: the entry is too old.
-   * Any status but the first two: this write was not stored.
+   * With `ok` the write is stored durably. With `superseded` a newer write is there, durable or about to be. Any other
+   * status means that the write was not stored; `stale` says that the entry is too old.
    */
   status: oneOf(["ok", "superseded", "disk-full", "damaged", "overloaded", "refused", "stale"]),
   isReady: bool,
   /**
-   * `superseded`: the stamp of the newer write. `ok`: the stamp of a value that this write replaced and that its client
-   * had not read, a lost update (core/replica/replica.ts).
+   * With the status `superseded`, the stamp of the newer write. With `ok`, the stamp of a value that this write
+   * replaced and that its client had not read: a lost update (core/replica/replica.ts).
    */
   stamp: optional(stamp),
 });
@@ -161,7 +166,7 @@ const mergeResult = struct({
  */
 export const TRY_AGAIN_LATER = "overloaded";
 
-/** A client waits for its write, and for a read repair. */
+/** Whether a client waits for this merge, as it does for its own write and for a read repair. */
 const isAwaited = ({ cause }: { readonly cause: string }) => cause === "write" || cause === "read-repair";
 
 /** One operation on one row. */
@@ -170,7 +175,7 @@ const rowChange = struct({
   op,
   /** The causal context of what the client has read. */
   context,
-  /** See Change. */
+  /** The identity of the change, if it has an idempotency key. */
   id: optional(changeId),
   /** Whether the coordinator has read the other owners. If not, a replica without the row refuses (`absent`). */
   hasRead: bool,
@@ -207,27 +212,30 @@ const updateResult = variant("status", {
   // In the other cases nothing was changed, so another owner may be tried.
   /** The replica rebuilds this partition, or does not own the row. */
   rebuilding: {},
-  /** Its clock is too far off to stamp. */
+  /** The replica's clock is too far off to stamp a change. */
   "clock-skew": {},
-  /** It has just started, and no peer has confirmed yet that its disk is no old copy. */
+  /** The replica has just started, and no peer has confirmed yet that its disk is no old copy. */
   unconfirmed: {},
-  /** It does not have the row, which is new or lost, and the coordinator has not read the other owners. */
+  /** The replica does not have the row, which is new or lost, and the coordinator has not read the other owners. */
   absent: {},
   overloaded: {},
   "disk-full": {},
   damaged: {},
   /** The state in `known` is too old. */
   stale: {},
-  /** It could not decode the request. */
+  /** The replica could not decode the request. */
   malformed: {},
-  /** As `updated`, for the type `redis`. */
+  /** The change is made and durable, and has the answers to edits of the type `redis`. */
   answered: { ...updated, answers: redisAnswers },
 });
 
 const WRITES = { lane: "small", work: "write", writes: true } as const;
 
 const WRITE_MESSAGES = {
-  /** `cause` says why the states are sent. Only earlier versions send `hand-off`, in a sync. */
+  /**
+   * Asks an owner to merge these states into its rows. `cause` says why they are sent; only earlier versions send
+   * `hand-off`, in a sync.
+   */
   merge: message({
     code: 4,
     lane: (merge) => (isAwaited(merge) ? "small" : "bulk"),
@@ -255,7 +263,7 @@ const WRITE_MESSAGES = {
     entries,
   }),
   "keep-hint-reply": message({ code: 18, lane: "small", items: "kept" }).of({
-    /** For each entry: whether it is stored durably. */
+    /** Whether each entry is stored durably. */
     kept: list(bool),
   }),
 
@@ -267,20 +275,23 @@ const WRITE_MESSAGES = {
    */
   update: message({ code: 25, ...WRITES, reply: "update-reply", items: "changes" }).of({ changes: list(rowChange) }),
   "update-reply": message({ code: 26, lane: "small", items: "results" }).of({
-    /** Of the first changes, at least of one. The others were not made: their states would not fit into one message. */
+    /**
+     * The results of the first changes, at least of one. The others were not made: their states would not fit into one
+     * message.
+     */
     results: list(updateResult),
   }),
 };
 
-/** Sums over many rows are sent as their first bytes only; see core/replica/merkle/leaves.ts. */
+/** How many bytes of a sum of digests over many rows are sent; see core/replica/merkle/leaves.ts. */
 export const SUM_DIGEST_BYTES = 8;
 const sumDigest = fixed(SUM_DIGEST_BYTES);
 
 /** What a node knows of empty and replaced disks; see core/repair/disk-news.ts. */
 const diskNews = struct({
-  /** The sender started with an empty disk and has not been ready since. */
+  /** Whether the sender started with an empty disk and has not been ready since. */
   isEmpty: bool,
-  /** The earliest incarnation of the receiver's store that the sender remembers; 0n: none. */
+  /** The earliest incarnation of the receiver's store that the sender remembers, or 0n if it remembers none. */
   earliest: u64,
   /** Data that may be lost, as far as the sender knows: an encoded table of core/replica/lost-data.ts. */
   lost: bytes,
@@ -288,13 +299,13 @@ const diskNews = struct({
 
 /** The rows that one replica has in a block. */
 const blockSum = {
-  /** Over the rows that both nodes own. */
+  /** The sum of the digests of the rows that both nodes own. */
   digest: sumDigest,
   /** The number of all rows in the block, shared with the peer or not: the cost of reading it. */
   count: u32,
 };
 
-/** Set in the byte of a block's `bits` when the block has a `rest`. */
+/** The flag in the byte of a block's `bits` that says that the block has a `rest`. */
 const HAS_REST = 0x80;
 
 const summedBlock = byHand(
@@ -303,8 +314,8 @@ const summedBlock = byHand(
     from: u64,
     bits: checked(u8, "too many bits", (bits) => bits < HAS_REST),
     /**
-     * The rows before this position are compared already; the others are listed even if the sums agree. Absent: none
-     * are compared.
+     * The position before which the rows are compared already. The later rows are listed even if the sums agree. It is
+     * absent while none are compared.
      */
     rest: omissible(optional(bytes)),
     ...blockSum,
@@ -327,7 +338,9 @@ const summedBlock = byHand(
 const listedRow = struct({
   row: bytes,
   digest,
-  /** Written a moment ago: it is probably still on its way to the peer, and not worth a repair. */
+  /**
+   * Whether the row was written a moment ago. It is then probably still on its way to the peer, and not worth a repair.
+   */
   young: bool,
 });
 
@@ -336,9 +349,9 @@ const blockAnswer = variant("kind", {
   same: {},
   /** The sums of the replying node for each part of the block. */
   split: { parts: list(struct(blockSum)) },
-  /** All its rows. */
+  /** All rows that the replying node has in the block. */
   rows: { rows: list(listedRow) },
-  /** It cannot read all its rows, and so cannot say what it has. */
+  /** The replying node cannot read all its rows, and so cannot say what it has. */
   damaged: {},
   /** As many rows as fit into one message, and the position where more follow. */
   "first-rows": { rows: list(listedRow), next: bytes },
@@ -347,17 +360,22 @@ const blockAnswer = variant("kind", {
 /** What the owners of a row may delete for good, if all agree: its tombstone, or old change ids (core/crdt/idempotency.ts). */
 const collectable = struct({
   row: bytes,
-  /** The ids of changes first made up to this time are collected, in microseconds since 1970. 0: the whole row. */
+  /**
+   * The ids of changes first made up to this time, in microseconds since 1970, are collected. With 0 the whole row is.
+   */
   upToUs: u53,
-  /** Of the row's key and of exactly what is to be collected: it is equal only where the replicas agree. */
+  /** A digest of the row's key and of exactly what is to be collected: it is equal only where the replicas agree. */
   digest,
 });
 
 /** What a sync compares, in a cluster whose layout has changed or is changing. */
 const syncScope = struct({
-  /** A node at another step of the topology refuses as `busy`. */
+  /** The sender's step of the topology. A node at another step refuses the request as `busy`. */
   step: u32,
-  /** Per placement, one bit for each partition. Empty: all that both nodes own. */
+  /**
+   * One bitmap for each placement, with a bit for each partition to compare. An empty list means all that both nodes
+   * own.
+   */
   partitions: list(bytes),
 });
 
@@ -392,7 +410,7 @@ const REPAIR_MESSAGES = {
   }),
   "sync-fetch-reply": message({ code: 71, lane: "bulk" }).of({
     rows: list(struct({ row: bytes, state: bytes, isReady: bool })),
-    /** Where the next page begins; undefined: there are no more rows. */
+    /** Where the next page begins, or undefined if there are no more rows. */
     next: bytesOrNone,
   }),
 
@@ -407,7 +425,7 @@ const REPAIR_MESSAGES = {
   "tombstone-reply": message({ code: 16, lane: "bulk" }).of({
     /** The incarnation of the replying store. */
     actor: u64,
-    /** For each row: whether it is stored exactly so; after `collect-tombstones`, whether it is deleted. */
+    /** Whether each row is stored exactly as the request says. After `collect-tombstones`, whether it is deleted. */
     agreed: list(bool),
   }),
 };
@@ -477,7 +495,7 @@ type Replies = {
 /** The reply to each kind of request, unless it is refused. An interface, so that generic code sees only replies. */
 export interface ReplyTo extends Replies {}
 
-/** Called once: with the reply, a refusal, or undefined when neither came in time. */
+/** The callback of a request. It is called once: with the reply, a refusal, or undefined when neither came in time. */
 export type OnReply<Kind extends Request["kind"]> = (reply: ReplyTo[Kind] | Refused | undefined) => void;
 
 export function traitsOf({ kind }: Pick<Message, "kind">): Traits {

@@ -7,16 +7,22 @@ import { bool, bytes, list, struct, text, u32, u53 } from "./fields.js";
 const published = struct({ channel: text, bytes });
 
 export const PUBSUB_MESSAGES = {
-  /** Large messages take the bulk lane anyway. Small ones take it too, so that they do not overtake those. */
+  /**
+   * Delivers messages to the receiver's subscribers. Large ones take the bulk lane anyway, and small ones take it too,
+   * so that they do not overtake those.
+   */
   publish: message({ code: 50, lane: "bulk", work: "write", reply: "publish-reply", isForAnyLayout: true }).of({
-    /** Differs for each process of the sender. */
+    /** A number that differs for each process of the sender. */
     session: u53,
-    /** How many requests with messages that process has sent, this one included. One without messages only says that. */
+    /**
+     * How many requests with messages that process has sent, this one included. A request without messages only reports
+     * this number.
+     */
     sequence: u53,
-    /** The channels are inboxes. */
+    /** Whether the channels of the messages are inboxes. */
     isDirect: bool,
     messages: list(published),
   }),
-  /** For each message: how many subscriptions it has matched. */
+  /** Says how many subscriptions each message has matched. */
   "publish-reply": message({ code: 51, lane: "small" }).of({ receivers: list(u32) }),
 };

@@ -5,7 +5,7 @@
  * the deadline. Later replies are dropped. A request says how long its caller still waits; after that time no reply is
  * sent. A call to the node's own replica takes the same path, but within the turn and without encoding.
  *
- * A request can be recalled. A receiver that was stalled finds the request and its cancellation in one read of the
+ * A request can be cancelled. A receiver that was stalled finds the request and its cancellation in one read of the
  * socket, and refuses the request without executing it.
  *
  * A write can go through a relay: one message to one of its owners, which forwards it to the others. Each owner replies
@@ -39,9 +39,12 @@ import {
 
 /** The node that serves the requests. */
 export interface RpcHost {
-  /** The reason to refuse a request whose caller waits for `remainingMs` more; undefined: execute it. */
+  /** The reason to refuse a request whose caller waits for `remainingMs` more, or undefined if it is to be executed. */
   refusal(request: Request, remainingMs: number): Refused["reason"] | undefined;
-  /** Lets a request wait until its rows are cached, or refuses it. False: it need not wait, and `onDone` is not called. */
+  /**
+   * Lets a request wait until its rows are cached, or refuses it. Returns false if it need not wait: then `onDone` is
+   * not called.
+   */
   waitForDisk?(request: Request, onDone: (refusal?: Refused["reason"]) => void): boolean;
   /** Executes a request, and replies at most once, now or later. */
   onRequest(from: NodeId, request: Request, reply: (reply: Reply) => void): void;
@@ -61,7 +64,9 @@ interface PendingCall {
   readonly items: number;
   readonly onReply: (reply: Reply | undefined) => void;
   readonly cancel: Cancel;
-  /** Sent through a relay: a missing reply says nothing about the path from here to this node. */
+  /**
+   * Whether the request went through a relay. A missing reply then says nothing about the path from here to this node.
+   */
   readonly isForwarded: boolean;
 }
 
@@ -74,13 +79,13 @@ export interface RelayedRequest {
 
 const ID_LIMIT = 2 ** 32;
 
-/** Before the message in each frame: request id, step of the topology, remaining milliseconds. */
+/** The bytes before the message in each frame: request id, step of the topology, remaining milliseconds. */
 const HEADER_BYTES = 12;
 const ID_BYTES = 4;
-/** In the place of the remaining milliseconds: nobody waits, so neither a reply nor a refusal is sent. */
+/** The value of the remaining milliseconds that says that nobody waits, so neither a reply nor a refusal is sent. */
 const NO_DEADLINE_MS = 2 ** 32 - 1;
 
-/** Cancels a request at its receiver. Harmless when the reply has come. */
+/** Cancels a request at its receiver. Calling it after the reply has come does no harm. */
 export type Recall = () => void;
 
 /** Sends a request and gets its reply: `Rpc.call`, or a function that wraps it and does something more. */
@@ -90,7 +95,10 @@ export class Rpc {
   private readonly calls = new TransientMap<number, PendingCall>();
   private nextId: number;
   private isClosed = false;
-  /** Shared by all messages, one after the other, so that no frame takes more memory than its bytes. */
+  /**
+   * The one buffer in which all messages are encoded, one after the other, so that no frame takes more memory than its
+   * bytes.
+   */
   private readonly writer = new Writer(SMALL_FRAME_BYTES);
   private readonly world: World;
   private readonly atMostOnce: AtMostOnce;
@@ -105,7 +113,7 @@ export class Rpc {
     private readonly host: RpcHost,
   ) {
     this.world = turn.world;
-    // Random: otherwise a late reply to the former process of this node could match a new request.
+    // The first id is random, because a late reply to the former process of this node must not match a new request.
     this.nextId = this.world.random.u32();
     this.atMostOnce = new AtMostOnce(this.world.random);
     this.world.transport.onReceive((from, frames) => {
@@ -237,7 +245,10 @@ export class Rpc {
     }
   }
 
-  /** A write that is refused here is not forwarded: its caller then calls the other owners itself. */
+  /**
+   * Merges a relayed write, and forwards it to the other owners. A write that is refused here is not forwarded: its
+   * caller then calls the other owners itself.
+   */
   private onRelay(from: NodeId, id: number, step: number, remainingMs: number, relay: Relay): void {
     const { entries, targets: further } = relay;
     if (further.some(({ node }) => node === this.self))
@@ -256,7 +267,7 @@ export class Rpc {
     this.onRequest(caller, id, step, remainingMs, mergeOf(entries));
   }
 
-  /** False when the request is refused. */
+  /** Executes or refuses a peer's request. Returns false if it is refused. */
   private onRequest(from: NodeId, id: number, step: number, remainingMs: number, request: Request): boolean {
     const send = (reply: Reply): void => {
       if (remainingMs !== NO_DEADLINE_MS) this.send(from, id, 0, reply);
@@ -274,7 +285,10 @@ export class Rpc {
     return true;
   }
 
-  /** A request that has waited for the disk is like one that the network has delayed: its step is checked again. */
+  /**
+   * Executes a request once its rows are cached. One that has waited for the disk is like one that the network has
+   * delayed: its step is checked again.
+   */
   private execute(from: NodeId, step: number, request: Request, reply: (reply: Reply) => void): void {
     const isWaiting = this.host.waitForDisk?.(request, (refusal) => {
       if (this.isClosed) return;
@@ -285,7 +299,9 @@ export class Rpc {
     if (isWaiting !== true) this.host.onRequest(from, request, reply);
   }
 
-  /** Nodes whose steps are far apart exchange membership, but no data. */
+  /**
+   * Refuses a request from a step of the topology that is too far away: such nodes exchange membership, but no data.
+   */
   private stepRefusal(step: number, request: Request): "wrong-layout" | undefined {
     const isFar = step !== this.topology.step && !this.isNear(step, request);
     return isFar && !traitsOf(request).isForAnyLayout ? "wrong-layout" : undefined;
@@ -327,7 +343,7 @@ export class Rpc {
 }
 
 const SMALL_FRAME_BYTES = 512;
-/** The requests that go to the asked owners only (core/ring/topology.ts). */
+/** The requests that go only to the owners that reads ask (`PHASES` in core/ring/topology.ts). */
 const ASKING: ReadonlySet<Request["kind"]> = new Set(["read", "scan", "range", "reverse-range", "update", "prepare"]);
 const CANCEL = { kind: "cancel" } as const;
 const RECALLED = { kind: "refused", reason: "recalled" } as const;

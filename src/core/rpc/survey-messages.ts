@@ -7,11 +7,11 @@ import { longText, optional, text, u32 } from "./fields.js";
 
 export const SURVEY_MESSAGES = {
   survey: message({ code: 52, lane: "small", work: "control", isForAnyLayout: true, reply: "survey-reply" }).of({
-    /** Which report. A text, so that later releases can add more. */
+    /** The name of the report. It is a text, so that later releases can add more. */
     subject: text,
     bucket: optional(text),
     itemsMax: u32,
   }),
-  /** `json` is empty if the node has no such report. */
+  /** The report that was asked for. `json` is empty if the node has no such report. */
   "survey-reply": message({ code: 53, lane: "small" }).of({ json: longText }),
 };
