@@ -140,7 +140,10 @@ export class PackedMap {
   }
 
   private isAt(slots: Buffer, at: number, key: Uint8Array): boolean {
-    return equalBytesOfSameLength(slots.subarray(at + MARK_BYTES, at + MARK_BYTES + KEY_BYTES), key.subarray(0, KEY_BYTES));
+    return equalBytesOfSameLength(
+      slots.subarray(at + MARK_BYTES, at + MARK_BYTES + KEY_BYTES),
+      key.subarray(0, KEY_BYTES),
+    );
   }
 
   private homeOf(slots: Buffer, key: Uint8Array): number {

@@ -12,7 +12,11 @@ function streamOf(payloads: readonly Uint8Array[]): Buffer {
 }
 
 /** Parses `stream` in chunks; the list of their sizes is repeated. */
-function parse(stream: Buffer, chunkSizes: readonly number[], parser = new FrameParser(PAYLOAD_BYTES_MAX)): ParsedFrames {
+function parse(
+  stream: Buffer,
+  chunkSizes: readonly number[],
+  parser = new FrameParser(PAYLOAD_BYTES_MAX),
+): ParsedFrames {
   const payloads: Uint8Array[] = [];
   let malformed: string | undefined;
   for (let offset = 0, chunk = 0; offset < stream.length; chunk++) {

@@ -8,13 +8,13 @@
 
 import { bytesToMapKey } from "../../util/bytes.js";
 import type { Propose, ProposeReply } from "../rpc/agreement-messages.js";
-import type { Waiting } from "./agreed-change.js";
-import { type Promised, type ProposalParts, ProposedStep } from "./proposer.js";
+import type { QueuedRequest } from "./agreed-change.js";
+import { type PromisedBallot, type ProposalParts, Proposer } from "./proposer.js";
 
 /** The most requests that may wait, of all cells together. */
 const OPEN_MAX = 10_000;
 /** The most requests that one proposer decides together. */
-const STEP_MAX = 1000;
+const BATCH_MAX = 1000;
 /** The most cells for which a promised next ballot is kept, and the most bytes of their states. */
 const PROMISED_MAX = 10_000;
 const PROMISED_BYTES_MAX = 16 * 1024 * 1024;
@@ -29,13 +29,13 @@ export interface AgreedCellsParts extends ProposalParts {
 
 export class AgreedCells {
   /** For each row, the requests that wait while others of their cell are being decided. */
-  private readonly queues = new Map<string, Waiting[]>();
-  private readonly promised = new Map<string, Promised & { readonly atMs: number }>();
+  private readonly queues = new Map<string, QueuedRequest[]>();
+  private readonly promised = new Map<string, PromisedBallot & { readonly atMs: number }>();
   private promisedBytes = 0;
   /** How many requests have no answer yet, and the bytes of their values. */
   private open = 0;
   private openBytes = 0;
-  private readonly running = new Set<ProposedStep>();
+  private readonly running = new Set<Proposer>();
   private isDraining = false;
   private isStopped = false;
 
@@ -84,7 +84,7 @@ export class AgreedCells {
   /** Makes no changes any more, so that the store can be closed. */
   stop(): void {
     this.isStopped = true;
-    for (const step of this.running) step.stop();
+    for (const proposer of this.running) proposer.stop();
     this.queues.clear();
   }
 
@@ -98,24 +98,24 @@ export class AgreedCells {
       return;
     }
     const inTime = queue.filter(({ untilMs }) => untilMs > nowMs);
-    const together = inTime.splice(0, STEP_MAX);
-    if (together.length === 0) this.queues.delete(name);
+    const batch = inTime.splice(0, BATCH_MAX);
+    if (batch.length === 0) this.queues.delete(name);
     else this.queues.set(name, inTime);
     for (const { untilMs, reply } of queue) {
       if (untilMs <= nowMs) reply(notMade("timeout", "earlier changes of this key took too long"));
     }
-    if (together.length === 0) return;
-    const step: ProposedStep = new ProposedStep(this.parts, row, together, (promised) => {
-      this.running.delete(step);
+    if (batch.length === 0) return;
+    const proposer: Proposer = new Proposer(this.parts, row, batch, (promised) => {
+      this.running.delete(proposer);
       if (promised !== undefined) this.keep(name, promised);
       // The next batch begins later in the turn, so that many batches do not become a deep stack.
       this.parts.later(() => this.next(name, row));
     });
-    this.running.add(step);
-    step.begin(this.takePromised(name));
+    this.running.add(proposer);
+    proposer.begin(this.takePromised(name));
   }
 
-  private keep(name: string, promised: Promised): void {
+  private keep(name: string, promised: PromisedBallot): void {
     const { length } = promised.state;
     if (this.promised.size >= PROMISED_MAX || this.promisedBytes + length > PROMISED_BYTES_MAX) {
       this.promised.clear();
@@ -129,7 +129,7 @@ export class AgreedCells {
    * Removes a cell's promised ballot and returns it. It is used at most once: under one ballot there must not be two
    * states.
    */
-  private takePromised(name: string): Promised | undefined {
+  private takePromised(name: string): PromisedBallot | undefined {
     const promised = this.promised.get(name);
     this.promised.delete(name);
     this.promisedBytes -= promised?.state.length ?? 0;

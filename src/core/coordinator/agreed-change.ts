@@ -17,7 +17,7 @@ type Verdict =
   | { readonly kind: "next"; readonly state: Agreed }
   | { readonly kind: "same"; readonly status: ProposeReply["status"]; readonly version: Stamp };
 
-interface Moment {
+interface JudgingContext {
   /** The stamp of the next state. */
   readonly ballot: Stamp;
   /** The time by which old ids are forgotten, in milliseconds since 1970. */
@@ -33,7 +33,7 @@ interface Moment {
 const OLD_IDS_MAX = 100;
 
 /** A request that waits for its outcome. */
-export interface Waiting {
+export interface QueuedRequest {
   readonly request: Omit<Propose, "kind">;
   readonly reply: (reply: ProposeReply) => void;
   /** When the request's sender gives up. */
@@ -42,24 +42,28 @@ export interface Waiting {
   isSent: boolean;
 }
 
-export interface Answer {
+export interface RequestOutcome {
   readonly status: ProposeReply["status"];
   readonly version: Stamp;
   /** The state after this request. Others of the same batch may have changed it further. */
   readonly state: Agreed | undefined;
 }
 
-export interface Step {
+export interface JudgedBatch {
   readonly state: Agreed | undefined;
-  readonly answers: ReadonlyMap<Waiting, Answer>;
+  readonly answers: ReadonlyMap<QueuedRequest, RequestOutcome>;
 }
 
 /**
  * What several requests make of a cell together: each is judged on the state that the one before it made. Only the last
  * state is decided, and with it all of them. The lowest version has to come first, because versions rise.
  */
-export function judgeAll(current: Agreed | undefined, sorted: readonly Waiting[], moment: Moment): Step {
-  const answers = new Map<Waiting, Answer>();
+export function judgeAll(
+  current: Agreed | undefined,
+  sorted: readonly QueuedRequest[],
+  moment: JudgingContext,
+): JudgedBatch {
+  const answers = new Map<QueuedRequest, RequestOutcome>();
   let state = current;
   for (const waiting of sorted) {
     const { request, isSent } = waiting;
@@ -77,7 +81,7 @@ export function judgeAll(current: Agreed | undefined, sorted: readonly Waiting[]
   return { state, answers };
 }
 
-function judge(current: Agreed | undefined, request: Omit<Propose, "kind">, moment: Moment): Verdict {
+function judge(current: Agreed | undefined, request: Omit<Propose, "kind">, moment: JudgingContext): Verdict {
   const { version, op, upTo, condition, id } = request;
   const present = current?.version ?? NO_VERSION;
   const same = (status: ProposeReply["status"], made = present): Verdict => ({ kind: "same", status, version: made });
@@ -115,7 +119,7 @@ function holds(condition: Condition, current: Agreed | undefined): boolean {
   }
 }
 
-function knownAfter(current: Agreed | undefined, { id, version }: Omit<Propose, "kind">, moment: Moment) {
+function knownAfter(current: Agreed | undefined, { id, version }: Omit<Propose, "kind">, moment: JudgingContext) {
   const { idKeptMs, keptIdsMax, requestDeadlineMsMax } = moment.limits;
   const known = current?.known ?? NO_CHANGES;
   const isYoung = (untilMs: number) => untilMs - idKeptMs > moment.nowMs - requestDeadlineMsMax;

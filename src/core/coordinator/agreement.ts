@@ -23,17 +23,17 @@ import type {
 import type { Refused } from "../rpc/messages.js";
 import type { AgreedCells } from "./agreed-cells.js";
 import {
-  type Again,
   type CoordinatorParts,
+  DATA_LOST_DETAIL,
   type Failure,
   type FailureKind,
   failureBeforeSending,
   hereOf,
-  LOST,
   locate,
-  type Place,
   type ReadOutcome,
   type ReadRequest,
+  type RestartOptions,
+  type RowLocation,
   refusalOf,
   type WriteOutcome,
   type WriteRequest,
@@ -53,10 +53,10 @@ export function settle(cells: AgreedCells, row: Uint8Array, timeoutMs: number): 
 }
 
 /** Where a cell lies. Owners that are not connected, or run an earlier release, count as down. */
-export function placeIn(parts: CoordinatorParts, address: Parameters<typeof locate>[1]): Place {
-  const { row, owners, alsoHeldBy } = locate(parts, address);
+export function locateAgreed(parts: CoordinatorParts, address: Parameters<typeof locate>[1]): RowLocation {
+  const { row, owners, otherLayoutOwners } = locate(parts, address);
   const ifAble = (owner: Owner) => ({ ...owner, alive: owner.alive && parts.canAgree(owner.node) });
-  return { row, owners: owners.map(ifAble), alsoHeldBy: alsoHeldBy?.map(ifAble) };
+  return { row, owners: owners.map(ifAble), otherLayoutOwners: otherLayoutOwners?.map(ifAble) };
 }
 
 const READING: AgreedRequest = {
@@ -73,7 +73,7 @@ type AgreedReadRequest = Omit<ReadRequest, "readRepair">;
 export function readAgreed(
   parts: CoordinatorParts,
   request: AgreedReadRequest,
-  place: Place,
+  place: RowLocation,
   plan: Plan | NoPlan,
   done: (outcome: ReadOutcome) => void,
 ): void {
@@ -88,7 +88,7 @@ export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
   constructor(
     parts: CoordinatorParts,
     protected override readonly request: AgreedReadRequest,
-    private readonly place: Place,
+    private readonly place: RowLocation,
     plan: Plan,
     done: (outcome: ReadOutcome) => void,
   ) {
@@ -102,7 +102,7 @@ export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
       this.answers.push(answer);
       return;
     }
-    this.calls.note(node, "failed");
+    this.calls.setState(node, "failed");
     this.reasons.set(node, reasonOf(answer, reply));
     this.onUncounted(node, reply);
   }
@@ -115,9 +115,9 @@ export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
    * Plans the read anew. With more owners than before, a level such as TWO may be no majority any more, and becomes
    * QUORUM.
    */
-  protected beginAgain(again: Again): void {
+  protected beginAgain(again: RestartOptions): void {
     const { parts, request } = this;
-    const place = placeIn(parts, request);
+    const place = locateAgreed(parts, request);
     const asked = planFor(request.level, place.owners, hereOf(parts));
     const plan =
       asked.required < quorumOf(place.owners.length) ? planFor("QUORUM", place.owners, hereOf(parts)) : asked;
@@ -138,7 +138,7 @@ export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
       level: this.request.level,
       deadlineMs: this.calls.remainingMs,
     };
-    new HandedChange(this.parts, this.place, order, (end) => {
+    new ForwardedProposal(this.parts, this.place, order, (end) => {
       if ("failure" in end) this.done({ ok: false, failure: { ...end.failure, mayHaveApplied: false } });
       else this.answerWith(end.state);
     }).begin();
@@ -149,20 +149,22 @@ export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
   }
 }
 
-interface Order {
+interface ProposalInput {
   readonly wanted: AgreedRequest;
   readonly version: Stamp;
   readonly level: ReadRequest["level"];
   readonly deadlineMs: number;
 }
 
-type End = { readonly failure: Failure } | (Omit<ProposeReply, "state"> & { readonly state: Agreed | undefined });
+type ProposalEnd =
+  | { readonly failure: Failure }
+  | (Omit<ProposeReply, "state"> & { readonly state: Agreed | undefined });
 
 /**
  * Forwards a change to one owner, which proposes it. If that owner refuses or goes down, the next one gets it. Both may
  * then be working on it: the version tells each whether the other has made the change.
  */
-class HandedChange {
+class ForwardedProposal {
   private readonly calls: ReplicaCalls;
   private readonly candidates: NodeId[];
   /** The owners that were asked and may still be working on the change. */
@@ -173,9 +175,9 @@ class HandedChange {
 
   constructor(
     private readonly parts: CoordinatorParts,
-    private readonly place: Place,
-    private readonly order: Order,
-    private readonly done: (end: End, calls: ReplicaCalls) => void,
+    private readonly place: RowLocation,
+    private readonly order: ProposalInput,
+    private readonly done: (end: ProposalEnd, calls: ReplicaCalls) => void,
   ) {
     this.candidates = place.owners.flatMap(({ node, alive }) => (alive ? [node] : []));
     this.calls = new ReplicaCalls(parts, order.deadlineMs, () => this.fail("timeout"));
@@ -232,7 +234,7 @@ class HandedChange {
       this.mayHaveApplied ||= hasTried;
       this.isRepeated ||= hasTried;
       this.detail = reply.kind === "refused" ? `${node} refused (${reply.reason})` : reply.detail;
-      this.calls.note(node, "failed");
+      this.calls.setState(node, "failed");
       this.undecided.delete(node);
       return this.askNext();
     }
@@ -286,10 +288,10 @@ export function writeAgreed(
   }
   if (request.id === undefined && request.attempt?.repeatedMs !== undefined)
     return refuse({ ...failureBeforeSending("timeout", level, UNSURE), mayHaveApplied: true });
-  const place = placeIn(parts, request);
+  const place = locateAgreed(parts, request);
   const old = locate(parts, request).owners.filter(({ node, alive }) => alive && parts.isBeforeAgreement(node));
-  if (old.length > 0) return refuse(failureBeforeSending("unavailable", level, textOfOld(old)));
-  const plan = planFor("QUORUM", place.owners, hereOf(parts), place.alsoHeldBy);
+  if (old.length > 0) return refuse(failureBeforeSending("unavailable", level, earlierReleaseText(old)));
+  const plan = planFor("QUORUM", place.owners, hereOf(parts), place.otherLayoutOwners);
   const badLevel = levelRefusal(parts, request, place.owners);
   if (badLevel !== undefined) return refuse(failureBeforeSending("bad-level", level, badLevel));
   if (!plan.ok) return refuse(failureBeforeSending(plan.kind, level, plan.detail, plan));
@@ -307,7 +309,7 @@ export function writeAgreed(
   else begin();
 }
 
-function textOfOld(old: readonly Owner[]): string {
+function earlierReleaseText(old: readonly Owner[]): string {
   const names = old.map(({ node }) => node).join(", ");
   return `${names} cannot agree on writes yet: it runs an earlier release and has to be updated, or has just started`;
 }
@@ -330,7 +332,7 @@ class AgreedWrite {
   constructor(
     private readonly parts: CoordinatorParts,
     private readonly request: WriteRequest,
-    private readonly place: Place,
+    private readonly place: RowLocation,
     private readonly wanted: AgreedRequest,
     private readonly done: (outcome: WriteOutcome) => void,
   ) {
@@ -343,7 +345,7 @@ class AgreedWrite {
    */
   ifKnown(begin: () => void): void {
     this.readPresent((state) => {
-      if ((state?.version.timeUs ?? 0) === 0) this.fail("data-lost", LOST);
+      if ((state?.version.timeUs ?? 0) === 0) this.fail("data-lost", DATA_LOST_DETAIL);
       else begin();
     });
   }
@@ -355,7 +357,7 @@ class AgreedWrite {
       level: this.request.level,
       deadlineMs: this.time.remainingMs,
     };
-    new HandedChange(this.parts, this.place, order, (end) => {
+    new ForwardedProposal(this.parts, this.place, order, (end) => {
       if ("failure" in end) this.done({ ok: false, failure: end.failure });
       else onState(end.state);
     }).begin();
@@ -366,14 +368,14 @@ class AgreedWrite {
     this.parts.hybridClock.tick(aboveUs, (version) => {
       if (version === undefined) return this.fail("disk-full", "this node cannot stamp, because its disk is full");
       const order = { wanted: this.wanted, version, level: this.request.level, deadlineMs: this.time.remainingMs };
-      new HandedChange(this.parts, this.place, order, (end, calls) => {
+      new ForwardedProposal(this.parts, this.place, order, (end, calls) => {
         if ("failure" in end) this.done({ ok: false, failure: end.failure });
         else this.onDecided(end, calls);
       }).begin();
     });
   }
 
-  private onDecided(end: Exclude<End, { failure: Failure }>, calls: ReplicaCalls): void {
+  private onDecided(end: Exclude<ProposalEnd, { failure: Failure }>, calls: ReplicaCalls): void {
     const { status, state, version = NO_VERSION } = end;
     const present = state?.version ?? NO_VERSION;
     if (status === "done") return this.done({ ok: true, context: contextOf(version), replicas: calls.report() });

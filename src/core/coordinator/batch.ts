@@ -78,13 +78,13 @@ class OpenSums {
   of(request: WriteRequest): Sum | undefined {
     const known = this.byKey.get(request.key);
     if (known !== undefined && isAlike(known.first, request)) return known;
-    const named = this.byName.get(nameOf(request));
+    const named = this.byName.get(sumNameOf(request));
     if (named !== undefined) this.byKey.set(request.key, named);
     return named;
   }
 
   open(sum: Sum): void {
-    this.byName.set(nameOf(sum.first), sum);
+    this.byName.set(sumNameOf(sum.first), sum);
     this.byKey.set(sum.first.key, sum);
   }
 }
@@ -95,7 +95,7 @@ function isAlike(a: WriteRequest, b: WriteRequest): boolean {
 }
 
 /** The name under which increments are summed. It is unique, because names of buckets and levels have no slash. */
-function nameOf({ bucket, key, level, deadlineMs }: WriteRequest): string {
+function sumNameOf({ bucket, key, level, deadlineMs }: WriteRequest): string {
   return `${bucket}/${level}/${deadlineMs}/${bytesToMapKey(key)}`;
 }
 
@@ -115,17 +115,17 @@ export interface BatchOutcome {
 }
 
 /** Sums increments of several clients; see coalesced-increments.ts. */
-interface Merging {
+interface IncrementCoalescer {
   /** Takes a write that can be summed, and calls `done` exactly once. Returns false for any other write. */
   take(request: WriteRequest, done: (outcome: WriteOutcome) => void): boolean;
 }
 
 /** The parts of a coordinator that shares messages and timers between its requests. */
-export interface TogetherParts extends CoordinatorParts {
+export interface BatchingParts extends CoordinatorParts {
   readonly messages: MessageBatcher;
 }
 
-export function together(parts: CoordinatorParts): TogetherParts {
+export function withSharedMessages(parts: CoordinatorParts): BatchingParts {
   const clock = new GroupingClock(parts.clock, parts.later);
   const { call, limits, later } = parts;
   const messages = new MessageBatcher({ call, clock, limits, later });
@@ -137,10 +137,10 @@ export function batch(
   parts: CoordinatorParts,
   request: BatchRequest,
   done: (outcome: BatchOutcome) => void,
-  increments?: Merging,
+  increments?: IncrementCoalescer,
 ): void {
   if (request.reads.length + request.writes.length === 0) done({ reads: [], writes: [] });
-  else new BatchRun(together(parts), increments, request, done).startSlice(0);
+  else new BatchRun(withSharedMessages(parts), increments, request, done).startSlice(0);
 }
 
 class BatchRun {
@@ -152,8 +152,8 @@ class BatchRun {
   private valueBytes = 0;
 
   constructor(
-    private readonly parts: TogetherParts,
-    private readonly increments: Merging | undefined,
+    private readonly parts: BatchingParts,
+    private readonly increments: IncrementCoalescer | undefined,
     private readonly request: BatchRequest,
     private readonly done: (outcome: BatchOutcome) => void,
   ) {

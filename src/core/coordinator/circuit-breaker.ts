@@ -41,7 +41,7 @@ const JITTER = 0.3;
  * the next failure opens it for twice as long, up to a bound. The times have a random part, so that not all
  * coordinators try the peer again at the same moment.
  */
-export class Breaker {
+export class CircuitBreaker {
   private readonly circuits: Readonly<Record<Work, Map<NodeId, Circuit>>> = { read: new Map(), write: new Map() };
 
   constructor(
@@ -106,7 +106,7 @@ export class Breaker {
   }
 }
 
-interface GuardedHost {
+interface CircuitBreakerHost {
   readonly self: NodeId;
   readonly clock: Clock;
   readonly meter: Meter;
@@ -116,13 +116,13 @@ interface GuardedHost {
 }
 
 const OPEN: Refused = { kind: "refused", reason: "overloaded" };
-const NO_RECALL = () => {};
+const NO_CANCEL = () => {};
 
 /**
  * Refuses requests at once, without sending them, while the peer's circuit is open. Then a write becomes a hint, and a
  * read asks a spare replica.
  */
-export function guarded(host: GuardedHost, breaker: Breaker, call: Call): Call {
+export function withCircuitBreaker(host: CircuitBreakerHost, breaker: CircuitBreaker, call: Call): Call {
   const { self, clock, meter, limits, later } = host;
   const onAnswered = (peer: NodeId, work: Work) => {
     const nowMs = clock.nowMs();
@@ -139,7 +139,7 @@ export function guarded(host: GuardedHost, breaker: Breaker, call: Call): Call {
     const askedMs = clock.nowMs();
     if (breaker.isOpen(to, askedMs)) {
       later(() => onReply(OPEN));
-      return NO_RECALL;
+      return NO_CANCEL;
     }
     const work = traitsOf(request).writes ? "write" : "read";
     return call(to, request, timeoutMs, (reply) => {

@@ -20,7 +20,7 @@ import { bytesToMapKey } from "../../util/bytes.js";
 import { ExactSum } from "../../util/exact-sum.js";
 import { timeLeftMs } from "../../util/request-time.js";
 import type { Cancel } from "../ports.js";
-import { amountToSum, together } from "./batch.js";
+import { amountToSum, withSharedMessages } from "./batch.js";
 import type { WriteOutcome, WriteRequest } from "./coordinator.js";
 import { type CoordinatorParts, failureBeforeSending, hereOf, locate } from "./coordinator.js";
 import { planFor } from "./quorum.js";
@@ -121,7 +121,7 @@ export class CoalescedIncrements {
 
   /** The sum that this increment joins. If it could not be added exactly, a new one begins. */
   private sumIn(sums: Window["sums"], request: WriteRequest, by: number): Sum {
-    const name = nameOfSum(request);
+    const name = sumNameOf(request);
     const known = sums.get(name);
     if (known?.amount.fits(by)) {
       this.host.parts.meter.count("murmur_increments_coalesced_total");
@@ -164,7 +164,7 @@ export class CoalescedIncrements {
   private writeSlice(sums: readonly Sum[], first: number): void {
     const { parts } = this.host;
     const end = Math.min(first + parts.limits.batchTurnItemsMax, sums.length);
-    const shared = together(parts);
+    const shared = withSharedMessages(parts);
     for (const sum of sums.slice(first, end)) this.writeSum(shared, sum);
     if (end < sums.length) parts.clock.after(0, () => this.writeSlice(sums, end));
   }
@@ -193,7 +193,7 @@ export class CoalescedIncrements {
 
   private writeEach(increments: readonly Increment[]): void {
     const { parts } = this.host;
-    const shared = together(parts);
+    const shared = withSharedMessages(parts);
     for (const increment of increments) {
       if (increment.done === undefined) continue;
       const deadlineMs = timeLeftMs(increment.untilMs, parts.clock.nowMs());
@@ -248,6 +248,6 @@ function bytesOf({ key }: WriteRequest): number {
 }
 
 /** The name under which increments are summed. It is unique, because names of buckets and levels have no slash. */
-function nameOfSum({ bucket, key, level }: WriteRequest): string {
+function sumNameOf({ bucket, key, level }: WriteRequest): string {
   return `${bucket}/${level}/${bytesToMapKey(key)}`;
 }

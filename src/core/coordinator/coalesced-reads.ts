@@ -18,7 +18,7 @@ import { hedgePolicyText } from "../config/hedge-policy.js";
 import type { Limits } from "../config/limits.js";
 import type { Clock, Meter } from "../ports.js";
 import type { ReadOutcome, ReadRequest } from "./coordinator.js";
-import { type HotKeys, nameOf } from "./hot-keys.js";
+import { type HotKeys, keyNameOf } from "./hot-keys.js";
 
 type OnOutcome = (outcome: ReadOutcome) => void;
 
@@ -32,7 +32,7 @@ export interface CoalescedReadsHost {
 }
 
 /** Identical reads of one cell, which share their requests to the owners. */
-interface Shared {
+interface SharedRead {
   readonly request: ReadRequest;
   running: number;
   /** Reads that came while one was running: they share the next one. */
@@ -52,14 +52,14 @@ export class CoalescedReads {
    * The running reads, by the name of their cell. Most cells have one entry. Reads at another level or with other
    * options have their own.
    */
-  private readonly shared = new TransientMap<string, Shared[]>();
+  private readonly shared = new TransientMap<string, SharedRead[]>();
   private readonly cached = new Map<string, Cached>();
 
   constructor(private readonly host: CoalescedReadsHost) {}
 
   /** Reads one key; `done` is called exactly once. Except from the cache, the answer is no older than this call. */
   read(request: ReadRequest, done: OnOutcome): void {
-    const keyName = nameOf(request.bucket, request.key);
+    const keyName = keyNameOf(request.bucket, request.key);
     this.host.hotKeys.record(keyName, "read");
     const name = nameOfCell(keyName, request.sort);
     const cached = this.cachedFor(name, request);
@@ -78,7 +78,7 @@ export class CoalescedReads {
     else sameCell.push(first);
   }
 
-  private wait(name: string, shared: Shared, done: OnOutcome): void {
+  private wait(name: string, shared: SharedRead, done: OnOutcome): void {
     shared.waiting.push(done);
     if (shared.waiting.length > 1) return this.host.meter.count("murmur_reads_coalesced_total");
     const sinceMs = this.host.clock.nowMs();
@@ -88,14 +88,14 @@ export class CoalescedReads {
     });
   }
 
-  private startWaiting(name: string, shared: Shared): void {
+  private startWaiting(name: string, shared: SharedRead): void {
     const { request, waiting, waitingSinceMs } = shared;
     shared.waiting = [];
     const waitedMs = this.host.clock.nowMs() - waitingSinceMs;
     this.start(name, shared, { ...request, deadlineMs: timeLeftMs(request.deadlineMs, waitedMs) }, waiting);
   }
 
-  private start(name: string, shared: Shared, request: ReadRequest, sharers: readonly OnOutcome[]): void {
+  private start(name: string, shared: SharedRead, request: ReadRequest, sharers: readonly OnOutcome[]): void {
     const askedMs = this.host.clock.nowMs();
     shared.running++;
     this.host.read(request, (outcome) => {
@@ -107,7 +107,7 @@ export class CoalescedReads {
     });
   }
 
-  private forget(name: string, shared: Shared): void {
+  private forget(name: string, shared: SharedRead): void {
     const left = this.shared.get(name)?.filter((each) => each !== shared);
     if (left === undefined) return;
     if (left.length > 0) this.shared.set(name, left);
@@ -127,7 +127,7 @@ export class CoalescedReads {
   private keep(name: string, { bucket, key, level }: ReadRequest, cached: Cached): void {
     const { hotKeys, limits } = this.host;
     if (limits.hotKeyCacheMs === 0 || level !== "ONE" || !cached.outcome.ok) return;
-    if (!hotKeys.isHot(nameOf(bucket, key))) return;
+    if (!hotKeys.isHot(keyNameOf(bucket, key))) return;
     if (this.cached.size >= CACHED_KEYS_MAX) this.cached.clear();
     this.cached.set(name, cached);
   }

@@ -91,27 +91,27 @@ export interface CoordinatorParts {
 }
 
 /** A row or a position, and its owners in preference order. */
-export interface Place {
+export interface RowLocation {
   readonly row: Uint8Array;
   /** The owners that reads ask. */
   readonly owners: readonly Owner[];
   /** While the row moves, its owners in the other layout, where a write must meet its level too. */
-  readonly alsoHeldBy: readonly Owner[] | undefined;
+  readonly otherLayoutOwners: readonly Owner[] | undefined;
 }
 
 /** The row of a key or cell, and its owners in preference order. The key is hashed here, once for each request. */
 export function locate(
   parts: CoordinatorParts,
   { bucket, key, sort = NO_BYTES }: Pick<ReadRequest, "bucket" | "key" | "sort">,
-): Place {
+): RowLocation {
   const { ring } = parts;
   const placement = ring.placementOf(bucket);
   const row = encodeRow({ placement, token: orderedToken(tokenOf(key)), bucket, key, sort });
-  return placeOf(parts, row);
+  return locateRow(parts, row);
 }
 
 /** The owners of a row, or of a position. */
-export function placeOf(parts: CoordinatorParts, row: Uint8Array): Place {
+export function locateRow(parts: CoordinatorParts, row: Uint8Array): RowLocation {
   const { ring } = parts;
   const nowMs = parts.clock.nowMs();
   const canHedge = parts.budget.canSpend;
@@ -122,7 +122,7 @@ export function placeOf(parts: CoordinatorParts, row: Uint8Array): Place {
     avoided: node !== parts.self && parts.latencies.isAvoided(node, nowMs, canHedge),
   });
   const [asked = [], other] = ring.writeOwnerSetsOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
-  return { row, owners: asked.map(ownerOf), alsoHeldBy: other?.map(ownerOf) };
+  return { row, owners: asked.map(ownerOf), otherLayoutOwners: other?.map(ownerOf) };
 }
 
 /** This node and its datacenter, for `planFor`. */
@@ -133,7 +133,7 @@ export function hereOf({ self, ring }: CoordinatorParts): Here {
 type Counts = Pick<Plan | NoPlan, "required" | "alive">;
 
 /** The detail of a failure of the kind `data-lost`. */
-export const LOST: string =
+export const DATA_LOST_DETAIL: string =
   "no replica has this key, but all their disks were replaced at the same time, so it may be lost: write it again from a backup, or run `murmur accept-data-loss`, and missing keys are answered as not found";
 
 /** A failure before anything was sent. */
@@ -175,10 +175,10 @@ export interface ReadRequest {
 }
 
 /** What differs when a read begins again. */
-export type Again = Pick<ReadRequest, "deadlineMs" | "restarts">;
+export type RestartOptions = Pick<ReadRequest, "deadlineMs" | "restarts">;
 
 /** The merged state that a read has found. */
-export interface Found {
+export interface MergedState {
   readonly state: unknown;
   /** The encoded state. Do not call this for bottom, which has no encoding. */
   encoded(): Uint8Array;
@@ -201,7 +201,7 @@ export interface WriteRequest {
   /** Whether a delete removes whatever is there. The context then only says which writes it comes after. */
   readonly takesLatest?: boolean | undefined;
   /** The state, if it was read just now: a change that reads first need not read it again. */
-  readonly found?: Found;
+  readonly found?: MergedState;
   /** The client's own timestamp, in microseconds since 1970, for registers whose bucket allows it. It is never raised. */
   readonly stampUs?: number | undefined;
   /**

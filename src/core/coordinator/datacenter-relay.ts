@@ -189,10 +189,10 @@ const PATIENCE_SHARE = 0.95;
 const PATIENCE_OF_TIMEOUT = 1 / 4;
 /** The percentage of relayed writes that may be sent to an owner twice. */
 const BUDGET_PERCENT = 10;
-const NO_RECALL = () => {};
+const NO_CANCEL = () => {};
 
 /** Sends writes to other datacenters through relays. Its callers see only owners and answers. */
-export function relayed(host: RelayHost, rpc: Pick<Rpc, "call" | "callThrough">): Call {
+export function withRelays(host: RelayHost, rpc: Pick<Rpc, "call" | "callThrough">): Call {
   const relays = new Relays(host, rpc);
   const { self, ring } = host;
   const relayedCall: Call = (to, request, timeoutMs, onReply) => {
@@ -202,7 +202,7 @@ export function relayed(host: RelayHost, rpc: Pick<Rpc, "call" | "callThrough">)
       return rpc.call(to, request, timeoutMs, onReply);
     relays.add(datacenter, { to, merge: asked, timeoutMs, onReply: onReply as OwnerCall["onReply"] });
     // A write is never cancelled.
-    return NO_RECALL;
+    return NO_CANCEL;
   };
   return relayedCall;
 }

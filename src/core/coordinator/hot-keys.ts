@@ -54,7 +54,7 @@ export class HotKeys {
     const names = new Map<Uint8Array, { readonly bucket: string; readonly name: string }>();
     for (const { bucket, key } of items) {
       const known = names.get(key);
-      const name = known?.bucket === bucket ? known.name : nameOf(bucket, key);
+      const name = known?.bucket === bucket ? known.name : keyNameOf(bucket, key);
       if (name !== known?.name) names.set(key, { bucket, name });
       this.record(name, operation);
     }
@@ -93,7 +93,7 @@ export class HotKeys {
 }
 
 /** A key's name in maps. Bucket names have no line breaks. */
-export function nameOf(bucket: string, key: Uint8Array): string {
+export function keyNameOf(bucket: string, key: Uint8Array): string {
   return `${bucket}\n${bytesToMapKey(key)}`;
 }
 

@@ -30,16 +30,16 @@ import {
   tokenOfRow,
 } from "../replica/rows.js";
 import type { Refused, ScanPage, ScanReply } from "../rpc/messages.js";
-import { batch, type TogetherParts, together } from "./batch.js";
+import { type BatchingParts, batch, withSharedMessages } from "./batch.js";
 import {
-  type Again,
   type CoordinatorParts,
   type Failed,
   type Failure,
   failureBeforeSending,
   hereOf,
-  placeOf,
+  locateRow,
   type ReadOutcome,
+  type RestartOptions,
   refusalOf,
 } from "./coordinator.js";
 import { countedAnswers, planFor } from "./quorum.js";
@@ -60,7 +60,7 @@ interface Candidate {
   /**
    * Whether all owners that count have the row with the same digest, so that it exists. Otherwise only a read can tell.
    */
-  readonly isAgreed: boolean;
+  readonly isUnanimous: boolean;
 }
 
 interface JoinedPage {
@@ -87,7 +87,7 @@ type ScanOutcome = Scanned | Failed;
  */
 function scan(parts: CoordinatorParts, request: ScanRequest, done: (outcome: ScanOutcome) => void): void {
   const { bucket, keysMax, position } = request;
-  const plan = planFor(request.level, placeOf(parts, position).owners, hereOf(parts));
+  const plan = planFor(request.level, locateRow(parts, position).owners, hereOf(parts));
   if (plan.ok)
     new ScanPath(parts, request, plan, { kind: "scan", bucket, keysMax, positions: [position] }, done).begin();
   else done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
@@ -97,7 +97,7 @@ class ScanPath extends QuorumRequest<"scan", Scanned> {
   declare protected readonly request: ScanRequest;
   private readonly pages = new Map<NodeId, ScanPage>();
 
-  protected beginAgain(again: Again): void {
+  protected beginAgain(again: RestartOptions): void {
     scan(this.parts, { ...this.request, ...again }, this.done);
   }
 
@@ -134,7 +134,7 @@ export function joinPages(pages: readonly ScanPage[]): JoinedPage {
     else if (digest !== undefined && known.digest !== undefined && equalBytes(digest, known.digest)) known.count++;
   }
   const candidates = [...answers.values()]
-    .map(({ row, count }) => ({ row, isAgreed: count === pages.length }))
+    .map(({ row, count }) => ({ row, isUnanimous: count === pages.length }))
     .sort((a, b) => compareBytes(a.row, b.row));
   return { candidates, next, rowsSeen: Math.max(...pages.map((page) => page.rowsSeen)) };
 }
@@ -179,7 +179,7 @@ const WAVE_GROWTH = 4;
 const SPARE_KEYS = 16;
 
 class ListPath {
-  private readonly parts: TogetherParts;
+  private readonly parts: BatchingParts;
   private readonly placement: number;
   private readonly time: RequestTime;
   private readonly keys: Uint8Array[] = [];
@@ -197,7 +197,7 @@ class ListPath {
     private readonly done: (outcome: ListOutcome) => void,
   ) {
     const { bucket, after } = request;
-    const parts = together(alone);
+    const parts = withSharedMessages(alone);
     this.parts = parts;
     this.placement = parts.ring.placementOf(bucket);
     this.time = new RequestTime(parts.clock, request.deadlineMs);
@@ -265,7 +265,7 @@ class ListPath {
   /** Reads the keys on which the owners differ, in one batch, and no more of them than have room in it. */
   private resolve(candidates: readonly Candidate[], cursor: Uint8Array | undefined, failure?: Failure): void {
     const { bucket, level, hedge } = this.request;
-    const disputed = candidates.filter(({ isAgreed }) => !isAgreed);
+    const disputed = candidates.filter(({ isUnanimous }) => !isUnanimous);
     const over = candidates.indexOf(disputed[this.disputedMax] as Candidate);
     if (over > 0) {
       const last = candidates[over - 1] as Candidate;

@@ -23,7 +23,7 @@ import type { MergeResult } from "../rpc/messages.js";
 export type LostUpdateKind = "stale" | "blind" | "beaten" | "apart";
 
 /** When a value was written, and through which node: undefined if that node has a new incarnation since. */
-interface Written {
+interface WriteOrigin {
   readonly stamp: Stamp;
   readonly node: NodeId | undefined;
 }
@@ -34,9 +34,9 @@ export interface LostUpdate {
   /** The sort key of a cell; empty for plain keys. */
   readonly sort: Uint8Array;
   readonly kind: LostUpdateKind;
-  readonly lost: Written;
+  readonly lost: WriteOrigin;
   /** The write that replaced the lost one. */
-  readonly kept: Written;
+  readonly kept: WriteOrigin;
   /** When the loss was noticed, in milliseconds since 1970. */
   readonly atMs: number;
 }
@@ -108,7 +108,7 @@ export class LostUpdates {
     }));
   }
 
-  private writtenBy(stamp: Stamp): Written {
+  private writtenBy(stamp: Stamp): WriteOrigin {
     return { stamp, node: this.host.nodeOf(stamp.actor) };
   }
 }

@@ -23,7 +23,7 @@ import {
   type Span,
   traitsOf,
 } from "../rpc/messages.js";
-import type { Call, Recall } from "../rpc/rpc.js";
+import type { Call, CancelRequest } from "../rpc/rpc.js";
 
 type Item = Uint8Array | Entry | RowChange | Span;
 
@@ -77,7 +77,7 @@ class ItemCall {
 }
 
 interface Message {
-  recall: Recall;
+  cancelRequest: CancelRequest;
   /** How many of the message's answers are still wanted. */
   wanted: number;
 }
@@ -133,7 +133,7 @@ export class MessageBatcher {
     const call = new ItemCall(item, untilMs, onReply as ItemCall["onReply"]);
     this.wanted++;
     this.queueFor(to, asked).calls.push(call);
-    return () => this.recall(call);
+    return () => this.cancelRequest(call);
   };
 
   /** From now on, items that a reply leaves out are not asked for again. */
@@ -177,7 +177,7 @@ export class MessageBatcher {
   private send(queue: Queue): void {
     const { clock } = this.host;
     const items: Item[] = [];
-    const message: Message = { recall: () => {}, wanted: 0 };
+    const message: Message = { cancelRequest: () => {}, wanted: 0 };
     let untilMs = 0;
     for (const call of queue.calls) {
       items.push(call.item);
@@ -186,8 +186,11 @@ export class MessageBatcher {
       if (call.isWanted) message.wanted++;
     }
     const timeoutMs = Math.max(LEAST_TIMEOUT_MS, untilMs - clock.nowMs());
-    message.recall = this.host.call<Batchable["kind"]>(queue.to, withItems(queue.like, items), timeoutMs, (reply) =>
-      this.onReply(queue, reply),
+    message.cancelRequest = this.host.call<Batchable["kind"]>(
+      queue.to,
+      withItems(queue.like, items),
+      timeoutMs,
+      (reply) => this.onReply(queue, reply),
     );
   }
 
@@ -223,12 +226,12 @@ export class MessageBatcher {
   }
 
   /** Cancels one call. Its message is cancelled when none of its answers is wanted any more. */
-  private recall(call: ItemCall): void {
+  private cancelRequest(call: ItemCall): void {
     const { message, isWanted } = call;
     this.dropWanted(call);
     if (message === undefined || !isWanted) return;
     message.wanted--;
-    if (message.wanted === 0) message.recall();
+    if (message.wanted === 0) message.cancelRequest();
   }
 
   private dropWanted(call: ItemCall): void {

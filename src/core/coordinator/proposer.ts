@@ -32,7 +32,7 @@ import { partitionOfRow, placementOfRow } from "../replica/rows.js";
 import type { AgreementAnswer, AgreementReply, AgreementStatus, ProposeReply } from "../rpc/agreement-messages.js";
 import type { Refused } from "../rpc/messages.js";
 import type { Call } from "../rpc/rpc.js";
-import { type Answer, confirmed, judgeAll, type Step, type Waiting } from "./agreed-change.js";
+import { confirmed, type JudgedBatch, judgeAll, type QueuedRequest, type RequestOutcome } from "./agreed-change.js";
 import type { CoordinatorParts } from "./coordinator.js";
 import { quorumOf } from "./quorum.js";
 
@@ -42,16 +42,16 @@ type Ring = Pick<CoordinatorParts["ring"], "step" | "topology" | "partitions" | 
 export interface Acceptors {
   readonly step: number;
   /** The owners of which a majority must promise a ballot. */
-  readonly asked: readonly NodeId[];
+  readonly prepareSet: readonly NodeId[];
   /** The sets of owners in each of which a majority must accept a state. */
-  readonly held: readonly (readonly NodeId[])[];
+  readonly acceptSets: readonly (readonly NodeId[])[];
   /** The time that new ballots must exceed. */
   readonly aboveUs: number;
 }
 
 export function acceptorsOf(ring: Ring, row: Uint8Array): Acceptors {
-  const held = ring.writeOwnerSetsOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
-  return { step: ring.step, asked: held[0] ?? [], held, aboveUs: ring.topology.aboveUs };
+  const acceptSets = ring.writeOwnerSetsOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
+  return { step: ring.step, prepareSet: acceptSets[0] ?? [], acceptSets, aboveUs: ring.topology.aboveUs };
 }
 
 export interface ProposalParts extends Pick<CoordinatorParts, "stepOf"> {
@@ -68,7 +68,7 @@ export interface ProposalParts extends Pick<CoordinatorParts, "stepOf"> {
 }
 
 /** What a proposer knows after a change, for its next one: the owners have promised this ballot. */
-export interface Promised {
+export interface PromisedBallot {
   readonly ballot: Stamp;
   /** The step of the topology in which the owners promised the ballot. */
   readonly step: number;
@@ -83,11 +83,11 @@ const NO_STAMP: Stamp = { timeUs: 0, actor: 0n };
 /** The first wait after a refused ballot; it grows with each try. */
 const PAUSE_MS = 4;
 
-export class ProposedStep {
+export class Proposer {
   private acceptors: Acceptors;
   private readonly timers = new Set<Cancel>();
   /** The requests that have no answer yet, the one with the lowest version first. */
-  private waiting: readonly Waiting[];
+  private waiting: readonly QueuedRequest[];
   /** The number of the present round of messages. Answers to an earlier round do not count. */
   private round = 0;
   private tries = 0;
@@ -101,22 +101,22 @@ export class ProposedStep {
   constructor(
     private readonly parts: ProposalParts,
     private readonly row: Uint8Array,
-    together: readonly Waiting[],
+    batch: readonly QueuedRequest[],
     /** Called when all requests have their answers. */
-    private readonly onEnd: (promised: Promised | undefined) => void,
+    private readonly onEnd: (promised: PromisedBallot | undefined) => void,
   ) {
-    this.waiting = [...together].sort((a, b) => compareStamps(a.request.version, b.request.version));
+    this.waiting = [...batch].sort((a, b) => compareStamps(a.request.version, b.request.version));
     this.acceptors = acceptorsOf(parts.ring, row);
     this.watchDeadlines();
   }
 
   /** Begins to decide the requests. `promised` is what the last proposer of this cell has left, if anything. */
-  begin(promised: Promised | undefined): void {
+  begin(promised: PromisedBallot | undefined): void {
     if (promised?.step !== this.acceptors.step || this.isSent) return this.tryAgain();
     const { ballot } = promised;
     const known = agreed.decode(promised.state);
-    const { state, answers } = judgeAll(known, this.waiting, this.momentOf(ballot));
-    if (state === undefined || state === known) this.look(promised);
+    const { state, answers } = judgeAll(known, this.waiting, this.judgingContextOf(ballot));
+    if (state === undefined || state === known) this.readWithoutPromise(promised);
     else this.accept(state, answers);
   }
 
@@ -124,10 +124,10 @@ export class ProposedStep {
    * Reads the cell without a promise, for requests that probably change nothing: then a majority that has the same
    * decided state is enough. Nothing is written, and the promise is kept for the next change.
    */
-  private look(promised: Promised): void {
+  private readWithoutPromise(promised: PromisedBallot): void {
     this.askToPrepare(undefined, (found) => {
       const { current, isDecided } = this.latestIn(found);
-      const { state, answers } = judgeAll(current, this.waiting, this.momentOf(promised.ballot));
+      const { state, answers } = judgeAll(current, this.waiting, this.judgingContextOf(promised.ballot));
       if (state !== current || !isDecided) this.tryAgain();
       else this.finish(answers, promised);
     });
@@ -160,22 +160,22 @@ export class ProposedStep {
   }
 
   private prepare(ballot: Stamp): void {
-    this.askToPrepare(ballot, (found) => this.decide(ballot, found));
+    this.askToPrepare(ballot, (found) => this.onPromised(ballot, found));
   }
 
-  private askToPrepare(ballot: Stamp | undefined, onAgreed: OnAgreed): void {
+  private askToPrepare(ballot: Stamp | undefined, onMajority: OnMajority): void {
     const { row } = this;
     const ask = (node: NodeId, onReply: OnReply) =>
       this.parts.call(node, { kind: "prepare", rows: [{ row, ballot }] }, this.remainingMs, onReply);
-    this.askAll([this.acceptors.asked], ask, onAgreed);
+    this.askAll([this.acceptors.prepareSet], ask, onMajority);
   }
 
   /** Goes on after a majority has promised the ballot, and told what it has. */
-  private decide(ballot: Stamp, found: readonly AgreementAnswer[]): void {
+  private onPromised(ballot: Stamp, found: readonly AgreementAnswer[]): void {
     const { current, isDecided } = this.latestIn(found);
     // A state of an earlier try has all that these requests have changed, and their answers are known.
     const own = this.sent.find((sent) => current !== undefined && compareStamps(sent.ballot, current.stamp) === 0);
-    const { state, answers } = own ?? judgeAll(current, this.waiting, this.momentOf(ballot));
+    const { state, answers } = own ?? judgeAll(current, this.waiting, this.judgingContextOf(ballot));
     if (own === undefined && state !== undefined && state !== current) this.accept(state, answers);
     else if (isDecided && !this.isSent) this.finish(answers);
     else this.accept(confirmed(current, ballot), answers);
@@ -185,10 +185,10 @@ export class ProposedStep {
    * The latest state in the answers. If it is decided but no owner knows that yet, its proposer may be gone, so this
    * one tells the owners.
    */
-  private latestIn(found: readonly AgreementAnswer[]): Latest {
+  private latestIn(found: readonly AgreementAnswer[]): LatestState {
     const latest = latestOf(found, this.acceptors);
     const { current, isDecided, isKnown } = latest;
-    if (current !== undefined && isDecided && !isKnown) this.spread(agreed.encode(current));
+    if (current !== undefined && isDecided && !isKnown) this.broadcastDecided(agreed.encode(current));
     return latest;
   }
 
@@ -201,12 +201,12 @@ export class ProposedStep {
       const ask = (node: NodeId, onReply: OnReply) =>
         this.parts.call(node, { kind: "accept", proposals: [{ row, state, next: ballot }] }, this.remainingMs, onReply);
       const onOutbidByAll = this.noteSent(next, answers);
-      const { held, step } = this.acceptors;
+      const { acceptSets, step } = this.acceptors;
       const onAccepted = () => {
-        this.spread(state);
+        this.broadcastDecided(state);
         this.finish(answers, ballot === undefined ? undefined : { ballot, step, state });
       };
-      this.askAll(held, ask, onAccepted, onOutbidByAll);
+      this.askAll(acceptSets, ask, onAccepted, onOutbidByAll);
     });
   }
 
@@ -225,10 +225,10 @@ export class ProposedStep {
   }
 
   /** Sends the decided state to all owners. An owner that misses it gets it by a sync. */
-  private spread(state: Uint8Array): void {
+  private broadcastDecided(state: Uint8Array): void {
     const { call, entryAges, limits } = this.parts;
     const entries = [{ row: this.row, state, createdAtUs: entryAges.nowUs() }];
-    for (const node of allOf(this.acceptors.held)) {
+    for (const node of allOf(this.acceptors.acceptSets)) {
       call(node, { kind: "merge", cause: "read-repair", entries }, limits.requestDeadlineMs, () => {});
     }
   }
@@ -238,9 +238,9 @@ export class ProposedStep {
    * `onOutbidByAll` is called if none of the owners has done anything, nor will.
    */
   private askAll(
-    sets: Acceptors["held"],
+    sets: Acceptors["acceptSets"],
     ask: (node: NodeId, onReply: OnReply) => void,
-    onAgreed: OnAgreed,
+    onMajority: OnMajority,
     onOutbidByAll: () => void = () => {},
   ): void {
     const { ring, stepOf, canAgree } = this.parts;
@@ -267,13 +267,13 @@ export class ProposedStep {
         if (answer?.status === "ok") {
           if (areMajorities(sets, agreeing)) return;
           agreeing.set(node, answer);
-          return areMajorities(sets, agreeing) ? onAgreed([...agreeing.values()]) : undefined;
+          return areMajorities(sets, agreeing) ? onMajority([...agreeing.values()]) : undefined;
         }
         possible.delete(node);
         isOutOfStep ||= reply !== undefined && stepOf(node) !== step;
         if (answer?.status === "behind") {
           outbid++;
-          this.learn(answer.above);
+          this.noteHigherBallot(answer.above);
         } else this.reasons.set(node, reasonOf(answer, reply));
         if (outbid === owners.length) onOutbidByAll();
         if (areMajorities(sets, possible)) return;
@@ -286,7 +286,7 @@ export class ProposedStep {
     });
   }
 
-  private learn(above: Stamp | undefined): void {
+  private noteHigherBallot(above: Stamp | undefined): void {
     if (above !== undefined && compareStamps(above, this.above) > 0) this.above = above;
   }
 
@@ -298,7 +298,7 @@ export class ProposedStep {
     });
   }
 
-  private momentOf(ballot: Stamp) {
+  private judgingContextOf(ballot: Stamp) {
     return { ballot, nowMs: this.parts.hybridClock.nowMs(), limits: this.parts.limits };
   }
 
@@ -334,15 +334,15 @@ export class ProposedStep {
     this.end();
   }
 
-  private failure(status: "timeout" | "failed", { isSent }: Waiting, detail?: string): ProposeReply {
+  private failure(status: "timeout" | "failed", { isSent }: QueuedRequest, detail?: string): ProposeReply {
     const reasons = [...this.reasons].map(([node, reason]) => `${node} ${reason}`).join(", ");
     const outcome = { status, state: undefined, version: undefined, mayHaveApplied: isSent };
     return { kind: "propose-reply", ...outcome, detail: detail ?? reasons };
   }
 
-  private finish(answers: Answers, promised?: Promised): void {
+  private finish(answers: Answers, promised?: PromisedBallot): void {
     for (const waiting of this.waiting) {
-      const { status, version, state } = answers.get(waiting) as Answer;
+      const { status, version, state } = answers.get(waiting) as RequestOutcome;
       const isRead = waiting.request.op === undefined || status !== "done";
       const bytes = isRead && state !== undefined ? agreed.encode(state) : undefined;
       const outcome = { status, state: bytes, version, mayHaveApplied: status === "unknown", detail: "" };
@@ -351,34 +351,34 @@ export class ProposedStep {
     this.end(promised);
   }
 
-  private end(promised?: Promised): void {
+  private end(promised?: PromisedBallot): void {
     this.isOver = true;
     for (const cancel of this.timers) cancel();
     this.onEnd(promised);
   }
 }
 
-type Answers = Step["answers"];
+type Answers = JudgedBatch["answers"];
 
-interface Sent extends Step {
+interface Sent extends JudgedBatch {
   readonly ballot: Stamp;
 }
 
 /** Whether the state after this answer has the change, so that nobody else has to make it. */
-function isMade({ request }: Waiting, answer: Answer | undefined): boolean {
+function isMade({ request }: QueuedRequest, answer: RequestOutcome | undefined): boolean {
   return request.op !== undefined && answer?.status === "done" && compareStamps(answer.version, request.version) === 0;
 }
 
-function allOf(sets: Acceptors["held"]): readonly NodeId[] {
+function allOf(sets: Acceptors["acceptSets"]): readonly NodeId[] {
   return sets.length === 1 ? (sets[0] as readonly NodeId[]) : [...new Set(sets.flat())];
 }
 
-function areMajorities(sets: Acceptors["held"], nodes: { has(node: NodeId): boolean }): boolean {
+function areMajorities(sets: Acceptors["acceptSets"], nodes: { has(node: NodeId): boolean }): boolean {
   return sets.every((set) => set.filter((node) => nodes.has(node)).length >= quorumOf(set.length));
 }
 
 /** Called with the answers once a majority of each set has given them. */
-type OnAgreed = (answers: readonly AgreementAnswer[]) => void;
+type OnMajority = (answers: readonly AgreementAnswer[]) => void;
 
 type OnReply = (reply: AgreementReply | Refused | undefined) => void;
 
@@ -401,7 +401,7 @@ export function reasonOf(answer: AgreementAnswer | undefined, reply: AgreementRe
   return reply?.kind === "refused" ? `refused (${reply.reason})` : "did not answer";
 }
 
-export interface Latest {
+export interface LatestState {
   /** The state with the highest ballot. */
   readonly current: Agreed | undefined;
   /** Whether that state is decided: an owner knows it as decided, or a majority has accepted it. */
@@ -410,7 +410,10 @@ export interface Latest {
   readonly isKnown: boolean;
 }
 
-export function latestOf(answers: readonly AgreementAnswer[], { asked, held, aboveUs }: Acceptors): Latest {
+export function latestOf(
+  answers: readonly AgreementAnswer[],
+  { prepareSet, acceptSets, aboveUs }: Acceptors,
+): LatestState {
   let current: Agreed | undefined;
   let [isKnown, owners] = [true, 0];
   for (const answer of answers) {
@@ -421,8 +424,8 @@ export function latestOf(answers: readonly AgreementAnswer[], { asked, held, abo
     else if (order === 0) [isKnown, owners] = [isKnown || answer.isDecided, owners + 1];
   }
   // A state from before the last move may have been copied to these owners, and not accepted by them.
-  const isTheirs = held.length === 1 && (current?.stamp.timeUs ?? 0) > aboveUs;
-  const majority = quorumOf(asked.length);
+  const isTheirs = acceptSets.length === 1 && (current?.stamp.timeUs ?? 0) > aboveUs;
+  const majority = quorumOf(prepareSet.length);
   return { current, isDecided: isKnown || (isTheirs && owners >= majority), isKnown };
 }
 

@@ -11,8 +11,8 @@ import type { Hedge } from "../config/cluster.js";
 import { hedgeAfterMs } from "../config/hedge-policy.js";
 import type { Cancel, Clock, NodeId } from "../ports.js";
 import { isOverload, type KeepHint, type OnReply, type Reply, type Request, type RequestOf } from "../rpc/messages.js";
-import type { Call, Recall } from "../rpc/rpc.js";
-import type { Again, CoordinatorParts, Failed, FailureKind, ReadRequest, ReplicaCall } from "./coordinator.js";
+import type { Call, CancelRequest } from "../rpc/rpc.js";
+import type { CoordinatorParts, Failed, FailureKind, ReadRequest, ReplicaCall, RestartOptions } from "./coordinator.js";
 import type { Group, Owner, Plan } from "./quorum.js";
 
 /**
@@ -21,7 +21,7 @@ import type { Group, Owner, Plan } from "./quorum.js";
  * The needed owners of each group are asked at once, and a spare for each one that is late, refuses, or does not count. A
  * subclass says what the replies mean.
  */
-export abstract class QuorumRequest<Kind extends Request["kind"], Answer> {
+export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
   protected readonly calls: ReplicaCalls;
   protected readonly restarts: Restarts;
   private readonly hedges: Hedges;
@@ -37,7 +37,7 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Answer> {
     protected readonly request: Pick<ReadRequest, "level" | "deadlineMs" | "hedge" | "restarts">,
     protected readonly plan: Plan,
     private readonly question: RequestOf<Kind>,
-    protected readonly done: (outcome: Answer | Failed) => void,
+    protected readonly done: (outcome: Outcome | Failed) => void,
   ) {
     this.calls = new ReplicaCalls(parts, request.deadlineMs, () => this.fail("timeout"));
     this.restarts = new Restarts(parts, this.calls, (count) => this.onRestart(count), request.restarts);
@@ -62,7 +62,7 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Answer> {
   protected abstract answer(): void;
 
   /** Plans the same request anew, which then calls `done` in place of this one. */
-  protected abstract beginAgain(again: Again): void;
+  protected abstract beginAgain(again: RestartOptions): void;
 
   protected isEnough(): boolean {
     return this.received() >= this.plan.required;
@@ -175,7 +175,7 @@ interface OwnerCall {
   readonly role: ReplicaCall["role"];
   answeredMs: number | undefined;
   state: ReplicaCall["state"];
-  recall: Recall | undefined;
+  cancelRequest: CancelRequest | undefined;
   hintFor?: NodeId;
 }
 
@@ -221,7 +221,7 @@ export class ReplicaCalls {
   }
 
   /** Sends a request; the callback gets the reply, or undefined if there is none until the deadline. */
-  send<Kind extends Request["kind"]>(node: NodeId, request: RequestOf<Kind>, onReply: OnReply<Kind>): Recall {
+  send<Kind extends Request["kind"]>(node: NodeId, request: RequestOf<Kind>, onReply: OnReply<Kind>): CancelRequest {
     return this.host.call(node, request, this.remainingMs, onReply);
   }
 
@@ -233,7 +233,7 @@ export class ReplicaCalls {
     onReply: OnReply<Kind>,
   ): void {
     const call = this.ownerCall(node, role);
-    call.recall = this.send(node, request, (reply) => {
+    call.cancelRequest = this.send(node, request, (reply) => {
       if (reply !== undefined) {
         call.answeredMs = this.time.elapsedMs;
         call.state = reply.kind === "refused" ? "failed" : "same";
@@ -265,15 +265,15 @@ export class ReplicaCalls {
   }
 
   /** Cancels a call whose answer is no longer useful, unless that has come. */
-  recall(node: NodeId): void {
+  cancelRequest(node: NodeId): void {
     const call = this.callTo(node);
     if (call === undefined || call.answeredMs !== undefined) return;
-    call.recall?.();
-    call.recall = undefined;
+    call.cancelRequest?.();
+    call.cancelRequest = undefined;
   }
 
   /** Sets the state that the client sees for this owner. */
-  note(node: NodeId, state: ReplicaCall["state"]): void {
+  setState(node: NodeId, state: ReplicaCall["state"]): void {
     const call = this.callTo(node);
     if (call !== undefined) call.state = state;
   }
@@ -313,7 +313,14 @@ export class ReplicaCalls {
   }
 
   private newCall(node: NodeId, role: ReplicaCall["role"]): OwnerCall {
-    return { node, askedMs: this.time.elapsedMs, role, answeredMs: undefined, state: "pending", recall: undefined };
+    return {
+      node,
+      askedMs: this.time.elapsedMs,
+      role,
+      answeredMs: undefined,
+      state: "pending",
+      cancelRequest: undefined,
+    };
   }
 
   private callTo(node: NodeId): OwnerCall | undefined {
@@ -376,8 +383,8 @@ class Hedges {
       const hasWon = isAnswered && this.calls.hasAnswered(spare) && !this.calls.hasAnswered(late);
       this.count(hasWon ? "won" : "wasted");
       if (!isAnswered) continue;
-      this.calls.recall(late);
-      this.calls.recall(spare);
+      this.calls.cancelRequest(late);
+      this.calls.cancelRequest(spare);
     }
   }
 

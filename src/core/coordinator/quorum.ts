@@ -41,7 +41,7 @@ export interface Plan {
   readonly ok: true;
   readonly groups: readonly Group[];
   /** More groups that must hold what is written or answered: those of the other layout, while the partition moves. */
-  readonly alsoHeld: readonly Group[];
+  readonly otherLayoutGroups: readonly Group[];
   /** Answers needed, in all of `groups` together. */
   readonly required: number;
   /** Owners in these groups that seem alive. */
@@ -86,14 +86,14 @@ export function planFor(
   level: Level,
   owners: readonly Owner[],
   here: Here,
-  alsoHeldBy?: readonly Owner[],
+  otherLayoutOwners?: readonly Owner[],
 ): Plan | NoPlan {
   const groups = groupsFor(level, owners, here);
   if (typeof groups === "string") return { ok: false, kind: "bad-level", detail: groups, required: 0, alive: 0 };
   const plan = planOf(level, groups);
-  if (alsoHeldBy === undefined || !plan.ok) return plan;
-  const other = planOf(level, nearestGroups(level, alsoHeldBy, here));
-  if (other.ok) return { ...plan, alsoHeld: other.groups };
+  if (otherLayoutOwners === undefined || !plan.ok) return plan;
+  const other = planOf(level, nearestGroups(level, otherLayoutOwners, here));
+  if (other.ok) return { ...plan, otherLayoutGroups: other.groups };
   return { ...other, detail: `this key moves, and needs its old and its new owners: ${other.detail}` };
 }
 
@@ -115,7 +115,8 @@ function planOf(level: Level, groups: readonly Group[]): Plan | NoPlan {
   const alive = groups.reduce((sum, group) => sum + countAlive(group.owners), 0);
   const takesHints = level === "ANY";
   const short = groups.find((group) => countAlive(group.owners) < group.needed);
-  if (short === undefined || takesHints) return { ok: true, groups, alsoHeld: NO_GROUPS, required, alive, takesHints };
+  if (short === undefined || takesHints)
+    return { ok: true, groups, otherLayoutGroups: NO_GROUPS, required, alive, takesHints };
   const down = short.owners.filter((owner) => !owner.alive).map((owner) => owner.node);
   const where = groups.length > 1 ? ` in ${short.owners[0]?.datacenter}` : "";
   const detail = `${level} needs ${short.needed} of ${short.owners.length} owners${where}, ${countAlive(short.owners)} alive; down: ${down.join(", ")}`;
@@ -225,7 +226,7 @@ export class ReadTally<State = unknown> {
   constructor(
     private readonly lattice: Pick<Lattice<State>, "bottom" | "merge">,
     private readonly groups: readonly Group[],
-    private readonly alsoHeld = NO_GROUPS,
+    private readonly otherLayoutGroups = NO_GROUPS,
   ) {
     this.join = lattice.bottom;
   }
@@ -269,13 +270,13 @@ export class ReadTally<State = unknown> {
   isEnough(): boolean {
     const isHeld = (group: Group) => this.countHolders(group) >= group.needed;
     const isEmpty = this.join === this.lattice.bottom;
-    return this.isAnswered() && this.groups.every(isHeld) && (isEmpty || this.alsoHeld.every(isHeld));
+    return this.isAnswered() && this.groups.every(isHeld) && (isEmpty || this.otherLayoutGroups.every(isHeld));
   }
 
   /** The owners of the other layout that seem alive and lack the merged state, where too few are known to hold it. */
   lacking(): NodeId[] {
     if (this.join === this.lattice.bottom || !this.isAnswered()) return [];
-    return this.alsoHeld
+    return this.otherLayoutGroups
       .flatMap((group) => (this.countHolders(group) < group.needed ? group.owners : []))
       .flatMap(({ node, alive }) => (alive && !this.holds(node) ? [node] : []));
   }
@@ -314,7 +315,7 @@ export class WriteTally {
   constructor(
     private readonly groups: readonly Group[],
     private readonly takesHints: boolean,
-    private readonly alsoHeld = NO_GROUPS,
+    private readonly otherLayoutGroups = NO_GROUPS,
   ) {}
 
   onAcknowledged(node: NodeId): void {
@@ -362,7 +363,7 @@ export class WriteTally {
   }
 
   private isInEach(isMet: (group: Group) => boolean): boolean {
-    return this.groups.every(isMet) && this.alsoHeld.every(isMet);
+    return this.groups.every(isMet) && this.otherLayoutGroups.every(isMet);
   }
 
   private count(group: Group, nodes: ReadonlySet<NodeId>): number {

@@ -25,15 +25,15 @@ import { AnswerAges } from "../replica/entry-age.js";
 import { isSpan, positionAfter, positionBehindKey, rowWithSort, sortOfRow } from "../replica/rows.js";
 import type { Entry, Range, RangePage, RangeReply, Refused, Span } from "../rpc/messages.js";
 import {
-  type Again,
   type CoordinatorParts,
   type Failed,
-  type Found,
   failureBeforeSending,
   hereOf,
   locate,
-  placeOf,
+  locateRow,
+  type MergedState,
   type ReplicaCall,
+  type RestartOptions,
   refusalOf,
 } from "./coordinator.js";
 import { countedAnswers, type NoPlan, type Plan, planFor } from "./quorum.js";
@@ -83,8 +83,8 @@ function rangePage(
  * the level.
  */
 function planOfPage(parts: CoordinatorParts, { span, isReverse, level, readRepair }: RangePageRequest): Plan | NoPlan {
-  const { owners, alsoHeldBy } = placeOf(parts, span.from);
-  const holders = readRepair ? alsoHeldBy : undefined;
+  const { owners, otherLayoutOwners } = locateRow(parts, span.from);
+  const holders = readRepair ? otherLayoutOwners : undefined;
   const plan = planFor(level, owners, hereOf(parts), holders);
   const unable = isReverse ? owners.filter(({ node, alive }) => alive && !parts.canReadReverse(node)) : [];
   if (!plan.ok || unable.length === 0) return plan;
@@ -97,7 +97,7 @@ function planOfPage(parts: CoordinatorParts, { span, isReverse, level, readRepai
 }
 
 /** An owner's cells up to `next`, or to the end of the span. */
-interface Answer {
+interface OwnerPage {
   readonly cells: Row<unknown>;
   readonly next: Uint8Array | undefined;
   readonly isReady: boolean;
@@ -107,7 +107,7 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
   private readonly cellLattice: AnyLattice;
   private readonly from: Uint8Array;
   private readonly answerAges: AnswerAges;
-  private readonly answers = new Map<NodeId, Answer>();
+  private readonly answers = new Map<NodeId, OwnerPage>();
   private isCut = false;
   private cut: Uint8Array | undefined;
 
@@ -131,7 +131,7 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
     const page = sent?.next === undefined || this.mayEndAt(sent.next) ? sent : undefined;
     if (page !== undefined) this.take(node, page);
     if (!page?.isReady) {
-      if (page?.state === undefined) this.calls.note(node, "failed");
+      if (page?.state === undefined) this.calls.setState(node, "failed");
       else this.parts.meter.count("murmur_uncounted_answers_total");
       this.onUncounted(node, reply);
     }
@@ -176,7 +176,7 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
   }
 
   /** Counts the cells before the cut. A late answer may end before it: then its owner may get cells that it has already. */
-  private count(node: NodeId, { cells, isReady }: Answer): void {
+  private count(node: NodeId, { cells, isReady }: OwnerPage): void {
     const { cut } = this;
     const bound = cut === undefined ? undefined : sortOfRow(cut);
     const isBeforeCut = (order: number) => (this.request.isReverse ? order >= 0 : order < 0);
@@ -189,7 +189,7 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
     this.done({ ...this.report(), cells: this.tally.merged, createdAtUs, next: this.cut });
   }
 
-  protected beginAgain(again: Again): void {
+  protected beginAgain(again: RestartOptions): void {
     rangePage(this.parts, { ...this.request, ...again }, this.done);
   }
 
@@ -240,7 +240,7 @@ export interface LivingCell {
   readonly sort: Uint8Array;
   readonly view: View;
   /** The state, so that a change of this cell need not read it again. */
-  readonly found?: Found;
+  readonly found?: MergedState;
 }
 
 export type RangeOutcome =

@@ -22,9 +22,9 @@ export interface Repaired {
 }
 
 /** A read that merges the owners' states, and repairs those that are behind: of one key, or of one page of a range. */
-export abstract class RepairingRead<Kind extends "read" | Range["kind"], State, Answer> extends QuorumRequest<
+export abstract class RepairingRead<Kind extends "read" | Range["kind"], State, Outcome> extends QuorumRequest<
   Kind,
-  Answer
+  Outcome
 > {
   protected readonly tally: ReadTally<State>;
   private readonly repairs: boolean;
@@ -39,10 +39,10 @@ export abstract class RepairingRead<Kind extends "read" | Range["kind"], State, 
     plan: Plan,
     question: RequestOf<Kind>,
     protected readonly lattice: Pick<Lattice<State>, "bottom" | "merge" | "encode" | "decode">,
-    done: (outcome: Answer | Failed) => void,
+    done: (outcome: Outcome | Failed) => void,
   ) {
     super(parts, request, plan, question, done);
-    this.tally = new ReadTally(lattice, plan.groups, plan.alsoHeld);
+    this.tally = new ReadTally(lattice, plan.groups, plan.otherLayoutGroups);
     this.repairs = request.readRepair;
   }
 
@@ -80,7 +80,7 @@ export abstract class RepairingRead<Kind extends "read" | Range["kind"], State, 
   protected repairBehind(): void {
     if (!this.repairs) return;
     for (const node of this.tally.behind()) this.repairOne(node);
-    if (this.plan.alsoHeld.length > 0 && !this.calls.isFinished) {
+    if (this.plan.otherLayoutGroups.length > 0 && !this.calls.isFinished) {
       for (const node of this.tally.lacking()) this.repairOne(node);
     }
     if (!this.timerRuns) this.scheduleAgain();
@@ -88,7 +88,7 @@ export abstract class RepairingRead<Kind extends "read" | Range["kind"], State, 
 
   /** Reports the owners that were behind to the client, whether they are repaired by now or not. */
   private noteBehind(): void {
-    for (const node of [...this.sent.keys(), ...this.tally.behind()]) this.calls.note(node, "behind");
+    for (const node of [...this.sent.keys(), ...this.tally.behind()]) this.calls.setState(node, "behind");
   }
 
   private scheduleAgain(): void {

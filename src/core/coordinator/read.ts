@@ -12,14 +12,21 @@ import { isEmptyContext } from "../crdt/causal-context.js";
 import type { NodeId } from "../ports.js";
 import { AnswerAges } from "../replica/entry-age.js";
 import type { Entry, ReadReply, Refused, RowAnswer } from "../rpc/messages.js";
-import { isAgreed, placeIn, readAgreed } from "./agreement.js";
-import type { Again, Failed, Found, ReadOutcome, ReadRequest } from "./coordinator.js";
-import { type CoordinatorParts, failureBeforeSending, hereOf, LOST, locate, refusalOf } from "./coordinator.js";
+import { isAgreed, locateAgreed, readAgreed } from "./agreement.js";
+import type { Failed, MergedState, ReadOutcome, ReadRequest, RestartOptions } from "./coordinator.js";
+import {
+  type CoordinatorParts,
+  DATA_LOST_DETAIL,
+  failureBeforeSending,
+  hereOf,
+  locate,
+  refusalOf,
+} from "./coordinator.js";
 import { type Plan, planFor, quorumOf } from "./quorum.js";
 import { type Repaired, RepairingRead } from "./read-repair.js";
 
 /** The merged state of a key, from the owners that answered. */
-export type StateOutcome = (Repaired & Found) | Failed;
+export type StateOutcome = (Repaired & MergedState) | Failed;
 
 /** This node's durable state of a row; undefined if it cannot be had at once, or does not count toward a level. */
 export type OwnAnswer = (row: Uint8Array) => RowAnswer | undefined;
@@ -37,7 +44,10 @@ export function read(
     const { state, replicas, repaired } = found;
     const lattice = parts.latticeOf(request.bucket);
     if (state === lattice.bottom && parts.lostData.covers(() => locate(parts, request).row)) {
-      return done({ ok: false, failure: { ...failureBeforeSending("data-lost", request.level, LOST), replicas } });
+      return done({
+        ok: false,
+        failure: { ...failureBeforeSending("data-lost", request.level, DATA_LOST_DETAIL), replicas },
+      });
     }
     const view = lattice.view(state, parts.hybridClock.nowMs());
     done({ ok: true, view, replicas, repaired });
@@ -55,7 +65,7 @@ function beginsAgreedRead(
   done: (outcome: ReadOutcome) => void,
 ): boolean {
   if (refusalOf(parts, request, parts.refusal()) !== undefined) return false;
-  const place = placeIn(parts, request);
+  const place = locateAgreed(parts, request);
   const plan = planFor(request.level, place.owners, hereOf(parts));
   if (plan.required < quorumOf(place.owners.length)) return false;
   const onRead = (outcome: ReadOutcome) => {
@@ -63,7 +73,7 @@ function beginsAgreedRead(
     const isUnknown = outcome.ok && isEmptyContext(outcome.view.context);
     if (!isUnknown || !parts.lostData.covers(() => place.row)) return done(outcome);
     const { replicas } = outcome;
-    done({ ok: false, failure: { ...failureBeforeSending("data-lost", request.level, LOST), replicas } });
+    done({ ok: false, failure: { ...failureBeforeSending("data-lost", request.level, DATA_LOST_DETAIL), replicas } });
   };
   readAgreed(parts, request, place, plan, onRead);
   return true;
@@ -78,11 +88,11 @@ export function readState(
 ): void {
   const refusal = refusalOf(parts, request, parts.refusal());
   if (refusal !== undefined) return done({ ok: false, failure: refusal });
-  const { row, owners, alsoHeldBy } = locate(parts, request);
-  const plan = planFor(request.level, owners, hereOf(parts), request.readRepair ? alsoHeldBy : undefined);
+  const { row, owners, otherLayoutOwners } = locate(parts, request);
+  const plan = planFor(request.level, owners, hereOf(parts), request.readRepair ? otherLayoutOwners : undefined);
   if (!plan.ok) return done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
   const needsOnlySelf =
-    plan.required === 1 && plan.alsoHeld.length === 0 && plan.groups[0]?.owners[0]?.node === parts.self;
+    plan.required === 1 && plan.otherLayoutGroups.length === 0 && plan.groups[0]?.owners[0]?.node === parts.self;
   const found = ownAnswer !== undefined && needsOnlySelf ? readHere(parts, request, row, ownAnswer) : undefined;
   if (found === undefined) new ReadPath(parts, request, row, plan, done).begin();
   else done(found);
@@ -112,7 +122,7 @@ function readHere(
   };
 }
 
-class ReadPath extends RepairingRead<"read", unknown, Repaired & Found> {
+class ReadPath extends RepairingRead<"read", unknown, Repaired & MergedState> {
   private readonly answerAges: AnswerAges;
 
   constructor(
@@ -131,7 +141,7 @@ class ReadPath extends RepairingRead<"read", unknown, Repaired & Found> {
     const answer = reply.kind === "read-reply" ? reply.answers[0] : undefined;
     const isReadable = answer !== undefined && answer.status !== "damaged";
     if (isReadable) this.tally.onAnswered(node, this.stateIn(answer), answer.isReady);
-    else this.calls.note(node, "failed");
+    else this.calls.setState(node, "failed");
     if (isReadable && !answer.isReady) this.parts.meter.count("murmur_uncounted_answers_total");
     if (!isReadable || !answer.isReady) this.onUncounted(node, reply);
     this.repairBehind();
@@ -148,7 +158,7 @@ class ReadPath extends RepairingRead<"read", unknown, Repaired & Found> {
     this.done({ ok: true, state, encoded: () => this.encoded(state), createdAtUs, replicas, repaired });
   }
 
-  protected beginAgain(again: Again): void {
+  protected beginAgain(again: RestartOptions): void {
     readState(this.parts, { ...this.request, ...again }, this.done);
   }
 

@@ -18,7 +18,7 @@ interface OpenCall {
   readonly node: NodeId;
   readonly askedMs: number;
   /** The age at which the call was cancelled, because its answer was no longer useful. */
-  recalledAtAgeMs: number | undefined;
+  cancelledAtAgeMs: number | undefined;
 }
 
 interface Estimate {
@@ -93,7 +93,7 @@ export class Latencies {
   }
 
   onAsked(node: NodeId, nowMs: number): OpenCall {
-    const call = { node, askedMs: nowMs, recalledAtAgeMs: undefined };
+    const call = { node, askedMs: nowMs, cancelledAtAgeMs: undefined };
     this.replicaOf(node).unanswered.add(call);
     this.onChosen(node, nowMs);
     return call;
@@ -103,8 +103,8 @@ export class Latencies {
   onAnswered(call: OpenCall, nowMs: number): number {
     const replica = this.close(call);
     const durationMs = nowMs - call.askedMs;
-    if (call.recalledAtAgeMs === undefined) replica.quantiles.record(durationMs, nowMs);
-    else replica.quantiles.recordCensored(call.recalledAtAgeMs, nowMs);
+    if (call.cancelledAtAgeMs === undefined) replica.quantiles.record(durationMs, nowMs);
+    else replica.quantiles.recordCensored(call.cancelledAtAgeMs, nowMs);
     replica.lost = false;
     return durationMs;
   }
@@ -112,14 +112,14 @@ export class Latencies {
   /** The replica refused. So it is up, but nothing is learned about its time, unless the call was cancelled. */
   onRefused(call: OpenCall, nowMs: number): void {
     const replica = this.close(call);
-    if (call.recalledAtAgeMs !== undefined) replica.quantiles.recordCensored(call.recalledAtAgeMs, nowMs);
+    if (call.cancelledAtAgeMs !== undefined) replica.quantiles.recordCensored(call.cancelledAtAgeMs, nowMs);
     replica.lost = false;
   }
 
   /** No answer came until the deadline. */
   onLost(call: OpenCall, nowMs: number): void {
     const replica = this.close(call);
-    replica.quantiles.recordCensored(call.recalledAtAgeMs ?? nowMs - call.askedMs, nowMs);
+    replica.quantiles.recordCensored(call.cancelledAtAgeMs ?? nowMs - call.askedMs, nowMs);
     replica.lost = true;
   }
 
@@ -218,7 +218,7 @@ export class Latencies {
   }
 }
 
-interface MeasuredHost {
+interface LatencyTrackingHost {
   readonly self: NodeId;
   readonly clock: Clock;
   readonly meter: Meter;
@@ -230,20 +230,24 @@ interface MeasuredHost {
  * A call can be cancelled when its answer is no longer useful. That costs a message, so it is done to late peers only: they
  * need not do the work any more.
  */
-export function measured({ self, clock, meter }: MeasuredHost, latencies: Latencies, call: Call): Call {
+export function withLatencyTracking(
+  { self, clock, meter }: LatencyTrackingHost,
+  latencies: Latencies,
+  call: Call,
+): Call {
   const measuredCall: Call = (to, request, timeoutMs, onReply) => {
     // A call to this node itself takes no time, and the time of a write is that of the disk.
     if (to === self || !isReading(request)) return call(to, request, timeoutMs, onReply);
     const asked = latencies.onAsked(to, clock.nowMs());
-    const recall = call(to, request, timeoutMs, (reply) => {
+    const cancelRequest = call(to, request, timeoutMs, (reply) => {
       if (reply === undefined) latencies.onLost(asked, clock.nowMs());
       else if (reply.kind === "refused") latencies.onRefused(asked, clock.nowMs());
       else meter.time("murmur_peer_seconds", latencies.onAnswered(asked, clock.nowMs()), { peer: to });
       onReply(reply);
     });
     return () => {
-      asked.recalledAtAgeMs ??= clock.nowMs() - asked.askedMs;
-      recall();
+      asked.cancelledAtAgeMs ??= clock.nowMs() - asked.askedMs;
+      cancelRequest();
     };
   };
   return measuredCall;

@@ -27,8 +27,8 @@ import {
 import {
   type CoordinatorParts,
   type FailureKind,
-  type Found,
   hereOf,
+  type MergedState,
   ownStampOf,
   type WriteRequest,
 } from "./coordinator.js";
@@ -42,7 +42,7 @@ interface UpdateHost {
   /**
    * Called with the state that a quorum has, for a change with its own stamp, which the coordinator can make itself.
    */
-  onRead(found: Found): void;
+  onRead(found: MergedState): void;
   /** Called when an owner has just answered, and was of no help. */
   onUncounted(owner: NodeId): void;
   /** Called when no owner made the change. */
@@ -80,7 +80,7 @@ export class UpdatePath {
     private readonly calls: ReplicaCalls,
     private readonly host: UpdateHost,
   ) {
-    const inOrder = request.op.kind === "edit-redis" ? firstOwners(parts, owners) : ranked(owners, hereOf(parts));
+    const inOrder = request.op.kind === "edit-redis" ? ownersForRedis(parts, owners) : ranked(owners, hereOf(parts));
     this.candidates = inOrder.flatMap(({ node, alive }) => (alive ? [node] : []));
   }
 
@@ -122,7 +122,7 @@ export class UpdatePath {
    * Asks an owner to make the change on the state that was read. A counter's increments that the client has seen are removed
    * here already: only this state shows how many they were, because the owner may have newer ones.
    */
-  private askWith(lattice: AnyLattice, change: RowChange, found: Found): void {
+  private askWith(lattice: AnyLattice, change: RowChange, found: MergedState): void {
     if (lattice.blind && ownStampOf(this.request) !== undefined) return this.host.onRead(found);
     const { state, createdAtUs } = found;
     let remaining = state;
@@ -202,7 +202,7 @@ export class UpdatePath {
     }
     this.undecided.delete(owner);
     if (result?.status === "absent" && !change.hasRead) return this.readOtherReplicas(owner, change);
-    this.calls.note(owner, "failed");
+    this.calls.setState(owner, "failed");
     if (result?.status === "refused") return this.host.onNotUpdated(result.kind, result.detail);
     const reason = result?.status ?? (reply.kind === "refused" ? reply.reason : "malformed");
     this.reasons.set(owner, reason);
@@ -240,7 +240,7 @@ const OPTIONAL_READ_SHARE = 0.25;
  * The connected owners in preference order, those of this datacenter first. Redis' clients rely on answers such as "this
  * member is new". These are exact as long as all coordinators ask the same owner.
  */
-function firstOwners(parts: CoordinatorParts, owners: readonly Owner[]): readonly Owner[] {
+function ownersForRedis(parts: CoordinatorParts, owners: readonly Owner[]): readonly Owner[] {
   const here = hereOf(parts);
   const distance = ({ datacenter }: Owner) => (datacenter === here.datacenter ? 0 : 1);
   return owners.filter(({ node }) => parts.canEditRedis?.(node) !== false).sort((a, b) => distance(a) - distance(b));

@@ -27,14 +27,14 @@ import {
   type CoordinatorParts,
   type Failure,
   type FailureKind,
-  type Found,
   failureBeforeSending,
   hereOf,
   locate,
+  locateRow,
+  type MergedState,
   ownStampOf,
-  type Place,
-  placeOf,
   type ReplicaCall,
+  type RowLocation,
   refusalOf,
   remainingOp,
   type WriteOutcome,
@@ -63,7 +63,7 @@ export function write(parts: CoordinatorParts, request: WriteRequest, done: (out
   const op = remainingOp(request);
   if (op === undefined) return done({ ok: true, context: EMPTY_CONTEXT, replicas: [] });
   const place = locate(parts, request);
-  const plan = planFor(level, place.owners, hereOf(parts), place.alsoHeldBy);
+  const plan = planFor(level, place.owners, hereOf(parts), place.otherLayoutOwners);
   if (!plan.ok) return refuse(failureBeforeSending(plan.kind, level, plan.detail, plan));
   // A delete of the latest value uses its context for its stamp alone, and only registers are stamped here.
   const context = request.takesLatest === true && !lattice.blind ? EMPTY_CONTEXT : request.context;
@@ -117,11 +117,11 @@ class WritePath {
   constructor(
     private readonly parts: CoordinatorParts,
     private readonly request: WriteRequest,
-    private place: Place,
+    private place: RowLocation,
     private plan: Plan,
     private readonly done: (outcome: WriteOutcome) => void,
   ) {
-    this.tally = new WriteTally(plan.groups, plan.takesHints, plan.alsoHeld);
+    this.tally = new WriteTally(plan.groups, plan.takesHints, plan.otherLayoutGroups);
     this.losses = new WriteLosses(parts, place.row, request.context, request.op.kind === "put");
     this.calls = new ReplicaCalls(parts, request.deadlineMs, () => this.fail("timeout"));
     this.restarts = new Restarts(parts, this.calls, () => this.planAgain());
@@ -129,9 +129,9 @@ class WritePath {
 
   /** All owners that get the write: while the key moves, those of both layouts. */
   private get holders(): readonly Owner[] {
-    const { owners, alsoHeldBy } = this.place;
-    if (alsoHeldBy === undefined) return owners;
-    return [...owners, ...alsoHeldBy.filter((other) => !owners.some(({ node }) => node === other.node))];
+    const { owners, otherLayoutOwners } = this.place;
+    if (otherLayoutOwners === undefined) return owners;
+    return [...owners, ...otherLayoutOwners.filter((other) => !owners.some(({ node }) => node === other.node))];
   }
 
   /**
@@ -140,8 +140,8 @@ class WritePath {
    */
   private planAgain(): void {
     const { parts, entry } = this;
-    this.place = placeOf(parts, this.place.row);
-    const plan = planFor(this.request.level, this.place.owners, hereOf(parts), this.place.alsoHeldBy);
+    this.place = locateRow(parts, this.place.row);
+    const plan = planFor(this.request.level, this.place.owners, hereOf(parts), this.place.otherLayoutOwners);
     if (!plan.ok) return this.fail(entry === undefined ? plan.kind : "failed", plan.detail);
     this.plan = plan;
     this.nextRound();
@@ -150,9 +150,9 @@ class WritePath {
   }
 
   private nextRound(): void {
-    const { groups, takesHints, alsoHeld } = this.plan;
+    const { groups, takesHints, otherLayoutGroups } = this.plan;
     this.round++;
-    this.tally = new WriteTally(groups, takesHints, alsoHeld);
+    this.tally = new WriteTally(groups, takesHints, otherLayoutGroups);
     this.reasons.clear();
     this.restarts.cancel();
     [this.awaited, this.hintedHandoff] = [0, undefined];
@@ -248,7 +248,7 @@ class WritePath {
   }
 
   /** Makes a change with an id and a stamp of its own, on the state that a quorum has. */
-  private changeHere({ state, createdAtUs }: Found): void {
+  private changeHere({ state, createdAtUs }: MergedState): void {
     const { parts, request } = this;
     const lattice = parts.latticeOf(request.bucket);
     const stamp = ownStampOf(request);
@@ -396,7 +396,7 @@ class WritePath {
   }
 
   private onUncounted(node: NodeId, reason: string, isStored: boolean): void {
-    this.calls.note(node, isStored ? "same" : "failed");
+    this.calls.setState(node, isStored ? "same" : "failed");
     this.reasons.set(node, reason);
     if (isStored) {
       this.parts.meter.count("murmur_uncounted_answers_total");
@@ -441,7 +441,8 @@ class WritePath {
     const reasons = [...this.reasons].map(([node, reason]) => `${node} ${reason}`).join(", ");
     const hintText = this.plan.takesHints ? ", and no hint was kept," : "";
     const timeoutText = `${hintText} in ${Math.round(this.request.deadlineMs)} ms`;
-    const moveText = this.plan.alsoHeld.length > 0 ? "; this key moves, and needs its old and its new owners" : "";
+    const moveText =
+      this.plan.otherLayoutGroups.length > 0 ? "; this key moves, and needs its old and its new owners" : "";
     const countText = `${received} of ${required} owners acknowledged${kind === "timeout" ? timeoutText : ""}${moveText}`;
     this.done({
       ok: false,

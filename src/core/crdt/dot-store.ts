@@ -304,7 +304,11 @@ export function mergeCausal<Store>(stores: DotStoreKind<Store>, a: Causal<Store>
 }
 
 /** Implements `Lattice.rename` for a causal state. */
-export function renameCausal<Store>(stores: DotStoreKind<Store>, state: Causal<Store>, renaming: Renaming): Causal<Store> {
+export function renameCausal<Store>(
+  stores: DotStoreKind<Store>,
+  state: Causal<Store>,
+  renaming: Renaming,
+): Causal<Store> {
   const context = renameSeen(state.context, renaming);
   const store = stores.rename(state.store, state.context, renaming);
   return context === state.context && store === state.store ? state : { context, store };
@@ -335,7 +339,11 @@ export function contextAfterRead<Store>(stores: DotStoreKind<Store>, { context, 
 }
 
 /** The context of a client whose change was answered with the new state: that of the state and its own. */
-export function contextAfterShownChange<Store>(stores: DotStoreKind<Store>, after: Causal<Store>, { context }: Change): Context {
+export function contextAfterShownChange<Store>(
+  stores: DotStoreKind<Store>,
+  after: Causal<Store>,
+  { context }: Change,
+): Context {
   return contextAfterRead(stores, { ...after, context: joinContexts(after.context, context) });
 }
 
@@ -347,7 +355,11 @@ export function contextAfterShownChange<Store>(stores: DotStoreKind<Store>, afte
  * client that writes again and again without reading would grow without end. A smaller context is safe: it removes
  * less.
  */
-export function contextAfterUnshownChange<Store>(stores: DotStoreKind<Store>, after: Causal<Store>, { context, stamp }: Change): Context {
+export function contextAfterUnshownChange<Store>(
+  stores: DotStoreKind<Store>,
+  after: Causal<Store>,
+  { context, stamp }: Change,
+): Context {
   const seen = joinContexts(context, contextOfDot(stamp));
   const contexts = { ours: after.context, theirs: seen, both: after.context };
   return stores.isNone(stores.join(after.store, stores.empty, contexts))

@@ -10,7 +10,7 @@
  */
 import { bytesToMapKey, MalformedBytes, Reader, textOf, utf8, Writer } from "../../util/bytes.js";
 import { type Context, covers, EMPTY_CONTEXT, isEmptyContext, joinContexts } from "./causal-context.js";
-import { subtractContext, type Causal, type Entries, type Entry, type DotStoreKind } from "./dot-store.js";
+import { type Causal, type DotStoreKind, type Entries, type Entry, subtractContext } from "./dot-store.js";
 import type { Lattice } from "./lattice.js";
 import { compareStamps, type Stamp } from "./stamp.js";
 import { StampPacker, StampUnpacker } from "./stamp-encoding.js";

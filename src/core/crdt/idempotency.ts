@@ -235,7 +235,9 @@ export function withIds<State>(inner: Lattice<State>): LatticeWithIds<WithIds<St
     forgettableUs: (state, beforeUs, idsKept) => forgettableUs(idsOf(state), beforeUs, idsKept),
     forgettable: (state, upToUs) => forgettable(inner, state, upToUs),
     forget: (state, upToUs) => withFloor(inner, state, upToUs),
-    ...(inner.removeObserved === undefined ? {} : { removeObserved: (state, change) => removeObserved(inner, state, change) }),
+    ...(inner.removeObserved === undefined
+      ? {}
+      : { removeObserved: (state, change) => removeObserved(inner, state, change) }),
     ...(inner.packed === undefined ? {} : { packed: packedWithIds(inner.packed) }),
     ...(isBlind && { isBlind }),
     ...(supersedes && { supersedes: (present, incoming) => supersedes(innerOf(present), innerOf(incoming)) }),
@@ -243,7 +245,11 @@ export function withIds<State>(inner: Lattice<State>): LatticeWithIds<WithIds<St
   };
 }
 
-function removeObserved<State>(inner: Lattice<State>, state: WithIds<State>, change: UnstampedChange): WithIds<State> | undefined {
+function removeObserved<State>(
+  inner: Lattice<State>,
+  state: WithIds<State>,
+  change: UnstampedChange,
+): WithIds<State> | undefined {
   const [before, ids] = [innerOf(state), idsOf(state)];
   if (isKnown(ids, change)) return state;
   const after = inner.removeObserved?.(before, { ...change, context: withFirstStamps(ids, change.context) });

@@ -43,10 +43,10 @@ import {
   renameItem,
 } from "./dot-store.js";
 import {
+  type EnclosingContexts,
   entryNameOf,
   noteEntries,
   type PartialReader,
-  type EnclosingContexts,
   readEntries,
   readItems,
   type SkimStore,

@@ -21,14 +21,14 @@ import {
 import {
   type Causal,
   changeCausal,
+  contextAfterRead,
+  contextAfterShownChange,
+  contextAfterUnshownChange,
+  type DotStoreKind,
   entryAt,
   mergeCausal,
   renameCausal,
   replacedContext,
-  type DotStoreKind,
-  contextAfterShownChange,
-  contextAfterRead,
-  contextAfterUnshownChange,
 } from "./dot-store.js";
 import { causalEncoding, entryNameOf } from "./encoding.js";
 import type { GrowthLimits, Lattice, View } from "./lattice.js";
@@ -47,15 +47,15 @@ import {
   pendingFields,
   REGISTER,
   removedFromFields,
+  resetObservedCounters,
   SET,
   shownFields,
   skimField,
-  resetObservedCounters,
   writeEachField,
 } from "./map-fields.js";
 import type { Change, EditMap, OpRefusal, UnstampedChange } from "./operation.js";
 import { type Packing, packedCausal } from "./partial-decoding.js";
-import { type EditingElements, type Elements, deltaOfElements, refusalOfEdit } from "./set.js";
+import { deltaOfElements, type EditingElements, type Elements, refusalOfEdit } from "./set.js";
 import type { Stamp } from "./stamp.js";
 import { StampPacker } from "./stamp-encoding.js";
 
@@ -168,7 +168,10 @@ function storeAt<Store extends FieldStore>(fields: Fields, kind: string, text: s
   return (entryAt(fields, kind + entryNameOf(text))?.store ?? []) as FieldStore as Store;
 }
 
-function firstRefusal<Item>(items: readonly Item[], refusalOf: (item: Item) => OpRefusal | undefined): OpRefusal | undefined {
+function firstRefusal<Item>(
+  items: readonly Item[],
+  refusalOf: (item: Item) => OpRefusal | undefined,
+): OpRefusal | undefined {
   for (const item of items) {
     const refusal = refusalOf(item);
     if (refusal !== undefined) return refusal;
@@ -283,7 +286,9 @@ export const map: Lattice<FieldMap> = {
   mutate,
   // The reply to an edit has the new map.
   seenBy: (after, change) =>
-    change.op.kind === "edit-map" ? contextAfterShownChange(FIELDS, after, change) : contextAfterUnshownChange(FIELDS, after, change),
+    change.op.kind === "edit-map"
+      ? contextAfterShownChange(FIELDS, after, change)
+      : contextAfterUnshownChange(FIELDS, after, change),
   view,
   isDead: (state) => state !== BOTTOM && maps.isNone(state.store),
   lastStamp: (state) => lastStampOf(seenIn(state)),

@@ -15,15 +15,15 @@ import { asBuffer, MalformedBytes, Writer } from "../../util/bytes.js";
 import { type Context, EMPTY_CONTEXT, joinContexts, lastStampOf } from "./causal-context.js";
 import {
   type Causal,
+  type DotStore,
+  type DotStoreKind,
   type Entries,
   type Entry,
   entryAt,
   isWholeWhenPruned,
   joinContextsOf,
-  type DotStore,
-  type DotStoreKind,
 } from "./dot-store.js";
-import { PartialReader, type EnclosingContexts, type Skimmed, type SkimStore } from "./encoding.js";
+import { type EnclosingContexts, PartialReader, type Skimmed, type SkimStore } from "./encoding.js";
 import type { ChangedBytes, GrowthLimits, Lattice, MergedBytes, PackedLattice } from "./lattice.js";
 import type { Change, Op, OpRefusal } from "./operation.js";
 import type { Stamp } from "./stamp.js";

@@ -5,7 +5,7 @@
  * and turns it into a plain edit in the same step. Owners know these edits with the ability `redis-databases`.
  */
 import { inRange, type Range, sortedByScore } from "./redis-range.js";
-import { type EditAnswer, type Edit, scoreText, type Value } from "./redis-value.js";
+import { type Edit, type EditAnswer, scoreText, type Value } from "./redis-value.js";
 
 export type DependentEdit =
   /** GETEX. Answers the string, and gives it this expiry or none, unless it keeps its own. */

@@ -17,7 +17,7 @@ import { joinSorted } from "../../util/sorted.js";
 import { contextUpTo, covers, EMPTY_CONTEXT, isEmptyContext, joinContexts, lastStampOf } from "./causal-context.js";
 import type { ChangeAnswers, Content, GrowthLimits, Lattice, View } from "./lattice.js";
 import type { Change, EditRedis, Op, OpRefusal } from "./operation.js";
-import { type AnyEdit, resolveEdit, dependsOnValue, withoutRepeats } from "./redis-dependent-edits.js";
+import { type AnyEdit, dependsOnValue, resolveEdit, withoutRepeats } from "./redis-dependent-edits.js";
 import {
   BOTTOM,
   decode,
@@ -34,10 +34,10 @@ import {
   typeOfEntry,
 } from "./redis-state.js";
 import {
-  type EditAnswer,
   applyEdit,
   contentOf,
   type Edit,
+  type EditAnswer,
   type Editable,
   isInteger,
   scoreText,

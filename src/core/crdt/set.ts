@@ -16,6 +16,10 @@ import { type Context, EMPTY_CONTEXT, isEmptyContext, joinContexts, lastStampOf 
 import {
   type Causal,
   changeCausal,
+  contextAfterRead,
+  contextAfterShownChange,
+  contextAfterUnshownChange,
+  type DotStoreKind,
   type Entries,
   type Entry,
   entryAt,
@@ -28,17 +32,13 @@ import {
   renameEntries,
   renameItem,
   replacedContext,
-  type DotStoreKind,
-  contextAfterShownChange,
-  contextAfterRead,
-  contextAfterUnshownChange,
 } from "./dot-store.js";
 import {
   causalEncoding,
+  type EnclosingContexts,
   entryNameOf,
   noteEntries,
   type PartialReader,
-  type EnclosingContexts,
   readEntries,
   readItems,
   textOfName,
@@ -154,7 +154,12 @@ function writeEachElement(writer: Writer, stamps: StampPacker, elements: Element
 }
 
 /** Reads the elements of a set. `count` is their number, if the bytes do not begin with it. */
-export function readElements(reader: Reader, stamps: StampUnpacker, place: EnclosingContexts, count?: number): Elements {
+export function readElements(
+  reader: Reader,
+  stamps: StampUnpacker,
+  place: EnclosingContexts,
+  count?: number,
+): Elements {
   return readEntries(reader, stamps, place, (_name, within) => readItems(reader, stamps, within, (dot) => dot), count);
 }
 
@@ -241,7 +246,9 @@ export const set: Lattice<TextSet> = {
   mutate,
   // The reply to an edit has the new set.
   seenBy: (after, change) =>
-    change.op.kind === "edit-set" ? contextAfterShownChange(ELEMENTS, after, change) : contextAfterUnshownChange(ELEMENTS, after, change),
+    change.op.kind === "edit-set"
+      ? contextAfterShownChange(ELEMENTS, after, change)
+      : contextAfterUnshownChange(ELEMENTS, after, change),
   view,
   isDead: (state) => state !== BOTTOM && areNone(state.store),
   lastStamp: (state) => lastStampOf(seenIn(state)),

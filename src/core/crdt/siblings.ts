@@ -24,13 +24,13 @@ import {
 import {
   type Causal,
   changeCausal,
+  contextAfterRead,
+  contextAfterUnshownChange,
+  type DotStoreKind,
   joinItems,
   mergeCausal,
   renameCausal,
   renameItem,
-  type DotStoreKind,
-  contextAfterRead,
-  contextAfterUnshownChange,
   unseenItems,
 } from "./dot-store.js";
 import { causalEncoding, readItems, writeItems } from "./encoding.js";

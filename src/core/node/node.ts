@@ -15,7 +15,7 @@ import { hedgeAfterMs } from "../config/hedge-policy.js";
 import type { Limits } from "../config/limits.js";
 import { type BatchOutcome, type BatchRequest, batch } from "../coordinator/batch.js";
 import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../coordinator/coordinator.js";
-import { type HotKey, nameOf } from "../coordinator/hot-keys.js";
+import { type HotKey, keyNameOf } from "../coordinator/hot-keys.js";
 import { type ListOutcome, type ListRequest, list } from "../coordinator/list.js";
 import type { LostUpdate } from "../coordinator/lost-updates.js";
 import { type RangeOutcome, type RangeRequest, range } from "../coordinator/range.js";
@@ -212,7 +212,7 @@ export class Member implements NodeApi {
   /** Writes one key; `done` comes exactly once. */
   write(request: WriteRequest, done: (outcome: WriteOutcome) => void): void {
     const { single, increments, hotKeys } = this.parts.coordinators;
-    hotKeys.record(nameOf(request.bucket, request.key), "write");
+    hotKeys.record(keyNameOf(request.bucket, request.key), "write");
     this.serve(request, (begun, answer) => increments.take(begun, answer) || write(single, begun, answer), done);
   }
 
@@ -231,7 +231,7 @@ export class Member implements NodeApi {
 
   /** Reads a range of one key's cells; `done` comes exactly once. */
   range(request: RangeRequest, done: (outcome: RangeOutcome) => void): void {
-    this.parts.coordinators.hotKeys.record(nameOf(request.bucket, request.key), "read");
+    this.parts.coordinators.hotKeys.record(keyNameOf(request.bucket, request.key), "read");
     this.serve(request, (begun, answer) => range(this.parts.coordinators.lists, begun, answer), done);
   }
 

@@ -13,17 +13,17 @@ import { type ClusterConfig, latticeNameOf } from "../config/cluster.js";
 import type { Limits } from "../config/limits.js";
 import { AgreedCells } from "../coordinator/agreed-cells.js";
 import { settle } from "../coordinator/agreement.js";
-import { Breaker, guarded } from "../coordinator/circuit-breaker.js";
+import { CircuitBreaker, withCircuitBreaker } from "../coordinator/circuit-breaker.js";
 import { CoalescedIncrements } from "../coordinator/coalesced-increments.js";
 import { CoalescedReads, type CoalescedReadsHost } from "../coordinator/coalesced-reads.js";
 import type { CoordinatorParts } from "../coordinator/coordinator.js";
-import { relayed } from "../coordinator/datacenter-relay.js";
+import { withRelays } from "../coordinator/datacenter-relay.js";
 import { PendingHintBytes } from "../coordinator/hinted-handoff.js";
 import { HotKeys } from "../coordinator/hot-keys.js";
 import { LostUpdates } from "../coordinator/lost-updates.js";
 import { withLateMerges } from "../coordinator/message-batching.js";
 import { type OwnAnswer, read } from "../coordinator/read.js";
-import { Latencies, measured } from "../coordinator/replica-latency.js";
+import { Latencies, withLatencyTracking } from "../coordinator/replica-latency.js";
 import { type AnyLattice, latticeNamed } from "../crdt/registry.js";
 import type { Actor } from "../crdt/stamp.js";
 import type { IncarnationStore } from "../membership/peer-incarnations.js";
@@ -66,7 +66,7 @@ import { Tombstones } from "../replica/tombstones.js";
 import type { Layout } from "../ring/layout.js";
 import type { Ring } from "../ring/ring.js";
 import type { Topology } from "../ring/topology.js";
-import { Lag, LoadShedder } from "../rpc/load-shedding.js";
+import { EventLoopLag, LoadShedder } from "../rpc/load-shedding.js";
 import { Rpc, type RpcHost } from "../rpc/rpc.js";
 import type { Turn } from "../turn.js";
 
@@ -313,7 +313,7 @@ function openNetwork({
 }: Pick<Opened, "node" | "incarnation"> & Record<"onUp" | "onDown", PeersHost["onUp"]>) {
   const { turn, world, limits, ring, self, others, host } = node;
   const { hybridClock, readiness, bootstrap, emptyDisk, lostData } = incarnation;
-  const lag = new Lag(world.clock);
+  const lag = new EventLoopLag(world.clock);
   const shedder = new LoadShedder(lag, limits, world.meter);
   const diskQueue = new DiskQueue(world.storage, limits);
   const rpc = new Rpc(self, turn, ring, {
@@ -463,7 +463,7 @@ function openCoordinators({ node, incarnation, store, network }: Opened) {
   const later = (step: () => void) => turn.later(step);
   const budget = new TokenBucket(limits.hedgeTokensMax);
   const pendingHintBytes = new PendingHintBytes(meter, limits);
-  const breaker = new Breaker(limits, random);
+  const breaker = new CircuitBreaker(limits, random);
   /** For the layers around a call to a replica: see `call` below, where the first is the outermost. */
   const around = { self, clock, meter, random, limits, ring, isAlive, later };
   const ableOnce = new Set<NodeId>();
@@ -478,7 +478,7 @@ function openCoordinators({ node, incarnation, store, network }: Opened) {
     meter,
     limits,
     ring,
-    call: measured(around, latencies, guarded(around, breaker, relayed(around, rpc))),
+    call: withLatencyTracking(around, latencies, withCircuitBreaker(around, breaker, withRelays(around, rpc))),
     stepOf: (peer) => rpc.stepOf(peer),
     later,
     hybridClock,

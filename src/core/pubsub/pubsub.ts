@@ -172,7 +172,11 @@ export class PubSub {
     for (const cancel of this.reminders.values()) cancel();
   }
 
-  private broadcast(messages: readonly PublishedMessage[], isDirect: boolean, done: (outcome: PublishOutcome) => void): void {
+  private broadcast(
+    messages: readonly PublishedMessage[],
+    isDirect: boolean,
+    done: (outcome: PublishOutcome) => void,
+  ): void {
     const { turn, limits, others, isAlive } = this.parts;
     const receivers = messages.map((message) => this.deliver(message, isDirect));
     const unreached = new Set(others);

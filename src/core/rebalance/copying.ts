@@ -21,7 +21,7 @@ import type { Acceptor } from "../replica/acceptor.js";
 import type { Met } from "../replica/readiness.js";
 import { isRow, partitionOfRow, placementOfRow } from "../replica/rows.js";
 import { ownersIn } from "../ring/layout.js";
-import type { Ring, PartitionSet } from "../ring/ring.js";
+import type { PartitionSet, Ring } from "../ring/ring.js";
 
 export interface CopyingParts extends SyncParts {
   readonly sync: Pick<Sync, "run">;
@@ -67,7 +67,9 @@ export class Copying {
     this.step = ring.step;
     this.wanted = partitionsToCopy(ring);
     this.met = this.wanted.byPlacement.map(() => new Map());
-    const owners = new Set(this.wanted.all.flatMap(([placement, partition]) => ring.readOwnersOf(placement, partition)));
+    const owners = new Set(
+      this.wanted.all.flatMap(([placement, partition]) => ring.readOwnersOf(placement, partition)),
+    );
     owners.delete(ring.self);
     this.sources = shuffled(random, [...owners]);
   }

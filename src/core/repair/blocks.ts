@@ -20,7 +20,7 @@ import type { Replica } from "../replica/replica.js";
 import { bucketOfRow, digestOfRecord, partitionOfRow, rowBounds, TOKEN_BITS, tokenOfRow } from "../replica/rows.js";
 import { readSlice, SCAN_COST_ROWS, type Slice } from "../replica/slice.js";
 import type { Tombstones } from "../replica/tombstones.js";
-import type { Ring, PartitionSet } from "../ring/ring.js";
+import type { PartitionSet, Ring } from "../ring/ring.js";
 import type { BlockSum, ListedRow, SummedBlock, TokenBlock } from "../rpc/messages.js";
 import type { Rpc } from "../rpc/rpc.js";
 import type { DiskNewsExchange } from "./disk-news.js";

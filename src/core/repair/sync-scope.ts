@@ -11,7 +11,7 @@ import type { NodeId } from "../ports.js";
 import { placementsOf } from "../replica/merkle/leaves.js";
 import type { Merkle } from "../replica/merkle/tree.js";
 import { mustBeReady } from "../replica/readiness.js";
-import type { Ring, PartitionSet } from "../ring/ring.js";
+import type { PartitionSet, Ring } from "../ring/ring.js";
 import { FIRST_STEP } from "../ring/topology.js";
 import type { SyncScope } from "../rpc/messages.js";
 

@@ -152,7 +152,9 @@ export class Ring {
     const forReads = this.readOwnersOf(placement, partition);
     const { other } = this.index;
     const isInBoth = other !== undefined && PHASES[this.present.phase].writes.length > 1;
-    return isInBoth && this.isMoving(placement, partition) ? [forReads, ownersIn(other, placement, partition)] : [forReads];
+    return isInBoth && this.isMoving(placement, partition)
+      ? [forReads, ownersIn(other, placement, partition)]
+      : [forReads];
   }
 
   /** Whether the present change gives a partition other owners. Another order of the same owners is no move. */

@@ -70,7 +70,9 @@ export function stagedLayout(from: Layout, spec: LayoutSpec): Layout | LayoutRef
   const newcomers = spec.members.filter(missingIn(from));
   const replacements = new Map<NodeId, NodeId>();
   for (const { id, datacenter } of from.members.filter(missingIn(spec))) {
-    const replacement = newcomers.find((each) => each.datacenter === datacenter && ![...replacements.values()].includes(each.id));
+    const replacement = newcomers.find(
+      (each) => each.datacenter === datacenter && ![...replacements.values()].includes(each.id),
+    );
     if (replacement !== undefined) replacements.set(id, replacement.id);
   }
   if (isRefusal(plain) || replacements.size === 0) return plain;

@@ -13,7 +13,7 @@ import { type Fields, type ObjectField, struct, type ValuesOf } from "./fields.j
 /** What a request is for. An overloaded node refuses the last of these first, and never the first (load-shedding.ts). */
 export type Work = "control" | "write" | "read" | "repair" | "scan";
 
-export interface Traits {
+export interface MessageTraits {
   /** The first byte of the message. It never changes, and is never given to another kind. */
   readonly code: number;
   /** The message's lane (see lanes.ts), or a function that chooses it from the message and its size. */
@@ -36,7 +36,7 @@ export interface Traits {
 type Declared<Given, Value> = Given & { readonly fields: ObjectField<Value> };
 type WithItems<Given> = Given extends { items: infer Name extends string } ? Record<Name, unknown> : unknown;
 
-export function message<const Given extends Traits>(traits: Given) {
+export function message<const Given extends MessageTraits>(traits: Given) {
   const as = <Value>(fields: ObjectField<Value>): Declared<Given, Value> => ({ ...traits, fields });
   return {
     /** The message is a struct of these fields. */

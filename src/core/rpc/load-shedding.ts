@@ -21,7 +21,7 @@ const LAG_FACTOR: Readonly<Record<Work, number>> = {
 
 export class LoadShedder {
   constructor(
-    private readonly lag: Pick<Lag, "overdueMs" | "standingMs">,
+    private readonly lag: Pick<EventLoopLag, "overdueMs" | "standingMs">,
     private readonly limits: Pick<Limits, "shedLagMs">,
     private readonly meter: Meter,
   ) {}
@@ -57,7 +57,7 @@ const BEATS = 3;
  * short burst, which passes by itself. So the least delay of the last beats is the load (as in CoDel, Nichols and
  * Jacobson 2012).
  */
-export class Lag {
+export class EventLoopLag {
   private dueMs = Number.POSITIVE_INFINITY;
   private cancel: Cancel | undefined;
   /** How late each of the last beats was. */

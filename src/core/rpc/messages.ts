@@ -14,7 +14,7 @@
 import { NO_BYTES } from "../../util/bytes.js";
 import { AGREEMENT_MESSAGES } from "./agreement-messages.js";
 import { changeId, context, digest, op, readyPartitions, redisAnswers, serial, stamp } from "./codec-fields.js";
-import { message, type Traits } from "./declaration.js";
+import { type MessageTraits, message } from "./declaration.js";
 import {
   added,
   bool,
@@ -498,7 +498,7 @@ export interface ReplyTo extends Replies {}
 /** The callback of a request. It is called once: with the reply, a refusal, or undefined when neither came in time. */
 export type OnReply<Kind extends Request["kind"]> = (reply: ReplyTo[Kind] | Refused | undefined) => void;
 
-export function traitsOf({ kind }: Pick<Message, "kind">): Traits {
+export function traitsOf({ kind }: Pick<Message, "kind">): MessageTraits {
   return MESSAGES[kind];
 }
 

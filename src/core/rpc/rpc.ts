@@ -86,7 +86,7 @@ const ID_BYTES = 4;
 const NO_DEADLINE_MS = 2 ** 32 - 1;
 
 /** Cancels a request at its receiver. Calling it after the reply has come does no harm. */
-export type Recall = () => void;
+export type CancelRequest = () => void;
 
 /** Sends a request and gets its reply: `Rpc.call`, or a function that wraps it and does something more. */
 export type Call = Rpc["call"];
@@ -117,8 +117,8 @@ export class Rpc {
     this.nextId = this.world.random.u32();
     this.atMostOnce = new AtMostOnce(this.world.random);
     this.world.transport.onReceive((from, frames) => {
-      const recalled = recalledIn(frames);
-      for (const frame of frames) this.onFrame(from, frame, recalled);
+      const cancelled = cancelledIn(frames);
+      for (const frame of frames) this.onFrame(from, frame, cancelled);
     });
   }
 
@@ -128,7 +128,7 @@ export class Rpc {
     request: RequestOf<Kind>,
     timeoutMs: number,
     onReply: OnReply<Kind>,
-  ): Recall {
+  ): CancelRequest {
     assert(timeoutMs > 0, "the timeout of a request must be above 0");
     const id = this.expect(to, request, timeoutMs, onReply as PendingCall["onReply"]);
     if (to === this.self) {
@@ -224,7 +224,7 @@ export class Rpc {
     return writer.take();
   }
 
-  private onFrame(from: NodeId, frame: Uint8Array, recalled: ReadonlySet<number>): void {
+  private onFrame(from: NodeId, frame: Uint8Array, cancelled: ReadonlySet<number>): void {
     try {
       const reader = new Reader(frame);
       const id = reader.u32();
@@ -237,7 +237,7 @@ export class Rpc {
       if (message.kind === "forwarded") this.onForwarded(id, step, remainingMs, message);
       else if (message.kind === "relay") this.onRelay(from, id, step, remainingMs, message);
       else if (!isRequest(message)) this.onReply(from, id, step, message);
-      else if (recalled.has(id)) this.send(from, id, 0, RECALLED);
+      else if (cancelled.has(id)) this.send(from, id, 0, RECALLED);
       else this.onRequest(from, id, step, remainingMs, message);
     } catch (error) {
       if (!(error instanceof MalformedBytes)) throw error;
@@ -314,7 +314,7 @@ export class Rpc {
   private isNear(step: number, { kind }: Request): boolean {
     const ahead = step - this.topology.step;
     const isAcross = this.topology.phase === (ahead > 0 ? "copy" : "read-new");
-    return Math.abs(ahead) <= 1 && !(isAcross && ASKING.has(kind));
+    return Math.abs(ahead) <= 1 && !(isAcross && FOR_READ_OWNERS.has(kind));
   }
 
   private onReply(from: NodeId, id: number, step: number, reply: Reply): void {
@@ -344,21 +344,28 @@ export class Rpc {
 
 const SMALL_FRAME_BYTES = 512;
 /** The requests that go only to the owners that reads ask (`PHASES` in core/ring/topology.ts). */
-const ASKING: ReadonlySet<Request["kind"]> = new Set(["read", "scan", "range", "reverse-range", "update", "prepare"]);
+const FOR_READ_OWNERS: ReadonlySet<Request["kind"]> = new Set([
+  "read",
+  "scan",
+  "range",
+  "reverse-range",
+  "update",
+  "prepare",
+]);
 const CANCEL = { kind: "cancel" } as const;
 const RECALLED = { kind: "refused", reason: "recalled" } as const;
 const CANCEL_BYTE = kindByte("cancel");
 const NOTHING: ReadonlySet<number> = new Set();
 
 /** The ids of requests that are cancelled in these frames. */
-function recalledIn(frames: readonly Uint8Array[]): ReadonlySet<number> {
-  let recalled: Set<number> | undefined;
+function cancelledIn(frames: readonly Uint8Array[]): ReadonlySet<number> {
+  let cancelled: Set<number> | undefined;
   for (const frame of frames) {
     if (frame[HEADER_BYTES] !== CANCEL_BYTE) continue;
-    recalled ??= new Set();
-    recalled.add(new Reader(frame.subarray(0, ID_BYTES)).u32());
+    cancelled ??= new Set();
+    cancelled.add(new Reader(frame.subarray(0, ID_BYTES)).u32());
   }
-  return recalled ?? NOTHING;
+  return cancelled ?? NOTHING;
 }
 
 function mergeOf(entries: readonly Entry[]): Merge {

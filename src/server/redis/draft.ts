@@ -1,11 +1,11 @@
 /**
  * A draft: one key while commands work on it. They look at its value and add edits, which are then stored together.
  */
-import { type AnyEdit, resolveEdit, type DependentEdit } from "../../core/crdt/redis-dependent-edits.js";
+import { type AnyEdit, type DependentEdit, resolveEdit } from "../../core/crdt/redis-dependent-edits.js";
 import {
-  type EditAnswer,
   applyEdit,
   type Edit,
+  type EditAnswer,
   type Editable,
   type Value,
   type ValueType,

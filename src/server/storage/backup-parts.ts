@@ -11,7 +11,7 @@ import { type ClusterState, isLater, positionOf } from "../../core/cluster-log/s
 import { isBarred } from "../../core/membership/shared-settings.js";
 import type { NodeId } from "../../core/ports.js";
 import { type Layout, ownersIn } from "../../core/ring/layout.js";
-import { layoutForReads, FIRST_STEP } from "../../core/ring/topology.js";
+import { FIRST_STEP, layoutForReads } from "../../core/ring/topology.js";
 import { storedLayout } from "../data-directory.js";
 import { withBackup } from "./backup-rows.js";
 

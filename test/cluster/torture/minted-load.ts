@@ -143,7 +143,12 @@ export class MintedLoad {
     const isNamed = key.kind === "named counter";
     const level = isNamed || happens(random, QUORUM_SHARE) ? "QUORUM" : pick(random, LEVELS);
     const change = this.changeOf(client, key, level);
-    const asked = this.readOwnersOf(`${change.kind} ${++this.number} ${key.name} at ${level}`, key, client.number, level);
+    const asked = this.readOwnersOf(
+      `${change.kind} ${++this.number} ${key.name} at ${level}`,
+      key,
+      client.number,
+      level,
+    );
     const attempt = this.modelOf(key).change(asked, change);
     const { op, context } = attempt;
     const wish: Wish = {

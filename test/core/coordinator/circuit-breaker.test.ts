@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
-import { Breaker, guarded } from "../../../src/core/coordinator/circuit-breaker.js";
+import { CircuitBreaker, withCircuitBreaker } from "../../../src/core/coordinator/circuit-breaker.js";
 import type { WriteOutcome } from "../../../src/core/coordinator/coordinator.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Reply, Request } from "../../../src/core/rpc/messages.js";
@@ -16,13 +16,13 @@ import { utf8 } from "../../../src/util/bytes.js";
 
 const LIMITS = { breakerOpenMs: 100, breakerOpenMsMax: 300 };
 
-function failed(breaker: Breaker, nowMs: number, times: number): boolean[] {
+function failed(breaker: CircuitBreaker, nowMs: number, times: number): boolean[] {
   return Array.from({ length: times }, () => breaker.onFailed("n2", "write", nowMs, nowMs));
 }
 
 describe("a breaker", () => {
   test("opens at the tenth failure in a row, and an answer in between resets the count", () => {
-    const breaker = new Breaker(LIMITS, new SimRandom(1));
+    const breaker = new CircuitBreaker(LIMITS, new SimRandom(1));
     assert.ok(!failed(breaker, 0, 9).includes(true));
     assert.equal(breaker.onAnswered("n2", "write", 0), false, "it was not open");
     assert.ok(!failed(breaker, 0, 9).includes(true));
@@ -33,7 +33,7 @@ describe("a breaker", () => {
   });
 
   test("is half open after its time: one failure opens it for longer, up to a bound, and one answer closes it", () => {
-    const breaker = new Breaker(LIMITS, new SimRandom(1));
+    const breaker = new CircuitBreaker(LIMITS, new SimRandom(1));
     failed(breaker, 0, 10);
     let nowMs = 0;
     for (const [least, most] of [
@@ -51,7 +51,7 @@ describe("a breaker", () => {
   });
 
   test("is not opened by the timeout of a request that is older than the peer's last answer", () => {
-    const breaker = new Breaker(LIMITS, new SimRandom(1));
+    const breaker = new CircuitBreaker(LIMITS, new SimRandom(1));
     const silent = (askedMs: number, times: number) =>
       Array.from({ length: times }, () => breaker.onFailed("n2", "write", askedMs, 5000));
     breaker.onAnswered("n2", "write", 4000);
@@ -63,7 +63,7 @@ describe("a breaker", () => {
   });
 
   test("is half open as soon as the peer is up again, whatever it did not answer before", () => {
-    const breaker = new Breaker(LIMITS, new SimRandom(1));
+    const breaker = new CircuitBreaker(LIMITS, new SimRandom(1));
     failed(breaker, 0, 10);
     assert.ok(breaker.isOpen("n2", 50));
     breaker.onUp("n2", 50);
@@ -75,7 +75,7 @@ describe("a breaker", () => {
   });
 
   test("is opened by writes without an answer even if every read is answered, and a read does not close it", () => {
-    const breaker = new Breaker(LIMITS, new SimRandom(1));
+    const breaker = new CircuitBreaker(LIMITS, new SimRandom(1));
     const openings = Array.from({ length: 10 }, (_, time) => {
       breaker.onAnswered("n2", "read", 2000 * time + 1999);
       return breaker.onFailed("n2", "write", 2000 * time, 2000 * (time + 1));
@@ -88,7 +88,7 @@ describe("a breaker", () => {
 
   test("opens for different times at different nodes", () => {
     const ends = Array.from({ length: 20 }, (_, seed) => {
-      const breaker = new Breaker(LIMITS, new SimRandom(seed));
+      const breaker = new CircuitBreaker(LIMITS, new SimRandom(seed));
       failed(breaker, 0, 10);
       return Array.from({ length: 131 }, (_, ms) => ms).find((ms) => !breaker.isOpen("n2", ms));
     });
@@ -114,9 +114,9 @@ describe("calls through a breaker", () => {
 
   test("count reads and writes apart, for every kind of write", () => {
     for (const write of WRITES) {
-      const breaker = new Breaker(LIMITS, new SimRandom(1));
+      const breaker = new CircuitBreaker(LIMITS, new SimRandom(1));
       const asked: string[] = [];
-      const call = guarded(host, breaker, (_to, request, _timeoutMs, onReply) => {
+      const call = withCircuitBreaker(host, breaker, (_to, request, _timeoutMs, onReply) => {
         asked.push(request.kind);
         onReply(REPLIES[request.kind] as never);
         return () => {};
@@ -131,8 +131,8 @@ describe("calls through a breaker", () => {
   });
 
   test("still go to a peer that refuses reads, because it refuses them to take writes", () => {
-    const breaker = new Breaker(LIMITS, new SimRandom(1));
-    const call = guarded(host, breaker, (_to, _request, _timeoutMs, onReply) => {
+    const breaker = new CircuitBreaker(LIMITS, new SimRandom(1));
+    const call = withCircuitBreaker(host, breaker, (_to, _request, _timeoutMs, onReply) => {
       onReply({ kind: "refused", reason: "overloaded" });
       return () => {};
     });

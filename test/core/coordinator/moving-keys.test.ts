@@ -174,13 +174,15 @@ test("after a change, ballots are above those that the old owners have named", (
 test("a level is met in each datacenter of both layouts, and as far as the other layout can", () => {
   const owners = (text: string) =>
     text.split(" ").map((node) => ({ node, datacenter: node.slice(0, 1), alive: true, avoided: false }));
-  const alsoHeld = (level: Level, asked: string, other: string) => {
+  const otherLayoutGroups = (level: Level, asked: string, other: string) => {
     const plan = planFor(level, owners(asked), { self: "a1", datacenter: "a" }, owners(other));
     assert.ok(plan.ok);
-    return plan.alsoHeld.map((group) => `${group.needed} of ${group.owners.map(({ node }) => node)}`).join(" + ");
+    return plan.otherLayoutGroups
+      .map((group) => `${group.needed} of ${group.owners.map(({ node }) => node)}`)
+      .join(" + ");
   };
-  assert.equal(alsoHeld("EACH_QUORUM", "a1 a2 a3", "a1 a2 a4 b1 b2 b3"), "2 of a1,a2,a4 + 2 of b1,b2,b3");
-  assert.equal(alsoHeld("LOCAL_QUORUM", "a1 a2 a3", "a1 a2 a4 b1 b2 b3"), "2 of a1,a2,a4");
-  assert.equal(alsoHeld("LOCAL_QUORUM", "a1 a2 b1 b2", "b1 b2"), "1 of b1,b2");
-  assert.equal(alsoHeld("THREE", "a1 a2 a3", "a1 a2"), "2 of a1,a2");
+  assert.equal(otherLayoutGroups("EACH_QUORUM", "a1 a2 a3", "a1 a2 a4 b1 b2 b3"), "2 of a1,a2,a4 + 2 of b1,b2,b3");
+  assert.equal(otherLayoutGroups("LOCAL_QUORUM", "a1 a2 a3", "a1 a2 a4 b1 b2 b3"), "2 of a1,a2,a4");
+  assert.equal(otherLayoutGroups("LOCAL_QUORUM", "a1 a2 b1 b2", "b1 b2"), "1 of b1,b2");
+  assert.equal(otherLayoutGroups("THREE", "a1 a2 a3", "a1 a2"), "2 of a1,a2");
 });

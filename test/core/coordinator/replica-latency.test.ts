@@ -5,7 +5,7 @@ import fc from "fast-check";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { Latencies } from "../../../src/core/coordinator/replica-latency.js";
 import { QUANTILE_ERROR } from "../../../src/util/quantile.js";
-import { SplitMix32, fraction } from "../../../src/util/seeded-random.js";
+import { fraction, SplitMix32 } from "../../../src/util/seeded-random.js";
 
 const { hedgeMsMin, hedgeUnmeasuredMs, latencyHalfLifeMs, peerProbeIntervalMs } = DEFAULT_LIMITS;
 
@@ -131,7 +131,7 @@ function hedgedShare(seed: number, slowShare: number, slowMs: number, recalls: b
     const afterMs = latencies.usualMs("a1", 0.95, nowMs);
     if (durationMs > afterMs && index >= warmUp) hedged++;
     if (durationMs > afterMs && recalls) {
-      call.recalledAtAgeMs = afterMs;
+      call.cancelledAtAgeMs = afterMs;
       latencies.onRefused(call, nowMs + durationMs);
     } else latencies.onAnswered(call, nowMs + durationMs);
   }

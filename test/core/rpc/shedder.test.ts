@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { Lag, LoadShedder } from "../../../src/core/rpc/load-shedding.js";
+import { EventLoopLag, LoadShedder } from "../../../src/core/rpc/load-shedding.js";
 import type { Request } from "../../../src/core/rpc/messages.js";
 import { SimClock } from "../../../src/sim/clock.js";
 import { SimMeter } from "../../../src/sim/meter.js";
@@ -56,7 +56,7 @@ describe("the lag of a node", () => {
   test("one pause counts until the next beat, and is no standing queue", () => {
     const world = new SimClock();
     const clock = world.nodeClock();
-    const lag = new Lag(clock);
+    const lag = new EventLoopLag(clock);
     lag.start();
     world.runUntil(1050);
     assert.equal(lag.overdueMs, 0);
@@ -70,7 +70,7 @@ describe("the lag of a node", () => {
   test("when several beats in a row are late, the standing lag is the least of them", () => {
     const world = new SimClock();
     const clock = world.nodeClock();
-    const lag = new Lag(clock);
+    const lag = new EventLoopLag(clock);
     lag.start();
     for (const forMs of [400, 300, 600]) {
       paused(clock, world, forMs);
@@ -83,7 +83,7 @@ describe("the lag of a node", () => {
 
   test("no timer runs after it is stopped", () => {
     const world = new SimClock();
-    const lag = new Lag(world);
+    const lag = new EventLoopLag(world);
     lag.start();
     lag.stop();
     assert.equal(world.step(), false);

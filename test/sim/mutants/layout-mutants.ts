@@ -32,13 +32,19 @@ export const LAYOUT_MUTANTS: readonly LayoutMutant[] = [
   {
     name: "accepts-in-one-layout",
     defect: "a change of an agreed cell is decided by the asked owners alone",
-    edits: [{ file: PROPOSER, find: "this.askAll(held, ", replace: "this.askAll(held.slice(0, 1), " }],
+    edits: [{ file: PROPOSER, find: "this.askAll(acceptSets, ", replace: "this.askAll(acceptSets.slice(0, 1), " }],
     killedBy: [REQUESTS, "an agreed write needs a majority"],
   },
   {
     name: "answers-before-it-moves",
     defect: "a read answers a value that the owners of the other layout do not hold",
-    edits: [{ file: "core/coordinator/quorum.js", find: "(isEmpty || this.alsoHeld.every(isHeld))", replace: "true" }],
+    edits: [
+      {
+        file: "core/coordinator/quorum.js",
+        find: "(isEmpty || this.otherLayoutGroups.every(isHeld))",
+        replace: "true",
+      },
+    ],
     killedBy: [REQUESTS, "only when the new owners hold it too"],
   },
   {

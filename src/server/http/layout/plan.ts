@@ -7,7 +7,7 @@ import { isRefusal, type Layout } from "../../../core/ring/layout.js";
 import { hasFewerCopies, missingCopiesText } from "../../../core/ring/missing-copies.js";
 import { rackWarningsOf } from "../../../core/ring/racks.js";
 import { replicationText } from "../../../core/ring/ring.js";
-import { differencesOf, movesOf, type DataAmount, stagedLayout } from "../../../core/ring/staging.js";
+import { type DataAmount, differencesOf, movesOf, stagedLayout } from "../../../core/ring/staging.js";
 import { utf8 } from "../../../util/bytes.js";
 import { tokenOf } from "../../../util/hash.js";
 import { bytesText } from "../../../util/text.js";

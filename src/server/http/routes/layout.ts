@@ -4,7 +4,13 @@
 import { indispensable } from "../../../core/cluster-log/next-command.js";
 import { type Command, isBeingRemoved } from "../../../core/cluster-log/state.js";
 import type { NodeId } from "../../../core/ports.js";
-import { differencesOf, type LayoutEdit, applyLayoutEdits, type Traits, withTraits } from "../../../core/ring/staging.js";
+import {
+  applyLayoutEdits,
+  differencesOf,
+  type LayoutEdit,
+  type Traits,
+  withTraits,
+} from "../../../core/ring/staging.js";
 import type { ClusterView } from "../layout/cluster-view.js";
 import { awaitNewNodes, conflict, decide, look, lookAfresh } from "../layout/deciding.js";
 import { NODES, nameParameter, REPLICATION, requiredName, SOME_NODES, TRAITS } from "../layout/parameters.js";

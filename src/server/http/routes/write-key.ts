@@ -158,13 +158,7 @@ function answerStored(edge: Edge, response: HttpResponse, owner: ContextKey, out
 }
 
 /** Answers a POST with the new value. Its ETag is not that of a GET, which answers the value without the context. */
-function answerChanged(
-  edge: Edge,
-  response: HttpResponse,
-  owner: ContextKey,
-  kind: PostKind,
-  outcome: Written,
-): void {
+function answerChanged(edge: Edge, response: HttpResponse, owner: ContextKey, kind: PostKind, outcome: Written): void {
   const { context, list } = keyHeaders(owner, outcome.context, outcome.replicas, "change");
   const body = changedBody(kind, outcome, context);
   list.push("Content-Type", JSON_TYPE, "Content-Length", String(body.length), ...NO_STORE);
