@@ -4,17 +4,25 @@
 
 /** Whether the whole text matches. Only the last `*` is tried again, so the time is at most pattern times text. */
 export function matchesGlob(pattern: string, text: string): boolean {
-  let [at, index] = [0, 0];
-  let [afterStar, starEnd] = [-1, 0];
+  let at = 0;
+  let index = 0;
+  let afterStar = -1;
+  let starEnd = 0;
   while (index < text.length) {
     if (pattern[at] === "*") {
-      [afterStar, starEnd] = [++at, index];
+      afterStar = ++at;
+      starEnd = index;
       continue;
     }
     const next = afterMatch(pattern, at, text[index] as string);
-    if (next !== undefined) [at, index] = [next, index + 1];
-    else if (afterStar < 0) return false;
-    else [at, index] = [afterStar, ++starEnd];
+    if (next !== undefined) {
+      at = next;
+      index++;
+    } else if (afterStar < 0) return false;
+    else {
+      at = afterStar;
+      index = ++starEnd;
+    }
   }
   while (pattern[at] === "*") at++;
   return at === pattern.length;

@@ -83,7 +83,8 @@ export class Heap<Item> {
   }
 
   private grow(): void {
-    const [keys, sequences] = [this.keys, this.sequences];
+    const keys = this.keys;
+    const sequences = this.sequences;
     this.keys = new Float64Array(2 * keys.length);
     this.sequences = new Float64Array(2 * sequences.length);
     this.keys.set(keys);

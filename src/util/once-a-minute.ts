@@ -15,7 +15,8 @@ export class OnceAMinute {
   count(nowMs: number, isUrgent = false): number {
     const times = ++this.times;
     if (nowMs < this.loggedMs + INTERVAL_MS && !isUrgent) return 0;
-    [this.loggedMs, this.times] = [nowMs, 0];
+    this.loggedMs = nowMs;
+    this.times = 0;
     return times;
   }
 }

@@ -133,7 +133,8 @@ export function decodeAnswer(payload: Uint8Array): AnswerMessage | undefined {
 function headerBytes(headers: readonly string[]): number {
   let bytes = 1;
   for (let index = 0; index < headers.length; index += 2) {
-    const [name, value] = [headers[index] as string, headers[index + 1] as string];
+    const name = headers[index] as string;
+    const value = headers[index + 1] as string;
     bytes += 3 + value.length + (numberOf(name) === 0 ? 1 + name.length : 0);
   }
   return bytes;

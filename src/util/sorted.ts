@@ -30,7 +30,9 @@ export function joinSorted<Item extends object>(
   join: (ours: Item | undefined, theirs: Item | undefined) => Item | undefined,
 ): readonly Item[] {
   const joined: Item[] = [];
-  let [left, right, isOurs] = [0, 0, true];
+  let left = 0;
+  let right = 0;
+  let isOurs = true;
   while (left < a.length || right < b.length) {
     const order = compareOrEnd(a[left], b[right], compare);
     const ours = order <= 0 ? a[left++] : undefined;

@@ -36,7 +36,10 @@ export function nearestName(name: string, candidates: readonly string[]): string
     // The difference of the lengths is the least number of edits. So a very long name costs nothing.
     if (Math.abs(name.length - candidate.length) >= nearestEdits) continue;
     const edits = editDistance(wanted, candidate.toLowerCase());
-    if (edits < nearestEdits) [nearest, nearestEdits] = [candidate, edits];
+    if (edits < nearestEdits) {
+      nearest = candidate;
+      nearestEdits = edits;
+    }
   }
   return nearest;
 }
@@ -54,7 +57,8 @@ export function editDistance(from: string, to: string): number {
       if (swapped) edits = Math.min(edits, at(beforeLast, column - 2) + 1);
       current.push(edits);
     }
-    [beforeLast, last] = [last, current];
+    beforeLast = last;
+    last = current;
   }
   return at(last, to.length);
 }

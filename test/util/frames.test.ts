@@ -133,7 +133,8 @@ test("a frame that arrives in small pieces costs linear time", () => {
     return Math.min(...times);
   };
   // Eight times the bytes. Copying the whole frame for each piece would take 64 times as long.
-  const [small, large] = [leastMsFor(500_000), leastMsFor(4_000_000)];
+  const small = leastMsFor(500_000);
+  const large = leastMsFor(4_000_000);
   assert.ok(large < 30 * Math.max(small, 1), `${small} ms, then ${large} ms`);
 });
 

@@ -53,7 +53,8 @@ test("our own 128-bit hash equals the library's, for every seed and length", () 
 
 test("a pair is hashed as the length of its first part and both parts, also beyond the scratch memory", () => {
   for (const length of [0, 9, 65_528, 65_529, 65_530, 70_000]) {
-    const [first, second] = [utf8("row"), Uint8Array.from({ length }, (_, at) => at * 31)];
+    const first = utf8("row");
+    const second = Uint8Array.from({ length }, (_, at) => at * 31);
     const joined = Buffer.concat([Uint8Array.of(0, 0, 0, 3), first, second]);
     const digest = new Uint8Array(DIGEST_BYTES);
     hashPairInto(digest, 7, first, second);

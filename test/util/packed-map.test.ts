@@ -15,7 +15,8 @@ test("a packed map agrees with a Map after any changes", () => {
   );
   fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
-      const [map, model] = [new PackedMap(2), new Map<number, number>()];
+      const map = new PackedMap(2);
+      const model = new Map<number, number>();
       for (const each of steps) {
         if ("set" in each) {
           map.set(keyOf(each.set), Uint8Array.of(each.value, 7));

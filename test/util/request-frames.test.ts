@@ -40,7 +40,8 @@ test("a cut message, an unknown method or an unknown header is malformed", () =>
   const whole = encodeRequest(7, "PUT", "/v1/x", ["Accept", "a/b"], new Uint8Array(0));
   for (let length = 0; length < whole.length; length++)
     assert.equal(decodeRequest(whole.subarray(0, length)), undefined);
-  const [method, header] = [Buffer.from(whole), Buffer.from(whole)];
+  const method = Buffer.from(whole);
+  const header = Buffer.from(whole);
   method[4] = 99;
   assert.equal(decodeRequest(method), undefined);
   header[7 + "/v1/x".length + 1] = 200;

@@ -8,7 +8,8 @@ const step = fc.record({ key: fc.nat(300), adds: fc.boolean() });
 
 test("it has the same entries in the same order as a Map", () => {
   const property = fc.property(fc.array(step, { minLength: 3_000, maxLength: 4_000 }), (steps) => {
-    const [map, expected] = [new TransientMap<number, number>(), new Map<number, number>()];
+    const map = new TransientMap<number, number>();
+    const expected = new Map<number, number>();
     for (const [index, { key, adds }] of steps.entries()) {
       if (adds) {
         map.set(key, index);

@@ -200,7 +200,11 @@ class ForwardedProposal {
     const isRepeated = this.isRepeated && wanted.op !== undefined;
     this.undecided.add(node);
     const propose: Propose = {
-      ...{ kind: "propose", row: this.place.row, version, isRepeated, timeoutMs: remainingMs },
+      kind: "propose",
+      row: this.place.row,
+      version,
+      isRepeated,
+      timeoutMs: remainingMs,
       ...wanted,
     };
     this.calls.ask(node, "first", propose, (reply) => this.onReply(node, reply));
@@ -256,7 +260,11 @@ class ForwardedProposal {
     const failure = {
       kind: isOpen ? ("timeout" as const) : kind,
       detail: detail ?? (this.detail === "" ? waited : `no majority of the owners agreed: ${this.detail}`),
-      ...{ level: this.order.level, required, received: 0, alive, mayHaveApplied: isOpen },
+      level: this.order.level,
+      required,
+      received: 0,
+      alive,
+      mayHaveApplied: isOpen,
     };
     this.calls.finish();
     this.done({ failure: { ...failure, replicas: this.calls.report() } }, this.calls);

@@ -85,7 +85,8 @@ export class LostUpdates {
    */
   onReplaced(row: Uint8Array, lost: Stamp, kept: Stamp): void {
     const { self, ring, nodeOf, wasCutOff } = this.host;
-    const [fromMs, untilMs] = [lost.timeUs / US_PER_MS, kept.timeUs / US_PER_MS];
+    const fromMs = lost.timeUs / US_PER_MS;
+    const untilMs = kept.timeUs / US_PER_MS;
     const isFar = (node: NodeId | undefined) => node !== undefined && wasCutOff(node, fromMs, untilMs);
     if (!isFar(nodeOf(kept.actor)) || isFar(nodeOf(lost.actor))) return;
     const owners = ring.ownersOf(placementOfRow(row), partitionOfRow(row, ring.partitions));

@@ -161,12 +161,14 @@ export class MessageBatcher {
   /** Cuts a queue into messages. Every message has one item at least, however large that is. */
   private *messages(calls: readonly ItemCall[]): Iterable<ItemCall[]> {
     const { gatherItemsMax, gatherBytesMax } = this.host.limits;
-    let [message, bytes]: [ItemCall[], number] = [[], 0];
+    let message: ItemCall[] = [];
+    let bytes = 0;
     for (const call of calls) {
       const itemBytes = bytesOfItem(call.item);
       if (message.length > 0 && (message.length === gatherItemsMax || bytes + itemBytes > gatherBytesMax)) {
         yield message;
-        [message, bytes] = [[], 0];
+        message = [];
+        bytes = 0;
       }
       message.push(call);
       bytes += itemBytes;

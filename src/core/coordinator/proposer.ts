@@ -255,7 +255,8 @@ export class Proposer {
     const asked = owners.filter((node) => canAgree(node));
     const possible = new Set(asked);
     const agreeing = new Map<NodeId, AgreementAnswer>();
-    let [outbid, isOutOfStep] = [0, false];
+    let outbid = 0;
+    let isOutOfStep = false;
     if (!areMajorities(sets, possible)) {
       for (const node of owners) if (!possible.has(node)) this.reasons.set(node, "is not connected");
       return this.isSent ? this.pause() : this.fail();
@@ -415,13 +416,20 @@ export function latestOf(
   { prepareSet, acceptSets, aboveUs }: Acceptors,
 ): LatestState {
   let current: Agreed | undefined;
-  let [isKnown, owners] = [true, 0];
+  let isKnown = true;
+  let owners = 0;
   for (const answer of answers) {
     if (answer.state === undefined) continue;
     const state = agreed.decode(answer.state) as Agreed;
     const order = current === undefined ? 1 : compareStamps(state.stamp, current.stamp);
-    if (order > 0) [current, isKnown, owners] = [state, answer.isDecided, 1];
-    else if (order === 0) [isKnown, owners] = [isKnown || answer.isDecided, owners + 1];
+    if (order > 0) {
+      current = state;
+      isKnown = answer.isDecided;
+      owners = 1;
+    } else if (order === 0) {
+      isKnown ||= answer.isDecided;
+      owners++;
+    }
   }
   // A state from before the last move may have been copied to these owners, and not accepted by them.
   const isTheirs = acceptSets.length === 1 && (current?.stamp.timeUs ?? 0) > aboveUs;

@@ -155,7 +155,8 @@ class WritePath {
     this.tally = new WriteTally(groups, takesHints, otherLayoutGroups);
     this.reasons.clear();
     this.restarts.cancel();
-    [this.awaited, this.hintedHandoff] = [0, undefined];
+    this.awaited = 0;
+    this.hintedHandoff = undefined;
   }
 
   /** Writes a new value that does not depend on the present one. */

@@ -76,9 +76,11 @@ function encode(state: State): Uint8Array {
 
 function decode(bytes: Uint8Array): State {
   const reader = new Reader(bytes);
-  const [tag, flags] = [reader.u8(), reader.u8()];
+  const tag = reader.u8();
+  const flags = reader.u8();
   if (tag !== TAG || flags > (IS_TOMBSTONE | HAS_FENCE | HAS_KNOWN)) throw new MalformedBytes("not an agreed register");
-  const [stamp, version] = [readStamp(reader), readStamp(reader)];
+  const stamp = readStamp(reader);
+  const version = readStamp(reader);
   const fence = flags & HAS_FENCE ? reader.u53() : 0;
   const known = flags & HAS_KNOWN ? readKnown(reader) : NO_CHANGES;
   const contentType = textOf(reader.short());

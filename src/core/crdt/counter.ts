@@ -347,7 +347,8 @@ function merge(a: Counter, b: Counter): Counter {
   if (a === b) return a;
   const shards = mergeShards(a.shards, b.shards);
   const contexts = joinContextsOf(a.seenPending, b.seenPending);
-  const [pending, seenPending] = [joinPending(a.pending, b.pending, contexts), contexts.both];
+  const pending = joinPending(a.pending, b.pending, contexts);
+  const seenPending = contexts.both;
   const isOurs = shards === a.shards && pending === a.pending && seenPending === a.seenPending;
   return isOurs ? a : { shards, pending, seenPending };
 }
@@ -393,7 +394,8 @@ function view(state: Counter): View {
 function removeObserved(state: Counter, { op, context }: UnstampedChange): Counter | undefined {
   if (op.kind !== "delete") return state;
   if (isMixed(state.shards, context) || isMixedPending(state.pending, context)) return undefined;
-  const [shards, pending] = [resetShards(state.shards, context), unseenItems(state.pending, context)];
+  const shards = resetShards(state.shards, context);
+  const pending = unseenItems(state.pending, context);
   return shards === state.shards && pending === state.pending ? state : { ...state, shards, pending };
 }
 
@@ -469,7 +471,8 @@ function readWithPending(reader: Reader): Pick<Counter, "pending" | "seenPending
 function pendingBytes({ pending }: Counter, upToUs: number): Uint8Array {
   const early = pendingUpTo(pending, upToUs);
   if (early.length === 0) return NO_BYTES;
-  const [stamps, writer] = [new StampPacker(), new Writer()];
+  const stamps = new StampPacker();
+  const writer = new Writer();
   for (const addition of early) stamps.note(addition);
   stamps.writeTable(writer);
   writePending(writer, stamps, early);

@@ -122,8 +122,10 @@ function joinEntry<Inner extends DotStore>(
   join: JoinStores<Inner>,
 ): Entry<Inner> | undefined {
   const { name } = (ours ?? theirs) as Entry<Inner>;
-  const [a, b] = [storeOf(ours), storeOf(theirs)];
-  const [removedByA, removedByB] = [ours?.removed ?? EMPTY_CONTEXT, theirs?.removed ?? EMPTY_CONTEXT];
+  const a = storeOf(ours);
+  const b = storeOf(theirs);
+  const removedByA = ours?.removed ?? EMPTY_CONTEXT;
+  const removedByB = theirs?.removed ?? EMPTY_CONTEXT;
   const isPlain = isEmptyContext(removedByA) && isEmptyContext(removedByB);
   const removed = isPlain
     ? removedByA

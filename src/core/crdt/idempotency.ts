@@ -53,7 +53,8 @@ const NO_RENAMINGS: readonly Renaming[] = [];
 
 function joinIds(ours: Ids, theirs: Ids): JoinedIds {
   if (ours === theirs) return { ids: ours, inOurs: NO_RENAMINGS, inTheirs: NO_RENAMINGS };
-  const [inOurs, inTheirs]: [Renaming[], Renaming[]] = [[], []];
+  const inOurs: Renaming[] = [];
+  const inTheirs: Renaming[] = [];
   const ids = joinSorted(ours, theirs, compareNames, (a, b) => {
     const both = a === undefined || b === undefined ? ((a ?? b) as IdempotentChange) : joinStampsOfChange(a, b);
     noteRenaming(inOurs, a, both);
@@ -89,7 +90,8 @@ function joinStampsOfChange(a: IdempotentChange, b: IdempotentChange): Idempoten
  * operation has used it.
  */
 function findId(ids: Ids, { id, body }: ChangeId): Stamp | "other-body" | undefined {
-  const [idName, bodyName] = [bytesToMapKey(id), bytesToMapKey(body)];
+  const idName = bytesToMapKey(id);
+  const bodyName = bytesToMapKey(body);
   const name = idName + bodyName;
   for (let at = indexOf(ids, idName); ids[at]?.name.startsWith(idName); at++) {
     if (ids[at]?.name === name) return ids[at]?.dots[0];
@@ -250,7 +252,8 @@ function removeObserved<State>(
   state: WithIds<State>,
   change: UnstampedChange,
 ): WithIds<State> | undefined {
-  const [before, ids] = [innerOf(state), idsOf(state)];
+  const before = innerOf(state);
+  const ids = idsOf(state);
   if (isKnown(ids, change)) return state;
   const after = inner.removeObserved?.(before, { ...change, context: withFirstStamps(ids, change.context) });
   if (after === before) return state;
@@ -262,7 +265,8 @@ function merge<State>(inner: Lattice<State>, a: WithIds<State>, b: WithIds<State
   if (a === b || b === inner.bottom) return a;
   if (a === inner.bottom) return b;
   const floorUs = Math.max(floorOf(a), floorOf(b));
-  const [ours, theirs] = [withFloor(inner, a, floorUs), withFloor(inner, b, floorUs)];
+  const ours = withFloor(inner, a, floorUs);
+  const theirs = withFloor(inner, b, floorUs);
   const { ids, inOurs, inTheirs } = joinIds(ours.ids, theirs.ids);
   const state = inner.merge(renamed(inner, ours.inner, inOurs), renamed(inner, theirs.inner, inTheirs));
   const isOurs = ours === a && ids === ours.ids && state === ours.inner;
@@ -382,7 +386,8 @@ function packedWithIds(inner: PackedLattice): PackedLattice {
 }
 
 function mergePacked(inner: PackedLattice, a: Uint8Array, b: Uint8Array): MergedBytes | undefined {
-  const [ours, theirs] = [open(a), open(b)];
+  const ours = open(a);
+  const theirs = open(b);
   if (!(ours instanceof Identified) && !(theirs instanceof Identified)) return inner.merge(a, b);
   if (floorOf(ours) !== floorOf(theirs)) return undefined;
   const { ids, inOurs, inTheirs } = joinIds(idsOf(ours), idsOf(theirs));

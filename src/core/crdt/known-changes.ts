@@ -70,7 +70,9 @@ export class KnownChanges implements Iterable<KnownChange> {
   private at(index: number): KnownChange {
     const start = index * KNOWN_CHANGE_BYTES;
     const reader = new Reader(this.bytes.subarray(start, start + KNOWN_CHANGE_BYTES));
-    const [id, body, untilMs] = [reader.raw(ID_BYTES), reader.raw(BODY_BYTES), reader.u53()];
+    const id = reader.raw(ID_BYTES);
+    const body = reader.raw(BODY_BYTES);
+    const untilMs = reader.u53();
     return { id, body, untilMs, version: readStamp(reader) };
   }
 }

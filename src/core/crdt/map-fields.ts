@@ -279,8 +279,10 @@ export function shownFields(fields: Fields): readonly ShownField[] {
   const shown = new Map<string, ShownField>();
   for (const field of fields) {
     if (kindOf(field.name).isNone(field.store)) continue;
-    const [letter, name] = [field.name.charAt(0), field.name.slice(1)];
-    const [other, last] = [shown.get(name), lastStampOf(field)];
+    const letter = field.name.charAt(0);
+    const name = field.name.slice(1);
+    const other = shown.get(name);
+    const last = lastStampOf(field);
     const isLater = other === undefined || compareStamps(last, other.last) > 0;
     // Fields are in the order of their kinds: between a counter and its pending increments no other kind can come.
     if (letter === PENDING && other !== undefined) {

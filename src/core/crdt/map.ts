@@ -255,7 +255,8 @@ function removeObserved(state: FieldMap, { op, context }: UnstampedChange): Fiel
 function pendingUpTo({ store }: FieldMap, upToUs: number): Uint8Array {
   const pending = pendingFields(store, upToUs);
   if (pending.length === 0) return NO_BYTES;
-  const [stamps, writer] = [new StampPacker(), new Writer()];
+  const stamps = new StampPacker();
+  const writer = new Writer();
   maps.note(stamps, pending);
   stamps.writeTable(writer);
   maps.write(writer, stamps, pending);

@@ -228,9 +228,11 @@ interface Difference {
  * `theirs` is malformed, or when entries remember removals: then a join may also change entries that are equal.
  */
 function differenceOf<Inner extends DotStore>(ours: Packed<Inner>, theirs: Packed<Inner>): Difference | undefined {
-  const [left, right] = [new Walk(ours), new Walk(theirs)];
+  const left = new Walk(ours);
+  const right = new Walk(theirs);
   const entries: Differing[] = [];
-  let [keepsEarliest, wasSame] = [false, true];
+  let keepsEarliest = false;
+  let wasSame = true;
   while (!left.isOver || !right.isOver) {
     const isSame = left.isSameAs(right);
     // Entries that are equal to ours are in order, as ours are.
@@ -291,8 +293,11 @@ class Walk<Inner extends DotStore> {
 
   /** Whether the current entries of both have the same bytes. */
   isSameAs(other: Walk<Inner>): boolean {
-    const [a, b] = [this.packed.bytes, other.packed.bytes];
-    const [from, to, otherFrom] = [this.from, this.packed.reader.position, other.from];
+    const a = this.packed.bytes;
+    const b = other.packed.bytes;
+    const from = this.from;
+    const to = this.packed.reader.position;
+    const otherFrom = other.from;
     if (this.isOver || other.isOver || to - from !== other.packed.reader.position - otherFrom) return false;
     for (let index = from; index < to; index++) if (a[index] !== b[otherFrom + index - from]) return false;
     return true;
@@ -371,7 +376,9 @@ function changeSome<Inner extends DotStore>(
 /** Finds the slots of the entries with these names; undefined when entries remember removals. */
 function find<Inner extends DotStore>({ packing, reader, count, start, end }: Packed<Inner>, names: readonly string[]) {
   const slots: Slot[] = [];
-  let [elsewhereBytes, keepsEarliest, from] = [0, false, start];
+  let elsewhereBytes = 0;
+  let keepsEarliest = false;
+  let from = start;
   for (let left = count; left > 0; left--, from = reader.position) {
     reader.metEarliest = false;
     const entry = reader.entry(packing.skim);
@@ -395,7 +402,8 @@ function merge<Inner extends DotStore>(ours: Packed<Inner>, theirs: Packed<Inner
   const difference = isSameTable(ours.stamps, theirs.stamps) ? differenceOf(ours, theirs) : undefined;
   if (difference === undefined) return undefined;
   const differing = difference.entries.map((each) => {
-    const [left, right] = [ours.read(each.ours), theirs.read(each.theirs)];
+    const left = ours.read(each.ours);
+    const right = theirs.read(each.theirs);
     return { slot: each.ours, left, right, name: left?.name ?? right?.name ?? "" };
   });
   const left = differing.flatMap((each) => each.left ?? []);

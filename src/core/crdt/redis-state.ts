@@ -151,7 +151,9 @@ export function decode(bytes: Uint8Array): RedisState {
 export const NO_SUMS: readonly Sum[] = [];
 
 function readItem(reader: Reader, stamps: StampUnpacker, context: Context): Item {
-  const [dot, life, text] = [stamps.read(), stamps.read(), readText(reader)];
+  const dot = stamps.read();
+  const life = stamps.read();
+  const text = readText(reader);
   expect(covers(context, dot), "a dot that its context does not cover");
   const sums: Sum[] = [];
   for (let left = reader.varint(); left > 0; left--) {

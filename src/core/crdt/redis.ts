@@ -283,7 +283,8 @@ function editsOf(state: RedisState, { op, context, stamp }: Change): Omit<EditRe
   const nowMs = Math.floor(stamp.timeUs / 1000);
   if (op.kind !== "put") {
     // As in a register, a delete with a context leaves a key that has changed since.
-    const [seen, last] = [lastStampOf(context), lastStamp(state)];
+    const seen = lastStampOf(context);
+    const last = lastStamp(state);
     const hasChanged = seen !== undefined && last !== undefined && compareStamps(last, seen) > 0;
     return { nowMs, edits: hasChanged ? [] : [{ kind: "delete" }] };
   }

@@ -127,7 +127,8 @@ export function movesOf(from: Layout, to: Layout, partitionBytes: readonly numbe
       share.bytes += partitionBytes[placement] ?? 0;
     };
     for (let partition = 0; partition < to.partitions; partition++) {
-      const [old, coming] = [ownersIn(from, placement, partition), ownersIn(to, placement, partition)];
+      const old = ownersIn(from, placement, partition);
+      const coming = ownersIn(to, placement, partition);
       for (const id of old) count(id, "has");
       for (const id of old) if (!coming.includes(id)) count(id, "loses");
       for (const id of coming) if (!old.includes(id)) count(id, "gains");

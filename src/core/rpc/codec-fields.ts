@@ -60,7 +60,8 @@ export const serial = struct({
 export const signed: Field<number> = {
   write: (writer, value) => writer.u8(value < 0 ? 1 : 0).u53(Math.abs(value)),
   read(reader) {
-    const [isDown, amount] = [bool.read(reader), reader.u53()];
+    const isDown = bool.read(reader);
+    const amount = reader.u53();
     if (isDown && amount === 0) throw new MalformedBytes("a negative zero");
     return isDown ? -amount : amount;
   },

@@ -74,7 +74,9 @@ class FrameQueue {
   clear(): number {
     const count = this.frames.length - this.first;
     this.frames = [];
-    [this.first, this.released, this.bytes] = [0, 0, 0];
+    this.first = 0;
+    this.released = 0;
+    this.bytes = 0;
     return count;
   }
 }

@@ -327,7 +327,8 @@ const summedBlock = byHand(
       writer.raw(digest).u32(count);
     },
     read(reader) {
-      const [from, bits] = [reader.u64(), reader.u8()];
+      const from = reader.u64();
+      const bits = reader.u8();
       const rest = bits < HAS_REST ? {} : { rest: reader.long() };
       return { from, bits: bits & ~HAS_REST, ...rest, digest: sumDigest.read(reader), count: reader.u32() };
     },

@@ -31,7 +31,12 @@ let merged: [string, number[]][];
 let asked: { readonly request: Request; readonly onReply: (reply: Reply) => void }[];
 
 beforeEach(() => {
-  [soon, timers, asked, merged, nowMs, lastUs] = [[], [], [], [], 0, 100];
+  soon = [];
+  timers = [];
+  asked = [];
+  merged = [];
+  nowMs = 0;
+  lastUs = 100;
   topology = { aboveUs: 0 };
   const after = (delayMs: number, fn: () => void) => {
     assert.ok(delayMs >= 0, "as the clock of a process wants it");
@@ -225,7 +230,8 @@ test("a second attempt that finds a later version knows only the changes with an
 });
 
 test("each request is answered at its own deadline, and the others go on", () => {
-  const [short, long] = [put("a", 10, { timeoutMs: 5 }), put("b", 20)];
+  const short = put("a", 10, { timeoutMs: 5 });
+  const long = put("b", 20);
   answer({});
   settled();
   passUntil(5);

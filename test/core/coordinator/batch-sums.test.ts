@@ -23,7 +23,12 @@ function clusterOf(bucket: object = {}): SimCluster {
 function adding(by: number, key = "hits", more: Partial<WriteRequest> = {}): WriteRequest {
   const op = { kind: "add", by } as const;
   return {
-    ...{ bucket: "b", key: utf8(key), op, context: EMPTY_CONTEXT, level: "QUORUM", deadlineMs: DEADLINE_MS },
+    bucket: "b",
+    key: utf8(key),
+    op,
+    context: EMPTY_CONTEXT,
+    level: "QUORUM",
+    deadlineMs: DEADLINE_MS,
     ...more,
   };
 }

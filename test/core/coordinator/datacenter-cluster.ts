@@ -38,7 +38,12 @@ export function write(
   const op = { kind: "put", contentType: "", value: utf8(value), expiresAtMs: undefined } as const;
   const { key, deadlineMs = 1000 } = options;
   return cluster.write(at, {
-    ...{ bucket: "b", key: key === undefined ? KEY : utf8(key), op, context: EMPTY_CONTEXT, level, deadlineMs },
+    bucket: "b",
+    key: key === undefined ? KEY : utf8(key),
+    op,
+    context: EMPTY_CONTEXT,
+    level,
+    deadlineMs,
   });
 }
 

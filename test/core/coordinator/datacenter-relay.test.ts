@@ -31,7 +31,8 @@ test("a write crosses to each datacenter once, and every owner answers for itsel
     assert.equal(put(cluster, "n1", "x".repeat(1024), "ALL"), "ok");
     return tallied(crossings);
   };
-  const [relayed, direct] = [crossed(2), crossed(1000)];
+  const relayed = crossed(2);
+  const direct = crossed(1000);
   assert.deepEqual(relayed.frames, { relay: 2, "merge-reply": 6 });
   assert.deepEqual(direct.frames, { merge: 6, "merge-reply": 6 });
   context.diagnostic(
@@ -52,7 +53,12 @@ test("all writes of a batch cross to another datacenter once, together", () => {
   const crossings = watchCrossings(cluster);
   const op = { kind: "put", contentType: "", value: utf8("value"), expiresAtMs: undefined } as const;
   const writes = Array.from({ length: 20 }, (_, index) => ({
-    ...{ bucket: "b", key: utf8(`key ${index}`), op, context: EMPTY_CONTEXT, level: "ALL", deadlineMs: 1000 },
+    bucket: "b",
+    key: utf8(`key ${index}`),
+    op,
+    context: EMPTY_CONTEXT,
+    level: "ALL",
+    deadlineMs: 1000,
   })) as WriteRequest[];
   const outcome = cluster.batch("n1", { reads: [], writes });
   assert.ok(outcome.writes.every(({ ok }) => ok));

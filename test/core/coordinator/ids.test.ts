@@ -15,7 +15,11 @@ import { tokenOf } from "../../../src/util/hash.js";
 const KEY = utf8("ada");
 /** Ids are kept for one second, and removed 700 ms after the owners first agree, at the earliest. */
 const FORGETFUL = {
-  ...{ carrierAgeMaxMs: 500, clockSkewMsMax: 100, reapIntervalMs: 50, settleMs: 100, idKeptMs: 1000 },
+  carrierAgeMaxMs: 500,
+  clockSkewMsMax: 100,
+  reapIntervalMs: 50,
+  settleMs: 100,
+  idKeptMs: 1000,
 } as const;
 
 function clusterOf(type: string, seed: string, options: Partial<SimClusterOptions> = {}): SimCluster {
@@ -187,8 +191,12 @@ for (const { type, what, first, second, third, left } of [
   { type: "map", what: "a value", first: setF("1"), second: setF("2"), third: undefined, left: '{"f":2}' },
   { type: "set", what: "an element", first: addX, second: addX, third: removeX, left: '["x"]' },
   {
-    ...{ type: "map", what: "an element of a set within" },
-    ...{ first: within(addX), second: within(addX), third: within(removeX), left: '{"s":["x"]}' },
+    type: "map",
+    what: "an element of a set within",
+    first: within(addX),
+    second: within(addX),
+    third: within(removeX),
+    left: '{"s":["x"]}',
   },
 ] as const) {
   for (const isSeen of [false, true]) {

@@ -34,8 +34,12 @@ function page(
   } = {},
 ): ListOutcome {
   return cluster.list(at, {
-    ...{ bucket: "b", keysMax: 100, level: "QUORUM", after: undefined },
-    ...{ deadlineMs: DEADLINE_MS, hedge: DEFAULT_HEDGE },
+    bucket: "b",
+    keysMax: 100,
+    level: "QUORUM",
+    after: undefined,
+    deadlineMs: DEADLINE_MS,
+    hedge: DEFAULT_HEDGE,
     ...options,
   });
 }
@@ -114,7 +118,9 @@ test("buckets with the same keys do not mix in a listing", () => {
 
 test("deleted and expired keys are not listed", () => {
   const cluster = clusterOf();
-  const [kept, deleted, expiring] = [keysNamed(20, "kept"), keysNamed(20, "deleted"), keysNamed(20, "expiring")];
+  const kept = keysNamed(20, "kept");
+  const deleted = keysNamed(20, "deleted");
+  const expiring = keysNamed(20, "expiring");
   put(cluster, "n1", [...kept, ...deleted]);
   put(cluster, "n1", expiring, "b", 5000);
   change(cluster, "n1", deleted, "b", { kind: "delete" });
@@ -135,7 +141,8 @@ test("a deleted key is not listed while its owners still keep the id of the dele
 
 test("a key that one owner missed is listed, and repaired there; a key whose delete it missed is not listed", () => {
   const cluster = clusterOf();
-  const [gone, missed] = [keysNamed(10, "gone"), keysNamed(10, "missed")];
+  const gone = keysNamed(10, "gone");
+  const missed = keysNamed(10, "missed");
   put(cluster, "n1", gone);
   cluster.run(100);
   cluster.network.partition([["n1", "n2"], ["n3"]]);

@@ -7,7 +7,8 @@ import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { SimMeter } from "../../../src/sim/meter.js";
 
 test("a write is not lost to one that its own node stamped after the client had its answer", () => {
-  const [ours, theirs] = [1n, 2n];
+  const ours = 1n;
+  const theirs = 2n;
   for (const [timeUs, actor, expected] of [
     [20, ours, []],
     [15, ours, ["beaten"]],

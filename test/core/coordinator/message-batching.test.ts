@@ -18,7 +18,9 @@ let nowMs: number;
 let sent: Sent[];
 let queue: (() => void)[];
 beforeEach(() => {
-  [nowMs, sent, queue] = [0, [], []];
+  nowMs = 0;
+  sent = [];
+  queue = [];
 });
 
 const LIMITS = { gatherItemsMax: 3, gatherBytesMax: 1000, batchAnswerBytesMax: 1000 };
@@ -69,7 +71,8 @@ function reply(message: Sent, count = 3): Reply {
 }
 
 test("calls of one turn to one node are one message, bounded in items", () => {
-  const [batcher, answers] = [batcherOf(), [] as unknown[]];
+  const batcher = batcherOf();
+  const answers = [] as unknown[];
   for (const row of [1, 2, 3, 4]) ask(batcher, "n1", row, answers);
   ask(batcher, "n2", 5, answers);
   assert.equal(sent.length, 0);
@@ -122,7 +125,8 @@ test("only requests of the same kind share a message, and requests with several 
 });
 
 test("items that a reply leaves out are asked for again, within the time that is left", () => {
-  const [batcher, answers] = [batcherOf(), [] as unknown[]];
+  const batcher = batcherOf();
+  const answers = [] as unknown[];
   for (const row of [1, 2, 3]) ask(batcher, "n1", row, answers);
   endTurn();
   nowMs = 40;
@@ -145,7 +149,8 @@ test("silence, a refusal and an empty reply reach every caller", () => {
     { kind: "read-reply", answers: [] },
   ];
   for (const [index, each] of replies.entries()) {
-    const [batcher, answers] = [batcherOf(), [] as unknown[]];
+    const batcher = batcherOf();
+    const answers = [] as unknown[];
     for (const row of [1, 2]) ask(batcher, "n1", row, answers);
     endTurn();
     (sent[index] as Sent).onReply(each);
@@ -160,7 +165,8 @@ test("silence, a refusal and an empty reply reach every caller", () => {
 });
 
 test("after `stop`, items that a reply leaves out are not asked for again", () => {
-  const [batcher, answers] = [batcherOf(), [] as unknown[]];
+  const batcher = batcherOf();
+  const answers = [] as unknown[];
   for (const row of [1, 2]) ask(batcher, "n1", row, answers);
   endTurn();
   batcher.stop();
@@ -174,7 +180,8 @@ test("after `stop`, items that a reply leaves out are not asked for again", () =
 });
 
 test("items that were cancelled, or have no time left, are not asked for again", () => {
-  const [batcher, answers] = [batcherOf(), [] as unknown[]];
+  const batcher = batcherOf();
+  const answers = [] as unknown[];
   const recalls = [1, 2, 3].map((row) => ask(batcher, "n1", row, answers, row === 3 ? 10 : 100));
   endTurn();
   recalls[1]?.();
@@ -190,7 +197,8 @@ test("items that were cancelled, or have no time left, are not asked for again",
 });
 
 test("no more is read from one node than there is room for, and `onFull` comes when all calls have ended", () => {
-  const [batcher, answers] = [batcherOf({ batchAnswerBytesMax: 1 }), [] as unknown[]];
+  const batcher = batcherOf({ batchAnswerBytesMax: 1 });
+  const answers = [] as unknown[];
   let fullCalls = 0;
   batcher.onFull = () => fullCalls++;
   for (const row of [1, 2, 3]) for (const to of ["n1", "n2"]) ask(batcher, to, row, answers);
@@ -208,7 +216,8 @@ test("no more is read from one node than there is room for, and `onFull` comes w
 });
 
 test("a message is cancelled once, when none of its answers is wanted any more", () => {
-  const [batcher, answers] = [batcherOf(), [] as unknown[]];
+  const batcher = batcherOf();
+  const answers = [] as unknown[];
   const recalls = [1, 2, 3].map((row) => ask(batcher, "n1", row, answers));
   endTurn();
   recalls[0]?.();
@@ -226,8 +235,10 @@ test("every caller gets exactly one reply, whatever the replies leave out", () =
       fc.array(fc.tuple(fc.constantFrom("n1", "n2"), fc.nat({ max: 9 }))),
       fc.func(fc.nat({ max: 3 })),
       (asked, upTo) => {
-        [sent, queue] = [[], []];
-        const [batcher, answers] = [batcherOf(), [] as unknown[]];
+        sent = [];
+        queue = [];
+        const batcher = batcherOf();
+        const answers = [] as unknown[];
         for (const [to, row] of asked) ask(batcher, to, row, answers);
         endTurn();
         for (let next = 0; next < sent.length; next++) {

@@ -292,7 +292,8 @@ test("in any history without faults, exactly the values that were replaced unrea
       const cluster = clusterOf();
       const expected = { stale: 0, blind: 0, beaten: 0 };
       const seen = new Map<number, { context: Context; write: number }>();
-      let [last, isThere] = [0, false];
+      let last = 0;
+      let isThere = false;
       for (const [index, { client, node, action }] of steps.entries()) {
         const known = action === "blind" || action === "delete" ? undefined : seen.get(client);
         if (action === "read") {
@@ -304,7 +305,8 @@ test("in any history without faults, exactly the values that were replaced unrea
         const value = action === "delete" ? undefined : `value ${index}`;
         const context = write(cluster, value, { at: node, context: known?.context ?? EMPTY_CONTEXT });
         cluster.run(SETTLE_MS);
-        [last, isThere] = [index + 1, value !== undefined];
+        last = index + 1;
+        isThere = value !== undefined;
         seen.set(client, { context, write: last });
       }
       assert.deepEqual(counted(cluster), expected);

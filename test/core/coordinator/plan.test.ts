@@ -8,8 +8,10 @@ function owners(text: string): Owner[] {
   return text.split(" ").map((word) => {
     const node = word.replace(/^[!~]/, "");
     return {
-      ...{ node, datacenter: node[0] as string },
-      ...{ alive: !word.startsWith("!"), avoided: word.startsWith("~") },
+      node,
+      datacenter: node[0] as string,
+      alive: !word.startsWith("!"),
+      avoided: word.startsWith("~"),
     };
   });
 }

@@ -93,7 +93,8 @@ test("repeated frames are delivered once, and a node without the ability is sent
   const cluster = started();
   cluster.network.weather = { ...cluster.network.weather, duplicateRate: 1 };
   cluster.network.lacking.set("n3", ["pubsub"]);
-  const [able, old] = [listen(cluster, "n2", "a"), listen(cluster, "n3", "a")];
+  const able = listen(cluster, "n2", "a");
+  const old = listen(cluster, "n3", "a");
   assert.deepEqual(publish(cluster, "n1", "a", "once").unreached, ["n3"]);
   cluster.run(1000);
   assert.deepEqual([able.heard, old.heard], [["once"], []]);

@@ -26,7 +26,9 @@ import { below, happens, pick, SeededRandom } from "../../../src/util/seeded-ran
 const DEADLINE_MS = 1000;
 const DELETE: Op = { kind: "delete" };
 const putOf = (text: string, expiresAtMs?: number): Op => ({
-  ...{ kind: "put", contentType: "text/plain", value: utf8(text) },
+  kind: "put",
+  contentType: "text/plain",
+  value: utf8(text),
   expiresAtMs,
 });
 
@@ -288,7 +290,8 @@ test("a range ends before a cell that no owner can read, and the next range fail
 
 test("a cell exactly where the shortest page ends belongs to the next page, because one owner has not looked at it", () => {
   const cluster = clusterOf();
-  const [first, behind] = ["b", "b\u0000"];
+  const first = "b";
+  const behind = "b\u0000";
   put(cluster, "n1", [first, behind]);
   cluster.run(100);
   cluster.network.partition([["n1"], ["n2", "n3"]]);
@@ -360,7 +363,8 @@ test("a range at ALL returns the same as a slow merge of all disks, whatever the
         write(cluster, pick(random, cluster.ids), pick(random, sorts), op, { level: "ONE" });
       }
       cluster.network.heal();
-      const [from, to] = [pick(random, [undefined, ...sorts]), pick(random, [undefined, ...sorts])];
+      const from = pick(random, [undefined, ...sorts]);
+      const to = pick(random, [undefined, ...sorts]);
       const living = [...slowModel(cluster)].filter(([, state]) => !register.isDead(state, 0));
       const within = living.filter(([sort]) => (from ?? "") <= sort && (to === undefined || sort < to));
       const expected = within.map(([sort, state]) => `${sort}=${Buffer.from(state?.value ?? [])}`);

@@ -51,8 +51,13 @@ function textsOf({ contents }: View): string[] {
 
 function read(cluster: SimCluster, at: string, level: Level = "QUORUM", cell: { sort?: Uint8Array } = {}): View {
   const outcome = cluster.read(at, {
-    ...{ bucket: "b", key: KEY, level, deadlineMs: DEADLINE_MS },
-    ...{ hedge: DEFAULT_HEDGE, readRepair: true, ...cell },
+    bucket: "b",
+    key: KEY,
+    level,
+    deadlineMs: DEADLINE_MS,
+    hedge: DEFAULT_HEDGE,
+    readRepair: true,
+    ...cell,
   });
   assert.ok(outcome.ok, outcome.ok ? "" : outcome.failure.detail);
   return outcome.view;
@@ -148,7 +153,8 @@ test("a change that the key cannot take is refused with its reason, and no other
 test("at ANY one owner must be up, because a hint cannot make a change", () => {
   const cluster = clusterOf("counter");
   const { owners, others } = placeOf(cluster);
-  const [at, last] = [others[0] as string, owners[2] as string];
+  const at = others[0] as string;
+  const last = owners[2] as string;
   for (const owner of owners) if (owner !== last) cluster.crash(owner);
   untilDown(cluster, at, owners.slice(0, 2));
   okOf(cluster.write(at, change(add(1), "ANY")));
@@ -389,7 +395,8 @@ function costOf(type: string, op: Op, pick: Pick, isNew = false) {
   cluster.run(230);
   const at = pick(placeOf(cluster)) as string;
   if (!isNew) okOf(cluster.write(at, change(op, "ALL")));
-  const [sent, startedMs] = [cluster.network.statistics.sent, cluster.clock.nowMs()];
+  const sent = cluster.network.statistics.sent;
+  const startedMs = cluster.clock.nowMs();
   okOf(cluster.write(at, change(op)));
   const tookMs = cluster.clock.nowMs() - startedMs;
   cluster.run(100);
@@ -441,8 +448,12 @@ test("changes with states too large for one answer are made a few at a time, eac
   }
   for (const key of keys) {
     const outcome = cluster.read("n2", {
-      ...{ bucket: "b", key, level: "ALL", deadlineMs: DEADLINE_MS },
-      ...{ hedge: DEFAULT_HEDGE, readRepair: true },
+      bucket: "b",
+      key,
+      level: "ALL",
+      deadlineMs: DEADLINE_MS,
+      hedge: DEFAULT_HEDGE,
+      readRepair: true,
     });
     assert.ok(outcome.ok);
     assert.deepEqual(
@@ -492,8 +503,12 @@ const CHANGES: Readonly<Record<string, readonly Op[]>> = {
   set: letters.map((letter) => ({ kind: "edit-set", add: [letter], remove: [] })),
   siblings: letters.map(put),
   map: letters.map((name) => ({
-    ...{ kind: "edit-map", set: [[name, "1"]], counters: [] },
-    ...{ sets: [], maps: [], remove: [] },
+    kind: "edit-map",
+    set: [[name, "1"]],
+    counters: [],
+    sets: [],
+    maps: [],
+    remove: [],
   })),
 };
 const EVERYTHING: Readonly<Record<string, readonly string[]>> = {

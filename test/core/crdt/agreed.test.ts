@@ -28,8 +28,13 @@ const state: fc.Arbitrary<Agreed | undefined> = fc.option(
 joinLaws(agreed, state);
 
 const LOCK: Agreed = {
-  ...{ stamp: at(9, 3n), version: at(7, 2n), tombstone: false, contentType: "text/plain", value: utf8("hi") },
-  ...{ fence: 5, known: NO_CHANGES },
+  stamp: at(9, 3n),
+  version: at(7, 2n),
+  tombstone: false,
+  contentType: "text/plain",
+  value: utf8("hi"),
+  fence: 5,
+  known: NO_CHANGES,
 };
 
 test("every state of an agreed register is decoded as it was", () => {

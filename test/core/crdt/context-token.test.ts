@@ -16,7 +16,8 @@ import { utf8 } from "../../../src/util/bytes.js";
 import { at, context } from "./arbitraries.js";
 
 const owner = (bucket: string, key: string, sort?: string) => ({
-  ...{ bucket, key: utf8(key) },
+  bucket,
+  key: utf8(key),
   ...(sort === undefined ? {} : { sort: utf8(sort) }),
 });
 const ada = owner("carts", "ada");

@@ -290,7 +290,9 @@ lawsHold(maps, someFields);
 lawsHold(registers, (random) => (happens(random, 0.15) ? DELETE : put(`v${below(random, 4)}`)));
 
 const changeOf = (op: Op, stamp: Stamp, name?: string): Change => ({
-  ...{ op, stamp, context: EMPTY_CONTEXT },
+  op,
+  stamp,
+  context: EMPTY_CONTEXT,
   id: name === undefined ? undefined : idOf(name, op),
 });
 const refusalOf = (state: Counters, change: Change, keptIdsMax = DEFAULT_LIMITS.keptIdsMax) =>
@@ -436,7 +438,8 @@ test("a merge does not search the state for changes that only one owner has appl
       watched.mutate,
       watched.bottom,
     );
-  const [here, there] = [made(1n), made(2n)];
+  const here = made(1n);
+  const there = made(2n);
   assert.equal(watched.forgettableUs(watched.merge(here, there), 0, 39), 1);
   assert.equal(renamings, 0);
   watched.merge(here, watched.mutate(there, changeOf(edit, at(30, 2n), "1 3")));

@@ -231,7 +231,8 @@ test("the encoding of a map never changes", () => {
     edit({ sets: [["s", { kind: "edit-set", add: ["x"], remove: ["y"] }]], maps: [["m", set("a", "2")]] }),
     contextUpTo(at(1, 2n)),
   );
-  const [actor1, actor2] = ["0000000000000001", "0000000000000002"];
+  const actor1 = "0000000000000001";
+  const actor2 = "0000000000000002";
   const golden = [
     "05",
     // Two actors, the earliest time, the vector.

@@ -133,7 +133,8 @@ test("entries that are out of order, repeated, or not as many as announced are r
   const merge = (theirs: string) =>
     StateInBytes.of(set, Buffer.from(ours, "hex")).merge(StateInBytes.of(set, Buffer.from(theirs, "hex")));
   const more = [element("61", "0002"), element("63", "0003"), element("65", "0004")] as const;
-  const [first, last] = [element("62", "0000"), element("64", "0001")];
+  const first = element("62", "0000");
+  const last = element("64", "0001");
   assert.equal(merge(`${headUpTo("0005")}03${first}${more[1]}${last}`).both.state.store.length, 3);
   for (const entries of [
     `03${first}${more[0]}${last}`,

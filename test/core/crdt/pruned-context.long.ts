@@ -19,7 +19,12 @@ const SIBLINGS = DEFAULT_LIMITS.siblingsMax - 1;
 const put = (text: string): Op => ({ kind: "put", contentType: "", value: utf8(text), expiresAtMs: undefined });
 const edit = (add: readonly string[], remove: readonly string[] = []): Op => ({ kind: "edit-set", add, remove });
 const set = (name: string): Op => ({
-  ...{ kind: "edit-map", set: [[name, "1"]], counters: [], sets: [], maps: [], remove: [] },
+  kind: "edit-map",
+  set: [[name, "1"]],
+  counters: [],
+  sets: [],
+  maps: [],
+  remove: [],
 });
 
 /** One key. Its owner begins a new incarnation before each change. */

@@ -107,7 +107,8 @@ function history(seed: number): RedisState[] {
   const owners = [bottom, bottom, bottom];
   return fc.sample(step, { seed, numRuns: 40 }).map(([owner, what], index) => {
     const own = owners[owner] as RedisState;
-    const [nowMs, actor] = [index + 1, BigInt(3 * seed + owner)];
+    const nowMs = index + 1;
+    const actor = BigInt(3 * seed + owner);
     if (typeof what === "number") owners[owner] = merge(own, owners[what] as RedisState);
     else owners[owner] = mutate(own, changeOf("nowMs" in what ? { ...what, nowMs } : what, at(nowMs * 1000, actor)));
     return owners[owner] as RedisState;

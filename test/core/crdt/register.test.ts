@@ -24,7 +24,9 @@ const state: fc.Arbitrary<Register> = fc
 latticeLaws(register, { state, op, stamp, context });
 
 const put = (text: string, expires?: number): Op => ({
-  ...{ kind: "put", contentType: "text/plain", value: utf8(text) },
+  kind: "put",
+  contentType: "text/plain",
+  value: utf8(text),
   expiresAtMs: expires,
 });
 

@@ -43,7 +43,8 @@ const byBytes = (a: string, b: string) => Buffer.compare(Buffer.from(a), Buffer.
 testHistories<TextSet, Facts<string>>(set, {
   op(random) {
     if (happens(random, 0.1)) return DELETE;
-    const [one, other] = [pick(random, NAMES), pick(random, NAMES)];
+    const one = pick(random, NAMES);
+    const other = pick(random, NAMES);
     if (one === other || happens(random, 0.3)) return edit([one]);
     return happens(random, 0.5) ? edit([], [one]) : edit(below(random, 2) === 0 ? [one] : [], [other]);
   },
@@ -101,7 +102,8 @@ describe("a set", () => {
   });
 
   test("keeps an add that is concurrent with a remove", () => {
-    const [one, two] = [new Owner(1n), new Owner(2n)];
+    const one = new Owner(1n);
+    const two = new Owner(2n);
     one.change(edit(["x", "y"]));
     two.learn(one);
     one.change(edit([], ["x", "y"]));
@@ -111,7 +113,8 @@ describe("a set", () => {
   });
 
   test("loses an element that a client has seen and removes, even if the owner gets the element later", () => {
-    const [one, two] = [new Owner(1n), new Owner(2n)];
+    const one = new Owner(1n);
+    const two = new Owner(2n);
     one.change(edit(["x", "y"]));
     two.change(edit(["z"], ["x"]), one.context);
     two.learn(one);
@@ -121,7 +124,9 @@ describe("a set", () => {
   });
 
   test("remembers such a removal until its context covers it, and not longer", () => {
-    const [one, two, three] = [new Owner(1n), new Owner(2n), new Owner(3n)];
+    const one = new Owner(1n);
+    const two = new Owner(2n);
+    const three = new Owner(3n);
     one.change(edit(["x"]));
     two.change(edit(["x"], []));
     three.change(edit([], ["x"]), one.context);
@@ -200,7 +205,8 @@ describe("a set", () => {
 });
 
 test("the encoding of a set never changes", () => {
-  const [one, two] = [new Owner(1n), new Owner(0x0102030405060708n)];
+  const one = new Owner(1n);
+  const two = new Owner(0x0102030405060708n);
   two.change(edit(["é", "a"]));
   two.change(edit(["b"]));
   one.change(edit(["c"], ["d"]), contextUpTo(at(3, 0x0102030405060708n)));

@@ -20,7 +20,9 @@ import { latticeLaws } from "./laws.js";
 
 const DELETE: Op = { kind: "delete" };
 const put = (text: string, expiresAtMs?: number): Op => ({
-  ...{ kind: "put", contentType: "text/plain", value: utf8(text) },
+  kind: "put",
+  contentType: "text/plain",
+  value: utf8(text),
   expiresAtMs,
 });
 
@@ -125,7 +127,8 @@ describe("siblings", () => {
   });
 
   test("that were replaced at one owner do not come back from another", () => {
-    const [one, two] = [new Owner(1n), new Owner(2n)];
+    const one = new Owner(1n);
+    const two = new Owner(2n);
     one.change(put("old"));
     two.learn(one);
     two.change(put("new"), two.context);
@@ -134,7 +137,8 @@ describe("siblings", () => {
   });
 
   test("are replaced at an owner that gets them later", () => {
-    const [one, two] = [new Owner(1n), new Owner(2n)];
+    const one = new Owner(1n);
+    const two = new Owner(2n);
     one.change(put("old"));
     two.change(put("new"), one.context);
     two.learn(one);
@@ -142,7 +146,8 @@ describe("siblings", () => {
   });
 
   test("that are written during a delete survive it", () => {
-    const [one, two] = [new Owner(1n), new Owner(2n)];
+    const one = new Owner(1n);
+    const two = new Owner(2n);
     one.change(put("read"));
     const seen = one.context;
     two.change(put("concurrent"));
@@ -157,7 +162,8 @@ describe("siblings", () => {
 
   test("do not multiply when two clients write in turn, each with the context of its own last reply", () => {
     const owner = new Owner(1n);
-    let [ada, bob] = [EMPTY_CONTEXT, EMPTY_CONTEXT];
+    let ada = EMPTY_CONTEXT;
+    let bob = EMPTY_CONTEXT;
     for (let round = 0; round < 100; round++) {
       ada = owner.change(put(`ada ${round}`), ada);
       bob = owner.change(put(`bob ${round}`), bob);
@@ -235,7 +241,8 @@ test("the context token of 100 siblings by 30 actors stays under 1 KiB", () => {
 });
 
 test("the encoding of siblings never changes", () => {
-  const [one, two] = [new Owner(1n), new Owner(0x0102030405060708n)];
+  const one = new Owner(1n);
+  const two = new Owner(0x0102030405060708n);
   two.change(put("old"));
   one.change(put("hi"), contextOfDot(at(3, 0x0102030405060708n)));
   two.change(put("ho", 77), two.context);

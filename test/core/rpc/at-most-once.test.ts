@@ -18,7 +18,8 @@ test("only the first copy of each request is executed, in whatever order the cop
   const arrivals = fc.array(fc.nat({ max: 60 }), { maxLength: 200 });
   fc.assert(
     fc.property(arrivals, (order) => {
-      const [caller, receiver] = [onceOf("asker"), onceOf("receiver")];
+      const caller = onceOf("asker");
+      const receiver = onceOf("receiver");
       const frames = Array.from({ length: 61 }, () => caller.enclose("n2", UPDATE));
       const seen = new Set<number>();
       for (const index of order) {
@@ -32,8 +33,10 @@ test("only the first copy of each request is executed, in whatever order the cop
 });
 
 test("a request from below the window is dropped, because nobody knows whether it came before", () => {
-  const [caller, receiver] = [onceOf("asker"), onceOf("receiver")];
-  const [oldest, next] = [caller.enclose("n2", UPDATE), caller.enclose("n2", UPDATE)];
+  const caller = onceOf("asker");
+  const receiver = onceOf("receiver");
+  const oldest = caller.enclose("n2", UPDATE);
+  const next = caller.enclose("n2", UPDATE);
   for (let count = 3; count < 2 + WINDOW; count++) caller.enclose("n2", UPDATE);
   const newest = caller.enclose("n2", UPDATE);
   assert.equal(receiver.open("n1", newest), UPDATE);

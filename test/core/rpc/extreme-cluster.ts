@@ -18,7 +18,13 @@ const EDIT = { kind: "edit-set", add: ["red"], remove: ["blue"] } as const;
 const MAP = { kind: "edit-map", set: [["name", "1"]], counters: [["logins", ADD]], sets: [["tags", EDIT]] } as const;
 /** By bucket. */
 const OPS: Readonly<Record<string, Op>> = {
-  ...{ b: PUT, agreed: PUT, siblings: PUT, row: PUT, counter: ADD, set: EDIT, "row of counter": ADD },
+  b: PUT,
+  agreed: PUT,
+  siblings: PUT,
+  row: PUT,
+  counter: ADD,
+  set: EDIT,
+  "row of counter": ADD,
   map: { ...MAP, maps: [["home", { ...MAP, maps: [], remove: [] }]], remove: ["age"] },
 };
 
@@ -33,11 +39,15 @@ const CHANGED_SHARE = 0.3;
 export function runWithExtremes(seed: number, onChanged: (message: Message) => void): void {
   const random = new SimRandom(seed);
   const twoDatacenters = {
-    ...{ nodes: 5, replication: { dc0: 2, dc1: 2 } },
+    nodes: 5,
+    replication: { dc0: 2, dc1: 2 },
     place: (index: number) => ({ datacenter: `dc${index % 2}`, rack: `r${index}` }),
   };
   const cluster = new SimCluster({
-    ...{ seed, partitions: 4, types: Object.keys(OPS).slice(2), limits: LIMITS },
+    seed,
+    partitions: 4,
+    types: Object.keys(OPS).slice(2),
+    limits: LIMITS,
     ...(seed % 3 === 0 ? twoDatacenters : { nodes: 4 }),
   });
   (cluster.config.buckets as Map<string, BucketConfig>).set("agreed", { ...cluster.config.defaults, isAgreed: true });
@@ -64,7 +74,10 @@ function changeFrames({ network }: SimCluster, random: Random, onChanged: (messa
   const kinds = KINDS.filter(() => happens(random, 0.3));
   const change = (frame: Uint8Array): Uint8Array[] => {
     const reader = new Reader(frame);
-    const [id, layoutVersion, remainingMs, sent] = [reader.u32(), reader.u32(), reader.u32(), readMessage(reader)];
+    const id = reader.u32();
+    const layoutVersion = reader.u32();
+    const remainingMs = reader.u32();
+    const sent = readMessage(reader);
     const frameOf = (message: Message) => {
       const header = [id, layoutVersion, remainingMs].map((value) =>
         happens(random, 0.03) ? pick(random, U32) : value,

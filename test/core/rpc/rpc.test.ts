@@ -22,8 +22,13 @@ function nodesOf(refusal?: Refused["reason"]) {
   const open = (self: NodeId) => {
     const clock = time.nodeClock({});
     const world: World = {
-      ...{ clock, random: new SimRandom(self), transport: network.port(self), meter: new SimMeter(), bootId: "boot" },
-      ...{ storage: new SimStorage({ clock, disk: new SimDisk(false), commitMs: 1 }), log: { info() {}, warn() {} } },
+      clock,
+      random: new SimRandom(self),
+      transport: network.port(self),
+      meter: new SimMeter(),
+      bootId: "boot",
+      storage: new SimStorage({ clock, disk: new SimDisk(false), commitMs: 1 }),
+      log: { info() {}, warn() {} },
     };
     const turn = new Turn(world);
     const rpc = new Rpc(self, turn, topology, {
