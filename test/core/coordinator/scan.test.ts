@@ -22,9 +22,9 @@ function page(keys: string, next?: string): ScanPage {
 /** The keys of a joined page; those on which the owners differ are in brackets. */
 function joined(...pages: ScanPage[]): [keys: string, next: string | undefined] {
   const { candidates, next } = joinPages(pages);
-  const keys = candidates.map(({ row, isAgreed }) => {
+  const keys = candidates.map(({ row, isUnanimous }) => {
     const name = Buffer.from(row).toString();
-    return isAgreed ? name : `(${name})`;
+    return isUnanimous ? name : `(${name})`;
   });
   return [keys.join(" "), next === undefined ? undefined : Buffer.from(next).toString()];
 }
@@ -64,8 +64,8 @@ test("for any pages, nothing after the cut is listed, nothing before it is missi
       });
       const held = [..."abcdefgh"].filter((key) => key < cut && each.some(([digest]) => digest[key] !== undefined));
       const names = held.map((key) => {
-        const isAgreed = each.every(([digest]) => digest[key] !== undefined && digest[key] === each[0]?.[0][key]);
-        return isAgreed ? key : `(${key})`;
+        const isUnanimous = each.every(([digest]) => digest[key] !== undefined && digest[key] === each[0]?.[0][key]);
+        return isUnanimous ? key : `(${key})`;
       });
       assert.deepEqual(joined(...listed), [names.join(" "), cut === "z" ? undefined : cut]);
     }),
