@@ -33,7 +33,7 @@ import { createHttpServer, type HttpServer } from "./http/server/server.js";
 import { loadWebFiles } from "./http/web-files.js";
 import { askForState } from "./joining.js";
 import { Mergers } from "./merge-function/runner.js";
-import { redisGuest } from "./redis/redis.js";
+import { redisProtocol } from "./redis/redis.js";
 import { MUST_REJOIN, startRejoining } from "./rejoining.js";
 import { knownRemoval, noteRemoval, removalText } from "./removal.js";
 import { type Host, reportsOf } from "./status.js";
@@ -335,21 +335,21 @@ class Starting {
     }
     for (const error of loadWebFiles()) log.warn("a file of the dashboard cannot be read", { error });
     const http: HttpServer = createHttpServer({
-      store: member,
+      node: member,
       reports: reportsOf(
         member,
         config,
         this.host(member, peerSettings, () => http.connections),
       ),
       config,
-      node,
+      nodeConfig: node,
       meter,
       log,
       limits: { ...limits, connectionsMax },
       mergers: this.mergers,
       access: this.access.access,
       certificate: this.certificate,
-      guest: redisGuest,
+      extraProtocol: redisProtocol,
       wallMs: () => clock.wallMs(),
       step: () => member.ring.step,
     });

@@ -24,6 +24,7 @@ import { PHASES } from "../core/ring/topology.js";
 import { hasBit } from "../util/bytes.js";
 import { tokenOf } from "../util/hash.js";
 import type { StoreFacts } from "./http/layout/cluster-view.js";
+import type { ReportSource } from "./http/reports/report-source.js";
 import type {
   ClusterStatus,
   ConflictsReport,
@@ -32,11 +33,10 @@ import type {
   OwnersStatus,
   ProcessStatus,
   ReplicasReport,
-  Reports,
   RingStatus,
   StampReport,
   TopReport,
-} from "./http/node-api.js";
+} from "./http/reports/reports.js";
 import { siblingOf } from "./http/sibling-answers.js";
 
 /** The process in which a node runs. */
@@ -52,10 +52,10 @@ export interface Host {
   /** By how much its rows may still grow. */
   roomBytes(): number | undefined;
   certificateEnds(): ClusterStatus["certificateEnds"];
-  stopper: Reports["stopper"];
+  stopper: ReportSource["stopper"];
 }
 
-export function reportsOf(member: Member, config: ClusterConfig, host: Host): Reports {
+export function reportsOf(member: Member, config: ClusterConfig, host: Host): ReportSource {
   const { self } = member;
   const startedMs = performance.now();
   const missingCopies = watchCopies(member, host);

@@ -4,7 +4,7 @@
  */
 import type { ClusterConfig, Consistency } from "../../core/config/cluster.js";
 import { hedgePolicyText } from "../../core/config/hedge-policy.js";
-import type { ClusterStatus } from "../../server/http/node-api.js";
+import type { ClusterStatus } from "../../server/http/reports/reports.js";
 import { keyName, type LoadPlan } from "../../testing/load/plan.js";
 import type { TestCluster } from "../../testing/start-cluster.js";
 import { keyPath } from "../../util/network.js";

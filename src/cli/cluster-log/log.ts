@@ -1,7 +1,7 @@
 /**
  * `murmur log` shows the entries of the cluster log, and `murmur log recover` begins a new log.
  */
-import type { LogReport } from "../../server/http/reports/layout-reports.js";
+import type { ClusterLogReport } from "../../server/http/reports/layout-reports.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { EXIT, type ExitCode } from "../exit.js";
 import { visible } from "../output/one-line.js";
@@ -10,7 +10,7 @@ import { openLog } from "./requests.js";
 
 export async function showLog(options: ClusterOptions & { readonly limit?: string }): Promise<ExitCode> {
   const ask = await openLog(options);
-  const report = await ask<LogReport>("GET", "/v1/log", { limit: options.limit ?? "50" });
+  const report = await ask<ClusterLogReport>("GET", "/v1/log", { limit: options.limit ?? "50" });
   if (options.json) printJson(report);
   else {
     const rows = report.entries.map(({ index, at, by = "", text }) => {
@@ -24,7 +24,7 @@ export async function showLog(options: ClusterOptions & { readonly limit?: strin
 
 export async function recover(options: ClusterOptions): Promise<ExitCode> {
   const ask = await openLog(options);
-  const report = await ask<LogReport>("POST", "/v1/log/recover");
+  const report = await ask<ClusterLogReport>("POST", "/v1/log/recover");
   if (options.json) printJson(report);
   else
     say(
@@ -33,6 +33,6 @@ export async function recover(options: ClusterOptions): Promise<ExitCode> {
   return EXIT.ok;
 }
 
-function votersText({ node, voters, leader }: LogReport): string {
+function votersText({ node, voters, leader }: ClusterLogReport): string {
   return `voters: ${voters.join(", ")}; ${leader === undefined ? `${node} knows no leader` : `leader: ${leader}`}`;
 }

@@ -2,7 +2,7 @@
  * What the cluster knows of a bucket. Any name is a bucket, so a misspelt one is no error: the bucket is empty. A
  * command that finds nothing names the nearest bucket that the cluster knows.
  */
-import type { ClusterStatus } from "../../server/http/node-api.js";
+import type { ClusterStatus } from "../../server/http/reports/reports.js";
 import { nearestName } from "../../util/text.js";
 import { CommandFailure } from "../exit.js";
 import { say } from "../output/terminal.js";

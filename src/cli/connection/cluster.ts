@@ -127,7 +127,7 @@ export class Cluster {
     // The routes take time to load, and most nodes have no port of their own for administration.
     const rules = adminUrl === undefined ? undefined : await import("../../server/http/access-rules.js");
     return axios.request<Buffer>({
-      baseURL: rules?.neededFor(question.method, question.path)?.role === "admin" ? (adminUrl as string) : url,
+      baseURL: rules?.permissionFor(question.method, question.path)?.role === "admin" ? (adminUrl as string) : url,
       url: question.path,
       method: question.method,
       params: question.query,

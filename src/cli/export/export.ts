@@ -6,7 +6,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { REDIS_BUCKET } from "../../core/config/cluster.js";
-import type { ClusterStatus } from "../../server/http/node-api.js";
+import type { ClusterStatus } from "../../server/http/reports/reports.js";
 import { utf8 } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
 import { partitionPath } from "../../util/network.js";

@@ -13,7 +13,7 @@ import { setMaxListeners } from "node:events";
 import { existsSync } from "node:fs";
 import { JsonOp, KEY64 } from "../../client/batch.js";
 import { LEVEL_NAMES } from "../../core/config/limits.js";
-import type { ClusterStatus } from "../../server/http/node-api.js";
+import type { ClusterStatus } from "../../server/http/reports/reports.js";
 import { checkBucket, countOf } from "../arguments.js";
 import { settingsIn } from "../connection/bucket-names.js";
 import { askJson, type Cluster, type ClusterOptions, openCluster } from "../connection/cluster.js";

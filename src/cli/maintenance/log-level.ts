@@ -2,7 +2,7 @@
  * `murmur log-level`: shows or sets what nodes log, while they run.
  */
 import type { LogLevel } from "../../core/ports.js";
-import type { LogLevelReport } from "../../server/http/node-api.js";
+import type { LogLevelReport } from "../../server/http/reports/reports.js";
 import { askJson, type ClusterOptions, type ClusterRequest, targetsOf } from "../connection/cluster.js";
 import { askTargets, reportOf, sayFailures, targetNamed } from "../connection/each-node.js";
 import { EXIT, type ExitCode } from "../exit.js";

@@ -3,7 +3,7 @@
  * its peers now, and waits until all are done. The nodes do the work, so it goes on after
  * Ctrl-C.
  */
-import type { RepairReport } from "../../server/http/node-api.js";
+import type { RepairReport } from "../../server/http/reports/reports.js";
 import { sayIfUnknown } from "../connection/bucket-names.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { askEach, type NodeAnswer, reportOf, sayFailures } from "../connection/each-node.js";

@@ -6,8 +6,8 @@
  * counts the ready replicas that each partition would have left.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { ClusterStatus, HintsReport, RingStatus } from "../../server/http/node-api.js";
 import type { LayoutReport } from "../../server/http/reports/layout-reports.js";
+import type { ClusterStatus, HintsReport, RingStatus } from "../../server/http/reports/reports.js";
 import { isLocalUrl } from "../../util/network.js";
 import {
   askJson,

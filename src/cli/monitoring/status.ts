@@ -5,7 +5,7 @@
 
 import type { ClusterConfig, Replication } from "../../core/config/cluster.js";
 import { type MissingCopies, missingCopiesOf } from "../../core/ring/missing-copies.js";
-import type { ClusterStatus, NodeStatus, RingStatus } from "../../server/http/node-api.js";
+import type { ClusterStatus, NodeStatus, RingStatus } from "../../server/http/reports/reports.js";
 import { type Finding, type NodeReport, type Verdict, verdictOf } from "../../server/http/verdict.js";
 import { authority } from "../../util/network.js";
 import {

@@ -5,7 +5,7 @@
  * command adds up the rates of all nodes. A rate may be wrong by the error beside it. A key
  * that is in no node's list of hottest keys is not shown, even if its sum would be high.
  */
-import type { TopReport } from "../../server/http/node-api.js";
+import type { TopReport } from "../../server/http/reports/reports.js";
 import { countOf } from "../arguments.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { askEach, exitCodeOfAll, type NodeAnswer, sayFailures, silentOf } from "../connection/each-node.js";

@@ -11,7 +11,7 @@ import type { AddressInfo } from "node:net";
 import express, { type Express, type NextFunction, type Request, type Response } from "express";
 import { z } from "zod";
 import type { ClusterConfig, NodeConfig } from "../../core/config/cluster.js";
-import { Guard } from "../../server/http/server/browser-guard.js";
+import { BrowserGuard } from "../../server/http/server/browser-guard.js";
 import { loadWebFiles, webAnswer, webFile, webPage } from "../../server/http/web-files.js";
 import { urlOf } from "../connection/cluster.js";
 import { nodeAgent } from "../connection/tls.js";
@@ -67,7 +67,7 @@ export async function servePlayground(
 function appOf(config: ClusterConfig, stage: Stage, play: Play, classroom: Classroom): Express {
   const app = express().disable("x-powered-by").disable("etag");
   const here = { ...(config.nodes[0] as NodeConfig), host: LOOPBACK, bind: LOOPBACK };
-  const guard = new Guard(here, { ...config.security, allowedHosts: [], allowedOrigins: [] }, config.cluster);
+  const guard = new BrowserGuard(here, { ...config.security, allowedHosts: [], allowedOrigins: [] }, config.cluster);
   app.use((request, _response, next) => {
     if (guard.refusal(request) === undefined) return next();
     throw new Refusal(403, `the playground serves only its own page, at ${LOOPBACK} or localhost`);

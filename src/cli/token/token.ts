@@ -3,7 +3,7 @@
  * tokens file, which needs no running cluster.
  */
 import { appendFileSync, existsSync } from "node:fs";
-import type { TokensReport } from "../../server/http/node-api.js";
+import type { TokensReport } from "../../server/http/reports/reports.js";
 import {
   type Grant,
   hashOfToken,

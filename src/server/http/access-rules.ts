@@ -7,19 +7,19 @@
 
 import { isBatch, splitTarget } from "./address.js";
 import { ROUTES } from "./routes/admin.js";
-import { type Need, parametersOf, patternOf, type Route } from "./routes/route.js";
+import { parametersOf, patternOf, type RequiredRole, type Route } from "./routes/route.js";
 
 const DATA = "/v1/buckets/";
 const PATTERNS = ROUTES.map(({ path }) => patternOf(path));
 
-export interface Needed {
-  readonly role: Need;
+export interface Permission {
+  readonly role: RequiredRole;
   /** Undefined: all buckets. */
   readonly bucket: string | undefined;
 }
 
 /** What a request needs; undefined if there is no such path. */
-export function neededFor(method: string | undefined, target: string): Needed | undefined {
+export function permissionFor(method: string | undefined, target: string): Permission | undefined {
   const isRead = method === "GET" || method === "HEAD";
   if (target.startsWith(DATA)) return { role: isRead ? "read" : "write", bucket: bucketAfter(target, DATA.length) };
   // Each operation of a batch is checked against its bucket: see `Access.batchRefusal`.

@@ -152,12 +152,12 @@ export function isBinaryKey(key: Uint8Array, keyBytesMax: number): boolean {
 /** The address, or the problem with its bucket or key. */
 function addressOf(bucket: string, key: Uint8Array, keyBytesMax: number): Address | Problem {
   if (!isBucketName(bucket)) return badRequest(BUCKET_NAME_EXPECTED);
-  const trouble = keyTrouble(key, keyBytesMax);
+  const trouble = keyMistake(key, keyBytesMax);
   return trouble === undefined ? { bucket, key } : badRequest(trouble);
 }
 
 /** What is wrong with a key, or undefined. */
-export function keyTrouble(key: Uint8Array, keyBytesMax: number): string | undefined {
+export function keyMistake(key: Uint8Array, keyBytesMax: number): string | undefined {
   if (key.length === 0) return "the key is empty";
   if (key.length > keyBytesMax) return `the key has ${key.length} bytes; the limit is ${keyBytesMax}`;
   return isUtf8(key) ? undefined : "the key is not valid UTF-8";

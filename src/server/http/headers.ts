@@ -47,7 +47,7 @@ export function stampRefusal(
   name = "stamp",
 ): Problem | undefined {
   if (stampUs === undefined) return undefined;
-  if (stampUs > edge.store.describe().latestSaneMs * US_PER_MS) {
+  if (stampUs > edge.node.describe().latestSaneMs * US_PER_MS) {
     return badRequest(`${name} is from too far in the future: it takes microseconds since 1970`);
   }
   if (stampUs > highestTimeUs(context)) return undefined;
@@ -251,7 +251,7 @@ export function contentTypeToSend(stored: string): string {
  * Whether a browser might run a value of this type. One user stores a value and another opens it: these types are
  * offered as downloads, beside the `nosniff` and the sandbox that every value gets.
  */
-export function isActive(contentType: string): boolean {
+export function isActiveContent(contentType: string): boolean {
   const essence = essenceOf(contentType);
   return ACTIVE_TYPES.has(essence) || essence.endsWith("+xml") || essence.startsWith("multipart/");
 }

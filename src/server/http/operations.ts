@@ -29,45 +29,45 @@ export const JSON_TYPE = "application/json";
 export type Fields = Readonly<Record<string, unknown>>;
 
 /** Ends the parsing of a body from any depth. It is thrown only inside of `refused`, which catches it. */
-class Refusal extends Error {
+class BodyError extends Error {
   constructor(readonly problem: Problem) {
     super(problem.detail);
   }
 }
 
 /** The result of `parse`, or the problem that it has thrown. */
-export function refused<Parsed>(parse: () => Parsed): Parsed | Problem {
+export function catchRefusal<Parsed>(parse: () => Parsed): Parsed | Problem {
   try {
     return parse();
   } catch (error) {
-    if (error instanceof Refusal) return error.problem;
+    if (error instanceof BodyError) return error.problem;
     throw error;
   }
 }
 
-export function refuseWith(problem: Problem): Refusal {
-  return new Refusal(problem);
+export function refuseWith(problem: Problem): BodyError {
+  return new BodyError(problem);
 }
 
 /** The refusal of a mistake at `place`, which is empty for the body itself. */
-export function refusal(place: string, detail: string): Refusal {
-  return new Refusal(badRequest(`${place === "" ? "the body" : place}: ${detail}`));
+export function refusal(place: string, detail: string): BodyError {
+  return new BodyError(badRequest(`${place === "" ? "the body" : place}: ${detail}`));
 }
 
 /** The place of a field or an element of the value at `place`. */
-function member(place: string, name: string | number): string {
+function childPlace(place: string, name: string | number): string {
   if (typeof name === "string" && /^\w{1,40}$/.test(name)) return place === "" ? name : `${place}.${name}`;
   return `${place}[${typeof name === "number" ? name : quoted(name)}]`;
 }
 
 export function parsedJson(body: Uint8Array): unknown {
   const text = textOf(body);
-  if (text === undefined) throw new Refusal(badRequest("the body is not UTF-8"));
+  if (text === undefined) throw new BodyError(badRequest("the body is not UTF-8"));
   try {
     return parseSentJson(text);
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error;
-    throw new Refusal(badRequest("the body is not JSON"));
+    throw new BodyError(badRequest("the body is not JSON"));
   }
 }
 
@@ -168,7 +168,7 @@ export function opOf(kind: PostKind, json: unknown, place: string, limits: Limit
 function addOf(json: unknown, place: string): Add {
   const fields = fieldsOf(json, place);
   checkNames(place, fields, ["add"]);
-  return { kind: "add", by: integerOf(fields, "add", member(place, "add")) };
+  return { kind: "add", by: integerOf(fields, "add", childPlace(place, "add")) };
 }
 
 function integerOf(fields: Fields, name: string, place: string): number {
@@ -183,8 +183,8 @@ function editSetOf(json: unknown, place: string, limits: Limits): EditSet {
   const fields = fieldsOf(json, place);
   checkNames(place, fields, SET_FIELDS);
   if (fields.add === undefined && fields.remove === undefined) throw refusal(place, "takes add, remove or both");
-  const add = textsOf(fields.add, member(place, "add"), limits);
-  const remove = textsOf(fields.remove, member(place, "remove"), limits);
+  const add = textsOf(fields.add, childPlace(place, "add"), limits);
+  const remove = textsOf(fields.remove, childPlace(place, "remove"), limits);
   for (const [element, at] of remove) {
     if (add.has(element)) throw refusal(at, `${quoted(element)} is in add too`);
   }
@@ -201,9 +201,9 @@ function editMapOf(json: unknown, place: string, limits: Limits, level: number):
   if (Object.keys(fields).length === 0) throw refusal(place, `takes ${MAP_FIELDS.join(", ")}, one of them at least`);
   const sectionOf = new Map<string, string>();
   const eachOf = <Change>(section: string, changeOf: (members: Fields, name: string, place: string) => Change) => {
-    const members = fields[section] === undefined ? {} : fieldsOf(fields[section], member(place, section));
+    const members = fields[section] === undefined ? {} : fieldsOf(fields[section], childPlace(place, section));
     return Object.keys(members).map((name): readonly [string, Change] => {
-      const at = member(member(place, section), name);
+      const at = childPlace(childPlace(place, section), name);
       checkText(name, at, limits);
       checkChangedOnce(sectionOf, name, section, at);
       return [name, changeOf(members, name, at)];
@@ -214,7 +214,7 @@ function editMapOf(json: unknown, place: string, limits: Limits, level: number):
     counters: eachOf("counters", (members, name, at): Add => ({ kind: "add", by: integerOf(members, name, at) })),
     sets: eachOf("sets", (members, name, at) => editSetOf(members[name], at, limits)),
     maps: eachOf("maps", (members, name, at) => editMapOf(members[name], at, limits, level + 1)),
-    remove: textsOf(fields.remove, member(place, "remove"), limits),
+    remove: textsOf(fields.remove, childPlace(place, "remove"), limits),
   };
   for (const [name, at] of edit.remove) checkChangedOnce(sectionOf, name, "remove", at);
   return { kind: "edit-map", ...edit, remove: [...edit.remove.keys()] };
@@ -233,7 +233,7 @@ function textsOf(list: unknown, place: string, limits: Limits): ReadonlyMap<stri
   if (list === undefined) return texts;
   if (!Array.isArray(list)) throw refusal(place, "takes a list of texts");
   for (const [index, text] of list.entries()) {
-    const at = member(place, index);
+    const at = childPlace(place, index);
     if (typeof text !== "string") throw refusal(at, "takes a text");
     checkText(text, at, limits);
     texts.set(text, at);
@@ -263,7 +263,7 @@ function checkJson(parent: object, name: string, place: string, level: number): 
   if (level >= JSON_LEVELS_MAX) throw tooDeep(place);
   const isList = Array.isArray(value);
   for (const inner of Object.keys(value)) {
-    checkJson(value, inner, member(place, isList ? Number(inner) : inner), level + 1);
+    checkJson(value, inner, childPlace(place, isList ? Number(inner) : inner), level + 1);
   }
 }
 
@@ -286,7 +286,7 @@ function tooDeep(place: string): Error {
 const JSON_LEVELS_MAX = 32;
 
 /** An acknowledged write. */
-export type Written = Extract<WriteOutcome, { ok: true }>;
+export type AcknowledgedWrite = Extract<WriteOutcome, { ok: true }>;
 
 /** The answers for a key without a value, such as an emptied set. A GET of it is 404. */
 const EMPTY: Readonly<Record<PostKind, Uint8Array>> = {
@@ -296,7 +296,7 @@ const EMPTY: Readonly<Record<PostKind, Uint8Array>> = {
 };
 
 /** The JSON object whose `value` is the new value of the key. */
-export function changedValue(kind: PostKind, { view }: Written): Uint8Array {
+export function changedValue(kind: PostKind, { view }: AcknowledgedWrite): Uint8Array {
   return view?.contents[0]?.value ?? EMPTY[kind];
 }
 
@@ -304,7 +304,7 @@ export function changedValue(kind: PostKind, { view }: Written): Uint8Array {
  * The answer to a POST: the new value, and `context` as in Murmur-Context. Nothing is parsed, because a set may have
  * 100,000 elements.
  */
-export function changedBody(kind: PostKind, outcome: Written, context: string): Uint8Array {
+export function changedBody(kind: PostKind, outcome: AcknowledgedWrite, context: string): Uint8Array {
   const value = changedValue(kind, outcome);
   assert(value.at(-1) === CLOSING_BRACE, "a counter, a set and a map are shown as a JSON object");
   return Buffer.concat([value.subarray(0, -1), Buffer.from(`,"context":"${context}"}`)]);

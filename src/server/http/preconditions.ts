@@ -15,15 +15,15 @@ import { badRequest, Problem } from "./problem.js";
 /** The status that a read has in place of 200: 304 or 412; undefined if its preconditions hold. */
 export function unmetStatus(headers: IncomingHttpHeaders, etag: string): 304 | 412 | undefined {
   const { "if-match": match, "if-none-match": noneMatch } = headers;
-  if (match !== undefined && !names(match, etag, true)) return 412;
-  return noneMatch !== undefined && names(noneMatch, etag, false) ? 304 : undefined;
+  if (match !== undefined && !matchesEtag(match, etag, true)) return 412;
+  return noneMatch !== undefined && matchesEtag(noneMatch, etag, false) ? 304 : undefined;
 }
 
 /**
  * Whether such a header, which has a list or `*`, names this ETag. In the strong comparison, two answers are equal only
  * if they are the same byte for byte. A weak tag does not promise that, so it equals none.
  */
-function names(header: string, etag: string, isStrong: boolean): boolean {
+function matchesEtag(header: string, etag: string, isStrong: boolean): boolean {
   if (header.trim() === "*") return true;
   if (isStrong) return !etag.startsWith("W/") && tagsOf(header).includes(etag);
   return tagsOf(header).map(opaqueOf).includes(opaqueOf(etag));

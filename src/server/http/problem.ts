@@ -96,7 +96,7 @@ export function badRequest(detail: string): Problem {
 }
 
 /** The problem of a request that exceeds `limits`. */
-export function beyond(code: ProblemCode, detail: string, limits: Partial<Limits>): Problem {
+export function limitProblem(code: ProblemCode, detail: string, limits: Partial<Limits>): Problem {
   return new Problem(code, detail, [], undefined, limits);
 }
 

@@ -11,7 +11,7 @@ import { utf8 } from "../../util/bytes.js";
 import { nearestName, parseDurationMs } from "../../util/text.js";
 import { decodedQueryText } from "./address.js";
 import { ONLY_AGREED } from "./preconditions.js";
-import { badRequest, beyond, Problem } from "./problem.js";
+import { badRequest, limitProblem, Problem } from "./problem.js";
 
 function isOfRange(operation: string): boolean {
   return operation === "range" || operation === "range-delete";
@@ -282,7 +282,7 @@ export function timeoutMsOf(text: string, { requestDeadlineMsMax }: Limits): num
   const timeoutMs = parseDurationMs(text);
   if (!timeoutMs) return badRequest(`timeout takes a duration such as 500ms or 2s, not ${quoted(text)}`);
   if (timeoutMs <= requestDeadlineMsMax) return timeoutMs;
-  return beyond("bad-request", `timeout is at most ${requestDeadlineMsMax}ms (requestDeadlineMsMax)`, {
+  return limitProblem("bad-request", `timeout is at most ${requestDeadlineMsMax}ms (requestDeadlineMsMax)`, {
     requestDeadlineMsMax,
   });
 }
@@ -353,7 +353,7 @@ function takeCount(
   const count = Number(value);
   const countMax = limits[name];
   if (!Number.isInteger(count) || count < 1 || count > countMax || String(count) !== value) {
-    return beyond("bad-request", `limit takes a number from 1 to ${countMax}, not ${quoted(value)}`, {
+    return limitProblem("bad-request", `limit takes a number from 1 to ${countMax}, not ${quoted(value)}`, {
       [name]: countMax,
     });
   }

@@ -77,7 +77,7 @@ export interface Mergers {
 }
 
 /** The outcome of a read. `isMerged`: a merge function made its value from siblings. */
-export type Answered = ReadOutcome & { readonly isMerged?: boolean };
+export type MergedOutcome = ReadOutcome & { readonly isMerged?: boolean };
 
 /**
  * Lets the bucket's merge function make one value of siblings. `done` is called once, with the same outcome if it did
@@ -90,7 +90,7 @@ export function mergeSiblings(
   mergers: Mergers,
   { bucket, key }: Pick<Address, "bucket" | "key">,
   outcome: ReadOutcome,
-  done: (answered: Answered) => void,
+  done: (answered: MergedOutcome) => void,
 ): void {
   if (!outcome.ok || outcome.view.contents.length < 2) return done(outcome);
   const { contents, context } = outcome.view;
@@ -107,9 +107,9 @@ export function mergeReads(
   { mergers, limits }: Pick<Edge, "mergers" | "limits">,
   requests: readonly ReadRequest[],
   outcomes: readonly ReadOutcome[],
-  done: (answered: readonly Answered[]) => void,
+  done: (answered: readonly MergedOutcome[]) => void,
 ): void {
-  const answered: Answered[] = [...outcomes];
+  const answered: MergedOutcome[] = [...outcomes];
   let bytes = outcomes.reduce((sum, outcome) => sum + bytesOf(outcome), 0);
   let pending = outcomes.length;
   if (pending === 0) return done(answered);

@@ -4,7 +4,7 @@
  */
 import { DEFAULT_LIMITS } from "../../core/config/limits.js";
 import { type MissingCopies, missingCopiesText } from "../../core/ring/missing-copies.js";
-import type { ClusterStatus, RingStatus } from "./node-api.js";
+import type { ClusterStatus, RingStatus } from "./reports/reports.js";
 
 type Troubles =
   | "phase"

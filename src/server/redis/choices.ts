@@ -4,7 +4,7 @@
  * Many clients do not look at the answer to SELECT, and go on. Their commands would then work on the keys of another
  * database, or at another level than the program has asked for. So no key is touched until the same choice has succeeded.
  */
-import { EarlyDatabase } from "./keyspace.js";
+import { DatabaseNotReady } from "./keyspace.js";
 import { type Refusal, unsupported } from "./reply.js";
 
 /** Whether a command chooses how later commands run. MURMUR.LEVEL without arguments only asks. */
@@ -24,8 +24,8 @@ export class RefusedChoices {
   }
 
   /** Whether a SELECT was refused only because a member of the cluster did not know its database yet. */
-  get isEarly(): boolean {
-    return this.refused.get("SELECT") instanceof EarlyDatabase;
+  get awaitsDatabase(): boolean {
+    return this.refused.get("SELECT") instanceof DatabaseNotReady;
   }
 
   /** Why no key may be touched; undefined: keys may be used. */

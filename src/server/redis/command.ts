@@ -4,41 +4,41 @@
  * A command on keys only plans: it checks its arguments, and says what to do with each key. key-queue.ts does that, so
  * the same row serves merged and agreed buckets, pipelines and transactions.
  */
-import type { Draft, Later } from "./draft.js";
+import type { DeferredReply, Draft } from "./draft.js";
 import type { Levels } from "./levels.js";
+import { FailureRefusal } from "./node-requests.js";
 import { checkReplyBytes, Refusal, type Reply, sizeOf } from "./reply.js";
 import type { Session } from "./session.js";
-import { StoreRefusal } from "./store.js";
 
 /** How a command uses its key. */
-export interface Use {
+export interface KeyUse {
   /** It needs the value before it can answer or edit. */
-  readonly looks: boolean;
+  readonly readsValue: boolean;
   /** Not even the answer depends on the value, so a register need not be read. */
   readonly isBlind?: true;
   /** The roles that a token needs. */
-  readonly reads: boolean;
+  readonly needsReadRole: boolean;
   readonly writes: boolean;
   /** `merges`: buckets of the type `redis`, or agreed ones. `agreement`: it would lose concurrent writes in any other. */
   readonly needs?: "merges" | "agreement";
 }
 
-export const READS: Use = { looks: true, reads: true, writes: false };
+export const READS: KeyUse = { readsValue: true, needsReadRole: true, writes: false };
 /** Changes the key as a whole, or its expiry. */
-export const REPLACES: Use = { looks: false, reads: false, writes: true };
+export const REPLACES: KeyUse = { readsValue: false, needsReadRole: false, writes: true };
 /** The same, and nothing depends on what the key had. */
-export const OVERWRITES: Use = { ...REPLACES, isBlind: true };
+export const OVERWRITES: KeyUse = { ...REPLACES, isBlind: true };
 /** Changes a part of the key. */
-export const EDITS: Use = { ...REPLACES, needs: "merges" };
+export const EDITS: KeyUse = { ...REPLACES, needs: "merges" };
 /** Changes the key depending on what it has. */
-export const DECIDES: Use = { looks: true, reads: true, writes: true, needs: "agreement" };
+export const DECIDES: KeyUse = { readsValue: true, needsReadRole: true, writes: true, needs: "agreement" };
 
-export type Work = (draft: Draft) => Later;
+export type StepWork = (draft: Draft) => DeferredReply;
 
 export interface Step {
   readonly key: string;
-  readonly use: Use;
-  readonly work: Work;
+  readonly use: KeyUse;
+  readonly work: StepWork;
   /** The size of its own value, where a command has several. */
   readonly bytes?: number;
 }
@@ -103,7 +103,7 @@ export function laneOf({ command, args }: Call): Lane {
 }
 
 /** The same steps, but reads are refused once the replies are too large together: all are in memory until the last. */
-export function bounded(steps: readonly Step[]): readonly Step[] {
+export function withReplyLimit(steps: readonly Step[]): readonly Step[] {
   if (steps.length === 1) return steps;
   let bytes = 0;
   return steps.map((step) => ({
@@ -118,11 +118,11 @@ export function bounded(steps: readonly Step[]): readonly Step[] {
 }
 
 /** The reply of a command from those of its steps. */
-export function joined({ steps, join }: Plan, replies: readonly Reply[]): Reply {
+export function joinReplies({ steps, join }: Plan, replies: readonly Reply[]): Reply {
   const refusals = replies.filter((reply) => reply instanceof Refusal);
   const [first] = refusals;
   if (first === undefined) return join === undefined ? (replies[0] as Reply) : join(replies);
-  const mayHaveApplied = (each: Refusal) => each instanceof StoreRefusal && each.failure.mayHaveApplied;
+  const mayHaveApplied = (each: Refusal) => each instanceof FailureRefusal && each.failure.mayHaveApplied;
   const isPartly = steps.length > 1 && (refusals.length < steps.length || refusals.some(mayHaveApplied));
   if (!isPartly || !steps[0]?.use.writes) return first;
   return new Refusal(
@@ -131,7 +131,7 @@ export function joined({ steps, join }: Plan, replies: readonly Reply[]): Reply 
 }
 
 /** A command on one key, its first argument. `prepare` checks the others. */
-export function onKey(arity: number, use: Use, prepare: (args: Args, name: string) => Work): KeyCommand {
+export function onKey(arity: number, use: KeyUse, prepare: (args: Args, name: string) => StepWork): KeyCommand {
   return { arity, plan: ([key, ...args], name) => ({ steps: [{ key, use, work: prepare(args as never, name) }] }) };
 }
 
@@ -141,6 +141,6 @@ export function reading(arity: number, read: (draft: Draft, args: Args) => Reply
 }
 
 /** A command whose arguments are all keys. */
-export function onEachKey(use: Use, work: Work, join: NonNullable<Plan["join"]>): KeyCommand {
+export function onEachKey(use: KeyUse, work: StepWork, join: NonNullable<Plan["join"]>): KeyCommand {
   return { arity: -2, plan: (keys) => ({ steps: keys.map((key) => ({ key, use, work })), join }) };
 }

@@ -5,14 +5,14 @@
  * connection is not ended while a command that has begun lacks its reply, unless its client reads too slowly.
  */
 import type { Socket } from "node:net";
-import type { Gate } from "../http/server/guest.js";
+import type { SharedServices } from "../http/server/extra-protocol.js";
 import { type Call, type Lane, laneOf } from "./command.js";
 import { Parser } from "./parser.js";
-import { caught, encodeReply, Refusal, type Reply, refusalWith } from "./reply.js";
+import { asRefusal, encodeReply, Refusal, type Reply, refusalWith } from "./reply.js";
 import { type RedisNode, Session } from "./session.js";
 
 /** Commands of one connection whose replies have not left yet. Further ones wait in the socket. */
-const DUE_MAX = 256;
+const PENDING_REPLIES_MAX = 256;
 /**
  * No command begins while the client has more than this to read. It is much, because some clients read nothing before
  * they have sent their whole pipeline.
@@ -27,7 +27,7 @@ const RETRY_MS = 10;
 const OTHER_WORK: ReadonlySet<string> = new Set(["PUBLISH", "SCAN", "EXEC"]);
 const OVERLOADED = new Refusal("TRYAGAIN this node is overloaded and did nothing");
 
-interface Due {
+interface PendingReply {
   /** The encoded reply; undefined while its command is under way. */
   text: string | undefined;
 }
@@ -35,7 +35,7 @@ interface Due {
 export class Connection {
   private readonly parser = new Parser();
   private readonly session: Session;
-  private readonly due: Due[] = [];
+  private readonly pendingReplies: PendingReply[] = [];
   /** A command that waits for those before it. */
   private next: Call | undefined;
   private underWay = 0;
@@ -46,19 +46,19 @@ export class Connection {
   private isScheduled = false;
   private refusedSinceMs: number | undefined;
   private retry: NodeJS.Timeout | undefined;
-  private readonly line: RedisNode["line"];
+  private readonly admissionQueue: RedisNode["admissionQueue"];
   private readonly wake = (): void => this.schedule();
-  /** The bytes of messages in `due`. */
+  /** The bytes of messages in `pendingReplies`. */
   private pushedBytes = 0;
 
   constructor(
     readonly socket: Socket,
-    private readonly gate: Gate,
+    private readonly services: SharedServices,
     node: RedisNode,
     id: number,
   ) {
     this.session = new Session(node, this, id);
-    this.line = node.line;
+    this.admissionQueue = node.admissionQueue;
     socket.setNoDelay(true).setTimeout(0).setKeepAlive(true, KEEP_ALIVE_MS);
     socket.on("data", (chunk: Buffer) => this.onData(chunk));
     socket.on("error", () => {});
@@ -67,7 +67,10 @@ export class Connection {
     // Without an end or an error it was this node that cut the connection, and the client will send the rest again.
     socket.on("close", (hadError) => (hadError || this.hasEnded ? this.onEnd() : this.leave()));
     // Connections are limited, and stay however idle they are. So strangers must not keep one.
-    const timer = setTimeout(() => this.session.refusalOf("token") && this.leave(), gate.edge.limits.headersDeadlineMs);
+    const timer = setTimeout(
+      () => this.session.refusalOf("token") && this.leave(),
+      services.edge.limits.headersDeadlineMs,
+    );
     socket.once("close", () => clearTimeout(timer));
   }
 
@@ -99,7 +102,7 @@ export class Connection {
 
   /** A subscriber that does not read loses its connection, as in Redis, and so learns that it has missed messages. */
   push(message: Reply): void {
-    const { meter, limits } = this.gate.edge;
+    const { meter, limits } = this.services.edge;
     if (this.isLeaving) return;
     if (this.writableLength + this.pushedBytes > limits.subscriberBytesPendingMax) {
       meter.count("murmur_answers_cut_total");
@@ -108,7 +111,7 @@ export class Connection {
     }
     const text = encodeReply(message, this.session.protocol);
     this.pushedBytes += text.length;
-    this.due.push({ text });
+    this.pendingReplies.push({ text });
     this.schedule();
   }
 
@@ -133,14 +136,16 @@ export class Connection {
       }
     } while (this.send() && !isStarved);
     // A connection that may not begin a command must not hold up those behind it.
-    if (!this.mayBegin()) this.leaveLine();
-    if (this.due.length === 0 && (this.isLeaving || (this.hasEnded && isStarved))) this.end();
+    if (!this.mayBegin()) this.leaveQueue();
+    if (this.pendingReplies.length === 0 && (this.isLeaving || (this.hasEnded && isStarved))) this.end();
     else if (!isStarved && this.parser.unreadBytes > UNBEGUN_BYTES_MAX) socket.pause();
     else if (socket.isPaused()) socket.resume();
   }
 
   private mayBegin(): boolean {
-    return !this.isLeaving && this.due.length < DUE_MAX && this.writableLength <= UNREAD_BYTES_MAX;
+    return (
+      !this.isLeaving && this.pendingReplies.length < PENDING_REPLIES_MAX && this.writableLength <= UNREAD_BYTES_MAX
+    );
   }
 
   private beginNext(): "begun" | "waits" | "starved" {
@@ -157,9 +162,9 @@ export class Connection {
     // A pipeline is slowed down, not refused in parts.
     if (refusal !== undefined && (this.underWay > 0 || this.triesAgain(call))) return "waits";
     this.next = undefined;
-    this.leaveLine();
+    this.leaveQueue();
     if (refusal !== undefined) {
-      this.gate.edge.meter.count("murmur_shed_total", { work: workOf(call), from: "client" });
+      this.services.edge.meter.count("murmur_shed_total", { work: requestKindOf(call), from: "client" });
       if (call.name === "EXEC") this.session.abortTransaction(refusal);
       return this.answer(refusal);
     }
@@ -179,18 +184,18 @@ export class Connection {
       return request && this.session.prepare(request);
     } catch (thrown) {
       this.isLeaving = true;
-      return caught(thrown);
+      return asRefusal(thrown);
     }
   }
 
   /** Admission control, which all clients of the node share. Unless it refuses, `exit` must follow. */
   private enter(call: Call): Refusal | undefined {
-    const { edge, admission } = this.gate;
+    const { edge, admission } = this.services;
     // Without a line, a pipeline would take again all room that it frees, and other connections would get none.
-    if ((this.firstInLine() ?? this.wake) !== this.wake) return OVERLOADED;
+    if ((this.firstInQueue() ?? this.wake) !== this.wake) return OVERLOADED;
     const problem = edge.enter(call.bytes);
     if (problem !== undefined) return refusalWith("TRYAGAIN", problem.detail);
-    if (admission.enter(workOf(call))) return undefined;
+    if (admission.enter(requestKindOf(call))) return undefined;
     edge.leave(call.bytes);
     return OVERLOADED;
   }
@@ -198,40 +203,40 @@ export class Connection {
   /** Few clients repeat a refused command, so it waits for room as long as a request may take. */
   private triesAgain(call: Call): boolean {
     this.refusedSinceMs ??= performance.now();
-    if (performance.now() - this.refusedSinceMs > this.gate.edge.limits.requestDeadlineMs) return false;
+    if (performance.now() - this.refusedSinceMs > this.services.edge.limits.requestDeadlineMs) return false;
     // A listing needs more room than others, and would hold up those behind it.
-    if (workOf(call) !== "many") this.line.add(this.wake);
+    if (requestKindOf(call) !== "many") this.admissionQueue.add(this.wake);
     // Room that requests over HTTP free wakes nobody.
     clearTimeout(this.retry);
     this.retry = setTimeout(this.wake, RETRY_MS);
     return true;
   }
 
-  private firstInLine(): (() => void) | undefined {
-    return this.line.size === 0 ? undefined : this.line.values().next().value;
+  private firstInQueue(): (() => void) | undefined {
+    return this.admissionQueue.size === 0 ? undefined : this.admissionQueue.values().next().value;
   }
 
-  private leaveLine(): void {
+  private leaveQueue(): void {
     this.refusedSinceMs = undefined;
-    if (this.line.delete(this.wake)) this.firstInLine()?.();
+    if (this.admissionQueue.delete(this.wake)) this.firstInQueue()?.();
   }
 
   private exit({ bytes }: Call): void {
-    this.gate.edge.leave(bytes);
-    this.gate.admission.leave();
-    this.firstInLine()?.();
+    this.services.edge.leave(bytes);
+    this.services.admission.leave();
+    this.firstInQueue()?.();
   }
 
   private answer(reply: Reply): "begun" {
-    this.due.push({ text: this.encoded(reply) });
+    this.pendingReplies.push({ text: this.encoded(reply) });
     return "begun";
   }
 
   private async answerLater(reply: Promise<Reply>, admitted: Call | undefined): Promise<void> {
-    const due: Due = { text: undefined };
-    this.due.push(due);
+    const pending: PendingReply = { text: undefined };
+    this.pendingReplies.push(pending);
     this.underWay++;
-    due.text = this.encoded(await reply);
+    pending.text = this.encoded(await reply);
     this.underWay--;
     if (admitted !== undefined) this.exit(admitted);
     this.schedule();
@@ -242,24 +247,24 @@ export class Connection {
     try {
       return encodeReply(reply, protocol);
     } catch (thrown) {
-      return encodeReply(caught(thrown), protocol);
+      return encodeReply(asRefusal(thrown), protocol);
     }
   }
 
   /** Writes the first replies, as far as they are known. False: there was none. */
   private send(): boolean {
-    const { due, socket } = this;
+    const { pendingReplies, socket } = this;
     let [ready, count] = ["", 0];
-    for (const { text } of due) {
+    for (const { text } of pendingReplies) {
       if (text === undefined || this.writableLength + ready.length > UNREAD_BYTES_MAX) break;
       ready += text;
       count++;
     }
-    due.splice(0, count);
-    this.pushedBytes = due.length === 0 ? 0 : Math.max(0, this.pushedBytes - ready.length);
+    pendingReplies.splice(0, count);
+    this.pushedBytes = pendingReplies.length === 0 ? 0 : Math.max(0, this.pushedBytes - ready.length);
     if (count === 0 || !socket.writable) return count > 0;
     socket.write(ready, "latin1");
-    this.gate.edge.backPressure.add(this);
+    this.services.edge.backPressure.add(this);
     return true;
   }
 
@@ -270,11 +275,11 @@ export class Connection {
     this.session.end();
     if (socket.writableEnded || socket.destroyed) return;
     socket.resume().end();
-    const timer = setTimeout(() => socket.destroy(), this.gate.edge.limits.lingerMsMax);
+    const timer = setTimeout(() => socket.destroy(), this.services.edge.limits.lingerMsMax);
     socket.once("close", () => clearTimeout(timer));
   }
 }
 
-function workOf({ name }: Call): "write" | "many" {
+function requestKindOf({ name }: Call): "write" | "many" {
   return name === "SCAN" ? "many" : "write";
 }

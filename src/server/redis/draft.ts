@@ -17,7 +17,7 @@ const WRONG_TYPE = new Refusal("WRONGTYPE Operation against a key holding the wr
 const NO_ENTRIES: ReadonlyMap<string, string> = new Map();
 
 /** A reply, or one that is known when the edits are stored. */
-export type Later = Reply | (() => Reply);
+export type DeferredReply = Reply | (() => Reply);
 
 export class Draft implements Editable {
   readonly edits: AnyEdit[] = [];
@@ -60,7 +60,7 @@ export class Draft implements Editable {
   }
 
   /** As `edit`, for one that looks at the value. */
-  lookAndEdit(edit: DependentEdit, toReply: (text: string | undefined) => Reply): Later {
+  lookAndEdit(edit: DependentEdit, toReply: (text: string | undefined) => Reply): DeferredReply {
     const { plain, answer } = resolveEdit(this.value, edit);
     if (this.ownerLooks) {
       if (plain === undefined) this.needless++;

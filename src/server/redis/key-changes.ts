@@ -14,10 +14,10 @@ import { withRepeats } from "../../core/crdt/redis-dependent-edits.js";
 import { contentOf, jsonOf, stringValue, unlessExpired, type Value, valueIn } from "../../core/crdt/redis-value.js";
 import type { Edge } from "../http/server/edge.js";
 import type { Step } from "./command.js";
-import { Draft, type Later } from "./draft.js";
+import { type DeferredReply, Draft } from "./draft.js";
 import type { Target } from "./keyspace.js";
-import { caught, Refusal, type Reply } from "./reply.js";
-import { type Store, StoreRefusal } from "./store.js";
+import { FailureRefusal, type NodeRequests } from "./node-requests.js";
+import { asRefusal, Refusal, type Reply } from "./reply.js";
 
 /** The steps of a command or a transaction on one key. */
 export interface Job {
@@ -38,8 +38,8 @@ const PAUSE_MS = 2;
 
 export class KeyChanges {
   constructor(
-    private readonly store: Store,
-    private readonly edge: Pick<Edge, "limits" | "wallMs" | "store">,
+    private readonly requests: NodeRequests,
+    private readonly edge: Pick<Edge, "limits" | "wallMs" | "node">,
   ) {}
 
   /** For each job the replies of its steps; undefined: its watched key has changed. All jobs have the same levels. */
@@ -47,17 +47,17 @@ export class KeyChanges {
     const { read, write } = jobs[0] as Job;
     const untilMs = performance.now() + this.edge.limits.requestDeadlineMs;
     for (let tries = 1; ; tries++) {
-      const view = read === undefined ? UNREAD : await this.store.read(target, read);
+      const view = read === undefined ? UNREAD : await this.requests.read(target, read);
       const draft = this.draftOf(target, view);
       const replies = jobs.map(({ steps, watched }) => {
         const hasChanged = watched !== undefined && (draft.changes.length > 0 || watched !== versionIn(view, draft));
-        return hasChanged ? undefined : steps.map((step) => take(step, draft));
+        return hasChanged ? undefined : steps.map((step) => runStep(step, draft));
       });
       try {
         if (write !== undefined && draft.needsWrite) await this.save(target, write, draft, view);
         return replies.map((later) => later?.map((reply) => (typeof reply === "function" ? reply() : reply)));
       } catch (thrown) {
-        if (!(thrown instanceof StoreRefusal && thrown.failure.kind === "unmet")) throw thrown;
+        if (!(thrown instanceof FailureRefusal && thrown.failure.kind === "unmet")) throw thrown;
         if (performance.now() > untilMs) throw new Refusal("TRYAGAIN others changed this key all the time");
         await new Promise((resolve) => setTimeout(resolve, Math.random() * PAUSE_MS * Math.min(tries, 8)));
       }
@@ -66,7 +66,7 @@ export class KeyChanges {
 
   /** For WATCH, of an agreed key. */
   async versionOf(target: Target): Promise<string> {
-    const view = await this.store.read(target, "QUORUM");
+    const view = await this.requests.read(target, "QUORUM");
     return versionIn(view, this.draftOf(target, view));
   }
 
@@ -76,7 +76,7 @@ export class KeyChanges {
     if (content !== undefined && value === undefined) {
       throw new Refusal(`WRONGTYPE this key was written over HTTP, and is no valid ${content.contentType}`);
     }
-    const ownerLooks = kind === "redis" && this.edge.store.redisPeers.knowLookingEdits();
+    const ownerLooks = kind === "redis" && this.edge.node.redisPeers.knowLookingEdits();
     return new Draft(unlessExpired(value, nowMs), nowMs, this.edge.limits.valueBytesMax, ownerLooks);
   }
 
@@ -96,7 +96,7 @@ export class KeyChanges {
       isPlain && last?.kind === "set"
         ? put(contentOf(stringValue(last.text, last.expiresAtMs)))
         : { kind: "edit-redis", nowMs, edits };
-    const { answers = draft.answers } = await this.store.write(target, level, { op, context: EMPTY_CONTEXT });
+    const { answers = draft.answers } = await this.requests.write(target, level, { op, context: EMPTY_CONTEXT });
     if (answers.length !== edits.length) throw new Refusal("INCOMPLETE an owner has answered other edits than these");
     draft.answers = withRepeats(edits, answers);
   }
@@ -108,11 +108,11 @@ export class KeyChanges {
     const op = value === undefined ? DELETE : put(isPlain(value) ? contentOf(value) : jsonOf(value));
     if (op.kind === "put" && op.value.length > valueBytesMax) {
       const detail = `the key would have ${op.value.length} bytes; an agreed one has at most ${valueBytesMax} (valueBytesMax)`;
-      throw new StoreRefusal(failureBeforeSending("too-large", level, detail));
+      throw new FailureRefusal(failureBeforeSending("too-large", level, detail));
     }
     const version = contents.length === 0 ? undefined : lastStampOf(context);
     const condition = version === undefined ? ABSENT : { kind: "versions" as const, versions: [version] };
-    return this.store.write(target, level, { op, context, condition });
+    return this.requests.write(target, level, { op, context, condition });
   }
 
   private saveRegister(target: Target, level: Level, draft: Draft, view: View): Promise<unknown> | undefined {
@@ -124,14 +124,14 @@ export class KeyChanges {
     // A delete is written even if nothing was found: the read may have missed a value.
     const isReplaced = draft.edits.some(({ kind }) => kind === "delete") || changes.some(({ kind }) => kind === "set");
     if (isReplaced) {
-      if (value === undefined) return this.store.write(target, level, { op: DELETE, context });
+      if (value === undefined) return this.requests.write(target, level, { op: DELETE, context });
       const { ttlMs } = target.settings;
       const expiresAtMs = value.expiresAtMs ?? (ttlMs === undefined ? undefined : nowMs + ttlMs);
-      return this.store.write(target, level, { op: put({ ...contentOf(value), expiresAtMs }), context });
+      return this.requests.write(target, level, { op: put({ ...contentOf(value), expiresAtMs }), context });
     }
     if (content === undefined || changes.length === 0) return undefined;
     const op = value === undefined ? DELETE : put({ ...content, expiresAtMs: value.expiresAtMs });
-    return this.store.write(target, level, { op, context, stampUs: highestTimeUs(context) + 1 });
+    return this.requests.write(target, level, { op, context, stampUs: highestTimeUs(context) + 1 });
   }
 }
 
@@ -142,11 +142,11 @@ function put({ contentType, value, expiresAtMs }: Content): Op {
   return { kind: "put", contentType, value, expiresAtMs };
 }
 
-function take({ work }: Step, draft: Draft): Later {
+function runStep({ work }: Step, draft: Draft): DeferredReply {
   try {
     return work(draft);
   } catch (thrown) {
-    return caught(thrown);
+    return asRefusal(thrown);
   }
 }
 

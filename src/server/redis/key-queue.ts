@@ -6,8 +6,8 @@ import type { Limits } from "../../core/config/limits.js";
 import { TransientMap } from "../../util/transient-map.js";
 import type { Job, KeyChanges } from "./key-changes.js";
 import type { Target } from "./keyspace.js";
-import { caught, type Refusal, type Reply } from "./reply.js";
-import { StoreRefusal } from "./store.js";
+import { FailureRefusal } from "./node-requests.js";
+import { asRefusal, type Refusal, type Reply } from "./reply.js";
 
 interface Waiting {
   readonly job: Job;
@@ -71,8 +71,8 @@ export class KeyQueue {
       const replies = await this.changes.make(target, jobs);
       for (const [index, { resolve }] of together.entries()) resolve(replies[index]);
     } catch (thrown) {
-      const refusal = caught(thrown);
-      const isTooLarge = refusal instanceof StoreRefusal && refusal.failure.kind === "too-large";
+      const refusal = asRefusal(thrown);
+      const isTooLarge = refusal instanceof FailureRefusal && refusal.failure.kind === "too-large";
       // No command is refused for the size of the others.
       if (isTooLarge && together.length > 1) for (const waiting of together) await this.run(target, [waiting]);
       else for (const { reject } of together) reject(refusal);

@@ -10,7 +10,7 @@ import { bytesToMapKey, textOf } from "../../util/bytes.js";
 import { DATABASES, parseStoredName, storedName } from "../../util/redis-keys.js";
 import type { Edge } from "../http/server/edge.js";
 import { integer } from "./arguments.js";
-import type { Use } from "./command.js";
+import type { KeyUse } from "./command.js";
 import { Refusal, refusalWith, UNSUPPORTED, unsupported } from "./reply.js";
 
 /** The buckets that can hold such keys: of the type `redis`, agreed registers, and others, which have strings only. */
@@ -32,14 +32,14 @@ export function isSameTarget(a: Target, b: Target): boolean {
 const NO_DATABASE = "ERR DB index is out of range";
 
 /** The refusal of a database that will be there when all members of the cluster are upgraded. */
-export class EarlyDatabase extends Refusal {}
+export class DatabaseNotReady extends Refusal {}
 
 export class Keyspace {
   readonly isMultiOrdered: boolean;
   /** With prefixes as binary strings. The first one that matches counts. */
   private readonly rules: readonly RedisRule[];
 
-  constructor(private readonly edge: Pick<Edge, "config" | "limits" | "bucket" | "unknownBucket" | "store">) {
+  constructor(private readonly edge: Pick<Edge, "config" | "limits" | "bucket" | "unknownBucket" | "node">) {
     const { rules = [], isMultiOrdered = false } = edge.config.redis ?? {};
     this.isMultiOrdered = isMultiOrdered;
     const defaults = Array.from({ length: DATABASES }, (_, db) => ({ db, prefix: "", bucket: REDIS_BUCKET }));
@@ -48,7 +48,7 @@ export class Keyspace {
 
   /** Whether the databases that no rule names can be used. */
   get hasAllDatabases(): boolean {
-    return this.edge.store.redisPeers.keysRefusal() === undefined;
+    return this.edge.node.redisPeers.keysRefusal() === undefined;
   }
 
   /** The database that SELECT names so. Throws a refusal with Redis' own words, which clients know, if there is none. */
@@ -56,8 +56,8 @@ export class Keyspace {
     const db = integer(text);
     const first = this.rules.find((rule) => rule.db === db);
     if (first === undefined) throw new Refusal(NO_DATABASE);
-    const tooEarly = markOf(db, first.bucket) === 0 ? undefined : this.edge.store.redisPeers.keysRefusal();
-    if (tooEarly !== undefined) throw new EarlyDatabase(`${NO_DATABASE}: ${entryNameOf(tooEarly)}`);
+    const tooEarly = markOf(db, first.bucket) === 0 ? undefined : this.edge.node.redisPeers.keysRefusal();
+    if (tooEarly !== undefined) throw new DatabaseNotReady(`${NO_DATABASE}: ${entryNameOf(tooEarly)}`);
     return db;
   }
 
@@ -100,7 +100,7 @@ export class Keyspace {
   }
 
   /** Throws a refusal if `command` cannot use the key so. */
-  target(db: number, name: string, { needs }: Use, command: string): Target {
+  target(db: number, name: string, { needs }: KeyUse, command: string): Target {
     const { keyBytesMax } = this.edge.limits;
     if (name.length === 0 || name.length > keyBytesMax) {
       throw unsupported(`the name of a key is 1 to ${keyBytesMax} bytes (keyBytesMax)`);
@@ -109,7 +109,7 @@ export class Keyspace {
     if (bucket === undefined) throw unsupported(`no rule of redis in cluster.yaml has this key of database ${db}`);
     const stored = storedName(markOf(db, bucket), name);
     const key = bytesOfText(stored);
-    const tooEarly = this.edge.store.redisPeers.keysRefusal();
+    const tooEarly = this.edge.node.redisPeers.keysRefusal();
     if (tooEarly !== undefined && !isUtf8(key)) throw refusalWith(UNSUPPORTED, tooEarly);
     const kind = this.kindOf(bucket);
     if (needs === "agreement" && kind !== "agreed") {

@@ -13,7 +13,7 @@ export interface Levels {
   readonly write: Level | undefined;
 }
 
-export const BUCKETS_LEVELS: Levels = { read: undefined, write: undefined };
+export const DEFAULT_LEVELS: Levels = { read: undefined, write: undefined };
 
 /** `levels` as the first words change them, and the words after those. */
 export function levelsIn(words: readonly string[], levels: Levels): { levels: Levels; rest: readonly string[] } {
@@ -37,7 +37,7 @@ function levelOf(text: string, use: keyof Levels): Level | undefined {
 }
 
 /** The fewest nodes that have a write once it is answered. */
-export function copiesAt(level: Level, { replication, isAgreed }: BucketConfig): number {
+export function replicasAt(level: Level, { replication, isAgreed }: BucketConfig): number {
   const owners = ownersCount(replication);
   if (isAgreed || level === "QUORUM") return quorumOf(owners);
   if (typeof level === "number") return level;

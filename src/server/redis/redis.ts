@@ -5,26 +5,26 @@
  *   connection.ts    it waits for its turn in the pipeline, and is admitted
  *   session.ts       its row in commands/ plans a step for each key; keyspace.ts finds their buckets
  *   key-queue.ts     steps on one key come together
- *   key-changes.ts   they work on a draft of the key, which store.ts reads and writes
+ *   key-changes.ts   they work on a draft of the key, which node-requests.ts reads and writes
  */
 import type { Socket } from "node:net";
-import type { Gate, Guest } from "../http/server/guest.js";
+import type { ExtraProtocol, SharedServices } from "../http/server/extra-protocol.js";
 import { Connection } from "./connection.js";
 import { KeyChanges } from "./key-changes.js";
 import { KeyQueue } from "./key-queue.js";
 import { Keyspace } from "./keyspace.js";
+import { NodeRequests } from "./node-requests.js";
 import { isRedis } from "./parser.js";
-import { Store } from "./store.js";
 
-export function redisGuest(gate: Gate): Guest {
-  const { edge } = gate;
-  const store = new Store(edge);
+export function redisProtocol(services: SharedServices): ExtraProtocol {
+  const { edge } = services;
+  const requests = new NodeRequests(edge);
   const node = {
     edge,
-    store,
+    requests,
     keyspace: new Keyspace(edge),
-    queue: new KeyQueue(new KeyChanges(store, edge), edge.limits),
-    line: new Set<() => void>(),
+    queue: new KeyQueue(new KeyChanges(requests, edge), edge.limits),
+    admissionQueue: new Set<() => void>(),
     counts: { open: 0, connections: 0, commands: 0 },
   };
   return {
@@ -33,7 +33,7 @@ export function redisGuest(gate: Gate): Guest {
     serve(socket: Socket) {
       node.counts.open++;
       socket.once("close", () => node.counts.open--);
-      return new Connection(socket, gate, node, ++node.counts.connections);
+      return new Connection(socket, services, node, ++node.counts.connections);
     },
   };
 }

@@ -6,7 +6,7 @@ import { entryNameOf } from "../../core/crdt/encoding.js";
 export type Protocol = 2 | 3;
 
 /** A string is a bulk string, a number an integer, and null "no value". */
-export type Reply = string | number | bigint | null | Refusal | Shaped | readonly Reply[];
+export type Reply = string | number | bigint | null | Refusal | ProtocolReply | readonly Reply[];
 
 /**
  * An error reply, which commands throw. Its first word is a code. Clients compare Redis' own sentences, so these are kept.
@@ -27,7 +27,7 @@ export function unsupported(sentence: string): Refusal {
 }
 
 /** A reply whose form depends on the protocol. */
-class Shaped {
+class ProtocolReply {
   constructor(
     readonly textIn: (protocol: Protocol) => string,
     readonly items: readonly Reply[] = [],
@@ -48,7 +48,7 @@ const FRAME_BYTES = 6;
 /** About the bytes of a reply, without encoding it. */
 export function sizeOf(reply: Reply): number {
   if (typeof reply === "string") return reply.length + FRAME_BYTES;
-  const items: readonly Reply[] = reply instanceof Shaped ? reply.items : Array.isArray(reply) ? reply : [];
+  const items: readonly Reply[] = reply instanceof ProtocolReply ? reply.items : Array.isArray(reply) ? reply : [];
   return items.reduce<number>((bytes, item) => bytes + sizeOf(item), 0);
 }
 
@@ -57,7 +57,7 @@ export function encodeReply(reply: Reply, protocol: Protocol): string {
   if (typeof reply === "string") return `$${reply.length}\r\n${reply}\r\n`;
   if (typeof reply !== "object") return `:${reply}\r\n`;
   if (reply === null) return protocol === 2 ? "$-1\r\n" : "_\r\n";
-  if (reply instanceof Shaped) return reply.textIn(protocol);
+  if (reply instanceof ProtocolReply) return reply.textIn(protocol);
   if (reply instanceof Refusal) return `-${reply.text.replace(/[\r\n]/g, " ")}\r\n`;
   return `*${reply.length}\r\n${encodeAll(reply, protocol)}`;
 }
@@ -73,17 +73,17 @@ function encodeAll(replies: readonly Reply[], protocol: Protocol): string {
 
 export function status(text: string): Reply {
   const line = `+${text}\r\n`;
-  return new Shaped(() => line);
+  return new ProtocolReply(() => line);
 }
 
 export const OK: Reply = status("OK");
 
 /** What EXEC answers when a watched key has changed. */
-export const NO_ARRAY: Reply = new Shaped((protocol) => (protocol === 2 ? "*-1\r\n" : "_\r\n"));
+export const NO_ARRAY: Reply = new ProtocolReply((protocol) => (protocol === 2 ? "*-1\r\n" : "_\r\n"));
 
 /** RESP2 has arrays in place of all other aggregates. */
 function aggregate(sign: string, count: number, items: readonly Reply[]): Reply {
-  return new Shaped(
+  return new ProtocolReply(
     (protocol) => `${protocol === 2 ? `*${items.length}` : sign + count}\r\n${encodeAll(items, protocol)}`,
     items,
   );
@@ -113,12 +113,12 @@ export function push(items: readonly Reply[]): Reply {
 
 /** An array of pairs in RESP3, and a flat one in RESP2. */
 export function pairsOf(pairs: readonly Pair[]): Reply {
-  return new Shaped((protocol) => encodeReply(protocol === 2 ? flat(pairs) : pairs, protocol), pairs);
+  return new ProtocolReply((protocol) => encodeReply(protocol === 2 ? flat(pairs) : pairs, protocol), pairs);
 }
 
 /** Several replies to one command. */
 export function several(replies: readonly Reply[]): Reply {
-  return new Shaped((protocol) => encodeAll(replies, protocol));
+  return new ProtocolReply((protocol) => encodeAll(replies, protocol));
 }
 
 export function doubleText(value: number): string {
@@ -127,7 +127,7 @@ export function doubleText(value: number): string {
 
 export function double(value: number): Reply {
   const text = doubleText(value);
-  return new Shaped((protocol) => (protocol === 2 ? encodeReply(text, 2) : `,${text}\r\n`));
+  return new ProtocolReply((protocol) => (protocol === 2 ? encodeReply(text, 2) : `,${text}\r\n`));
 }
 
 /** A refusal with a sentence of the node, which may have any characters. */
@@ -141,7 +141,7 @@ export function quoted(text: string): string {
 }
 
 /** The reply for what a command has thrown. Anything but a refusal is a fault of the node. */
-export function caught(thrown: unknown): Refusal {
+export function asRefusal(thrown: unknown): Refusal {
   if (thrown instanceof Refusal) return thrown;
   throw thrown;
 }

@@ -2,18 +2,19 @@
  * A session: what one connection has chosen and may do, and the way of its commands from their words to their replies.
  */
 import type { Level, Limits } from "../../core/config/limits.js";
-import type { Need } from "../http/routes/route.js";
+import type { RequiredRole } from "../http/routes/route.js";
 import type { Edge } from "../http/server/edge.js";
 import { RefusedChoices } from "./choices.js";
-import { bounded, type Call, joined, type Plan, STEPS_MAX, type Step, type Use } from "./command.js";
+import { type Call, joinReplies, type KeyUse, type Plan, STEPS_MAX, type Step, withReplyLimit } from "./command.js";
 import { commandOf } from "./commands/table.js";
 import { checkLength } from "./draft.js";
 import type { KeyQueue } from "./key-queue.js";
 import type { Keyspace, Target } from "./keyspace.js";
-import { BUCKETS_LEVELS, copiesAt, type Levels, levelsIn } from "./levels.js";
+import { DEFAULT_LEVELS, type Levels, levelsIn, replicasAt } from "./levels.js";
+import type { NodeRequests } from "./node-requests.js";
 import type { Request } from "./parser.js";
 import {
-  caught,
+  asRefusal,
   checkReplyBytes,
   type Protocol,
   Refusal,
@@ -23,17 +24,16 @@ import {
   status,
   unsupported,
 } from "./reply.js";
-import type { Store } from "./store.js";
 import { ABORTED, type Transaction } from "./transaction.js";
 
 /** What all sessions of a node share. */
 export interface RedisNode {
   readonly edge: Edge;
   readonly keyspace: Keyspace;
-  readonly store: Store;
+  readonly requests: NodeRequests;
   readonly queue: KeyQueue;
   /** The connections that wait for room, the oldest first. Each is called to try again. */
-  readonly line: Set<() => void>;
+  readonly admissionQueue: Set<() => void>;
   /** For INFO: the connections that are open, and the connections and commands since the start. */
   readonly counts: { open: number; connections: number; commands: number };
 }
@@ -62,7 +62,7 @@ export class Session {
   protocol: Protocol = 2;
   db = 0;
   name = "";
-  levels: Levels = BUCKETS_LEVELS;
+  levels: Levels = DEFAULT_LEVELS;
   readonly choices = new RefusedChoices();
   /** From MULTI until EXEC is answered. */
   transaction: Transaction | undefined;
@@ -73,7 +73,7 @@ export class Session {
     pattern: new Map(),
   };
   /** The fewest nodes that have any of the writes that WAIT asks about. The first write after a WAIT begins anew. */
-  written: { readonly copies: number; wasAsked: boolean } | undefined;
+  written: { readonly replicas: number; wasAsked: boolean } | undefined;
   /** The password, as the header that has a token in HTTP. */
   private headers: { authorization?: string } = {};
 
@@ -111,7 +111,7 @@ export class Session {
       return call;
     } catch (thrown) {
       const [name = "", ...args] = request.words;
-      return this.refuse(name.toUpperCase(), args, caught(thrown));
+      return this.refuse(name.toUpperCase(), args, asRefusal(thrown));
     }
   }
 
@@ -157,7 +157,7 @@ export class Session {
       this.transaction?.add(call);
       return QUEUED;
     } catch (thrown) {
-      return this.refuse(call.name, call.args, caught(thrown));
+      return this.refuse(call.name, call.args, asRefusal(thrown));
     }
   }
 
@@ -168,50 +168,50 @@ export class Session {
     try {
       const reply = "plan" in command ? this.perform(command.plan(args, name), call) : command.run(this, args);
       this.choices.note(name, args, undefined);
-      return reply instanceof Promise ? reply.catch(caught) : reply;
+      return reply instanceof Promise ? reply.catch(asRefusal) : reply;
     } catch (thrown) {
-      this.noteRefused(name, args, caught(thrown));
-      return caught(thrown);
+      this.noteRefused(name, args, asRefusal(thrown));
+      return asRefusal(thrown);
     }
   }
 
   /** Takes the steps of one command, key by key. None is taken if any is not allowed. */
   async perform(plan: Plan, { name, levels, db, bytes }: Omit<Call, "command" | "args">): Promise<Reply> {
-    const steps = bounded(plan.steps);
+    const steps = withReplyLimit(plan.steps);
     const targets = steps.map(({ key, use }) => this.target(db, key, use, plan.name ?? name));
     for (const step of steps) checkLength(step.bytes ?? 0, this.node.edge.limits.valueBytesMax);
     const take = (step: Step, index: number) =>
       this.submit(targets[index] as Target, [step], { levels, bytes: steps.length === 1 ? bytes : (step.bytes ?? 0) });
-    if (steps.length === 1) return joined(plan, (await take(steps[0] as Step, 0)) ?? []);
+    if (steps.length === 1) return joinReplies(plan, (await take(steps[0] as Step, 0)) ?? []);
     const replies: Reply[] = [];
     let replyBytes = 0;
     while (replies.length < steps.length) {
       const from = replies.length;
       const some = steps.slice(from, from + STEPS_MAX);
-      const outcomes = await Promise.all(some.map((step, index) => take(step, from + index).catch(caught)));
+      const outcomes = await Promise.all(some.map((step, index) => take(step, from + index).catch(asRefusal)));
       for (const outcome of outcomes) replies.push(outcome instanceof Refusal ? outcome : (outcome?.[0] as Reply));
       for (const reply of replies.slice(from)) replyBytes += sizeOf(reply);
       checkReplyBytes(replyBytes);
     }
-    return joined(plan, replies);
+    return joinReplies(plan, replies);
   }
 
   /** Where a key lies. Throws a refusal if this session cannot use it so. */
-  target(db: number, key: string, use: Use, command: string): Target {
+  target(db: number, key: string, use: KeyUse, command: string): Target {
     this.checkChoices();
     const target = this.node.keyspace.target(db, key, use, command);
     this.allowUse(use, target.bucket);
     return target;
   }
 
-  allowUse({ reads, writes }: Use, bucket: string): void {
-    if (reads) this.allow("read", bucket);
+  allowUse({ needsReadRole, writes }: KeyUse, bucket: string): void {
+    if (needsReadRole) this.allow("read", bucket);
     if (writes) this.allow("write", bucket);
   }
 
   /** Throws a refusal while the connection lacks a database or a level that it has asked for. */
   checkChoices(): void {
-    const { refusal, isEarly } = this.choices;
+    const { refusal, awaitsDatabase: isEarly } = this.choices;
     if (refusal === undefined) return;
     // The database has become usable since, as at the end of an upgrade. A client selects it again when it reconnects.
     if (isEarly && this.node.keyspace.hasAllDatabases) this.client.leave();
@@ -229,27 +229,27 @@ export class Session {
     const bytesMax = keyBytesMax(this.node.edge.limits);
     if (bytes > bytesMax) throw unsupported(`one change of a key has at most ${bytesMax} bytes (valueBytesMax)`);
     const write = steps.some(({ use }) => use.writes) ? (levels.write ?? settings.consistency.write) : undefined;
-    const looks = steps.some(({ use }) => use.looks || (kind === "register" && !use.isBlind));
-    let read = looks ? (levels.read ?? settings.consistency.read) : undefined;
+    const mustRead = steps.some(({ use }) => use.readsValue || (kind === "register" && !use.isBlind));
+    let read = mustRead ? (levels.read ?? settings.consistency.read) : undefined;
     // A write must not rest on a read that is weaker than itself.
     if (kind === "agreed" && (write ?? watched) !== undefined) read = "QUORUM";
     else if (read !== undefined && WEAK.includes(read) && write !== undefined && write !== "ANY") read = write;
     const replies = this.node.queue.add(target, { steps, read, write, watched, session: this.id, bytes });
     if (write !== undefined) {
-      this.noteCopies(copiesAt(write, settings));
-      replies.catch(() => this.noteCopies(1));
+      this.noteReplicas(replicasAt(write, settings));
+      replies.catch(() => this.noteReplicas(1));
     }
     return replies;
   }
 
-  private noteCopies(copies: number): void {
+  private noteReplicas(replicas: number): void {
     const { written } = this;
-    if (written === undefined || written.wasAsked || copies < written.copies)
-      this.written = { copies, wasAsked: false };
+    if (written === undefined || written.wasAsked || replicas < written.replicas)
+      this.written = { replicas, wasAsked: false };
   }
 
   /** Why the token does not allow this; undefined: it does. `bucket` undefined: for all buckets. */
-  refusalOf(role: Need, bucket?: string): Refusal | undefined {
+  refusalOf(role: RequiredRole, bucket?: string): Refusal | undefined {
     const { access } = this.node.edge;
     const { headers } = this;
     const problem =
@@ -260,7 +260,7 @@ export class Session {
     return refusalWith(code, problem.detail);
   }
 
-  allow(role: Need, bucket?: string): void {
+  allow(role: RequiredRole, bucket?: string): void {
     const refusal = this.refusalOf(role, bucket);
     if (refusal !== undefined) throw refusal;
   }

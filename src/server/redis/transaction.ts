@@ -6,7 +6,7 @@
  */
 import { type Call, DECIDES, type Plan, type Step } from "./command.js";
 import { isSameTarget, type Target } from "./keyspace.js";
-import { caught, Refusal, unsupported } from "./reply.js";
+import { asRefusal, Refusal, unsupported } from "./reply.js";
 import type { Session } from "./session.js";
 
 const CROSS_SLOT = "CROSSSLOT Keys in request don't hash to the same slot:";
@@ -61,7 +61,7 @@ export class Transaction {
       // Otherwise a later command on another key may still make it a pipeline.
       if (!keyspace.isMultiOrdered) this.checkAsOneChange();
     } catch (thrown) {
-      this.refusal ??= caught(thrown);
+      this.refusal ??= asRefusal(thrown);
       throw thrown;
     }
     this.queued.push({ call, plan });
@@ -92,6 +92,6 @@ function planOf({ command, args, name }: Call): Queued["plan"] {
   try {
     return "plan" in command ? command.plan(args, name) : undefined;
   } catch (thrown) {
-    return caught(thrown);
+    return asRefusal(thrown);
   }
 }

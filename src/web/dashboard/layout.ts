@@ -2,7 +2,7 @@
  * The screen of the layout: the change that is under way, the one that is staged, the members, and what was done.
  * It changes nothing itself, and names the commands that do.
  */
-import type { LayoutReport, LogReport, PlanReport } from "#built/server/http/reports/layout-reports.js";
+import type { ClusterLogReport, LayoutReport, PlanReport } from "#built/server/http/reports/layout-reports.js";
 import { type ComponentChildren, h, html, type VNode } from "../lib/preact.js";
 import { Command } from "../parts/controls.js";
 import { State } from "../parts/marks.js";
@@ -121,12 +121,12 @@ function Plan(): VNode {
 }
 
 function Log({ nowMs }: { readonly nowMs: number }): VNode {
-  const log = useReport<LogReport>("v1/log?limit=20", 2 * EVERY_MS);
-  const columns: Column<LogReport["entries"][number]>[] = [
+  const log = useReport<ClusterLogReport>("v1/log?limit=20", 2 * EVERY_MS);
+  const columns: Column<ClusterLogReport["entries"][number]>[] = [
     { title: "What", cell: ({ text }) => text },
     { title: "By", cell: ({ by }) => by },
     { title: "When", isNumber: true, cell: ({ at }) => at && ago(at, nowMs) },
   ];
-  const draw = ({ entries }: LogReport) => table("What was done", entries.toReversed(), columns);
+  const draw = ({ entries }: ClusterLogReport) => table("What was done", entries.toReversed(), columns);
   return h(Section, { title: "What was done" }, whenLoaded(log, draw));
 }

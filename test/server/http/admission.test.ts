@@ -9,8 +9,8 @@ import {
   holdMsOf,
   PENDING_LEAST,
   Refusals,
-  type Work,
-  workOf,
+  type RequestKind,
+  requestKindOf,
 } from "../../../src/server/http/server/admission.js";
 import { eventually } from "../../eventually.js";
 import { startEdge } from "./harness.js";
@@ -27,7 +27,7 @@ class Served {
   constructor(private readonly perBeat: number) {}
 
   /** Sends it the `offered` requests in each beat. Returns how many were accepted, by kind. */
-  run(beats: number, offered: Partial<Record<Work, number>>, busyShare = 1): Record<Work, number> {
+  run(beats: number, offered: Partial<Record<RequestKind, number>>, busyShare = 1): Record<RequestKind, number> {
     const taken = { write: 0, read: 0, many: 0 };
     for (let beat = 0; beat < beats; beat++) {
       // The kinds arrive in turn.
@@ -114,7 +114,8 @@ describe("admission control", () => {
       ["GET", "/metrics", undefined],
       ["GET", "/v1/buckets/", "many"],
     ] as const;
-    for (const [method, target, work] of expected) assert.equal(workOf(method, target), work, `${method} ${target}`);
+    for (const [method, target, work] of expected)
+      assert.equal(requestKindOf(method, target), work, `${method} ${target}`);
   });
 });
 

@@ -26,15 +26,15 @@ import type { Condition, NodeApi, SharedTokens } from "../../../src/core/node/no
 import type { Log } from "../../../src/core/ports.js";
 import type { RepairOrder, RepairStatus } from "../../../src/core/repair/repair.js";
 import type { LossSummary } from "../../../src/core/replica/lost-data.js";
+import type { ReportSource } from "../../../src/server/http/reports/report-source.js";
 import type {
   ClusterStatus,
   ConflictsReport,
   LatencyReport,
   OwnersStatus,
-  Reports,
   RingStatus,
   TopReport,
-} from "../../../src/server/http/node-api.js";
+} from "../../../src/server/http/reports/reports.js";
 import { Access } from "../../../src/server/http/server/access.js";
 import { createHttpServer, type HttpServer } from "../../../src/server/http/server/server.js";
 import type { Mergers } from "../../../src/server/http/sibling-answers.js";
@@ -58,7 +58,7 @@ export const REPLICAS: readonly ReplicaCall[] = [
  * A store in memory, with one state for each key, of the type of its bucket. Writes are stamped in their order. Tests
  * can look at its requests, and hold its answers back.
  */
-export class FakeStore implements NodeApi, Reports {
+export class FakeStore implements NodeApi, ReportSource {
   /** The step of the topology that answers name. */
   step = 1;
   readonly self = "n1";
@@ -136,11 +136,11 @@ export class FakeStore implements NodeApi, Reports {
     this.later(() => done(this.rangeOutcome));
   }
 
-  clusterLog: Reports["clusterLog"] = () => undefined;
-  roomBytes: Reports["roomBytes"] = () => undefined;
+  clusterLog: ReportSource["clusterLog"] = () => undefined;
+  roomBytes: ReportSource["roomBytes"] = () => undefined;
   readonly peers: NodeApi["peers"] = { members: () => [], ask: () => {}, answer: () => "" };
 
-  readiness(): ReturnType<Reports["readiness"]> {
+  readiness(): ReturnType<ReportSource["readiness"]> {
     return { sees: ["n1"], waitsFor: this.waitsFor };
   }
 
@@ -176,7 +176,7 @@ export class FakeStore implements NodeApi, Reports {
     return { partitions: 8, layout: { version: 1, digest: "00" }, placements: [] };
   }
 
-  replicas(...[{ key }, done]: Parameters<Reports["replicas"]>): void {
+  replicas(...[{ key }, done]: Parameters<ReportSource["replicas"]>): void {
     const values = [{ contentType: "text/plain", value: Buffer.from(key).toString("base64") }];
     this.later(() => done([{ node: "n1", state: "same", rebuilding: false, values }]));
   }
@@ -398,14 +398,25 @@ export async function startEdge(changes: Changes = {}): Promise<TestEdge> {
   const meter = new PromMeter();
   const warnings: string[] = [];
   const log: Log = { info: () => {}, warn: (sentence) => void warnings.push(sentence), ...changes.log };
-  const node = config.nodes[0] as NodeConfig;
+  const nodeConfig = config.nodes[0] as NodeConfig;
   const wallMs = () => NOW_MS;
   const { certificate, mergers } = changes;
   const more = { certificate, ...(mergers && { mergers }), step: () => store.step };
   const allowsAnonymous = config.security.anonymous === true;
   const access = changes.tokens && new Access({ shared: store.tokens(), allowsAnonymous, meter, wallMs });
   access?.setFileTokens(parseTokens(changes.tokens?.join("\n") ?? "", "tokens"));
-  const options = { store, reports: store, config, node, meter, log, limits: config.limits, wallMs, access, ...more };
+  const options = {
+    node: store,
+    reports: store,
+    config,
+    nodeConfig,
+    meter,
+    log,
+    limits: config.limits,
+    wallMs,
+    access,
+    ...more,
+  };
   const server = createHttpServer(options);
   const edge: TestEdge = {
     server,

@@ -53,9 +53,15 @@ test("a server that cannot listen says why, and what to do", async () => {
       const { limits, nodes } = config;
       const store = new FakeStore();
       const [own] = nodes as [(typeof nodes)[number]];
-      createHttpServer({ store, reports: store, config, node: own, meter: new PromMeter(), log, limits }).listen(
-        resolve,
-      );
+      createHttpServer({
+        node: store,
+        reports: store,
+        config,
+        nodeConfig: own,
+        meter: new PromMeter(),
+        log,
+        limits,
+      }).listen(resolve);
     });
   const taken = await startEdge();
   assert.match((await listen({ bind: "192.0.2.1" }))?.message ?? "", /this machine has no such address. Set "bind"/);

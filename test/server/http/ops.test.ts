@@ -5,7 +5,7 @@ import fc from "fast-check";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { contextUpTo } from "../../../src/core/crdt/causal-context.js";
 import type { EditMap, Op } from "../../../src/core/crdt/operation.js";
-import { opOf, type PostKind, refused } from "../../../src/server/http/operations.js";
+import { catchRefusal, opOf, type PostKind } from "../../../src/server/http/operations.js";
 import { Problem } from "../../../src/server/http/problem.js";
 import { parseSentJson } from "../../../src/util/sent-json.js";
 import { ACTOR, type Answer, NOW_MS, type Sent, startEdge, type TestEdge } from "./harness.js";
@@ -30,7 +30,7 @@ function post(path: string, json: unknown, headers: Sent["headers"] = {}): Promi
 
 /** The operation in a body, or the refusal. */
 function meant(kind: PostKind, json: string): unknown {
-  const op = refused(() => opOf(kind, parseSentJson(json), "", LIMITS));
+  const op = catchRefusal(() => opOf(kind, parseSentJson(json), "", LIMITS));
   return op instanceof Problem ? `${op.status} ${op.detail}` : op;
 }
 
@@ -239,7 +239,7 @@ test("any JSON is an operation, or is refused with the place of the mistake", ()
   const kinds = fc.constantFrom<PostKind>("add", "edit-set", "edit-map");
   fc.assert(
     fc.property(kinds, json, (kind, body) => {
-      const op = refused(() => opOf(kind, body, "", LIMITS));
+      const op = catchRefusal(() => opOf(kind, body, "", LIMITS));
       if (op instanceof Problem) assert.match(op.detail, /^[\w[\]".…\\ ]+: ./);
       else assert.equal(op.kind, kind);
     }),

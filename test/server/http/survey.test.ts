@@ -81,8 +81,8 @@ test("the first overview comes at once, with what only a peer knows of itself", 
 test("a node keeps three minutes of its seconds, also when its clock is set back", () => {
   const [meter, durations] = [new PromMeter(), new Durations()];
   let [second, isUp] = [1000, true];
-  const store = { peers: { members: () => [{ node: "n2", isUp }] } };
-  const history = new History({ store, durations, wallMs: () => second * 1000 } as unknown as Edge, meter);
+  const node = { peers: { members: () => [{ node: "n2", isUp }] } };
+  const history = new History({ node, durations, wallMs: () => second * 1000 } as unknown as Edge, meter);
   for (; second < 1200; second++) history.record();
   isUp = false;
   for (const [result, times] of Object.entries({ ok: 2, "not-found": 1, timeout: 1 })) {

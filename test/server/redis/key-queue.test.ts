@@ -4,7 +4,7 @@ import { test } from "node:test";
 import type { Job, KeyChanges } from "../../../src/server/redis/key-changes.js";
 import { KeyQueue } from "../../../src/server/redis/key-queue.js";
 import type { Target } from "../../../src/server/redis/keyspace.js";
-import { StoreRefusal } from "../../../src/server/redis/store.js";
+import { FailureRefusal } from "../../../src/server/redis/node-requests.js";
 import { eventually } from "../../eventually.js";
 
 const TARGET = { id: "k" } as Target;
@@ -30,8 +30,8 @@ function queueOf(onChange: (numbers: number[]) => Promise<void> | void = () => {
   return { add, changes };
 }
 
-function refusal(kind: string): StoreRefusal {
-  return new StoreRefusal({ kind, detail: "as told", mayHaveApplied: false } as StoreRefusal["failure"]);
+function refusal(kind: string): FailureRefusal {
+  return new FailureRefusal({ kind, detail: "as told", mayHaveApplied: false } as FailureRefusal["failure"]);
 }
 
 test("commands that come while one is under way wait for it, share the next change, and get their own replies", async () => {
@@ -82,6 +82,6 @@ test("after any other failure no command is repeated, because it may have been a
   const { add, changes } = queueOf(() => {
     throw refusal("timeout");
   });
-  await Promise.all([add(), add()].map((replies) => assert.rejects(replies, StoreRefusal)));
+  await Promise.all([add(), add()].map((replies) => assert.rejects(replies, FailureRefusal)));
   assert.deepEqual(changes, [[0, 1]]);
 });

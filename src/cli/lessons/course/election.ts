@@ -1,7 +1,7 @@
 /**
  * The lesson about the cluster's log and the election of its leader.
  */
-import type { LogReport } from "../../../server/http/reports/layout-reports.js";
+import type { ClusterLogReport } from "../../../server/http/reports/layout-reports.js";
 import type { ClusterStatus } from "../../../server/http/reports/reports.js";
 import type { Lab } from "../lab.js";
 import type { Lesson, Step } from "../lesson.js";
@@ -117,7 +117,7 @@ function split(lab: Lab): Step {
 
 /** Whom each of these nodes takes for the leader. */
 function leadersAt(lab: Lab, ids: readonly string[]): Promise<(string | undefined)[]> {
-  return Promise.all(ids.map(async (id) => (await lab.look<LogReport>(id, "/v1/log?limit=1")).leader));
+  return Promise.all(ids.map(async (id) => (await lab.look<ClusterLogReport>(id, "/v1/log?limit=1")).leader));
 }
 
 /** Waits until these nodes follow one of them. */

@@ -8,7 +8,7 @@ import { nodeOfStore } from "../../../core/cluster-log/raft-types.js";
 import { type ClusterState, type Command, refusalOf } from "../../../core/cluster-log/state.js";
 import type { NodeId } from "../../../core/ports.js";
 import { Problem } from "../problem.js";
-import type { Call } from "../routes/route.js";
+import type { RouteCall } from "../routes/route.js";
 import type { ClusterView } from "./cluster-view.js";
 
 /** The leader's own entries change the state too, a few in a row. */
@@ -21,21 +21,21 @@ export function conflict(detail: string): Problem {
 }
 
 /** The node's log, once it has a state. */
-export function logOf({ edge }: Call): LogApi | Problem {
+export function clusterLogOf({ edge }: RouteCall): LogApi | Problem {
   const log = edge.reports.clusterLog();
   if (log?.state !== undefined) return log;
   return new Problem("unavailable", log?.whyNoState ?? "this node keeps no log of the cluster");
 }
 
 /** The cluster as this node knows it, also without a majority. */
-export async function look(call: Call): Promise<ClusterView | Problem> {
-  const log = logOf(call);
+export async function localViewOf(call: RouteCall): Promise<ClusterView | Problem> {
+  const log = clusterLogOf(call);
   if (log instanceof Problem) return log;
-  const { store, config, wallMs } = call.edge;
+  const { node, config, wallMs } = call.edge;
   const askedMs = wallMs();
   const reports = await new Promise<Reports>((resolve) => log.survey(resolve));
   return {
-    self: store.self,
+    self: node.self,
     askedMs,
     nowMs: wallMs(),
     state: log.state as ClusterState,
@@ -48,24 +48,24 @@ export async function look(call: Call): Promise<ClusterView | Problem> {
 }
 
 /** The same with all that other operators have done before, through any node. */
-export async function lookAfresh(call: Call): Promise<ClusterView | Problem> {
-  const log = logOf(call);
+export async function freshViewOf(call: RouteCall): Promise<ClusterView | Problem> {
+  const log = clusterLogOf(call);
   if (log instanceof Problem) return log;
   const state = await new Promise<ClusterState | undefined>((resolve) => log.read(resolve));
-  return state === undefined ? noMajority(log, "nothing was changed") : look(call);
+  return state === undefined ? noMajority(log, "nothing was changed") : localViewOf(call);
 }
 
 /**
  * Gives new nodes that do not answer a moment. One that has just started fetches the cluster's state, and then connects
  * anew, so it seems to be down in between. `ids`: nodes that are about to be staged, beside those that are.
  */
-export async function awaitNewNodes(call: Call, ids: readonly NodeId[] = []): Promise<void> {
+export async function awaitNewNodes(call: RouteCall, ids: readonly NodeId[] = []): Promise<void> {
   const untilMs = performance.now() + call.edge.config.limits.startSettleMs;
   const state = call.edge.reports.clusterLog()?.state;
   const isNew = (id: NodeId) => state?.topology.old.members.every((member) => member.id !== id);
   const awaited = [...ids, ...(state?.staged?.members ?? []).map(({ id }) => id)].filter(isNew);
   while (awaited.length > 0 && performance.now() < untilMs) {
-    const view = await look(call);
+    const view = await localViewOf(call);
     if (view instanceof Problem || awaited.every((id) => view.reports.has(id))) return;
     await sleep(NEW_NODES_RETRY_MS);
   }
@@ -73,17 +73,17 @@ export async function awaitNewNodes(call: Call, ids: readonly NodeId[] = []): Pr
 
 /** Proposes what `choose` returns; undefined: nothing has to be done. Resolves to the view after it. */
 export async function decide(
-  call: Call,
+  call: RouteCall,
   choose: (view: ClusterView) => Command | Problem | undefined,
 ): Promise<ClusterView | Problem> {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    const view = await lookAfresh(call);
+    const view = await freshViewOf(call);
     if (view instanceof Problem) return view;
     const command = choose(view);
     if (command === undefined || command instanceof Problem) return command ?? view;
     const refusal = refusalOf(view.state, command);
     if (refusal !== undefined) return conflict(refusal);
-    const log = logOf(call) as LogApi;
+    const log = clusterLogOf(call) as LogApi;
     const outcome = await new Promise<Outcome>((resolve) => {
       log.propose(command, view.state.revision, operatorOf(call), resolve);
     });
@@ -106,7 +106,7 @@ function noMajority({ voters }: LogApi, effect: string): Problem {
 }
 
 /** Who asks, for the log: the name of the token, and the address. */
-export function operatorOf({ edge, request: { headers, socket } }: Call): string {
+export function operatorOf({ edge, request: { headers, socket } }: RouteCall): string {
   const token = edge.access?.tokenOf({ headers })?.id;
   const address = socket.remoteAddress?.replace(/^::ffff:/, "") ?? "unknown";
   return token === undefined ? address : `${token} at ${address}`;

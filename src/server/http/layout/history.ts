@@ -8,10 +8,10 @@ import type { LayoutSpec } from "../../../core/ring/layout.js";
 import { replicationText } from "../../../core/ring/ring.js";
 import { differencesOf } from "../../../core/ring/staging.js";
 import { authority } from "../../../util/network.js";
-import type { LogReport } from "../reports/layout-reports.js";
+import type { ClusterLogReport } from "../reports/layout-reports.js";
 import { bucketName } from "./cluster-view.js";
 
-export function entriesOf(history: readonly HistoryEntry[]): LogReport["entries"] {
+export function entriesOf(history: readonly HistoryEntry[]): ClusterLogReport["entries"] {
   // Undefined until the history tells it: the oldest entries are forgotten.
   let layout: LayoutSpec | undefined;
   let coming: LayoutSpec | undefined;

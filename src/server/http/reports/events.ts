@@ -2,7 +2,7 @@
  * The data of the events that `GET /v1/events` sends: see routes/events.ts.
  */
 import { z } from "zod";
-import { count, number, type TypeOf, text, written } from "./fields.js";
+import { count, number, type TypeOf, text, withJsonSchema } from "./fields.js";
 import { LAYOUT_FIELDS } from "./reports.js";
 import { OVERVIEW } from "./survey-reports.js";
 
@@ -11,7 +11,7 @@ const NODE = text("Whose stream this is.");
 
 export type Rates = Readonly<Record<string, number>>;
 const rates = (description: string) =>
-  written<Rates>({ type: "object", additionalProperties: { type: "number" }, description });
+  withJsonSchema<Rates>({ type: "object", additionalProperties: { type: "number" }, description });
 
 const hello = z.strictObject({
   at: AT,

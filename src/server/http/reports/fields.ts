@@ -18,7 +18,7 @@ export function report<Fields extends z.ZodRawShape>(title: string, fields: Fiel
 }
 
 /** A field whose JSON Schema is written out, because openapi-generator needs another form than zod makes. */
-export function written<Type>(jsonSchema: Readonly<Record<string, unknown>>): z.ZodType<Type> {
+export function withJsonSchema<Type>(jsonSchema: Readonly<Record<string, unknown>>): z.ZodType<Type> {
   return z.custom<Type>().meta(jsonSchema);
 }
 

@@ -89,8 +89,8 @@ export const PLAN = report("LayoutPlan", {
   warnings: texts("What is rarely meant."),
 });
 
-export type LogReport = TypeOf<typeof LOG>;
-export const LOG = report("ClusterLog", {
+export type ClusterLogReport = TypeOf<typeof CLUSTER_LOG>;
+export const CLUSTER_LOG = report("ClusterLog", {
   node: NODE,
   leader: text("Left out while this node knows none.").optional(),
   voters: texts("A change needs more than half of them."),

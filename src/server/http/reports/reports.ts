@@ -6,13 +6,15 @@
 import { z } from "zod";
 import type { Level } from "../../../core/config/limits.js";
 import type { LogLevel } from "../../../core/ports.js";
-import { count, flag, number, report, type TypeOf, text, texts, written } from "./fields.js";
+import { count, flag, number, report, type TypeOf, text, texts, withJsonSchema } from "./fields.js";
 
 export const NODE = text("The node that answers.");
 export const REPLICATION = z
   .unknown()
   .describe("How many owners a key has: a number, or a number for each datacenter.");
-const LEVEL = written<Level>({ description: "The default level: a name such as QUORUM, or a number of owners." });
+const LEVEL = withJsonSchema<Level>({
+  description: "The default level: a name such as QUORUM, or a number of owners.",
+});
 export const DATE = z.string().meta({ format: "date-time" });
 const DISK = "low: its disk is getting full. full: it accepts only deletes.";
 const SHORT_DISK = z.enum(["low", "full"]).describe(`${DISK} Left out while there is room.`).optional();
@@ -313,7 +315,7 @@ export type LogLevelReport = TypeOf<typeof LOG_LEVEL>;
 export const LOG_LEVEL = report("LogLevel", {
   node: NODE,
   // Null for a node inside another program, which has a log of its own.
-  level: written<LogLevel | null>({ type: ["string", "null"], description: "The least level that is logged." }),
+  level: withJsonSchema<LogLevel | null>({ type: ["string", "null"], description: "The least level that is logged." }),
 });
 
 export const ACCEPTED_LOSS = report("AcceptedLoss", { node: NODE, accepted: report("Accepted", LOSS_FIELDS) });

@@ -6,9 +6,9 @@ import { LOG_LEVELS, type Log, type LogLevel } from "../../../core/ports.js";
 import { DURATION_SCHEMA, NEVER_SCHEMA } from "../openapi/schemas.js";
 import { badRequest, overloaded, Problem } from "../problem.js";
 import { quoted, timeoutMsOf } from "../query.js";
-import { written } from "../reports/fields.js";
+import { withJsonSchema } from "../reports/fields.js";
 import * as reports from "../reports/reports.js";
-import { LOG_ROUTES } from "./cluster-log.js";
+import { CLUSTER_LOG_ROUTES } from "./cluster-log.js";
 import { LAYOUT_ROUTES } from "./layout.js";
 import { OWNER_ROUTES } from "./owners.js";
 import { PUBSUB_ROUTES } from "./pubsub.js";
@@ -67,7 +67,7 @@ export const ROUTES: readonly Route[] = [
   }),
   ...OWNER_ROUTES,
   ...LAYOUT_ROUTES,
-  ...LOG_ROUTES,
+  ...CLUSTER_LOG_ROUTES,
   route({
     method: "GET",
     path: "/v1/latency",
@@ -84,7 +84,7 @@ export const ROUTES: readonly Route[] = [
     name: "getHints",
     summary: "The hints that this node keeps, by owner: how many, how large, how old, and how their delivery goes.",
     answer: { schema: reports.HINTS },
-    handle: ({ edge: { store } }) => ({ node: store.self, targets: store.hints() }),
+    handle: ({ edge: { node } }) => ({ node: node.self, targets: node.hints() }),
   }),
   route({
     method: "POST",
@@ -105,10 +105,10 @@ export const ROUTES: readonly Route[] = [
       description: "How many hints there were, how many are left, and whether that is none.",
     },
     problems: ["bad-request", "forbidden", "overloaded"],
-    handle: ({ edge: { store }, query }) =>
+    handle: ({ edge: { node }, query }) =>
       new Promise((resolve) => {
-        const hasBegun = store.flushHints(query.timeout, ({ hints, left }) =>
-          resolve({ node: store.self, hints, left, complete: left === 0 }),
+        const hasBegun = node.flushHints(query.timeout, ({ hints, left }) =>
+          resolve({ node: node.self, hints, left, complete: left === 0 }),
         );
         if (!hasBegun) resolve(overloaded("too many requests wait for hints already (hintFlushesPendingMax)"));
       }),
@@ -120,7 +120,7 @@ export const ROUTES: readonly Route[] = [
     name: "getRepair",
     summary: "The progress of this node's repair, or the result of its last one.",
     answer: { schema: reports.REPAIR },
-    handle: ({ edge: { store } }) => ({ node: store.self, ...store.repairStatus() }),
+    handle: ({ edge: { node } }) => ({ node: node.self, ...node.repairStatus() }),
   }),
   route({
     method: "POST",
@@ -138,9 +138,9 @@ export const ROUTES: readonly Route[] = [
       description: "The status, as from GET. `begun` is false if another repair is under way.",
     },
     problems: ["bad-request", "forbidden"],
-    handle({ edge: { store }, query }) {
-      const begun = store.repair({ isCheck: query.check, bucket: query.bucket });
-      return { node: store.self, ...store.repairStatus(), begun };
+    handle({ edge: { node }, query }) {
+      const begun = node.repair({ isCheck: query.check, bucket: query.bucket });
+      return { node: node.self, ...node.repairStatus(), begun };
     },
   }),
   route({
@@ -150,7 +150,7 @@ export const ROUTES: readonly Route[] = [
     name: "getLogLevel",
     summary: "What this node logs.",
     answer: { schema: reports.LOG_LEVEL },
-    handle: ({ edge, log }) => ({ node: edge.store.self, level: log.level ?? null }),
+    handle: ({ edge, log }) => ({ node: edge.node.self, level: log.level ?? null }),
   }),
   route({
     method: "POST",
@@ -170,7 +170,7 @@ export const ROUTES: readonly Route[] = [
     },
     answer: { schema: reports.LOG_LEVEL, description: "The new level." },
     problems: ["bad-request", "forbidden"],
-    handle: ({ edge, log, query: { level } }) => setLevel(log, level) ?? { node: edge.store.self, level },
+    handle: ({ edge, log, query: { level } }) => setLevel(log, level) ?? { node: edge.node.self, level },
   }),
   // The next two need more than the role metrics, because they show names of keys.
   route({
@@ -229,7 +229,7 @@ export const ROUTES: readonly Route[] = [
       "Accepts that data is lost because too many disks were replaced at once. Reads of lost keys then answer 404.",
     answer: { schema: reports.ACCEPTED_LOSS, description: "What was accepted." },
     problems: ["forbidden"],
-    handle: ({ edge: { store } }) => ({ node: store.self, accepted: store.acceptLoss() }),
+    handle: ({ edge: { node } }) => ({ node: node.self, accepted: node.acceptLoss() }),
   }),
   route({
     method: "POST",
@@ -243,7 +243,7 @@ export const ROUTES: readonly Route[] = [
       const stop = edge.reports.stopper();
       if (stop === undefined) return NOT_STOPPED_HERE;
       response.once("close", stop);
-      return { node: edge.store.self, draining: true, drainMsMax: edge.limits.drainMsMax, pid: process.pid };
+      return { node: edge.node.self, draining: true, drainMsMax: edge.limits.drainMsMax, pid: process.pid };
     },
   }),
   route({
@@ -301,7 +301,7 @@ export const ROUTES: readonly Route[] = [
     role: "token",
     name: "getDescription",
     summary: "This description.",
-    answer: { schema: written<object>({ type: "object" }) },
+    answer: { schema: withJsonSchema<object>({ type: "object" }) },
     handle: ({ openApi }) => openApi(),
   }),
   ...SURVEY_ROUTES,

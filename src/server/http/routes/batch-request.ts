@@ -22,7 +22,7 @@ import {
   base64urlDecoded,
   isBinaryKey,
   isBucketName,
-  keyTrouble,
+  keyMistake,
 } from "../address.js";
 import {
   clientContextOf,
@@ -33,6 +33,7 @@ import {
   stampRefusal,
 } from "../headers.js";
 import {
+  catchRefusal,
   checkNames,
   type Fields,
   fieldsOf,
@@ -42,11 +43,10 @@ import {
   postRefusal,
   putRefusal,
   refusal,
-  refused,
   refuseWith,
 } from "../operations.js";
 import { conditionOfItem } from "../preconditions.js";
-import { beyond, Problem } from "../problem.js";
+import { limitProblem, Problem } from "../problem.js";
 import {
   cellRefusal,
   defaultQuery,
@@ -195,7 +195,9 @@ interface HeaderOptions extends Pick<WriteRequest, "takesLatest" | "attempt"> {
 
 /** The reads and writes in `body`, or the first mistake in it. */
 export function parseBatch(edge: Edge, body: Uint8Array, headerOptions: HeaderOptions): ParsedBatch | Problem {
-  return refused(() => new BatchParser(edge, withPresentNames(fieldsOf(parsedJson(body), "")), headerOptions).parse());
+  return catchRefusal(() =>
+    new BatchParser(edge, withPresentNames(fieldsOf(parsedJson(body), "")), headerOptions).parse(),
+  );
 }
 
 function withPresentNames(fields: Fields): Fields {
@@ -227,7 +229,7 @@ class BatchParser {
     const { batchItemsMax } = this.edge;
     if (reads.length + writes.length > batchItemsMax) {
       const detail = `${reads.length + writes.length} reads and writes; the limit is ${batchItemsMax} (batchItemsMax)`;
-      throw refuseWith(beyond("too-large", detail, { batchItemsMax }));
+      throw refuseWith(limitProblem("too-large", detail, { batchItemsMax }));
     }
     // The options are checked even if there is no item that they apply to.
     if (reads.length === 0) this.queryFor("read", undefined);
@@ -252,8 +254,8 @@ class BatchParser {
   }
 
   /** Refuses to repeat a write that would count twice. */
-  private attemptOf({ bucket }: Address, isNamed: boolean, place: string): WriteRequest["attempt"] {
-    if (isNamed || this.attempt === undefined) return undefined;
+  private attemptOf({ bucket }: Address, isIdempotent: boolean, place: string): WriteRequest["attempt"] {
+    if (isIdempotent || this.attempt === undefined) return undefined;
     const { type, cells = type } = this.edge.bucket(bucket);
     if (cells === "register") return this.attempt;
     if (this.attempt.repeatedMs === undefined) return undefined;
@@ -348,7 +350,7 @@ class BatchParser {
   private ownQuery(name: string, value: unknown, query: KeyQuery, bucket: string, place: string): KeyQuery {
     if (value === undefined) return query;
     const own = { ...query };
-    this.take("put", name, value, own, this.edge.bucket(bucket), `${place}.`);
+    this.parseOption("put", name, value, own, this.edge.bucket(bucket), `${place}.`);
     return own;
   }
 
@@ -364,7 +366,7 @@ class BatchParser {
       if (problem === undefined) return { bucket, key: bytes };
       throw problem.code === "bad-request" ? refusal(`${place}.key64`, problem.detail) : refuseWith(problem);
     }
-    const trouble = keyTrouble(bytes, this.edge.limits.keyBytesMax);
+    const trouble = keyMistake(bytes, this.edge.limits.keyBytesMax);
     if (trouble !== undefined) throw refusal(`${place}.${name}`, trouble);
     return { bucket, key: bytes };
   }
@@ -382,14 +384,14 @@ class BatchParser {
     const query = defaultQuery(operation, config, this.edge.limits);
     for (const option of OPTIONS_OF[operation]) {
       const value = this.fields[option];
-      if (value !== undefined) this.take(operation, option, value, query, config);
+      if (value !== undefined) this.parseOption(operation, option, value, query, config);
     }
     this.queries.set(name, query);
     return query;
   }
 
   /** Parses one option into `query`, as a query parameter. */
-  private take(
+  private parseOption(
     operation: Operation,
     name: string,
     value: unknown,
@@ -408,7 +410,7 @@ class BatchParser {
     const isPossible = typeof timeoutMs === "number" && timeoutMs >= 1 && timeoutMs <= requestDeadlineMsMax;
     if (!isPossible) {
       const detail = `timeoutMs: takes milliseconds, from 1 to ${requestDeadlineMsMax}`;
-      throw refuseWith(beyond("bad-request", detail, { requestDeadlineMsMax }));
+      throw refuseWith(limitProblem("bad-request", detail, { requestDeadlineMsMax }));
     }
     return timeoutMs;
   }

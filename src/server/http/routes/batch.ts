@@ -28,27 +28,27 @@ import { expectedBytes, readBody } from "../server/body.js";
 import type { Edge } from "../server/edge.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
 import { refuse, sendProblem, sendText } from "../server/responses.js";
-import { type Answered, mergeReads, siblingOf } from "../sibling-answers.js";
+import { type MergedOutcome, mergeReads, siblingOf } from "../sibling-answers.js";
 import { type ParsedBatch, parseBatch } from "./batch-request.js";
 import { resultOf } from "./read-key.js";
-import { deleteOptions, unkeptBody } from "./write-key.js";
+import { bodyEncodingRefusal, deleteOptions } from "./write-key.js";
 
 /** Answers a batch, now or later. False if the request has another path. */
 export function handleBatch(edge: Edge, request: HttpRequest, response: HttpResponse): boolean {
   if (!isBatch(request.url as string)) return false;
-  const problem = take(edge, request, response);
+  const problem = beginBatch(edge, request, response);
   if (problem !== undefined) refuse(edge, request, response, problem);
   return true;
 }
 
 /** Begins the request, or returns why it is refused. */
-function take(edge: Edge, request: HttpRequest, response: HttpResponse): Problem | undefined {
+function beginBatch(edge: Edge, request: HttpRequest, response: HttpResponse): Problem | undefined {
   const { headers, method, url } = request;
   if (method !== "POST") return methodNotAllowed(method, "POST");
   if (url !== BATCH_PATH) return badRequest("a batch takes no query parameters; its options are fields of its body");
   const idKey = idKeyOf(headers);
   if (idKey instanceof Problem) return idKey;
-  const unsupported = conditionRefusal(headers) ?? unkeptBody(headers) ?? typeRefusal(headers, "a batch");
+  const unsupported = conditionRefusal(headers) ?? bodyEncodingRefusal(headers) ?? typeRefusal(headers, "a batch");
   if (unsupported !== undefined) return unsupported;
   const options = deleteOptions(headers);
   if (options instanceof Problem) return options;
@@ -85,7 +85,7 @@ function admitted(edge: Edge, parsed: ParsedBatch | Problem): ParsedBatch | Prob
 
 function run(edge: Edge, response: HttpResponse, batch: ParsedBatch, bodyBytes: number): void {
   const startedMs = performance.now();
-  edge.store.batch(batch.request, (outcome) => {
+  edge.node.batch(batch.request, (outcome) => {
     warnOfSiblings(edge, batch, outcome);
     if (batch.merge) mergeReads(edge, batch.request.reads, outcome.reads, (reads) => finish({ ...outcome, reads }));
     else finish(outcome);
@@ -94,7 +94,7 @@ function run(edge: Edge, response: HttpResponse, batch: ParsedBatch, bodyBytes: 
     edge.leave(bodyBytes, itemsOf(batch));
     record(edge, batch, outcome, startedMs);
     const failures = [...outcome.reads, ...outcome.writes].map((each) => (each.ok ? undefined : each.failure));
-    const problem = batch.partial ? undefined : worst(failures, outcome.writes);
+    const problem = batch.partial ? undefined : worstProblem(failures, outcome.writes);
     if (problem !== undefined) return sendProblem(edge, response, problem);
     const { reads, writes } = batch.request;
     const results = outcome.reads.map((each, index) =>
@@ -140,7 +140,7 @@ function record(edge: Edge, { request }: ParsedBatch, outcome: BatchOutcome, sta
   edge.timeBatch(buckets, startedMs);
 }
 
-function readResult(edge: Edge, outcome: Answered, request: ReadRequest, hasDetails: boolean): object {
+function readResult(edge: Edge, outcome: MergedOutcome, request: ReadRequest, hasDetails: boolean): object {
   if (!outcome.ok) return failedResult(outcome.failure);
   const { contents } = outcome.view;
   const [content] = contents;
@@ -170,7 +170,7 @@ function detailed(content: Content): object {
 class WriteResults {
   /** The room for values in the answer. Values beyond it are left out, and clients can read them. */
   private leftBytes: number;
-  private readonly increments = new Map<WriteOutcome, Result>();
+  private readonly increments = new Map<WriteOutcome, ResultText>();
 
   constructor(
     private readonly isMinimal: boolean,
@@ -190,7 +190,7 @@ class WriteResults {
   }
 }
 
-interface Result {
+interface ResultText {
   readonly text: string;
   readonly valueBytes: number;
   /** The same without the value. */
@@ -198,7 +198,7 @@ interface Result {
 }
 
 /** 200 with the new value for an `op`. 204 for a put or a delete, and for a value that the answer has no room for. */
-function writeResult(outcome: WriteOutcome, request: WriteRequest, isMinimal: boolean): Result {
+function writeResult(outcome: WriteOutcome, request: WriteRequest, isMinimal: boolean): ResultText {
   if (!outcome.ok) return withoutValue(failedResult(outcome.failure, request));
   if (isMinimal) return MINIMAL;
   const context = contextText(request, outcome.context);
@@ -212,7 +212,7 @@ function writeResult(outcome: WriteOutcome, request: WriteRequest, isMinimal: bo
   return { ...short, text, valueBytes: value.length };
 }
 
-function withoutValue(result: object): Result {
+function withoutValue(result: object): ResultText {
   const text = JSON.stringify(result);
   return { text, valueBytes: 0, short: text };
 }
@@ -231,7 +231,7 @@ function failedResult(failure: Failure, owner?: ContextKey): object {
 }
 
 /** The problem of a batch that fails as a whole: that with the highest status. Undefined if no item failed. */
-export function worst(
+export function worstProblem(
   failures: readonly (Failure | undefined)[],
   writes: readonly WriteOutcome[],
   placeOf = (index: number) => `results[${index}]`,

@@ -9,14 +9,14 @@ import type { BucketConfig } from "../../../core/config/cluster.js";
 import { replicationText } from "../../../core/ring/ring.js";
 import { newBucket } from "../../cluster-file/new-bucket.js";
 import { type ClusterView, factsOf, settingsOf } from "../layout/cluster-view.js";
-import { conflict, decide, logOf, operatorOf, problemOfOutcome } from "../layout/deciding.js";
+import { clusterLogOf, conflict, decide, operatorOf, problemOfOutcome } from "../layout/deciding.js";
 import { entriesOf } from "../layout/history.js";
 import { BUCKET_NAME, REPLICATION, setting } from "../layout/parameters.js";
 import { badRequest, Problem } from "../problem.js";
-import { CREATED_BUCKET, LOG, type LogReport } from "../reports/layout-reports.js";
+import { CLUSTER_LOG, type ClusterLogReport, CREATED_BUCKET } from "../reports/layout-reports.js";
 import { flagParameter, LIMIT, type Route, route } from "./route.js";
 
-export const LOG_ROUTES: readonly Route[] = [
+export const CLUSTER_LOG_ROUTES: readonly Route[] = [
   route({
     method: "GET",
     path: "/v1/log",
@@ -24,11 +24,11 @@ export const LOG_ROUTES: readonly Route[] = [
     name: "getLog",
     summary: "What was done to the cluster, when and by whom.",
     parameters: { limit: LIMIT },
-    answer: { schema: LOG },
+    answer: { schema: CLUSTER_LOG },
     problems: ["bad-request", "unavailable"],
     handle(call) {
-      const log = logOf(call);
-      return log instanceof Problem ? log : reportOf(call.edge.store.self, log, call.query.limit);
+      const log = clusterLogOf(call);
+      return log instanceof Problem ? log : reportOf(call.edge.node.self, log, call.query.limit);
     },
   }),
   route({
@@ -37,13 +37,13 @@ export const LOG_ROUTES: readonly Route[] = [
     role: "admin",
     name: "recoverLog",
     summary: "Begins a new log from the newest that survives. Refused while most voters answer.",
-    answer: { schema: LOG, description: "The new log." },
+    answer: { schema: CLUSTER_LOG, description: "The new log." },
     problems: ["forbidden", "conflict", "unavailable"],
     async handle(call) {
-      const log = logOf(call);
+      const log = clusterLogOf(call);
       if (log instanceof Problem) return log;
       const outcome = await new Promise<Outcome>((resolve) => log.recover(operatorOf(call), resolve));
-      return problemOfOutcome(log, outcome) ?? reportOf(call.edge.store.self, log, 1);
+      return problemOfOutcome(log, outcome) ?? reportOf(call.edge.node.self, log, 1);
     },
   }),
   route({
@@ -87,7 +87,7 @@ export const LOG_ROUTES: readonly Route[] = [
   }),
 ];
 
-function reportOf(node: string, log: LogApi, limit: number): LogReport {
+function reportOf(node: string, log: LogApi, limit: number): ClusterLogReport {
   const entries = entriesOf(log.history()).slice(-limit);
   return { node, leader: log.leader, voters: log.voters.map(nodeOfStore), entries };
 }

@@ -71,15 +71,15 @@ class Stats {
 
   /** Ends an interval and begins the next one. */
   take(): StatsEvent {
-    const { store } = this.edge;
+    const { node } = this.edge;
     const intervalMs = Math.max(1, performance.now() - this.sinceMs);
     const counters = this.countAll();
-    const { rows, rebuilding, refusing } = store.describe();
+    const { rows, rebuilding, refusing } = node.describe();
     const { rss, heapUsed } = process.memoryUsage();
     const event = {
       at: this.edge.wallMs(),
       intervalMs: Math.round(intervalMs),
-      node: store.self,
+      node: node.self,
       perSecond: this.rates(counters, intervalMs),
       requests: { pending: this.edge.pending, ...this.requestTimes() },
       rows,
@@ -195,8 +195,8 @@ export class Events {
     private readonly survey: Survey,
   ) {
     this.stats = new Stats(edge, meter);
-    edge.store.onMemberChange = (node, change) => {
-      if (this.listeners.size > 0) this.broadcast("member", { at: edge.wallMs(), by: edge.store.self, node, change });
+    edge.node.onMemberChange = (node, change) => {
+      if (this.listeners.size > 0) this.broadcast("member", { at: edge.wallMs(), by: edge.node.self, node, change });
     };
   }
 
@@ -213,8 +213,8 @@ export class Events {
    * Sends `bye` to all listeners. The connections of those that have not read the earlier events are closed at once.
    */
   close(): void {
-    const { store, wallMs } = this.edge;
-    const bye = this.eventText("bye", { at: wallMs(), node: store.self, reason: "stopping" });
+    const { node, wallMs } = this.edge;
+    const bye = this.eventText("bye", { at: wallMs(), node: node.self, reason: "stopping" });
     for (const { response } of this.listeners) {
       if (response.writableLength > 0) response.destroy();
       else response.end(bye);

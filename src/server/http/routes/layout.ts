@@ -12,7 +12,7 @@ import {
   withTraits,
 } from "../../../core/ring/staging.js";
 import type { ClusterView } from "../layout/cluster-view.js";
-import { awaitNewNodes, conflict, decide, look, lookAfresh } from "../layout/deciding.js";
+import { awaitNewNodes, conflict, decide, freshViewOf, localViewOf } from "../layout/deciding.js";
 import { NODES, nameParameter, REPLICATION, requiredName, SOME_NODES, TRAITS } from "../layout/parameters.js";
 import { deadOf, planOf } from "../layout/plan.js";
 import { statusOf } from "../layout/status.js";
@@ -20,7 +20,7 @@ import { COUNT_SCHEMA } from "../openapi/schemas.js";
 import { badRequest, Problem } from "../problem.js";
 import { quoted } from "../query.js";
 import { LAYOUT, type LayoutReport, MEMBERS, PLAN } from "../reports/layout-reports.js";
-import { type Call, type Route, route } from "./route.js";
+import { type Route, type RouteCall, route } from "./route.js";
 
 const CHANGING = {
   method: "POST",
@@ -50,7 +50,7 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     summary: "The members, what is staged, how far a change has come, and whom it waits for.",
     answer: { schema: LAYOUT },
     problems: ["unavailable"],
-    handle: (call) => reported(look(call)),
+    handle: (call) => reported(localViewOf(call)),
   }),
   route({
     ...CHANGING,
@@ -144,7 +144,7 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     problems: ["unavailable"],
     async handle(call) {
       await awaitNewNodes(call);
-      const view = await lookAfresh(call);
+      const view = await freshViewOf(call);
       return view instanceof Problem ? view : planOf(view).report;
     },
   }),
@@ -192,7 +192,10 @@ async function reported(pending: Promise<ClusterView | Problem>): Promise<Layout
   return view instanceof Problem ? view : statusOf(view);
 }
 
-function stage(call: Call, editsFor: (view: ClusterView) => (LayoutEdit | Problem)[]): Promise<LayoutReport | Problem> {
+function stage(
+  call: RouteCall,
+  editsFor: (view: ClusterView) => (LayoutEdit | Problem)[],
+): Promise<LayoutReport | Problem> {
   const choose = (view: ClusterView): Command | Problem | undefined => {
     const { staged, topology } = view.state;
     const edits = editsFor(view);

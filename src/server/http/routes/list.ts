@@ -30,13 +30,13 @@ export function handleList(edge: Edge, request: HttpRequest, response: HttpRespo
   const { path, queryText } = splitTarget(request.url as string);
   const bucket = bucketAddress(path);
   if (bucket === undefined) return false;
-  const problem = bucket instanceof Problem ? bucket : take(edge, request, response, bucket, queryText);
+  const problem = bucket instanceof Problem ? bucket : beginList(edge, request, response, bucket, queryText);
   if (problem !== undefined) refuse(edge, request, response, problem);
   return true;
 }
 
 /** Begins the request, or returns why it is refused. */
-function take(
+function beginList(
   edge: Edge,
   request: HttpRequest,
   response: HttpResponse,
@@ -55,7 +55,7 @@ function take(
   if (refusal !== undefined) return refusal;
   const startedMs = performance.now();
   const { level, deadlineMs, keysMax, hedge, prefix } = query;
-  edge.store.list({ bucket, after, prefix, keysMax, level, deadlineMs, hedge }, (outcome) => {
+  edge.node.list({ bucket, after, prefix, keysMax, level, deadlineMs, hedge }, (outcome) => {
     edge.leave(0);
     edge.time("list", bucket, startedMs);
     if (!outcome.ok) return sendFailure(edge, response, outcome.failure);

@@ -7,7 +7,7 @@ import { utf8 } from "../../../util/bytes.js";
 import { badRequest, Problem } from "../problem.js";
 import { count, flag, report, text, texts } from "../reports/fields.js";
 import { expectedBytes, readBody } from "../server/body.js";
-import { ANSWERED, type Call, type Parameter, type Route, route } from "./route.js";
+import { ANSWERED, type Parameter, type Route, type RouteCall, route } from "./route.js";
 import { topicsRefusal } from "./subscriptions.js";
 
 const PUBLISHED = report("Published", {
@@ -65,7 +65,7 @@ function changeRoute(method: "PUT" | "DELETE", name: string, summary: string): R
   });
 }
 
-async function publish({ edge, request, response, query: { channel } }: Call<{ channel: string }>) {
+async function publish({ edge, request, response, query: { channel } }: RouteCall<{ channel: string }>) {
   const bytesMax = edge.limits.valueBytesMax;
   const bodyBytes = expectedBytes(request.headers, bytesMax);
   const refusal =
@@ -74,7 +74,7 @@ async function publish({ edge, request, response, query: { channel } }: Call<{ c
   return new Promise<z.infer<typeof PUBLISHED> | typeof ANSWERED>((resolve) => {
     readBody(edge, request, response, { what: "a message", bytesMax }, (bytes) => {
       if (bytes === undefined) return resolve(ANSWERED);
-      edge.store.pubsub.publish([{ channel, bytes }], ({ receivers: [receivers = 0], unreached }) => {
+      edge.node.pubsub.publish([{ channel, bytes }], ({ receivers: [receivers = 0], unreached }) => {
         const cutOff = unreached.length > 0 && edge.reports.cutOff() !== undefined;
         resolve({ receivers, unreached: [...unreached], cutOff });
       });

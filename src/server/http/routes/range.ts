@@ -18,7 +18,7 @@ import type { Edge } from "../server/edge.js";
 import type { HttpCall, HttpRequest, HttpResponse } from "../server/http-call.js";
 import { refuse, sendProblem, sendText } from "../server/responses.js";
 import { siblingOf } from "../sibling-answers.js";
-import { worst, wrappedType } from "./batch.js";
+import { worstProblem, wrappedType } from "./batch.js";
 import { sendFailure } from "./read-key.js";
 
 /** The share of the deadline for reading the cells. */
@@ -44,7 +44,7 @@ function deleteRange({ edge, response, address, queryText }: HttpCall): Problem 
   const cellsMax = Math.min(query.keysMax, edge.batchItemsMax);
   const readLevel = readLevelBefore(level, ownersCount(bucket.replication));
   const page = { ...address, from, to, cellsMax, level: readLevel, hedge, readRepair: true };
-  edge.store.range({ ...page, deadlineMs: query.deadlineMs * READING_SHARE }, (outcome) => {
+  edge.node.range({ ...page, deadlineMs: query.deadlineMs * READING_SHARE }, (outcome) => {
     const finish = (problem?: Problem) => {
       edge.leave(0);
       edge.time("batch", address.bucket, startedMs);
@@ -60,7 +60,7 @@ function deleteRange({ edge, response, address, queryText }: HttpCall): Problem 
     if (overload !== undefined) return finish(overload);
     const deadlineMs = timeLeftMs(query.deadlineMs, performance.now() - startedMs);
     const writes = outcome.cells.map((cell) => deleteOf(address, cell, { ...query, deadlineMs }));
-    edge.store.batch({ reads: [], writes }, ({ writes: outcomes }) => {
+    edge.node.batch({ reads: [], writes }, ({ writes: outcomes }) => {
       edge.leave(0, others);
       for (const each of outcomes) edge.count("write", address.bucket, level, each.ok ? "ok" : each.failure.kind);
       const problem = failureOf(writes, outcomes);
@@ -96,7 +96,7 @@ function deleteOf(
 function failureOf(writes: readonly WriteRequest[], outcomes: readonly WriteOutcome[]): Problem | undefined {
   const failures = outcomes.map((each) => (each.ok ? undefined : each.failure));
   const placeOf = (index: number) => `the cell ${quoted(asBuffer(writes[index]?.sort ?? new Uint8Array()).toString())}`;
-  return worst(failures, outcomes, placeOf);
+  return worstProblem(failures, outcomes, placeOf);
 }
 
 function answer(edge: Edge, response: HttpResponse, { cells, next }: Found): void {
@@ -112,13 +112,13 @@ export function handleRange(edge: Edge, request: HttpRequest, response: HttpResp
   const problem =
     address instanceof Problem
       ? address
-      : (edge.addressRefusal(address) ?? take({ edge, request, response, address, queryText }));
+      : (edge.addressRefusal(address) ?? beginRange({ edge, request, response, address, queryText }));
   if (problem !== undefined) refuse(edge, request, response, problem);
   return true;
 }
 
 /** Begins the request, or returns why it is refused. */
-function take(call: HttpCall): Problem | undefined {
+function beginRange(call: HttpCall): Problem | undefined {
   const { edge, request, response, address, queryText } = call;
   const { method, headers } = request;
   if (method === "DELETE") return headerRefusal(headers) ?? deleteRange(call);
@@ -132,7 +132,7 @@ function take(call: HttpCall): Problem | undefined {
   const { isReverse, isCount, level, deadlineMs, hedge, readRepair } = query;
   const cellsMax = isCount ? edge.limits.rangeItemsMax : query.keysMax;
   const asked = { ...address, from, to, isReverse, isCount, cellsMax, level, deadlineMs, hedge, readRepair };
-  edge.store.range(asked, (outcome) => {
+  edge.node.range(asked, (outcome) => {
     edge.leave(0);
     edge.record("read", address.bucket, level, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
     if (!outcome.ok) return sendFailure(edge, response, outcome.failure);

@@ -16,7 +16,7 @@ import {
   addTiming,
   contentTypeToSend,
   ENVELOPE_TYPE,
-  isActive,
+  isActiveContent,
   keyHeaders,
   startMs,
   tookMs,
@@ -28,7 +28,7 @@ import type { Edge } from "../server/edge.js";
 import type { HttpCall, HttpResponse } from "../server/http-call.js";
 import { sendProblem, sendTogether } from "../server/responses.js";
 import {
-  type Answered,
+  type MergedOutcome,
   mergeSiblings,
   type SiblingsBody,
   siblingOf,
@@ -36,7 +36,7 @@ import {
   siblingsType,
 } from "../sibling-answers.js";
 
-type Found = Extract<Answered, { ok: true }>;
+type Found = Extract<MergedOutcome, { ok: true }>;
 
 /**
  * The envelope, for `Accept: application/vnd.murmur+json`: the value as JSON, with the replicas that were asked and
@@ -77,13 +77,13 @@ export function read(call: HttpCall): Problem | undefined {
   if (refusal !== undefined) return refusal;
   const { level, deadlineMs, hedge, readRepair, sort } = query;
   const startedMs = performance.now();
-  const finish = (outcome: Answered): void => {
+  const finish = (outcome: MergedOutcome): void => {
     edge.leave(0);
     edge.record("read", address.bucket, level, resultOf(outcome), startedMs);
     if (outcome.ok) answer(call, query, outcome);
     else sendFailure(edge, response, outcome.failure);
   };
-  edge.store.read(
+  edge.node.read(
     { bucket: address.bucket, key: address.key, sort, level, deadlineMs, hedge, readRepair },
     (outcome) => {
       if (outcome.ok) edge.siblingWarnings.check(address.bucket, address.key, outcome.view);
@@ -156,7 +156,7 @@ const STATUS_OF = [404, 200, 300];
 function sendSiblings(edge: Edge, response: HttpResponse, headers: string[], siblings: SiblingsBody): void {
   const { contentType, body } = siblings;
   headers.push(...REVALIDATE, ...ISOLATE, "Content-Type", contentType, "Content-Length", String(body.length));
-  if (isActive(contentType)) headers.push("Content-Disposition", "attachment");
+  if (isActiveContent(contentType)) headers.push("Content-Disposition", "attachment");
   sendTogether(edge, response, 300, headers, body);
 }
 
@@ -164,7 +164,7 @@ function sendContent(edge: Edge, response: HttpResponse, headers: string[], cont
   const contentType = contentTypeToSend(content.contentType);
   const { value } = content;
   headers.push(...REVALIDATE, ...ISOLATE, "Content-Type", contentType, "Content-Length", String(value.length));
-  if (isActive(contentType)) headers.push("Content-Disposition", "attachment");
+  if (isActiveContent(contentType)) headers.push("Content-Disposition", "attachment");
   sendTogether(edge, response, 200, headers, asBuffer(value));
 }
 

@@ -25,7 +25,7 @@ import type { Events } from "./events.js";
 import type { Subscriptions } from "./subscriptions.js";
 
 /** `anyone`: no token is needed. `token`: any valid one is enough. */
-export type Need = Role | "anyone" | "token";
+export type RequiredRole = Role | "anyone" | "token";
 
 /** A parameter of the query. */
 export interface Parameter<Value> {
@@ -50,7 +50,7 @@ export interface Services {
   openApi(): Json;
 }
 
-export interface Call<Query = unknown> extends Services {
+export interface RouteCall<Query = unknown> extends Services {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
   /** The path as it came, not decoded. */
@@ -64,7 +64,7 @@ export interface Route<Query = unknown, Schema extends ZodType = ZodType> {
   /** As in OpenAPI, such as `/v1/tokens/{id}`. openapi/openapi.ts describes the names in braces. */
   readonly path: string;
   /** If the path or the query has a `bucket`, a token with this role in that bucket is enough. */
-  readonly role: Need;
+  readonly role: RequiredRole;
   /** The name of the operation in generated clients. */
   readonly name: string;
   readonly summary: string;
@@ -75,15 +75,15 @@ export interface Route<Query = unknown, Schema extends ZodType = ZodType> {
   readonly subject?: string;
   /** What the bytes of its body are, if the handler reads one. */
   readonly body?: string;
-  readonly answer: Answer<Schema>;
+  readonly answer: AnswerDeclaration<Schema>;
   /** The refusals that the description names. Default: only that of an unknown host. */
   readonly problems?: readonly ProblemCode[];
   /** Why this node does not have the route at all. It is asked before the parameters are. */
   refusal?(edge: Edge): Problem | undefined;
-  handle(call: Call<Query>): Handled<Schema> | Promise<Handled<Schema>>;
+  handle(call: RouteCall<Query>): Handled<Schema> | Promise<Handled<Schema>>;
 }
 
-interface Answer<Schema extends ZodType> {
+interface AnswerDeclaration<Schema extends ZodType> {
   readonly description?: string;
   /** For JSON. */
   readonly schema?: Schema;

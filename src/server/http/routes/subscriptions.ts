@@ -54,7 +54,7 @@ export class Subscriptions {
       clearInterval(this.heartbeat);
       this.heartbeat = undefined;
     });
-    stream.send("hello", { node: edge.store.self, stream: stream.id, heartbeatMs: edge.limits.subscriberHeartbeatMs });
+    stream.send("hello", { node: edge.node.self, stream: stream.id, heartbeatMs: edge.limits.subscriberHeartbeatMs });
     return undefined;
   }
 
@@ -63,7 +63,7 @@ export class Subscriptions {
     const own = this.streams.get(id);
     if (own !== undefined) return own.change(change);
     const bytes = Buffer.from(JSON.stringify(change));
-    const hasArrived = await new Promise<boolean>((resolve) => this.edge.store.pubsub.sendToInbox(id, bytes, resolve));
+    const hasArrived = await new Promise<boolean>((resolve) => this.edge.node.pubsub.sendToInbox(id, bytes, resolve));
     return hasArrived ? undefined : NO_SUCH_STREAM;
   }
 
@@ -114,7 +114,7 @@ class Stream {
       if (refusal !== undefined) this.end(refusal);
     };
     const onGap = () => this.send("gap", { cause: "peer" });
-    const cancel = this.edge.store.pubsub.subscribe({ kind: "inbox", name: this.id }, { onMessage, onGap });
+    const cancel = this.edge.node.pubsub.subscribe({ kind: "inbox", name: this.id }, { onMessage, onGap });
     if (cancel !== undefined) this.subscribed.set("inbox", cancel);
     return cancel === undefined ? FULL : undefined;
   }
@@ -169,7 +169,7 @@ class Stream {
       this.response.write(head);
       this.response.write(fieldsOf(message));
     };
-    return this.edge.store.pubsub.subscribe(topic, { onMessage });
+    return this.edge.node.pubsub.subscribe(topic, { onMessage });
   }
 
   private hasRoom(): boolean {

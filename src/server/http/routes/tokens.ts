@@ -39,12 +39,12 @@ export const TOKEN_ROUTES: readonly Route[] = [
     name: "getTokens",
     summary: "The access tokens, without the tokens themselves.",
     answer: { schema: TOKENS, description: "All." },
-    handle({ edge: { store, access } }) {
+    handle({ edge: { node, access } }) {
       const tokens = (access?.tokens ?? []).map(({ id, grants, expiresAtMs, source }) => {
         const expiresAt = expiresAtMs === undefined ? undefined : new Date(expiresAtMs).toISOString();
         return { id, roles: grants.map(grantText), source, expiresAt };
       });
-      return { node: store.self, tokens, revoked: store.tokens().revokedIds() };
+      return { node: node.self, tokens, revoked: node.tokens().revokedIds() };
     },
   }),
   route({
@@ -76,9 +76,9 @@ export const TOKEN_ROUTES: readonly Route[] = [
       const token = newToken();
       const expiresAtMs = ttlMs === undefined ? undefined : edge.wallMs() + ttlMs;
       const line = tokenLine({ id, hash: hashOfToken(token), grants, expiresAtMs });
-      const created = { node: edge.store.self, id, roles: grants.map(grantText), token };
+      const created = { node: edge.node.self, id, roles: grants.map(grantText), token };
       return new Promise((resolve) => {
-        const isAdded = edge.store.tokens().add(line, (missing) => resolve({ ...created, missing }));
+        const isAdded = edge.node.tokens().add(line, (missing) => resolve({ ...created, missing }));
         if (!isAdded) resolve(overloaded("the table of tokens is full: revoke those that nobody uses"));
       });
     },
@@ -93,17 +93,15 @@ export const TOKEN_ROUTES: readonly Route[] = [
     handle({ edge, path }) {
       const id = path.slice(path.lastIndexOf("/") + 1);
       if (takenRefusal(edge, id) === undefined) return new Problem("not-found", `there is no token ${quoted(id)}`);
-      const { store } = edge;
-      return new Promise((resolve) =>
-        store.tokens().revoke(id, (missing) => resolve({ node: store.self, id, missing })),
-      );
+      const { node } = edge;
+      return new Promise((resolve) => node.tokens().revoke(id, (missing) => resolve({ node: node.self, id, missing })));
     },
   }),
 ];
 
 /** Why no new token can have this id; undefined: no token has or had it. */
-function takenRefusal({ store, access }: Edge, id: string): Problem | undefined {
-  if (store.tokens().revokedIds().includes(id)) {
+function takenRefusal({ node, access }: Edge, id: string): Problem | undefined {
+  if (node.tokens().revokedIds().includes(id)) {
     const detail = `the token ${id} was revoked, and its id can never be used again; choose another id`;
     return new Problem("forbidden", detail);
   }

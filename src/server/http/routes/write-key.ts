@@ -19,6 +19,8 @@ import {
   stampRefusal,
 } from "../headers.js";
 import {
+  type AcknowledgedWrite,
+  catchRefusal,
   changedBody,
   isPostKind,
   JSON_TYPE,
@@ -28,9 +30,7 @@ import {
   postKindOf,
   postRefusal,
   putRefusal,
-  refused,
   typeRefusal,
-  type Written,
 } from "../operations.js";
 import { conditionalWriteRefusal, conditionOf } from "../preconditions.js";
 import { badRequest, Problem } from "../problem.js";
@@ -46,7 +46,7 @@ export function put(call: HttpCall): Problem | undefined {
   const { edge, request, response, address, queryText } = call;
   const { headers } = request;
   const bucket = edge.bucket(address.bucket);
-  const unsupported = putRefusal(bucket) ?? unkeptBody(headers);
+  const unsupported = putRefusal(bucket) ?? bodyEncodingRefusal(headers);
   if (unsupported !== undefined) return unsupported;
   const contentType = contentTypeToStore(headers["content-type"], edge.limits.contentTypeBytesMax);
   if (contentType instanceof Problem) return contentType;
@@ -75,7 +75,8 @@ export function post(call: HttpCall): Problem | undefined {
   const bucket = edge.bucket(address.bucket);
   const kind = postKindOf(bucket);
   if (kind === undefined) return postRefusal(bucket);
-  const unsupported = conditionalWriteRefusal(headers) ?? unkeptBody(headers) ?? typeRefusal(headers, "an operation");
+  const unsupported =
+    conditionalWriteRefusal(headers) ?? bodyEncodingRefusal(headers) ?? typeRefusal(headers, "an operation");
   if (unsupported !== undefined) return unsupported;
   const query = parseQuery("post", queryText, bucket, edge.limits);
   if (query instanceof Problem) return query;
@@ -87,7 +88,7 @@ export function post(call: HttpCall): Problem | undefined {
   if (refusal !== undefined) return refusal;
   readBody(edge, request, response, { what: "an operation", bytesMax }, (body) => {
     if (body === undefined) return edge.leave(bodyBytes);
-    const op = refused(() => opOf(kind, parsedJson(body), "", edge.limits));
+    const op = catchRefusal(() => opOf(kind, parsedJson(body), "", edge.limits));
     if (!(op instanceof Problem)) return write(call, query, options, op, bodyBytes);
     edge.leave(bodyBytes);
     sendProblem(edge, response, op);
@@ -142,7 +143,7 @@ function write(
     level,
     deadlineMs,
   };
-  edge.store.write(request, (outcome) => {
+  edge.node.write(request, (outcome) => {
     edge.leave(bodyBytes);
     edge.record("write", address.bucket, level, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
     if (!outcome.ok) return sendFailure(edge, response, outcome.failure, owner);
@@ -152,13 +153,19 @@ function write(
   });
 }
 
-function answerStored(edge: Edge, response: HttpResponse, owner: ContextKey, outcome: Written): void {
+function answerStored(edge: Edge, response: HttpResponse, owner: ContextKey, outcome: AcknowledgedWrite): void {
   const { isAgreed } = edge.bucket(owner.bucket);
   sendTogether(edge, response, 204, keyHeaders(owner, outcome.context, outcome.replicas, "", isAgreed).list);
 }
 
 /** Answers a POST with the new value. Its ETag is not that of a GET, which answers the value without the context. */
-function answerChanged(edge: Edge, response: HttpResponse, owner: ContextKey, kind: PostKind, outcome: Written): void {
+function answerChanged(
+  edge: Edge,
+  response: HttpResponse,
+  owner: ContextKey,
+  kind: PostKind,
+  outcome: AcknowledgedWrite,
+): void {
   const { context, list } = keyHeaders(owner, outcome.context, outcome.replicas, "change");
   const body = changedBody(kind, outcome, context);
   list.push("Content-Type", JSON_TYPE, "Content-Length", String(body.length), ...NO_STORE);
@@ -168,7 +175,7 @@ function answerChanged(edge: Edge, response: HttpResponse, owner: ContextKey, ki
 const NO_STORE = ["Cache-Control", "no-store", "X-Content-Type-Options", "nosniff"];
 
 /** Refuses a body that would not be stored as it was sent. */
-export function unkeptBody(headers: IncomingHttpHeaders): Problem | undefined {
+export function bodyEncodingRefusal(headers: IncomingHttpHeaders): Problem | undefined {
   const coding = headers["content-encoding"];
   if (coding !== undefined && coding.toLowerCase() !== "identity") {
     return new Problem(

@@ -9,15 +9,15 @@ import type { IncomingMessage } from "node:http";
 import type { BatchRequest } from "../../../core/coordinator/batch.js";
 import type { SharedTokens } from "../../../core/node/node-api.js";
 import type { Meter } from "../../../core/ports.js";
-import { type Needed, neededFor } from "../access-rules.js";
+import { type Permission, permissionFor } from "../access-rules.js";
 import { NO_SUCH_PATH, Problem } from "../problem.js";
 import { hashOfToken, parseToken, type Role, type TokenRecord } from "../tokens.js";
 
 const REMEMBERED_MAX = 1000;
 /** Wrong tokens get their answer after this time. It is shorter than the timeouts of clients, which need to see it. */
-const LATE_MS = 200;
+const REFUSAL_DELAY_MS = 200;
 /** Further ones are answered at once: otherwise wrong tokens could take all memory. */
-const LATE_MAX = 256;
+const DELAYED_REFUSALS_MAX = 256;
 const BEARER = /^Bearer +([\x21-\x7e]+) *$/i;
 const CHALLENGE = ["WWW-Authenticate", 'Bearer realm="murmur"'];
 const NOT_KNOWN_YET = new Problem(
@@ -42,7 +42,7 @@ export class Access {
   private byHash = new Map<string, TokenRecord>();
   /** By their header `Authorization`. Wrong tokens are not remembered. */
   private readonly recent = new Map<string, TokenRecord>();
-  private late = 0;
+  private delayedRefusals = 0;
 
   constructor(private readonly options: AccessOptions) {
     options.shared.follow(() => this.renew());
@@ -80,7 +80,7 @@ export class Access {
     request: Pick<IncomingMessage, "url" | "headers"> & { readonly method?: string | undefined },
   ): Problem | undefined {
     const authorization = this.authorizationOf(request);
-    const needed = neededFor(request.method, request.url as string);
+    const needed = permissionFor(request.method, request.url as string);
     if (needed?.role === "anyone") return undefined;
     if (authorization === undefined) {
       if (this.options.allowsAnonymous) {
@@ -107,7 +107,7 @@ export class Access {
   }
 
   /** Why a request that was let in is not served: its token lacks one of these roles. */
-  rolesRefusal(request: Pick<IncomingMessage, "headers">, needed: readonly Needed[]): Problem | undefined {
+  rolesRefusal(request: Pick<IncomingMessage, "headers">, needed: readonly Permission[]): Problem | undefined {
     const authorization = this.authorizationOf(request);
     if (authorization === undefined) return undefined;
     const token = this.find(authorization);
@@ -119,12 +119,12 @@ export class Access {
   /** Calls `refuse` now, or later if the token was wrong. */
   delay({ headers }: Pick<IncomingMessage, "headers">, problem: Problem, refuse: () => void): void {
     const isGuess = problem.code === "unauthorized" && headers.authorization !== undefined;
-    if (!isGuess || this.late >= LATE_MAX) return refuse();
-    this.late++;
+    if (!isGuess || this.delayedRefusals >= DELAYED_REFUSALS_MAX) return refuse();
+    this.delayedRefusals++;
     setTimeout(() => {
-      this.late--;
+      this.delayedRefusals--;
       refuse();
-    }, LATE_MS);
+    }, REFUSAL_DELAY_MS);
   }
 
   /**
@@ -160,7 +160,7 @@ export class Access {
     return this.refuse("unknown", new Problem("unauthorized", detail, [...CHALLENGE.slice(0, 1), INVALID]));
   }
 
-  private refuseRole({ id }: TokenRecord, { role, bucket }: Needed): Problem {
+  private refuseRole({ id }: TokenRecord, { role, bucket }: Permission): Problem {
     const needed = bucket === undefined ? `${role} for all buckets` : `${role}:${bucket}`;
     const detail = `the token ${id} lacks the role ${needed}; \`murmur token create\` makes one with it`;
     return this.refuse("role", new Problem("forbidden", detail));
@@ -180,7 +180,7 @@ export class Access {
 const INVALID = 'Bearer realm="murmur", error="invalid_token"';
 
 /** Whether a token has a role, for a bucket or (undefined) for all. `admin` includes the other roles. */
-function allows({ grants }: TokenRecord, { role, bucket }: Needed): boolean {
+function allows({ grants }: TokenRecord, { role, bucket }: Permission): boolean {
   if (role === "token") return true;
   for (const grant of grants) {
     if (grant.role !== role && grant.role !== "admin") continue;

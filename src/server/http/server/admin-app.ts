@@ -8,7 +8,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import express, { type Express } from "express";
 import helmet from "helmet";
 import type { Log } from "../../../core/ports.js";
-import { neededFor } from "../access-rules.js";
+import { permissionFor } from "../access-rules.js";
 import { splitTarget } from "../address.js";
 import { openApi } from "../openapi/openapi.js";
 import { badRequest, methodNotAllowed, NO_SUCH_PATH, Problem } from "../problem.js";
@@ -36,7 +36,7 @@ type Serve = (request: IncomingMessage, response: ServerResponse, next: (error?:
 
 /** Logs who changes something of the cluster itself, such as with a drain or a new token. */
 function logAction({ edge, log }: Services, { method, url = "", headers, socket }: IncomingMessage): void {
-  const isAction = method !== "GET" && method !== "HEAD" && neededFor(method, url)?.role === "admin";
+  const isAction = method !== "GET" && method !== "HEAD" && permissionFor(method, url)?.role === "admin";
   if (!isAction) return;
   const token = edge.access?.tokenOf({ headers })?.id;
   log.info("administration", { request: `${method} ${url}`, token, address: socket.remoteAddress });

@@ -8,7 +8,7 @@ import { type Server as AcceptingServer, createServer } from "node:net";
 import type { NodeConfig } from "../../../core/config/cluster.js";
 import { listenError } from "../../../util/network.js";
 import { Listener } from "../../system/listener.js";
-import { neededFor } from "../access-rules.js";
+import { permissionFor } from "../access-rules.js";
 import { NO_SUCH_PATH, Problem } from "../problem.js";
 import type { HttpRequest } from "./http-call.js";
 
@@ -49,7 +49,7 @@ export class AdminPort {
   /** Why a request is not served; undefined: it is. */
   refusal({ method, url = "", socket }: HttpRequest): Problem | undefined {
     if (socket.localPort === this.port) return undefined;
-    const needed = neededFor(method, url);
+    const needed = permissionFor(method, url);
     if (needed === undefined) return NO_SUCH_PATH;
     return needed.role === "admin" ? ELSEWHERE : undefined;
   }

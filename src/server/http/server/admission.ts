@@ -16,7 +16,7 @@ import { Problem } from "../problem.js";
 import type { HttpRequest, HttpResponse } from "./http-call.js";
 
 /** The kinds of requests for data. `many`: batches, listings and ranges. */
-export type Work = "write" | "read" | "many";
+export type RequestKind = "write" | "read" | "many";
 
 /** The interval of `beat`. */
 export const BEAT_MS = 20;
@@ -24,7 +24,7 @@ const BEATS_PER_WINDOW = 5;
 /** The lowest limit of pending requests, however long they take. */
 export const PENDING_LEAST = 64;
 /** The share of the limit up to which each kind is accepted, so that batches and listings are refused first. */
-const SHARE: Readonly<Record<Work, number>> = { write: 1, read: 0.8, many: 0.5 };
+const SHARE: Readonly<Record<RequestKind, number>> = { write: 1, read: 0.8, many: 0.5 };
 /** An event loop that works for at least this share of its time is busy. */
 const BUSY_SHARE = 0.9;
 /** After an overloaded window, the limit is at most this share of the requests that were pending. */
@@ -56,7 +56,7 @@ export class Admission {
   constructor(private readonly limits: Pick<Limits, "admissionWaitMs">) {}
 
   /** Whether to accept one more request. If so, `leave` must follow when it is finished. */
-  enter(work: Work): boolean {
+  enter(work: RequestKind): boolean {
     const isAdmitted = this.accepted < SHARE[work] * this.pendingMax;
     if (isAdmitted) this.accepted++;
     return isAdmitted;
@@ -96,7 +96,7 @@ export class Admission {
 }
 
 /** The kind of a request, by its method and its raw path; undefined if it is not about data and is always accepted. */
-export function workOf(method: string | undefined, target: string): Work | undefined {
+export function requestKindOf(method: string | undefined, target: string): RequestKind | undefined {
   if (target.startsWith("/v1/batch")) return "many";
   if (!target.startsWith("/v1/buckets/")) return undefined;
   if (method !== "GET" && method !== "HEAD") return "write";
@@ -208,7 +208,7 @@ export class AdmissionControl {
 
   /** Calls `serve` or `refuse`, now or a little later. It calls neither if the client has left by then. */
   admit(request: HttpRequest, response: HttpResponse, serve: () => void, refuse: (problem: Problem) => void): void {
-    const work = workOf(request.method, request.url as string);
+    const work = requestKindOf(request.method, request.url as string);
     if (work === undefined) return serve();
     if (!this.admission.enter(work)) return this.refuse(request, work, refuse);
     response.once("close", () => {
@@ -225,7 +225,7 @@ export class AdmissionControl {
     });
   }
 
-  private refuse(request: HttpRequest, work: Work, refuse: (problem: Problem) => void): void {
+  private refuse(request: HttpRequest, work: RequestKind, refuse: (problem: Problem) => void): void {
     this.meter.count("murmur_shed_total", { work, from: "client" });
     const problem = REFUSALS[this.refused++ % REFUSALS.length] as Problem;
     const holdMs = holdMsOf(request.url as string, request.headers, this.limits);

@@ -14,9 +14,9 @@ import type { NodeConfig, SecurityConfig } from "../../../core/config/cluster.js
 import { badRequest, Problem } from "../problem.js";
 import type { FramedRequest } from "./framed-call.js";
 
-type Seen = Pick<IncomingMessage, "method" | "url" | "headers" | "httpVersion"> | FramedRequest;
+type GuardedRequest = Pick<IncomingMessage, "method" | "url" | "headers" | "httpVersion"> | FramedRequest;
 
-export class Guard {
+export class BrowserGuard {
   private readonly hosts: ReadonlySet<string>;
   private readonly origins: ReadonlySet<string>;
   /** The last Host that passed. Clients repeat it, and it is not checked again. */
@@ -36,7 +36,7 @@ export class Guard {
    * Why the request is not served, or undefined. `hasToken`: it has a valid token. No page of another site has one, so
    * its Host may be any, such as that of a load balancer.
    */
-  refusal(request: Seen, hasToken = false): Problem | undefined {
+  refusal(request: GuardedRequest, hasToken = false): Problem | undefined {
     const { host = "" } = request.headers;
     // HTTP/1.0 has no Host, and load balancers check a node's health by it. No browser speaks it.
     const needsHost = request.httpVersion !== "1.0";
@@ -75,7 +75,7 @@ export class Guard {
     return this.hosts.has(lowerCase) || this.hosts.has(withoutPort(lowerCase));
   }
 
-  private originRefusal(request: Seen, host: string): Problem | undefined {
+  private originRefusal(request: GuardedRequest, host: string): Problem | undefined {
     const { origin } = request.headers;
     const site = request.headers["sec-fetch-site"];
     if (origin === undefined && site === undefined) return undefined;

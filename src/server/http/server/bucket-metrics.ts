@@ -9,7 +9,7 @@ import type { Labels, Meter } from "../../../core/ports.js";
 import { isFaultOfNodes } from "./failure-log.js";
 
 /** The first buckets of the file. Each has about 80 lines in a scrape once it is read, written, listed and batched. */
-const NAMED_MAX = 50;
+const LABELED_MAX = 50;
 const OTHER = "other";
 
 export type Timed = "read" | "write" | "batch" | "list";
@@ -22,14 +22,14 @@ interface BucketLabels {
 }
 
 export class BucketMetrics {
-  private readonly named = new Map<string, BucketLabels>();
+  private readonly labeled = new Map<string, BucketLabels>();
   private readonly others = labelsOf(OTHER);
 
   constructor(
     private readonly buckets: ClusterConfig["buckets"],
     private readonly meter: Meter,
   ) {
-    this.nameNewBuckets();
+    this.labelNewBuckets();
   }
 
   count(bucket: string, operation: "read" | "write", result: string, times: number): void {
@@ -49,16 +49,16 @@ export class BucketMetrics {
   }
 
   private of(bucket: string): BucketLabels {
-    if (this.named.size < Math.min(this.buckets.size, NAMED_MAX)) this.nameNewBuckets();
-    return this.named.get(bucket) ?? this.others;
+    if (this.labeled.size < Math.min(this.buckets.size, LABELED_MAX)) this.labelNewBuckets();
+    return this.labeled.get(bucket) ?? this.others;
   }
 
   /** Buckets are also created while the node runs. */
-  private nameNewBuckets(): void {
-    const names = [...this.buckets.keys()].slice(0, NAMED_MAX).filter((name) => !this.named.has(name));
-    for (const name of names) this.named.set(name, name === OTHER ? this.others : labelsOf(name));
+  private labelNewBuckets(): void {
+    const names = [...this.buckets.keys()].slice(0, LABELED_MAX).filter((name) => !this.labeled.has(name));
+    for (const name of names) this.labeled.set(name, name === OTHER ? this.others : labelsOf(name));
     // Prometheus sees no increase in a counter that appears with 1, so an alert would miss the first failure.
-    for (const { ok, failed } of [...this.named.values(), this.others]) {
+    for (const { ok, failed } of [...this.labeled.values(), this.others]) {
       for (const labels of [ok.read, ok.write, failed.read, failed.write]) this.meter.count(REQUESTS, labels, 0);
     }
   }

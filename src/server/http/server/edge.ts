@@ -12,9 +12,10 @@ import { textOf } from "../../../util/bytes.js";
 import { OnceAMinute } from "../../../util/once-a-minute.js";
 import { Durations } from "../../../util/quantile.js";
 import type { Address } from "../address.js";
-import type { ReadinessReport, Reports } from "../node-api.js";
 import { badRequest, overloaded, Problem } from "../problem.js";
 import { quoted } from "../query.js";
+import type { ReportSource } from "../reports/report-source.js";
+import type { ReadinessReport } from "../reports/reports.js";
 import type { Mergers } from "../sibling-answers.js";
 import type { Access } from "./access.js";
 import { BucketMetrics, type Timed } from "./bucket-metrics.js";
@@ -23,7 +24,7 @@ import type { HttpResponse } from "./http-call.js";
 import { AnswerBatch, BackPressure } from "./responses.js";
 
 /** The label of all buckets that the cluster's file does not name. Clients may make any number of them. */
-const UNNAMED = "*";
+const UNDECLARED = "*";
 
 /**
  * Warns the operator of keys with many siblings, before their writes are refused.
@@ -48,7 +49,7 @@ export class SiblingWarnings {
   check(bucket: string, key: Uint8Array, view: View | undefined): void {
     const siblings = view?.contents.length ?? 0;
     if (siblings < this.limits.siblingsWarn) return;
-    const label = this.buckets.has(bucket) ? bucket : UNNAMED;
+    const label = this.buckets.has(bucket) ? bucket : UNDECLARED;
     this.meter.count("murmur_siblings_warned_total", { bucket: label });
     const warnings = this.warnings.get(label) ?? new OnceAMinute();
     this.warnings.set(label, warnings);
@@ -98,8 +99,8 @@ export class Edge {
   private bodyBytesPending = 0;
 
   constructor(
-    readonly store: NodeApi,
-    readonly reports: Reports,
+    readonly node: NodeApi,
+    readonly reports: ReportSource,
     readonly config: ClusterConfig,
     readonly limits: Limits,
     readonly meter: Meter,
@@ -123,7 +124,7 @@ export class Edge {
    * a correct request as a mistake.
    */
   unknownBucket(name: string): Problem | undefined {
-    const detail = this.store.unknownBucket(name);
+    const detail = this.node.unknownBucket(name);
     return detail === undefined ? undefined : new Problem("unavailable", detail);
   }
 
@@ -136,7 +137,7 @@ export class Edge {
     if (type !== "redis" && !(type === "register" && isNamed)) {
       return badRequest("the key is not valid UTF-8");
     }
-    const tooEarly = this.store.redisPeers.keysRefusal();
+    const tooEarly = this.node.redisPeers.keysRefusal();
     return tooEarly === undefined ? undefined : new Problem("unavailable", tooEarly);
   }
 
@@ -175,8 +176,8 @@ export class Edge {
   gauge(): void {
     this.meter.gauge("murmur_requests_pending", this.requestsPending);
     this.meter.gauge("murmur_body_bytes_pending", this.bodyBytesPending);
-    this.meter.gauge("murmur_rows", this.store.describe().rows);
-    this.meter.gauge("murmur_rebuilding_partitions", this.store.describe().rebuilding);
+    this.meter.gauge("murmur_rows", this.node.describe().rows);
+    this.meter.gauge("murmur_rebuilding_partitions", this.node.describe().rebuilding);
     this.meter.gauge("murmur_build_info", 1, { version: this.reports.cluster().version });
     this.meter.gauge("murmur_ready", this.readiness().ready ? 1 : 0);
   }

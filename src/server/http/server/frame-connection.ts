@@ -45,7 +45,7 @@ export class FrameConnections {
   ) {}
 
   /** Whether a request asks for frames, and may have them. Clients name all protocols that they know. */
-  isFor({ method, url, headers: { upgrade = "" }, socket }: IncomingMessage): boolean {
+  acceptsUpgrade({ method, url, headers: { upgrade = "" }, socket }: IncomingMessage): boolean {
     const protocols = method === "GET" && url === FRAMES_PATH ? upgrade.toLowerCase().split(/[\s,]+/) : [];
     const mayChange = !this.isSpare(socket) && !socket.writableEnded && dueAnswer(socket) === undefined;
     return mayChange && protocols.includes(REQUEST_FRAMES);

@@ -73,7 +73,7 @@ const OMITTED: ReadonlySet<string> = new Set([
 ]);
 
 /** What an answer needs of its connection. */
-interface AnswerWay {
+interface AnswerConnection {
   readonly req: { readonly socket: Socket };
   /** Bytes of all its answers that the client has not read yet. */
   readonly writableLength: number;
@@ -92,7 +92,7 @@ export class FramedAnswer {
   private readonly closeListeners: Array<() => void> = [];
 
   constructor(
-    readonly way: AnswerWay,
+    readonly connection: AnswerConnection,
     private readonly id: number,
     /** False for HEAD. */
     private readonly hasBody: boolean,
@@ -129,7 +129,7 @@ export class FramedAnswer {
 
   private close(payload: Uint8Array | undefined): void {
     this.destroyed = true;
-    this.way.onAnswered(this.id, payload);
+    this.connection.onAnswered(this.id, payload);
     for (const listener of this.closeListeners) listener();
   }
 }

@@ -29,7 +29,7 @@ export function send(
 ): void {
   if (!begin(edge, response, status, headers)) return;
   response.end(body);
-  edge.backPressure.add(wayOf(response));
+  edge.backPressure.add(outputOf(response));
 }
 
 /** Sends an answer together with others (`AnswerBatch`). The whole request must have been read. */
@@ -174,19 +174,19 @@ export class AnswerBatch {
     this.answers = [];
     for (const { response, body } of answers) {
       response.end(body);
-      this.backPressure.add(wayOf(response));
+      this.backPressure.add(outputOf(response));
     }
   }
 }
 
 /** Where unread bytes are: in an answer of node:http, or in a connection that all its answers share. */
-interface AnswerWay {
+interface BufferedOutput {
   readonly req: { readonly socket: Socket };
   readonly writableLength: number;
 }
 
-function wayOf(response: HttpResponse): AnswerWay {
-  return response instanceof FramedAnswer ? response.way : response;
+function outputOf(response: HttpResponse): BufferedOutput {
+  return response instanceof FramedAnswer ? response.connection : response;
 }
 
 /** Answers with fewer unread bytes are ignored: they will fit into the buffers of the sockets soon. */
@@ -200,7 +200,7 @@ const LEAST_BYTES = 16 * 1024;
  */
 export class BackPressure {
   /** Unread answers, the oldest first. Those that were read meanwhile are removed when the next one is added. */
-  private readonly answers = new Set<AnswerWay>();
+  private readonly answers = new Set<BufferedOutput>();
 
   constructor(
     private readonly meter: Meter,
@@ -208,7 +208,7 @@ export class BackPressure {
   ) {}
 
   /** Counts an answer that was written to its end. */
-  add(answer: AnswerWay): void {
+  add(answer: BufferedOutput): void {
     if (bytesLeft(answer) < LEAST_BYTES) return;
     this.answers.add(answer);
     let bytes = 0;
@@ -224,13 +224,13 @@ export class BackPressure {
     }
   }
 
-  private cut(answer: AnswerWay): void {
+  private cut(answer: BufferedOutput): void {
     this.answers.delete(answer);
     this.meter.count("murmur_answers_cut_total");
     answer.req.socket.destroy();
   }
 }
 
-function bytesLeft(answer: AnswerWay): number {
+function bytesLeft(answer: BufferedOutput): number {
   return answer.req.socket.destroyed ? 0 : answer.writableLength;
 }

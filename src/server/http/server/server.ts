@@ -16,8 +16,8 @@ import type { Log } from "../../../core/ports.js";
 import { listenError } from "../../../util/network.js";
 import type { Certificate } from "../../system/certificate.js";
 import { Listener } from "../../system/listener.js";
-import type { Reports } from "../node-api.js";
 import { badRequest, Problem } from "../problem.js";
+import type { ReportSource } from "../reports/report-source.js";
 import { handleBatch } from "../routes/batch.js";
 import { dashboardFile, sendDashboardFile } from "../routes/dashboard.js";
 import { Events } from "../routes/events.js";
@@ -31,22 +31,22 @@ import type { Access } from "./access.js";
 import { createAdmin } from "./admin-app.js";
 import { AdminPort } from "./admin-port.js";
 import { AdmissionControl } from "./admission.js";
-import { Guard } from "./browser-guard.js";
+import { BrowserGuard } from "./browser-guard.js";
 import { onConnectMethod, onParseError, Pipelining } from "./client-connection.js";
 import { Connections } from "./connections.js";
 import { Edge, type ReadableMeter } from "./edge.js";
+import { ExtraConnections, type ExtraProtocol, type SharedServices } from "./extra-protocol.js";
 import { FrameConnections, ignoreUpgrade } from "./frame-connection.js";
 import { type FramedAnswer, FramedRequest } from "./framed-call.js";
-import { type Gate, type Guest, GuestConnections } from "./guest.js";
 import type { HttpRequest, HttpResponse } from "./http-call.js";
 import { refuse } from "./responses.js";
 import { useTls } from "./tls-connections.js";
 
 export interface HttpServerOptions {
-  readonly store: NodeApi;
-  readonly reports: Reports;
+  readonly node: NodeApi;
+  readonly reports: ReportSource;
   readonly config: ClusterConfig;
-  readonly node: NodeConfig;
+  readonly nodeConfig: NodeConfig;
   readonly meter: ReadableMeter;
   readonly log: Log;
   readonly limits: Limits;
@@ -61,7 +61,7 @@ export interface HttpServerOptions {
   /** Undefined: the port speaks plain HTTP. */
   readonly certificate?: Certificate | undefined;
   /** Another protocol on the same port. */
-  readonly guest?: (gate: Gate) => Guest;
+  readonly extraProtocol?: (services: SharedServices) => ExtraProtocol;
 }
 
 export interface HttpServer {
@@ -86,10 +86,10 @@ const NOT_IN_FRAMES = new Problem("not-found", "requests in frames are for data 
 const CHECK_INTERVAL_MS = 2_000;
 
 export function createHttpServer(options: HttpServerOptions): HttpServer {
-  const { config, limits, meter, log, node } = options;
+  const { config, limits, meter, log, nodeConfig: node } = options;
   const edge = edgeOf(options);
   const admissionControl = new AdmissionControl(limits, meter);
-  const guard = new Guard(node, config.security, config.cluster);
+  const guard = new BrowserGuard(node, config.security, config.cluster);
   const pipelining = new Pipelining(edge);
   const survey = new Survey(edge, meter);
   const events = new Events(edge, meter, survey);
@@ -101,21 +101,22 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
     admit(request, response);
   };
   const frames = new FrameConnections(edge, serveFramed, (socket) => connections.isSpare(socket));
-  const guests = new GuestConnections(options.guest, edge, admissionControl, () => connections);
+  const extraConnections = new ExtraConnections(options.extraProtocol, edge, admissionControl, () => connections);
 
   const server = createServer(serverOptions(limits), onRequest);
-  listenToClients(server, edge, onRequest, frames, guests);
+  listenToClients(server, edge, onRequest, frames, extraConnections);
   const listener = new Listener(server, true);
   const adminPort = node.admin === undefined ? undefined : new AdminPort(server, node, node.admin);
   const ports = adminPort === undefined ? [listener] : [listener, adminPort];
-  const connections = new Connections(server, ports, edge, log, [frames, guests]);
+  const connections = new Connections(server, ports, edge, log, [frames, extraConnections]);
   const add = (socket: Socket) => connections.add(socket);
-  const tls = options.certificate && useTls(server, { certificate: options.certificate, edge, log, guests }, add);
+  const tls =
+    options.certificate && useTls(server, { certificate: options.certificate, edge, log, extraConnections }, add);
   if (tls === undefined) server.on("connection", add);
 
   function onRequest(request: IncomingMessage, response: ServerResponse): void {
     toOriginForm(request);
-    if (isOver(request)) return;
+    if (isAfterEnd(request)) return;
     if (log.debug !== undefined) logAnswer(log, request, response);
     pipelining.add(request, response, admit);
   }
@@ -173,8 +174,8 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
 }
 
 function edgeOf(options: HttpServerOptions): Edge {
-  const { store, reports, config, limits, meter, log } = options;
-  const edge = new Edge(store, reports, config, limits, meter, log, options.wallMs ?? Date.now, options.mergers);
+  const { node, reports, config, limits, meter, log } = options;
+  const edge = new Edge(node, reports, config, limits, meter, log, options.wallMs ?? Date.now, options.mergers);
   edge.access = options.access;
   edge.step = options.step;
   return edge;
@@ -194,7 +195,7 @@ function listenToClients(
   edge: Edge,
   onRequest: (request: IncomingMessage, response: ServerResponse) => void,
   frames: FrameConnections,
-  guests: GuestConnections,
+  extraConnections: ExtraConnections,
 ): void {
   const [speakHttp] = server.listeners("connection");
   // A client may end its side of a connection when it has sent its request, and still read the answer (RFC 9112, 9.6).
@@ -202,22 +203,22 @@ function listenToClients(
   // The handlers of PUT and POST send "100 Continue" themselves, after they have checked everything but the body.
   server.on("checkContinue", (request, response) => {
     const takesBody = request.method === "PUT" || request.method === "POST";
-    if (!takesBody && !isOver(request)) response.writeContinue();
+    if (!takesBody && !isAfterEnd(request)) response.writeContinue();
     onRequest(request, response);
   });
   // The guard checks all other expectations.
   server.on("checkExpectation", onRequest);
   server.on("clientError", (error: Error & { rawPacket?: Buffer }, socket) => {
-    if (!guests.takes(socket as Socket, error.rawPacket)) onParseError(edge, error, socket as Socket);
+    if (!extraConnections.takes(socket as Socket, error.rawPacket)) onParseError(edge, error, socket as Socket);
   });
   // Node.js asks this from version 24.9 on. Before that, it lets go of each connection that asks for another protocol.
-  (server as { shouldUpgradeCallback?: FrameConnections["isFor"] }).shouldUpgradeCallback = (request) =>
-    frames.isFor(request);
+  (server as { shouldUpgradeCallback?: FrameConnections["acceptsUpgrade"] }).shouldUpgradeCallback = (request) =>
+    frames.acceptsUpgrade(request);
   // Their number is limited by headerBytesMax. Otherwise node:http leaves out those after the first thousand, and such a
   // request would lose the length of its body.
   server.maxHeadersCount = 0;
   server.on("upgrade", (request, socket, head) => {
-    if (frames.isFor(request)) frames.add(request, socket as Socket, head);
+    if (frames.acceptsUpgrade(request)) frames.add(request, socket as Socket, head);
     else ignoreUpgrade(request, socket as Socket, head, (again) => speakHttp?.call(server, again));
   });
   server.on("connect", (_request, socket) => onConnectMethod(edge, socket as Socket));
@@ -227,7 +228,7 @@ function listenToClients(
  * Whether a request came after the last answer on its connection, or after the connection's end. Such a request is
  * ignored. node:http still parses it, and would send its answer before others that are due on the connection.
  */
-function isOver({ socket }: IncomingMessage): boolean {
+function isAfterEnd({ socket }: IncomingMessage): boolean {
   return socket.writableEnded || socket.destroyed;
 }
 

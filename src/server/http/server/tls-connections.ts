@@ -13,13 +13,13 @@ import { handshakeReason, TlsPort } from "../../system/tls.js";
 import { badRequest } from "../problem.js";
 import { endRaw } from "./client-connection.js";
 import type { Edge } from "./edge.js";
-import type { GuestConnections } from "./guest.js";
+import type { ExtraConnections } from "./extra-protocol.js";
 
 interface TlsConnectionsOptions {
   readonly certificate: Certificate;
   readonly edge: Edge;
   readonly log: Log;
-  readonly guests: Pick<GuestConnections, "refusesPlain">;
+  readonly extraConnections: Pick<ExtraConnections, "refusesPlain">;
 }
 
 const PLAIN_REFUSED = badRequest("this node speaks https: use an address that begins with https://");
@@ -27,7 +27,7 @@ const PLAIN_REFUSED = badRequest("this node speaks https: use an address that be
 /** Lets the connections of `server` through TLS. `onOpen` gets each one before its first request. */
 export function useTls(
   server: Server,
-  { certificate, edge, log, guests }: TlsConnectionsOptions,
+  { certificate, edge, log, extraConnections }: TlsConnectionsOptions,
   onOpen: (socket: Socket) => void,
 ): TlsPort {
   const serve = server.listeners("connection");
@@ -51,7 +51,7 @@ export function useTls(
     },
     onPlainRefused: (socket) => {
       edge.meter.count("murmur_requests_refused_total", { code: PLAIN_REFUSED.code });
-      if (!guests.refusesPlain(socket)) endRaw(edge, socket, PLAIN_REFUSED);
+      if (!extraConnections.refusesPlain(socket)) endRaw(edge, socket, PLAIN_REFUSED);
       socket.resume();
     },
     onFailed: (error: NodeJS.ErrnoException, { remoteAddress: address }) => {

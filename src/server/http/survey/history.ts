@@ -54,13 +54,13 @@ export class History {
 
   /** Ends a second. */
   record(): void {
-    const { store, durations, wallMs } = this.edge;
+    const { node, durations, wallMs } = this.edge;
     const [before, counts, nowMs] = [this.counts, this.countAll(), performance.now()];
     const lengthMs = Math.max(1, nowMs - this.countedMs);
     const rate = (name: keyof Counts) => rounded(((counts[name] - before[name]) * MS_PER_SECOND) / lengthMs);
     const rates = Object.fromEntries(Object.keys(counts).map((name) => [name, rate(name as keyof Counts)])) as Counts;
     const [p50Ms, p99Ms] = [0.5, 0.99].map((share) => durations.quantile(share)).map((ms) => ms && rounded(ms));
-    const down = store.peers.members().flatMap(({ node, isUp }) => (isUp ? [] : node));
+    const down = node.peers.members().flatMap(({ node, isUp }) => (isUp ? [] : node));
     const at = Math.round(wallMs() / MS_PER_SECOND);
     // After the clock was set back, seconds of the future are dropped.
     const kept = this.seconds.filter((second) => second.at < at && second.at > at - SECONDS_KEPT);

@@ -19,7 +19,7 @@ import { verdictOf } from "../verdict.js";
 import { History } from "./history.js";
 
 /** An overview is due each second, and a node that hangs must not hold it up for longer. */
-const PATIENCE_MS = 900;
+const PEER_TIMEOUT_MS = 900;
 const TOP_KEYS = 100;
 const SUBJECTS = { vitals: VITALS, top: TOP, conflicts: CONFLICTS };
 
@@ -34,7 +34,7 @@ export class Survey {
     meter: ReadableMeter,
   ) {
     this.history = new History(edge, meter);
-    edge.store.peers.answer = (question) => JSON.stringify(this.own(question)) ?? "";
+    edge.node.peers.answer = (question) => JSON.stringify(this.own(question)) ?? "";
   }
 
   /** All that the first screen of the dashboard shows, with so many seconds of each node. */
@@ -60,28 +60,28 @@ export class Survey {
     }
     const heatOf = (hot: ClusterTop["keys"][number]) => hot.readsPerSecond + hot.writesPerSecond;
     const keys = [...sums.values()].sort((one, other) => heatOf(other) - heatOf(one)).slice(0, TOP_KEYS);
-    return { node: this.edge.store.self, keys, missing };
+    return { node: this.edge.node.self, keys, missing };
   }
 
   async conflicts(bucket: string | undefined, itemsMax: number): Promise<ClusterConflicts> {
     const { reports, missing } = await this.askAll("conflicts", itemsMax, bucket);
     const all = reports.flatMap(({ node, conflicts }) => conflicts.map((each) => ({ ...each, noticedBy: node })));
     const conflicts = all.sort((one, other) => Date.parse(other.at) - Date.parse(one.at)).slice(0, itemsMax);
-    return { node: this.edge.store.self, conflicts, missing };
+    return { node: this.edge.node.self, conflicts, missing };
   }
 
   private async askAll<Of extends Subject>(subject: Of, itemsMax: number, bucket?: string) {
-    const { self, peers } = this.edge.store;
+    const { self, peers } = this.edge.node;
     const question = { subject, bucket, itemsMax };
     const others = peers.members().filter(({ node }) => node !== self);
     const answers = await Promise.all(
-      others.map(({ node }) => new Promise<PeerAnswer>((done) => peers.ask(node, question, PATIENCE_MS, done))),
+      others.map(({ node }) => new Promise<PeerAnswer>((done) => peers.ask(node, question, PEER_TIMEOUT_MS, done))),
     );
     const reports = [this.own(question) as ReportOf<Of>];
     const missing: Missing[] = [];
     for (const [index, { node }] of others.entries()) {
       const answer = answers[index] as PeerAnswer;
-      const report = "json" in answer ? parsed(SUBJECTS[subject], answer.json) : undefined;
+      const report = "json" in answer ? parseReport(SUBJECTS[subject], answer.json) : undefined;
       if (report !== undefined) reports.push(report as ReportOf<Of>);
       else missing.push({ node, why: "json" in answer ? "unable" : answer.missing, downMs: this.history.downMs(node) });
     }
@@ -106,7 +106,7 @@ export class Survey {
 }
 
 /** Undefined: the peer has no such report, or one of another form. */
-function parsed(schema: ZodType, json: string): unknown {
+function parseReport(schema: ZodType, json: string): unknown {
   try {
     return schema.safeParse(JSON.parse(json)).data;
   } catch {

@@ -7,7 +7,7 @@ import { integer, options, type Pairs, SYNTAX } from "../arguments.js";
 import { type Args, EDITS, type KeyCommand, onKey, READS, reading } from "../command.js";
 import { Refusal, type Reply, unsupported } from "../reply.js";
 
-export function sizeOf(type: Collection): KeyCommand {
+export function cardinalityOf(type: Collection): KeyCommand {
   return reading(2, (draft) => draft.entries(type).size);
 }
 

@@ -3,7 +3,7 @@
  */
 import { byScore } from "../../../core/crdt/redis-range.js";
 import { integer, parseDouble, SYNTAX } from "../arguments.js";
-import { type Commands, type KeyCommand, onEachKey, READS, type Work } from "../command.js";
+import { type Commands, type KeyCommand, onEachKey, READS, type StepWork } from "../command.js";
 import { Refusal, type Reply, setOf } from "../reply.js";
 import { withScores } from "./sorted-sets.js";
 
@@ -16,7 +16,7 @@ const AGGREGATES: Readonly<Record<string, Aggregate>> = { SUM: (a, b) => a + b |
 
 /** Reads the members and their scores. Those of a set are 1. */
 const scoresOf =
-  (takesSorted: boolean): Work =>
+  (takesSorted: boolean): StepWork =>
   (draft) => [...draft.entries(takesSorted && draft.value?.type !== "set" ? "zset" : "set")];
 
 function combined(

@@ -6,7 +6,7 @@ import { matchesGlob } from "../../../util/glob.js";
 import { ownersCount } from "../../http/query.js";
 import { integer, options, SYNTAX, wrongCount } from "../arguments.js";
 import type { Args, Commands } from "../command.js";
-import { BUCKETS_LEVELS, levelsIn } from "../levels.js";
+import { DEFAULT_LEVELS, levelsIn } from "../levels.js";
 import { mapOf, OK, type Protocol, quoted, Refusal, type Reply, status, unsupported } from "../reply.js";
 import type { Session } from "../session.js";
 
@@ -72,7 +72,7 @@ function info({ node: { edge, counts } }: Session, wanted: readonly string[]): R
       redis_version: REDIS_VERSION,
       redis_mode: "standalone",
       server_name: "murmurdb",
-      murmurdb_node: edge.store.self,
+      murmurdb_node: edge.node.self,
       uptime_in_seconds: Math.floor(process.uptime()),
     },
     Clients: { connected_clients: counts.open, blocked_clients: 0 },
@@ -113,7 +113,7 @@ function level(session: Session, args: readonly string[]): Reply {
 function wait({ written, node }: Session, [wanted, timeout]: Args): Reply {
   integer(timeout);
   if (written !== undefined) written.wasAsked = true;
-  const replicas = (written?.copies ?? ownersCount(node.edge.config.defaults.replication)) - 1;
+  const replicas = (written?.replicas ?? ownersCount(node.edge.config.defaults.replication)) - 1;
   if (integer(wanted) <= replicas) return replicas;
   throw unsupported(
     `a write has failed, or its level has waited for ${replicas} replicas; for more use MURMUR.LEVEL w=ALL`,
@@ -141,7 +141,7 @@ const readAt = (read: "ONE" | undefined) =>
 function reset(session: Session): Reply {
   session.end();
   session.choices.clear();
-  Object.assign(session, { protocol: 2, db: 0, name: "", levels: BUCKETS_LEVELS });
+  Object.assign(session, { protocol: 2, db: 0, name: "", levels: DEFAULT_LEVELS });
   return status("RESET");
 }
 

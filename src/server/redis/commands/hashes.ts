@@ -4,7 +4,7 @@
 import { int64, pairs, wrongCount } from "../arguments.js";
 import { type Commands, DECIDES, EDITS, onKey, reading } from "../command.js";
 import { mapOf, OK, pairsOf, type Reply } from "../reply.js";
-import { randomOf, removeFrom, scanOf, sizeOf } from "./collections.js";
+import { cardinalityOf, randomOf, removeFrom, scanOf } from "./collections.js";
 
 const type = "hash";
 
@@ -22,7 +22,7 @@ export const HASH_COMMANDS: Commands = {
   HVALS: reading(2, (draft) => [...draft.entries(type).values()]),
   HEXISTS: reading(3, (draft, [field]) => Number(draft.entries(type).has(field))),
   HSTRLEN: reading(3, (draft, [field]) => draft.entries(type).get(field)?.length ?? 0),
-  HLEN: sizeOf(type),
+  HLEN: cardinalityOf(type),
   HSCAN: scanOf(type, (entry) => entry),
   HRANDFIELD: randomOf(type, { name: "WITHVALUES", reply: pairsOf }),
   HSET: put(),

@@ -2,7 +2,7 @@
  * Commands on keys of any type: their existence and their expiry.
  */
 import { expiry, type TimeUnit } from "../arguments.js";
-import { type Args, type Commands, onEachKey, onKey, READS, REPLACES, reading, type Work } from "../command.js";
+import { type Args, type Commands, onEachKey, onKey, READS, REPLACES, reading, type StepWork } from "../command.js";
 import { Refusal, type Reply, status } from "../reply.js";
 
 const sum = (counts: readonly Reply[]) => (counts as readonly number[]).reduce((all, count) => all + count, 0);
@@ -23,7 +23,7 @@ function whenOf(words: readonly string[]) {
 }
 
 const expire = (unit: TimeUnit) =>
-  onKey(-3, REPLACES, ([time, ...rest]: Args, name): Work => {
+  onKey(-3, REPLACES, ([time, ...rest]: Args, name): StepWork => {
     const when = whenOf(rest);
     const atMs = expiry(name, unit, time, Number.NEGATIVE_INFINITY);
     return (draft) => draft.edit({ kind: "expire", atMs: atMs(draft.nowMs), when });

@@ -17,13 +17,13 @@ function allowed(session: Session, role: "read" | "write", name: string): string
 }
 
 function publish(session: Session, [name, message]: Args): Promise<Reply> {
-  const { store, limits } = session.node.edge;
+  const { node, limits } = session.node.edge;
   const channel = allowed(session, "write", name);
   if (message.length > limits.valueBytesMax) {
     throw unsupported(`a message has at most ${limits.valueBytesMax} bytes (valueBytesMax)`);
   }
   const messages = [{ channel, bytes: bytesOfText(message) }];
-  return new Promise((resolve) => store.pubsub.publish(messages, ({ receivers }) => resolve(receivers[0] ?? 0)));
+  return new Promise((resolve) => node.pubsub.publish(messages, ({ receivers }) => resolve(receivers[0] ?? 0)));
 }
 
 function listen(session: Session, kind: TopicKind, name: string, text: string): (() => void) | undefined {
@@ -36,7 +36,7 @@ function listen(session: Session, kind: TopicKind, name: string, text: string): 
   };
   // Redis loses messages only together with the connection, so that is how its clients learn of a loss.
   const onGap = () => session.client.leave();
-  return session.node.edge.store.pubsub.subscribe({ kind, name: text }, { onMessage, onGap });
+  return session.node.edge.node.pubsub.subscribe({ kind, name: text }, { onMessage, onGap });
 }
 
 const subscribe = (kind: TopicKind, word: string): SessionCommand => ({
@@ -83,7 +83,7 @@ const unsubscribe = (kind: TopicKind, word: string): SessionCommand => ({
 
 /** Counts the subscribers of all nodes: programs wait for as many answers as NUMSUB says. */
 async function pubsub(session: Session, [subcommand, ...names]: Args): Promise<Reply> {
-  const { pubsub } = session.node.edge.store;
+  const { pubsub } = session.node.edge.node;
   if (subcommand.toUpperCase() !== "NUMSUB")
     throw unsupported(`PUBSUB has only NUMSUB here, not ${quoted(subcommand)}`);
   const channels = names.map((name) => allowed(session, "read", name));

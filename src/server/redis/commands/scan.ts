@@ -38,7 +38,7 @@ async function pageOf(session: Session, bucket: string, cursor: number, keysMax:
   const keys: Uint8Array[] = [];
   let after: ListPosition | undefined = { token: BigInt(cursor) << DROPPED_BITS, key: NO_BYTES, sort: NO_BYTES };
   while (after !== undefined && cursorAt(after.token) === cursor) {
-    const page = await session.node.store.list(bucket, after, keysMax, session.levels.read);
+    const page = await session.node.requests.list(bucket, after, keysMax, session.levels.read);
     for (const key of page.keys) keys.push(key);
     after = page.next;
   }
@@ -76,13 +76,18 @@ async function scan(session: Session, [cursorText, ...rest]: Args): Promise<Repl
       .filter((name) => matchesGlob(pattern, name));
     // The store does not know when an agreed key expires.
     const isListed = type === undefined && keyspace.kindOf(bucket) !== "agreed";
-    return isListed ? names : having(session, names, levels, type?.[0].toLowerCase());
+    return isListed ? names : keysWithValue(session, names, levels, type?.[0].toLowerCase());
   });
   return [String(end % END), (await Promise.all(found)).flat()];
 }
 
 /** The keys that have a value, of this type or any. */
-async function having(session: Session, names: string[], levels: Levels, type: string | undefined): Promise<string[]> {
+async function keysWithValue(
+  session: Session,
+  names: string[],
+  levels: Levels,
+  type: string | undefined,
+): Promise<string[]> {
   if (names.length === 0) return names;
   const work = ({ value }: Draft) => Number(value !== undefined && (type ?? value.type) === value.type);
   const steps = names.map((key) => ({ key, use: READS, work }));

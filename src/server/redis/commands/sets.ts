@@ -3,7 +3,7 @@
  */
 import { type Commands, DECIDES, EDITS, onKey, reading } from "../command.js";
 import { setOf } from "../reply.js";
-import { popCount, randomOf, removeFrom, sample, scanOf, sizeOf } from "./collections.js";
+import { cardinalityOf, popCount, randomOf, removeFrom, sample, scanOf } from "./collections.js";
 
 const type = "set";
 
@@ -11,7 +11,7 @@ export const SET_COMMANDS: Commands = {
   SMEMBERS: reading(2, (draft) => setOf([...draft.entries(type).keys()])),
   SISMEMBER: reading(3, (draft, [member]) => Number(draft.entries(type).has(member))),
   SMISMEMBER: reading(-3, (draft, members) => members.map((member) => Number(draft.entries(type).has(member)))),
-  SCARD: sizeOf(type),
+  SCARD: cardinalityOf(type),
   SSCAN: scanOf(type, ([member]) => [member]),
   SRANDMEMBER: randomOf(type),
   SADD: onKey(-3, EDITS, (members) => (draft) => {

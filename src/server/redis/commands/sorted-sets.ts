@@ -4,10 +4,20 @@
 import { inRange, type Range, type Scored, sortedByScore } from "../../../core/crdt/redis-range.js";
 import { scoreText } from "../../../core/crdt/redis-value.js";
 import { int64, integer, oneOf, options, type Pairs, pairs, parseDouble, SYNTAX } from "../arguments.js";
-import { type Args, type Commands, DECIDES, EDITS, onKey, type Plan, READS, reading, type Work } from "../command.js";
-import type { Draft, Later } from "../draft.js";
+import {
+  type Args,
+  type Commands,
+  DECIDES,
+  EDITS,
+  onKey,
+  type Plan,
+  READS,
+  reading,
+  type StepWork,
+} from "../command.js";
+import type { DeferredReply, Draft } from "../draft.js";
 import { double, doubleText, pairsOf, Refusal, type Reply } from "../reply.js";
-import { popCount, randomOf, removeFrom, scanOf, sizeOf } from "./collections.js";
+import { cardinalityOf, popCount, randomOf, removeFrom, scanOf } from "./collections.js";
 
 const type = "zset";
 
@@ -28,7 +38,7 @@ function scoreIn(text: string): string {
   return scoreText(score);
 }
 
-function add(name: string, by: string): Work {
+function add(name: string, by: string): StepWork {
   return (draft) => draft.edit({ kind: "add", type, name, by }, scoreOrNull);
 }
 
@@ -48,14 +58,14 @@ function planAdd([key, ...args]: Args): Plan {
     return { steps: [{ key, use: DECIDES, work: (draft) => addIf(draft, entries, flags) }], name: `ZADD ${condition}` };
   }
   if (flags.has("CH") && !flags.has("INCR")) {
-    const work: Work = (draft) => draft.lookAndEdit({ kind: "put-scores", entries }, Number);
-    return { steps: [{ key, use: { ...EDITS, looks: true }, work }], name: "ZADD CH" };
+    const work: StepWork = (draft) => draft.lookAndEdit({ kind: "put-scores", entries }, Number);
+    return { steps: [{ key, use: { ...EDITS, readsValue: true }, work }], name: "ZADD CH" };
   }
-  const put: Work = (draft) => draft.edit({ kind: "put", type, entries });
+  const put: StepWork = (draft) => draft.edit({ kind: "put", type, entries });
   return { steps: [{ key, use: EDITS, work: flags.has("INCR") ? add(...(entries[0] as Pairs[0])) : put }] };
 }
 
-function addIf(draft: Draft, entries: Pairs, flags: ReadonlySet<string>): Later {
+function addIf(draft: Draft, entries: Pairs, flags: ReadonlySet<string>): DeferredReply {
   const present = draft.entries(type);
   const taken = new Map<string, string>();
   let changed = 0;
@@ -125,13 +135,13 @@ const count = (by: By) =>
     return (draft) => read(draft).length;
   });
 
-function remove(draft: Draft, entries: readonly Scored[], toReply: () => Reply): Later {
+function remove(draft: Draft, entries: readonly Scored[], toReply: () => Reply): DeferredReply {
   if (entries.length === 0) return toReply();
   return draft.edit({ kind: "remove", type, entries: entries.map(([name]) => [name, undefined]) }, toReply);
 }
 
 const removeRange = (by: By) =>
-  onKey(4, { ...EDITS, looks: true }, ([first, last]) => {
+  onKey(4, { ...EDITS, readsValue: true }, ([first, last]) => {
     const range = rangeIn(by, first, last);
     return (draft) => draft.lookAndEdit({ kind: "remove-range", ...range }, Number);
   });
@@ -154,7 +164,7 @@ const pop = (isReversed: boolean) =>
 export const SORTED_SET_COMMANDS: Commands = {
   ZSCORE: reading(3, (draft, [member]) => scoreOrNull(draft.entries(type).get(member))),
   ZMSCORE: reading(-3, (draft, members) => members.map((member) => scoreOrNull(draft.entries(type).get(member)))),
-  ZCARD: sizeOf(type),
+  ZCARD: cardinalityOf(type),
   ZCOUNT: count("BYSCORE"),
   ZLEXCOUNT: count("BYLEX"),
   ZRANK: rank(false),

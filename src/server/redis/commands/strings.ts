@@ -15,17 +15,17 @@ import {
   READS,
   REPLACES,
   reading,
-  type Work,
+  type StepWork,
 } from "../command.js";
-import { checkLength, type Draft, type Later } from "../draft.js";
-import { caught, OK, Refusal } from "../reply.js";
+import { checkLength, type DeferredReply, type Draft } from "../draft.js";
+import { asRefusal, OK, Refusal } from "../reply.js";
 
 type SetEdit = Extract<Edit, { kind: "set" }>;
 
 const PLAIN = { expiresAtMs: undefined, keepsExpiry: false, answersOld: false };
 const TIMES = { EX: 1, PX: 1, EXAT: 1, PXAT: 1 };
 
-function set(draft: Draft, text: string, how: Omit<SetEdit, "kind" | "text"> = PLAIN): Later {
+function set(draft: Draft, text: string, how: Omit<SetEdit, "kind" | "text"> = PLAIN): DeferredReply {
   const { expiresAtMs, keepsExpiry, answersOld } = how;
   return draft.edit({ kind: "set", text, expiresAtMs, keepsExpiry, answersOld }, answersOld ? orNull : ok);
 }
@@ -39,12 +39,12 @@ function planSet([key, text, ...rest]: Args): Plan {
   const unit = oneOf(given, ...TIME_UNITS, "KEEPTTL");
   const atMs = unit === undefined || unit === "KEEPTTL" ? undefined : expiry("SET", unit, given[unit]?.[0] as string);
   const [keepsExpiry, answersOld] = [unit === "KEEPTTL", given.GET !== undefined];
-  const write: Work = (draft) => set(draft, text, { expiresAtMs: atMs?.(draft.nowMs), keepsExpiry, answersOld });
+  const write: StepWork = (draft) => set(draft, text, { expiresAtMs: atMs?.(draft.nowMs), keepsExpiry, answersOld });
   if (condition === undefined) {
-    const use = answersOld || keepsExpiry ? { ...REPLACES, reads: answersOld } : OVERWRITES;
+    const use = answersOld || keepsExpiry ? { ...REPLACES, needsReadRole: answersOld } : OVERWRITES;
     return { steps: [{ key, use, work: write }] };
   }
-  const work: Work = (draft) => {
+  const work: StepWork = (draft) => {
     if (holds(draft, condition, given[condition]?.[0])) return write(draft);
     return answersOld ? orNull(draft.string()) : null;
   };
@@ -66,14 +66,14 @@ function planGetAndExpire([key, ...rest]: Args): Plan {
   const given = options(rest, { ...TIMES, PERSIST: 0 });
   const unit = oneOf(given, ...TIME_UNITS, "PERSIST");
   const keepsExpiry = unit === undefined;
-  const work: Work = (draft) => {
+  const work: StepWork = (draft) => {
     try {
       const atMs =
         keepsExpiry || unit === "PERSIST" ? undefined : expiry("GETEX", unit, given[unit]?.[0] as string)(draft.nowMs);
       return draft.lookAndEdit({ kind: "get-expire", atMs, keepsExpiry }, orNull);
     } catch (thrown) {
       // Redis looks at the key before it checks the time.
-      return draft.string() === undefined ? null : caught(thrown);
+      return draft.string() === undefined ? null : asRefusal(thrown);
     }
   };
   return { steps: [{ key, use: { ...READS, writes: true }, work }] };
@@ -82,18 +82,18 @@ function planGetAndExpire([key, ...rest]: Args): Plan {
 function planDeleteIf([key, ...rest]: readonly string[]): Plan {
   const given = options(rest, { IFEQ: 1, IFNE: 1 });
   const condition = oneOf(given, "IFEQ", "IFNE");
-  const work: Work = (draft) =>
+  const work: StepWork = (draft) =>
     condition === undefined || holds(draft, condition, given[condition]?.[0]) ? draft.edit({ kind: "delete" }) : 0;
   return { steps: [{ key: key as string, use: condition === undefined ? REPLACES : DECIDES, work }] };
 }
 
 /** Replaces the string, keeps its expiry, and answers the new length. */
-function rewrite(draft: Draft, text: string): Later {
+function rewrite(draft: Draft, text: string): DeferredReply {
   set(draft, text, { ...PLAIN, keepsExpiry: true });
   return text.length;
 }
 
-function setRange([offsetText, part]: Args): Work {
+function setRange([offsetText, part]: Args): StepWork {
   const offset = integer(offsetText);
   if (offset < 0) throw new Refusal("ERR offset is out of range");
   return (draft) => {
@@ -113,7 +113,7 @@ const getRange = onKey(4, READS, (args) => {
   };
 });
 
-function add(by: string): Work {
+function add(by: string): StepWork {
   return (draft) => draft.edit({ kind: "add", type: "string", name: "", by }, (sum) => BigInt(sum as string));
 }
 

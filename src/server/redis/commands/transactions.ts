@@ -2,9 +2,9 @@
  * MULTI, EXEC and WATCH. The commands of one key are one change. Different keys lie on different nodes, and nothing
  * changes them in one step.
  */
-import { type Args, bounded, type Call, type Commands, joined, type Lane, laneOf } from "../command.js";
+import { type Args, type Call, type Commands, joinReplies, type Lane, laneOf, withReplyLimit } from "../command.js";
 import { isSameTarget, type Target } from "../keyspace.js";
-import { caught, NO_ARRAY, OK, Refusal, type Reply } from "../reply.js";
+import { asRefusal, NO_ARRAY, OK, Refusal, type Reply } from "../reply.js";
 import type { Session } from "../session.js";
 import { ABORTED, ONE_KEY, Transaction } from "../transaction.js";
 
@@ -32,7 +32,7 @@ async function watch(session: Session, keys: Args): Promise<Reply> {
   return OK;
 }
 
-const WATCHING = { looks: true, reads: true, writes: false, needs: "agreement" } as const;
+const WATCHING = { readsValue: true, needsReadRole: true, writes: false, needs: "agreement" } as const;
 
 function unwatch(session: Session): Reply {
   session.watch = undefined;
@@ -47,7 +47,7 @@ async function exec(session: Session): Promise<Reply> {
     session.forgetTransaction();
     return reply;
   } catch (thrown) {
-    session.abortTransaction(caught(thrown));
+    session.abortTransaction(asRefusal(thrown));
     throw thrown;
   }
 }
@@ -59,7 +59,7 @@ async function run(session: Session, transaction: Transaction): Promise<Reply> {
   const calls = queued.map(({ call }) => call);
   if (transaction.hasSeveralKeys) return inOrder(session, calls);
   transaction.checkAsOneChange();
-  const steps = bounded(
+  const steps = withReplyLimit(
     queued.flatMap(({ plan }) => (plan === undefined || plan instanceof Refusal ? [] : plan.steps)),
   );
   // The token may have been revoked since the commands were queued.
@@ -71,7 +71,7 @@ async function run(session: Session, transaction: Transaction): Promise<Reply> {
   const all = queued.map(({ call, plan }) => {
     if (plan === undefined || plan instanceof Refusal) return plan ?? session.runNow(call);
     taken += plan.steps.length;
-    return joined(plan, replies.slice(taken - plan.steps.length, taken));
+    return joinReplies(plan, replies.slice(taken - plan.steps.length, taken));
   });
   return Promise.all(all);
 }

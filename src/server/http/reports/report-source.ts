@@ -1,14 +1,12 @@
 /**
  * The reports that the HTTP server asks of its process. What it asks of the node itself is in core/node/node-api.ts.
  */
-import type { LogApi } from "../../core/cluster-log/log-api.js";
-import type { ReadRequest } from "../../core/coordinator/coordinator.js";
-import type * as reports from "./reports/reports.js";
-
-export type * from "./reports/reports.js";
+import type { LogApi } from "../../../core/cluster-log/log-api.js";
+import type { ReadRequest } from "../../../core/coordinator/coordinator.js";
+import type * as reports from "./reports.js";
 
 /** The reports about a node that take more than one of its parts, or its process: see server/status.ts. */
-export interface Reports {
+export interface ReportSource {
   cluster(): reports.ClusterStatus;
   ring(): reports.RingStatus;
   /** Undefined: this node keeps none. */

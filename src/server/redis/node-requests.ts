@@ -29,7 +29,7 @@ const CODES: Partial<Record<Failure["kind"], string>> = {
   "disk-full": "MISCONF",
 };
 
-export class StoreRefusal extends Refusal {
+export class FailureRefusal extends Refusal {
   constructor(readonly failure: Failure) {
     const { kind, detail, mayHaveApplied } = failure;
     const sentence = entryNameOf(detail);
@@ -42,7 +42,7 @@ export class StoreRefusal extends Refusal {
 }
 
 /** Collects requests until the event loop has read all sockets. */
-class Gathering<Request, Outcome> {
+class Batcher<Request, Outcome> {
   private waiting: { readonly request: Request; readonly done: (outcome: Outcome) => void }[] = [];
 
   constructor(
@@ -72,25 +72,25 @@ class Gathering<Request, Outcome> {
 
 type Change = Pick<WriteRequest, "op" | "context" | "condition" | "stampUs">;
 
-export class Store {
-  private readonly reads: Gathering<ReadRequest, ReadOutcome>;
+export class NodeRequests {
+  private readonly reads: Batcher<ReadRequest, ReadOutcome>;
   /** A batch ends with its slowest item. Puts wait for no single owner, so they do not go with the writes that do. */
-  private readonly puts: Gathering<WriteRequest, WriteOutcome>;
-  private readonly updates: Gathering<WriteRequest, WriteOutcome>;
+  private readonly puts: Batcher<WriteRequest, WriteOutcome>;
+  private readonly updates: Batcher<WriteRequest, WriteOutcome>;
 
   constructor(private readonly edge: Edge) {
-    const { store, batchItemsMax } = edge;
+    const { node, batchItemsMax } = edge;
     const batch = (request: Partial<BatchRequest>, done: (outcome: BatchOutcome) => void) =>
-      store.batch({ reads: [], writes: [], ...request }, done);
+      node.batch({ reads: [], writes: [], ...request }, done);
     const gatherWrites = () =>
-      new Gathering<WriteRequest, WriteOutcome>(
+      new Batcher<WriteRequest, WriteOutcome>(
         batchItemsMax,
-        (request, done) => store.write(request, done),
+        (request, done) => node.write(request, done),
         (writes, done) => batch({ writes }, (outcome) => done(outcome.writes)),
       );
-    this.reads = new Gathering(
+    this.reads = new Batcher(
       batchItemsMax,
-      (request, done) => store.read(request, done),
+      (request, done) => node.read(request, done),
       (reads, done) => batch({ reads }, (outcome) => done(outcome.reads)),
     );
     this.puts = gatherWrites();
@@ -104,10 +104,10 @@ export class Store {
     let outcome = await this.reads.ask(request);
     // The value had no room beside the others of its batch.
     if (!outcome.ok && outcome.failure.kind === "too-large") {
-      outcome = await new Promise((done) => edge.store.read(request, done));
+      outcome = await new Promise((done) => edge.node.read(request, done));
     }
     edge.record("read", bucket, level, resultOf(outcome), startedMs);
-    if (!outcome.ok) throw new StoreRefusal(outcome.failure);
+    if (!outcome.ok) throw new FailureRefusal(outcome.failure);
     return outcome.view;
   }
 
@@ -121,7 +121,7 @@ export class Store {
     const request = { bucket, key, op, context, condition, stampUs, takesLatest: true, level, deadlineMs };
     const outcome = await (kind === "agreed" || op.kind === "edit-redis" ? this.updates : this.puts).ask(request);
     edge.record("write", bucket, level, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
-    if (!outcome.ok) throw new StoreRefusal(outcome.failure);
+    if (!outcome.ok) throw new FailureRefusal(outcome.failure);
     return outcome;
   }
 
@@ -136,9 +136,9 @@ export class Store {
     const startedMs = performance.now();
     const level = chosen ?? consistency.read;
     const request = { bucket, after, keysMax, level, hedge, deadlineMs: edge.limits.requestDeadlineMs };
-    const outcome = await new Promise<ListOutcome>((done) => edge.store.list(request, done));
+    const outcome = await new Promise<ListOutcome>((done) => edge.node.list(request, done));
     edge.time("list", bucket, startedMs);
-    if (!outcome.ok) throw new StoreRefusal(outcome.failure);
+    if (!outcome.ok) throw new FailureRefusal(outcome.failure);
     return outcome;
   }
 }

@@ -10,35 +10,35 @@ import type { Connections } from "./connections.js";
 import type { Edge } from "./edge.js";
 
 /** What the server shares with its guest. */
-export interface Gate {
+export interface SharedServices {
   readonly edge: Edge;
   readonly admission: Pick<Admission, "enter" | "leave">;
 }
 
-interface GuestConnection {
+interface ExtraConnection {
   onData(chunk: Buffer): void;
   /** Finishes the requests under way, takes no more, and ends. */
   leave(): void;
 }
 
-export interface Guest {
+export interface ExtraProtocol {
   recognizes(first: Buffer): boolean;
   /** An error in the guest's protocol, for a connection that is not served. */
   refusal(sentence: string): string;
-  serve(socket: Socket): GuestConnection;
+  serve(socket: Socket): ExtraConnection;
 }
 
-export class GuestConnections {
-  private readonly open = new Map<Socket, GuestConnection | undefined>();
-  private readonly guest: Guest | undefined;
+export class ExtraConnections {
+  private readonly open = new Map<Socket, ExtraConnection | undefined>();
+  private readonly extraProtocol: ExtraProtocol | undefined;
 
   constructor(
-    invite: ((gate: Gate) => Guest) | undefined,
+    createProtocol: ((services: SharedServices) => ExtraProtocol) | undefined,
     private readonly edge: Edge,
-    { admission }: Pick<Gate, "admission">,
+    { admission }: Pick<SharedServices, "admission">,
     private readonly connections: () => Pick<Connections, "refusal">,
   ) {
-    this.guest = invite?.({ edge, admission });
+    this.extraProtocol = createProtocol?.({ edge, admission });
   }
 
   has(socket: Socket): boolean {
@@ -49,11 +49,11 @@ export class GuestConnections {
   takes(socket: Socket, packet: Buffer | undefined): boolean {
     if (this.has(socket)) return true;
     if (packet === undefined || socket.bytesRead !== packet.length || !socket.writable) return false;
-    if (this.guest?.recognizes(packet) !== true) return false;
+    if (this.extraProtocol?.recognizes(packet) !== true) return false;
     for (const event of ["data", "end", "timeout"]) socket.removeAllListeners(event);
     socket.once("close", () => this.open.delete(socket));
     const reason = this.connections().refusal({ socket })?.detail;
-    const connection = reason === undefined ? this.guest.serve(socket) : this.refuse(socket, reason);
+    const connection = reason === undefined ? this.extraProtocol.serve(socket) : this.refuse(socket, reason);
     this.open.set(socket, connection);
     if (this.edge.draining) connection?.leave();
     connection?.onData(packet);
@@ -63,14 +63,14 @@ export class GuestConnections {
   /** For a connection without TLS where that is needed. False: it is not the guest's. */
   refusesPlain(socket: Socket): boolean {
     const first: Buffer = socket.read();
-    if (this.guest?.recognizes(first) !== true) return false;
+    if (this.extraProtocol?.recognizes(first) !== true) return false;
     this.refuse(socket, "this node needs TLS: use an address that begins with rediss://");
     return true;
   }
 
   private refuse(socket: Socket, sentence: string): undefined {
     socket.on("error", () => {}).on("data", () => {});
-    socket.end(this.guest?.refusal(sentence) ?? "");
+    socket.end(this.extraProtocol?.refusal(sentence) ?? "");
     const timer = setTimeout(() => socket.destroy(), this.edge.limits.lingerMsMax);
     socket.once("close", () => clearTimeout(timer));
   }
