@@ -6,9 +6,10 @@
  */
 import { ask } from "../core/cluster-log/questions.js";
 import { putStateRecord } from "../core/cluster-log/records.js";
+import type { ClusterState } from "../core/cluster-log/state.js";
 import type { Limits } from "../core/config/limits.js";
 import type { PeerSettings } from "../core/membership/peer-settings.js";
-import type { NodeId, World } from "../core/ports.js";
+import type { NodeId, World, Write } from "../core/ports.js";
 import { holdsRows } from "../core/replica/rows.js";
 import type { Layout } from "../core/ring/layout.js";
 import { Rpc } from "../core/rpc/rpc.js";
@@ -19,41 +20,76 @@ interface JoiningParts {
   readonly world: World;
   readonly limits: Limits;
   readonly peerSettings: PeerSettings;
-  /** The one that this node has computed from its file. */
+  /** The layout that this node has computed from its cluster file. */
   readonly layout: Layout;
   hasTriedAll(): boolean;
   isCancelled(): boolean;
 }
 
 const CHECK_MS = 5;
+/** How long the first request for the state waits for its answer. Each further request waits twice as long. */
+const FIRST_TIMEOUT_MS = 250;
 
-/** `onDone` comes once. `hasAsked`: the transport was used for that, and the store may have another first layout. */
+/**
+ * Calls `onDone` once, unless the start is cancelled. If `hasAsked` is true, the transport was used for requests, and the
+ * store may have another first layout now.
+ */
 export function askForState(parts: JoiningParts, onDone: (hasAsked: boolean) => void): void {
   const { world, limits, peerSettings } = parts;
   const untilMs = world.clock.nowMs() + limits.startSettleMs;
   const check = () => {
     if (parts.isCancelled()) return;
-    const peer = peerSettings.peersWithState().find((node) => world.transport.can?.(node, "log"));
-    if (peer !== undefined) fetchFrom(peer, parts, () => onDone(true));
-    else if (parts.hasTriedAll() || world.clock.nowMs() >= untilMs) onDone(peerSettings.peersWithState().length > 0);
-    else world.clock.after(CHECK_MS, check);
+    const mayWait = !parts.hasTriedAll() && world.clock.nowMs() < untilMs;
+    if (mayWait && connectedPeersWithState(parts).length === 0) world.clock.after(CHECK_MS, check);
+    else if (peerSettings.peersWithState().length > 0) fetchState(parts, () => onDone(true));
+    else onDone(false);
   };
   check();
 }
 
-function fetchFrom(peer: NodeId, { world, limits, peerSettings, layout }: JoiningParts, onDone: () => void): void {
+function connectedPeersWithState({ world, peerSettings }: JoiningParts): NodeId[] {
+  return peerSettings.peersWithState().filter((node) => world.transport.can?.(node, "log"));
+}
+
+/**
+ * Asks the peers in turn until one hands over the state. A single request is not enough: new connections lose frames
+ * when a dial fails, and so does a peer that is still starting. The node gives up when a request has waited in vain for
+ * twice the time after which a silent peer counts as down.
+ */
+function fetchState(parts: JoiningParts, onDone: () => void): void {
+  const { world, limits, peerSettings } = parts;
   const turn = new Turn(world);
   const host = { refusal: () => undefined, onRequest() {}, onAnswered() {}, onUnanswered() {} };
   const rpc = new Rpc(peerSettings.self, turn, { step: 0 }, host);
-  turn.run(() =>
-    ask(rpc, peer, { kind: "join" }, 2 * limits.peerSilenceMsMax, (answer) => {
+  const request = (attempt: number) => {
+    if (parts.isCancelled()) return;
+    const connected = connectedPeersWithState(parts);
+    const peers = connected.length > 0 ? connected : peerSettings.peersWithState();
+    const peer = peers[attempt % peers.length];
+    if (peer === undefined) return turn.answer(onDone);
+    const timeoutMs = FIRST_TIMEOUT_MS * 2 ** attempt;
+    const nextAttemptMs = world.clock.nowMs() + timeoutMs;
+    ask(rpc, peer, { kind: "join" }, timeoutMs, (answer) => {
+      if (parts.isCancelled()) return;
       const { state, first } = answer ?? {};
-      if (state === undefined || first === undefined) return turn.answer(onDone);
-      world.log.info(`${peer} has handed over the state of the cluster`, { step: state.topology.step });
-      const bornStep = holdsRows(world.storage) ? 1 : state.topology.step;
-      const cleared = first.digest === layout.digest ? [] : forgetLayout(world.storage);
-      const batch = [putStateRecord({ state, bornStep }), putFirstLayout(first)];
-      turn.world.storage.commit([...cleared, ...batch], () => turn.answer(onDone));
-    }),
-  );
+      if (state !== undefined && first !== undefined) {
+        world.log.info(`${peer} has handed over the state of the cluster`, { step: state.topology.step });
+        turn.world.storage.commit(writesToAdopt(parts, state, first), () => turn.answer(onDone));
+      } else if (timeoutMs >= 2 * limits.peerSilenceMsMax) {
+        world.log.warn("no peer has handed over the state of the cluster, so this node starts from its cluster file");
+        turn.answer(onDone);
+      } else {
+        // A refusal comes at once, and must not use up the attempts within milliseconds.
+        turn.world.clock.after(Math.max(0, nextAttemptMs - world.clock.nowMs()), () => request(attempt + 1));
+      }
+    });
+  };
+  turn.run(() => request(0));
+}
+
+/** The writes that give the store the cluster's state and its first layout. */
+function writesToAdopt({ world, layout }: JoiningParts, state: ClusterState, first: Layout): Write[] {
+  const bornStep = holdsRows(world.storage) ? 1 : state.topology.step;
+  const cleared = first.digest === layout.digest ? [] : forgetLayout(world.storage);
+  return [...cleared, putStateRecord({ state, bornStep }), putFirstLayout(first)];
 }
