@@ -103,19 +103,19 @@ export function noteSpelling(storage: Storage): void {
 }
 
 /** Why a node with this cluster file would refuse the store, as a sentence; undefined if it fits. Writes nothing. */
-export function misfit(storage: Pick<Storage, "durable" | "scan">, file: ClusterConfig): string | undefined {
+export function storeMismatch(storage: Pick<Storage, "durable" | "scan">, file: ClusterConfig): string | undefined {
   const config = asStored(storage, file);
   const layout = storedLayout(storage);
   if (layout === "damaged") return "its layout is damaged";
   if (layout === undefined) return undefined;
   const hasLog = readStateRecord(storage) !== undefined;
   return (
-    (hasLog ? undefined : describeDifference(layout, layoutSpecOf(config))) ?? bucketMisfit(storage, config, layout)
+    (hasLog ? undefined : describeDifference(layout, layoutSpecOf(config))) ?? bucketMismatch(storage, config, layout)
   );
 }
 
 /** Why the buckets of a cluster file do not fit the stored rows, or the cluster's log; undefined: they do. */
-export function bucketMisfit(
+export function bucketMismatch(
   storage: Pick<Storage, "durable" | "scan">,
   file: ClusterConfig,
   first: Layout,
@@ -182,7 +182,7 @@ const NAME_KEY = ownKey("cluster");
  * Checks that the data directory belongs to the cluster of this name; returns the error as a sentence. A new directory
  * gets the name. A copied cluster file often still has the data directory of the first cluster.
  */
-export function otherCluster(storage: Storage, name: string): string | undefined {
+export function clusterMismatch(storage: Storage, name: string): string | undefined {
   const known = clusterOf(storage);
   if (known !== undefined) {
     if (known === name) return undefined;

@@ -28,7 +28,14 @@ import { holdsRows } from "../core/replica/rows.js";
 import type { Layout } from "../core/ring/layout.js";
 import { layoutSpecOf, replicationText } from "../core/ring/ring.js";
 import { openCommonAbilities } from "./common-abilities.js";
-import { asStored, bucketMisfit, noteRedisRules, noteSpelling, openLayout, otherCluster } from "./data-directory.js";
+import {
+  asStored,
+  bucketMismatch,
+  clusterMismatch,
+  noteRedisRules,
+  noteSpelling,
+  openLayout,
+} from "./data-directory.js";
 import { createHttpServer, type HttpServer } from "./http/server/server.js";
 import { loadWebFiles } from "./http/web-files.js";
 import { askForState } from "./joining.js";
@@ -209,7 +216,7 @@ class Starting {
       const mayAbort = abortWarning();
       if (mayAbort !== undefined) log.warn(mayAbort);
       log.info(lastRunText(storage));
-      const refusal = otherCluster(storage, config.cluster) ?? knownRemoval(storage, node.id);
+      const refusal = clusterMismatch(storage, config.cluster) ?? knownRemoval(storage, node.id);
       if (refusal !== undefined) return this.fail(`${refusal} (data directory ${dataDir})`);
       this.settleNames(storage);
       this.openLayout(node, true);
@@ -236,7 +243,7 @@ class Starting {
   private openLayout(node: NodeConfig, mayAsk: boolean): void {
     const storage = this.storage as SqliteStorage;
     openLayout(storage, layoutSpecOf(this.config), (opened) => {
-      const refusal = opened.ok ? bucketMisfit(storage, this.config, opened.layout) : opened.message;
+      const refusal = opened.ok ? bucketMismatch(storage, this.config, opened.layout) : opened.message;
       if (opened.ok && refusal === undefined) this.listen(node, opened.layout, mayAsk);
       else this.fail(`${refusal} (data directory ${this.options.dataDir})`);
     });
@@ -300,8 +307,8 @@ class Starting {
    */
   private awaitPeers(untilMs: number, onAdmitted: () => void): void {
     if (this.isOver) return;
-    const { isSuspect, hasTriedAll } = this.transport as TcpTransport;
-    if (!isSuspect && (hasTriedAll || this.clock.nowMs() >= untilMs)) onAdmitted();
+    const { isRefusedByPeers, hasTriedAll } = this.transport as TcpTransport;
+    if (!isRefusedByPeers && (hasTriedAll || this.clock.nowMs() >= untilMs)) onAdmitted();
     else this.clock.after(READINESS_CHECK_MS, () => this.awaitPeers(untilMs, onAdmitted));
   }
 
@@ -389,14 +396,14 @@ class Starting {
       waitsFor: () => this.waitsFor(member),
       disk: () => this.storage?.disk,
       roomBytes: () => this.storage?.roomBytes,
-      certificateEnds: () => this.certificate?.ends,
+      certificateEnds: () => this.certificate?.expiry,
       stopper: () => this.onStopRequest,
     };
   }
 
   /** Why the node is not ready. Anybody may ask for it, so the settings that differ are named in the log only. */
   private waitsFor(member: Member): string | undefined {
-    if (this.transport?.isSuspect !== true) return member.waitsFor();
+    if (this.transport?.isRefusedByPeers !== true) return member.waitsFor();
     return `the other nodes refuse ${member.self}: its log says why`;
   }
 
@@ -407,9 +414,9 @@ class Starting {
    */
   private awaitReadiness(member: Member, http: HttpServer, node: NodeConfig, untilMs: number): void {
     if (this.isOver) return;
-    const isSuspect = this.transport?.isSuspect === true;
+    const isRefusedByPeers = this.transport?.isRefusedByPeers === true;
     const isSettling = member.waitsFor() !== undefined && member.describe().refusing === undefined;
-    if (isSuspect || (isSettling && this.clock.nowMs() < untilMs)) {
+    if (isRefusedByPeers || (isSettling && this.clock.nowMs() < untilMs)) {
       this.clock.after(READINESS_CHECK_MS, () => this.awaitReadiness(member, http, node, untilMs));
       return;
     }

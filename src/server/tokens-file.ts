@@ -6,7 +6,7 @@ import type { SharedTokens } from "../core/node/node-api.js";
 import type { Cancel, Clock, Log, Meter } from "../core/ports.js";
 import { Access } from "./http/server/access.js";
 import { parseTokens, type TokenRecord } from "./http/tokens.js";
-import { followFiles, readSecret } from "./system/secret-files.js";
+import { readSecret, watchFiles } from "./system/secret-files.js";
 
 interface Ports {
   readonly clock: Clock;
@@ -39,7 +39,7 @@ export function openAccess(
       log.warn(`the former tokens stay valid: ${(error as Error).message}`);
     }
   };
-  return { access, close: followFiles(clock, [tokensFile], readAgain, log) };
+  return { access, close: watchFiles(clock, [tokensFile], readAgain, log) };
 }
 
 export function readTokens(path: string): TokenRecord[] {

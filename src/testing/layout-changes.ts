@@ -28,7 +28,7 @@ export async function changeMembers(operator: Operator, edit: string): Promise<L
 }
 
 /** What is missing until the cluster knows a new node. */
-export async function strangersTo(id: string, operator: Operator): Promise<string[]> {
+export async function complaintsUntilSeen(id: string, operator: Operator): Promise<string[]> {
   const { members } = await ask(operator, "GET", "/v1/layout");
   return members.some(({ node, state }) => node === id && state === "up") ? [] : [`the cluster does not see ${id}`];
 }

@@ -194,7 +194,7 @@ export async function freePorts(count: number): Promise<number[]> {
 }
 
 /** Allows other clusters to use these ports again. */
-export function giveBack(ports: readonly number[]): void {
+export function releasePorts(ports: readonly number[]): void {
   for (const port of ports) {
     given.get(port)?.close();
     given.delete(port);
@@ -212,7 +212,7 @@ export async function reserve(port: number): Promise<boolean> {
     (error: NodeJS.ErrnoException) => error.code !== "EADDRINUSE",
   );
   if (isOurs && (await isFree(port))) return true;
-  giveBack([port]);
+  releasePorts([port]);
   return false;
 }
 

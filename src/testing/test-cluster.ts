@@ -12,7 +12,7 @@ import type { NodeId } from "../core/ports.js";
 import { defaultReplication } from "../server/cluster-file/rules.js";
 import { CleanupProcess } from "./cleanup.js";
 import { NO_FAULTS, type Slowness } from "./fault-transport.js";
-import { changeMembers, type Operator, strangersTo } from "./layout-changes.js";
+import { changeMembers, complaintsUntilSeen, type Operator } from "./layout-changes.js";
 import type { View } from "./node-messages.js";
 import {
   type ClusterOptions,
@@ -24,7 +24,7 @@ import {
   type TestNodeOptions,
   writeClusterFile,
 } from "./options.js";
-import { freePorts, giveBack, untilNone } from "./processes.js";
+import { freePorts, releasePorts, untilNone } from "./processes.js";
 import { type ClusterNode, type Shared, TestNode } from "./test-node.js";
 import { OWN_TOKEN, writeTokens } from "./tokens.js";
 
@@ -67,7 +67,7 @@ export class TestCluster implements AsyncDisposable {
   readonly tokens: Readonly<Record<string, string>>;
   /** The path of the cluster file, for the command `murmur`. */
   readonly file: string;
-  private members: readonly TestNode[];
+  private testNodes: readonly TestNode[];
   /** Nodes that wait to be added. */
   private readonly spares = new Set<string>();
   private readonly shared: Shared;
@@ -90,7 +90,7 @@ export class TestCluster implements AsyncDisposable {
     this.tokens = tokens;
     this.file = file;
     this.shared = { config, token, deadlineMs, distanceMs, onLine: log, onPid: () => this.reportPids() };
-    this.members = config.nodes.map((node) => new TestNode(node, this.shared));
+    this.testNodes = config.nodes.map((node) => new TestNode(node, this.shared));
     this.lastNumber = config.nodes.length;
     this.settings = { ...settings, replication: settings.replication ?? defaultReplication(config.nodes.length) };
     this.cleanupProcess = new CleanupProcess(folder);
@@ -106,29 +106,29 @@ export class TestCluster implements AsyncDisposable {
       return new TestCluster(folder, ports, deadlineMs, options);
     } catch (error) {
       rmSync(folder, { recursive: true, force: true });
-      giveBack(ports);
+      releasePorts(ports);
       throw error;
     }
   }
 
   get nodes(): readonly ClusterNode[] {
-    return this.members;
+    return this.testNodes;
   }
 
   /** The addresses of the nodes for clients, in the order of `nodes`. */
   get urls(): readonly string[] {
-    return this.members.map(({ url }) => url);
+    return this.testNodes.map(({ url }) => url);
   }
 
   /** The address of the first running node for Redis' clients; see the option `redis`. A token is its password. */
   get redisUrl(): string {
-    const node = this.members.find(({ state }) => state === "running") ?? (this.members[0] as TestNode);
+    const node = this.testNodes.find(({ state }) => state === "running") ?? (this.testNodes[0] as TestNode);
     return node.redisUrl;
   }
 
   /** The node with this id. */
   node(id: string): ClusterNode {
-    return this.member(id);
+    return this.testNode(id);
   }
 
   /**
@@ -143,27 +143,27 @@ export class TestCluster implements AsyncDisposable {
 
   /** Kills a node, as `kill -9` does. */
   async kill(id: string): Promise<void> {
-    await this.member(id).kill();
+    await this.testNode(id).kill();
   }
 
   /** Stops a node in the ordinary way: it finishes its requests first. */
   async drain(id: string): Promise<void> {
-    await this.member(id).drain();
+    await this.testNode(id).drain();
   }
 
   /** Pauses the process of a node (SIGSTOP). It stays connected, but does not answer. */
   async pause(id: string): Promise<void> {
-    this.member(id).pause();
+    this.testNode(id).pause();
   }
 
   /** Continues a paused node (SIGCONT). */
   async resume(id: string): Promise<void> {
-    await this.member(id).resume();
+    await this.testNode(id).resume();
   }
 
   /** Deletes the data of a killed node, as if its disk was lost. After its next start it gets them from the others. */
   async wipe(id: string): Promise<void> {
-    this.member(id).wipe();
+    this.testNode(id).wipe();
   }
 
   /**
@@ -185,7 +185,7 @@ export class TestCluster implements AsyncDisposable {
 
   /** Replaces a node, running or killed, by a new one with another id and other ports, in the same datacenter. */
   async replace(id: string, options: Partial<TestNodeOptions> = {}): Promise<ClusterNode> {
-    const leaving = this.member(id);
+    const leaving = this.testNode(id);
     checkNode(options);
     const node = await this.spare({ datacenter: leaving.datacenter, ...options });
     await this.change(`replace?member=${id}&node=${node.id}`, [leaving]);
@@ -201,13 +201,13 @@ export class TestCluster implements AsyncDisposable {
     const id = options.id ?? this.nextId();
     this.writeFile({ ...options, id }, ports);
     const node = new TestNode(this.shared.config.nodes.at(-1) as NodeConfig, this.shared);
-    this.members = [...this.members, node];
+    this.testNodes = [...this.testNodes, node];
     this.spares.add(id);
     await this.applyFaults();
     await node.start();
     await untilNone(
       this.deadlineMs,
-      () => strangersTo(id, this.operatorBesides([node])),
+      () => complaintsUntilSeen(id, this.operatorBesides([node])),
       () => node.lastLines,
     );
     return node;
@@ -241,7 +241,7 @@ export class TestCluster implements AsyncDisposable {
   async slow(id: string, slowness: Slowness): Promise<void> {
     checkSlowness(slowness);
     const { percent, delayMs } = slowness;
-    const node = this.member(id);
+    const node = this.testNode(id);
     node.slowness = { percent, delayMs };
     await node.applyFaults();
   }
@@ -251,12 +251,12 @@ export class TestCluster implements AsyncDisposable {
    */
   async heal(): Promise<void> {
     this.expectRunning();
-    for (const node of this.members) {
+    for (const node of this.testNodes) {
       node.cutTo.clear();
       node.cutFrom.clear();
       node.slowness = NO_FAULTS.slowness;
     }
-    await Promise.all(this.members.map((node) => (node.state === "paused" ? node.resume() : node.applyFaults())));
+    await Promise.all(this.testNodes.map((node) => (node.state === "paused" ? node.resume() : node.applyFaults())));
     await this.waitUntilStable();
   }
 
@@ -264,10 +264,10 @@ export class TestCluster implements AsyncDisposable {
   async stop(): Promise<void> {
     if (this.isStopped) return;
     this.isStopped = true;
-    await Promise.all(this.members.map((node) => (node.state === "down" ? undefined : node.kill())));
+    await Promise.all(this.testNodes.map((node) => (node.state === "down" ? undefined : node.kill())));
     rmSync(this.folder, { recursive: true, force: true });
     await this.cleanupProcess.dismiss();
-    giveBack(this.ports);
+    releasePorts(this.ports);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -276,7 +276,7 @@ export class TestCluster implements AsyncDisposable {
 
   private nextId(): string {
     const id = `n${++this.lastNumber}`;
-    return this.members.some((node) => node.id === id) ? this.nextId() : id;
+    return this.testNodes.some((node) => node.id === id) ? this.nextId() : id;
   }
 
   private async change(edit: string, leaving: readonly TestNode[]): Promise<void> {
@@ -284,23 +284,23 @@ export class TestCluster implements AsyncDisposable {
     for (const { node, role } of members) if (role === "member") this.spares.delete(node);
     await Promise.all(leaving.map((node) => (node.state === "down" ? undefined : node.kill())));
     for (const node of leaving) node.wipe();
-    this.members = this.members.filter((node) => !leaving.includes(node));
-    for (const node of this.members) for (const { id } of leaving) node.cutFrom.delete(id);
+    this.testNodes = this.testNodes.filter((node) => !leaving.includes(node));
+    for (const node of this.testNodes) for (const { id } of leaving) node.cutFrom.delete(id);
     this.writeFile();
     await this.waitUntilStable();
   }
 
   private operatorBesides(others: readonly TestNode[]): Operator {
-    const node = this.members.find((each) => each.state === "running" && !others.includes(each));
+    const node = this.testNodes.find((each) => each.state === "running" && !others.includes(each));
     if (node === undefined) throw new Error("this needs a running node that stays");
-    const lastLines = () => this.members.map((each) => each.lastLines).join("\n");
+    const lastLines = () => this.testNodes.map((each) => each.lastLines).join("\n");
     return { url: node.url, token: this.shared.token, deadlineMs: this.deadlineMs, lastLines };
   }
 
   /** Writes the cluster file anew, perhaps with one more node. */
   private writeFile(added?: TestNodeOptions, addedPorts: readonly number[] = []): void {
     const { nodes, security } = this.shared.config;
-    const kept = nodes.filter(({ id }) => this.members.some((node) => node.id === id));
+    const kept = nodes.filter(({ id }) => this.testNodes.some((node) => node.id === id));
     const all = [...kept.map(({ id, rack, datacenter }) => ({ id, rack, datacenter })), ...(added ? [added] : [])];
     const ports = [...kept.flatMap(({ http, peer }) => [http, peer]), ...addedPorts];
     try {
@@ -322,41 +322,41 @@ export class TestCluster implements AsyncDisposable {
   }
 
   private async applyFaults(): Promise<void> {
-    await Promise.all(this.members.map((node) => node.applyFaults()));
+    await Promise.all(this.testNodes.map((node) => node.applyFaults()));
   }
 
   /** Waits until the cluster is as stable as the remaining faults allow. */
   private async waitUntilStable(): Promise<void> {
     const hear = (one: string, other: string) =>
-      !this.member(one).cutFrom.has(other) && !this.member(other).cutFrom.has(one);
+      !this.testNode(one).cutFrom.has(other) && !this.testNode(other).cutFrom.has(one);
     const ask = async () => {
-      const members = this.members.filter(({ id }) => !this.spares.has(id));
+      const members = this.testNodes.filter(({ id }) => !this.spares.has(id));
       const asked = members.filter(({ state, isPrompt }) => state === "running" && isPrompt);
       const views = new Map(await Promise.all(asked.map(async (node) => [node.id, await node.look()] as const)));
       const isWhole = asked.length === members.length && asked.every(({ cutFrom }) => cutFrom.size === 0);
       return lackingViews(views, hear, isWhole);
     };
-    await untilNone(this.deadlineMs, ask, () => this.members.map(({ lastLines }) => lastLines).join("\n"));
+    await untilNone(this.deadlineMs, ask, () => this.testNodes.map(({ lastLines }) => lastLines).join("\n"));
   }
 
   /** Tells the cleanup process which processes to kill. */
   private reportPids(): void {
-    this.cleanupProcess.watch(this.members.flatMap(({ pid }) => pid ?? []));
+    this.cleanupProcess.watch(this.testNodes.flatMap(({ pid }) => pid ?? []));
   }
 
   private down(): string[] {
-    return this.members.filter(({ state }) => state === "down").map(({ id }) => id);
+    return this.testNodes.filter(({ state }) => state === "down").map(({ id }) => id);
   }
 
   private listed(ids: Ids): TestNode[] {
-    return (typeof ids === "string" ? [ids] : ids).map((id) => this.member(id));
+    return (typeof ids === "string" ? [ids] : ids).map((id) => this.testNode(id));
   }
 
-  private member(id: string): TestNode {
+  private testNode(id: string): TestNode {
     this.expectRunning();
-    const node = this.members.find((each) => each.id === id);
+    const node = this.testNodes.find((each) => each.id === id);
     if (node !== undefined) return node;
-    throw new TypeError(`there is no node ${id}; the cluster has ${this.members.map((each) => each.id).join(", ")}`);
+    throw new TypeError(`there is no node ${id}; the cluster has ${this.testNodes.map((each) => each.id).join(", ")}`);
   }
 
   private expectRunning(): void {

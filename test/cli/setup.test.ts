@@ -215,7 +215,7 @@ test("a node measures the earlier of both ends, and warns once when its files st
     return () => {};
   };
   const meter = { count: () => {}, time: () => {}, gauge: (name: string, value: number) => gauges.set(name, value) };
-  const { ends } = new Certificate(
+  const { expiry: ends } = new Certificate(
     files,
     { after } as Clock,
     { info: () => {}, warn: (line) => warnings.push(line) },

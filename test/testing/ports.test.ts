@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { test } from "node:test";
-import { freePorts, giveBack, reserve } from "../../src/testing/processes.js";
+import { freePorts, releasePorts, reserve } from "../../src/testing/processes.js";
 
 function reserveElsewhere(port: number): string {
   const file = JSON.stringify(new URL("../../src/testing/processes.js", import.meta.url));
@@ -14,8 +14,8 @@ test("a port stays reserved for all processes until it is given back, or its pro
   const [port] = (await freePorts(1)) as [number];
   assert.equal(await reserve(port), false);
   assert.equal(reserveElsewhere(port), "false");
-  giveBack([port]);
+  releasePorts([port]);
   assert.equal(reserveElsewhere(port), "true");
   assert.equal(await reserve(port), true);
-  giveBack([port]);
+  releasePorts([port]);
 });

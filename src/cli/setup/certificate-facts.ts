@@ -8,10 +8,10 @@ import { nodeUri, type TlsFiles } from "../../core/config/cluster.js";
 import {
   certificatesOf,
   dayOf,
-  endOf,
   isIssuer,
-  issuersEndOf,
+  issuersExpiryMs,
   NEW_AUTHORITY,
+  notAfterMs,
   readTlsFiles,
 } from "../../server/system/tls.js";
 import { shown } from "../output/terminal.js";
@@ -32,7 +32,7 @@ export function certificatesIn(path: string): X509Certificate[] {
 }
 
 export function lastDayOf(certificate: X509Certificate): string {
-  return dayOf(endOf(certificate));
+  return dayOf(notAfterMs(certificate));
 }
 
 export function endsSoon(endMs: number): boolean {
@@ -41,7 +41,7 @@ export function endsSoon(endMs: number): boolean {
 
 /** When an authority ends, or one above it in the same file if that is earlier. */
 export function authorityEndOf(authority: X509Certificate, trusted: readonly X509Certificate[]): number {
-  return Math.min(endOf(authority), issuersEndOf(authority, trusted) ?? Number.POSITIVE_INFINITY);
+  return Math.min(notAfterMs(authority), issuersExpiryMs(authority, trusted) ?? Number.POSITIVE_INFINITY);
 }
 
 export function authorityEnding(endMs: number): string {

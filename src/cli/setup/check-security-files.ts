@@ -8,7 +8,7 @@ import { type ClusterConfig, nodeUri, tlsFilesOf } from "../../core/config/clust
 import { type ConfigMistake, mistakesAt, type Path } from "../../server/cluster-file/cluster-file.js";
 import { parseTokens } from "../../server/http/tokens.js";
 import { readSecret } from "../../server/system/secret-files.js";
-import { dayOf, endsOf, isIssuer, readTlsFiles } from "../../server/system/tls.js";
+import { dayOf, expiryOf, isIssuer, readTlsFiles } from "../../server/system/tls.js";
 import type { ConfigWarning } from "../config/warnings.js";
 import { shown } from "../output/terminal.js";
 import { authorityEnding, authorityEndOf, certificatesIn, endsSoon, troubleOf, urisOf } from "./certificate-facts.js";
@@ -97,7 +97,7 @@ export function fileWarnings(config: ClusterConfig, path: string): ConfigWarning
 function endings(places: readonly NodeFiles[]): string[] {
   const sentences = new Set<string>();
   const renewable = places.flatMap(({ node, tls }) => {
-    const { nodeMs, authorityMs = Number.POSITIVE_INFINITY } = endsOf(readTlsFiles(tls));
+    const { nodeMs, authorityMs = Number.POSITIVE_INFINITY } = expiryOf(readTlsFiles(tls));
     const endMs = Math.min(nodeMs, authorityMs);
     if (!endsSoon(endMs)) return [];
     // After `--new-ca` the first authority of the file is a later one, which has not signed this certificate.

@@ -8,7 +8,7 @@ import { basename, dirname, join, relative, resolve, sep } from "node:path";
 import type { ClusterConfig, TlsFiles } from "../../core/config/cluster.js";
 import { hashOfToken, newToken, tokenLine } from "../../server/http/tokens.js";
 import { readSecret } from "../../server/system/secret-files.js";
-import { dayOf, endOf, isIssuer, NEW_AUTHORITY } from "../../server/system/tls.js";
+import { dayOf, isIssuer, NEW_AUTHORITY, notAfterMs } from "../../server/system/tls.js";
 import { CommandFailure, EXIT } from "../exit.js";
 import {
   authorityEnding,
@@ -144,7 +144,7 @@ async function authorityOf(cluster: string, ca: string, change: AuthorityChange,
   const own = key === undefined ? undefined : privateKeyOf(key, keyFile);
   const candidates = own === undefined ? trusted.slice(0, 1) : trusted.filter((each) => each.checkPrivateKey(own));
   // An authority that was renewed with its key may be there twice.
-  const [certificate] = candidates.sort((a, b) => endOf(b) - endOf(a));
+  const [certificate] = candidates.sort((a, b) => notAfterMs(b) - notAfterMs(a));
   if (certificate === undefined) {
     throw failure(`${ca} has no certificate${own === undefined ? "" : ` that belongs to ${keyFile}`}`);
   }
@@ -226,7 +226,7 @@ async function certificateFor(
 function reasonToRenew({ cert }: TlsFiles, authority: Authority, change: AuthorityChange): string | undefined {
   const [certificate] = certificatesIn(cert) as [X509Certificate];
   if (authority.key === undefined || change === "new") return undefined;
-  const endMs = endOf(certificate);
+  const endMs = notAfterMs(certificate);
   if (endsSoon(endMs) && endMs < authority.endMs) return `it ends on ${dayOf(endMs)}`;
   return isIssuer(authority.certificate, certificate) ? undefined : "the old authority has signed it";
 }

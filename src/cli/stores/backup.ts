@@ -11,7 +11,7 @@ import type { ClusterConfig } from "../../core/config/cluster.js";
 import { FIRST_STEP } from "../../core/ring/topology.js";
 import { type Backup, BackupError, backupsIn, NewBackup } from "../../server/storage/backup-folder.js";
 import { missingRowsOf, type Part, readPart } from "../../server/storage/backup-parts.js";
-import type { Copied } from "../../server/storage/backup-rows.js";
+import type { CopyCounts } from "../../server/storage/backup-rows.js";
 import { type JobResult, runJobs } from "../../server/storage/backup-threads.js";
 import { errorCode } from "../../server/storage/errors.js";
 import { nearestName, parseDurationMs } from "../../util/text.js";
@@ -163,7 +163,7 @@ export function nodesHere(
 }
 
 /** Tells which rows were left out. Other replicas have them. */
-export function sayDamage(node: string, { damaged, firstDamaged, gaps }: Copied): void {
+export function sayDamage(node: string, { damaged, firstDamaged, gaps }: CopyCounts): void {
   for (const { bucket, key } of firstDamaged) {
     const bytes = Buffer.from(key, "base64");
     const name = isUtf8(bytes) ? inOneLine(bytes.toString()) : `base64:${key}`;

@@ -10,7 +10,7 @@ import { nodesOf } from "../../core/cluster-log/next-command.js";
 import { readStateRecord } from "../../core/cluster-log/records.js";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { Storage } from "../../core/ports.js";
-import { misfit } from "../../server/data-directory.js";
+import { storeMismatch } from "../../server/data-directory.js";
 import {
   type Backup,
   backupAt,
@@ -20,7 +20,7 @@ import {
   type NodeBackup,
 } from "../../server/storage/backup-folder.js";
 import { type MissingRows, missingRowsOf, type Part } from "../../server/storage/backup-parts.js";
-import { type Copied, withBackup } from "../../server/storage/backup-rows.js";
+import { type CopyCounts, withBackup } from "../../server/storage/backup-rows.js";
 import { runJobs } from "../../server/storage/backup-threads.js";
 import { StorageOpenError } from "../../server/storage/errors.js";
 import { RestoredStore } from "../../server/storage/restored-store.js";
@@ -157,14 +157,14 @@ function staysOffText(nodes: readonly string[]): string {
 /** Puts the new stores in place, and says what became of the old ones. */
 function finish(
   plans: readonly Plan[],
-  results: readonly Copied[],
+  results: readonly CopyCounts[],
   tokens: RestoredTokens,
   missing: readonly MissingRows[],
   options: RestoreOptions,
 ): ExitCode {
   const suffix = `.replaced-${new Date().toISOString().replaceAll(":", "-")}`;
   const nodes = plans.map(({ node, time, dataDir, store }, index) => {
-    const { rows, damaged, gaps } = results[index] as Copied;
+    const { rows, damaged, gaps } = results[index] as CopyCounts;
     const aside = dataDir + suffix;
     store.finish(aside);
     return {
@@ -177,7 +177,7 @@ function finish(
       ...(store.hasData && { replaced: aside }),
     };
   });
-  for (const [index, { node }] of plans.entries()) sayDamage(node, results[index] as Copied);
+  for (const [index, { node }] of plans.entries()) sayDamage(node, results[index] as CopyCounts);
   const isWhole = nodes.every(({ damaged, gaps }) => damaged + gaps === 0);
   if (options.json) printJson({ ok: isWhole, nodes, tokens, missing });
   else {
@@ -224,7 +224,7 @@ function sourceFor(dir: string, node: string, { time, nodes }: Backup, config: C
   const missing = files.find((file) => !existsSync(file));
   if (missing !== undefined) throw failure(`the backup ${time} of ${node} needs ${missing}, which is missing`);
   const reason = withRemedy(dir, () =>
-    withBackup(files, (storage) => misfit(storage, config) ?? absentMembers(storage, config)),
+    withBackup(files, (storage) => storeMismatch(storage, config) ?? absentMembers(storage, config)),
   );
   if (reason !== undefined) throw failure(`the backup ${time} of ${node} does not fit the cluster file: ${reason}`);
   return { node, time, files };

@@ -60,7 +60,7 @@ export function mistakeLine(mistake: ConfigMistake): string {
 }
 
 /** The largest number of values, with all aliases resolved. Nested aliases could make a small file fill the memory. */
-const NODES_MAX = 20_000;
+const VALUES_MAX = 20_000;
 
 /**
  * A YAML file: its values, their positions, and the mistakes found so far.
@@ -78,7 +78,7 @@ class YamlFile {
   private readonly keyOffsets = new Map<string, number>();
   private readonly valueOffsets = new Map<string, number>();
   private readonly document: Document;
-  private nodes = 0;
+  private valueCount = 0;
   /** An alias could not be resolved, so the file cannot be checked further. */
   private hasBrokenAlias = false;
 
@@ -98,13 +98,13 @@ class YamlFile {
   /** Reports a mistake about the value at `path`, or about the place where it is missing. */
   refuse(path: Path, sentence: string): void {
     let known = path;
-    while (known.length > 0 && !this.valueOffsets.has(identity(known))) known = known.slice(0, -1);
-    this.refuseAt(this.valueOffsets.get(identity(known)) ?? 0, nameOf(path), sentence);
+    while (known.length > 0 && !this.valueOffsets.has(mapKeyOf(known))) known = known.slice(0, -1);
+    this.refuseAt(this.valueOffsets.get(mapKeyOf(known)) ?? 0, pathText(path), sentence);
   }
 
   /** Reports a mistake about the key at `path` itself. */
   refuseKey(path: Path, sentence: string): void {
-    this.refuseAt(this.keyOffsets.get(identity(path)) ?? 0, nameOf(path), sentence);
+    this.refuseAt(this.keyOffsets.get(mapKeyOf(path)) ?? 0, pathText(path), sentence);
   }
 
   /**
@@ -127,11 +127,11 @@ class YamlFile {
 
   private read(node: unknown, path: Path, above: ReadonlySet<unknown>): unknown {
     if (isAlias(node)) return this.readAlias(node, path, above);
-    this.nodes++;
+    this.valueCount++;
     const start = (node as { range?: readonly number[] } | null)?.range?.[0];
     const written = !isScalar(node) || node.value !== null;
-    if (start !== undefined && written) this.valueOffsets.set(identity(path), start);
-    if (isScalar(node)) return TEXTS.test(identity(path)) ? asWritten(node) : node.value;
+    if (start !== undefined && written) this.valueOffsets.set(mapKeyOf(path), start);
+    if (isScalar(node)) return TEXTS.test(mapKeyOf(path)) ? asWritten(node) : node.value;
     if (isMap(node)) return this.readMap(node, path, new Set([...above, node]));
     if (!isSeq(node)) return null;
     const within = new Set([...above, node]);
@@ -144,18 +144,18 @@ class YamlFile {
       const start = isScalar(key) ? (key.range?.[0] ?? 0) : (map.range?.[0] ?? 0);
       const name = isScalar(key) ? asWritten(key) : null;
       if (!isScalar(key) || name === null || name === "__proto__") {
-        this.refuseAt(start, nameOf(path), "expected a plain word as key");
+        this.refuseAt(start, pathText(path), "expected a plain word as key");
         continue;
       }
       const at = [...path, name];
-      if (identity(path) === "buckets" && String(key.value) !== name) this.formerBuckets.set(name, String(key.value));
+      if (mapKeyOf(path) === "buckets" && String(key.value) !== name) this.formerBuckets.set(name, String(key.value));
       if (name in result) {
-        const firstLine = this.lines.linePos(this.keyOffsets.get(identity(at)) ?? 0).line;
-        this.refuseAt(start, nameOf(at), `expected once, found again; it stands in line ${firstLine} already`);
+        const firstLine = this.lines.linePos(this.keyOffsets.get(mapKeyOf(at)) ?? 0).line;
+        this.refuseAt(start, pathText(at), `expected once, found again; it stands in line ${firstLine} already`);
         continue;
       }
-      this.keyOffsets.set(identity(at), start);
-      this.valueOffsets.set(identity(at), start);
+      this.keyOffsets.set(mapKeyOf(at), start);
+      this.valueOffsets.set(mapKeyOf(at), start);
       result[name] = this.read(value, at, above);
     }
     return result;
@@ -163,12 +163,12 @@ class YamlFile {
 
   private readAlias(alias: Alias, path: Path, above: ReadonlySet<unknown>): unknown {
     const target = alias.resolve(this.document);
-    const sound = target !== undefined && !above.has(target) && this.nodes < NODES_MAX;
+    const sound = target !== undefined && !above.has(target) && this.valueCount < VALUES_MAX;
     if (sound) return this.read(target, path, above);
     this.hasBrokenAlias = true;
     this.refuseAt(
       alias.range?.[0] ?? 0,
-      nameOf(path),
+      pathText(path),
       `expected an anchor &${alias.source} above and outside; write it out`,
     );
     return null;
@@ -181,12 +181,12 @@ function asWritten({ value, source }: Scalar): string | null {
 }
 
 /** The path as text, such as `nodes[1].http`. */
-function nameOf(path: Path): string {
+function pathText(path: Path): string {
   const name = path.map((step) => (typeof step === "number" ? `[${step}]` : `.${step}`)).join("");
   return name.replace(/^\./, "") || "the file";
 }
 
-function identity(path: Path): string {
+function mapKeyOf(path: Path): string {
   return path.join("\n");
 }
 
@@ -210,7 +210,7 @@ export function loadClusterFile(path: string): ClusterConfig | ConfigMistake[] {
   } catch (error) {
     return problem(`expected a readable file, found ${reasonOf(error)}`);
   }
-  const text = decoded(bytes);
+  const text = decodeFile(bytes);
   if (text !== undefined) return parseClusterFile(text, path);
   const before = Buffer.from(bytes).toString("utf8").split("\ufffd", 1).join().split("\n");
   return problem(
@@ -221,7 +221,7 @@ export function loadClusterFile(path: string): ClusterConfig | ConfigMistake[] {
 }
 
 /** The text of a file in UTF-8, or in the UTF-16 that Windows saves. A lone carriage return becomes a line end. */
-function decoded(bytes: Uint8Array): string | undefined {
+function decodeFile(bytes: Uint8Array): string | undefined {
   const mark =
     bytes[0] === 0xff && bytes[1] === 0xfe
       ? "utf-16le"
@@ -341,7 +341,7 @@ export function mistakesAt(
   path: string,
   find: (shape: ClusterShape) => readonly { readonly at: Path; readonly sentence: string }[],
 ): ConfigMistake[] {
-  const file = new YamlFile(path, decoded(readFileSync(path)) ?? "");
+  const file = new YamlFile(path, decodeFile(readFileSync(path)) ?? "");
   for (const { at, sentence } of find(file.value as ClusterShape)) file.refuse(at, sentence);
   return file.sortedMistakes();
 }

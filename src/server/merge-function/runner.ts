@@ -31,8 +31,8 @@ type Result = "merged" | "failed" | "timeout" | "busy";
 
 const THREAD = new ThreadFile(new URL("./worker.js", import.meta.url));
 const START_MS_MAX = 10_000;
-const REST_MS_MIN = 100;
-const REST_MS_MAX = 10_000;
+const BACKOFF_MS_MIN = 100;
+const BACKOFF_MS_MAX = 10_000;
 const WARNING_INTERVAL_MS = 10_000;
 const MIB = 1024 * 1024;
 
@@ -53,7 +53,7 @@ class Merger {
   private readonly queue: Call[] = [];
   /** The timeout for the start of a thread, or the pause before the next start. */
   private startTimer: NodeJS.Timeout | undefined;
-  private restMs = REST_MS_MIN;
+  private backoffMs = BACKOFF_MS_MIN;
   private warnedMs = Number.NEGATIVE_INFINITY;
   private onOpened: ((refusal?: string) => void) | undefined;
 
@@ -127,7 +127,7 @@ class Merger {
     }
     const [call] = this.takeRunning();
     if (call === undefined || message.kind === "ready") return;
-    this.restMs = REST_MS_MIN;
+    this.backoffMs = BACKOFF_MS_MIN;
     if (message.kind === "failed") this.warn(message.sentence);
     const content = message.kind === "merged" ? this.withinLimit(message.content) : undefined;
     this.endCall(call, content === undefined ? "failed" : "merged", content);
@@ -168,8 +168,8 @@ class Merger {
       this.reportOpened(sentence);
     } else {
       this.warn(sentence);
-      this.startTimer = setTimeout(() => this.start(), this.restMs).unref();
-      this.restMs = Math.min(REST_MS_MAX, 2 * this.restMs);
+      this.startTimer = setTimeout(() => this.start(), this.backoffMs).unref();
+      this.backoffMs = Math.min(BACKOFF_MS_MAX, 2 * this.backoffMs);
     }
     const waiting = this.queue.splice(0);
     if (call !== undefined) this.endCall(call, result);

@@ -45,7 +45,7 @@ async function load(): Promise<MergeFunction | undefined> {
       `${file}:1: expected a default export that is a function, such as export default (siblings) => …, found ${found}`,
     );
   } catch (error) {
-    fail(`${(error instanceof SyntaxError ? syntaxPlace() : undefined) ?? placeOf(error)}: ${textOf(error)}`);
+    fail(`${(error instanceof SyntaxError ? syntaxPlace() : undefined) ?? placeOf(error)}: ${describeThrown(error)}`);
   }
   return undefined;
 }
@@ -68,7 +68,7 @@ function placeOf(error: unknown): string {
   return at === undefined || at === import.meta.url ? file : `${fileURLToPath(at)}:${line}`;
 }
 
-function textOf(error: unknown): string {
+function describeThrown(error: unknown): string {
   return error instanceof Error ? `${error.name}: ${error.message}` : `it threw ${String(error)}`;
 }
 
@@ -78,14 +78,14 @@ async function run(merge: MergeFunction, { contents, bucket, key }: MergeRequest
     if (typeof content === "string") fail(`${file}: ${content}`);
     else send({ kind: "merged", content });
   } catch (error) {
-    fail(`${placeOf(error)}: ${textOf(error)}`);
+    fail(`${placeOf(error)}: ${describeThrown(error)}`);
   }
 }
 
 const merge = await load();
 if (merge !== undefined) {
   port.on("message", (order: MergeRequest) => {
-    run(merge, order).catch((error: unknown) => fail(`${file}: ${textOf(error)}`));
+    run(merge, order).catch((error: unknown) => fail(`${file}: ${describeThrown(error)}`));
   });
   send({ kind: "ready" });
 }

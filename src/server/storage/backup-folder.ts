@@ -16,7 +16,7 @@ import { syncDirectory, syncFile } from "./files.js";
 import { type Connection, lockDirectory } from "./open.js";
 
 /** A file of a node: the time of its backup, and its level, see `nextChain`. */
-export interface Link {
+export interface ChainLink {
   readonly time: string;
   readonly level: number;
 }
@@ -30,7 +30,7 @@ export interface NodeBackup {
   readonly damaged: number;
   readonly bytes: number;
   /** The backups that give the node's rows together, the oldest first. The last one is this backup. */
-  readonly chain: readonly Link[];
+  readonly chain: readonly ChainLink[];
 }
 
 /** The content of backup.json. */
@@ -89,7 +89,7 @@ export function filesOf(dir: string, node: string, { chain }: Pick<NodeBackup, "
  * Seven increments of level 2 are replaced by one of level 3, and so on, as digits carry in a sum. So a thousand
  * backups are a chain of thirty files at most, and no other full backup is ever needed.
  */
-function nextChain(last: readonly Link[], time: string): Link[] {
+function nextChain(last: readonly ChainLink[], time: string): ChainLink[] {
   if (last.length === 0) return [{ time, level: 0 }];
   let level = 1;
   let base = last;
@@ -143,7 +143,7 @@ export class NewBackup {
 
   /** The chain of a node's backup, the earlier files in it, and the file to write. A full backup if one is missing. */
   plan(node: string): {
-    readonly chain: readonly Link[];
+    readonly chain: readonly ChainLink[];
     readonly earlier: readonly string[];
     readonly target: string;
   } {

@@ -30,7 +30,7 @@ export interface DamagedRow {
   readonly key: string;
 }
 
-export interface Copied {
+export interface CopyCounts {
   /** Rows of the store, or of the restored one. Hints and records of agreement are copied too, but not counted. */
   readonly rows: number;
   /** Those of them that were written. */
@@ -74,7 +74,7 @@ export function copyChanges(
   earlier: readonly string[],
   target: string,
   onSnapshot?: () => void,
-): Copied {
+): CopyCounts {
   const isFull = earlier.length === 0;
   return withReaders([store, ...earlier], ([from, ...files]) => {
     const table = new Table(from as Connection, isFull ? "value" : DIGEST);
@@ -83,7 +83,7 @@ export function copyChanges(
     onSnapshot?.();
     const known = new Cursor(newest(files.map((file) => rowsIn(new Table(file, DIGEST)))));
     return writeStore(target, "DELETE", (to) => {
-      const copy = new Copy(to);
+      const copy = new CheckedWriter(to);
       for (const item of walk(table)) {
         if ("to" in item) {
           copy.gaps++;
@@ -106,10 +106,10 @@ export function copyChanges(
 }
 
 /** Writes the store that the files of a backup give together, the oldest first, into the new file `target`. */
-export function copyState(files: readonly string[], target: string): Copied {
+export function copyState(files: readonly string[], target: string): CopyCounts {
   return withReaders(files, (readers) =>
     writeStore(target, "WAL", (to) => {
-      const copy = new Copy(to);
+      const copy = new CheckedWriter(to);
       const onGap = () => {
         copy.gaps++;
       };
@@ -230,7 +230,7 @@ class Cursor {
 }
 
 /** Writes rows into a new file, and checks each against its digest. Only rows of buckets are counted. */
-class Copy {
+class CheckedWriter {
   gaps = 0;
   private rows = 0;
   private written = 0;
@@ -268,7 +268,7 @@ class Copy {
     if (isOfBucket(key)) this.gone++;
   }
 
-  result(): Copied {
+  result(): CopyCounts {
     const { rows, written, gone, damaged, firstDamaged, gaps } = this;
     return { rows, written, gone, damaged, firstDamaged, gaps };
   }

@@ -7,7 +7,7 @@
 import { rmSync } from "node:fs";
 import { availableParallelism, constants, getPriority, setPriority } from "node:os";
 import { Worker } from "node:worker_threads";
-import type { Copied } from "./backup-rows.js";
+import type { CopyCounts } from "./backup-rows.js";
 
 export interface Job {
   /** The store to back up; undefined: the files are restored. */
@@ -18,7 +18,7 @@ export interface Job {
   readonly target: string;
 }
 
-export type JobResult = (Copied & { readonly bytes: number }) | { readonly error: string };
+export type JobResult = (CopyCounts & { readonly bytes: number }) | { readonly error: string };
 
 /** What a thread is started with. After it has opened its snapshot, it waits until `turn[0]` is no longer 0. */
 export interface ThreadData {

@@ -5,7 +5,7 @@ import { closeSync, openSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import { parentPort, workerData } from "node:worker_threads";
 import { assert } from "../../util/assert.js";
-import { type Copied, copyChanges, copyState } from "./backup-rows.js";
+import { type CopyCounts, copyChanges, copyState } from "./backup-rows.js";
 import { type JobResult, lowerPriority, SNAPSHOT_OPEN, type ThreadData } from "./backup-threads.js";
 import { cacheOpenFile } from "./cache-file.js";
 import { errorCode, hasNoRoom, isOutOfRoom } from "./errors.js";
@@ -14,7 +14,7 @@ assert(parentPort !== null, "this file runs as a worker thread of a backup");
 const port = parentPort;
 const { job, turn } = workerData as ThreadData;
 
-function backUp(store: string): Copied {
+function backUp(store: string): CopyCounts {
   let descriptor: number | undefined;
   try {
     return copyChanges(store, job.files, job.target, () => {

@@ -13,20 +13,20 @@ import type { PassKind, PassResult } from "./checkpoint-pass.js";
 import { CheckpointThread } from "./checkpoint-thread.js";
 import { diskBroken, hasNoRoom } from "./errors.js";
 import type { StoreFiles } from "./open.js";
-import { LogAhead } from "./read-ahead/log-ahead.js";
+import { WalReadAhead } from "./read-ahead/wal-read-ahead.js";
 
 /** A frame is a page and its header; the log's own header comes before the first. */
 const FRAME_HEADER_BYTES = 24;
-const LOG_HEADER_BYTES = 32;
+const WAL_HEADER_BYTES = 32;
 /** The last pass, for which the next group waits, starts when at most this share of the limit is left. */
-const HELD_PART = 1 / 8;
+const HELD_SHARE = 1 / 8;
 /** When the log has reached the limit times this factor, no group starts before a pass has ended. */
 export const HELD_AT_LIMITS = 2;
 /** After this many passes, the next group waits for the last pass, however much is left: the writers are too fast. */
 const PASSES_MAX = 4;
 
 /** Starts the passes, and holds back the next group while it must wait for one. */
-export class Folding {
+export class Checkpointer {
   /**
    * `due`: the last pass starts when the running group ends. `held`: the last pass is running, and no group may start.
    */
@@ -37,17 +37,17 @@ export class Folding {
   private startAtBytes: number;
   private bytes = 0;
   private readonly thread: CheckpointThread;
-  private readonly ahead: LogAhead;
+  private readonly walReadAhead: WalReadAhead;
 
   constructor(
     private readonly files: StoreFiles,
-    private readonly logBytesMax: number,
+    private readonly walBytesMax: number,
     gate: Int32Array,
     private readonly log: Log | undefined,
   ) {
     this.thread = new CheckpointThread({ file: files.file, gate }, (result) => this.onPass(result), log);
-    this.startAtBytes = logBytesMax;
-    this.ahead = new LogAhead(files.logFile);
+    this.startAtBytes = walBytesMax;
+    this.walReadAhead = new WalReadAhead(files.walFile);
   }
 
   /** Starts the thread now. Otherwise the first checkpoint does. */
@@ -56,14 +56,14 @@ export class Folding {
   }
 
   /** The used bytes of the log. */
-  logBytes(): number {
+  walBytes(): number {
     return this.bytes;
   }
 
   /** Calls `start` when a group may be written: at once, or after a pass. */
   beforeGroup(start: () => void): void {
     assert(!this.groupUnderWay && this.heldGroup === undefined, "one group at a time");
-    const isFull = this.phase === "passing" && this.bytes > HELD_AT_LIMITS * this.logBytesMax;
+    const isFull = this.phase === "passing" && this.bytes > HELD_AT_LIMITS * this.walBytesMax;
     if (this.phase === "held" || isFull) {
       this.heldGroup = start;
     } else {
@@ -76,7 +76,7 @@ export class Folding {
   afterGroup(frames: number): void {
     this.groupUnderWay = false;
     this.bytes = this.bytesOf(frames);
-    this.ahead.moveTo(this.bytes);
+    this.walReadAhead.moveTo(this.bytes);
     if (this.phase === "idle" && this.bytes > this.startAtBytes) {
       this.passes = 0;
       this.pass("passing");
@@ -99,7 +99,7 @@ export class Folding {
   private pass(phase: PassKind): void {
     this.phase = phase;
     this.passes += 1;
-    if (phase === "held") this.ahead.moveTo(0);
+    if (phase === "held") this.walReadAhead.moveTo(0);
     this.thread.run(phase);
   }
 
@@ -124,7 +124,7 @@ export class Folding {
 
   private onPassSynced(copied: number | undefined): void {
     const leftBytes = copied === undefined ? 0 : this.bytes - this.bytesOf(copied);
-    const isShort = leftBytes <= this.logBytesMax * HELD_PART || this.passes >= PASSES_MAX;
+    const isShort = leftBytes <= this.walBytesMax * HELD_SHARE || this.passes >= PASSES_MAX;
     if (!isShort && this.heldGroup === undefined) {
       this.pass("passing");
     } else if (this.groupUnderWay) {
@@ -137,13 +137,13 @@ export class Folding {
   private release(complete: boolean): void {
     this.phase = "idle";
     // After an incomplete pass the next one starts when the log has grown by the limit again, not after every group.
-    this.startAtBytes = complete ? this.logBytesMax : this.bytes + this.logBytesMax;
+    this.startAtBytes = complete ? this.walBytesMax : this.bytes + this.walBytesMax;
     const group = this.heldGroup;
     this.heldGroup = undefined;
     if (group !== undefined) this.beforeGroup(group);
   }
 
   private bytesOf(frames: number): number {
-    return frames === 0 ? 0 : LOG_HEADER_BYTES + frames * (FRAME_HEADER_BYTES + this.files.pageBytes);
+    return frames === 0 ? 0 : WAL_HEADER_BYTES + frames * (FRAME_HEADER_BYTES + this.files.pageBytes);
   }
 }

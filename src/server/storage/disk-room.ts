@@ -15,10 +15,10 @@ import type { Log, Meter } from "../../core/ports.js";
 
 const MIB = 1024 * 1024;
 /** The largest shares of a disk that the reserve and the log may take, so that a small disk has room for data. */
-const RESERVE_PART = 1 / 20;
-const LOG_PART = 1 / 40;
+const RESERVE_SHARE = 1 / 20;
+const WAL_SHARE = 1 / 40;
 /** The first warning comes when less than this share is free; on a large disk, when less than these bytes are free. */
-const LOW_PART = 1 / 10;
+const LOW_SHARE = 1 / 10;
 const LOW_BYTES_MAX = 1024 * MIB;
 /**
  * A row that grows by no more than this may use half of the reserve. Some removals need it: one from a set may add an
@@ -26,14 +26,14 @@ const LOW_BYTES_MAX = 1024 * MIB;
  */
 const SMALL_GROWTH_BYTES = 64;
 /** The shortest time between two looks at a full disk. Each look takes some microseconds, and refusals may be many. */
-const LOOK_PAUSE_MS = 5;
+const UPDATE_PAUSE_MS = 5;
 /** After rows have grown by this share of the reserve, the disk is looked at again: other programs may use it too. */
-const CLAIMED_PART = 1 / 8;
+const CLAIMED_SHARE = 1 / 8;
 
 /** The sizes of a store's files. */
-export interface Space {
+export interface StoreSizes {
   readonly databaseBytes: number;
-  readonly logBytes: number;
+  readonly walBytes: number;
   /** Free pages in the database. */
   readonly freeBytes: number;
   /** How much the files will grow even without new writes. It includes the rows that wait for the disk. */
@@ -52,14 +52,14 @@ interface FileSystem {
 export function limitsOnDisk(dir: string, limits: Limits, stores: number): Limits {
   const disk = fileSystemOf(dir);
   if (disk === undefined) return limits;
-  return { ...limits, walBytesMax: Math.min(limits.walBytesMax, Math.ceil((disk.bytes * LOG_PART) / stores)) };
+  return { ...limits, walBytesMax: Math.min(limits.walBytesMax, Math.ceil((disk.bytes * WAL_SHARE) / stores)) };
 }
 
 export class DiskRoom {
   /** As of the last look at the disk, less the growth of rows since then. */
   private freeBytes = Number.POSITIVE_INFINITY;
   private reserveBytes = 0;
-  private lookedMs = 0;
+  private updatedMs = 0;
   /** Growth of rows since the last look. */
   private claimedBytes = 0;
   /** The growth that was refused last. The disk counts as full until there is room for it. */
@@ -86,12 +86,12 @@ export class DiskRoom {
   }
 
   /** See `Storage.claimRoom`. Before a refusal it looks at the disk again: a delete may just have made room. */
-  claim(bytes: number, measure: () => Space): boolean {
+  claim(bytes: number, measure: () => StoreSizes): boolean {
     if (bytes <= 0) return true;
-    if (this.claimedBytes > this.reserveBytes * CLAIMED_PART) this.look(measure());
+    if (this.claimedBytes > this.reserveBytes * CLAIMED_SHARE) this.update(measure());
     if (this.take(bytes)) return true;
-    if (performance.now() - this.lookedMs > LOOK_PAUSE_MS) {
-      this.look(measure());
+    if (performance.now() - this.updatedMs > UPDATE_PAUSE_MS) {
+      this.update(measure());
       if (this.take(bytes)) return true;
     }
     this.refusedBytes = bytes;
@@ -99,20 +99,20 @@ export class DiskRoom {
     return false;
   }
 
-  look(space: Space): void {
-    this.lookedMs = performance.now();
+  update(space: StoreSizes): void {
+    this.updatedMs = performance.now();
     this.claimedBytes = 0;
     this.meter?.gauge("murmur_store_bytes", space.databaseBytes, { file: "database" });
-    this.meter?.gauge("murmur_store_bytes", space.logBytes, { file: "log" });
+    this.meter?.gauge("murmur_store_bytes", space.walBytes, { file: "log" });
     this.meter?.gauge("murmur_store_free_bytes", space.freeBytes);
     const disk = fileSystemOf(this.dir);
     if (disk === undefined) return;
     this.meter?.gauge("murmur_disk_free_bytes", disk.freeBytes);
-    this.reserveBytes = Math.min(this.limits.diskReserveBytes, disk.bytes * RESERVE_PART);
+    this.reserveBytes = Math.min(this.limits.diskReserveBytes, disk.bytes * RESERVE_SHARE);
     this.freeBytes = disk.freeBytes + space.freeBytes - space.growthBytes - this.othersBytes;
     if (this.freeBytes < this.reserveBytes) this.onFull();
     else if (this.isFull && this.freeBytes >= 2 * this.reserveBytes + this.refusedBytes) this.onRoomAgain();
-    this.warnIfLow(Math.max(2 * this.reserveBytes, Math.min(LOW_BYTES_MAX, disk.bytes * LOW_PART)));
+    this.warnIfLow(Math.max(2 * this.reserveBytes, Math.min(LOW_BYTES_MAX, disk.bytes * LOW_SHARE)));
   }
 
   private take(bytes: number): boolean {

@@ -18,8 +18,8 @@ import { fdatasync, fstatSync } from "node:fs";
 import type { Durability } from "../../core/config/cluster.js";
 import type { Limits } from "../../core/config/limits.js";
 import type { Log, Row, ScanOrder, StorageError, Write } from "../../core/ports.js";
-import { Folding, HELD_AT_LIMITS } from "./checkpoint.js";
-import type { Space } from "./disk-room.js";
+import { Checkpointer, HELD_AT_LIMITS } from "./checkpoint.js";
+import type { StoreSizes } from "./disk-room.js";
 import { diskBroken } from "./errors.js";
 import { closeFiles, connect, openFiles, type StoreFiles } from "./open.js";
 import { Table } from "./table.js";
@@ -35,8 +35,8 @@ export interface StorageEngine {
   /** See `Storage.identity`. */
   identity(): string;
   /** Bytes in the log. */
-  logBytes(): number;
-  space(): Space;
+  walBytes(): number;
+  sizes(): StoreSizes;
   /** Whether `shrink` has something to do. */
   canShrink(): boolean;
   /** Gives some free pages back to the file system. No group may be running. */
@@ -53,20 +53,20 @@ const INCREMENTAL = 2;
 /** Small: this connection serves few reads, and its cache is emptied by every group. */
 const BEFORE_CACHE_KIB = 1024;
 /** The store keeps this share of its pages free: later writes need them, and giving them back costs writes. */
-const FREE_PART_KEPT = 1 / 8;
+const FREE_SHARE_KEPT = 1 / 8;
 /** What is given back in one step: less than a millisecond on the event loop. */
 const SHRINK_BYTES = 128 * 1024;
 
-export class SyncedLogEngine implements StorageEngine {
+export class WalEngine implements StorageEngine {
   private readonly files: StoreFiles;
   /** For writes, and for reads of keys that are not in the group being synced: its page cache stays warm. */
   private readonly written: Table;
   /** The state before the group that is being synced. */
   private readonly before: Table;
-  private readonly checkpoints: Folding;
-  private readonly logFileBytes: number;
+  private readonly checkpoints: Checkpointer;
+  private readonly walFileBytes: number;
   /** False in files of earlier versions: there free pages are only used again. */
-  private givesBack: boolean;
+  private hasAutoVacuum: boolean;
   private isSyncing = false;
   private isFull = false;
 
@@ -78,16 +78,16 @@ export class SyncedLogEngine implements StorageEngine {
     gate: Int32Array,
     log?: Log,
   ) {
-    this.logFileBytes = HELD_AT_LIMITS * limits.walBytesMax;
-    this.files = openFiles(dir, this.logFileBytes, log);
-    this.givesBack = this.files.writer.pragma("auto_vacuum", { simple: true }) === INCREMENTAL;
+    this.walFileBytes = HELD_AT_LIMITS * limits.walBytesMax;
+    this.files = openFiles(dir, this.walFileBytes, log);
+    this.hasAutoVacuum = this.files.writer.pragma("auto_vacuum", { simple: true }) === INCREMENTAL;
     this.written = new Table(this.files.writer);
     const reader = connect(this.files.file);
     reader.pragma(`cache_size = -${BEFORE_CACHE_KIB}`);
     this.before = new Table(reader);
-    this.checkpoints = new Folding(this.files, limits.walBytesMax, gate, log);
+    this.checkpoints = new Checkpointer(this.files, limits.walBytesMax, gate, log);
     // A killed process may have left a long log; it was synced at opening.
-    this.checkpoints.afterGroup(this.written.logFrames());
+    this.checkpoints.afterGroup(this.written.walFrames());
     this.written.open();
   }
 
@@ -112,34 +112,34 @@ export class SyncedLogEngine implements StorageEngine {
     return this.files.identity;
   }
 
-  logBytes(): number {
-    return this.checkpoints.logBytes();
+  walBytes(): number {
+    return this.checkpoints.walBytes();
   }
 
-  space(): Space {
+  sizes(): StoreSizes {
     const { all, free } = this.written.pages();
     const databaseBytes = fstatSync(this.files.databaseFile).size;
-    const logBytes = fstatSync(this.files.logFile).size;
-    if (this.isFull) return { databaseBytes, logBytes, freeBytes: 0, growthBytes: Number.POSITIVE_INFINITY };
+    const walBytes = fstatSync(this.files.walFile).size;
+    if (this.isFull) return { databaseBytes, walBytes, freeBytes: 0, growthBytes: Number.POSITIVE_INFINITY };
     const { pageBytes } = this.files;
-    const growthBytes = Math.max(0, all * pageBytes - databaseBytes) + Math.max(0, this.logFileBytes - logBytes);
-    return { databaseBytes, logBytes, freeBytes: free * pageBytes, growthBytes };
+    const growthBytes = Math.max(0, all * pageBytes - databaseBytes) + Math.max(0, this.walFileBytes - walBytes);
+    return { databaseBytes, walBytes, freeBytes: free * pageBytes, growthBytes };
   }
 
   canShrink(): boolean {
-    return this.givesBack && (this.sparePages() > 0 || this.isCutDue());
+    return this.hasAutoVacuum && (this.sparePages() > 0 || this.isCutDue());
   }
 
   shrink(onDone: () => void): void {
     this.checkpoints.beforeGroup(() => {
       const spare = this.sparePages();
       // Not synced: the next sync of the log includes it.
-      const error = spare > 0 ? this.written.giveBack(Math.min(spare, SHRINK_BYTES / this.files.pageBytes)) : undefined;
+      const error = spare > 0 ? this.written.vacuum(Math.min(spare, SHRINK_BYTES / this.files.pageBytes)) : undefined;
       // A damaged page would fail each step. Nothing has changed, and the free pages are still used again.
-      if (error?.kind === "io") this.givesBack = false;
+      if (error?.kind === "io") this.hasAutoVacuum = false;
       if (spare <= 0) this.checkpoints.passSoon();
       this.written.close();
-      const frames = this.written.logFrames();
+      const frames = this.written.walFrames();
       this.written.open();
       this.checkpoints.afterGroup(frames);
       onDone();
@@ -164,7 +164,7 @@ export class SyncedLogEngine implements StorageEngine {
   /** Free pages beyond those that the store keeps. */
   private sparePages(): number {
     const { all, free } = this.written.pages();
-    return Math.floor(free - all * FREE_PART_KEPT);
+    return Math.floor(free - all * FREE_SHARE_KEPT);
   }
 
   /** Whether the file is longer than its pages: a checkpoint cuts it. */
@@ -175,7 +175,7 @@ export class SyncedLogEngine implements StorageEngine {
   private writeGroup(rows: Iterable<Write>, onDone: (error?: StorageError) => void, mustSync: boolean): void {
     if (mustSync) this.before.open();
     const error = this.written.apply(rows);
-    const frames = this.written.logFrames();
+    const frames = this.written.walFrames();
     this.written.open();
     const end = () => {
       this.before.close();
@@ -187,7 +187,7 @@ export class SyncedLogEngine implements StorageEngine {
       end();
     } else {
       this.isSyncing = true;
-      fdatasync(this.files.logFile, (failure) => {
+      fdatasync(this.files.walFile, (failure) => {
         if (failure !== null) throw diskBroken(this.files.file, failure);
         end();
       });

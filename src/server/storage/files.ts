@@ -79,7 +79,7 @@ function syncPath(path: string, flags: "r" | "r+"): void {
  * `store.db-name` lists that identity, and then the files that have it. In a directory that was copied from outside,
  * the database is not in the list.
  */
-export function nameOf(file: string): string {
+export function identityOf(file: string): string {
   const own = creationTimeOf(file);
   const noted = `${file}-name`;
   const [identity, ...files] = existsSync(noted) ? readFileSync(noted, "utf8").split("\n") : [];
@@ -87,8 +87,11 @@ export function nameOf(file: string): string {
 }
 
 /** Gives the copy of `file` the same identity. Until the copy replaces `file`, both have it. */
-export function shareName(file: string): void {
-  writeFileSync(copyOf(file, "-name"), [nameOf(file), creationTimeOf(file), creationTimeOf(copyOf(file))].join("\n"));
+export function shareIdentity(file: string): void {
+  writeFileSync(
+    copyOf(file, "-name"),
+    [identityOf(file), creationTimeOf(file), creationTimeOf(copyOf(file))].join("\n"),
+  );
   syncFile(copyOf(file, "-name"));
   putInPlace(file, "-name");
 }

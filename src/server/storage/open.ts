@@ -29,7 +29,7 @@ import { dirname, join, resolve } from "node:path";
 import type Sqlite from "better-sqlite3";
 import type { Log } from "../../core/ports.js";
 import { diskBroken, errorCode, IS_DAMAGED, isFailedSync, openErrorOf, StorageOpenError } from "./errors.js";
-import { nameOf, removeCopy, syncDirectory, syncFile } from "./files.js";
+import { identityOf, removeCopy, syncDirectory, syncFile } from "./files.js";
 import {
   APPLICATION_ID,
   choosePages,
@@ -54,7 +54,7 @@ export interface StoreFiles {
   /** The only connection that writes. */
   readonly writer: Connection;
   /** A file descriptor of the log, to sync it and read ahead. The log stays the same file while a connection is open. */
-  readonly logFile: number;
+  readonly walFile: number;
   /**
    * A file descriptor of store.db, to sync it. It is closed after all connections: closing any descriptor of a file
    * releases all locks that this process has on it.
@@ -75,8 +75,8 @@ const READER_BUSY_MS_MAX = 10_000;
 const INDEX_PART_BYTES = 32 * 1024;
 const INDEX_PART_FRAMES = 4096;
 
-/** Opens `dir`. The file of the log keeps a size of up to `logFileBytes`. Throws `StorageOpenError`. */
-export function openFiles(dir: string, logFileBytes: number, log?: Log): StoreFiles {
+/** Opens `dir`. The file of the log keeps a size of up to `walFileBytes`. Throws `StorageOpenError`. */
+export function openFiles(dir: string, walFileBytes: number, log?: Log): StoreFiles {
   const path = resolve(dir);
   const file = join(path, "store.db");
   const undo: Array<() => void> = [];
@@ -84,22 +84,22 @@ export function openFiles(dir: string, logFileBytes: number, log?: Log): StoreFi
     const lock = lockDirectory(path);
     undo.push(() => lock.close());
     removeCopy(file);
-    syncLeftLog(file);
+    syncLeftWal(file);
     renewIfSuspect(file, log);
     const writer = connect(file);
     undo.push(() => closeLast(writer));
     prepare(writer, file);
-    writer.pragma(`journal_size_limit = ${logFileBytes}`);
-    const logFile = openSync(`${file}-wal`, "r+");
-    undo.push(() => closeSync(logFile));
+    writer.pragma(`journal_size_limit = ${walFileBytes}`);
+    const walFile = openSync(`${file}-wal`, "r+");
+    undo.push(() => closeSync(walFile));
     syncDirectory(path);
     const databaseFile = openSync(file, "r+");
     undo.unshift(() => closeSync(databaseFile));
     const indexFile = openSync(`${file}-shm`, "a");
     undo.unshift(() => closeSync(indexFile));
     const pageBytes = Number(writer.pragma("page_size", { simple: true }));
-    reserveIndex(indexFile, logFileBytes / pageBytes);
-    return { file, lock, writer, logFile, databaseFile, indexFile, identity: nameOf(file), pageBytes };
+    reserveIndex(indexFile, walFileBytes / pageBytes);
+    return { file, lock, writer, walFile, databaseFile, indexFile, identity: identityOf(file), pageBytes };
   } catch (error) {
     if (isFailedSync(error)) markSuspect(file);
     for (const step of undo.reverse()) step();
@@ -108,14 +108,14 @@ export function openFiles(dir: string, logFileBytes: number, log?: Log): StoreFi
 }
 
 /** Closes all but the lock. No other connection of this process may be open. */
-export function closeFiles({ writer, logFile, databaseFile, indexFile }: StoreFiles): void {
+export function closeFiles({ writer, walFile, databaseFile, indexFile }: StoreFiles): void {
   // Closing the last connection removes the log.
   closeLast(writer);
-  for (const file of [logFile, databaseFile, indexFile]) closeSync(file);
+  for (const file of [walFile, databaseFile, indexFile]) closeSync(file);
 }
 
 /** Syncs the log of the former process. This also reports a failure of the disk that no earlier sync has reported. */
-function syncLeftLog(file: string): void {
+function syncLeftWal(file: string): void {
   try {
     if (existsSync(`${file}-wal`)) syncFile(`${file}-wal`);
   } catch (error) {
@@ -127,7 +127,7 @@ function syncLeftLog(file: string): void {
 /** Locks a directory until the connection is closed, and creates it if it is missing. SQLITE_BUSY: it is in use. */
 export function lockDirectory(path: string): Connection {
   makeDirectory(path);
-  const lock = lockOf(join(path, "lock.db"));
+  const lock = openLock(join(path, "lock.db"));
   try {
     lock.exec("PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE");
     return lock;
@@ -138,7 +138,7 @@ export function lockDirectory(path: string): Connection {
 }
 
 /** Nothing is ever stored in the lock file, so a damaged one can be deleted. */
-function lockOf(file: string): Connection {
+function openLock(file: string): Connection {
   try {
     return connect(file);
   } catch (error) {

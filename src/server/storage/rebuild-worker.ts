@@ -3,12 +3,12 @@
  */
 import { parentPort, workerData } from "node:worker_threads";
 import { assert } from "../../util/assert.js";
-import { type Copied, copyRows } from "./rebuild.js";
+import { copyRows, type RebuildResult } from "./rebuild.js";
 
 const port = parentPort;
 assert(port !== null, "this file runs as a worker thread of the storage");
 
-function copy(): Copied {
+function copy(): RebuildResult {
   try {
     return { rows: copyRows(workerData as string) };
   } catch (error) {

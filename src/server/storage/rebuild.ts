@@ -25,15 +25,15 @@ import { checkSameSqlite } from "./sqlite-library.js";
 import { Table } from "./table.js";
 
 /** The number of copied rows, or the error. */
-export type Copied = { readonly rows: number } | { readonly error: string };
+export type RebuildResult = { readonly rows: number } | { readonly error: string };
 
 const THREAD = new ThreadFile(new URL("./rebuild-worker.js", import.meta.url), checkSameSqlite);
 const STEP = { rowsMax: 256, bytesMax: 4 * 1024 * 1024 };
 
 /** Copies the rows in a worker thread. Nothing may be written meanwhile. */
-export function copyInThread(file: string, onCopied: (copied: Copied) => void): void {
-  let copied: Copied | undefined;
-  THREAD.start<Copied>(
+export function copyInThread(file: string, onCopied: (copied: RebuildResult) => void): void {
+  let copied: RebuildResult | undefined;
+  THREAD.start<RebuildResult>(
     { workerData: file },
     {
       onMessage: (message) => {
@@ -45,7 +45,7 @@ export function copyInThread(file: string, onCopied: (copied: Copied) => void): 
 }
 
 /** Replaces the closed store with its copy. False: another process still reads the old one. */
-export function takeCopy(file: string): boolean {
+export function replaceWithCopy(file: string): boolean {
   if (existsSync(`${file}-wal`)) return false;
   try {
     // Without this sync the removed log could come back after a power cut, and would be applied to the new file.
@@ -72,7 +72,7 @@ function copyInto(target: string, file: string): number {
   const from = connect(file);
   try {
     const write = (to: Connection) => {
-      const copy = new Copy(from, to);
+      const copy = new RowCopier(from, to);
       if (!copy.walk("ASC")) {
         copy.walk("DESC");
         copy.search();
@@ -93,7 +93,7 @@ interface Entry {
 }
 
 /** Copies rows from one file into another, of the same format or not. */
-export class Copy {
+export class RowCopier {
   rows = 0;
   /** Whether a row or a page was unreadable. */
   hasLost = false;

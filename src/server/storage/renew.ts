@@ -14,7 +14,7 @@ import { dirname } from "node:path";
 import type { Log } from "../../core/ports.js";
 import { fileSystemOf } from "./disk-room.js";
 import { errorCode, isOutOfRoom, StorageOpenError } from "./errors.js";
-import { copyOf, putInPlace, removeCopy, type Suffix, shareName } from "./files.js";
+import { copyOf, putInPlace, removeCopy, type Suffix, shareIdentity } from "./files.js";
 import { clearSuspect, isSuspect } from "./suspect-mark.js";
 
 const MIB = 1024 * 1024;
@@ -44,7 +44,7 @@ function renew(file: string, suffix: Suffix): number {
     // Checked before copying, so that the disk is not filled up to find out.
     if ((fileSystemOf(dirname(file))?.freeBytes ?? size) < size) throw noRoom(file, size);
     copy(file + suffix, copyOf(file, suffix), { pageBytes: pageBytesOf(file), mayLackPages: suffix === "" });
-    if (suffix === "") shareName(file);
+    if (suffix === "") shareIdentity(file);
   } catch (error) {
     removeCopy(file);
     throw isOutOfRoom(errorCode(error)) ? noRoom(file, size) : error;

@@ -32,7 +32,7 @@ export class RestoredStore {
     } catch (error) {
       throw openErrorOf(this.dir, error);
     }
-    if (isNew) giveTo(statSync(dirname(this.dir)), this.dir);
+    if (isNew) changeOwner(statSync(dirname(this.dir)), this.dir);
     this.hasData = existsSync(this.file);
     removeCopy(this.file);
   }
@@ -62,15 +62,15 @@ export class RestoredStore {
       if (process.platform === "win32") this.lock.close();
       renameSync(dir, aside);
       mkdirSync(dir, { mode });
-      giveTo({ uid, gid }, dir);
+      changeOwner({ uid, gid }, dir);
       renameSync(join(aside, "store.db.salvaged"), file);
     } else {
       // A log or a name that was left without its store does not belong to the new one.
       for (const suffix of ["-wal", "-shm", "-name"]) rmSync(file + suffix, { force: true });
-      giveTo(statSync(dir), join(dir, "lock.db"));
+      changeOwner(statSync(dir), join(dir, "lock.db"));
       renameSync(target, file);
     }
-    giveTo(statSync(dir), file);
+    changeOwner(statSync(dir), file);
     syncDirectory(dir);
     syncDirectory(dirname(dir));
     this.lock.close();
@@ -84,6 +84,6 @@ export class RestoredStore {
 }
 
 /** An operator may restore as root what a node reads as another user. Only root can change the owner of a file. */
-function giveTo({ uid, gid }: { readonly uid: number; readonly gid: number }, ...paths: readonly string[]): void {
+function changeOwner({ uid, gid }: { readonly uid: number; readonly gid: number }, ...paths: readonly string[]): void {
   if (process.geteuid?.() === 0) for (const path of paths) chownSync(path, uid, gid);
 }

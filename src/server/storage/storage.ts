@@ -16,20 +16,20 @@ import type { Log, Meter, Read, Row, ScanOrder, Storage, StorageError, Write } f
 import { assert } from "../../util/assert.js";
 import { bytesToMapKey } from "../../util/bytes.js";
 import { HELD_AT_LIMITS } from "./checkpoint.js";
-import { DiskRoom, type DiskState, limitsOnDisk, type Space } from "./disk-room.js";
-import { type StorageEngine, SyncedLogEngine } from "./engine.js";
+import { DiskRoom, type DiskState, limitsOnDisk, type StoreSizes } from "./disk-room.js";
+import { type StorageEngine, WalEngine } from "./engine.js";
 import { newGate } from "./read-ahead/gate.js";
 import { ReadAhead } from "./read-ahead/read-ahead.js";
 import { diskWaitMs } from "./read-ahead/slow-reads.js";
-import { copyInThread, takeCopy } from "./rebuild.js";
+import { copyInThread, replaceWithCopy } from "./rebuild.js";
 
 /**
  * The largest group, as a share of the log: so that one group can neither fill the log nor block the event loop for
  * long.
  */
-const GROUP_PART_OF_LOG = 1 / 8;
+const GROUP_SHARE_OF_WAL = 1 / 8;
 /** How often the store looks at the free room of its disk. */
-const LOOK_MS = 500;
+const DISK_POLL_MS = 500;
 /** The pause between two steps of giving free pages back, which take less than a millisecond each. */
 const SHRINK_PAUSE_MS = 25;
 
@@ -52,7 +52,7 @@ export function openStorage(options: OpenOptions): SqliteStorage {
   const limits = limitsOnDisk(dir, options.limits, stores);
   const [file, gate] = [join(dir, "store.db"), newGate()];
   const open = () => {
-    const engine = new SyncedLogEngine(dir, durability, limits, gate, log);
+    const engine = new WalEngine(dir, durability, limits, gate, log);
     if (options.isLongLived) engine.startThread();
     return engine;
   };
@@ -62,7 +62,7 @@ export function openStorage(options: OpenOptions): SqliteStorage {
 }
 
 /** The file of the engine, the way to open it again, and the free room on its disk. */
-interface Store {
+interface StoreOnDisk {
   readonly file: string;
   readonly open: () => StorageEngine;
   readonly room: DiskRoom;
@@ -96,7 +96,7 @@ export class SqliteStorage implements Storage {
   private onRebuilt: ((rows: number | undefined) => void) | undefined;
   /** A step of giving free pages back comes before the next group. */
   private isShrinkDue = false;
-  private nextLook: NodeJS.Timeout | undefined;
+  private diskPollTimer: NodeJS.Timeout | undefined;
 
   /** Without a `store`, a rebuild does nothing, and the free room is not measured. */
   constructor(
@@ -104,7 +104,7 @@ export class SqliteStorage implements Storage {
     /** Public for tests, which tell it of slow reads. */
     readonly ahead: ReadAhead,
     private readonly limits: Limits,
-    private readonly store?: Store,
+    private readonly store?: StoreOnDisk,
   ) {
     if (store !== undefined) this.watchDisk(store.room);
   }
@@ -201,7 +201,7 @@ export class SqliteStorage implements Storage {
 
   /** For tests: bytes of the log that are not in the database file yet. */
   walBytes(): number {
-    return this.engine.logBytes();
+    return this.engine.walBytes();
   }
 
   /** Finishes pending commits, runs a checkpoint, closes the files and releases the lock. `onClosed` comes later. */
@@ -216,7 +216,7 @@ export class SqliteStorage implements Storage {
   /** For tests: with `true` the file cannot grow, as on a full disk. */
   setFull(isFull: boolean): void {
     this.engine.setFull(isFull);
-    this.store?.room.look(this.measure());
+    this.store?.room.update(this.measure());
   }
 
   private read(key: Uint8Array, isPending: boolean): Uint8Array | undefined {
@@ -250,7 +250,7 @@ export class SqliteStorage implements Storage {
   private hasRoom(group: Group, batch: readonly Write[]): boolean {
     return (
       group.rows.size + batch.length <= this.limits.commitRowsMax &&
-      group.bytes < this.limits.walBytesMax * GROUP_PART_OF_LOG
+      group.bytes < this.limits.walBytesMax * GROUP_SHARE_OF_WAL
     );
   }
 
@@ -274,20 +274,23 @@ export class SqliteStorage implements Storage {
     this.release();
     if (this.phase !== "idle" || this.onClosed === undefined) return;
     this.phase = "closed";
-    clearTimeout(this.nextLook);
+    clearTimeout(this.diskPollTimer);
     this.closeEngine(this.onClosed);
   }
 
   /** Measures the free room from time to time, and gives free pages back between the groups. */
   private watchDisk(room: DiskRoom): void {
-    room.look(this.measure());
+    room.update(this.measure());
     this.isShrinkDue = this.engine.canShrink();
-    this.nextLook = setTimeout(() => this.watchDisk(room), this.isShrinkDue ? SHRINK_PAUSE_MS : LOOK_MS).unref();
+    this.diskPollTimer = setTimeout(
+      () => this.watchDisk(room),
+      this.isShrinkDue ? SHRINK_PAUSE_MS : DISK_POLL_MS,
+    ).unref();
     if (this.isShrinkDue) this.release();
   }
 
-  private readonly measure = (): Space => {
-    const space = this.engine.space();
+  private readonly measure = (): StoreSizes => {
+    const space = this.engine.sizes();
     return { ...space, growthBytes: space.growthBytes + this.pendingBytes() };
   };
 
@@ -319,7 +322,7 @@ export class SqliteStorage implements Storage {
         return finish(undefined);
       }
       this.closeEngine(() => {
-        const isReplaced = takeCopy(store.file);
+        const isReplaced = replaceWithCopy(store.file);
         if (!isReplaced)
           store.log?.warn("the new file is not used: another process, such as a backup, reads the old one");
         this.engine = store.open();

@@ -23,18 +23,18 @@ export function markSuspect(file: string): string {
 }
 
 export function isSuspect(file: string): boolean {
-  return statSync(lockOf(file)).size === 1;
+  return statSync(lockFileOf(file)).size === 1;
 }
 
 export function clearSuspect(file: string): void {
   resizeLock(file, 0);
 }
 
-function lockOf(file: string): string {
+function lockFileOf(file: string): string {
   return join(dirname(file), "lock.db");
 }
 
 /** The file descriptor is never closed: that would release the lock of the data directory. */
 function resizeLock(file: string, bytes: number): void {
-  ftruncateSync(openSync(lockOf(file), "r+"), bytes);
+  ftruncateSync(openSync(lockFileOf(file), "r+"), bytes);
 }

@@ -45,7 +45,7 @@ export class Table {
   private readonly beginWrite;
   private readonly commit;
   private readonly rollback;
-  private readonly logState;
+  private readonly walState;
   private readonly pageCount;
   private readonly freePageCount;
 
@@ -67,7 +67,7 @@ export class Table {
     this.beginWrite = connection.prepare<[]>("BEGIN IMMEDIATE");
     this.commit = connection.prepare<[]>("COMMIT");
     this.rollback = connection.prepare<[]>("ROLLBACK");
-    this.logState = connection.prepare<[], [number, number, number]>("PRAGMA wal_checkpoint(NOOP)").raw();
+    this.walState = connection.prepare<[], [number, number, number]>("PRAGMA wal_checkpoint(NOOP)").raw();
     this.pageCount = connection.prepare<[], number>("PRAGMA page_count").pluck();
     this.freePageCount = connection.prepare<[], number>("PRAGMA freelist_count").pluck();
   }
@@ -147,7 +147,7 @@ export class Table {
   }
 
   /** Moves pages from the end of the file to free places, and cuts it. Only in files with auto-vacuum. */
-  giveBack(pages: number): StorageError | undefined {
+  vacuum(pages: number): StorageError | undefined {
     return this.transact(() => this.connection.exec(`PRAGMA incremental_vacuum(${pages})`));
   }
 
@@ -170,8 +170,8 @@ export class Table {
   }
 
   /** The number of frames in the log. Only to be called without an open snapshot. */
-  logFrames(): number {
-    return this.logState.get()?.[1] ?? 0;
+  walFrames(): number {
+    return this.walState.get()?.[1] ?? 0;
   }
 }
 

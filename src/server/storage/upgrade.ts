@@ -9,10 +9,10 @@ import { dirname, join, resolve } from "node:path";
 import { cacheFile } from "./cache-file.js";
 import { fileSystemOf } from "./disk-room.js";
 import { openErrorOf, StorageOpenError } from "./errors.js";
-import { copyOf, removeCopy, shareName } from "./files.js";
+import { copyOf, removeCopy, shareIdentity } from "./files.js";
 import { formatOf, NEWEST_FORMAT } from "./format.js";
 import { closeFiles, openFiles, type StoreFiles, writeStore } from "./open.js";
-import { Copy, takeCopy } from "./rebuild.js";
+import { RowCopier, replaceWithCopy } from "./rebuild.js";
 
 export interface Upgraded {
   /** The format that the store had. If it is the newest, nothing was done. */
@@ -53,7 +53,7 @@ function writeCopy({ file, writer }: StoreFiles, bytes: number): void {
     throw new StorageOpenError(`a copy of ${file} needs about ${Math.ceil(bytes / MIB)} MiB: free as much on its disk`);
   }
   writeStore(copyOf(file), "WAL", (to) => {
-    const copy = new Copy(writer, to);
+    const copy = new RowCopier(writer, to);
     copy.walk("ASC");
     if (!copy.hasLost) return;
     throw new StorageOpenError(
@@ -63,7 +63,7 @@ function writeCopy({ file, writer }: StoreFiles, bytes: number): void {
 }
 
 function replace(file: string): void {
-  shareName(file);
-  if (takeCopy(file)) return;
+  shareIdentity(file);
+  if (replaceWithCopy(file)) return;
   throw new StorageOpenError(`another process, such as a backup, reads ${file}: run this again when it has ended`);
 }

@@ -3,13 +3,13 @@
  */
 import type { TlsFiles } from "../../core/config/cluster.js";
 import type { Cancel, Clock, Log, Meter } from "../../core/ports.js";
-import { followFiles } from "./secret-files.js";
-import { type CertificateEnds, endsOf, readTlsFiles, type TlsMaterial } from "./tls.js";
+import { watchFiles } from "./secret-files.js";
+import { type CertificateExpiry, expiryOf, readTlsFiles, type TlsMaterial } from "./tls.js";
 
 export class Certificate {
   private current: TlsMaterial;
-  private currentEnds: CertificateEnds;
-  private readonly stopFollowing: Cancel;
+  private currentExpiry: CertificateExpiry;
+  private readonly stopWatching: Cancel;
   private readonly listeners: ((material: TlsMaterial) => void)[] = [];
 
   /** Throws an error with the remedy if the files cannot be used. */
@@ -20,16 +20,16 @@ export class Certificate {
     private readonly meter: Meter,
   ) {
     this.current = readTlsFiles(files);
-    this.currentEnds = this.measure();
-    this.stopFollowing = followFiles(clock, Object.values(files), () => this.readAgain(), log);
+    this.currentExpiry = this.measure();
+    this.stopWatching = watchFiles(clock, Object.values(files), () => this.readAgain(), log);
   }
 
   get material(): TlsMaterial {
     return this.current;
   }
 
-  get ends(): CertificateEnds {
-    return this.currentEnds;
+  get expiry(): CertificateExpiry {
+    return this.currentExpiry;
   }
 
   /** Calls `fn` with each new certificate. */
@@ -38,7 +38,7 @@ export class Certificate {
   }
 
   close(): void {
-    this.stopFollowing();
+    this.stopWatching();
   }
 
   /** The files are replaced one after the other, so a pair that does not fit yet is normal for a moment. */
@@ -49,14 +49,14 @@ export class Certificate {
     } catch (error) {
       return this.log.warn(`the new certificate is not used, and the old one stays: ${(error as Error).message}`);
     }
-    this.currentEnds = this.measure();
+    this.currentExpiry = this.measure();
     for (const listener of this.listeners) listener(this.current);
     this.log.info("the node uses its new certificate", { cert });
   }
 
   /** All nodes mostly got their certificates on one day, so they also end on one day: an alert comes before that. */
-  private measure(): CertificateEnds {
-    const ends = endsOf(this.current);
+  private measure(): CertificateExpiry {
+    const ends = expiryOf(this.current);
     const { nodeMs, authorityMs } = ends;
     this.meter.gauge("murmur_certificate_expires_seconds", Math.min(nodeMs, authorityMs ?? nodeMs) / 1000);
     this.meter.gauge("murmur_authority_expires_seconds", (authorityMs ?? 0) / 1000);

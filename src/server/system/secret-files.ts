@@ -8,12 +8,12 @@ import type { Cancel, Clock, Log } from "../../core/ports.js";
 const OTHERS_CAN_READ = 0o004;
 const GROUP_CAN_READ = 0o040;
 /** Changes are found by looking, because file events are lost on network drives and in containers. */
-const LOOK_MS = 5_000;
+const POLL_MS = 5_000;
 /** A file that is still missing after this time is not just being replaced. */
-const LOOK_AGAIN_MS = 1_000;
+const POLL_AGAIN_MS = 1_000;
 
 /** Why a file is not secret enough; undefined: it is. A file of root may be readable for the node's group. */
-export function exposure(
+export function permissionProblem(
   path: string,
   { mode, uid }: Pick<Stats, "mode" | "uid"> = statSync(path),
 ): string | undefined {
@@ -24,7 +24,7 @@ export function exposure(
 
 /** The content of a secret file. Throws an error with the remedy. */
 export function readSecret(path: string): Buffer {
-  const refusal = exposure(path);
+  const refusal = permissionProblem(path);
   if (refusal !== undefined) throw new Error(refusal);
   return readFileSync(path);
 }
@@ -33,24 +33,24 @@ export function readSecret(path: string): Buffer {
  * Calls `onChanged` after one of the files was replaced or written. A file may be missing for a moment while it is
  * replaced. One that stays away gets one warning in `log`, because the next start of the node would fail.
  */
-export function followFiles(clock: Clock, paths: readonly string[], onChanged: () => void, log?: Log): Cancel {
+export function watchFiles(clock: Clock, paths: readonly string[], onChanged: () => void, log?: Log): Cancel {
   const look = () => paths.map(versionOf);
   let known = look();
-  let missedLooks = 0;
+  let missedPolls = 0;
   const next = () => {
     const found = look();
     const isChanged = found.some((version, index) => version !== undefined && version !== known[index]);
     known = found.map((version, index) => version ?? known[index]);
     const missing = paths.filter((_path, index) => found[index] === undefined);
-    missedLooks = missing.length === 0 ? 0 : missedLooks + 1;
-    cancel = clock.after(missedLooks === 1 ? LOOK_AGAIN_MS : LOOK_MS, next);
-    if (missedLooks === 2) {
+    missedPolls = missing.length === 0 ? 0 : missedPolls + 1;
+    cancel = clock.after(missedPolls === 1 ? POLL_AGAIN_MS : POLL_MS, next);
+    if (missedPolls === 2) {
       const effect = "the node goes on with what it has read, but cannot start again";
       log?.warn(`missing: ${missing.join(", ")}; ${effect}: copy the files back`);
     }
     if (isChanged) onChanged();
   };
-  let cancel = clock.after(LOOK_MS, next);
+  let cancel = clock.after(POLL_MS, next);
   return () => cancel();
 }
 

@@ -37,13 +37,13 @@ export class ThreadFile {
       // This throws when the process has reached its limit of threads.
       worker = new Worker(this.url, options);
     } catch (error) {
-      setImmediate(() => listener.onEnd(`the thread cannot start: ${textOf(error)}`));
+      setImmediate(() => listener.onEnd(`the thread cannot start: ${messageOf(error)}`));
       return undefined;
     }
     let reason = "its thread ended";
     worker.on("message", (message: Message) => listener.onMessage(message));
     worker.on("error", (error) => {
-      reason = textOf(error);
+      reason = messageOf(error);
     });
     worker.on("exit", () => listener.onEnd(reason));
     return worker;
@@ -65,6 +65,6 @@ export class ThreadFile {
   }
 }
 
-function textOf(error: unknown): string {
+function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }

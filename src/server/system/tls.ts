@@ -25,7 +25,7 @@ export type TlsMaterial = Required<Pick<SecureContextOptions, "ca" | "cert" | "k
 export function readTlsFiles({ ca, cert, key }: TlsFiles, nowMs: number = Date.now()): TlsMaterial {
   const material = { ca: readFileSync(ca), cert: readFileSync(cert), key: readSecret(key) };
   const certificate = new X509Certificate(material.cert);
-  const { authorityMs } = endsOf(material);
+  const { authorityMs } = expiryOf(material);
   // The authority comes first, because no renewal helps once it has ended.
   if (authorityMs !== undefined && authorityMs < nowMs) {
     throw new Error(`the authority in ${ca} has expired on ${dayOf(authorityMs)}; ${NEW_AUTHORITY}`);
@@ -43,24 +43,26 @@ export function readTlsFiles({ ca, cert, key }: TlsFiles, nowMs: number = Date.n
 export const NEW_AUTHORITY = "`murmur certs --new-ca` makes a new one";
 
 /** When a node's certificate ends, and when its authority does, in milliseconds since 1970. It is valid until the first. */
-export interface CertificateEnds {
+export interface CertificateExpiry {
   readonly nodeMs: number;
   /** Undefined: none of the authorities that the node has is the issuer. */
   readonly authorityMs: number | undefined;
 }
 
-export function endsOf({ ca, cert }: Pick<TlsMaterial, "ca" | "cert">): CertificateEnds {
+export function expiryOf({ ca, cert }: Pick<TlsMaterial, "ca" | "cert">): CertificateExpiry {
   const own = new X509Certificate(cert as Buffer);
   // A company's authority may have further ones above it, in either file.
   const authorities = [...certificatesOf(String(cert)).slice(1), ...certificatesOf(String(ca))];
-  return { nodeMs: endOf(own), authorityMs: issuersEndOf(own, authorities) };
+  return { nodeMs: notAfterMs(own), authorityMs: issuersExpiryMs(own, authorities) };
 }
 
 /** When the first authority above a certificate ends. Of one that was renewed with its key, the later end counts. */
-export function issuersEndOf(certificate: X509Certificate, known: readonly X509Certificate[]): number | undefined {
+export function issuersExpiryMs(certificate: X509Certificate, known: readonly X509Certificate[]): number | undefined {
   const issuers = known.filter((each) => isIssuer(each, certificate));
   const others = known.filter((each) => !issuers.includes(each));
-  const ends = issuers.map((issuer) => Math.min(endOf(issuer), issuersEndOf(issuer, others) ?? endOf(issuer)));
+  const ends = issuers.map((issuer) =>
+    Math.min(notAfterMs(issuer), issuersExpiryMs(issuer, others) ?? notAfterMs(issuer)),
+  );
   return ends.length === 0 ? undefined : Math.max(...ends);
 }
 
@@ -73,7 +75,7 @@ export function isIssuer(authority: X509Certificate, certificate: X509Certificat
   return certificate.checkIssued(authority) && certificate.verify(authority.publicKey);
 }
 
-export function endOf({ validTo }: X509Certificate): number {
+export function notAfterMs({ validTo }: X509Certificate): number {
   return Date.parse(validTo);
 }
 

@@ -18,7 +18,7 @@ import type { Cancel, Clock } from "../../core/ports.js";
 import { FrameParser, packFrames, writeFrames } from "../../util/frames.js";
 import type { AcceptedEnd, Handshake, HandshakeEnd, RefusedEnd } from "./handshake.js";
 
-const PULSE = Buffer.concat(packFrames([new Uint8Array(0)]));
+const HEARTBEAT = Buffer.concat(packFrames([new Uint8Array(0)]));
 
 export interface ConnectionEvents {
   onAccepted(end: AcceptedEnd): void;
@@ -74,7 +74,7 @@ export class Connection {
     if (this.phase !== "accepted") return;
     this.silentTicks++;
     if (this.silentTicks * this.limits.pingIntervalMs > this.limits.peerSilenceMsMax) this.destroy();
-    else this.socket.write(PULSE);
+    else this.socket.write(HEARTBEAT);
   }
 
   destroy(): void {
@@ -102,8 +102,8 @@ export class Connection {
   }
 
   private onHandshake(message: Uint8Array): void {
-    const { say, end } = this.handshake.onMessage(message);
-    if (say.length > 0) this.write(say);
+    const { toSend, end } = this.handshake.onMessage(message);
+    if (toSend.length > 0) this.write(toSend);
     if (end !== undefined) this.onHandshakeEnd(end);
   }
 

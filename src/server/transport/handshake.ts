@@ -137,13 +137,13 @@ export function printable(text: string): string {
   return text.slice(0, PRINTED_CHARACTERS_MAX).replace(/[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/gu, "?");
 }
 
-const SEAL_BYTES = 32;
+const MAC_BYTES = 32;
 const LABEL = "murmur handshake";
 
 type Role = "dialler" | "acceptor";
 
 /** The parts of a seal besides the body of the message. */
-export interface Sealed {
+export interface MacContext {
   readonly diallerHello: Uint8Array;
   readonly acceptorHello: Uint8Array;
   readonly sender: Role;
@@ -158,29 +158,29 @@ export interface Sealed {
  * nonces make every seal new. The role prevents that a seal is sent back to its sender as a proof. Without a secret the
  * seal is empty.
  */
-export function sealMessage(secret: Uint8Array | undefined, sealed: Sealed, body: Uint8Array): Uint8Array {
+export function messageWithMac(secret: Uint8Array | undefined, context: MacContext, body: Uint8Array): Uint8Array {
   return new Writer()
-    .u8(sealed.kind)
+    .u8(context.kind)
     .raw(body)
-    .raw(sealOf(secret, sealed, body))
+    .raw(macOf(secret, context, body))
     .finish();
 }
 
 /** The body of a sealed message; undefined: the sender does not know the secret. */
-export function unsealMessage(
+export function verifiedBody(
   secret: Uint8Array | undefined,
-  sealed: Sealed,
+  context: MacContext,
   message: Uint8Array,
 ): Uint8Array | undefined {
-  const bodyEnd = message.length - (secret === undefined ? 0 : SEAL_BYTES);
+  const bodyEnd = message.length - (secret === undefined ? 0 : MAC_BYTES);
   if (bodyEnd < 1) return undefined;
   const body = message.subarray(1, bodyEnd);
-  return timingSafeEqual(message.subarray(bodyEnd), sealOf(secret, sealed, body)) ? body : undefined;
+  return timingSafeEqual(message.subarray(bodyEnd), macOf(secret, context, body)) ? body : undefined;
 }
 
-function sealOf(secret: Uint8Array | undefined, sealed: Sealed, body: Uint8Array): Uint8Array {
+function macOf(secret: Uint8Array | undefined, context: MacContext, body: Uint8Array): Uint8Array {
   if (secret === undefined) return NO_BYTES;
-  const { diallerHello, acceptorHello, sender, kind } = sealed;
+  const { diallerHello, acceptorHello, sender, kind } = context;
   const input = new Writer().text(LABEL).text(sender).u8(kind).long(diallerHello).long(acceptorHello).long(body);
   return createHmac("sha256", secret).update(input.finish()).digest();
 }
@@ -227,7 +227,7 @@ export interface Party {
   /** The acceptor's last check: the reason to refuse a peer that has passed all others. */
   admit(peer: NodeId, instance: Uint8Array, settings?: SharedSettings): Difference | undefined;
   /** What the cluster's log has to say about a peer. */
-  readonly log?: Pick<PeerSettings, "isAdopting" | "isBarred" | "onOtherLayout"> | undefined;
+  readonly clusterLog?: Pick<PeerSettings, "isAdopting" | "isBarred" | "onOtherLayout"> | undefined;
 }
 
 export type HandshakeEnd = AcceptedEnd | RefusedEnd | { readonly kind: "broken"; readonly detail: string };
@@ -255,7 +255,7 @@ export interface RefusedEnd {
 
 interface Step {
   /** Messages to send, in order. */
-  readonly say: readonly Uint8Array[];
+  readonly toSend: readonly Uint8Array[];
   /** Undefined: the handshake continues. */
   readonly end: HandshakeEnd | undefined;
 }
@@ -351,7 +351,7 @@ export class Handshake {
     const difference = this.differenceWith(them);
     if (difference !== undefined) return this.refuse(difference, reply);
     if (this.role === "acceptor") return this.await("proof", reply);
-    return this.await("facts", [this.seal(KIND.proof, NO_BYTES)]);
+    return this.await("facts", [this.withMac(KIND.proof, NO_BYTES)]);
   }
 
   /** The secrets that a dialler with this hello may use. */
@@ -377,23 +377,23 @@ export class Handshake {
   private onProof(message: Uint8Array): Step {
     const isProof = (secret: Uint8Array | undefined) => {
       this.secret = secret;
-      return this.unseal(KIND.proof, message) !== undefined;
+      return this.verify(KIND.proof, message) !== undefined;
     };
     if (!this.candidates(this.other()).some(isProof)) return this.refuseSecret();
-    return this.await("facts", [this.seal(KIND.facts, this.ownFacts())]);
+    return this.await("facts", [this.withMac(KIND.facts, this.ownFacts())]);
   }
 
   private onFacts(message: Uint8Array): Step {
-    const body = this.unseal(KIND.facts, message);
+    const body = this.verify(KIND.facts, message);
     if (body === undefined) return this.refuseSecret();
     this.readTheirs(new Reader(body));
     const difference = this.factsDifference();
     if (difference !== undefined) return this.refuse(difference);
-    if (this.role === "dialler") return this.await("welcome", [this.seal(KIND.facts, this.ownFacts())]);
+    if (this.role === "dialler") return this.await("welcome", [this.withMac(KIND.facts, this.ownFacts())]);
     const { from, instance } = this.other();
     const objection = this.party.admit(from, instance, this.theirSettings);
     if (objection !== undefined) return this.refuse(objection);
-    return this.accept([this.seal(KIND.welcome, NO_BYTES)]);
+    return this.accept([this.withMac(KIND.welcome, NO_BYTES)]);
   }
 
   /** This node's settings, if both nodes tell them. */
@@ -420,25 +420,25 @@ export class Handshake {
   }
 
   private factsDifference(): Difference | undefined {
-    const { facts, log } = this.party;
+    const { facts, clusterLog } = this.party;
     const { theirFacts, theirSettings } = this;
     const settings = this.sharedSettings();
     if (settings === undefined || theirSettings === undefined) return firstDifference(facts, theirFacts);
     const others = facts.filter(([field]) => field !== BUCKETS);
-    if (log?.isAdopting(theirSettings)) {
+    if (clusterLog?.isAdopting(theirSettings)) {
       const kept = (all: Facts) => all.filter(([field]) => !ADOPTED.includes(field));
       return firstDifference(kept(others), kept(theirFacts));
     }
     const first = firstDifference(others, theirFacts);
-    if (ADOPTED.includes(first?.field ?? "") && (theirSettings.standing?.step ?? 0) > 0) log?.onOtherLayout();
+    if (ADOPTED.includes(first?.field ?? "") && (theirSettings.standing?.step ?? 0) > 0) clusterLog?.onOtherLayout();
     const difference = mostHelpful(first, settings, theirSettings);
-    if (difference !== undefined || !log?.isBarred(this.other().from, theirSettings)) return difference;
+    if (difference !== undefined || !clusterLog?.isBarred(this.other().from, theirSettings)) return difference;
     return REMOVED;
   }
 
   /** The facts are compared again, because this node may have stopped asking for a layout meanwhile. */
   private onWelcome(message: Uint8Array): Step {
-    if (this.unseal(KIND.welcome, message) === undefined) return this.refuseSecret();
+    if (this.verify(KIND.welcome, message) === undefined) return this.refuseSecret();
     const difference = this.factsDifference();
     return difference === undefined ? this.accept([]) : this.refuse(difference);
   }
@@ -474,24 +474,24 @@ export class Handshake {
     return { kind: "refused", refusal, bySenior: isSettled || byOlder, byOlder };
   }
 
-  private accept(say: readonly Uint8Array[]): Step {
+  private accept(toSend: readonly Uint8Array[]): Step {
     const { from, instance } = this.other();
     const abilities = this.namedAbilities ?? this.other().abilities;
-    return this.end(say, { kind: "accepted", peer: from, instance, abilities, settings: this.theirSettings });
+    return this.end(toSend, { kind: "accepted", peer: from, instance, abilities, settings: this.theirSettings });
   }
 
   private broken(detail: string): Step {
     return this.end([], { kind: "broken", detail });
   }
 
-  private end(say: readonly Uint8Array[], end: HandshakeEnd): Step {
+  private end(toSend: readonly Uint8Array[], end: HandshakeEnd): Step {
     this.awaits = "nothing";
-    return { say, end };
+    return { toSend, end };
   }
 
-  private await(next: Awaited, say: readonly Uint8Array[]): Step {
+  private await(next: Awaited, toSend: readonly Uint8Array[]): Step {
     this.awaits = next;
-    return { say, end: undefined };
+    return { toSend, end: undefined };
   }
 
   private other(): Hello {
@@ -507,16 +507,16 @@ export class Handshake {
     return writer.raw(instance).raw(this.nonce).u8(flags).u53(this.ageMs).finish();
   }
 
-  private seal(kind: number, body: Uint8Array): Uint8Array {
-    return sealMessage(this.secret, this.sealed(this.role, kind), body);
+  private withMac(kind: number, body: Uint8Array): Uint8Array {
+    return messageWithMac(this.secret, this.macContext(this.role, kind), body);
   }
 
-  private unseal(kind: number, message: Uint8Array): Uint8Array | undefined {
+  private verify(kind: number, message: Uint8Array): Uint8Array | undefined {
     const sender = this.role === "dialler" ? "acceptor" : "dialler";
-    return unsealMessage(this.secret, this.sealed(sender, kind), message);
+    return verifiedBody(this.secret, this.macContext(sender, kind), message);
   }
 
-  private sealed(sender: Role, kind: number): Sealed {
+  private macContext(sender: Role, kind: number): MacContext {
     return { diallerHello: this.diallerHello, acceptorHello: this.acceptorHello, sender, kind };
   }
 }

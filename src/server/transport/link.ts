@@ -21,9 +21,9 @@ import { FRAME_HEADER_BYTES } from "../../util/frames.js";
 import { isConnectError } from "../../util/network.js";
 import { jitter, type Random } from "../../util/seeded-random.js";
 import { Connection } from "./connection.js";
-import { DialledWay } from "./dialled-way.js";
+import { DialModeChooser } from "./dial-mode.js";
 import { Handshake, type Party, type RefusedEnd } from "./handshake.js";
-import type { PeerSecurity, Way } from "./peer-security.js";
+import type { DialMode, PeerSecurity } from "./peer-security.js";
 import type { PeerVerdicts } from "./peer-verdicts.js";
 
 /**
@@ -34,7 +34,7 @@ import type { PeerVerdicts } from "./peer-verdicts.js";
  * dial takes over the running lookup of the one before it, and a result that comes between two dials is kept for the
  * next one.
  */
-export function patientLookup(isWaiting: () => boolean): LookupFunction {
+export function sharedLookup(isWaiting: () => boolean): LookupFunction {
   type Result = Parameters<Parameters<LookupFunction>[2]>;
   let onResult: (...result: Result) => void = () => {};
   let isRunning = false;
@@ -102,15 +102,15 @@ export class Link {
   private addresses: readonly Pick<PeerAddress, "host" | "port">[];
   private nextAddress = 0;
   private failingSinceMs: number | undefined;
-  private readonly way: DialledWay;
-  private readonly lookup = patientLookup(() => this.connection !== undefined);
+  private readonly modeChooser: DialModeChooser;
+  private readonly lookup = sharedLookup(() => this.connection !== undefined);
 
   constructor(
     readonly peer: PeerAddress,
     private readonly context: LinkContext,
   ) {
     this.addresses = [peer];
-    this.way = new DialledWay(context.security);
+    this.modeChooser = new DialModeChooser(context.security);
     this.labels = { datacenter: peer.datacenter ?? "" };
     this.queue = new LaneQueue(laneBytes(context.limits), FRAME_HEADER_BYTES);
     this.dial();
@@ -122,7 +122,7 @@ export class Link {
 
   /** Whether the peer has been reached, or was dialled in vain in every way. */
   get isTried(): boolean {
-    return this.hasConnected || this.failures >= this.context.security.ways.length;
+    return this.hasConnected || this.failures >= this.context.security.dialModes.length;
   }
 
   can(ability: Ability): boolean {
@@ -189,15 +189,15 @@ export class Link {
   private dial(): void {
     const { party, security, random, clock, limits, log, peerVerdicts } = this.context;
     const { id } = this.peer;
-    const way = this.way.current;
+    const mode = this.modeChooser.current;
     const { host, port } = this.addresses[this.nextAddress % this.addresses.length] as PeerAddress;
     log.debug?.("dials a peer", { peer: id, host, port, failures: this.failures });
-    const socket = security.connect(way, { host, port, lookup: this.lookup });
-    socket.once("error", (error) => this.onFailed(`${host}:${port}`, error, way));
-    const handshake = new Handshake(security.diallerOf(party, socket, way), id, random);
+    const socket = security.connect(mode, { host, port, lookup: this.lookup });
+    socket.once("error", (error) => this.onFailed(`${host}:${port}`, error, mode));
+    const handshake = new Handshake(security.diallerOf(party, socket, mode), id, random);
     this.connection = new Connection(socket, handshake, clock, limits, {
       onAccepted: ({ abilities, settings }) => {
-        if (this.way.onAccepted(abilities.has("tls"))) return this.connection?.destroy();
+        if (this.modeChooser.onAccepted(abilities.has("tls"))) return this.connection?.destroy();
         this.context.onSettings(id, settings);
         this.isConnected = true;
         this.hasConnected = true;
@@ -206,8 +206,8 @@ export class Link {
         this.failingSinceMs = undefined;
         peerVerdicts.onAccepted(id);
         this.isExpected = false;
-        log.info("connected to a peer", { peer: id, tls: way.isSecure });
-        const { tlsTrouble: reason } = this.way;
+        log.info("connected to a peer", { peer: id, tls: mode.isSecure });
+        const { tlsTrouble: reason } = this.modeChooser;
         if (reason !== undefined) log.warn(`connected to ${id} without TLS, because TLS with it fails: ${reason}`);
         this.flush();
       },
@@ -221,14 +221,14 @@ export class Link {
 
   /** The peer may accept another secret, or TLS. */
   private onRefused(end: RefusedEnd): void {
-    if (this.way.onRefused(end)) this.context.peerVerdicts.onRefused(end);
+    if (this.modeChooser.onRefused(end)) this.context.peerVerdicts.onRefused(end);
   }
 
   /**
    * Logs once why a peer cannot be reached. A short absence, as at the start of a cluster, is not logged. Nor is a peer
    * that was connected before and refuses connections now: the log already says that it has stopped.
    */
-  private onFailed(address: string, error: NodeJS.ErrnoException, { isSecure }: Way): void {
+  private onFailed(address: string, error: NodeJS.ErrnoException, { isSecure }: DialMode): void {
     const { message: reason, code } = error;
     const { clock, limits, log } = this.context;
     if (isSecure && !this.isConnected && WRONG_PSK.test(reason)) {
@@ -236,7 +236,7 @@ export class Link {
       return this.onRefused({ kind: "refused", refusal, bySenior: true });
     }
     const isReached = !isConnectError(error);
-    if (isSecure && !this.isConnected && isReached) this.way.tryNext(reason);
+    if (isSecure && !this.isConnected && isReached) this.modeChooser.tryNext(reason);
     log.debug?.("the connection to a peer failed", { peer: this.peer.id, address, reason });
     if (this.hasConnected && code === "ECONNREFUSED") return;
     if (this.isConnected || this.isClosed || this.failingSinceMs === Number.NEGATIVE_INFINITY) return;
@@ -250,7 +250,7 @@ export class Link {
     const { id: peer, host, port } = this.peer;
     const { limits, random, clock, log, peerVerdicts } = this.context;
     if (this.isConnected) {
-      this.way.onLost();
+      this.modeChooser.onLost();
       log.info("lost the connection to a peer", { peer });
     } else this.nextAddress++;
     if (malformed !== undefined) {

@@ -15,12 +15,12 @@ import { type ClusterConfig, isLocal, nodeUri } from "../../core/config/cluster.
 import { secretsIn, secretTrouble } from "../../core/config/secret.js";
 import type { Cancel, Clock, Log, NodeId } from "../../core/ports.js";
 import type { Certificate } from "../system/certificate.js";
-import { exposure, followFiles } from "../system/secret-files.js";
+import { permissionProblem, watchFiles } from "../system/secret-files.js";
 import type { Party } from "./handshake.js";
 import type { Difference } from "./refusals.js";
 
 /** One way to dial a peer. */
-export interface Way {
+export interface DialMode {
   readonly isSecure: boolean;
   readonly secret: Uint8Array | undefined;
 }
@@ -39,7 +39,7 @@ const NO_TLS: Difference = { field: "TLS", ours: "required", theirs: "none" };
 
 export class PeerSecurity {
   private secrets: readonly Uint8Array[];
-  private cancelFollow: Cancel = () => {};
+  private stopWatching: Cancel = () => {};
 
   constructor(
     private readonly config: Pick<ClusterConfig, "cluster" | "nodes" | "security">,
@@ -54,12 +54,12 @@ export class PeerSecurity {
   open(clock: Clock, log: Log): void {
     const { secretFile } = this.config.security;
     if (secretFile === undefined) return;
-    const refusal = exposure(secretFile);
+    const refusal = permissionProblem(secretFile);
     // Releases up to 0.1.0, which are for one machine only, did not check that.
     if (refusal !== undefined && !isLocal(this.config)) throw new Error(refusal);
     if (refusal !== undefined) log.warn(refusal);
     this.secrets = readSecrets(secretFile);
-    this.cancelFollow = followFiles(
+    this.stopWatching = watchFiles(
       clock,
       [secretFile],
       () => {
@@ -75,7 +75,7 @@ export class PeerSecurity {
   }
 
   close(): void {
-    this.cancelFollow();
+    this.stopWatching();
   }
 
   /** Whether this node takes connections with TLS. */
@@ -88,7 +88,7 @@ export class PeerSecurity {
   }
 
   /** The ways to dial a peer, in the order in which they are tried. */
-  get ways(): readonly Way[] {
+  get dialModes(): readonly DialMode[] {
     const secrets = this.secrets.length === 0 ? [undefined] : this.secrets;
     const secure = this.hasTls ? secrets.map((secret) => ({ isSecure: true, secret })) : [];
     if (!this.allowsPlain) return secure;
@@ -96,7 +96,7 @@ export class PeerSecurity {
     return [...[...others, ...secrets].map((secret) => ({ isSecure: false, secret })), ...secure];
   }
 
-  connect({ isSecure, secret }: Way, address: Address): Socket {
+  connect({ isSecure, secret }: DialMode, address: Address): Socket {
     if (!isSecure) return connect({ ...address, noDelay: true });
     // The handshake of the nodes checks the certificate, and tells both sides what is wrong with it.
     const unchecked = { rejectUnauthorized: false, checkServerIdentity: () => undefined };
@@ -124,7 +124,7 @@ export class PeerSecurity {
   }
 
   /** The data for the handshake on a connection that this node has dialled. */
-  diallerOf(party: Party, socket: Socket, { secret }: Way): Party {
+  diallerOf(party: Party, socket: Socket, { secret }: DialMode): Party {
     return { ...party, hasTls: this.hasTls, secret, objectionTo: (peer) => this.objectionTo(peer, socket) };
   }
 

@@ -42,7 +42,7 @@ export class PeerVerdicts {
   ) {}
 
   /** Peers have refused this node, and it gives up unless that changes. */
-  get isSuspect(): boolean {
+  get isRefusedByPeers(): boolean {
     return this.hasGivenUp || this.latest !== undefined;
   }
 

@@ -16,14 +16,22 @@ import type { Ability, Cancel, Clock, Lane, Log, Meter, NodeId, PeerAddress, Tra
 import { assert } from "../../util/assert.js";
 import type { Random } from "../../util/seeded-random.js";
 import { Acceptor } from "./acceptor.js";
-import { abridged, type Facts, newInstance, writeAbilities, writeFacts, writeSettings } from "./handshake.js";
+import {
+  abridged,
+  type Facts,
+  newInstance,
+  type Party,
+  writeAbilities,
+  writeFacts,
+  writeSettings,
+} from "./handshake.js";
 import { Link, type LinkContext } from "./link.js";
 import { PeerSecurity } from "./peer-security.js";
 import { PeerVerdicts } from "./peer-verdicts.js";
 import type { Refusal } from "./refusals.js";
 
 /** Room for the parts of a message beside the settings: its kind and its seal. */
-const SEAL_ROOM = 64;
+const KIND_AND_MAC_BYTES = 64;
 /** Of nodes that are connected without being members. */
 const VISITORS_MAX = 256;
 const TOO_LONG =
@@ -92,19 +100,19 @@ export class TcpTransport implements Transport {
       "the facts must fit into a message of the handshake",
     );
     const settings = peerSettings?.own;
-    const roomBytes = limits.handshakeBytesMax - SEAL_ROOM - writeAbilities().length;
+    const roomBytes = limits.handshakeBytesMax - KIND_AND_MAC_BYTES - writeAbilities().length;
     const fits = settings !== undefined && writeSettings(facts, settings).length <= roomBytes;
     if (settings !== undefined && !fits) log.warn(TOO_LONG);
     const startMs = clock.nowMs();
     const peerVerdicts = new PeerVerdicts(clock, limits, log, options.onVerdict);
-    const party = {
+    const party: Party = {
       self,
       instance: newInstance(random),
       facts,
       get settings() {
         return fits ? peerSettings?.own : undefined;
       },
-      log: peerSettings,
+      clusterLog: peerSettings,
       secret,
       ageMs: () => clock.nowMs() - startMs,
       isSettled: () => peerVerdicts.isSettled,
@@ -207,8 +215,8 @@ export class TcpTransport implements Transport {
   }
 
   /** Peers have refused this node: `onVerdict` is called unless that changes. */
-  get isSuspect(): boolean {
-    return this.context.peerVerdicts.isSuspect;
+  get isRefusedByPeers(): boolean {
+    return this.context.peerVerdicts.isRefusedByPeers;
   }
 
   statistics(): TransportStatistics {

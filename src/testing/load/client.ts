@@ -4,7 +4,7 @@
 import { type Bucket, type GetOptions, MurmurClient, MurmurError, type PutOptions } from "../../client/client.js";
 import { scanStart } from "./mix.js";
 import { keyName, type LoadPlan } from "./plan.js";
-import { type Ended, type LoadRequest, NO_VALUE, type Sender } from "./sender.js";
+import { type LoadRequest, NO_VALUE, type OnEnded, type Sender } from "./sender.js";
 
 export class ClientSender implements Sender {
   private readonly client: MurmurClient;
@@ -23,7 +23,7 @@ export class ClientSender implements Sender {
     return this.client.stats().hedgesSent;
   }
 
-  ask({ rank, value, scanKeys }: LoadRequest, _restMs: number, ended: Ended): void {
+  ask({ rank, value, scanKeys }: LoadRequest, _restMs: number, ended: OnEnded): void {
     const key = keyName(rank);
     const onError = (error: unknown) => ended(error instanceof MurmurError ? error.code : String(error));
     if (scanKeys !== undefined) this.scan(rank, scanKeys).then(() => ended(undefined), onError);

@@ -7,7 +7,7 @@ import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { fileURLToPath } from "node:url";
-import type { Ended, LoadRequest, Sender } from "./sender.js";
+import type { LoadRequest, OnEnded, Sender } from "./sender.js";
 
 const RELAY = fileURLToPath(new URL("./floor-relay.js", import.meta.url));
 const BYTE = Buffer.from("x");
@@ -17,7 +17,7 @@ export class FloorSender implements Sender {
   readonly hedges = 0;
   private readonly relays: ChildProcess[] = [];
   /** Bytes come back in the order in which they were sent. */
-  private readonly waiting: Ended[] = [];
+  private readonly waiting: OnEnded[] = [];
   private socket: Socket | undefined;
 
   async open(): Promise<void> {
@@ -29,7 +29,7 @@ export class FloorSender implements Sender {
     await once(this.socket, "connect");
   }
 
-  ask(_request: LoadRequest, _restMs: number, ended: Ended): void {
+  ask(_request: LoadRequest, _restMs: number, ended: OnEnded): void {
     if (this.socket?.writable !== true) return void setImmediate(ended, BROKEN);
     this.waiting.push(ended);
     this.socket.write(BYTE);
@@ -40,8 +40,8 @@ export class FloorSender implements Sender {
     for (const relay of this.relays) relay.kill("SIGKILL");
   }
 
-  private end(count: number, trouble: string | undefined): void {
-    for (const ended of this.waiting.splice(0, count)) ended(trouble);
+  private end(count: number, errorCode: string | undefined): void {
+    for (const ended of this.waiting.splice(0, count)) ended(errorCode);
   }
 
   /** Resolves with its port. It is not detached: Linux schedules each session apart, and it must wait as nodes do. */

@@ -15,7 +15,7 @@ import { Metronome, SCHEDULE_STREAM, sharedNowMs } from "./metronome.js";
 import { Requests } from "./mix.js";
 import { type LoadPlan, type Schedule, type Side, scheduleOf, TURN_MS, type Turn } from "./plan.js";
 import type { LoadProgress, LoadReport } from "./report.js";
-import { type Ended, type LoadRequest, NEVER_SENT, NO_ROOM, NO_VALUE, type Sender } from "./sender.js";
+import { type LoadRequest, NEVER_SENT, NO_ROOM, NO_VALUE, type OnEnded, type Sender } from "./sender.js";
 import { Tally } from "./tally.js";
 
 const ONLY_SIDE: Side = { kind: "cluster" };
@@ -123,16 +123,16 @@ export class Generator {
     const tally = round === undefined ? this.warmUp : side.tally;
     if (round !== undefined) side.hedgesBefore ??= side.sender.hedges;
     const request = this.requests.next(this.plan.sides?.[index]?.kind === "floor");
-    const record: Ended = (trouble, replicas) => {
+    const record: OnEnded = (errorCode, replicas) => {
       side.lastAnswerMs = this.elapsedMs;
       this.requests.onEnded(request);
       tally.record(
         request.value === undefined ? (round ?? 0) : undefined,
         side.lastAnswerMs - dueMs,
-        trouble,
+        errorCode,
         replicas,
       );
-      if (trouble === undefined || trouble === NO_VALUE) this.answered++;
+      if (errorCode === undefined || errorCode === NO_VALUE) this.answered++;
       else this.failed++;
     };
     const isFull = this.underWay >= underWayMax || (failsBeyondMax && side.sender.hasRoom?.(request.target) === false);
@@ -141,21 +141,21 @@ export class Generator {
     tally.waits.record(nowMs - dueMs);
     if (restMs <= 0) return record(NEVER_SENT);
     this.underWay++;
-    this.ask(side.sender, request, restMs, (trouble, replicas) => {
+    this.ask(side.sender, request, restMs, (errorCode, replicas) => {
       this.underWay--;
-      record(trouble, replicas);
+      record(errorCode, replicas);
       this.sendDue();
     });
   }
 
-  private ask(sender: Sender, request: LoadRequest, restMs: number, ended: Ended): void {
+  private ask(sender: Sender, request: LoadRequest, restMs: number, ended: OnEnded): void {
     const { writes, arrivals } = this.plan;
     const readsFirst = writes === "read-modify-write" && request.value !== undefined && arrivals.kind !== "each";
     if (!readsFirst) return sender.ask(request, restMs, ended);
     const untilMs = this.elapsedMs + restMs;
-    sender.ask({ target: request.target, rank: request.rank, value: undefined }, restMs, (trouble) => {
-      if (trouble === undefined || trouble === NO_VALUE) sender.ask(request, untilMs - this.elapsedMs, ended);
-      else ended(trouble);
+    sender.ask({ target: request.target, rank: request.rank, value: undefined }, restMs, (errorCode) => {
+      if (errorCode === undefined || errorCode === NO_VALUE) sender.ask(request, untilMs - this.elapsedMs, ended);
+      else ended(errorCode);
     });
   }
 

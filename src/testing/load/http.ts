@@ -10,9 +10,9 @@ import { connect as connectTls } from "node:tls";
 import { parseServerTiming } from "../../client/values.js";
 import { scanStart } from "./mix.js";
 import { keyName, type LoadPlan } from "./plan.js";
-import { type Ended, type LoadRequest, NO_ANSWER, NO_VALUE, type Sender, type Trouble } from "./sender.js";
+import { type ErrorCode, type LoadRequest, NO_ANSWER, NO_VALUE, type OnEnded, type Sender } from "./sender.js";
 
-export interface Answer {
+export interface HttpResponse {
   readonly status: number;
   /** Whether the node closes the connection after this answer. */
   readonly isLast: boolean;
@@ -31,7 +31,7 @@ const HEDGED_TIMING = /\r\nserver-timing: *([^\r]*"(?:hedge|late) [^\r]*)/i;
 type Rest = number | "chunks" | "all";
 
 /** Reads the answers of HTTP/1.1 from a connection. The next request is sent only after the last answer. */
-export class AnswerReader {
+export class ResponseReader {
   /** Whether the body of a success is wanted too. */
   keepsBody = false;
   private head = "";
@@ -45,7 +45,7 @@ export class AnswerReader {
   private chunkLeft = 0;
 
   /** The answer that is complete with this piece; undefined if more is to come, null if it is not HTTP. */
-  read(piece: Buffer): Answer | undefined | null {
+  read(piece: Buffer): HttpResponse | undefined | null {
     if (this.status !== 0) return this.readBody(piece.toString("latin1"));
     this.head += piece.toString("latin1");
     const end = this.head.indexOf(HEAD_END);
@@ -56,7 +56,7 @@ export class AnswerReader {
   }
 
   /** The connection has ended: this completes an answer without a length. */
-  end(): Answer | undefined {
+  end(): HttpResponse | undefined {
     return this.rest === "all" ? this.whole() : undefined;
   }
 
@@ -72,7 +72,7 @@ export class AnswerReader {
     return this.status >= 200;
   }
 
-  private readBody(body: string): Answer | undefined {
+  private readBody(body: string): HttpResponse | undefined {
     if (this.rest === "chunks") return this.readChunks(body);
     this.keep(body);
     if (this.rest === "all") return undefined;
@@ -80,7 +80,7 @@ export class AnswerReader {
     return this.rest > 0 ? undefined : this.whole();
   }
 
-  private readChunks(body: string): Answer | undefined {
+  private readChunks(body: string): HttpResponse | undefined {
     this.chunks += body;
     for (;;) {
       const taken = Math.min(this.chunkLeft, this.chunks.length);
@@ -100,7 +100,7 @@ export class AnswerReader {
     if (this.keepsBody || (this.status >= 300 && this.text.length < TEXT_CHARACTERS_MAX)) this.text += part;
   }
 
-  private whole(): Answer {
+  private whole(): HttpResponse {
     const { status, isLast, rest, text, timing } = this;
     Object.assign(this, { head: "", status: 0, isLast: false, rest: 0, text: "", chunks: "", chunkLeft: 0 });
     const answer = { status, isLast: isLast || rest === "all", text };
@@ -109,15 +109,15 @@ export class AnswerReader {
 }
 
 /** One request of HTTP. */
-interface Question {
+interface HttpRequest {
   readonly head: string;
   readonly body?: Buffer;
   /** Takes the body of a success, and returns the request that follows. */
-  readonly next?: (text: string) => Question | undefined;
+  readonly next?: (text: string) => HttpRequest | undefined;
 }
 
 interface Waiting {
-  answered(answer: Answer): void;
+  answered(answer: HttpResponse): void;
   /** The connection ended without an answer. `code` is the network error, or "no-http". */
   lost(code: string, hadAnswered: boolean): void;
 }
@@ -125,7 +125,7 @@ interface Waiting {
 /** A connection to one node, for one request at a time. */
 class Connection {
   private readonly socket: Socket;
-  private readonly reader = new AnswerReader();
+  private readonly reader = new ResponseReader();
   private waiting: Waiting | undefined;
   private hadAnswered = false;
   private code = "ECONNRESET";
@@ -150,7 +150,7 @@ class Connection {
     return this.socket.writable;
   }
 
-  ask({ head, body, next }: Question, waiting: Waiting): void {
+  ask({ head, body, next }: HttpRequest, waiting: Waiting): void {
     this.reader.keepsBody = next !== undefined;
     this.waiting = waiting;
     this.socket.write(body === undefined ? head : head + body.toString("latin1"), "latin1");
@@ -178,7 +178,7 @@ class Connection {
     waiting?.lost(this.code, this.hadAnswered);
   }
 
-  private onAnswer(answer: Answer): void {
+  private onAnswer(answer: HttpResponse): void {
     const { waiting } = this;
     this.waiting = undefined;
     this.hadAnswered = true;
@@ -244,41 +244,41 @@ export class LoadHttpClient implements Sender {
     return idle.length > 0 || opening < OPENING_MAX;
   }
 
-  ask(request: LoadRequest, restMs: number, ended: Ended): void {
+  ask(request: LoadRequest, restMs: number, ended: OnEnded): void {
     const target = this.targets[request.target] as Target;
     let connection: Connection | undefined;
     const timer = setTimeout(() => {
       connection?.close();
       ended(NO_ANSWER);
     }, restMs);
-    const end: Ended = (trouble, replicas) => {
+    const end: OnEnded = (errorCode, replicas) => {
       clearTimeout(timer);
-      ended(trouble, replicas);
+      ended(errorCode, replicas);
     };
-    const send = (question: Question) => {
+    const send = (httpRequest: HttpRequest) => {
       connection = idleConnection(target) ?? open(target);
       const used = connection;
-      used.ask(question, {
+      used.ask(httpRequest, {
         answered: (answer) => {
           if (!answer.isLast) target.idle.push(used);
-          if (answer.status === 200 && question.next !== undefined) {
-            const next = question.next(answer.text);
+          if (answer.status === 200 && httpRequest.next !== undefined) {
+            const next = httpRequest.next(answer.text);
             return next === undefined ? end("bad-answer") : send(next);
           }
-          end(troubleOf(answer), answer.timing === undefined ? undefined : parseServerTiming(answer.timing));
+          end(errorCodeOf(answer), answer.timing === undefined ? undefined : parseServerTiming(answer.timing));
         },
         // The node may close a connection while it is idle. That is no error: the request is sent again on another one.
-        lost: (code, hadAnswered) => (hadAnswered && CLOSED.has(code) ? send(question) : end(code)),
+        lost: (code, hadAnswered) => (hadAnswered && CLOSED.has(code) ? send(httpRequest) : end(code)),
       });
     };
-    send(this.questionOf(request, target));
+    send(this.httpRequestOf(request, target));
   }
 
   close(): void {
     for (const { idle } of this.targets) for (const connection of idle) connection.close();
   }
 
-  private questionOf({ rank, value, scanKeys }: LoadRequest, { headers }: Target): Question {
+  private httpRequestOf({ rank, value, scanKeys }: LoadRequest, { headers }: Target): HttpRequest {
     if (scanKeys !== undefined) return this.scanOf(rank, scanKeys, headers);
     const path = `${this.path}/${keyName(rank)}`;
     if (value === undefined) return { head: `GET ${path}${this.readQuery} HTTP/1.1\r\n${headers}\r\n` };
@@ -286,7 +286,7 @@ export class LoadHttpClient implements Sender {
   }
 
   /** A listing has no values, so a batch reads them. */
-  private scanOf(rank: number, limit: number, headers: string): Question {
+  private scanOf(rank: number, limit: number, headers: string): HttpRequest {
     const { bucket, path, readQuery, reading } = this;
     const query = `${readQuery === "" ? "?" : `${readQuery}&`}limit=${limit}&after=${scanStart(bucket, rank)}`;
     const next = (text: string) => {
@@ -303,7 +303,7 @@ export class LoadHttpClient implements Sender {
   }
 }
 
-function withBody(methodAndPath: string, headers: string, body: Buffer): Question {
+function withBody(methodAndPath: string, headers: string, body: Buffer): HttpRequest {
   return { head: `${methodAndPath} HTTP/1.1\r\n${headers}Content-Length: ${body.length}\r\n\r\n`, body };
 }
 
@@ -325,7 +325,7 @@ function queryOf(parameters: Readonly<Record<string, string | undefined>>): stri
   return given.length === 0 ? "" : `?${given.join("&")}`;
 }
 
-function troubleOf({ status, text }: Answer): Trouble {
+function errorCodeOf({ status, text }: HttpResponse): ErrorCode {
   if (status === 404) return NO_VALUE;
   if (status >= 200 && status < 300) return undefined;
   const { code } = fieldsIn(text);

@@ -4,7 +4,7 @@
  */
 import { Generator } from "./generator.js";
 import type { LoadPlan } from "./plan.js";
-import type { LoadNews, LoadOrder } from "./process.js";
+import type { LoadMessage, LoadOrder } from "./process.js";
 
 const PROGRESS_EVERY_MS = 250;
 
@@ -23,8 +23,8 @@ async function measure(plan: LoadPlan): Promise<void> {
   send({ kind: "reports", reports });
 }
 
-function send(news: LoadNews): void {
-  if (process.connected) process.send?.(news);
+function send(message: LoadMessage): void {
+  if (process.connected) process.send?.(message);
 }
 
 process.on("message", (order: LoadOrder) => {

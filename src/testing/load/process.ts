@@ -12,7 +12,7 @@ const CHILD = fileURLToPath(new URL("./process-child.js", import.meta.url));
 
 export type LoadOrder = { readonly kind: "run"; readonly plan: LoadPlan } | { readonly kind: "stop" };
 
-export type LoadNews =
+export type LoadMessage =
   | { readonly kind: "progress"; readonly progress: LoadProgress }
   | { readonly kind: "failed"; readonly message: string }
   | { readonly kind: "reports"; readonly reports: readonly LoadReport[] };
@@ -28,12 +28,12 @@ type OnProgress = (progress: LoadProgress) => void;
 export class LoadProcess {
   private readonly child: ChildProcess;
   private readonly exited: Promise<unknown>;
-  private onNews: (news: LoadNews) => void = () => {};
+  private onMessage: (message: LoadMessage) => void = () => {};
 
   constructor() {
     this.child = fork(CHILD, { serialization: "advanced", execArgv: [...process.execArgv, ...HEAP_FLAGS] });
     this.exited = once(this.child, "exit");
-    this.child.on("message", (news) => this.onNews(news as LoadNews));
+    this.child.on("message", (message) => this.onMessage(message as LoadMessage));
   }
 
   /** Runs a plan with one side. */
@@ -48,10 +48,10 @@ export class LoadProcess {
   runSides(plan: LoadPlan, onProgress: OnProgress = () => {}): Promise<readonly LoadReport[]> {
     return new Promise((resolve, reject) => {
       void this.exited.then(() => reject(new Error("the load generator ended without a report")));
-      this.onNews = (news) => {
-        if (news.kind === "progress") onProgress(news.progress);
-        else if (news.kind === "failed") reject(new Error(`the load generator has failed: ${news.message}`));
-        else resolve(news.reports);
+      this.onMessage = (message) => {
+        if (message.kind === "progress") onProgress(message.progress);
+        else if (message.kind === "failed") reject(new Error(`the load generator has failed: ${message.message}`));
+        else resolve(message.reports);
       };
       this.order({ kind: "run", plan });
     });

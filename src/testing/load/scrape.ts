@@ -22,7 +22,7 @@ const OUTCOME = /\boutcome="(\w+)"/;
 
 /** `token` and `ca`: as in the plan. */
 export async function scrape(urls: readonly string[], { token, ca }: Access = {}): Promise<HedgeCounts> {
-  const texts = await Promise.all(urls.map((url) => textOf(`${url}/metrics`, { token, ca })));
+  const texts = await Promise.all(urls.map((url) => fetchText(`${url}/metrics`, { token, ca })));
   return countsOf(texts.join("\n"));
 }
 
@@ -55,7 +55,7 @@ export function extraReadsPercent({ reads, hedges }: HedgeCounts): number {
 
 type Access = Pick<LoadPlan, "token" | "ca">;
 
-function textOf(url: string, { token, ca }: Access): Promise<string> {
+function fetchText(url: string, { token, ca }: Access): Promise<string> {
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
   const tls = url.startsWith("https:") ? { agent: new Agent({ ca }) } : {};
   return new Promise((resolve, reject) => {

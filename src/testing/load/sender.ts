@@ -16,7 +16,7 @@ export interface LoadRequest {
 }
 
 /** Undefined after a success, else the code of a node's problem or a network error, or one of the codes below. */
-export type Trouble = string | undefined;
+export type ErrorCode = string | undefined;
 
 /** The key has no value. That is an answer, not an error: values may expire. */
 export const NO_VALUE = "no-value";
@@ -31,7 +31,7 @@ export const NO_ROOM = "no-room";
 export const SILENT: ReadonlySet<string> = new Set([NO_ANSWER, NEVER_SENT, "timeout"]);
 
 /** `replicas`: those that the node has asked. They may be left out if it has not hedged. */
-export type Ended = (trouble: Trouble, replicas?: readonly Replica[]) => void;
+export type OnEnded = (errorCode: ErrorCode, replicas?: readonly Replica[]) => void;
 
 export interface Sender {
   /** How many reads it has sent to a second node. */
@@ -41,7 +41,7 @@ export interface Sender {
   /** Whether a request to this node can leave now. */
   hasRoom?(target: number): boolean;
   /** Sends a request. `ended` is called exactly once, later. `restMs`: what is left of the plan's timeout. */
-  ask(request: LoadRequest, restMs: number, ended: Ended): void;
+  ask(request: LoadRequest, restMs: number, ended: OnEnded): void;
   close(): void;
 }
 

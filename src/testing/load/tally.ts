@@ -4,7 +4,7 @@
  */
 import type { Replica } from "../../client/options.js";
 import { Histogram, type LoadReport } from "./report.js";
-import { hedgesAmong, NO_VALUE, SILENT, type Trouble } from "./sender.js";
+import { type ErrorCode, hedgesAmong, NO_VALUE, SILENT } from "./sender.js";
 
 export class Tally {
   readonly waits = new Histogram();
@@ -23,14 +23,14 @@ export class Tally {
   }
 
   /** `round` is undefined for a write. */
-  record(round: number | undefined, latencyMs: number, trouble: Trouble, replicas?: readonly Replica[]): void {
-    if (trouble === undefined || trouble === NO_VALUE) {
+  record(round: number | undefined, latencyMs: number, errorCode: ErrorCode, replicas?: readonly Replica[]): void {
+    if (errorCode === undefined || errorCode === NO_VALUE) {
       this.answered++;
-      if (trouble === NO_VALUE) this.missing++;
+      if (errorCode === NO_VALUE) this.missing++;
       if (round !== undefined && replicas !== undefined) this.nodeHedges += hedgesAmong(replicas);
     } else {
-      this.errors.set(trouble, (this.errors.get(trouble) ?? 0) + 1);
-      if (!SILENT.has(trouble)) return;
+      this.errors.set(errorCode, (this.errors.get(errorCode) ?? 0) + 1);
+      if (!SILENT.has(errorCode)) return;
     }
     (round === undefined ? this.writes : (this.readRounds[round] as Histogram)).record(latencyMs);
   }

@@ -62,7 +62,7 @@ export function shakeHands(socket: Socket, handshake: Handshake, said: Buffer[] 
     const onData = (chunk: Buffer): void => {
       for (const message of parser.push(chunk).payloads) {
         const step = handshake.onMessage(message);
-        say(step.say);
+        say(step.toSend);
         if (step.end === undefined) continue;
         socket.off("data", onData).off("close", onClose);
         return resolve(step.end);

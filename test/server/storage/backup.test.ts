@@ -13,7 +13,7 @@ import {
   NewBackup,
   type NodeBackup,
 } from "../../../src/server/storage/backup-folder.js";
-import { type Copied, copyChanges, copyState } from "../../../src/server/storage/backup-rows.js";
+import { type CopyCounts, copyChanges, copyState } from "../../../src/server/storage/backup-rows.js";
 import { connect, connectReader, writeStore } from "../../../src/server/storage/open.js";
 import { Table } from "../../../src/server/storage/table.js";
 import { NO_BYTES } from "../../../src/util/bytes.js";
@@ -61,7 +61,7 @@ class Stored {
   }
 
   /** Makes the backup of the next day. */
-  backUp(): Copied & { readonly time: string } {
+  backUp(): CopyCounts & { readonly time: string } {
     const backup = new NewBackup(this.dir, "test", BEGIN_MS + DAY_MS * this.days++);
     const { chain, earlier, target } = backup.plan("n1");
     const copied = copyChanges(this.store, earlier, target);

@@ -13,7 +13,7 @@ const RESERVE_BYTES = Math.min(DEFAULT_LIMITS.diskReserveBytes, (blocks * bsize)
 
 /** The files of a store that leave about so much free room on this disk. */
 function leaving(bytes: number) {
-  return { databaseBytes: 0, logBytes: 0, freeBytes: bytes, growthBytes: bavail * bsize };
+  return { databaseBytes: 0, walBytes: 0, freeBytes: bytes, growthBytes: bavail * bsize };
 }
 
 test("each state of the disk is logged once, with the folder, the free bytes and the remedy", () => {
@@ -26,7 +26,7 @@ test("each state of the disk is logged once, with the folder, the free bytes and
   const log = { info: note("info"), warn: note("warn"), error: note("error") };
   const room = new DiskRoom(tmpdir(), DEFAULT_LIMITS, 0, log);
   const seen = (reserves: number) => {
-    for (let look = 0; look < 3; look++) room.look(leaving(reserves * RESERVE_BYTES));
+    for (let look = 0; look < 3; look++) room.update(leaving(reserves * RESERVE_BYTES));
     return lines.splice(0).map((line) => line.split(":")[0]);
   };
   assert.deepEqual(seen(1000), []);
@@ -44,14 +44,14 @@ test("each state of the disk is logged once, with the folder, the free bytes and
 test("rows share the room above the reserve; small growth may use half of the reserve", () => {
   const room = new DiskRoom(tmpdir(), DEFAULT_LIMITS, 0);
   const space = leaving(3 * RESERVE_BYTES);
-  room.look(space);
+  room.update(space);
   // Nothing is written here, so only the claims count until the next look.
   const full = () => leaving(0);
   const claims = Array.from({ length: 4 }, () => room.claim(RESERVE_BYTES * 0.9, () => space));
   assert.deepEqual(claims.slice(0, 2), [true, true]);
-  room.look(leaving(0.75 * RESERVE_BYTES));
+  room.update(leaving(0.75 * RESERVE_BYTES));
   assert.deepEqual([room.claim(1000, full), room.claim(0, full)], [false, true]);
-  room.look(leaving(0.75 * RESERVE_BYTES));
+  room.update(leaving(0.75 * RESERVE_BYTES));
   assert.equal(room.claim(10, full), true);
 });
 

@@ -107,7 +107,7 @@ describe("large values", () => {
   });
 
   test("new ones take less than half as much of the log as in format 1", async () => {
-    const logBytes = async (format: number) =>
+    const walBytes = async (format: number) =>
       using(await filled(format), async (storage) => {
         for (let index = ROWS; index < ROWS + 50; index += 5) {
           await write(
@@ -117,7 +117,7 @@ describe("large values", () => {
         }
         return storage.walBytes();
       });
-    assert.ok((await logBytes(3)) < (await logBytes(1)) / 2);
+    assert.ok((await walBytes(3)) < (await walBytes(1)) / 2);
   });
 
   for (const [name, repair] of [

@@ -19,7 +19,7 @@ import { fileURLToPath } from "node:url";
 import { StorageDamage } from "../../../src/core/ports.js";
 import { DiskBroken, StorageOpenError } from "../../../src/server/storage/errors.js";
 import { closeLast, connect } from "../../../src/server/storage/open.js";
-import { takeCopy } from "../../../src/server/storage/rebuild.js";
+import { replaceWithCopy } from "../../../src/server/storage/rebuild.js";
 import { assertWhole, brokenStore, FOLDED, keyAt, open } from "./storage-broken.js";
 import { text } from "./storage-harness.js";
 import { close, headerOf, makeTemporaryDirectory } from "./storage-real.js";
@@ -218,7 +218,7 @@ describe("the mark is left", () => {
     await close(open(dir));
     cpSync(file, `${file}.salvaged`);
     replace("fsyncSync", failing("EIO", "fsync"));
-    assert.throws(() => takeCopy(file), DiskBroken);
+    assert.throws(() => replaceWithCopy(file), DiskBroken);
     assert.ok(isMarked(dir));
   });
 

@@ -7,12 +7,12 @@ import {
   firstDifference,
   Handshake,
   type HandshakeEnd,
+  type MacContext,
+  messageWithMac,
   newInstance,
   type Party,
   printable,
-  type Sealed,
-  sealMessage,
-  unsealMessage,
+  verifiedBody,
   writeAbilities,
   writeFacts,
 } from "../../../src/server/transport/handshake.js";
@@ -74,7 +74,7 @@ function talk(
     const heard = onWire(message, next);
     if (heard === undefined || ends[hearer] !== undefined) continue;
     const step = machines[hearer].onMessage(heard);
-    say(hearer, step.say);
+    say(hearer, step.toSend);
     ends[hearer] = step.end;
   }
   return { ...ends, wire };
@@ -133,12 +133,12 @@ describe("the handshake", () => {
   test("an acceptor without the secret gets no facts either", () => {
     const dialler = new Handshake(party("n1", { secret: SECRET }), "n2", random);
     const impostor = new Handshake(party("n2", { secret: utf8("guess") }), undefined, random);
-    const hello = impostor.onMessage(dialler.open()[0] as Uint8Array).say[0] as Uint8Array;
-    assert.equal(dialler.onMessage(hello).say.length, 1);
+    const hello = impostor.onMessage(dialler.open()[0] as Uint8Array).toSend[0] as Uint8Array;
+    assert.equal(dialler.onMessage(hello).toSend.length, 1);
     // It skips the check that it cannot make, and invents a reply: kind 3, a body, a seal.
-    const { say, end } = dialler.onMessage(Buffer.concat([Buffer.from([3]), Buffer.alloc(60, 1)]));
+    const { toSend, end } = dialler.onMessage(Buffer.concat([Buffer.from([3]), Buffer.alloc(60, 1)]));
     assert.equal(difference(end), "n2 | secret | a secret | a different secret");
-    assert.ok(!Buffer.concat(say).toString("latin1").includes("murmur-demo"));
+    assert.ok(!Buffer.concat(toSend).toString("latin1").includes("murmur-demo"));
   });
 
   test("a dialler that reached another node is refused, naming both", () => {
@@ -200,23 +200,23 @@ describe("a handshake among strangers", () => {
   test("a node's own messages, sent back to it, are no proof", () => {
     const dialler = new Handshake(party("n1", { secret: SECRET }), "n2", random);
     const impostor = new Handshake(party("n2", { secret: utf8("guess") }), undefined, random);
-    const hello = impostor.onMessage(dialler.open()[0] as Uint8Array).say[0] as Uint8Array;
-    const [proof] = dialler.onMessage(hello).say as [Uint8Array];
+    const hello = impostor.onMessage(dialler.open()[0] as Uint8Array).toSend[0] as Uint8Array;
+    const [proof] = dialler.onMessage(hello).toSend as [Uint8Array];
     const { end } = dialler.onMessage(Buffer.concat([Buffer.from([3]), proof.subarray(1)]));
     assert.equal(difference(end), "n2 | secret | a secret | a different secret");
   });
 
   test("a seal is valid for one sender, one kind of message and one pair of hellos", () => {
     const sealed = { diallerHello: utf8("a"), acceptorHello: utf8("b"), sender: "dialler", kind: 3 } as const;
-    const message = sealMessage(SECRET, sealed, utf8("body"));
-    assert.ok(unsealMessage(SECRET, sealed, message) !== undefined);
+    const message = messageWithMac(SECRET, sealed, utf8("body"));
+    assert.ok(verifiedBody(SECRET, sealed, message) !== undefined);
     for (const change of [
       { sender: "acceptor" },
       { kind: 2 },
       { diallerHello: utf8("c") },
       { acceptorHello: utf8("c") },
     ]) {
-      assert.equal(unsealMessage(SECRET, { ...sealed, ...change } as Sealed, message), undefined);
+      assert.equal(verifiedBody(SECRET, { ...sealed, ...change } as MacContext, message), undefined);
     }
   });
 
@@ -257,8 +257,8 @@ describe("a handshake among strangers", () => {
 
   test("an unexpected message ends the handshake without a reply", () => {
     const acceptor = new Handshake(party("n2"), undefined, random);
-    const { say, end } = acceptor.onMessage(Buffer.from([4]));
-    assert.deepEqual(say, []);
+    const { toSend, end } = acceptor.onMessage(Buffer.from([4]));
+    assert.deepEqual(toSend, []);
     assert.deepEqual(end, { kind: "broken", detail: "a message of kind 4 instead of hello" });
     assert.equal(new Handshake(party("n2"), undefined, random).onMessage(new Uint8Array(0)).end?.kind, "broken");
     assert.equal(new Handshake(party("n2"), undefined, random).onMessage(Buffer.from([5])).end?.kind, "broken");

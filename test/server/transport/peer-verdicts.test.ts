@@ -77,7 +77,7 @@ describe("the verdicts of peers", () => {
       subject.onRefused({ kind: "refused", refusal: FOLDER, bySenior: false, isRemoved: true });
     subject.onAccepted("n5");
     assert.deepEqual(verdicts, [FOLDER]);
-    assert.ok(subject.isSuspect);
+    assert.ok(subject.isRefusedByPeers);
   });
 
   test("a member that has just started does not give up because it refuses a removed node", () => {

@@ -50,8 +50,8 @@ function meet(one: Party, two: Party): HandshakeEnd[] {
     const replies: Uint8Array[] = [];
     for (const message of messages) {
       if (ends.has(hearer)) continue;
-      const { say, end } = hearer.onMessage(message);
-      replies.push(...say);
+      const { toSend, end } = hearer.onMessage(message);
+      replies.push(...toSend);
       if (end !== undefined) ends.set(hearer, end);
     }
     [messages, hearer] = [replies, hearer === dialler ? acceptor : dialler];

@@ -11,10 +11,10 @@ const PIECE_BYTES = 512 * 1024;
 /** One buffer serves all logs and all reads at once, because nobody looks at the bytes. */
 const SCRATCH = Buffer.allocUnsafeSlow(2 * PIECE_BYTES);
 
-export class LogAhead {
+export class WalReadAhead {
   private piece = -1;
 
-  constructor(private readonly logFile: number) {}
+  constructor(private readonly walFile: number) {}
 
   /** The next frame goes here. */
   moveTo(offset: number): void {
@@ -22,6 +22,6 @@ export class LogAhead {
     if (piece === this.piece) return;
     this.piece = piece;
     // An error only costs time: the write meets it too, and reports it.
-    read(this.logFile, SCRATCH, 0, SCRATCH.length, offset, () => {});
+    read(this.walFile, SCRATCH, 0, SCRATCH.length, offset, () => {});
   }
 }

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import dns from "node:dns";
 import { syncBuiltinESMExports } from "node:module";
 import { after, test } from "node:test";
-import { patientLookup } from "../../../src/server/transport/link.js";
+import { sharedLookup } from "../../../src/server/transport/link.js";
 
 type OnResult = (error: null, address: string, family: number) => void;
 
@@ -19,7 +19,7 @@ after(() => {
 
 test("a dial takes over the running lookup of the one before it, and a result that comes between two is for the next", async () => {
   let isDialling = true;
-  const resolveName = patientLookup(() => isDialling);
+  const resolveName = sharedLookup(() => isDialling);
   const results: string[] = [];
   const dial = (name: string) => resolveName("peer", {}, (_error, address) => results.push(`${name} ${address}`));
   dial("first");

@@ -6,13 +6,13 @@
  * because only one of the two has a certificate yet, they stay connected without it.
  */
 import type { RefusedEnd } from "./handshake.js";
-import type { PeerSecurity, Way } from "./peer-security.js";
+import type { DialMode, PeerSecurity } from "./peer-security.js";
 import { refusalSentence } from "./refusals.js";
 
 /** What a peer may accept in another way. */
-const WAYS_DIFFER_IN: ReadonlySet<string> = new Set(["secret", "TLS", "certificate"]);
+const FIELDS_OF_DIAL_MODE: ReadonlySet<string> = new Set(["secret", "TLS", "certificate"]);
 
-export class DialledWay {
+export class DialModeChooser {
   /** Of those in `PeerSecurity.ways`. */
   private index = 0;
   /** How many ways in a row the peer has refused. */
@@ -21,9 +21,9 @@ export class DialledWay {
 
   constructor(private readonly security: PeerSecurity) {}
 
-  get current(): Way {
-    const { ways } = this.security;
-    return ways[this.index % ways.length] as Way;
+  get current(): DialMode {
+    const { dialModes } = this.security;
+    return dialModes[this.index % dialModes.length] as DialMode;
   }
 
   /** Why TLS with this peer has failed since the last connection; undefined: it has not. */
@@ -36,16 +36,16 @@ export class DialledWay {
     this.refused = 0;
     if (this.current.isSecure) this.trouble = undefined;
     const isBetter = peerHasTls && this.security.hasTls && !this.current.isSecure && this.trouble === undefined;
-    if (isBetter) this.index = this.security.ways.findIndex(({ isSecure }) => isSecure);
+    if (isBetter) this.index = this.security.dialModes.findIndex(({ isSecure }) => isSecure);
     return isBetter;
   }
 
   /** Returns whether the peer refuses this node whatever the way: then one of them is misconfigured. */
   onRefused({ refusal }: RefusedEnd): boolean {
-    if (!WAYS_DIFFER_IN.has(refusal.field)) return true;
+    if (!FIELDS_OF_DIAL_MODE.has(refusal.field)) return true;
     this.refused++;
     this.tryNext(refusalSentence(refusal));
-    return this.refused >= this.security.ways.length;
+    return this.refused >= this.security.dialModes.length;
   }
 
   /** The connection broke before the nodes could speak: perhaps one of them has no TLS, or another kind. */

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { type Answer, AnswerReader } from "../../../src/testing/load/http.js";
+import { type HttpResponse, ResponseReader } from "../../../src/testing/load/http.js";
 
-const STREAM: ReadonlyArray<readonly [text: string, answer: Answer]> = [
+const STREAM: ReadonlyArray<readonly [text: string, answer: HttpResponse]> = [
   ["HTTP/1.1 204 No Content\r\nDate: now\r\n\r\n", { status: 204, isLast: false, text: "" }],
   ["HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello", { status: 200, isLast: false, text: "" }],
   [
@@ -22,9 +22,9 @@ const STREAM: ReadonlyArray<readonly [text: string, answer: Answer]> = [
 test("answers are read one after the other, however their bytes are split", () => {
   fc.assert(
     fc.property(fc.array(fc.integer({ min: 1, max: 60 }), { minLength: 1 }), (lengths) => {
-      const reader = new AnswerReader();
+      const reader = new ResponseReader();
       for (const [text, answer] of STREAM) {
-        let told: Answer | undefined | null;
+        let told: HttpResponse | undefined | null;
         for (let at = 0, piece = 0; at < text.length; piece++) {
           assert.equal(told, undefined);
           const length = lengths[piece % lengths.length] as number;
@@ -39,15 +39,15 @@ test("answers are read one after the other, however their bytes are split", () =
 });
 
 test("an answer without a length ends when the connection ends", () => {
-  const reader = new AnswerReader();
+  const reader = new ResponseReader();
   assert.equal(reader.read(Buffer.from("HTTP/1.1 500 No\r\n\r\nsor")), undefined);
   assert.equal(reader.read(Buffer.from("ry")), undefined);
   assert.deepEqual(reader.end(), { status: 500, isLast: true, text: "sorry" });
 });
 
 test("data that is not HTTP is recognized, even if it never ends", () => {
-  assert.equal(new AnswerReader().read(Buffer.from("SSH-2.0-x\r\n\r\n\r\n\r\n")), null);
-  const reader = new AnswerReader();
+  assert.equal(new ResponseReader().read(Buffer.from("SSH-2.0-x\r\n\r\n\r\n\r\n")), null);
+  const reader = new ResponseReader();
   let told: unknown;
   for (let piece = 0; piece < 20 && told === undefined; piece++) told = reader.read(Buffer.alloc(4096, "x"));
   assert.equal(told, null);
