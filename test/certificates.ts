@@ -14,7 +14,8 @@ export async function makeAuthority(folder: string): Promise<string> {
 
 /** Makes the certificate and key of a node on this machine, signed by the authority of this folder. */
 export async function makeCertificate(folder: string, id: string): Promise<TlsFiles> {
-  const [ca, authorityKey] = [join(folder, "ca.crt"), join(folder, "ca.key")];
+  const ca = join(folder, "ca.crt");
+  const authorityKey = join(folder, "ca.key");
   const authority = { cert: readFileSync(ca, "utf8"), key: readFileSync(authorityKey, "utf8") };
   const { cert, key } = await newNodeCertificate(authority, { cluster: "test", id, hosts: [] });
   const files = { ca, cert: join(folder, `${id}.crt`), key: join(folder, `${id}.key`) };

@@ -73,10 +73,8 @@ test("the unit of systemd is valid, and gives a node time to stop", (context) =>
 test("Kubernetes: the pods are the nodes of the cluster file, and find each other before they are ready", () => {
   const cluster = parseClusterFile(pageText("deploy/kubernetes/cluster.yaml"), "cluster.yaml") as ClusterConfig;
   const objects = parseAllDocuments(pageText("deploy/kubernetes/murmur.yaml")).map((document) => document.toJS());
-  const [set, headless] = [
-    objects.find(({ kind }) => kind === "StatefulSet"),
-    objects.find(({ spec }) => spec.clusterIP === "None"),
-  ];
+  const set = objects.find(({ kind }) => kind === "StatefulSet");
+  const headless = objects.find(({ spec }) => spec.clusterIP === "None");
   const { replicas, serviceName, podManagementPolicy, template } = set.spec;
   assert.deepEqual([headless.metadata.name, headless.spec.publishNotReadyAddresses], [serviceName, true]);
   assert.equal(podManagementPolicy, "Parallel");

@@ -89,7 +89,8 @@ export class ProcessCluster {
   /** Writes a cluster file with these ports. Tests of nodes that disagree write a second one. */
   writeFile(file: string, options: Partial<ProcessClusterOptions> & { cluster?: string; replication?: number }): void {
     const nodes = this.ids.map((id, index) => {
-      const [http, peer] = [this.ports[2 * index], this.ports[2 * index + 1]];
+      const http = this.ports[2 * index];
+      const peer = this.ports[2 * index + 1];
       return `  - { id: ${id}, host: 127.0.0.1, http: ${http}, peer: ${peer} }`;
     });
     const head = [

@@ -58,7 +58,9 @@ export async function run({ quick, tiny, onProgress }: BenchOptions): Promise<Re
       }
       for (const { way, rates, micros } of arms) {
         rows.push({
-          ...{ "value bytes": valueBytes, by: way.name, "keys a second": spreadOf(rates) },
+          "value bytes": valueBytes,
+          by: way.name,
+          "keys a second": spreadOf(rates),
           "of single puts": ratioSpread(rates, arms[0]?.rates ?? []),
           "µs of CPU a key": spreadOf(micros).median,
         });

@@ -58,8 +58,16 @@ let plans = 0;
 /** Reads of the first `keys` keys, each as often as the others. Without `perSecond`: 64 in flight. */
 export function readsOf(cluster: TestCluster, keys: number, lastingMs: number, perSecond?: number): LoadPlan {
   return {
-    ...{ urls: cluster.urls, via: "client", bucket: "values", keys, distribution: "uniform", valueBytes: VALUE_BYTES },
-    ...{ readShare: 1, lastingMs, timeoutMs: 10_000, seed: plans++ },
+    urls: cluster.urls,
+    via: "client",
+    bucket: "values",
+    keys,
+    distribution: "uniform",
+    valueBytes: VALUE_BYTES,
+    readShare: 1,
+    lastingMs,
+    timeoutMs: 10_000,
+    seed: plans++,
     arrivals: perSecond === undefined ? { kind: "closed" } : { kind: "poisson", perSecond },
     underWayMax: perSecond === undefined ? 64 : 4096,
   };

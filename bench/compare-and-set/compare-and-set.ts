@@ -109,7 +109,8 @@ async function measure({ system, clients, isOneKey, versions }: Arm, { roundMs, 
   const startedMs = performance.now();
   const endsMs = startedMs + roundMs;
   const cpuBefore = cpuMicros(system.pids);
-  let [changes, failures] = [0, 0];
+  let changes = 0;
+  let failures = 0;
   const loop = async (changer: Changer, index: number) => {
     for (let count = 0; performance.now() < endsMs; count++) {
       const key = isOneKey ? "one" : `${clients}-${index}-${count % keys}`;
@@ -127,9 +128,11 @@ async function measure({ system, clients, isOneKey, versions }: Arm, { roundMs, 
   try {
     await Promise.all(all.map(loop));
     const seconds = (performance.now() - startedMs) / 1000;
-    const [before, after] = [cpuBefore, cpuMicros(system.pids)];
+    const before = cpuBefore;
+    const after = cpuMicros(system.pids);
     const cpu = after === undefined || before === undefined ? undefined : after - before;
-    const [p50Millis, p99Millis] = [micros.percentile(50) / 1000, micros.percentile(99) / 1000];
+    const p50Millis = micros.percentile(50) / 1000;
+    const p99Millis = micros.percentile(99) / 1000;
     return { changes, failures, perSecond: changes / seconds, p50Millis, p99Millis, cpuMicros: cpu };
   } finally {
     for (const changer of all) changer.close();

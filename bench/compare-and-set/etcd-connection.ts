@@ -116,7 +116,8 @@ function text(word: string): Buffer {
 
 /** If the key has this revision, puts the value, otherwise reads the key. */
 function transaction(key: string, revision: number, value: string): Buffer {
-  const [name, MOD] = [bytesField(1, utf8(key)), 2];
+  const name = bytesField(1, utf8(key));
+  const MOD = 2;
   const compare = Buffer.concat([numberField(2, MOD), bytesField(3, utf8(key)), numberField(6, revision)]);
   const put = bytesField(2, Buffer.concat([name, bytesField(2, utf8(value))]));
   return Buffer.concat([bytesField(1, compare), bytesField(2, put), bytesField(3, bytesField(1, name))]);
@@ -150,7 +151,8 @@ function fieldsOf(bytes: Uint8Array): ReadonlyMap<number, number | Uint8Array> {
 
 /** Ids have 64 bits and lose the last ones, which nobody reads. */
 function varintIn(reader: Reader): number {
-  let [value, factor] = [0, 1];
+  let value = 0;
+  let factor = 1;
   for (;;) {
     const byte = reader.u8();
     value += (byte % 128) * factor;

@@ -125,7 +125,9 @@ async function count(order: CounterOrder): Promise<CounterReport> {
   // Makes sure that the client knows the cluster and has its connections.
   await client.bucket(arm.bucket).count(counterName(0), { timeoutMs: WARM_UP_MS });
   const counting = new Counting(client, order);
-  const [cpuBefore, bytesBefore, startMs] = [process.cpuUsage(), bytesOfSockets(), performance.now()];
+  const cpuBefore = process.cpuUsage();
+  const bytesBefore = bytesOfSockets();
+  const startMs = performance.now();
   setTimeout(() => {
     counting.isOver = true;
   }, lastingMs);
@@ -134,7 +136,10 @@ async function count(order: CounterOrder): Promise<CounterReport> {
   const bytes = bytesOfSockets();
   const { acknowledged, unknown, failed, took } = counting;
   return {
-    ...{ acknowledged, unknown, failed, tookMs: took.toCounts() },
+    acknowledged,
+    unknown,
+    failed,
+    tookMs: took.toCounts(),
     seconds: (performance.now() - startMs) / 1000,
     cpuMicros: user + system,
     bytesOut: bytes.out - bytesBefore.out,

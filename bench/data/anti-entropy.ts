@@ -98,7 +98,8 @@ function compared(keys: number, differing: number): Row {
   }
   const per = differing === 0 ? PAIRS * QUIET_ROUNDS : 1;
   return {
-    ...{ keys, differing },
+    keys,
+    differing,
     "bytes to compare": meter.comparing.bytes / per,
     "messages to compare": meter.comparing.messages / per,
     "bytes in all": (meter.comparing.bytes + meter.moving.bytes) / per,

@@ -31,7 +31,10 @@ function typed(keystrokes: number): { readonly updates: readonly Uint8Array[]; r
   const updates: Uint8Array[] = [];
   doc.on("update", (update: Uint8Array) => updates.push(update));
   for (let at = 0; updates.length < keystrokes; ) {
-    if (at === 0 || below(50) === 0) [doc.clientID, at] = [2 ** 31 + below(AUTHORS), below(text.length + 1)];
+    if (at === 0 || below(50) === 0) {
+      doc.clientID = 2 ** 31 + below(AUTHORS);
+      at = below(text.length + 1);
+    }
     if (at > 0 && below(10) === 0) text.delete(--at, 1);
     else text.insert(at++, LETTERS.charAt(below(LETTERS.length)));
   }
@@ -40,7 +43,9 @@ function typed(keystrokes: number): { readonly updates: readonly Uint8Array[]; r
 
 async function measure(client: MurmurClient, inFlight: number, keystrokes: number): Promise<Row> {
   const { updates, text } = typed(keystrokes);
-  const [name, store, queue] = [`typed-${inFlight}`, new YjsStore({ client }), updates.values()];
+  const name = `typed-${inFlight}`;
+  const store = new YjsStore({ client });
+  const queue = updates.values();
   const startedMs = performance.now();
   const write = async () => {
     for (const update of queue) await store.append(name, update);

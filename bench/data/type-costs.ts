@@ -144,7 +144,10 @@ function measure(it: Subject<unknown>, size: number, plan: Plan): Row {
   const theirs = lattice.encode(changed());
   const timed = (work: () => unknown) => cpuMicros(work, plan, size);
   return {
-    ...{ lattice: nameOf(it), of: size, bytes: bytes.length, "bytes each": bytes.length / size },
+    lattice: nameOf(it),
+    of: size,
+    bytes: bytes.length,
+    "bytes each": bytes.length / size,
     "mint us": timed(() => {
       const result = StateInBytes.of(lattice, bytes).change(made, DEFAULT_LIMITS);
       assert("after" in result, "a change of a state within its limits is made");
@@ -194,7 +197,8 @@ function growth(subjects: readonly Subject<unknown>[], { updates }: Plan, onProg
   const rows = subjects.flatMap((each) =>
     [3, 30].map((actors) => {
       onProgress?.(`${each.lattice.name}: ${updates} updates by ${actors} actors`);
-      const [early, late] = [after(each, actors, Math.floor(updates / 10)), after(each, actors, updates)];
+      const early = after(each, actors, Math.floor(updates / 10));
+      const late = after(each, actors, updates);
       return { lattice: each.lattice.name, actors, updates, bytes: late, "after a tenth": early };
     }),
   );
@@ -213,7 +217,8 @@ function after({ lattice, change }: Subject<unknown>, actors: number, updates: n
   const random = new SeededRandom(1);
   const owners = new Array<unknown>(actors).fill(lattice.bottom);
   for (let index = 0; index < updates; index++) {
-    const [owner, other] = [below(random, actors), below(random, actors)];
+    const owner = below(random, actors);
+    const other = below(random, actors);
     const held = lattice.merge(owners[owner], owners[other]);
     const { context } = lattice.view(held, 0);
     const stamp = { timeUs: FIRST_US + index * 1000, actor: BigInt(owner) << 58n };

@@ -84,9 +84,14 @@ function doubtsOf(hosts: TwoDatacenters): [suspected: number, down: number] {
 
 function rowOf({ level, request, ms, failures }: Measured, { ms: virtualMs }: Measured): Row {
   return {
-    ...{ level, request, "p50 ms": quantile(ms, 0.5), "p99 ms": quantile(ms, 0.99) },
-    ...{ "virtual p50": quantile(virtualMs, 0.5), "virtual p99": quantile(virtualMs, 0.99) },
-    ...{ answers: ms.length, failures: sumOf(failures) },
+    level,
+    request,
+    "p50 ms": quantile(ms, 0.5),
+    "p99 ms": quantile(ms, 0.99),
+    "virtual p50": quantile(virtualMs, 0.5),
+    "virtual p99": quantile(virtualMs, 0.99),
+    answers: ms.length,
+    failures: sumOf(failures),
   };
 }
 
@@ -102,7 +107,8 @@ interface Crossing {
 /** What a write sends over the line, with all headers, beside what crosses it all the time. */
 async function crossing(hosts: TwoDatacenters, { crossingMs }: Plan): Promise<Crossing> {
   const during = async (work: () => Promise<unknown>) => {
-    const [bytes, startedMs] = [hosts.lineBytes, performance.now()];
+    const bytes = hosts.lineBytes;
+    const startedMs = performance.now();
     await work();
     return { bytes: hosts.lineBytes - bytes, ms: performance.now() - startedMs };
   };
@@ -118,7 +124,9 @@ async function crossing(hosts: TwoDatacenters, { crossingMs }: Plan): Promise<Cr
 
 function crossingTable(relayed: Crossing, direct: Crossing): Table {
   const row = (relays: string, { idleBytesPerSecond, bytesPerWrite }: Crossing) => ({
-    ...{ relays, "bytes a write": bytesPerWrite, "bytes/s without requests": idleBytesPerSecond },
+    relays,
+    "bytes a write": bytesPerWrite,
+    "bytes/s without requests": idleBytesPerSecond,
   });
   return {
     title: `What crosses the line, in both directions, for writes of ${VALUE_BYTES} bytes`,

@@ -20,14 +20,17 @@ export const COLUMNS: readonly Column[] = [
 /** Runs the command's own measurement, with the cluster file of the project. Ctrl-C stops it, and its cluster. */
 export function compare(fault: Fault, rate: number, seconds: number, options: BenchOptions): Promise<Judged> {
   const settings = settingsOf({
-    ...{ compare: true, fault, rate: String(rate), seconds: String(seconds), ...(options.tiny && { warmUp: "0" }) },
-    ...{
-      mix: "reads",
-      keys: options.tiny ? "50" : "10000",
-      distribution: "zipfian",
-      valueBytes: "100",
-      bucket: "tail",
-    },
+    compare: true,
+    fault,
+    rate: String(rate),
+    seconds: String(seconds),
+    ...(options.tiny && { warmUp: "0" }),
+
+    mix: "reads",
+    keys: options.tiny ? "50" : "10000",
+    distribution: "zipfian",
+    valueBytes: "100",
+    bucket: "tail",
   });
   const onStep = (text: string) => options.onProgress?.(`fault ${fault}, ${rate}/s: ${text}`);
   return closingAfter(async (keep) => {

@@ -135,7 +135,8 @@ class Servers {
     }
     const percent = (outcome: string) =>
       (100 * cluster.meter(CLIENT).value("murmur_hedges_total", { outcome })) / (times * keys.length);
-    const [sent, cancelled] = [percent("sent"), percent("cancelled")];
+    const sent = percent("sent");
+    const cancelled = percent("cancelled");
     const percentiles = PERCENTILES.map(([name, share]) => [name, durations.quantile(share)] as const);
     return { ...Object.fromEntries(percentiles), "sent again %": sent, "done twice %": sent - cancelled };
   }

@@ -44,7 +44,8 @@ export async function run(options: BenchOptions): Promise<Result> {
     columns: [
       ...["nodes", "probes"].map((name) => ({ name, isLabel: true, digits: 0 })),
       ...["first suspects", "all suspect", "first says dead", "all say dead", "down for all"].map((name) => ({
-        ...{ name, digits: 0 },
+        name,
+        digits: 0,
       })),
       { name: "periods", digits: 2 },
       { name: "model", digits: 2 },
@@ -74,7 +75,8 @@ function detectionOf({ nodes, probes, crashes }: DetectionCase): Row {
   const seen = Array.from({ length: crashes }, () => crashOne(flock, random));
   const times = (name: keyof Crash): Spread => spreadOf(seen.map((each) => each[name] ?? Number.NaN));
   return {
-    ...{ nodes, probes },
+    nodes,
+    probes,
     "first suspects": times("firstSuspects"),
     "all suspect": times("allSuspect"),
     "first says dead": times("firstDead"),
@@ -113,7 +115,8 @@ function crashOne(flock: Flock, random: SeededRandom): Crash {
   const isOver = () => {
     const elapsedMs = flock.clock.nowMs() - crashedMs;
     const peers = flock.living.map((id) => flock.of(id).peers);
-    const [all, statuses] = [peers.length, peers.map((each) => each.statusOf(victim))];
+    const all = peers.length;
+    const statuses = peers.map((each) => each.statusOf(victim));
     const dead = statuses.filter((status) => status === "dead").length;
     const doubted = dead + statuses.filter((status) => status === "suspect").length;
     if (doubted > 0) seen.firstSuspects ??= elapsedMs;

@@ -71,7 +71,9 @@ function measure({ members, racks, partitions }: Case, runs: number): Row {
   const join = moves(layout, afterJoin);
   const leave = afterLeave === undefined ? undefined : moves(layout, afterLeave);
   return {
-    ...{ members, racks, partitions },
+    members,
+    racks,
+    partitions,
     balance: most(loadsOf(layout, REPLICAS)) / bestLoad(present, partitions),
     first: most(loadsOf(layout, 1)) / (bestLoad(present, partitions) / REPLICAS),
     "join moves": join.moved,

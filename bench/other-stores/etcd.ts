@@ -35,11 +35,18 @@ export class EtcdCluster implements Closable {
     const names = Array.from({ length: size }, (_, index) => `m${index + 1}`);
     const all = names.map((name, index) => `${name}=${urls[size + index]}`).join(",");
     const members = names.map((name, index) => {
-      const [client = "", peer = ""] = [urls[index], urls[size + index]];
+      const client = urls[index] ?? "";
+      const peer = urls[size + index] ?? "";
       const flags = {
-        ...{ name, "data-dir": join(folder.path, name), "log-level": "error", logger: "zap" },
-        ...{ "listen-client-urls": client, "advertise-client-urls": client },
-        ...{ "listen-peer-urls": peer, "initial-advertise-peer-urls": peer, "initial-cluster": all },
+        name,
+        "data-dir": join(folder.path, name),
+        "log-level": "error",
+        logger: "zap",
+        "listen-client-urls": client,
+        "advertise-client-urls": client,
+        "listen-peer-urls": peer,
+        "initial-advertise-peer-urls": peer,
+        "initial-cluster": all,
       };
       const argv = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
       return spawn("etcd", argv, { stdio: "ignore" });

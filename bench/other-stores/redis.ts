@@ -21,9 +21,14 @@ export async function startRedis(keep: Keep, say: (text: string) => void): Promi
     const home = join(folder.path, String(port));
     mkdirSync(home);
     const settings = {
-      ...{ port, bind: "127.0.0.1", dir: home, appendonly: "yes", appendfsync: "everysec" },
+      port,
+      bind: "127.0.0.1",
+      dir: home,
+      appendonly: "yes",
+      appendfsync: "everysec",
       // The log of writes is enough, without snapshots beside it.
-      ...{ save: "", "repl-diskless-sync-delay": 0 },
+      save: "",
+      "repl-diskless-sync-delay": 0,
     };
     const argv = Object.entries(settings).flatMap(([name, value]) => [`--${name}`, String(value)]);
     const following = port === primary ? [] : ["--replicaof", `127.0.0.1 ${primary}`];

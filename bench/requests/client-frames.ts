@@ -86,7 +86,9 @@ async function roundOf(
   { roundMs, keys }: Plan,
 ): Promise<Round> {
   const send = REQUESTS.get(request) as (client: MurmurClient, key: string) => Promise<unknown>;
-  const [beginMs, nodesBefore, clientBefore] = [performance.now(), cpuMicros(pids), process.cpuUsage()];
+  const beginMs = performance.now();
+  const nodesBefore = cpuMicros(pids);
+  const clientBefore = process.cpuUsage();
   let answers = 0;
   const loop = async () => {
     while (performance.now() < beginMs + roundMs) {

@@ -20,7 +20,9 @@ interface Arm {
   readonly rounds: Load[];
 }
 
-const [NODES, CONNECTIONS, KEYS] = [3, 64, 5000];
+const NODES = 3;
+const CONNECTIONS = 64;
+const KEYS = 5000;
 const NONE = "none";
 const OF_NONE = "of none";
 const VALUE = "v".repeat(100);

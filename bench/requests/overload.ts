@@ -109,9 +109,21 @@ async function generatorMost({ warmUpMs }: Sizes): Promise<number> {
 
 function planFor(urls: readonly string[], keys: number): LoadPlan {
   return {
-    ...{ urls, bucket: "overload", keys, distribution: "uniform", valueBytes: 100, readShare: 0.5 },
-    ...{ via: "http", readLevel: "QUORUM", writeLevel: "QUORUM", deadlineMs: TIMEOUT_MS },
-    ...{ arrivals: { kind: "each" }, lastingMs: 0, timeoutMs: 5 * TIMEOUT_MS, underWayMax: 32, seed: "overload" },
+    urls,
+    bucket: "overload",
+    keys,
+    distribution: "uniform",
+    valueBytes: 100,
+    readShare: 0.5,
+    via: "http",
+    readLevel: "QUORUM",
+    writeLevel: "QUORUM",
+    deadlineMs: TIMEOUT_MS,
+    arrivals: { kind: "each" },
+    lastingMs: 0,
+    timeoutMs: 5 * TIMEOUT_MS,
+    underWayMax: 32,
+    seed: "overload",
   };
 }
 

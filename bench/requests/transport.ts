@@ -46,7 +46,8 @@ export async function run({ quick, tiny, onProgress }: BenchOptions): Promise<Re
   const rows: Row[] = [];
   for (const [inFlight, bytes] of CASES) {
     onProgress?.(`${inFlight} in flight, ${bytes} bytes`);
-    const [frames, bare]: [Round[], Round[]] = [[], []];
+    const frames: Round[] = [];
+    const bare: Round[] = [];
     for (let round = 0; round < rounds; round++) {
       frames.push(await measure(await framesArm(), inFlight, bytes, roundMs));
       bare.push(await measure(await bareArm(), inFlight, bytes, roundMs));
@@ -73,7 +74,9 @@ export async function run({ quick, tiny, onProgress }: BenchOptions): Promise<Re
 async function measure(arm: Arm, inFlight: number, bytes: number, roundMs: number): Promise<Round> {
   arm.start(inFlight, bytes);
   await elapsed(roundMs / 5);
-  const [answers, startMs, cpu] = [arm.answers(), performance.now(), process.cpuUsage()];
+  const answers = arm.answers();
+  const startMs = performance.now();
+  const cpu = process.cpuUsage();
   // On a busy machine no answer may come in so short a time; then the round is made longer.
   do await elapsed(roundMs);
   while (arm.answers() === answers);
@@ -134,7 +137,8 @@ async function bareArm(): Promise<Arm> {
   await once(server, "listening");
   const socket = connect({ host: HOST, port: (server.address() as AddressInfo).port, noDelay: true });
   await once(socket, "connect");
-  let [received, requestBytes] = [0, 1];
+  let received = 0;
+  let requestBytes = 1;
   socket.on("data", (chunk) => {
     received += chunk.length;
     socket.write(chunk);

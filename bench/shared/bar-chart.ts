@@ -89,7 +89,8 @@ function scaleOf(bars: readonly Bar[], leftPx: number, rightPx: number): Scale {
   }
   const least = Math.min(...bars.map(({ spread }) => spread.least).filter((value) => value > 0));
   // The axis begins at least one decade below the shortest bar, so that this bar has a length.
-  const [first, last] = [Math.ceil(Math.log10(least)) - 1, Math.log10(most)];
+  const first = Math.ceil(Math.log10(least)) - 1;
+  const last = Math.log10(most);
   const ticks = Array.from({ length: Math.floor(last) - first + 1 }, (_, index) => 10 ** (first + index));
   const share = (value: number) => Math.max(0, (Math.log10(value) - first) / (last - first));
   return { isLogarithmic, ticks, x: (value) => leftPx + share(value) * (rightPx - leftPx) };

@@ -124,7 +124,9 @@ function requests(
   return new Promise((resolve, reject) => {
     const micros = createHistogram();
     const startedMs = performance.now();
-    let [answers, failures, running] = [0, 0, connections.length];
+    let answers = 0;
+    let failures = 0;
+    let running = connections.length;
     const finish = () => {
       const seconds = (performance.now() - startedMs) / 1000;
       resolve({ answers, failures, perSecond: answers / seconds, p50Micros: micros.percentile(50) });

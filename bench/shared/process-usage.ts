@@ -6,7 +6,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 const MICROS_PER_TICK = 10_000;
 const KIB_PER_MIB = 1024;
 /** Positions after the command's name, which may contain any character. */
-const [USER_TICKS, SYSTEM_TICKS] = [11, 12];
+const USER_TICKS = 11;
+const SYSTEM_TICKS = 12;
 
 /**
  * The CPU time that these processes have used, with all their threads, in microseconds; undefined if one cannot be

@@ -116,7 +116,8 @@ export async function addRows(
     const table = new Table(store);
     const stamp = { timeUs: (Date.now() - AGE_MS) * 1000, actor: 1n };
     for (let index = from; index < to; index++) {
-      const [key, value] = [Buffer.from(nameOf(index)), Buffer.from(anyValue(valueBytes))];
+      const key = Buffer.from(nameOf(index));
+      const value = Buffer.from(anyValue(valueBytes));
       const row = encodeRow({ placement: 0, token: orderedToken(tokenOf(key)), bucket: "values", key, sort: NO_BYTES });
       const state = { stamp, tombstone: false, contentType: TEXT_TYPE, value, expiresAtMs: undefined };
       table.put(row, encodeRecord(row, register.encode(state)));

@@ -187,7 +187,8 @@ async function turn({ store, keys }: Step, plan: Plan, work: Work, settle?: () =
     const before = read(of);
     return () => (before === undefined ? undefined : (read(of) ?? before) - before);
   };
-  const [cpu, written] = [since(cpuMicros, pids), since(writtenBytes, [...pids, process.pid])];
+  const cpu = since(cpuMicros, pids);
+  const written = since(writtenBytes, [...pids, process.pid]);
   const { valueBytes, inFlight } = plan;
   const report = await store.generator.run({ access: store.access, keys, valueBytes, inFlight, work });
   await settle?.();

@@ -167,7 +167,8 @@ const RULES_KEY = ownKey("redis-rules");
 /** Notes the rules for Redis' clients. Returns a warning if they have changed while there are rows, which they may hide. */
 export function noteRedisRules(storage: Storage, config: ClusterConfig): string | undefined {
   const noted = readOwnRecord(storage, RULES_KEY);
-  const [before, now] = [noted === undefined ? rulesText({}) : Buffer.from(noted).toString(), rulesText(config)];
+  const before = noted === undefined ? rulesText({}) : Buffer.from(noted).toString();
+  const now = rulesText(config);
   if (before === now) return undefined;
   storage.commit([ownRecord(RULES_KEY, utf8(now))], () => {});
   storage.release();

@@ -50,7 +50,8 @@ function handleOf(first: RunningNode, attempt: (onEnd: (outcome: StartOutcome) =
     running.onFatal((message) => {
       if (message !== MUST_REJOIN) return fail(message);
       if (node !== running || onStopped !== undefined) return;
-      [node, isRejoining] = [undefined, true];
+      node = undefined;
+      isRejoining = true;
       running.stop(() => attempt(onRejoined));
     });
   };

@@ -330,8 +330,15 @@ class Starting {
       tcp.setPeers(peersOf(this.config, record.state), mayStay);
     };
     const member = new Member(this.worldWith(wrapTransport?.(tcp, clock, random) ?? tcp), {
-      ...{ config: this.config, layout, self: node.id, newCluster, peerSettings, common },
-      ...{ hasLog: true, onState, onFatal: (message: string) => this.onFatal(message) },
+      config: this.config,
+      layout,
+      self: node.id,
+      newCluster,
+      peerSettings,
+      common,
+      hasLog: true,
+      onState,
+      onFatal: (message: string) => this.onFatal(message),
     });
     const { config } = member;
     const connectionsMax = connectionsWithin(limits.connectionsMax);

@@ -178,7 +178,8 @@ export function writeClusterFile(
     ...(tokensFile === undefined ? {} : { security: { tokensFile } }),
     limits: { ...TEST_LIMITS, ...defined(settings.limits ?? {}) },
     nodes: nodes.map((node, index) => {
-      const [http, peer] = [ports[2 * index], ports[2 * index + 1]];
+      const http = ports[2 * index];
+      const peer = ports[2 * index + 1];
       return { ...node, host: "127.0.0.1", http, peer };
     }),
   };

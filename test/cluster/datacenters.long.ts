@@ -18,8 +18,10 @@ before(async () => {
   cluster = await startCluster(
     {
       nodes: [...nodesOf("dc1", DC1), ...nodesOf("dc2", DC2)],
-      ...{ replication: { dc1: 3, dc2: 3 }, consistency: { read: "LOCAL_QUORUM", write: "LOCAL_QUORUM" } },
-      ...{ partitions: 16, limits: { syncIntervalMs: 200, settleMs: 100 } },
+      replication: { dc1: 3, dc2: 3 },
+      consistency: { read: "LOCAL_QUORUM", write: "LOCAL_QUORUM" },
+      partitions: 16,
+      limits: { syncIntervalMs: 200, settleMs: 100 },
     },
     DETECTS_FAILURES,
   );

@@ -43,7 +43,8 @@ async function restartAll(
   prefix: string,
   options: ConstructorParameters<typeof MurmurClient>[0],
 ): Promise<Map<string, string>> {
-  const [db, stop] = [new MurmurClient(options), new AbortController()];
+  const db = new MurmurClient(options);
+  const stop = new AbortController();
   const writing = write(db, prefix, stop.signal);
   const restart = async () => {
     for (const id of cluster.ids) {

@@ -74,9 +74,11 @@ async function readBack(db: MurmurClient): Promise<void> {
 
 /** Writes, deletes and counts, and reads each change at once. Returns the function that ends it and checks the result. */
 function load(db: MurmurClient, timesMs: number[]): () => Promise<number> {
-  const [live, visits] = [db.bucket("live"), db.bucket("visits")];
+  const live = db.bucket("live");
+  const visits = db.bucket("visits");
   const failures: string[] = [];
-  let [rounds, isOver] = [0, false];
+  let rounds = 0;
+  let isOver = false;
   const timed = async <Result>(request: Promise<Result>) => {
     const startedMs = performance.now();
     return request.finally(() => {
@@ -138,7 +140,8 @@ async function change(context: TestContext, cluster: TestCluster, edit: string, 
     await eventually(() => timesMs.length >= CALM_REQUESTS);
     context.diagnostic(`before ${edit}: ${latencyOf(timesMs)}`);
   }
-  const [before, startedMs] = [await totals(), performance.now()];
+  const before = await totals();
+  const startedMs = performance.now();
   await command(cluster, `layout commit ${number} --wait --timeout 10m`);
   const seconds = ((performance.now() - startedMs) / 1000).toFixed(1);
   const [rows, bytes] = (await totals()).map((total, index) => total - (before[index] as number));

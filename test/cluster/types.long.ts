@@ -147,7 +147,8 @@ test("a row is written cell by cell and read in the order of its sort keys, page
     sorts.push(sort);
   }
   assert.deepEqual(sorts, days.slice(1));
-  const [from, to] = [days[4] as string, days[7] as string];
+  const from = days[4] as string;
+  const to = days[7] as string;
   const page = await timelines.range("ada/1", { from, to, limit: 2 });
   assert.deepEqual([page.cells.map(({ sort }) => sort), page.next], [days.slice(4, 6), `${days[5]}\u0000`]);
   assert.deepEqual((await timelines.keys()).keys, ["ada/1"]);
@@ -168,7 +169,8 @@ test("deleteCells deletes the cells of a key within the bounds, page after page,
   );
   const some = await timelines.deleteCells("eve", { from: "15", to: "20", consistency: "ALL" });
   assert.deepEqual(some, { deleted: 5, next: undefined });
-  let [deleted, from]: [number, string | undefined] = [0, undefined];
+  let deleted: number = 0;
+  let from: string | undefined;
   const deadline = new Deadline();
   do {
     deadline.check();

@@ -64,7 +64,8 @@ test("a key that was written while the clock was ahead can be written after the 
   const config = await configOf("clock", "127.0.0.1", "buckets: { carts: { type: siblings } }\n");
   const ahead = await started(config, 60 * 60_000);
   const db = new MurmurClient({ nodes: [ahead.httpUrl] });
-  const [users, carts] = [db.bucket("users"), db.bucket("carts")];
+  const users = db.bucket("users");
+  const carts = db.bucket("carts");
   await users.put("ada", "ahead");
   for (const item of ["book", "pen"]) await carts.put("ada", item);
   await stopped(ahead);

@@ -103,12 +103,13 @@ test("nodes may have racks and datacenters, and the options of a cluster file wo
   ];
   const lines: string[] = [];
   await using cluster = await startCluster({
-    ...{ nodes, replication: { east: 1, west: 1 }, log: (line) => void lines.push(line) },
-    ...{
-      consistency: { write: "ALL" },
-      limits: { valueBytesMax: 10 },
-      buckets: { short: { ttl: "60s" }, scores: { type: "row", cells: "counter" } },
-    },
+    nodes,
+    replication: { east: 1, west: 1 },
+    log: (line) => void lines.push(line),
+
+    consistency: { write: "ALL" },
+    limits: { valueBytesMax: 10 },
+    buckets: { short: { ttl: "60s" }, scores: { type: "row", cells: "counter" } },
   });
   const told = (await (await fetch(`${cluster.urls[1]}/v1/cluster`)).json()) as { nodes: Record<string, string>[] };
   assert.deepEqual(

@@ -71,7 +71,8 @@ const MARKS = new Set(["\u0002", SCALAR, "\u0018"]);
 
 /** Blanks out comments, quoted texts and blocks of text. All other characters keep their positions. */
 function withoutTexts(text: string): string {
-  let [isScalar, isBlock] = [false, false];
+  let isScalar = false;
+  let isBlock = false;
   const parts: string[] = [];
   for (const token of new Lexer().lex(text)) {
     if (!MARKS.has(token)) {

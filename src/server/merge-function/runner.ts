@@ -190,7 +190,8 @@ class Merger {
 
   private stopWorker(): void {
     const { worker } = this;
-    [this.worker, this.isReady] = [undefined, false];
+    this.worker = undefined;
+    this.isReady = false;
     worker?.terminate().catch(() => {});
   }
 

@@ -55,7 +55,8 @@ function renew(file: string, suffix: Suffix): number {
 
 /** Reads the page size from the header, since SQLite must not open the file yet. A new file may have no header. */
 function pageBytesOf(file: string): number {
-  const [database, size] = [openSync(file, "r"), Buffer.alloc(2)];
+  const database = openSync(file, "r");
+  const size = Buffer.alloc(2);
   try {
     readPage(database, size, PAGE_SIZE_AT);
   } catch (error) {
@@ -81,7 +82,8 @@ interface CopyOptions {
  * would let the file system share the blocks of the old file, together with their holes.
  */
 function copy(from: string, to: string, { pageBytes, mayLackPages }: CopyOptions): void {
-  const [source, target] = [openSync(from, "r"), openSync(to, "w")];
+  const source = openSync(from, "r");
+  const target = openSync(to, "w");
   const page = Buffer.allocUnsafe(pageBytes);
   try {
     for (let at = 0, length = pageBytes; length === pageBytes; at += length) {

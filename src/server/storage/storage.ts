@@ -50,7 +50,8 @@ interface OpenOptions {
 export function openStorage(options: OpenOptions): SqliteStorage {
   const { dir, durability, log, meter, stores = 1 } = options;
   const limits = limitsOnDisk(dir, options.limits, stores);
-  const [file, gate] = [join(dir, "store.db"), newGate()];
+  const file = join(dir, "store.db");
+  const gate = newGate();
   const open = () => {
     const engine = new WalEngine(dir, durability, limits, gate, log);
     if (options.isLongLived) engine.startThread();

@@ -30,7 +30,8 @@ export function upgradeStore(dir: string): Upgraded {
   cacheFile(file);
   const files = openFiles(dir, 0);
   try {
-    const [formatBefore, bytesBefore] = [formatOf(files.writer), statSync(file).size];
+    const formatBefore = formatOf(files.writer);
+    const bytesBefore = statSync(file).size;
     const isDue = formatBefore < NEWEST_FORMAT;
     try {
       if (isDue) writeCopy(files, bytesBefore);

@@ -161,7 +161,8 @@ function zipfian(keys: number): DrawKey {
 
 /** Binary search: the first index whose value is larger than `value`. */
 function firstAbove(sorted: Float64Array, value: number): number {
-  let [low, high] = [0, sorted.length - 1];
+  let low = 0;
+  let high = sorted.length - 1;
   while (low < high) {
     const middle = (low + high) >>> 1;
     if ((sorted[middle] as number) > value) high = middle;

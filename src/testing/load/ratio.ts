@@ -44,7 +44,8 @@ export function ratioOf(first: readonly Counts[], second: readonly Counts[], sha
     return sideMs(0) / sideMs(1);
   }).sort();
   const outside = Math.floor(OUTSIDE * DRAWS);
-  const [least, most] = [ratios[outside] as number, ratios[DRAWS - 1 - outside] as number];
+  const least = ratios[outside] as number;
+  const most = ratios[DRAWS - 1 - outside] as number;
   const value = one / other;
   return { value, spread: [Math.min(value, least), Math.max(value, most)] };
 }
@@ -62,7 +63,8 @@ function sumsOf(counts: Counts): Float64Array {
 function quantileMs(rounds: readonly Float64Array[], share: number): number {
   const upTo = (bucket: number) => rounds.reduce((sum, sums) => sum + (sums[bucket] as number), 0);
   const rank = Math.ceil(share * upTo(BUCKETS - 1) - 1e-9);
-  let [low, high] = [0, BUCKETS - 1];
+  let low = 0;
+  let high = BUCKETS - 1;
   while (low < high) {
     const middle = (low + high) >>> 1;
     if (upTo(middle) >= rank) high = middle;

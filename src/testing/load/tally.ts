@@ -44,7 +44,12 @@ export class Tally {
       errors: [...this.errors],
       seconds: (this.turnsMs + overrunMs) / 1000,
       overrunSeconds: overrunMs / 1000,
-      ...{ answered, missing, nodeHedges, clientHedges, cpuMicros, loopLagMs },
+      answered,
+      missing,
+      nodeHedges,
+      clientHedges,
+      cpuMicros,
+      loopLagMs,
     };
   }
 }

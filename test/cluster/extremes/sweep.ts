@@ -50,7 +50,8 @@ export async function sweep(context: TestContext, sender: Sender, times: number)
   const random = new SeededRandom(SEED);
   const underWay = new Set<string>();
   const faults: string[] = [];
-  let [sent, accepted] = [0, 0];
+  let sent = 0;
+  let accepted = 0;
   // An assertion of a node is an uncaught exception here. This names the requests that may have caused it.
   const tell = () => context.diagnostic(`seed ${SEED}; under way:\n${[...underWay].join("\n")}`);
   process.on("uncaughtExceptionMonitor", tell);
@@ -63,7 +64,8 @@ export async function sweep(context: TestContext, sender: Sender, times: number)
     const status = await sender.send(requestOf(operation, bucket, inputs), happens(random, FRAMES_SHARE));
     underWay.delete(label);
     if (status === 500 || status === NO_ANSWER) faults.push(`${label}: ${status}`);
-    [sent, accepted] = [sent + 1, accepted + Number(isTaken(status))];
+    sent = sent + 1;
+    accepted = accepted + Number(isTaken(status));
     return status;
   };
 

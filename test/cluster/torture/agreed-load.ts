@@ -97,7 +97,8 @@ export class AgreedLoad {
   /** Reads of the present keys at ALL, for sweep.ts. All owners answer only if each remembers its promises. */
   readings(): Reading[] {
     return this.keys.map((key) => ({
-      ...{ bucket: AGREED_BUCKET, key: key.name },
+      bucket: AGREED_BUCKET,
+      key: key.name,
       begin: (name) => {
         const begin = performance.now();
         return (view) => this.note(key, { name, begin, effect: { had: textIn(view) }, view });

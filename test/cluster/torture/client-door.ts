@@ -60,7 +60,8 @@ async function throughClient(client: MurmurClient, wish: Wish): Promise<Answer> 
 function optionsOf(wish: Wish) {
   const { level, timeoutMs, context, idKey } = wish;
   return {
-    ...{ consistency: level, timeoutMs },
+    consistency: level,
+    timeoutMs,
     ...(isEmptyContext(context) ? {} : { context: contextText(wish) }),
     ...(idKey === undefined ? {} : { idempotencyKey: idKey }),
   };

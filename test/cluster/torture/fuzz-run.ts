@@ -12,7 +12,8 @@ const { values } = parseArgs({
   },
 });
 
-const [frames, requests] = [Number(values.frames), Number(values.requests)];
+const frames = Number(values.frames);
+const requests = Number(values.requests);
 const seed = Number(values.seed ?? Math.floor(Math.random() * 2 ** 31));
 if (![frames, requests, seed].every((each) => Number.isSafeInteger(each) && each >= 0)) {
   process.stderr.write("--frames, --requests and --seed take whole numbers\n");

@@ -149,14 +149,18 @@ class Fuzz {
     }
     await this.checkNode();
     return {
-      ...{ seed, frames: this.frames, connections: this.connections, requests },
-      ...{
-        questionsAnsweredWithNonsense: this.nonsense,
-        statuses: this.statuses,
-        memoryMiB: this.memoryMiB,
-        heldMiB: this.heldMiB,
-      },
-      ...{ goodAnswers: good.answers, goodRefusals: good.refusals, goodLongestMs: Math.round(good.longestMs) },
+      seed,
+      frames: this.frames,
+      connections: this.connections,
+      requests,
+
+      questionsAnsweredWithNonsense: this.nonsense,
+      statuses: this.statuses,
+      memoryMiB: this.memoryMiB,
+      heldMiB: this.heldMiB,
+      goodAnswers: good.answers,
+      goodRefusals: good.refusals,
+      goodLongestMs: Math.round(good.longestMs),
       complaints: this.complaints,
     };
   }

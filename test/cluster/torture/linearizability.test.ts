@@ -54,7 +54,8 @@ function drawn(seed: number, length: number): Operation[] {
   let value = ABSENT;
   return Array.from({ length }, (_, index) => {
     const moment = 10 * index;
-    const [begin, end] = [moment - below(random, 35), moment + below(random, 35)];
+    const begin = moment - below(random, 35);
+    const end = moment + below(random, 35);
     const expected = happens(random, 0.7) ? value : "another";
     const kind = pick(random, ["read", "put", "delete", "set"]);
     if (kind === "read") return at(begin, end, { had: value });

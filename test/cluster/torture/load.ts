@@ -93,7 +93,12 @@ export class Load {
     const ttlMs = isExpiring ? between(random, 100, 5000) : undefined;
     if (value !== undefined) checker.onAttempt(key, value, ttlMs === undefined ? undefined : Date.now() + ttlMs);
     const wish: Wish = {
-      ...{ kind, bucket: BUCKET, key: keyName(key), level, value, timeoutMs: TIMEOUT_MS },
+      kind,
+      bucket: BUCKET,
+      key: keyName(key),
+      level,
+      value,
+      timeoutMs: TIMEOUT_MS,
       ttlMs,
       context: seen === undefined ? EMPTY_CONTEXT : contextUpTo(seen),
     };

@@ -117,7 +117,8 @@ export class MintedLoad {
   /** Reads of all keys at ALL, for sweep.ts. */
   readings(): Reading[] {
     return this.keys.map((key) => ({
-      ...{ bucket: key.type, key: key.name },
+      bucket: key.type,
+      key: key.name,
       begin: (name) => this.modelOf(key).read(this.readOwnersOf(name, key, SWEEPER, "ALL"), true),
     }));
   }
@@ -152,7 +153,11 @@ export class MintedLoad {
     const attempt = this.modelOf(key).change(asked, change);
     const { op, context } = attempt;
     const wish: Wish = {
-      ...{ bucket: key.type, key: key.name, level: String(level), context, timeoutMs: TIMEOUT_MS },
+      bucket: key.type,
+      key: key.name,
+      level: String(level),
+      context,
+      timeoutMs: TIMEOUT_MS,
       ...requestOf(op),
       ...(isNamed ? { idKey: `change-${this.number}` } : {}),
     };
@@ -171,7 +176,8 @@ export class MintedLoad {
       readRepair: true,
     } as const;
     const element = () => `e${below(random, ELEMENTS)}`;
-    const [one, other] = [element(), element()];
+    const one = element();
+    const other = element();
     const isAdding = happens(random, 0.55);
     const also = one !== other && happens(random, 0.2) ? [other] : [];
     const isDelete = type === "siblings" && happens(random, 0.1);
@@ -179,7 +185,10 @@ export class MintedLoad {
     const isDown = kind === "counter" ? key % 2 === 0 : happens(random, 0.3);
     return {
       // A delete without a context may remove any value, and the model could check nothing any more.
-      ...{ ...request, type, kind: changed[type], isAware: isDelete || happens(random, 0.7) },
+      ...request,
+      type,
+      kind: changed[type],
+      isAware: isDelete || happens(random, 0.7),
       by: between(random, 1, BY_MAX) * (isDown ? -1 : 1),
       ...(isAdding ? { add: [one], remove: also } : { add: also, remove: [one] }),
     };

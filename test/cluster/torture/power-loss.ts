@@ -16,7 +16,8 @@ const BLOCK_BYTES = 512;
 
 /** Damages the end of the log in `dir` that was not synced. Returns its length in bytes. */
 export function losePower(random: Random, dir: string, noteFile: string): number {
-  const [file, indexFile] = [join(dir, "store.db-wal"), join(dir, "store.db-shm")];
+  const file = join(dir, "store.db-wal");
+  const indexFile = join(dir, "store.db-shm");
   if (!existsSync(file)) return 0;
   const log = readFileSync(file);
   if (log.length < LOG_HEADER_BYTES) return 0;

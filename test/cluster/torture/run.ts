@@ -23,7 +23,9 @@ const { values } = parseArgs({
   },
 });
 
-const [cuts, flips, nodes] = [Number(values.cuts), Number(values.flips), Number(values.nodes)];
+const cuts = Number(values.cuts);
+const flips = Number(values.flips);
+const nodes = Number(values.nodes);
 const format = Number(values.format);
 const seed = Number(values.seed ?? Math.floor(Math.random() * 2 ** 31));
 const minutes = Number(values.minutes ?? (cuts + flips > 0 ? 0 : 2));

@@ -35,7 +35,10 @@ export async function cutStore(cuts: number, seed: number, format = NEWEST_FORMA
   const { violations } = cluster;
   const member = cluster.member(ID);
   const checker = new Checker(new Owners(1, false));
-  let [withTail, bytesCut, acknowledged, number] = [0, 0, 0, 0];
+  let withTail = 0;
+  let bytesCut = 0;
+  let acknowledged = 0;
+  let number = 0;
   const ask = async (kind: Wish["kind"], key: number) => {
     const door = doors[key % doors.length] as ReturnType<typeof plainDoor>;
     const name = `${kind} ${++number} key ${key}`;
@@ -44,12 +47,13 @@ export async function cutStore(cuts: number, seed: number, format = NEWEST_FORMA
     const value = kind === "put" ? `value of ${name}`.padEnd(number % 2 === 0 ? 0 : 300, ".") : undefined;
     if (value !== undefined) checker.onAttempt(key, value, undefined);
     const answer = await door.ask({
-      ...{
-        ...{ kind, bucket: BUCKET, key: `key ${key}`, value },
-        level: "ONE",
-        context: EMPTY_CONTEXT,
-        timeoutMs: TIMEOUT_MS,
-      },
+      kind,
+      bucket: BUCKET,
+      key: `key ${key}`,
+      value,
+      level: "ONE",
+      context: EMPTY_CONTEXT,
+      timeoutMs: TIMEOUT_MS,
     });
     if (answer.kind === "wrong") violations.push(`${name}: ${answer.code}`);
     if (answer.kind !== "ok") return false;

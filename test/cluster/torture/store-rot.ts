@@ -38,7 +38,8 @@ type Rows = ReadonlyMap<Uint8Array, Uint8Array>;
 export async function rotStore(flips: number, seed: number, format = NEWEST_FORMAT): Promise<StoreRot> {
   const random = new SeededRandom(seed);
   const folder = mkdtempSync(join(tmpdir(), "murmur-rot-"));
-  const [sound, rotten] = [join(folder, "sound"), join(folder, "rotten")];
+  const sound = join(folder, "sound");
+  const rotten = join(folder, "rotten");
   const rot: StoreRot = { flips, rowsRead: flips * ROWS, wrong: 0, damaged: 0, absent: 0, unopenable: 0, harmless: 0 };
   try {
     const rows = rowsOf();

@@ -23,7 +23,8 @@ const TIMEOUT_MS = 3000;
 /** The keys of load.ts. */
 export function registerReadings(checker: Checker, violations: string[]): Reading[] {
   return Array.from({ length: KEYS }, (_, key) => ({
-    ...{ bucket: BUCKET, key: keyName(key) },
+    bucket: BUCKET,
+    key: keyName(key),
     begin: (name) => {
       const ticket = checker.begin(key, name, "ALL");
       return (view) => {

@@ -75,14 +75,20 @@ export async function torture({ minutes, seed, nodes, say }: TortureOptions): Pr
     await cluster.close(violations.length > 0);
   }
   return {
-    ...{ seed, minutes, nodes, replication: cluster.shape.replication, durability },
-    ...{ ok: violations.length === 0, violations, pauseMsMax: torturer.pauseMsMax, equalMs },
-    ...{
-      operations: load.tally,
-      changes: Object.fromEntries(mintedLoad.tallies),
-      agreed: agreedLoad.tally,
-      availability: availability.table(),
-    },
+    seed,
+    minutes,
+    nodes,
+    replication: cluster.shape.replication,
+    durability,
+    ok: violations.length === 0,
+    violations,
+    pauseMsMax: torturer.pauseMsMax,
+    equalMs,
+
+    operations: load.tally,
+    changes: Object.fromEntries(mintedLoad.tallies),
+    agreed: agreedLoad.tally,
+    availability: availability.table(),
     ...{ deeds: sorted(torturer.deeds), episodes: sorted(torturer.episodes) },
     ...{ codes: sorted(load.codes), wholeMs: sorted(torturer.wholeMs) },
     ...(violations.length === 0 ? {} : { folder: cluster.folder }),

@@ -82,7 +82,8 @@ for (const release of RELEASES) {
       const { Writer } = await moduleOf<typeof bytes>(release, "bytes.js");
       const { anyMessage } = await moduleOf<{ anyMessage: fc.Arbitrary<Message> }>(release, "any-message.js");
       for (const message of fc.sample(anyMessage, { numRuns: 2000, seed: 1 })) {
-        const [theirs, ours] = [new Writer(), new bytes.Writer()];
+        const theirs = new Writer();
+        const ours = new bytes.Writer();
         old.writeMessage(theirs, message);
         codec.writeMessage(ours, codec.readMessage(new bytes.Reader(theirs.finish())));
         assert.deepEqual(ours.finish(), theirs.finish(), message.kind);

@@ -199,7 +199,8 @@ test("with real nodes, concurrent carts are merged, a put with the context repla
 });
 
 async function refusesToStart(cluster: ProcessCluster): Promise<void> {
-  const [file, wrong] = [join(cluster.folder, "wrong.yaml"), join(cluster.folder, "wrong.js")];
+  const file = join(cluster.folder, "wrong.yaml");
+  const wrong = join(cluster.folder, "wrong.js");
   writeFileSync(wrong, "export default () => {\n  const = 3;\n};\n");
   cluster.writeFile(file, { lines: ["buckets:", "  carts: { type: siblings, merge: ./wrong.js }"] });
   const place = `${wrong}:2: SyntaxError: Unexpected token '='`;

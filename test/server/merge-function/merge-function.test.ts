@@ -77,10 +77,8 @@ test("values are parsed by their content types, and the returned value is encode
     [{ a: 1 }, "b", bytes],
   );
   assert.ok(siblingsOf([{ contentType: "application/json", value: utf8("{") }])[0]?.value instanceof Uint8Array);
-  const [same, texts] = [
-    [json(1), json(2)],
-    [contents[1] as Content, contents[1] as Content],
-  ];
+  const same = [json(1), json(2)];
+  const texts = [contents[1] as Content, contents[1] as Content];
   const table: [returned: unknown, siblings: readonly Content[], expected: string][] = [
     [{ a: 2 }, same, 'application/json {"a":2}'],
     ["text", same, 'application/json "text"'],

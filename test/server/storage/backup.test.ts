@@ -42,7 +42,8 @@ class Stored {
   write(rows: Readonly<Record<string, string | undefined>>): void {
     const to = connect(this.store);
     to.pragma("synchronous = OFF");
-    const [put, remove] = [to.prepare("REPLACE INTO rows VALUES (?, ?)"), to.prepare("DELETE FROM rows WHERE key = ?")];
+    const put = to.prepare("REPLACE INTO rows VALUES (?, ?)");
+    const remove = to.prepare("DELETE FROM rows WHERE key = ?");
     to.exec("BEGIN");
     for (const [key, value] of Object.entries(rows)) {
       const row = rowOf(key);

@@ -20,7 +20,9 @@ function open(context: TestContext, limits: Partial<Limits> = {}) {
   const storage = openStorage({ dir, durability: "os", limits: { ...DEFAULT_LIMITS, ...limits }, log });
   let slowKeys = 0;
   return {
-    ...{ dir, storage, warnings },
+    dir,
+    storage,
+    warnings,
     slowDown: () => storage.ahead.onGet(utf8(`slow ${slowKeys++}`), 60_000),
     read: (reads: Read[]) => new Promise<void>((resolve) => assert.ok(storage.readAhead(reads, resolve))),
     write: (first: number, count: number) =>
@@ -54,7 +56,9 @@ test("rows are read ahead only while reads are slow, and only if they were not r
 test("the log stays within its limit while threads read all the time", async (context) => {
   const { storage, slowDown, read, write, close } = open(context, { walBytesMax: MIB, readThreadsMax: 3 });
   await write(0, 500);
-  let [scans, isOver, mostBytes] = [0, false, 0];
+  let scans = 0;
+  let isOver = false;
+  let mostBytes = 0;
   const scan = () => read([{ from: utf8(`a ${scans++}`), to: utf8("z"), rowsMax: 500, bytesMax: MIB }]);
   const scanning = async () => {
     for (slowDown(); !isOver; slowDown()) await scan();

@@ -19,9 +19,11 @@ import { close, createStore, FORMATS, headerOf } from "./storage-real.js";
 
 const ROWS = 300;
 const INDEXES = Array.from({ length: ROWS }, (_, index) => index);
-const [SMALL, LARGE] = [100, 1000];
+const SMALL = 100;
+const LARGE = 1000;
 /** The first byte of a leaf page of `rows`, and of one of `large`. */
-const [ROWS_LEAF, LARGE_LEAF] = [0x0a, 0x0d];
+const ROWS_LEAF = 0x0a;
+const LARGE_LEAF = 0x0d;
 
 const open = (dir: string) => openStorage({ dir, durability: "os", limits: DEFAULT_LIMITS });
 
@@ -87,7 +89,8 @@ function rebuild(storage: SqliteStorage): Promise<number | undefined> {
 
 /** Destroys the page of this kind that has the key of row `index`. */
 function spoilPage(dir: string, kind: number, index: number): void {
-  const [file, { pageBytes }] = [readFileSync(join(dir, "store.db")), headerOf(dir)];
+  const file = readFileSync(join(dir, "store.db"));
+  const { pageBytes } = headerOf(dir);
   for (let at = 0; at < file.length; at += pageBytes) {
     const page = file.subarray(at, at + pageBytes);
     if (page[0] === kind && page.includes(Buffer.from(rowAt(index)))) page.fill(0xff);

@@ -102,7 +102,10 @@ describe("opening a data directory", () => {
     await close(open(sound));
     const file = readFileSync(join(sound, "store.db"));
     const schema = file.indexOf("CREATE TABLE rows (key BLOB PRIMARY KEY, value");
-    const [schemaFormat, table, type, column] = [47, schema + 16, schema + 25, schema + 41];
+    const schemaFormat = 47;
+    const table = schema + 16;
+    const type = schema + 25;
+    const column = schema + 41;
     for (const offset of [schemaFormat, table, type, column]) {
       const flipped = Buffer.from(file);
       flipped.writeUInt8(file.readUInt8(offset) ^ 1, offset);

@@ -137,7 +137,8 @@ test("simulated: a seed always gives the same random numbers", () => {
 });
 
 test("simulated: a fork depends on its label, not on the numbers drawn before", () => {
-  const [one, other] = [new SimRandom(7), new SimRandom(7)];
+  const one = new SimRandom(7);
+  const other = new SimRandom(7);
   other.u32();
   assert.equal(one.fork("disk").u32(), other.fork("disk").u32());
   assert.notEqual(one.fork("disk").u32(), one.fork("network").u32());

@@ -103,7 +103,8 @@ test("real: a renamed metric also has its former name, with its former labels", 
 });
 
 test("real: two nodes in one process count separately", async () => {
-  const [one, other] = [new PromMeter(), new PromMeter()];
+  const one = new PromMeter();
+  const other = new PromMeter();
   one.count("murmur_read_repairs_total");
   assert.equal(scraped(await one.text(), "murmur_read_repairs_total"), 1);
   assert.equal(scraped(await other.text(), "murmur_read_repairs_total"), 0);

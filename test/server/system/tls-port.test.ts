@@ -23,7 +23,8 @@ interface Opened {
 }
 
 async function open(handshakeTimeout: number): Promise<Opened> {
-  const [secure, failures]: [TLSSocket[], (string | undefined)[]] = [[], []];
+  const secure: TLSSocket[] = [];
+  const failures: (string | undefined)[] = [];
   const tlsPort = new TlsPort({
     tls: { ...issued, handshakeTimeout },
     allowsPlain: false,

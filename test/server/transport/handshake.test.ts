@@ -89,7 +89,8 @@ function difference(end: HandshakeEnd | undefined): string {
 describe("the handshake", () => {
   test("two nodes of one cluster accept each other, and learn the other's process id", () => {
     for (const secret of [undefined, SECRET]) {
-      const [one, two] = [party("n1", { secret }), party("n2", { secret })];
+      const one = party("n1", { secret });
+      const two = party("n2", { secret });
       const { dialler, acceptor, wire } = talk(one, two);
       assert.ok(dialler?.kind === "accepted" && acceptor?.kind === "accepted");
       assert.deepEqual([dialler.peer, acceptor.peer], ["n2", "n1"]);
@@ -122,7 +123,8 @@ describe("the handshake", () => {
   });
 
   test("different secrets are refused on both sides, before any fact is sent", () => {
-    const [one, two] = [party("n1", { secret: utf8("guess") }), party("n2", { secret: SECRET })];
+    const one = party("n1", { secret: utf8("guess") });
+    const two = party("n2", { secret: SECRET });
     const { dialler, acceptor, wire } = talk(one, two);
     assert.equal(difference(dialler), "n2 | secret | a different secret | a secret");
     assert.equal(difference(acceptor), "n1 | secret | a secret | a different secret");
@@ -189,7 +191,8 @@ describe("the handshake", () => {
 
 describe("a handshake among strangers", () => {
   test("recorded messages cannot be replayed", () => {
-    const [one, two] = [party("n1", { secret: SECRET }), party("n2", { secret: SECRET })];
+    const one = party("n1", { secret: SECRET });
+    const two = party("n2", { secret: SECRET });
     const recorded = talk(one, two).wire.filter(({ by }) => by === "dialler");
     const acceptor = new Handshake(two, undefined, random);
     acceptor.onMessage(recorded[0]?.message as Uint8Array);
@@ -221,7 +224,8 @@ describe("a handshake among strangers", () => {
   });
 
   test("with a secret any changed bit in any message after the hello is found", () => {
-    const [one, two] = [party("n1", { secret: SECRET }), party("n2", { secret: SECRET })];
+    const one = party("n1", { secret: SECRET });
+    const two = party("n2", { secret: SECRET });
     fc.assert(
       fc.property(fc.integer({ min: 2, max: 5 }), fc.nat(), fc.integer({ min: 1, max: 255 }), (which, place, flip) => {
         const { dialler, acceptor } = talk(one, two, "n2", (message, index) => {
@@ -238,7 +242,8 @@ describe("a handshake among strangers", () => {
 
   test("thirty thousand garbled handshakes never crash, and never succeed without the secret", () => {
     const chance = new SimRandom("garbled talks");
-    const [one, two] = [party("n1", { secret: utf8("guess") }), party("n2", { secret: SECRET })];
+    const one = party("n1", { secret: utf8("guess") });
+    const two = party("n2", { secret: SECRET });
     for (let round = 0; round < 30_000 / 6; round++) {
       const garble = (message: Uint8Array): Uint8Array | undefined => {
         const kind = below(chance, 6);
@@ -266,7 +271,10 @@ describe("a handshake among strangers", () => {
 });
 
 describe("abilities", () => {
-  const [HELLO, FACTS_MESSAGE, FLAGS_FROM_END, NAMES_ABILITIES] = [1, 3, 9, 128];
+  const HELLO = 1;
+  const FACTS_MESSAGE = 3;
+  const FLAGS_FROM_END = 9;
+  const NAMES_ABILITIES = 128;
   const abilitiesIn = (end: HandshakeEnd | undefined) => (end?.kind === "accepted" ? [...end.abilities].sort() : end);
   const usual = ABILITIES.filter((ability) => ability !== "settings" && ability !== "tls").sort();
 
@@ -306,7 +314,8 @@ describe("facts", () => {
 
   test("a long value is shortened, and still differs from another one", () => {
     const buckets = (type: string) => `${"users=register/3 ".repeat(200)}${type}`;
-    const [one, two] = [abridged([["buckets", buckets("set")]]), abridged([["buckets", buckets("counter")]])];
+    const one = abridged([["buckets", buckets("set")]]);
+    const two = abridged([["buckets", buckets("counter")]]);
     assert.equal(firstDifference(one, abridged([["buckets", buckets("set")]])), undefined);
     const difference = firstDifference(one, two);
     assert.ok(difference?.field === "buckets" && difference.ours.startsWith("users=register/3 "));

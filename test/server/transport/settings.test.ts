@@ -43,9 +43,11 @@ function party(self: string, lines: string, isOlder = false): Party {
 
 /** How the handshake ends for the dialler, and for the acceptor. */
 function meet(one: Party, two: Party): HandshakeEnd[] {
-  const [dialler, acceptor] = [new Handshake(one, two.self, random), new Handshake(two, undefined, random)];
+  const dialler = new Handshake(one, two.self, random);
+  const acceptor = new Handshake(two, undefined, random);
   const ends = new Map<Handshake, HandshakeEnd>();
-  let [messages, hearer] = [dialler.open(), acceptor];
+  let messages = dialler.open();
+  let hearer = acceptor;
   while (messages.length > 0) {
     const replies: Uint8Array[] = [];
     for (const message of messages) {
@@ -54,7 +56,8 @@ function meet(one: Party, two: Party): HandshakeEnd[] {
       replies.push(...toSend);
       if (end !== undefined) ends.set(hearer, end);
     }
-    [messages, hearer] = [replies, hearer === dialler ? acceptor : dialler];
+    messages = replies;
+    hearer = hearer === dialler ? acceptor : dialler;
   }
   return [dialler, acceptor].map((each) => ends.get(each) as HandshakeEnd);
 }
@@ -129,7 +132,8 @@ describe("differences between two nodes", () => {
   });
 
   test("a line that all buckets inherit is told once", () => {
-    const [here, there] = [CARTS, `consistency: { read: ONE }\n${CARTS}`];
+    const here = CARTS;
+    const there = `consistency: { read: ONE }\n${CARTS}`;
     assert.deepEqual(told(here, there), ["defaults.consistency.read: QUORUM, ONE"]);
   });
 

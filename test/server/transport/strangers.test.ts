@@ -86,7 +86,8 @@ describe("strangers on the peer port", () => {
 
   test("many idle connections do not lock a member out", async () => {
     const limits = { ...TEST_LIMITS, handshakesPendingMax: 4, handshakeDeadlineMs: 60_000 };
-    const [one, two] = [await listen("n1", { limits }), await listen("n2", { limits })];
+    const one = await listen("n1", { limits });
+    const two = await listen("n2", { limits });
     const strangers = await Promise.all(Array.from({ length: 12 }, () => knock(one.port)));
     let left = strangers.length;
     for (const socket of strangers) socket.resume().on("close", () => left--);
@@ -121,7 +122,8 @@ describe("a node that dials another", () => {
       wire([one, two, newcomer]);
       await eventually(() => newcomer.verdicts.length > 0 && one.warnedOf(field) !== undefined);
       assert.equal(newcomer.verdicts[0]?.field, field);
-      const [here, there] = [newcomer.warnedOf(field)?.facts, one.warnedOf(field)?.facts];
+      const here = newcomer.warnedOf(field)?.facts;
+      const there = one.warnedOf(field)?.facts;
       assert.ok(here !== undefined && there !== undefined);
       assert.equal(there.peer, "n3");
       await exchange(one, two);
@@ -192,7 +194,8 @@ describe("a node that dials another", () => {
 
   test("after it was killed and restarted is accepted, although its old connection was never closed", async () => {
     const limits = { ...TEST_LIMITS, peerSilenceMsMax: 60, pingIntervalMs: 20, handshakeVerdictMs: 5000 };
-    const [one, two] = [await listen("n1", { limits }), await listen("n2", { limits })];
+    const one = await listen("n1", { limits });
+    const two = await listen("n2", { limits });
     one.transport.setPeers([{ id: "n2", host: HOST, port: two.port }]);
     const stale = await silentMember("n2", one);
     two.transport.setPeers([{ id: "n1", host: HOST, port: one.port }]);
@@ -205,7 +208,8 @@ describe("a node that dials another", () => {
 
   test("and vanishes is noticed, and found again", async () => {
     const limits = { ...TEST_LIMITS, peerSilenceMsMax: 60, pingIntervalMs: 20 };
-    const [one, two] = [await listen("n1", { limits }), await listen("n2", { limits })];
+    const one = await listen("n1", { limits });
+    const two = await listen("n2", { limits });
     // A connection that can drop everything without closing.
     let isDead = false;
     const proxy = createServer((near) => {

@@ -109,7 +109,8 @@ async function neverCallsBackInside(fleet: Fleet): Promise<void> {
 }
 
 async function holdsUntilRelease(fleet: Fleet): Promise<void> {
-  const [one, two] = [inboxOf(fleet.transport("n1")), inboxOf(fleet.transport("n2"))];
+  const one = inboxOf(fleet.transport("n1"));
+  const two = inboxOf(fleet.transport("n2"));
   fleet.transport("n1").send("n2", Buffer.from("held"));
   // Frames in the other direction pass meanwhile.
   for (const text of ["a", "b", "c"]) {
@@ -170,7 +171,8 @@ async function survivesCrash(fleet: Fleet): Promise<void> {
 }
 
 async function answersAtOnce(fleet: Fleet): Promise<void> {
-  const [one, two] = [fleet.transport("n1"), fleet.transport("n2")];
+  const one = fleet.transport("n1");
+  const two = fleet.transport("n2");
   let answers = 0;
   two.onReceive((from, frames) => {
     for (const frame of frames) two.send(from, frame);

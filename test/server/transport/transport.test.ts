@@ -93,7 +93,8 @@ describe("the transport over TCP", () => {
 
   test("sent bytes are counted by the datacenter of the receiver", async () => {
     const meter = new SimMeter();
-    const [near, far] = [await listen("n2"), await listen("n3")];
+    const near = await listen("n2");
+    const far = await listen("n3");
     const one = await listen("n1", { meter });
     const at = (peer: Member, datacenter: string) => ({ id: peer.id, host: "127.0.0.1", port: peer.port, datacenter });
     one.transport.setPeers([at(near, "dc1"), at(far, "dc2")]);

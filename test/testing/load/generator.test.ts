@@ -113,7 +113,9 @@ test("sides take turns on one schedule, without a wait for answers, and the warm
       { side: 1, round: 0 },
       { side: 2, round: 0 },
     ],
-    ...{ arrivals: { kind: "poisson", perSecond: 20 }, lastingMs: 3000, underWayMax: 1000 },
+    arrivals: { kind: "poisson", perSecond: 20 },
+    lastingMs: 3000,
+    underWayMax: 1000,
   });
   const reports = await new Generator(plan).run();
   assert.deepEqual(
@@ -237,7 +239,8 @@ async function requestsOf(mix: string) {
 }
 
 test("YCSB's D inserts new keys, and reads the latest most often", async () => {
-  let [latest, latestReads] = [99, 0];
+  let latest = 99;
+  let latestReads = 0;
   for (const [method, rank] of (await requestsOf("D")).asked) {
     if (method === "PUT") assert.equal(rank, ++latest);
     else if (rank === latest) latestReads++;

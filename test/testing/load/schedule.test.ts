@@ -70,7 +70,8 @@ test("in a closed loop, requests are due at once until its end; with `each`, the
 
 for (const distribution of ["uniform", "zipfian"] as const) {
   test(`keys have the frequencies of a ${distribution} distribution`, () => {
-    const [keys, draws] = [1000, 200_000];
+    const keys = 1000;
+    const draws = 200_000;
     const draw = drawKey(distribution, keys);
     const random = new SeededRandom(distribution);
     const counts = new Array<number>(keys).fill(0);

@@ -22,7 +22,8 @@ test("reads and hedges are added up over all nodes and labels", () => {
 });
 
 test("the difference of two scrapes gives the hedges in between, in percent of the reads", () => {
-  const [one, two] = [countsOf(TEXT), countsOf(TEXT + TEXT)];
+  const one = countsOf(TEXT);
+  const two = countsOf(TEXT + TEXT);
   const came = between(one, two);
   assert.deepEqual(came, one);
   assert.equal(extraReadsPercent(came), 3);

@@ -5,7 +5,8 @@
  * would never leave such a moment, and the log would grow without end. So the pass closes the gate, and waits for them.
  */
 
-const [CLOSED, INSIDE] = [0, 1];
+const CLOSED = 0;
+const INSIDE = 1;
 /** A disk that takes longer for one read is broken, or its thread has died. The next checkpoint tries again. */
 const WAIT_MS_MAX = 1000;
 

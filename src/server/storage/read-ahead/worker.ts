@@ -48,7 +48,9 @@ function get(key: string): number {
 function scan({ from, to, rowsMax, bytesMax, order }: ThreadScan): number {
   const startedMs = performance.now();
   let end: Uint8Array = Buffer.from(to, "latin1");
-  let [position, count, bytes] = [Buffer.from(from, "latin1"), 0, 0];
+  let position = Buffer.from(from, "latin1");
+  let count = 0;
+  let bytes = 0;
   while (count < rowsMax && bytes < bytesMax) {
     const rows = throughGate(gate, () =>
       table.scan(position, end, Math.min(STEP_ROWS, rowsMax - count), bytesMax - bytes, order),
