@@ -167,8 +167,10 @@ export function openParts(turn: Turn, ring: Ring, options: MemberOptions, host: 
     onRenewed: () => background.moves.wake(),
   });
   const store = openStore({ node, incarnation });
+  const agreeing = agreeingPeersOf(node);
   const onUp = (peer: NodeId) => {
     redisPeers.onUp();
+    agreeing.onUp(peer);
     background.sync.wake(peer);
     tokens.exchange.compare(peer);
     pubsub.remind(peer);
@@ -177,7 +179,7 @@ export function openParts(turn: Turn, ring: Ring, options: MemberOptions, host: 
   };
   const network = openNetwork({ node, incarnation, onUp, onDown: () => pubsub.onGap() });
   const background = openRepair({ node, incarnation, store, network });
-  const coordinators = openCoordinators({ node, incarnation, store, network });
+  const coordinators = openCoordinators({ node, incarnation, store, network }, agreeing);
   const tokens = openTokens({ node, network });
   const pubsub: PubSub = new PubSub({ ...node, rpc: network.rpc });
   ring.onTopology((previous) => {
@@ -438,10 +440,27 @@ function canAgreeIn({ self, world }: Pick<NodeBase, "self" | "world">): (peer: N
 }
 
 /**
+ * Remembers which peers know agreed buckets. A peer that has just died counts as up for a moment, without its abilities,
+ * and must not pass for an old release. So its ability is noted when it comes up, and not only when a write asks.
+ */
+function agreeingPeersOf(node: NodeBase) {
+  const canAgree = canAgreeIn(node);
+  const ableOnce = new Set<NodeId>();
+  const onUp = (peer: NodeId) => {
+    if (canAgree(peer)) ableOnce.add(peer);
+  };
+  const isBeforeAgreement = (peer: NodeId) => {
+    onUp(peer);
+    return !ableOnce.has(peer);
+  };
+  return { canAgree, isBeforeAgreement, onUp };
+}
+
+/**
  * The coordinators for clients' requests. Single rows, batches and listings have separate latency statistics, because
  * their messages take different times.
  */
-function openCoordinators({ node, incarnation, store, network }: Opened) {
+function openCoordinators({ node, incarnation, store, network }: Opened, agreeing: ReturnType<typeof agreeingPeersOf>) {
   const { turn, world, limits, ring, self, others, config, isAlive, latticeOf, bucketRefusal } = node;
   const { clock, meter, random } = world;
   const { hybridClock, lostData } = incarnation;
@@ -466,12 +485,6 @@ function openCoordinators({ node, incarnation, store, network }: Opened) {
   const breaker = new CircuitBreaker(limits, random);
   /** For the layers around a call to a replica: see `call` below, where the first is the outermost. */
   const around = { self, clock, meter, random, limits, ring, isAlive, later };
-  const ableOnce = new Set<NodeId>();
-  const canAgree = canAgreeIn(node);
-  const isBeforeAgreement = (peer: NodeId) => {
-    if (canAgree(peer)) ableOnce.add(peer);
-    return !ableOnce.has(peer);
-  };
   const partsWith = (latencies: Latencies): CoordinatorParts => ({
     self,
     clock,
@@ -495,8 +508,8 @@ function openCoordinators({ node, incarnation, store, network }: Opened) {
     clockSpreadMs: () => peers.skew.spreadMs,
     canCheckClock: (peer) => peer !== self && world.transport.can?.(peer, "clock-check") === true,
     bucketRefusal,
-    canAgree,
-    isBeforeAgreement,
+    canAgree: agreeing.canAgree,
+    isBeforeAgreement: agreeing.isBeforeAgreement,
     isDraining: (peer) => node.host.isAwaitedBy(peer) && world.transport.can?.(peer, "stopping") === true,
     canReadReverse: (peer) => peer === self || world.transport.can?.(peer, "reverse-range") === true,
     canEditRedis: (peer) => peer === self || world.transport.can?.(peer, "redis") === true,

@@ -51,6 +51,15 @@ test("of two clients that create a key one succeeds, and a change needs the pres
   assert.deepEqual(lastStampOf(late.failure.context ?? EMPTY_CONTEXT), get(cluster, "n2").version);
 });
 
+test("a node's first write goes on without a replica that has just died, and still counts as up", () => {
+  const cluster = clusterOf();
+  cluster.run(3000);
+  cluster.crash("n2");
+  // The real transport forgets a peer's abilities as soon as its connection ends.
+  cluster.network.lacking.set("n2", ["agreement"]);
+  assert.equal(kindOf(put(cluster, "n1", "a", ABSENT)), "ok");
+});
+
 test("versions rise over deletions, and a lower fencing token than the highest one is refused", () => {
   const cluster = clusterOf();
   assert.equal(kindOf(put(cluster, "n1", "a", { fence: 7 })), "ok");
