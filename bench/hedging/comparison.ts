@@ -2,7 +2,7 @@
 import { distributions } from "../../src/cli/bench/describe.js";
 import { measure } from "../../src/cli/bench/measure.js";
 import { type Fault, settingsOf } from "../../src/cli/bench/settings.js";
-import { type Judged, judged } from "../../src/cli/bench/verdict.js";
+import { type BenchResult, judged } from "../../src/cli/bench/verdict.js";
 import { closingAfter } from "../shared/closing.js";
 import type { BenchOptions, Column, Row } from "../shared/report.js";
 
@@ -18,7 +18,7 @@ export const COLUMNS: readonly Column[] = [
 ];
 
 /** Runs the command's own measurement, with the cluster file of the project. Ctrl-C stops it, and its cluster. */
-export function compare(fault: Fault, rate: number, seconds: number, options: BenchOptions): Promise<Judged> {
+export function compare(fault: Fault, rate: number, seconds: number, options: BenchOptions): Promise<BenchResult> {
   const settings = settingsOf({
     compare: true,
     fault,
@@ -47,7 +47,7 @@ export function compare(fault: Fault, rate: number, seconds: number, options: Be
 }
 
 /** A row without hedging, one with it, and one for the floor. */
-export function rowsOf(result: Judged): Row[] {
+export function rowsOf(result: BenchResult): Row[] {
   const { value, spread } = result.ratios.get("p99.9") ?? {};
   const betterBy =
     value === undefined || spread === undefined ? undefined : { median: value, least: spread[0], most: spread[1] };

@@ -4,7 +4,7 @@
  */
 import { panelOf } from "../../src/cli/bench/describe.js";
 import { FAULT_TEXTS } from "../../src/cli/bench/own-cluster.js";
-import type { Judged } from "../../src/cli/bench/verdict.js";
+import type { BenchResult } from "../../src/cli/bench/verdict.js";
 import type { BenchOptions, Result } from "../shared/report.js";
 import { COLUMNS, compare, rowsOf } from "./comparison.js";
 
@@ -16,7 +16,7 @@ export async function run(options: BenchOptions): Promise<Result> {
   const seconds = tiny ? 1 : quick ? 3 : 10;
   // The warm-up of a run finds the capacity.
   const most = tiny ? TINY_PER_SECOND : ((await compare("none", 100, seconds, options)).mostPerSecond ?? 0);
-  const runs: Array<{ readonly load: string; readonly result: Judged }> = [];
+  const runs: Array<{ readonly load: string; readonly result: BenchResult }> = [];
   for (const share of tiny ? [0.5] : SHARES) {
     const rate = Math.round(share * most);
     runs.push({ load: `${100 * share} %: ${rate}/s`, result: await compare("stall", rate, seconds, options) });

@@ -12,7 +12,7 @@ export const EXIT = {
   levelNotMet: 4,
   unreachable: 5,
   siblings: 6,
-  unmet: 7,
+  conditionFailed: 7,
   /** Of `murmur lock`, whose other codes are those of its command: far from the ones that commands usually have. */
   lockHeld: 75,
   lockLost: 76,

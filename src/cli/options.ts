@@ -80,12 +80,12 @@ export function declare(
     .command(name, { isDefault })
     .description(description)
     .addHelpText("before", examples(...lines));
-  return command.showHelpAfterError(`(${nameOf(command)} --help shows examples and options)`);
+  return command.showHelpAfterError(`(${fullNameOf(command)} --help shows examples and options)`);
 }
 
 /** With the names of the commands above it, such as `murmur map set`. */
-function nameOf(command: Command): string {
-  return command.parent === null ? command.name() : `${nameOf(command.parent)} ${command.name()}`;
+function fullNameOf(command: Command): string {
+  return command.parent === null ? command.name() : `${fullNameOf(command.parent)} ${command.name()}`;
 }
 
 export function examples(...lines: readonly string[]): string {

@@ -56,7 +56,7 @@ function judge(sides: readonly LoadReport[], changed: Partial<Measurement> = {})
   return judged({
     settings: COMPARING,
     setup: { urls: ["http://127.0.0.1:1"], via: "client", replication: 3, consistency: undefined, hedge: "p95" },
-    ...{ sides, floor: side(rounds(20, 2)), isWhole: true, clusterCounts: undefined, mostPerSecond: undefined },
+    ...{ sides, floor: side(rounds(20, 2)), isComplete: true, clusterCounts: undefined, mostPerSecond: undefined },
     ...changed,
   });
 }
@@ -95,7 +95,7 @@ test("nothing is told of a run that was not sound, and only errors and a stop fa
     [judge([STALLED, { ...HEDGED, seconds: 30, overrunSeconds: 10 }]), /asked 1,000\/s, reached 800\/s/, false],
     [judge([side(rounds(7, 150)), side(rounds(7, 9))]), /--seconds 8/, false],
     [judge([STALLED, { ...HEDGED, errors: [["unavailable", 500]] }]), /500 of 40,500 requests failed/, true],
-    [judge([STALLED, HEDGED], { isWhole: false }), /stopped before its end/, true],
+    [judge([STALLED, HEDGED], { isComplete: false }), /stopped before its end/, true],
   ] as const;
   for (const [{ verdict, hasFailed }, reason, fails] of cases) {
     assert.match(verdict.sentence, reason);

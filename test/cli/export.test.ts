@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { gunzipSync } from "node:zlib";
 import { parse } from "csv-parse/sync";
 import fc from "fast-check";
-import { csvLine, jsonLine, type Write, writeOfRow, writesOfLine } from "../../src/cli/export/exported.js";
+import { csvLine, ndjsonLine, type Write, writeOfRow, writesOfLine } from "../../src/cli/export/exported.js";
 import { OutputFile } from "../../src/cli/export/output.js";
 import { compact, membersOf } from "../../src/util/exact-json.js";
 import { temporaryFolder } from "./harness.js";
@@ -40,7 +40,7 @@ const writes: fc.Arbitrary<Write> = fc
 test("each write is the same after it was a line, in JSON and in CSV", () => {
   fc.assert(
     fc.property(writes, (write) => {
-      const line = jsonLine("b", write);
+      const line = ndjsonLine("b", write);
       assert.deepEqual(writesOfLine(JSON.parse(line), line), [write]);
       const [row] = parse(csvLine("b", write), { record_delimiter: ["\r\n", "\n", "\r"] });
       assert.deepEqual(writeOfRow(row as string[]), write);
@@ -70,7 +70,7 @@ test("JSON of several lines can be read in an export, and comes back byte for by
     contentType: "application/json",
     expiresAt: undefined,
   };
-  const line = jsonLine("b", { key: "a", content });
+  const line = ndjsonLine("b", { key: "a", content });
   assert.ok(line.endsWith(',"value":{"price":1.10}}'), line);
   const valueIn = (text: string) => writesOfLine(JSON.parse(text), text)?.[0]?.content;
   assert.deepEqual(valueIn(line), content);

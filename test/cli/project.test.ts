@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { mkdirSync, readFileSync, realpathSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
-import { defaultFile, expectNoneLeft, projectAt } from "../../src/cli/connection/project.js";
+import { defaultFile, expectNoDataInPackage, projectAt } from "../../src/cli/connection/project.js";
 import type { ClusterConfig } from "../../src/core/config/cluster.js";
 import { parseClusterFile } from "../../src/server/cluster-file/cluster-file.js";
 import { murmurIn, temporaryFolder } from "./harness.js";
@@ -127,9 +127,9 @@ test("data of an earlier release below node_modules stop the start", () => {
   const file = join(installed, "cluster.yaml");
   const keep = `mv ${installed}/data ${folder} && cp ${file} ${folder}`;
   assert.throws(
-    () => expectNoneLeft(file, join(folder, "data")),
+    () => expectNoDataInPackage(file, join(folder, "data")),
     ({ message }: Error) => message.includes(keep),
   );
-  expectNoneLeft(file, join(installed, "data"));
-  expectNoneLeft(join(folder, "cluster.yaml"), join(folder, "data"));
+  expectNoDataInPackage(file, join(installed, "data"));
+  expectNoDataInPackage(join(folder, "cluster.yaml"), join(folder, "data"));
 });

@@ -8,7 +8,7 @@ import type { Curve } from "../../web/parts/tail.js";
 import { counted, figure, grouped } from "../output/terminal.js";
 import { FAULT_TEXTS } from "./own-cluster.js";
 import type { CurvePanel } from "./svg.js";
-import type { Figures, Judged } from "./verdict.js";
+import type { Figures, BenchResult } from "./verdict.js";
 
 /** A curve ends at so many reads: the very slowest would add a power of ten to its axis, and tell nothing. */
 const CURVE_END_READS = 3;
@@ -22,7 +22,7 @@ const KIND_TEXTS = {
 };
 
 /** The levels that were used; undefined: the bucket's, which nobody has told. */
-export function levelsOf({ settings, setup }: Judged): { read: string | undefined; write: string | undefined } {
+export function levelsOf({ settings, setup }: BenchResult): { read: string | undefined; write: string | undefined } {
   return {
     read: settings.readLevel ?? setup.consistency?.read.toString(),
     write: settings.writeLevel ?? setup.consistency?.write.toString(),
@@ -30,13 +30,13 @@ export function levelsOf({ settings, setup }: Judged): { read: string | undefine
 }
 
 /** The policy of each side, as the options name it. */
-export function sideNames({ settings }: Judged): string[] {
+export function sideNames({ settings }: BenchResult): string[] {
   return settings.policies.map((policy) => policy ?? "default");
 }
 
 /** What was done, by subject. */
-export function settingLines(result: Judged): Array<readonly [subject: string, text: string]> {
-  const { settings, setup, isWhole } = result;
+export function settingLines(result: BenchResult): Array<readonly [subject: string, text: string]> {
+  const { settings, setup, isComplete } = result;
   const { rate, seconds, warmUpSeconds, readShare, keys, valueBytes, distribution, bucket, policies, fault } = settings;
   const { read = "the bucket's level", write = "the bucket's level" } = levelsOf(result);
   const reads = `${settings.reads === undefined ? "reads" : KIND_TEXTS[settings.reads]} at ${read}`;
@@ -47,14 +47,14 @@ export function settingLines(result: Judged): Array<readonly [subject: string, t
   const via = setup.via === "client" ? "through MurmurClient" : "plain HTTP";
   return [
     ["load", `${mix}, ${grouped(rate)} a second, ${via}`],
-    ["hedging", `${hedging}; ${time}; ${isWhole ? "the run was whole" : "stopped early"}`],
+    ["hedging", `${hedging}; ${time}; ${isComplete ? "the run was whole" : "stopped early"}`],
     ["cluster", clusterText(result)],
     ...(fault === undefined ? [] : [["fault", FAULT_TEXTS[fault]] as const]),
     ["data", `${counted(keys, "key")} of ${counted(valueBytes, "byte")} in the bucket ${bucket}, ${distribution}`],
   ];
 }
 
-function clusterText({ setup: { urls, via, replication, source } }: Judged): string {
+function clusterText({ setup: { urls, via, replication, source } }: BenchResult): string {
   const nodes = counted(urls.length, "node");
   const replicas = replication === undefined ? "" : `, replication ${JSON.stringify(replication).replaceAll('"', "")}`;
   if (source === undefined) return `${via === "http" ? `${urls[0]} alone` : `the running one, ${nodes} up`}${replicas}`;
@@ -69,7 +69,7 @@ export function machineText(): string {
 }
 
 /** The table of latencies, with its head. */
-export function tableRows(result: Judged): string[][] {
+export function tableRows(result: BenchResult): string[][] {
   const { figures, floorFigures, ratios } = result;
   const names = sideNames(result);
   const rowOf = (name: string, histogram: Histogram) => {
@@ -95,7 +95,7 @@ export function tableRows(result: Judged): string[][] {
 }
 
 /** For each side its requests, errors and hedges, and the load of the generator. */
-export function countLines(result: Judged): string[][] {
+export function countLines(result: BenchResult): string[][] {
   const names = sideNames(result);
   return result.figures.map((side, index) => {
     const { requests, perSecond, errors, report, waitedMs } = side;
@@ -116,7 +116,7 @@ export function coresOf({ report }: Figures): number {
 }
 
 /** The reads of each side and of the floor, with the kind of curve that they get. */
-export function distributions(result: Judged): Array<Omit<Curve, "points"> & { readonly reads: Histogram }> {
+export function distributions(result: BenchResult): Array<Omit<Curve, "points"> & { readonly reads: Histogram }> {
   const { figures, floorFigures } = result;
   const sides = sideNames(result).map((name, index) => {
     const kind = index < figures.length - 1 ? "reference" : "subject";
@@ -127,7 +127,7 @@ export function distributions(result: Judged): Array<Omit<Curve, "points"> & { r
   );
 }
 
-export function panelOf(result: Judged): CurvePanel {
+export function panelOf(result: BenchResult): CurvePanel {
   const { fault, rate } = result.settings;
   const curves = distributions(result).map(({ name, kind, reads }) => {
     const steps = reads.steps().filter(({ shareAbove }) => shareAbove * reads.count >= CURVE_END_READS);

@@ -4,9 +4,9 @@
 import { type Histogram, PERCENTILES } from "../../testing/load/report.js";
 import { extraReadsPercent, type HedgeCounts } from "../../testing/load/scrape.js";
 import { coresOf, levelsOf, sideNames } from "./describe.js";
-import type { Figures, Judged } from "./verdict.js";
+import type { Figures, BenchResult } from "./verdict.js";
 
-export function resultJson(result: Judged): object {
+export function resultJson(result: BenchResult): object {
   const { settings, setup, figures, floorFigures, ratios, verdict, warnings } = result;
   const { bucket, keys, distribution, valueBytes, readShare, rate, seconds, warmUpSeconds, fault } = settings;
   const levels = levelsOf(result);
@@ -22,7 +22,7 @@ export function resultJson(result: Judged): object {
     sides,
     floorMs: percentilesOf(floorFigures.reads),
     ratios: ratios.size === 0 ? undefined : Object.fromEntries(ratios),
-    whole: result.isWhole,
+    whole: result.isComplete,
     failed: result.hasFailed,
     verdict: verdict.kind,
     sentence: verdict.sentence,
@@ -47,7 +47,7 @@ function sideJson(side: Figures, counts: HedgeCounts | undefined): object {
  * The counts of the whole cluster, for all programs. To read them at each turn would disturb the nodes, so in a comparison
  * all hedges stand with the side that hedges.
  */
-function clusterCountsOf({ clusterCounts, figures }: Judged, index: number): HedgeCounts | undefined {
+function clusterCountsOf({ clusterCounts, figures }: BenchResult, index: number): HedgeCounts | undefined {
   if (clusterCounts === undefined || figures.length === 1) return clusterCounts;
   const unhedged = (figures[0] as Figures).reads.count;
   if (index > 0) return { ...clusterCounts, reads: Math.max(0, clusterCounts.reads - unhedged) };

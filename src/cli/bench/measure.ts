@@ -12,7 +12,7 @@ import { CommandFailure, EXIT } from "../exit.js";
 import { counted, grouped } from "../output/terminal.js";
 import { disturb } from "./own-cluster.js";
 import { type Settings, turnsOf } from "./settings.js";
-import { ownTarget, runningTarget, type Setup, type Target, tryRequests } from "./target.js";
+import { ownTarget, runningTarget, type Setup, type BenchTarget, tryRequests } from "./target.js";
 
 export interface Measurement {
   readonly settings: Settings;
@@ -21,7 +21,7 @@ export interface Measurement {
   readonly sides: readonly LoadReport[];
   readonly floor: LoadReport;
   /** False: it was stopped before its end. */
-  readonly isWhole: boolean;
+  readonly isComplete: boolean;
   /** What all nodes have counted meanwhile, for all programs; undefined if one did not tell. */
   readonly clusterCounts: HedgeCounts | undefined;
   /** The reads a second that a cluster of the command's own served at most, while it warmed up. */
@@ -46,7 +46,7 @@ const TIMEOUT_MS = 10_000;
 const SCRAPE_AHEAD_MS = 400;
 
 export async function measure(settings: Settings, options: ClusterOptions, watcher: Watcher): Promise<Measurement> {
-  let target: Target | undefined;
+  let target: BenchTarget | undefined;
   const load = new LoadProcess();
   const stop = () => load.stop();
   watcher.signal.addEventListener("abort", stop);
@@ -69,7 +69,7 @@ class Run {
 
   constructor(
     private readonly settings: Settings,
-    private readonly target: Target,
+    private readonly target: BenchTarget,
     private readonly load: LoadProcess,
     private readonly watcher: Watcher,
   ) {
@@ -93,7 +93,7 @@ class Run {
     await this.fill();
     const mostPerSecond = target.own === undefined ? undefined : await this.warmNewNodes();
     const { reports, countsBefore } = await this.runSchedule();
-    const isWhole = !watcher.signal.aborted;
+    const isComplete = !watcher.signal.aborted;
     const sides = reports.slice(0, -1);
     if (sides.every(({ seconds }) => seconds === 0)) watcher.signal.throwIfAborted();
     const [before, after] = await Promise.all([countsBefore, this.counts()]);
@@ -103,7 +103,7 @@ class Run {
       setup: target.setup,
       sides,
       floor: reports.at(-1) as LoadReport,
-      isWhole,
+      isComplete,
       clusterCounts,
       mostPerSecond,
     };
@@ -167,7 +167,7 @@ class Run {
           });
         }
         if (elapsedMs >= countedFromMs - SCRAPE_AHEAD_MS) countsBefore ??= this.counts();
-        return [elapsedMs / plan.lastingMs, this.nameOf(turns[Math.floor(elapsedMs / TURN_MS)])];
+        return [elapsedMs / plan.lastingMs, this.phaseOf(turns[Math.floor(elapsedMs / TURN_MS)])];
       });
       ending.abort();
       const trouble = await disturbing;
@@ -178,7 +178,7 @@ class Run {
     }
   }
 
-  private nameOf(turn: Turn | undefined): string {
+  private phaseOf(turn: Turn | undefined): string {
     if (turn === undefined) return "waiting for the last answers";
     return turn.round === undefined ? "warming up" : "measuring";
   }

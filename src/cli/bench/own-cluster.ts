@@ -31,7 +31,7 @@ export const FAULT_TEXTS: Readonly<Record<Fault, string>> = {
 };
 
 /** The user's cluster file. Its secrets and its data folder may be on other machines only: they are not needed. */
-export function settingsIn(path: string | undefined): ClusterConfig {
+export function loadBenchConfig(path: string | undefined): ClusterConfig {
   const loaded = path === undefined ? undefined : loadClusterFile(path);
   if (loaded !== undefined && !Array.isArray(loaded)) return loaded;
   if (path === undefined || loaded?.some(({ key }) => !/^(security|data)\b/.test(key))) return loadConfig(path);

@@ -9,7 +9,7 @@ import { Tail } from "../../web/parts/tail.js";
 import { countLines, FLOOR_TEXT, machineText, panelOf, settingLines, tableRows } from "./describe.js";
 import { markupOf } from "./markup.js";
 import { curveChart, escaped } from "./svg.js";
-import type { Judged } from "./verdict.js";
+import type { BenchResult } from "./verdict.js";
 
 /** The page has no script that could measure its width. So it has the chart in two sizes, and its styles choose. */
 const CHART_SIZES = { "wide-only": { widthPx: 1036, heightPx: 400 }, "narrow-only": { widthPx: 420, heightPx: 300 } };
@@ -20,12 +20,12 @@ const METHOD =
 const SPREAD =
   "The spread has 99.8 % of the ratios that come from drawing the rounds again; a difference counts if 1 is outside of it.";
 
-export function resultSvg(result: Judged): string {
+export function resultSvg(result: BenchResult): string {
   return curveChart({ title: "How long reads took", panels: [panelOf(result)], footer: machineText() });
 }
 
 /** `command`: the command line that measures it again. */
-export function resultHtml(result: Judged, command: string): string {
+export function resultHtml(result: BenchResult, command: string): string {
   return `<!doctype html>
 <html lang="en">
 <head>
@@ -49,7 +49,7 @@ function styles(): string {
   );
 }
 
-function bodyOf(result: Judged, command: string): VNode {
+function bodyOf(result: BenchResult, command: string): VNode {
   const { verdict, warnings, ratios } = result;
   const { title, curves } = panelOf(result);
   const charts = Object.entries(CHART_SIZES).map(

@@ -15,7 +15,7 @@ import {
   configPath,
   loadConfig,
   openCluster,
-  PATIENCE_MS,
+  ANSWER_TIMEOUT_MS,
   problemFailure,
   sourceOf,
   urlOf,
@@ -23,7 +23,7 @@ import {
 import { trustedCa } from "../connection/tls.js";
 import { presentedToken, tokenHeaders } from "../connection/token.js";
 import { usage } from "../exit.js";
-import { optionsLike, settingsIn, startOwn } from "./own-cluster.js";
+import { optionsLike, loadBenchConfig, startOwn } from "./own-cluster.js";
 import type { Settings } from "./settings.js";
 
 /** What a result says about the cluster. */
@@ -38,7 +38,7 @@ export interface Setup {
   readonly source?: { readonly name: string; readonly nodes: number };
 }
 
-export interface Target {
+export interface BenchTarget {
   readonly setup: Setup;
   readonly access: Pick<LoadPlan, "token" | "ca">;
   readonly cluster: Cluster;
@@ -54,7 +54,7 @@ interface BucketFacts {
   readonly hedge?: string | undefined;
 }
 
-export async function runningTarget({ bucket }: Settings, options: ClusterOptions): Promise<Target> {
+export async function runningTarget({ bucket }: Settings, options: ClusterOptions): Promise<BenchTarget> {
   const cluster = await openCluster(options);
   const status = await askJson<ClusterStatus>(cluster, "/v1/cluster");
   const isAlone = options.node !== undefined;
@@ -71,16 +71,16 @@ export async function runningTarget({ bucket }: Settings, options: ClusterOption
 }
 
 /** The caller stops `own`. */
-export async function ownTarget({ bucket }: Settings, options: ClusterOptions): Promise<Target> {
+export async function ownTarget({ bucket }: Settings, options: ClusterOptions): Promise<BenchTarget> {
   const path = configPath(options.config);
-  const config = settingsIn(path);
+  const config = loadBenchConfig(path);
   checkType(bucket, config.buckets.get(bucket)?.type);
   const like = optionsLike(config, bucket);
   const own = await startOwn(like);
   const { consistency, hedge } = factsIn(config, bucket);
   const source = { name: sourceOf(path), nodes: config.nodes.length };
   const setup: Setup = { urls: own.urls, via: "client", replication: like.replication, consistency, hedge, source };
-  return { setup, access: {}, cluster: new Cluster(own.urls, PATIENCE_MS), own };
+  return { setup, access: {}, cluster: new Cluster(own.urls, ANSWER_TIMEOUT_MS), own };
 }
 
 function factsIn(config: ClusterConfig, bucket: string): BucketFacts {
@@ -97,7 +97,7 @@ function checkType(bucket: string, type: string | undefined): void {
 }
 
 /** Sends a read, and then a write: a mistake in the options is one clear error, not ten thousand, and writes nothing. */
-export async function tryRequests({ cluster }: Target, settings: Settings): Promise<void> {
+export async function tryRequests({ cluster }: BenchTarget, settings: Settings): Promise<void> {
   const { bucket, readLevel, writeLevel, policies } = settings;
   const path = keyPath(bucket, keyName(0));
   const read = await cluster.ask({ method: "GET", path, query: { r: readLevel, hedge: policies.at(-1) } });

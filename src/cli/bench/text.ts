@@ -5,7 +5,7 @@ import { visible } from "../output/one-line.js";
 import { paint, table } from "../output/terminal.js";
 import { countLines, distributions, FLOOR_TEXT, settingLines, tableRows } from "./describe.js";
 import { decadesOf, place, powersOf, tickText } from "./svg.js";
-import type { Judged } from "./verdict.js";
+import type { BenchResult } from "./verdict.js";
 
 /** The rows of the curves: each has about half of the reads above it that the one before has. */
 const PERCENTS = [50, 80, 90, 95, 98, 99, 99.5, 99.8, 99.9, 99.95, 99.98, 99.99];
@@ -13,7 +13,7 @@ const PLOT_CELLS = 60;
 const LABEL_CELLS = 8;
 const MARKS = { floor: ["·", "dim"], reference: ["○", "yellow"], subject: ["●", "cyan"] } as const;
 
-export function resultText(result: Judged): string {
+export function resultText(result: BenchResult): string {
   const rows = tableRows(result);
   const right = [...(rows[0] ?? []).keys()].slice(1);
   const blocks = [
@@ -33,7 +33,7 @@ export function resultText(result: Judged): string {
 }
 
 /** The percentiles of each side as marks over a logarithmic axis. */
-function plotLines(result: Judged): string[] {
+function plotLines(result: BenchResult): string[] {
   const curves = distributions(result);
   const rows = PERCENTS.map((percent) => ({
     percent,

@@ -50,7 +50,7 @@ export interface Verdict {
   readonly sentence: string;
 }
 
-export interface Judged extends Measurement {
+export interface BenchResult extends Measurement {
   readonly figures: readonly Figures[];
   readonly floorFigures: Figures;
   /** By percentile; empty without a comparison. */
@@ -60,8 +60,8 @@ export interface Judged extends Measurement {
   readonly hasFailed: boolean;
 }
 
-export function judged(measurement: Measurement): Judged {
-  const { sides, isWhole } = measurement;
+export function judged(measurement: Measurement): BenchResult {
+  const { sides, isComplete } = measurement;
   const figures = sides.map(figuresOf);
   const floorFigures = figuresOf(measurement.floor);
   const [first, second] = sides;
@@ -71,7 +71,7 @@ export function judged(measurement: Measurement): Judged {
   const warnings = [...flaws, ...remarksOn(measurement, figures)];
   const verdict =
     second === undefined ? aboutOne(figures[0] as Figures, floorFigures, flaws) : aboutTwo(figures, ratios, flaws);
-  const hasFailed = !isWhole || figures.some(hasTooManyErrors);
+  const hasFailed = !isComplete || figures.some(hasTooManyErrors);
   return { ...measurement, figures, floorFigures, ratios, warnings, verdict, hasFailed };
 }
 
@@ -95,8 +95,8 @@ function hasTooManyErrors({ requests, report }: Figures): boolean {
 }
 
 /** Reasons not to believe the figures. */
-function flawsOf({ settings, sides, isWhole }: Measurement, figures: readonly Figures[], floor: Figures): string[] {
-  const flaws = isWhole ? [] : ["the run was stopped before its end"];
+function flawsOf({ settings, sides, isComplete }: Measurement, figures: readonly Figures[], floor: Figures): string[] {
+  const flaws = isComplete ? [] : ["the run was stopped before its end"];
   const requests = sumOf(figures.map((side) => side.requests));
   const answered = sumOf(sides.map((side) => side.answered));
   if (figures.some(hasTooManyErrors)) {
@@ -146,7 +146,7 @@ function aboutOne({ reads }: Figures, floor: Figures, flaws: readonly string[]):
   return { kind: "measured", sentence };
 }
 
-function aboutTwo(figures: readonly Figures[], ratios: Judged["ratios"], flaws: readonly string[]): Verdict {
+function aboutTwo(figures: readonly Figures[], ratios: BenchResult["ratios"], flaws: readonly string[]): Verdict {
   const [never, hedged] = figures as [Figures, Figures];
   if (flaws[0] !== undefined) return unknown(flaws[0]);
   if (hedged.extraPercent === 0) {

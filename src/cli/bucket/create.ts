@@ -3,7 +3,7 @@
  */
 import type { CreatedBucket } from "../../server/http/reports/layout-reports.js";
 import { checkBucket } from "../arguments.js";
-import { openLog } from "../cluster-log/requests.js";
+import { openClusterLog } from "../cluster-log/requests.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { EXIT, type ExitCode } from "../exit.js";
 import { printJson, say } from "../output/terminal.js";
@@ -15,7 +15,7 @@ type BucketOptions = ClusterOptions &
 
 export async function createBucket(name: string, options: BucketOptions): Promise<ExitCode> {
   checkBucket(name);
-  const ask = await openLog(options);
+  const ask = await openClusterLog(options);
   const settings = Object.fromEntries(SETTINGS.map((setting) => [setting, options[setting]]));
   const clientStamps = options.clientStamps ? "true" : undefined;
   const report = await ask<CreatedBucket>("POST", "/v1/buckets", { name, ...settings, clientStamps });

@@ -11,7 +11,7 @@ export function addLogCommands(program: Command, onExit: OnExit): void {
   ]).helpCommand(false);
   const show = declare(log, "show", "show the newest entries; the same as murmur log", ["murmur log show"], true);
   withClusterOptions(show.option("--limit <count>", "show at most this many (default: 50)")).action(async (options) =>
-    onExit(await (await import("./log.js")).showLog(options)),
+    onExit(await (await import("./log.js")).showClusterLog(options)),
   );
   withClusterOptions(
     declare(log, "recover", "begin a new log when most of its voters are lost for good; refuses while they answer", [

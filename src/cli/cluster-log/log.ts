@@ -6,10 +6,10 @@ import type { ClusterOptions } from "../connection/cluster.js";
 import { EXIT, type ExitCode } from "../exit.js";
 import { visible } from "../output/one-line.js";
 import { print, printJson, say, table } from "../output/terminal.js";
-import { openLog } from "./requests.js";
+import { openClusterLog } from "./requests.js";
 
-export async function showLog(options: ClusterOptions & { readonly limit?: string }): Promise<ExitCode> {
-  const ask = await openLog(options);
+export async function showClusterLog(options: ClusterOptions & { readonly limit?: string }): Promise<ExitCode> {
+  const ask = await openClusterLog(options);
   const report = await ask<ClusterLogReport>("GET", "/v1/log", { limit: options.limit ?? "50" });
   if (options.json) printJson(report);
   else {
@@ -23,7 +23,7 @@ export async function showLog(options: ClusterOptions & { readonly limit?: strin
 }
 
 export async function recover(options: ClusterOptions): Promise<ExitCode> {
-  const ask = await openLog(options);
+  const ask = await openClusterLog(options);
   const report = await ask<ClusterLogReport>("POST", "/v1/log/recover");
   if (options.json) printJson(report);
   else

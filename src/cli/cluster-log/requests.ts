@@ -11,16 +11,16 @@ import {
 import { CommandFailure, EXIT } from "../exit.js";
 
 /** A node waits for an election before it gives up. */
-const PATIENCE_MS = 20_000;
+const ANSWER_TIMEOUT_MS = 20_000;
 
-export type AskLog = <Report>(
+export type AskClusterLog = <Report>(
   method: ClusterRequest["method"],
   path: string,
   query?: ClusterRequest["query"],
 ) => Promise<Report>;
 
-export async function openLog(options: ClusterOptions): Promise<AskLog> {
-  const cluster = await openCluster(options, PATIENCE_MS);
+export async function openClusterLog(options: ClusterOptions): Promise<AskClusterLog> {
+  const cluster = await openCluster(options, ANSWER_TIMEOUT_MS);
   return async <Report>(method: ClusterRequest["method"], path: string, query: ClusterRequest["query"] = {}) => {
     const answer = await cluster.ask({ method, path, query });
     if (answer.status === 200) return jsonOf(answer) as Report;

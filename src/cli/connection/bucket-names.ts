@@ -6,15 +6,15 @@ import type { ClusterStatus } from "../../server/http/reports/reports.js";
 import { nearestName } from "../../util/text.js";
 import { CommandFailure } from "../exit.js";
 import { say } from "../output/terminal.js";
-import { askJson, Cluster, type ClusterOptions, openCluster, PATIENCE_MS, urlOf } from "./cluster.js";
+import { askJson, Cluster, type ClusterOptions, openCluster, ANSWER_TIMEOUT_MS, urlOf } from "./cluster.js";
 
 /** The settings of a bucket; one that the cluster file does not name has the default ones. */
-export function settingsIn({ buckets, defaults }: ClusterStatus, bucket: string): ClusterStatus["defaults"] {
+export function bucketSettingsIn({ buckets, defaults }: ClusterStatus, bucket: string): ClusterStatus["defaults"] {
   return buckets.find((each) => each.bucket === bucket) ?? defaults;
 }
 
-export async function settingsOf(cluster: Cluster, bucket: string): Promise<ClusterStatus["defaults"]> {
-  return settingsIn(await askJson<ClusterStatus>(cluster, "/v1/cluster"), bucket);
+export async function fetchBucketSettings(cluster: Cluster, bucket: string): Promise<ClusterStatus["defaults"]> {
+  return bucketSettingsIn(await askJson<ClusterStatus>(cluster, "/v1/cluster"), bucket);
 }
 
 /** Says that a bucket holds nothing, unless a node stores rows of it, the cluster file names it, or that is unknown. */
@@ -30,7 +30,7 @@ async function knownBuckets(options: ClusterOptions): Promise<ReadonlySet<string
   try {
     const { nodes, buckets } = await askJson<ClusterStatus>(await openCluster(options), "/v1/cluster");
     const known = new Set(buckets.map(({ bucket }) => bucket));
-    const each = nodes.map((node) => askJson<ClusterStatus>(new Cluster([urlOf(node)], PATIENCE_MS), "/v1/cluster"));
+    const each = nodes.map((node) => askJson<ClusterStatus>(new Cluster([urlOf(node)], ANSWER_TIMEOUT_MS), "/v1/cluster"));
     for (const { storedBuckets } of await Promise.all(each)) {
       if (storedBuckets === undefined) return undefined;
       for (const bucket of storedBuckets) known.add(bucket);

@@ -20,7 +20,7 @@ import { TIMER_MS_MAX } from "../../util/text.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
 import { invocation, perInvocation } from "../invocation.js";
 import { commandLine, say, shown } from "../output/terminal.js";
-import { ExpectedCluster, OtherCluster, UNMET } from "./expected-cluster.js";
+import { ExpectedCluster, OtherCluster, EXPECTATION_FAILED } from "./expected-cluster.js";
 import { defaultFile, projectAt } from "./project.js";
 import {
   hasCaFile,
@@ -61,7 +61,7 @@ export interface ClusterResponse {
 
 /** A node waits for its replicas until the deadline of a request. After this much more it counts as silent. */
 const BEYOND_DEADLINE_MS = 1000;
-export const PATIENCE_MS = 5000;
+export const ANSWER_TIMEOUT_MS = 5000;
 
 /**
  * Sends requests to the first node that answers. The next node is tried when the
@@ -83,7 +83,7 @@ export class Cluster {
   }
 
   /** The answer of the first node that takes requests, with any status. If all refuse, the refusal of the first. */
-  async ask(question: ClusterRequest): Promise<ClusterResponse> {
+  async ask(request: ClusterRequest): Promise<ClusterResponse> {
     const axios = loadAxios();
     const failures: string[] = [];
     let refusal: ClusterResponse | undefined;
@@ -92,7 +92,7 @@ export class Cluster {
     for (const url of this.urls) {
       const started = performance.now();
       try {
-        const response = await this.send(axios, url, question);
+        const response = await this.send(axios, url, request);
         const answer = answerOf(url, response, performance.now() - started);
         if (!refusesAllRequests(answer)) return answer;
         refusal ??= answer;
@@ -105,7 +105,7 @@ export class Cluster {
         const reason = reasonOf(error);
         failures.push(`${url} (${reason})`);
         isUp ||= hasTlsTrouble(error);
-        if (question.method === "GET" || question.isRepeatable || wasNeverSent(error)) continue;
+        if (request.method === "GET" || request.isRepeatable || wasNeverSent(error)) continue;
         const sentence = `${url} took the request and did not answer (${reason}): it may have been applied`;
         throw new CommandFailure(EXIT.unreachable, sentence, { code: "unreachable", mayHaveApplied: true });
       }
@@ -115,22 +115,22 @@ export class Cluster {
     throw new Unanswered(failures, isUp);
   }
 
-  private async send(axios: AxiosStatic, url: string, question: ClusterRequest): Promise<AxiosResponse<Buffer>> {
-    const response = await this.sendOnce(axios, url, question);
-    if (response.status !== UNMET || this.expected === undefined) return response;
+  private async send(axios: AxiosStatic, url: string, request: ClusterRequest): Promise<AxiosResponse<Buffer>> {
+    const response = await this.sendOnce(axios, url, request);
+    if (response.status !== EXPECTATION_FAILED || this.expected === undefined) return response;
     await this.expected.confirm(url);
-    return this.sendOnce(axios, url, question);
+    return this.sendOnce(axios, url, request);
   }
 
-  private async sendOnce(axios: AxiosStatic, url: string, question: ClusterRequest): Promise<AxiosResponse<Buffer>> {
+  private async sendOnce(axios: AxiosStatic, url: string, request: ClusterRequest): Promise<AxiosResponse<Buffer>> {
     const adminUrl = adminUrls().get(url);
     // The routes take time to load, and most nodes have no port of their own for administration.
     const rules = adminUrl === undefined ? undefined : await import("../../server/http/access-rules.js");
     return axios.request<Buffer>({
-      baseURL: rules?.permissionFor(question.method, question.path)?.role === "admin" ? (adminUrl as string) : url,
-      url: question.path,
-      method: question.method,
-      params: question.query,
+      baseURL: rules?.permissionFor(request.method, request.path)?.role === "admin" ? (adminUrl as string) : url,
+      url: request.path,
+      method: request.method,
+      params: request.query,
       // By default axios writes a space as a plus, and a node reads a plus as a plus.
       paramsSerializer: { encode: encodeURIComponent },
       headers: {
@@ -138,9 +138,9 @@ export class Cluster {
         "Accept-Encoding": "identity",
         ...tokenHeaders(url),
         ...this.expected?.headersFor(url),
-        ...question.headers,
+        ...request.headers,
       },
-      data: question.body,
+      data: request.body,
       responseType: "arraybuffer",
       timeout: Math.min(this.timeoutMs, TIMER_MS_MAX),
       httpAgent: this.agent,
@@ -166,7 +166,7 @@ export async function openCluster(options: ClusterOptions, timeoutMs?: number): 
   if (options.node !== undefined) {
     return new Cluster(
       [nodeUrl(options.node, options.config)],
-      timeoutMs === undefined ? PATIENCE_MS : beyond(timeoutMs),
+      timeoutMs === undefined ? ANSWER_TIMEOUT_MS : beyond(timeoutMs),
     );
   }
   const { config, expected } = await configOf(options);
@@ -196,12 +196,12 @@ export async function targetsOf(options: ClusterOptions, withOthers = false): Pr
   return [...kept, ...added.map((member) => ({ node: member.node, url: urlOf(member), expected }))];
 }
 
-const MEMBERS_PATIENCE_MS = 1000;
+const MEMBERS_ANSWER_TIMEOUT_MS = 1000;
 
 /** The members as the best informed node knows them; undefined: nobody says that they have ever changed. */
 async function changedMembers(listed: readonly Target[]): Promise<MembersReport["nodes"] | undefined> {
   const asked = listed.map(({ url, expected }) =>
-    askJson<MembersReport>(new Cluster([url], MEMBERS_PATIENCE_MS, expected), "/v1/members"),
+    askJson<MembersReport>(new Cluster([url], MEMBERS_ANSWER_TIMEOUT_MS, expected), "/v1/members"),
   );
   const reports = (await Promise.allSettled(asked)).flatMap((each) => (each.status === "fulfilled" ? each.value : []));
   return reports.filter((report) => report?.step > 1).sort((a, b) => b.step - a.step)[0]?.nodes;
@@ -259,8 +259,8 @@ export function jsonOf(answer: ClusterResponse): unknown {
 }
 
 /** The JSON of an answer with status 200. Any other status ends the command with the node's reason. */
-export async function askJson<Status>(cluster: Cluster, question: string | ClusterRequest): Promise<Status> {
-  const answer = await cluster.ask(typeof question === "string" ? { method: "GET", path: question } : question);
+export async function askJson<Status>(cluster: Cluster, request: string | ClusterRequest): Promise<Status> {
+  const answer = await cluster.ask(typeof request === "string" ? { method: "GET", path: request } : request);
   if (answer.status !== 200) throw problemFailure(answer);
   return jsonOf(answer) as Status;
 }
@@ -348,7 +348,7 @@ function optionOf(_place: string, name: string): string {
 export function exitCodeOf(code: string): ExitCode {
   if (LEVEL_NOT_MET.has(code)) return EXIT.levelNotMet;
   if (code === "too-many-siblings") return EXIT.siblings;
-  if (code === "precondition-failed" || code === "fenced") return EXIT.unmet;
+  if (code === "precondition-failed" || code === "fenced") return EXIT.conditionFailed;
   return code === "bad-request" ? EXIT.usage : EXIT.failure;
 }
 
@@ -407,7 +407,7 @@ export function expectedOf({ cluster }: ClusterConfig, path: string | undefined)
 
 /** The name of the node's cluster, which nodes of every release tell at `/`. */
 async function clusterAt(url: string): Promise<string> {
-  const index = await askJson<{ cluster?: unknown } | null>(new Cluster([url], PATIENCE_MS), "/");
+  const index = await askJson<{ cluster?: unknown } | null>(new Cluster([url], ANSWER_TIMEOUT_MS), "/");
   if (typeof index?.cluster === "string") return index.cluster;
   throw new CommandFailure(EXIT.failure, `${url} does not say which cluster it belongs to`);
 }

@@ -13,7 +13,7 @@ import {
   type ClusterOptions,
   type ClusterRequest,
   openCluster,
-  PATIENCE_MS,
+  ANSWER_TIMEOUT_MS,
   type Target,
   targetsOf,
   Unanswered,
@@ -31,9 +31,9 @@ export interface NodeAnswer<Status> {
 /** Sends one request to all nodes at the same time, and fails only when none answers. */
 export function askEach<Status>(
   options: ClusterOptions,
-  question: string | ClusterRequest,
+  request: string | ClusterRequest,
 ): Promise<readonly NodeAnswer<Status>[]> {
-  return eachNode(options, 0, (node) => askJson<Status>(node, question));
+  return eachNode(options, 0, (node) => askJson<Status>(node, request));
 }
 
 /**
@@ -54,7 +54,7 @@ export async function askTargets<Status>(
   waitMs: number,
   ask: (node: Cluster) => Promise<Status>,
 ): Promise<readonly NodeAnswer<Status>[]> {
-  const timeoutMs = waitMs + PATIENCE_MS;
+  const timeoutMs = waitMs + ANSWER_TIMEOUT_MS;
   const pending = targets.map(async (target): Promise<NodeAnswer<Status>> => {
     try {
       return { target, status: await ask(new Cluster([target.url], timeoutMs, target.expected)) };
@@ -89,13 +89,13 @@ function withoutAdvice<Status>(answer: NodeAnswer<Status>): NodeAnswer<Status> {
 
 /** The node with this id: of the cluster file, or of the cluster to which the node of `--node` belongs. */
 export async function targetNamed(id: string, options: ClusterOptions): Promise<Target> {
-  const targets = options.node === undefined ? await targetsOf(options, true) : await membersOf(options);
+  const targets = options.node === undefined ? await targetsOf(options, true) : await memberTargets(options);
   const ids = targets.map(({ node }) => node);
   expectKnown([id], ids);
   return targets[ids.indexOf(id)] as Target;
 }
 
-async function membersOf(options: ClusterOptions): Promise<readonly Target[]> {
+async function memberTargets(options: ClusterOptions): Promise<readonly Target[]> {
   const { nodes } = await askJson<ClusterStatus>(await openCluster(options), "/v1/cluster");
   return nodes.map((node) => ({ node: node.node, url: urlOf(node) }));
 }

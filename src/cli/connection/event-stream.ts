@@ -4,7 +4,7 @@
  */
 import { type ClientRequest, type IncomingMessage, request } from "node:http";
 import type { Target } from "./cluster.js";
-import { OtherCluster, UNMET } from "./expected-cluster.js";
+import { OtherCluster, EXPECTATION_FAILED } from "./expected-cluster.js";
 import { nodeAgent, reasonOf } from "./tls.js";
 import { tokenHeaders } from "./token.js";
 
@@ -108,7 +108,7 @@ export class EventFollower {
     sent.on("error", (error: NodeJS.ErrnoException) => lose({ reason: reasonOf(error), isAnswer: false }));
     sent.on("response", (response) => {
       if (isStream(response)) this.read(response, lose);
-      else if (response.statusCode === UNMET && expected !== undefined) {
+      else if (response.statusCode === EXPECTATION_FAILED && expected !== undefined) {
         const onOther = (error: Error) => lose({ reason: otherClusterReason(error), isAnswer: true });
         expected.confirm(url).then(startAgain, onOther);
       } else readRefusal(response, (reason) => lose({ reason, isAnswer: true }));

@@ -10,7 +10,7 @@ import { CommandFailure, EXIT } from "../exit.js";
 import { shown } from "../output/terminal.js";
 
 /** 417 Expectation Failed: the node belongs to another cluster, or does not know the header. */
-export const UNMET = 417;
+export const EXPECTATION_FAILED = 417;
 
 /** A node of another cluster answers at this URL; nothing was changed there. */
 export class OtherCluster extends CommandFailure {

@@ -38,7 +38,7 @@ export function projectAt(folder: string): Project {
   const root = packages.find(isWorkspace) ?? packages[0] ?? (repository < 0 ? start : (within.at(-1) as string));
   const searched = repository < 0 ? within.slice(0, within.indexOf(root) + 1) : within;
   const file = searched.map((each) => join(each, CLUSTER_FILE)).find(isThere);
-  return { root, name: nameOf(root), file };
+  return { root, name: clusterNameOf(root), file };
 }
 
 /** `start` and the folders above it. The home folder ends the search: a package.json often lies there by accident. */
@@ -59,7 +59,7 @@ function isThere(path: string): boolean {
 }
 
 /** `@acme/shop` is `acme-shop`. */
-function nameOf(root: string): string {
+function clusterNameOf(root: string): string {
   const { name } = manifestOf(root);
   return [name, basename(root)].map(legalName).find((each) => each !== "") ?? NAMELESS;
 }
@@ -81,7 +81,7 @@ function manifestOf(folder: string): { readonly name?: unknown; readonly workspa
 const PACKAGE = fileURLToPath(new URL("../../../../", import.meta.url));
 
 /** Keeps the data folder out of git and of npm packages: both read a `.gitignore` in each folder. */
-export function keepPrivate(folder: string): void {
+export function ignoreDataInGit(folder: string): void {
   try {
     writeFileSync(join(folder, ".gitignore"), "*\n", { flag: "wx" });
   } catch {
@@ -94,7 +94,7 @@ export function keepPrivate(folder: string): void {
  * cluster.yaml: the cluster would start empty, and the next install would delete them. `path` and `data` are the
  * cluster file and the data folder of the cluster that starts.
  */
-export function expectNoneLeft(path: string | undefined, data: string): void {
+export function expectNoDataInPackage(path: string | undefined, data: string): void {
   const folder = realpathSync(path === undefined ? PACKAGE : dirname(path));
   const [home, oldData] = [homeOf(folder), join(folder, "data")];
   if (home === folder || data === oldData || !existsSync(oldData)) return;

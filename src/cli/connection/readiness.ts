@@ -4,7 +4,7 @@
 import { type Cluster, jsonOf } from "./cluster.js";
 
 /** Nodes of versions without `waitsFor` are ready as soon as they answer. */
-interface Readiness {
+interface ReadinessBody {
   readonly ready?: boolean;
   readonly draining?: boolean;
   readonly rebuilding?: number;
@@ -15,22 +15,22 @@ interface Readiness {
   readonly code?: string;
 }
 
-export interface Readied {
+export interface NodeReadiness {
   readonly isReady: boolean;
   /** Why the node is not ready, if it says so. */
   readonly reason: string | undefined;
   /** Undefined while its disk has room. */
-  readonly disk: Readiness["disk"];
+  readonly disk: ReadinessBody["disk"];
 }
 
-export async function askReadiness(node: Cluster): Promise<Readied> {
-  const readiness = jsonOf(await node.ask({ method: "GET", path: "/health/ready" })) as Readiness;
+export async function askReadiness(node: Cluster): Promise<NodeReadiness> {
+  const readiness = jsonOf(await node.ask({ method: "GET", path: "/health/ready" })) as ReadinessBody;
   const { ready = false, rebuilding = 0, refusing, disk } = readiness;
   if (ready && rebuilding === 0 && refusing === undefined) return { isReady: true, reason: undefined, disk };
   return { isReady: false, reason: reasonOf(readiness), disk };
 }
 
-function reasonOf({ draining, code, waitsFor, refusing, rebuilding = 0 }: Readiness): string | undefined {
+function reasonOf({ draining, code, waitsFor, refusing, rebuilding = 0 }: ReadinessBody): string | undefined {
   if (draining || code === "draining") return "it is stopping";
   return waitsFor ?? refusing ?? (rebuilding > 0 ? `it is rebuilding ${rebuilding} partitions` : undefined);
 }

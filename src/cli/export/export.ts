@@ -11,7 +11,7 @@ import { utf8 } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
 import { partitionPath } from "../../util/network.js";
 import { checkBucket } from "../arguments.js";
-import { sayIfUnknown, settingsIn } from "../connection/bucket-names.js";
+import { sayIfUnknown, bucketSettingsIn } from "../connection/bucket-names.js";
 import {
   askJson,
   type Cluster,
@@ -24,7 +24,7 @@ import {
 } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, onStopSignals, usage } from "../exit.js";
 import { counted, grouped, ProgressLine, say, shown, span } from "../output/terminal.js";
-import { COLUMNS, COLUMNS_WITH_KEY64, type Column, csvLine, jsonLine, type Write } from "./exported.js";
+import { COLUMNS, COLUMNS_WITH_KEY64, type Column, csvLine, ndjsonLine, type Write } from "./exported.js";
 import { type ExportProgress, type Output, OutputFile, Stdout } from "./output.js";
 
 interface ExportOptions extends ClusterOptions {
@@ -50,15 +50,15 @@ export async function exportBucket(bucket: string, options: ExportOptions): Prom
   const format = options.format ?? (/\.csv(\.gz)?$/i.test(path ?? "") ? "csv" : "ndjson");
   const cluster = await openCluster(options);
   const status = await askJson<ClusterStatus>(cluster, "/v1/cluster");
-  const settings = settingsIn(status, bucket);
+  const settings = bucketSettingsIn(status, bucket);
   const output =
     path === undefined
       ? new Stdout({ after, records: 0 })
       : new OutputFile(path, { cluster: status.cluster, bucket, format }, resume);
   const columns = settings.type === "redis" || bucket === REDIS_BUCKET ? COLUMNS_WITH_KEY64 : COLUMNS;
-  const reader = new Reader(cluster, bucket, settings, options.consistency);
+  const reader = new BucketReader(cluster, bucket, settings, options.consistency);
   const run = new ExportRun(reader, output, bucket, format === "csv" ? columns : undefined);
-  const line = new ProgressLine(() => run.progressed(line.elapsedMs));
+  const line = new ProgressLine(() => run.progressState(line.elapsedMs));
   const offSignals = onStopSignals(
     () => run.stop(),
     () => process.exit(EXIT.failure),
@@ -67,8 +67,8 @@ export async function exportBucket(bucket: string, options: ExportOptions): Prom
     await run.finish();
   } catch (error) {
     line.end();
-    const wayOn = output.wayOn();
-    if (error instanceof CommandFailure && wayOn !== undefined) say(wayOn);
+    const resumeHint = output.resumeHint();
+    if (error instanceof CommandFailure && resumeHint !== undefined) say(resumeHint);
     throw error;
   } finally {
     line.end();
@@ -87,7 +87,7 @@ class ExportRun {
   private isStopping = false;
 
   constructor(
-    private readonly reader: Reader,
+    private readonly reader: BucketReader,
     private readonly output: Output,
     private readonly bucket: string,
     /** Those of CSV; undefined for lines of JSON. */
@@ -117,7 +117,7 @@ class ExportRun {
       page.catch(() => {});
       let text = "";
       for await (const write of this.reader.writes(keys, keys64)) {
-        text += `${columns === undefined ? jsonLine(bucket, write) : csvLine(bucket, write, columns)}\n`;
+        text += `${columns === undefined ? ndjsonLine(bucket, write) : csvLine(bucket, write, columns)}\n`;
         this.records++;
       }
       after = next ?? undefined;
@@ -130,7 +130,7 @@ class ExportRun {
     }
   }
 
-  progressed(elapsedMs: number): { readonly share: number; readonly text: string } {
+  progressState(elapsedMs: number): { readonly share: number; readonly text: string } {
     const perSecond = ((this.records - this.output.begin.records) / elapsedMs) * 1000;
     return { share: this.share, text: `${grouped(this.records)} records, ${grouped(perSecond)}/s` };
   }
@@ -162,7 +162,7 @@ interface Value {
   readonly op?: string;
 }
 
-interface Result extends Partial<Value> {
+interface ReadResult extends Partial<Value> {
   readonly status: number;
   readonly siblings?: readonly Value[];
   readonly code?: string;
@@ -170,7 +170,7 @@ interface Result extends Partial<Value> {
 }
 
 /** Reads a bucket page by page. A request that the cluster cannot serve at present is repeated for some seconds. */
-class Reader {
+class BucketReader {
   private itemsMax = PAGE_ITEMS;
   private readonly hasCells: boolean;
   private readonly isAdded: boolean;
@@ -198,7 +198,7 @@ class Reader {
       const some = keys.slice(first, first + ROWS_AT_ONCE);
       const pages = await Promise.all(some.map((key) => this.cells(key, undefined)));
       for (const [index, key] of some.entries()) {
-        let page = pages[index] as Awaited<ReturnType<Reader["cells"]>>;
+        let page = pages[index] as Awaited<ReturnType<BucketReader["cells"]>>;
         for (;;) {
           yield* this.read(page.cells.map(({ sort }) => ({ bucket, key, sort })));
           if (page.next === null) break;
@@ -210,8 +210,8 @@ class Reader {
 
   private cells(key: string, from: string | undefined) {
     const path = partitionPath(this.bucket, key);
-    const question = (limit: string) => ({ method: "GET", path, query: { limit, from, r: this.level } }) as const;
-    return this.ask<{ cells: readonly { sort: string }[]; next: string | null }>(question, "rangeItemsMax");
+    const request = (limit: string) => ({ method: "GET", path, query: { limit, from, r: this.level } }) as const;
+    return this.ask<{ cells: readonly { sort: string }[]; next: string | null }>(request, "rangeItemsMax");
   }
 
   private async *read(addresses: readonly Address[]): AsyncGenerator<Write> {
@@ -220,7 +220,7 @@ class Reader {
       const some = left.slice(0, this.itemsMax);
       const body = (reads: readonly Address[]) =>
         Buffer.from(JSON.stringify({ reads, r: this.level, merge: "never", details: true }));
-      const { results } = await this.ask<{ results: readonly Result[] }>(
+      const { results } = await this.ask<{ results: readonly ReadResult[] }>(
         (limit) => ({
           ...{ method: "POST", path: "/v1/batch", isRepeatable: true },
           headers: { "Content-Type": "application/json" },
@@ -236,37 +236,37 @@ class Reader {
         else yield* writesOf(address, result, this.isAdded);
       }
       if (again.length === results.length) {
-        const { code, detail } = results[0] as Result;
+        const { code, detail } = results[0] as ReadResult;
         throw new CommandFailure(EXIT.levelNotMet, `${code}: ${detail}`);
       }
       left = [...again, ...left.slice(results.length)];
     }
   }
 
-  /** `question` gets the number of items to request. It becomes lower when a node refuses so many. */
-  private async ask<Answer>(question: (limit: string) => ClusterRequest, limitName: string): Promise<Answer> {
+  /** `request` gets the number of items to request. It becomes lower when a node refuses so many. */
+  private async ask<Body>(request: (limit: string) => ClusterRequest, limitName: string): Promise<Body> {
     for (let attempt = 1; ; attempt++) {
       try {
-        const answer = await this.cluster.ask(question(String(this.itemsMax)));
+        const answer = await this.cluster.ask(request(String(this.itemsMax)));
         const nodeLimit = answer.status === 200 ? undefined : limitFromRefusal(answer, limitName);
         if (nodeLimit !== undefined && nodeLimit < this.itemsMax) {
           this.itemsMax = nodeLimit;
           continue;
         }
         if (answer.status !== 200) throw problemFailure(answer);
-        return jsonOf(answer) as Answer;
+        return jsonOf(answer) as Body;
       } catch (error) {
-        const isPassing =
+        const isTransient =
           error instanceof CommandFailure &&
           (error.exitCode === EXIT.levelNotMet || error.exitCode === EXIT.unreachable);
-        if (!isPassing || attempt === ATTEMPTS_MAX) throw error;
+        if (!isTransient || attempt === ATTEMPTS_MAX) throw error;
         await sleep(BACKOFF_MS * 2 ** attempt * (0.5 + Math.random() / 2));
       }
     }
   }
 }
 
-function* writesOf({ key = "", key64, sort }: Address, result: Result, isAdded: boolean): Generator<Write> {
+function* writesOf({ key = "", key64, sort }: Address, result: ReadResult, isAdded: boolean): Generator<Write> {
   if (result.status === 404) return;
   if (result.status >= 400)
     throw new CommandFailure(EXIT.failure, `${shown(key64 ?? key)}: ${result.code}: ${result.detail}`);

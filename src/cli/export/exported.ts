@@ -38,7 +38,7 @@ export interface Change {
 }
 
 /** Why a record cannot be stored. */
-export class Invalid extends Error {}
+export class InvalidRecord extends Error {}
 
 export const COLUMNS = ["bucket", "key", "sort", "contentType", "expiresAt", "value", "value64", "op"] as const;
 /** The columns for a bucket of Redis' clients. */
@@ -48,10 +48,10 @@ type Fields = { readonly [Name in Column]?: string };
 
 /** In a line of JSON, `value` and `op` are JSON too. In a CSV column, they are plain text. */
 function fieldsOf(bucket: string, { key, key64, sort, content }: Write): Fields {
-  const owner = { bucket, ...(key64 === undefined ? { key } : { key64 }), ...(sort === undefined ? {} : { sort }) };
-  if ("op" in content) return { ...owner, op: content.op };
+  const address = { bucket, ...(key64 === undefined ? { key } : { key64 }), ...(sort === undefined ? {} : { sort }) };
+  if ("op" in content) return { ...address, op: content.op };
   const { value, contentType, expiresAt } = content;
-  const head = { ...owner, contentType, ...(expiresAt === undefined ? {} : { expiresAt }) };
+  const head = { ...address, contentType, ...(expiresAt === undefined ? {} : { expiresAt }) };
   const text = isUtf8(value) ? value.toString() : undefined;
   if (text !== undefined && essenceOf(contentType).startsWith("text/")) return { ...head, value: text };
   const json = text !== undefined && isJson(contentType) && parsed(text) !== undefined ? text : undefined;
@@ -73,7 +73,7 @@ function parsed(text: string): unknown {
 }
 
 /** The line without its line break. `value` and `op` are written as they are stored, so that numbers keep their digits. */
-export function jsonLine(bucket: string, write: Write): string {
+export function ndjsonLine(bucket: string, write: Write): string {
   const { value, op, ...head } = fieldsOf(bucket, write);
   const isText = "contentType" in write.content && !isJson(write.content.contentType);
   const start = JSON.stringify(write.key64 === undefined ? head : { ...head, ...databaseOf(write.key64) }).slice(0, -1);
@@ -96,26 +96,26 @@ function csvField(text: string): string {
   return /[",\r\n]|^\s|\s$/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
 }
 
-/** The writes of a line of an export, or of `murmur get --json`. Undefined for any other object. Throws Invalid. */
+/** The writes of a line of an export, or of `murmur get --json`. Undefined for any other object. Throws InvalidRecord. */
 export function writesOfLine(object: Record<string, unknown>, line: string): readonly Write[] | undefined {
   const { bucket, key, key64, sort, contentType, value, value64, op, expiresAt, found, context, status } = object;
   if (typeof bucket !== "string" || typeof (key ?? key64) !== "string") return undefined;
   const named = typeof key === "string" ? { key } : keyOfBase64(key64 as string);
-  const owner = { ...named, sort: typeof sort === "string" ? sort : undefined };
+  const address = { ...named, sort: typeof sort === "string" ? sort : undefined };
   if (typeof found === "boolean" && (typeof context === "string" || typeof status === "number")) {
-    return valuesOfRead(object).map((content) => ({ ...owner, content }));
+    return valuesOfRead(object).map((content) => ({ ...address, content }));
   }
-  if (typeof op === "object" && op !== null) return [{ ...owner, content: { op: jsonAt(line, ["op"]) } }];
+  if (typeof op === "object" && op !== null) return [{ ...address, content: { op: jsonAt(line, ["op"]) } }];
   if (typeof contentType !== "string" || (value === undefined && typeof value64 !== "string")) return undefined;
   const isText = typeof value === "string" && !isJson(contentType);
   const text = isText || value === undefined ? (value as string | undefined) : jsonAt(line, ["value"]);
   const inOneLine = isText || !/[\r\n]/.test(text ?? "") ? text : compact(text as string);
-  return [{ ...owner, content: putOf(contentType, expiresAt ?? undefined, inOneLine, value64) }];
+  return [{ ...address, content: putOf(contentType, expiresAt ?? undefined, inOneLine, value64) }];
 }
 
 function keyOfBase64(key64: string): Pick<Write, "key" | "key64"> {
   const bytes = Buffer.from(key64, "base64url");
-  if (bytes.toString("base64url") !== key64) throw new Invalid("key64 is not base64url without padding");
+  if (bytes.toString("base64url") !== key64) throw new InvalidRecord("key64 is not base64url without padding");
   const text = textOf(bytes);
   return text === undefined ? { key: "", key64 } : { key: text };
 }
@@ -124,10 +124,10 @@ function keyOfBase64(key64: string): Pick<Write, "key" | "key64"> {
 function valuesOfRead(read: Record<string, unknown>): readonly Put[] {
   const { found, siblings, status = 404, code } = read;
   if (!found && status !== 404)
-    throw new Invalid(`murmur get could not read this key (${code ?? status}); read it again`);
+    throw new InvalidRecord(`murmur get could not read this key (${code ?? status}); read it again`);
   const values = Array.isArray(siblings) && siblings.length > 0 ? siblings : found ? [read] : [];
   return values.map((each) => {
-    if (typeof each?.contentType !== "string") throw new Invalid("a value of murmur get has no contentType");
+    if (typeof each?.contentType !== "string") throw new InvalidRecord("a value of murmur get has no contentType");
     return { value: bytesOfBase64(each.value ?? ""), contentType: each.contentType };
   });
 }
@@ -135,7 +135,7 @@ function valuesOfRead(read: Record<string, unknown>): readonly Put[] {
 /** Where a line has the value twice, the exact bytes count, unless somebody has edited `value`. */
 function putOf(contentType: string, expiresAt: unknown, text: string | undefined, value64: unknown): Put {
   if (expiresAt !== undefined && (typeof expiresAt !== "string" || Number.isNaN(Date.parse(expiresAt)))) {
-    throw new Invalid(`expiresAt: expected a time such as 2027-01-01T00:00:00Z, found ${JSON.stringify(expiresAt)}`);
+    throw new InvalidRecord(`expiresAt: expected a time such as 2027-01-01T00:00:00Z, found ${JSON.stringify(expiresAt)}`);
   }
   const exact = typeof value64 === "string" ? bytesOfBase64(value64) : undefined;
   const isSame = (a: string, b: string) =>
@@ -147,12 +147,12 @@ function putOf(contentType: string, expiresAt: unknown, text: string | undefined
 /** `Buffer.from` alone skips all characters that are not base64. */
 function bytesOfBase64(text: unknown): Buffer {
   if (typeof text === "string" && /^[\w\s+/-]*={0,2}$/.test(text)) return Buffer.from(text, "base64");
-  throw new Invalid("the value is not base64");
+  throw new InvalidRecord("the value is not base64");
 }
 
 /** `Buffer.from` alone replaces half a character, such as the JSON `"\ud800"`, by another one. */
 export function bytesOfText(text: string): Buffer {
-  if (/\p{Surrogate}/u.test(text)) throw new Invalid("the value has half a character, which UTF-8 cannot keep");
+  if (/\p{Surrogate}/u.test(text)) throw new InvalidRecord("the value has half a character, which UTF-8 cannot keep");
   return Buffer.from(text);
 }
 
@@ -164,10 +164,10 @@ export function isExportHeader(columns: readonly string[]): boolean {
 export function writeOfRow(fields: readonly string[], columns: readonly (string | undefined)[] = COLUMNS): Write {
   const [, key = "", sort = "", contentType = "", expiresAt = "", value = "", value64 = "", op = ""] = fields;
   const named = key === "" ? keyOfBase64(fields[columns.indexOf("key64")] ?? "") : { key };
-  const owner = { ...named, sort: sort === "" ? undefined : sort };
+  const address = { ...named, sort: sort === "" ? undefined : sort };
   if (op !== "") {
-    if (!op.trimStart().startsWith("{") || parsed(op) === undefined) throw new Invalid("op: expected a JSON object");
-    return { ...owner, content: { op } };
+    if (!op.trimStart().startsWith("{") || parsed(op) === undefined) throw new InvalidRecord("op: expected a JSON object");
+    return { ...address, content: { op } };
   }
-  return { ...owner, content: putOf(contentType, expiresAt || undefined, value || undefined, value64 || undefined) };
+  return { ...address, content: putOf(contentType, expiresAt || undefined, value || undefined, value64 || undefined) };
 }

@@ -40,7 +40,7 @@ export interface Output {
   /** The data are complete. */
   finish(): void;
   /** Tells the user how to continue after a failure. */
-  wayOn(): string | undefined;
+  resumeHint(): string | undefined;
 }
 
 export class Stdout implements Output {
@@ -55,7 +55,7 @@ export class Stdout implements Output {
 
   finish(): void {}
 
-  wayOn(): string | undefined {
+  resumeHint(): string | undefined {
     return this.last === undefined ? undefined : `--after ${shellWord(this.last)} gives the rest`;
   }
 }
@@ -105,7 +105,7 @@ export class OutputFile implements Output {
     rmSync(this.state, { force: true });
   }
 
-  wayOn(): string {
+  resumeHint(): string {
     return "the same command with --resume goes on";
   }
 

@@ -81,7 +81,7 @@ class OpenBatch {
     if (joined === undefined) return false;
     this.writes.set(id, {
       write: joined === write.content ? write : { ...write, content: joined },
-      idempotencyKey: before?.idempotencyKey ?? (needsName(type, write) ? idempotencyKey : undefined),
+      idempotencyKey: before?.idempotencyKey ?? (needsIdempotencyKey(type, write) ? idempotencyKey : undefined),
       records: before === undefined || type === "register" ? [record] : [...before.records, record],
     });
     this.records++;
@@ -95,7 +95,7 @@ class OpenBatch {
 }
 
 /** Whether a write that is sent twice would count twice. */
-function needsName(type: string, { content }: Write): boolean {
+function needsIdempotencyKey(type: string, { content }: Write): boolean {
   if (type === "map") return "op" in content && content.op.includes('"counters"');
   return type === "siblings" || type === "counter";
 }

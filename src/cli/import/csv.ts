@@ -21,7 +21,7 @@ export interface Row {
   readonly trouble?: string | undefined;
 }
 
-interface Parsed {
+interface ParsedRow {
   readonly fields: readonly string[];
   /** Where the next row begins. */
   readonly end: number;
@@ -135,8 +135,8 @@ class CsvReader {
     return `expected ${this.width} fields, found ${fields.length}, after a quote that is left open`;
   }
 
-  private parse(text: Buffer, options: Options): { readonly rows: Parsed[]; readonly error?: CsvError } {
-    const rows: Parsed[] = [];
+  private parse(text: Buffer, options: Options): { readonly rows: ParsedRow[]; readonly error?: CsvError } {
+    const rows: ParsedRow[] = [];
     try {
       parse(text, {
         delimiter: this.delimiter,

@@ -15,7 +15,7 @@ import { JsonOp, KEY64 } from "../../client/batch.js";
 import { LEVEL_NAMES } from "../../core/config/limits.js";
 import type { ClusterStatus } from "../../server/http/reports/reports.js";
 import { checkBucket, countOf } from "../arguments.js";
-import { settingsIn } from "../connection/bucket-names.js";
+import { bucketSettingsIn } from "../connection/bucket-names.js";
 import { askJson, type Cluster, type ClusterOptions, openCluster } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, onStopSignals, usage } from "../exit.js";
 import type { Write } from "../export/exported.js";
@@ -24,7 +24,7 @@ import { counted, grouped, ProgressLine, print, printJson, say, shown, span } fr
 import { type Batch, batchesOf, idOf, type Rejected } from "./batches.js";
 import {
   type Checkpoint,
-  expectOwnPlace,
+  expectCheckpointOrNothing,
   type ImportIdentity,
   ImportProgress,
   loadCheckpoint,
@@ -59,7 +59,7 @@ const FAILED_AT_START_MAX = 100;
 
 /**
  * One run over the file. Batches are sent several at a time and answered in any order, but two writes of one key are
- * never sent at the same time: so the later one wins, as in the file. `onNamed` is called before the first write with
+ * never sent at the same time: so the later one wins, as in the file. `onFirstIdempotencyKey` is called before the first write with
  * an idempotency key.
  */
 class ImportRun {
@@ -72,14 +72,14 @@ class ImportRun {
   private onSettled: () => void = () => {};
   private failures = 0;
   /** A write was sent with an idempotency key, so a later run needs the name of this import. */
-  hasNamed = false;
+  hasSentIdempotencyKey = false;
 
   constructor(
     private readonly plan: ImportPlan,
     private readonly begin: Progress,
     private readonly sender: Sender,
     private readonly stopping: AbortController,
-    private readonly onNamed: () => void,
+    private readonly onFirstIdempotencyKey: () => void,
     private readonly onRejected: (rejected: Rejected) => void,
   ) {
     this.settled = new ImportProgress(begin, (rejected) => this.reject(rejected));
@@ -101,7 +101,7 @@ class ImportRun {
       for await (const batch of batchesOf(this.unsent(records), this.plan)) {
         await this.waitForTurn(batch);
         if (this.isStopping) break;
-        this.store(batch);
+        this.send(batch);
       }
       await Promise.all(this.underWay);
     } catch (error) {
@@ -138,12 +138,12 @@ class ImportRun {
     }
   }
 
-  private store(batch: Batch): void {
+  private send(batch: Batch): void {
     const settle = this.settled.begin(batch);
     const writes = [...batch.writes.values()];
-    if (writes.some(({ idempotencyKey }) => idempotencyKey !== undefined) && !this.hasNamed) {
-      this.hasNamed = true;
-      this.onNamed();
+    if (writes.some(({ idempotencyKey }) => idempotencyKey !== undefined) && !this.hasSentIdempotencyKey) {
+      this.hasSentIdempotencyKey = true;
+      this.onFirstIdempotencyKey();
     }
     for (const id of batch.writes.keys()) this.keysUnderWay.add(id);
     this.recordsUnderWay += batch.records;
@@ -212,7 +212,7 @@ export async function importFile(file: string, options: ImportOptions): Promise<
   const concurrency = checkOptions(options);
   const fileIdentity = identityOf(file, options);
   const statePath = options.state ?? (file === STDIN ? undefined : `${file}.murmur-import`);
-  if (!options.resume && statePath !== undefined) expectOwnPlace(statePath);
+  if (!options.resume && statePath !== undefined) expectCheckpointOrNothing(statePath);
   if (options.resume && statePath === undefined)
     throw usage("--resume: to resume an import of stdin, give it a --state FILE");
   const cluster = await openCluster(options);
@@ -277,7 +277,7 @@ async function runImport(preparation: Preparation): Promise<ExitCode> {
       );
     }
   });
-  const line = new ProgressLine(() => progressed(identity.fileBytes, source, begin, run.settled, line.elapsedMs));
+  const line = new ProgressLine(() => progressState(identity.fileBytes, source, begin, run.settled, line.elapsedMs));
   const saving = setInterval(save, CHECKPOINT_EVERY_MS);
   const offSignals = onStopSignals(
     () => run.stop(),
@@ -293,7 +293,7 @@ async function runImport(preparation: Preparation): Promise<ExitCode> {
   }
   printTotals(run, run.settled.records - begin.records, line.elapsedMs / 1000, options.json === true);
   // Without a stored record a later run starts at the beginning. It still needs the name, if writes were sent with it.
-  const isWorthResuming = run.isStopping && (run.settled.records > 0 || run.hasNamed || found?.records === 0);
+  const isWorthResuming = run.isStopping && (run.settled.records > 0 || run.hasSentIdempotencyKey || found?.records === 0);
   if (isWorthResuming && statePath !== undefined) {
     save();
     say(`stopped before the end; go on with the same command and --resume (checkpoint: ${statePath})`);
@@ -311,12 +311,12 @@ function progressOf({ settled: { place, records, failed } }: ImportRun): Progres
 
 /** The type of a bucket, and whether it has rows of cells. */
 function typeOf(status: ClusterStatus, bucket: string): Pick<RecordOptions, "type" | "hasCells"> {
-  const { type, cells } = settingsIn(status, bucket);
+  const { type, cells } = bucketSettingsIn(status, bucket);
   return type === "row" ? { type: cells ?? "register", hasCells: true } : { type, hasCells: false };
 }
 
 /** The text of the progress line. The rate is that of this run only. */
-function progressed(bytes: number, source: Source, begin: Progress, { records, failed }: Progress, elapsedMs: number) {
+function progressState(bytes: number, source: Source, begin: Progress, { records, failed }: Progress, elapsedMs: number) {
   const perSecond = ((records - begin.records) / elapsedMs) * 1000;
   const share = bytes === 0 ? undefined : source.bytesRead() / bytes;
   const left = share === undefined || share === 0 ? "" : `, ${span((elapsedMs * (1 - share)) / share)} left`;

@@ -92,11 +92,11 @@ export function removeCheckpoint(path: string): void {
 }
 
 /** The checkpoint replaces a file at this path, and is removed at the end. So only an older checkpoint may be there. */
-export function expectOwnPlace(path: string): void {
+export function expectCheckpointOrNothing(path: string): void {
   const found = statSync(path, { throwIfNoEntry: false });
   if (found === undefined || (found.isFile() && found.size === 0)) return;
   const isOwn = found.isFile() && found.size <= CHECKPOINT_BYTES_MAX;
-  if (isOwn && parsed(readFileSync(path, "utf8"))?.place !== undefined) return;
+  if (isOwn && parseCheckpoint(readFileSync(path, "utf8"))?.place !== undefined) return;
   throw usage(`--state: ${path} exists and is not a checkpoint; choose another file`);
 }
 
@@ -111,7 +111,7 @@ export function loadCheckpoint(path: string, identity: ImportIdentity): Checkpoi
     if ((error as NodeJS.ErrnoException).code === "ENOENT") return undefined;
     throw usage(`${path}: ${(error as Error).message}`);
   }
-  const saved = parsed(text);
+  const saved = parseCheckpoint(text);
   for (const [name, value] of Object.entries(identity)) {
     if (saved?.[name as keyof ImportIdentity] === value || (name === "shape" && saved?.shape === undefined)) continue;
     throw usage(
@@ -130,7 +130,7 @@ const MISMATCHES: Readonly<Record<keyof ImportIdentity, string>> = {
   fileChangedMs: "the file has changed since then",
 };
 
-function parsed(text: string): (ImportIdentity & Checkpoint) | undefined {
+function parseCheckpoint(text: string): (ImportIdentity & Checkpoint) | undefined {
   try {
     return JSON.parse(text) as ImportIdentity & Checkpoint;
   } catch {

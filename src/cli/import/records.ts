@@ -13,7 +13,7 @@ import { usage } from "../exit.js";
 import {
   bytesOfText,
   type Change,
-  Invalid,
+  InvalidRecord,
   type Put,
   type Write,
   writeOfRow,
@@ -123,7 +123,7 @@ function jsonRecords(source: Source, options: RecordOptions): Records {
     let columns: readonly string[] | undefined;
     for await (const { place, raw, trouble } of texts) {
       const text = raw.toString();
-      const value = trouble ?? (raw.equals(Buffer.from(text)) ? parsed(text) : NOT_UTF8);
+      const value = trouble ?? (raw.equals(Buffer.from(text)) ? parseRecord(text) : NOT_UTF8);
       if (typeof value === "string") yield { place, raw, trouble: value };
       else if (!Array.isArray(value))
         yield* recordsFrom(place, raw, options, () => writesOf({ record: value, text }, options));
@@ -153,7 +153,7 @@ function rowAsObject(columns: readonly string[], row: string): string {
 const NOT_UTF8 = "not UTF-8; --encoding names the encoding of the file";
 
 /** A JSON object, or an array, which is one row of a table. A string says why the text is neither. */
-function parsed(text: string): Record<string, unknown> | unknown[] | string {
+function parseRecord(text: string): Record<string, unknown> | unknown[] | string {
   try {
     const value: unknown = JSON.parse(text);
     return typeof value === "object" && value !== null ? (value as Record<string, unknown>) : "expected a JSON object";
@@ -163,7 +163,7 @@ function parsed(text: string): Record<string, unknown> | unknown[] | string {
 }
 
 /** A record, and its JSON. Whatever is stored comes from `text`, where numbers have all their digits. */
-interface Parsed {
+interface ParsedRecord {
   readonly record: Record<string, unknown>;
   readonly text: string;
 }
@@ -178,13 +178,13 @@ function recordsFrom(
   try {
     return writes().map((write) => checked(place, raw, write, options));
   } catch (error) {
-    if (error instanceof Invalid) return [{ place, raw, trouble: error.message }];
+    if (error instanceof InvalidRecord) return [{ place, raw, trouble: error.message }];
     throw error;
   }
 }
 
 /** A JSON object is a line of an export, unless the options name other fields than those of an export. */
-function writesOf({ record, text }: Parsed, options: RecordOptions): readonly Write[] {
+function writesOf({ record, text }: ParsedRecord, options: RecordOptions): readonly Write[] {
   const { key, sort, value } = options;
   const namesFields = key.join() !== "key" && key.length > 0;
   const exported = namesFields || (sort ?? value) !== undefined ? undefined : writesOfLine(record, text);
@@ -194,7 +194,7 @@ function writesOf({ record, text }: Parsed, options: RecordOptions): readonly Wr
   throw usage(`--key: name the field that is the key; this record has ${fields}${listHint(record)}`);
 }
 
-function writeOf(parsed: Parsed, options: RecordOptions): Write {
+function writeOf(parsed: ParsedRecord, options: RecordOptions): Write {
   const key = options.key.map((name) => keyPart(parsed, name)).join(options.separator);
   const sort = options.sort === undefined ? undefined : keyPart(parsed, options.sort);
   return { key, sort, content: contentOf(parsed, options) };
@@ -223,21 +223,21 @@ function checked(place: number, raw: Buffer, write: Write, { hasCells, type }: R
 const CHANGED = new Set(["counter", "set", "map"]);
 
 /** One part of a key, which is a text or a number. */
-function keyPart(parsed: Parsed, name: string): string {
+function keyPart(parsed: ParsedRecord, name: string): string {
   const { value, json } = fieldOf(parsed, name);
   if (typeof value === "string") return value;
   if (typeof value !== "number") {
     const nearest = value === undefined ? nearestName(name, Object.keys(parsed.record)) : undefined;
     const inside = value === undefined ? listHint(parsed.record, name) : "";
     const hint = inside === "" && nearest !== undefined ? `; did you mean ${shown(nearest)}?` : inside;
-    throw new Invalid(`no text or number at ${name}${hint}`);
+    throw new InvalidRecord(`no text or number at ${name}${hint}`);
   }
   if (Number.isInteger(value) && !Number.isSafeInteger(value)) {
-    throw new Invalid(`${name} is a number too large to be exact; write it as text in quotes`);
+    throw new InvalidRecord(`${name} is a number too large to be exact; write it as text in quotes`);
   }
   const digits = String(value);
   if (json() === digits) return digits;
-  throw new Invalid(`${name} is a number that would become ${digits}; write it as text in quotes to keep its digits`);
+  throw new InvalidRecord(`${name} is a number that would become ${digits}; write it as text in quotes to keep its digits`);
 }
 
 /** Many APIs answer `{"items":[…]}`: the records are in a list inside. `field`: one that they have. */
@@ -259,7 +259,7 @@ interface Field {
   json(): string;
 }
 
-function fieldOf({ record, text }: Parsed, name: string): Field {
+function fieldOf({ record, text }: ParsedRecord, name: string): Field {
   const path = pathIn(record, name);
   return { value: valueAt(record, path), json: () => compact(jsonAt(text, path)) };
 }
@@ -279,7 +279,7 @@ function childOf(value: unknown, name: string): unknown {
   return Object.prototype.propertyIsEnumerable.call(value, name) ? (value as Record<string, unknown>)[name] : undefined;
 }
 
-function contentOf(parsed: Parsed, options: RecordOptions): Put | Change {
+function contentOf(parsed: ParsedRecord, options: RecordOptions): Put | Change {
   const { type } = options;
   if (type === "map") return { op: mapEdit(parsed, options) };
   if (type === "counter") return { op: JSON.stringify({ add: amountOf(valueFieldOf(parsed, options)) }) };
@@ -291,13 +291,13 @@ function contentOf(parsed: Parsed, options: RecordOptions): Put | Change {
 }
 
 /** The field of `--value`; without it, the only field beside those of the key. */
-function valueFieldOf(parsed: Parsed, { value, key, sort, type }: RecordOptions): Field {
+function valueFieldOf(parsed: ParsedRecord, { value, key, sort, type }: RecordOptions): Field {
   const others = Object.keys(parsed.record).filter((name) => !key.includes(name) && name !== sort);
   const name = value ?? (others.length === 1 ? others[0] : undefined);
   if (name === undefined)
-    throw new Invalid(`the bucket is of type ${type}: name the field with its value with --value`);
+    throw new InvalidRecord(`the bucket is of type ${type}: name the field with its value with --value`);
   const found = fieldOf(parsed, name);
-  if (found.value === undefined) throw new Invalid(`there is no ${name}`);
+  if (found.value === undefined) throw new InvalidRecord(`there is no ${name}`);
   return found;
 }
 
@@ -305,18 +305,18 @@ function amountOf({ value, json }: Field): number {
   const isDigits = typeof value === "string" && /^[+-]?\d+$/.test(value.trim());
   const amount = isDigits ? Number(value) : sentInteger(parseSentJson(`[${json()}]`) as object, "0");
   if (Number.isSafeInteger(amount)) return amount as number;
-  throw new Invalid(`expected a whole number such as 1234, found ${json()}`);
+  throw new InvalidRecord(`expected a whole number such as 1234, found ${json()}`);
 }
 
 function elementsOf({ value, json }: Field): readonly string[] {
   const elements = Array.isArray(value) ? value : [value];
   if (elements.every((element) => typeof element === "string")) return elements;
-  throw new Invalid(`expected a text or a list of texts, found ${json()}`);
+  throw new InvalidRecord(`expected a text or a list of texts, found ${json()}`);
 }
 
 /** Each field becomes a register of the map. */
-function mapEdit(parsed: Parsed, options: RecordOptions): string {
+function mapEdit(parsed: ParsedRecord, options: RecordOptions): string {
   const json = options.value === undefined ? parsed.text : valueFieldOf(parsed, options).json();
   if (json.trimStart().startsWith("{")) return `{"set":${json}}`;
-  throw new Invalid(`expected an object, found ${json}`);
+  throw new InvalidRecord(`expected an object, found ${json}`);
 }

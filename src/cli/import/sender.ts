@@ -9,7 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { BinaryKey } from "../../client/batch.js";
 import { type BatchChange, type BatchPut, type MurmurClient, MurmurError } from "../../client/client.js";
 import type { Cluster } from "../connection/cluster.js";
-import { OtherCluster, UNMET } from "../connection/expected-cluster.js";
+import { OtherCluster, EXPECTATION_FAILED } from "../connection/expected-cluster.js";
 import { clientOf, commandFailureOf } from "../connection/library.js";
 import { CommandFailure, EXIT } from "../exit.js";
 
@@ -25,7 +25,7 @@ const CALL_MS_MAX = 10_000;
 
 /** The cluster refuses this record. Any other error status is about the cluster, or about all records. */
 const REFUSED = new Set([400, 409, 413, 414, 415, 422, 431]);
-const PASSING = new Set([408, UNMET, 429, 500, 502, 503, 504, 507]);
+const TRANSIENT = new Set([408, EXPECTATION_FAILED, 429, 500, 502, 503, 504, 507]);
 
 export class Sender {
   private urls: readonly string[];
@@ -50,7 +50,7 @@ export class Sender {
       const failed: [Item, MurmurError][] = [];
       for (const [item, error] of errors) {
         if (isRefusal(error)) refusals.set(item, error.message);
-        else if (error.status === undefined || PASSING.has(error.status)) failed.push([item, error]);
+        else if (error.status === undefined || TRANSIENT.has(error.status)) failed.push([item, error]);
         else throw commandFailureOf(error);
       }
       const last = failed.at(-1)?.[1];
@@ -82,7 +82,7 @@ export class Sender {
     } catch (error) {
       if (!(error instanceof MurmurError)) throw error;
       if (error.code === "bad-answer") throw commandFailureOf(error);
-      if (error.status === UNMET && error.node !== undefined) await this.check(error.node);
+      if (error.status === EXPECTATION_FAILED && error.node !== undefined) await this.check(error.node);
       if (!isRefusal(error) || writes.length === 1) return writes.map((item) => [item, error]);
       // A node refuses a whole batch, and changes nothing, if one item is not valid or there are too many.
       const middle = writes.length >> 1;

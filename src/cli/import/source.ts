@@ -35,7 +35,7 @@ export const STDIN = "-";
 const HEAD_BYTES = 65_536;
 const CHUNK_BYTES = 262_144;
 
-const MARKS: readonly (readonly [encoding: string, mark: Buffer])[] = [
+const BYTE_ORDER_MARKS: readonly (readonly [encoding: string, mark: Buffer])[] = [
   ["UTF-8", Buffer.from([0xef, 0xbb, 0xbf])],
   ["UTF-32LE", Buffer.from([0xff, 0xfe, 0, 0])],
   ["UTF-32BE", Buffer.from([0, 0, 0xfe, 0xff])],
@@ -60,15 +60,15 @@ export async function openSource(file: string, encoding: string | undefined): Pr
   if (file === STDIN && invocation().stdin.isTTY) say("reading records from the terminal; end them with Ctrl-D");
   let read = 0;
   const stream = file === STDIN ? invocation().stdin : createReadStream(file, { highWaterMark: CHUNK_BYTES });
-  const packed = await peeked(counted(stream, (bytes) => (read += bytes)));
-  if (startsWith(packed.head, ZIP)) {
+  const raw = await peeked(counted(stream, (bytes) => (read += bytes)));
+  if (startsWith(raw.head, ZIP)) {
     throw usage(`${name} is a ZIP file or an Excel workbook: unpack it, or save the sheet as CSV`);
   }
-  const isPacked = startsWith(packed.head, GZIP);
-  const plain = isPacked ? await peeked(unpacked(name, packed.chunks)) : packed;
+  const isGzipped = startsWith(raw.head, GZIP);
+  const plain = isGzipped ? await peeked(gunzipped(name, raw.chunks)) : raw;
   const { encoding: found, mark } = encodingOf(name, plain.head, encoding);
   const text = await peeked(decoded(plain.chunks, found, mark));
-  return { name, encoding: isPacked ? `${found}, gzip` : found, ...text, bytesRead: () => read };
+  return { name, encoding: isGzipped ? `${found}, gzip` : found, ...text, bytesRead: () => read };
 }
 
 function checkEncoding(encoding: string): void {
@@ -96,12 +96,12 @@ const COMMON_ENCODINGS = [
 
 /** The encoding of a text, and the length of its byte order mark. */
 function encodingOf(name: string, head: Buffer, given: string | undefined): { encoding: string; mark: number } {
-  const marked = MARKS.find(([, mark]) => startsWith(head, mark));
+  const marked = BYTE_ORDER_MARKS.find(([, mark]) => startsWith(head, mark));
   if (marked !== undefined) return { encoding: marked[0], mark: marked[1].length };
   if (given !== undefined) return { encoding: isUtf8Name(given) ? "UTF-8" : given, mark: 0 };
   const wide = wideEncodingOf(head);
   if (wide !== undefined) return { encoding: wide, mark: 0 };
-  const line = firstForeignLine(head);
+  const line = firstLineNotUtf8(head);
   if (line === undefined) return { encoding: "UTF-8", mark: 0 };
   if (head.includes(0)) throw usage(`${name} is not a text: it has zero bytes`);
   const sample = inOneLine(iconv.decode(line.bytes.subarray(0, SAMPLE_BYTES), WESTERN).trim());
@@ -129,7 +129,7 @@ function wideEncodingOf(head: Buffer): string | undefined {
   return isMost(even, odd) ? "UTF-16BE" : undefined;
 }
 
-function firstForeignLine(head: Buffer): { readonly number: number; readonly bytes: Buffer } | undefined {
+function firstLineNotUtf8(head: Buffer): { readonly number: number; readonly bytes: Buffer } | undefined {
   let start = 0;
   for (let number = 1; start < head.length; number++) {
     const end = head.indexOf(10, start);
@@ -151,7 +151,7 @@ async function* counted(stream: NodeJS.ReadableStream, count: (bytes: number) =>
   }
 }
 
-async function* unpacked(name: string, chunks: Chunks): AsyncGenerator<Buffer> {
+async function* gunzipped(name: string, chunks: Chunks): AsyncGenerator<Buffer> {
   const gunzip = createGunzip({ chunkSize: CHUNK_BYTES });
   pipeline(Readable.from(chunks), gunzip, () => {});
   try {

@@ -8,12 +8,12 @@
 
 import { jsonAt } from "../../util/exact-json.js";
 import { keyPath } from "../../util/network.js";
-import { settingsOf } from "../connection/bucket-names.js";
+import { fetchBucketSettings } from "../connection/bucket-names.js";
 import { type Cluster, jsonOf, problemFailure } from "../connection/cluster.js";
 import { EXIT, type ExitCode, usage } from "../exit.js";
 import { inJsonLine, jsonLine } from "../output/one-line.js";
 import { counted, print, say, shellWord } from "../output/terminal.js";
-import { changeHeaders, target, traceHeader, type WriteOptions } from "./get-put.js";
+import { changeHeaders, openForKey, traceHeader, type WriteOptions } from "./get-put.js";
 
 /** The answer to an update. */
 interface Updated {
@@ -90,7 +90,7 @@ async function update(
   json: string,
   options: WriteOptions,
 ): Promise<Updated & { readonly name: string }> {
-  const { cluster, name } = await target(bucket, key, options);
+  const { cluster, name } = await openForKey(bucket, key, options);
   const answer = await cluster.ask({
     method: "POST",
     path: keyPath(bucket, key),
@@ -113,7 +113,7 @@ const COMMANDS = { counter: "murmur add", set: "murmur set", map: "murmur map" }
 
 /** The refusal of a change for another type of bucket names JSON fields, which the user has not typed. */
 async function expectType(type: keyof typeof COMMANDS, cluster: Cluster, bucket: string): Promise<void> {
-  const { type: found } = await settingsOf(cluster, bucket);
+  const { type: found } = await fetchBucketSettings(cluster, bucket);
   if (found !== type && found in COMMANDS)
     throw usage(`${bucket} is a ${found} bucket: ${COMMANDS[found as keyof typeof COMMANDS]} changes it`);
 }

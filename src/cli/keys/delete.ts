@@ -13,11 +13,11 @@ import {
   type KeyOptions,
   needsContext,
   openForKeys,
-  target,
+  openForKey,
   type WriteOptions,
-  written,
+  reportWrite,
 } from "./get-put.js";
-import { batchesOf, keysOf } from "./given-keys.js";
+import { keyBatchesOf, keysOf } from "./given-keys.js";
 
 interface DeleteOptions extends WriteOptions {
   readonly cells?: boolean;
@@ -33,14 +33,14 @@ export function remove(bucket: string, words: readonly string[], options: Delete
 }
 
 async function removeOne(bucket: string, key: string, options: WriteOptions): Promise<ExitCode> {
-  const { cluster, name } = await target(bucket, key, options);
+  const { cluster, name } = await openForKey(bucket, key, options);
   const answer = await cluster.ask({
     method: "DELETE",
     path: keyPath(bucket, key),
     query: { w: options.consistency, timeout: options.timeout, fence: options.fence, sort: options.sort },
     headers: { ...changeHeaders(options), ...conditionHeaders(options) },
   });
-  return written(
+  return reportWrite(
     answer,
     `delete ${name}`,
     `${name}: deleted${options.context === undefined ? "" : " what the context covers"}`,
@@ -70,7 +70,7 @@ async function removeMany(bucket: string, words: readonly string[], options: Del
   const removeEach = options.cells ? removeCells : removeKey;
   let deleted = 0;
   try {
-    for await (const keys of batchesOf(keysOf(words), { keysMax: KEYS_AT_ONCE })) {
+    for await (const keys of keyBatchesOf(keysOf(words), { keysMax: KEYS_AT_ONCE })) {
       const outcomes = await Promise.allSettled(keys.map((key) => removeEach(cluster, bucket, key, options)));
       deleted += outcomes.filter(({ status }) => status === "fulfilled").length;
       for (const outcome of outcomes) if (outcome.status === "rejected") throw outcome.reason;

@@ -21,7 +21,7 @@ import { invocation } from "../invocation.js";
 import { bytesLine, inOneLine, keyLine, valueLine, visible } from "../output/one-line.js";
 import { print, printJson, say, shown } from "../output/terminal.js";
 import { ENVELOPE_TYPE, isTextType, openForKeys, type ReadOptions } from "./get-put.js";
-import { type BatchLimits, batchesOf, keysOf } from "./given-keys.js";
+import { type BatchLimits, keyBatchesOf, keysOf } from "./given-keys.js";
 
 /** The result of one key in the answer to a batch. */
 interface Result {
@@ -56,7 +56,7 @@ export async function getMany(bucket: string, words: readonly string[], options:
   const exitCodes = new Set<ExitCode>();
   const worst = () => WORST_FIRST.find((exitCode) => exitCodes.has(exitCode)) ?? EXIT.ok;
   const limits = { keysMax: KEYS_MAX };
-  for await (const keys of batchesOf(keysOf(words), limits)) {
+  for await (const keys of keyBatchesOf(keysOf(words), limits)) {
     const results = await readBatch(cluster, bucket, keys, limits, options);
     for (const [index, key] of keys.entries()) {
       let result = results[index] as Result;

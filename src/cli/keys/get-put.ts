@@ -9,7 +9,7 @@ import { fstatSync, readFileSync } from "node:fs";
 import { keyPath } from "../../util/network.js";
 import { parseDurationMs } from "../../util/text.js";
 import { checkBucket, checkKey } from "../arguments.js";
-import { settingsOf } from "../connection/bucket-names.js";
+import { fetchBucketSettings } from "../connection/bucket-names.js";
 import {
   type Cluster,
   type ClusterOptions,
@@ -21,7 +21,7 @@ import {
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
 import { invocation } from "../invocation.js";
 import { visible, wordFor } from "../output/one-line.js";
-import { drawTrace, serverTimingLines, type TraceLine, toldOf } from "../output/request-trace.js";
+import { drawTrace, serverTimingLines, type TraceLine, roleAndStateText } from "../output/request-trace.js";
 import { commandLine, counted, printJson, say, shellWord, shown } from "../output/terminal.js";
 import { printSiblings, type Sibling } from "./siblings.js";
 
@@ -82,12 +82,12 @@ export interface Envelope {
 export const ENVELOPE_TYPE = "application/vnd.murmur+json";
 
 export async function get(bucket: string, key: string, options: ReadOptions): Promise<ExitCode> {
-  const { cluster, name } = await target(bucket, key, options);
+  const { cluster, name } = await openForKey(bucket, key, options);
   const envelope = await readEnvelope(cluster, bucket, key, options);
   if (options.json) printJson(envelope);
   if (envelope.siblings.length > 0) {
     if (!options.json) printSiblings(envelope.siblings);
-    sayDecide(bucket, key, envelope, options);
+    sayHowToResolve(bucket, key, envelope, options);
     return EXIT.siblings;
   }
   if (!envelope.found) {
@@ -133,7 +133,7 @@ export async function readEnvelope(
 }
 
 /** Prints the commands that resolve siblings. */
-export function sayDecide(
+export function sayHowToResolve(
   bucket: string,
   key: string,
   { siblings = [], context }: Envelope,
@@ -141,7 +141,7 @@ export function sayDecide(
 ): void {
   const { sort, node, config } = options;
   const rest = { context, sort: sort === undefined ? undefined : wordFor(sort), node, config };
-  const name = nameOf(bucket, key, sort);
+  const name = keyLabel(bucket, key, sort);
   say(`${name}: ${siblings.length} siblings need a decision; keep one of them, or store another value:`);
   say(`  ${commandLine("resolve", [bucket, wordFor(key)], { pick: "N", ...rest })}`);
   say(`  ${commandLine("put", [bucket, wordFor(key), "VALUE"], rest)}`);
@@ -158,7 +158,7 @@ export async function put(
   value: string | undefined,
   options: PutOptions,
 ): Promise<ExitCode> {
-  const { cluster, name } = await target(bucket, key, options);
+  const { cluster, name } = await openForKey(bucket, key, options);
   const body = await valueBytes(value, options.file);
   const contentType = options.contentType ?? contentTypeOf(body);
   const answer = await cluster.ask({
@@ -180,17 +180,17 @@ export async function put(
     body,
   });
   const sentence = `${name}: stored ${counted(body.length, "byte")} of ${contentType}`;
-  return written(answer, `put ${name}`, sentence, options, () => needsContext(cluster, bucket, options));
+  return reportWrite(answer, `put ${name}`, sentence, options, () => needsContext(cluster, bucket, options));
 }
 
-export async function target(bucket: string, key: string, options: CellOptions) {
+export async function openForKey(bucket: string, key: string, options: CellOptions) {
   checkBucket(bucket);
   checkKey(key);
-  return { cluster: await openForKeys(options), name: nameOf(bucket, key, options.sort) };
+  return { cluster: await openForKeys(options), name: keyLabel(bucket, key, options.sort) };
 }
 
 /** A key, or a cell of it, for messages. */
-function nameOf(bucket: string, key: string, sort: string | undefined): string {
+function keyLabel(bucket: string, key: string, sort: string | undefined): string {
   return `${bucket}/${shown(key)}${sort === undefined ? "" : ` ${shown(sort)}`}`;
 }
 
@@ -204,7 +204,7 @@ export async function openForKeys(options: KeyOptions): Promise<Cluster> {
 }
 
 /** Reports a write. `showsContext` is asked only if the write is done, and the report is for people. */
-export async function written(
+export async function reportWrite(
   answer: ClusterResponse,
   title: string,
   sentence: string,
@@ -213,7 +213,7 @@ export async function written(
 ): Promise<ExitCode> {
   if (options.trace) traceHeader(title, answer);
   const context = answer.header("murmur-context");
-  if (answer.status === 412) throw unmet(answer, title, context);
+  if (answer.status === 412) throw conditionFailure(answer, title, context);
   if (answer.status >= 300) throw problemFailure(answer);
   if (options.json) printJson({ ok: true, context, node: answer.url });
   else say((await showsContext()) ? `${sentence}\ncontext: ${context}` : sentence);
@@ -223,14 +223,14 @@ export async function written(
 /** Who works with contexts needs the next one. So does each writer of siblings: without it, a write adds one more. */
 export async function needsContext(cluster: Cluster, bucket: string, options: PutOptions): Promise<boolean> {
   if ((options.context ?? options.ifVersion ?? options.ifAbsent) !== undefined) return true;
-  const { type, cells } = (await settingsOf(cluster, bucket).catch(() => undefined)) ?? {};
+  const { type, cells } = (await fetchBucketSettings(cluster, bucket).catch(() => undefined)) ?? {};
   return (cells ?? type) === "siblings";
 }
 
 /** Nothing was written. The context of the present version is there for the next try. */
-function unmet(answer: ClusterResponse, title: string, context: string): CommandFailure {
+function conditionFailure(answer: ClusterResponse, title: string, context: string): CommandFailure {
   const problem = jsonOf(answer) as { detail?: string };
-  return new CommandFailure(EXIT.unmet, `${title}: not done: ${problem.detail}\ncontext: ${context}`, {
+  return new CommandFailure(EXIT.conditionFailed, `${title}: not done: ${problem.detail}\ncontext: ${context}`, {
     ...problem,
     context,
   });
@@ -247,7 +247,7 @@ function linesOf(envelope: Envelope): TraceLine[] {
     startMs: askedMs,
     endMs: typeof ms === "number" ? askedMs + ms : undefined,
     isHedge: role === "hedge",
-    note: `${toldOf(role, state)}${repaired.has(node) ? ", repaired" : ""}`,
+    note: `${roleAndStateText(role, state)}${repaired.has(node) ? ", repaired" : ""}`,
   }));
 }
 

@@ -33,7 +33,7 @@ export async function list(bucket: string, options: ListOptions): Promise<ExitCo
     limitName: "listKeysMax",
     limit,
     from: options.after,
-    question: (after, limit) => ({ method: "GET", path, query: { limit, after, prefix, r, timeout } }),
+    request: (after, limit) => ({ method: "GET", path, query: { limit, after, prefix, r, timeout } }),
     lineOf: (key) => (json ? jsonLine({ bucket, key }) : isBeforeZero ? keyBeforeZero(key) : keyLine(key)),
     linesOf64(keys64) {
       if (json) return keys64.map((key64) => jsonLine({ bucket, key64 }));
@@ -41,7 +41,7 @@ export async function list(bucket: string, options: ListOptions): Promise<ExitCo
       return [];
     },
     lineEnd: isBeforeZero ? "\0" : "\n",
-    wayOn: (next) => `--after ${shellWord(next)}`,
+    resumeOption: (next) => `--after ${shellWord(next)}`,
     onNothing: () => sayIfUnknown(bucket, options),
   });
   if (leftOut > 0)
@@ -81,11 +81,11 @@ export async function range(bucket: string, key: string, options: RangeOptions):
     if (count === 0) await sayIfUnknown(bucket, options);
     return EXIT.ok;
   }
-  const forward: Direction = { from, question: (next, limit) => ask({ from: next, limit }), wayOn };
+  const forward: Direction = { from, request: (next, limit) => ask({ from: next, limit }), resumeOption };
   const reverse: Direction = {
     from: to,
-    question: (next, limit) => ask({ to: next, reverse: "true", limit }),
-    wayOn: (next) => `--to ${shellWord(wordFor(next))}`,
+    request: (next, limit) => ask({ to: next, reverse: "true", limit }),
+    resumeOption: (next) => `--to ${shellWord(wordFor(next))}`,
   };
   return printPages<Cell>(cluster, {
     items: "cells",
@@ -97,14 +97,14 @@ export async function range(bucket: string, key: string, options: RangeOptions):
   });
 }
 
-type Direction = Pick<Listing<Cell>, "from" | "question" | "wayOn">;
+type Direction = Pick<Listing<Cell>, "from" | "request" | "resumeOption">;
 
 /** A node counts as many cells as it can in the time of one request, and says where to go on. */
-async function countCells(cluster: Cluster, question: (next: string | undefined) => ClusterRequest): Promise<number> {
+async function countCells(cluster: Cluster, request: (next: string | undefined) => ClusterRequest): Promise<number> {
   let sum = 0;
   let next: string | undefined;
   do {
-    const page = await askJson<{ count: number; next: string | null }>(cluster, question(next));
+    const page = await askJson<{ count: number; next: string | null }>(cluster, request(next));
     sum += page.count;
     next = page.next ?? undefined;
   } while (next !== undefined);
@@ -112,7 +112,7 @@ async function countCells(cluster: Cluster, question: (next: string | undefined)
 }
 
 /** The option that continues at `next`, which is mostly the last sort key with a zero character added. */
-function wayOn(next: string): string {
+function resumeOption(next: string): string {
   const last = next.endsWith(ZERO) ? next.slice(0, -1) : "";
   return last === "" ? `--from ${shellWord(wordFor(next))}` : `--after ${shellWord(wordFor(last))}`;
 }

@@ -27,14 +27,14 @@ export interface Listing<Item> {
   readonly limit: string | undefined;
   /** Where the first page begins; undefined: at the beginning. */
   readonly from: string | undefined;
-  question(from: string | undefined, limit: string): ClusterRequest;
+  request(from: string | undefined, limit: string): ClusterRequest;
   lineOf(item: Item): string;
   /** The lines for the keys of a page that are not text, which come in base64url. */
   linesOf64?(keys64: readonly string[]): readonly string[];
   /** What ends each line, if not a line break. */
   readonly lineEnd?: string;
   /** The option that continues the listing at `next`. */
-  wayOn(next: string): string;
+  resumeOption(next: string): string;
   /** Called after a whole listing without any item. */
   onNothing?(): Promise<void>;
 }
@@ -62,11 +62,11 @@ export async function printPages<Item>(cluster: Cluster, listing: Listing<Item>)
       next = page.next;
     } while (next !== undefined && left > 0);
   } catch (error) {
-    if (error instanceof CommandFailure && next !== undefined) say(`go on with ${listing.wayOn(next)}`);
+    if (error instanceof CommandFailure && next !== undefined) say(`go on with ${listing.resumeOption(next)}`);
     throw error;
   }
   if (isEmpty) await listing.onNothing?.();
-  if (next !== undefined) say(`there may be more: go on with ${listing.wayOn(next)}`);
+  if (next !== undefined) say(`there may be more: go on with ${listing.resumeOption(next)}`);
   return EXIT.ok;
 }
 
@@ -85,7 +85,7 @@ class Pages<Item> {
 
   async ask(from: string | undefined, items: number): Promise<Page<Item>> {
     const limit = Math.min(items, this.itemsMax);
-    const answer = await this.cluster.ask(this.listing.question(from, String(limit)));
+    const answer = await this.cluster.ask(this.listing.request(from, String(limit)));
     const nodeLimit = limitFromRefusal(answer, this.listing.limitName);
     if (nodeLimit === undefined || nodeLimit >= limit) return this.pageOf(answer);
     this.itemsMax = nodeLimit;
@@ -95,8 +95,8 @@ class Pages<Item> {
   private pageOf(answer: ClusterResponse): Page<Item> {
     if (answer.status !== 200) throw problemFailure(answer);
     const { items: name } = this.listing;
-    type Answer = { keys64?: string[]; next?: string | null } & Partial<Record<typeof name, Item[]>>;
-    const { [name]: items, keys64 = [], next } = jsonOf(answer) as Answer;
+    type PageBody = { keys64?: string[]; next?: string | null } & Partial<Record<typeof name, Item[]>>;
+    const { [name]: items, keys64 = [], next } = jsonOf(answer) as PageBody;
     if (Array.isArray(items) && next !== undefined) return { items, keys64, next: next ?? undefined };
     throw new CommandFailure(EXIT.failure, `${answer.url} answered without ${name}: is it a murmur node?`);
   }

@@ -7,10 +7,10 @@ import { jsonOf, problemFailure } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
 import { paint, print, printJson, say, shown, table } from "../output/terminal.js";
 import { withLastCut } from "../output/width.js";
-import { type ReadOptions, target } from "./get-put.js";
+import { type ReadOptions, openForKey } from "./get-put.js";
 import { contentLine } from "./siblings.js";
 
-type Copy = ReplicasReport["replicas"][number];
+type Replica = ReplicasReport["replicas"][number];
 
 const HEAD = ["owner", "state", "stamp", "writer", "value"];
 
@@ -24,7 +24,7 @@ const UNKNOWN: Readonly<Record<string, string>> = {
 
 /** The exit code says whether the picture is complete, and whether there is a value. Copies that differ are no failure. */
 export async function getReplicas(bucket: string, key: string, options: ReadOptions): Promise<ExitCode> {
-  const { cluster, name } = await target(bucket, key, options);
+  const { cluster, name } = await openForKey(bucket, key, options);
   const path = `/v1/replicas64/${bucket}/${Buffer.from(key).toString("base64url")}`;
   const answer = await cluster.ask({ method: "GET", path, query: { sort: options.sort, timeout: options.timeout } });
   if (answer.status === 404) {
@@ -46,14 +46,14 @@ export async function getReplicas(bucket: string, key: string, options: ReadOpti
   return replicas.some(({ values }) => values.length > 0) ? EXIT.ok : EXIT.notFound;
 }
 
-function isKnown({ state }: Copy): boolean {
+function isKnown({ state }: Replica): boolean {
   return state === "same" || state === "behind";
 }
 
 /** One row, and one more for each further sibling. */
-function rowsOf(copy: Copy): string[][] {
-  const { node, state, rebuilding, values, written } = copy;
-  if (!isKnown(copy)) return [[shown(node), shown(state), "?", "?", "?"]];
+function rowsOf(replica: Replica): string[][] {
+  const { node, state, rebuilding, values, written } = replica;
+  if (!isKnown(replica)) return [[shown(node), shown(state), "?", "?", "?"]];
   const lines = values.map(({ value, expiresAt }) => {
     const line = contentLine(Buffer.from(value, "base64"));
     return expiresAt === undefined ? line : `(until ${expiresAt}) ${line}`;
@@ -71,8 +71,8 @@ function writerOf(written: StampReport | undefined): string {
   return /^0+$/.test(written.actor) ? "a client" : shown(written.node ?? written.actor);
 }
 
-function verdictOf(replicas: readonly Copy[]): string {
-  const unknown = replicas.filter((copy) => !isKnown(copy));
+function verdictOf(replicas: readonly Replica[]): string {
+  const unknown = replicas.filter((replica) => !isKnown(replica));
   const behind = replicas.filter(({ state }) => state === "behind").map(({ node }) => shown(node));
   const reasons = unknown.map(({ node, state }) => `${shown(node)} ${UNKNOWN[state] ?? shown(state)}`);
   if (behind.length > 0) {

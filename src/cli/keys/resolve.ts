@@ -18,10 +18,10 @@ import {
   type Envelope,
   headerValue,
   readEnvelope,
-  sayDecide,
-  target,
+  sayHowToResolve,
+  openForKey,
   type WriteOptions,
-  written,
+  reportWrite,
 } from "./get-put.js";
 import { printSiblings, type Sibling } from "./siblings.js";
 
@@ -33,7 +33,7 @@ interface ResolveOptions extends WriteOptions {
 
 export async function resolve(bucket: string, key: string, options: ResolveOptions): Promise<ExitCode> {
   checkOptions(options);
-  const { cluster, name } = await target(bucket, key, options);
+  const { cluster, name } = await openForKey(bucket, key, options);
   // `--consistency` is the level of the write. The read has the bucket's own level, as other reads have.
   const { consistency: _level, ...readOptions } = options;
   const envelope = await readEnvelope(cluster, bucket, key, { ...readOptions, merge: "never" });
@@ -61,7 +61,7 @@ export async function resolve(bucket: string, key: string, options: ResolveOptio
   const isOlder = (options.context ?? envelope.context) !== envelope.context;
   const replaced = isOlder ? "only what that context covers" : `${siblings.length} siblings`;
   const sentence = `${name}: ${chosen.what} replaces ${replaced}; values written in the meantime are kept`;
-  return written(answer, `resolve ${name}`, sentence, options, () => true);
+  return reportWrite(answer, `resolve ${name}`, sentence, options, () => true);
 }
 
 function checkOptions({ pick, value, contentType }: ResolveOptions): void {
@@ -75,7 +75,7 @@ function checkOptions({ pick, value, contentType }: ResolveOptions): void {
 /** Nothing was written: prints what was read, and the commands that resolve it. */
 function undecided(bucket: string, key: string, envelope: Envelope, options: ResolveOptions): ExitCode {
   if (options.json) printJson(envelope);
-  sayDecide(bucket, key, envelope, options);
+  sayHowToResolve(bucket, key, envelope, options);
   return EXIT.siblings;
 }
 
@@ -94,7 +94,7 @@ function nothingToResolve(
   if (pick === undefined && value === undefined) return EXIT.ok;
   const rest = { "content-type": contentType, context: read.context, sort: sort && wordFor(sort), node, config };
   say(`nothing was written; to replace that value: ${commandLine("put", [bucket, wordFor(key), "VALUE"], rest)}`);
-  return EXIT.unmet;
+  return EXIT.conditionFailed;
 }
 
 interface ChosenValue {

@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { LayoutReport, PlanReport } from "../../server/http/reports/layout-reports.js";
 import { bytesText, parseDurationMs } from "../../util/text.js";
-import { type AskLog, openLog } from "../cluster-log/requests.js";
+import { type AskClusterLog, openClusterLog } from "../cluster-log/requests.js";
 import { type ClusterOptions, configPath, loadConfig, Unanswered } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
 import {
@@ -64,7 +64,7 @@ async function stage(
   query: Record<string, string | undefined>,
   options: ClusterOptions,
 ): Promise<ExitCode> {
-  const ask = await openLog(options);
+  const ask = await openClusterLog(options);
   const report = await ask<LayoutReport>("POST", `/v1/layout/${verb}`, query);
   const isGivenUp = (id: string) => !report.members.some(({ node, role }) => node === id && role !== "leaving");
   if (options.json) printJson(report);
@@ -85,7 +85,7 @@ function next(verb: string, words: readonly string[], { config, node }: ClusterO
 export async function plan(options: ClusterOptions & { readonly fromFile?: boolean }): Promise<ExitCode> {
   if (options.fromFile && options.node !== undefined)
     throw usage("--from-file reads the cluster file: leave --node out");
-  const ask = await openLog(options);
+  const ask = await openClusterLog(options);
   const wishes = async () => editsForFile(loadConfig(configPath(options.config)), await ask("GET", "/v1/layout"));
   if (options.fromFile) {
     const edits = await wishes();
@@ -129,7 +129,7 @@ function printPlan({ number, changes, nodes, moved, obstacles, warnings }: PlanR
 
 export async function commit(plan: string | undefined, options: WaitOptions): Promise<ExitCode> {
   const timeoutMs = timeoutMsOf(options);
-  const ask = await openLog(options);
+  const ask = await openClusterLog(options);
   // Without a number its operator may have seen no plan, and know neither its warnings nor who is removed as dead.
   const isUnseen = plan === undefined && !options.json;
   const warnings = isUnseen ? (await ask<PlanReport>("GET", "/v1/layout/plan")).warnings : [];
@@ -149,14 +149,14 @@ export async function commit(plan: string | undefined, options: WaitOptions): Pr
 
 export async function status(options: WaitOptions): Promise<ExitCode> {
   const timeoutMs = timeoutMsOf(options);
-  const ask = await openLog(options);
+  const ask = await openClusterLog(options);
   const report = await ask<LayoutReport>("GET", "/v1/layout");
   printStatus(options.wait ? await settled(ask, report, timeoutMs) : report, options);
   return EXIT.ok;
 }
 
 export async function cancel(options: ClusterOptions): Promise<ExitCode> {
-  const ask = await openLog(options);
+  const ask = await openClusterLog(options);
   printStatus(await ask<LayoutReport>("POST", "/v1/layout/cancel"), options);
   return EXIT.ok;
 }
@@ -175,7 +175,7 @@ function timeoutMsOf({ wait, timeout }: WaitOptions): number {
 }
 
 /** Waits for the end of the change. Nodes may restart meanwhile, and the next one that answers may be behind. */
-async function settled(ask: AskLog, first: LayoutReport, timeoutMs: number): Promise<LayoutReport> {
+async function settled(ask: AskClusterLog, first: LayoutReport, timeoutMs: number): Promise<LayoutReport> {
   let report = first;
   let trouble: string | undefined;
   const line = new ProgressLine(() => ({ share: report.change?.done, text: trouble ?? progressText(report) }));
@@ -194,8 +194,8 @@ async function settled(ask: AskLog, first: LayoutReport, timeoutMs: number): Pro
         if (answer.step >= report.step) report = answer;
         trouble = undefined;
       } catch (error) {
-        const isPassing = error instanceof Unanswered || (error as CommandFailure).exitCode === EXIT.levelNotMet;
-        if (!isPassing) throw error;
+        const isTransient = error instanceof Unanswered || (error as CommandFailure).exitCode === EXIT.levelNotMet;
+        if (!isTransient) throw error;
         trouble = (error as Error).message;
       }
     }

@@ -9,7 +9,7 @@ import { type Leader, MurmurError } from "../../client/client.js";
 import { parseDurationMs, TIMER_MS_MAX } from "../../util/text.js";
 import { checkBucket, checkKey } from "../arguments.js";
 import { type Cluster, type ClusterOptions, openCluster } from "../connection/cluster.js";
-import { UNMET } from "../connection/expected-cluster.js";
+import { EXPECTATION_FAILED } from "../connection/expected-cluster.js";
 import { clientOf, commandFailureOf } from "../connection/library.js";
 import { CommandFailure, EXIT, usage } from "../exit.js";
 import { sayFailure } from "../output/terminal.js";
@@ -62,7 +62,7 @@ export async function lock(
   } catch (error) {
     if (waiting.signal.aborted) return exitCodeAfter(waiting.signal.reason);
     if (!(error instanceof MurmurError)) throw error;
-    if (error.code !== "locked") throw await failureOf(error, cluster);
+    if (error.code !== "locked") throw await lockFailureOf(error, cluster);
     // cron mails all output. Who chooses 0 expects the lock to be held at times.
     if (heldCode !== EXIT.ok) sayFailure(`${error.detail}; the command was not run`);
     return heldCode;
@@ -76,8 +76,8 @@ function exitCodeAfter(ending: number | NodeJS.Signals): number {
   return typeof ending === "number" ? ending : SIGNALLED + constants.signals[ending];
 }
 
-async function failureOf(error: MurmurError, { expected }: Cluster): Promise<CommandFailure> {
-  if (error.status === UNMET && error.node !== undefined) await expected?.confirm(error.node);
+async function lockFailureOf(error: MurmurError, { expected }: Cluster): Promise<CommandFailure> {
+  if (error.status === EXPECTATION_FAILED && error.node !== undefined) await expected?.confirm(error.node);
   const { exitCode, message } = commandFailureOf(error);
   return new CommandFailure(
     error.code === "lock-lost" ? EXIT.lockLost : exitCode,

@@ -38,7 +38,7 @@ export async function repair(options: RepairOptions): Promise<ExitCode> {
   if (options.json) printJson(answers.map(reportOf));
   else show(answers);
   if (options.bucket !== undefined) await sayIfUnknown(options.bucket, options);
-  return answers.every(({ status }) => status !== undefined && isWhole(status)) ? EXIT.ok : EXIT.failure;
+  return answers.every(({ status }) => status !== undefined && isHealthy(status)) ? EXIT.ok : EXIT.failure;
 }
 
 /** The last report of every node; undefined after Ctrl-C. */
@@ -113,12 +113,12 @@ function show(answers: readonly NodeAnswer<RepairReport>[]): void {
 function rowOf(target: string, report: RepairReport): string[] {
   const counts = (["partitions", "differing", "pulled", "pushed"] as const).map((name) => total(report, name));
   const figures = [...counts, report.scrubbedRows, damagedOf(report), report.healedRows];
-  const verdict = isWhole(report) ? paint("green", "whole") : paint("red", troubleOf(report));
+  const verdict = isHealthy(report) ? paint("green", "whole") : paint("red", troubleOf(report));
   return [report.node ?? target, ...figures.map(grouped), verdict];
 }
 
 /** The node has compared and checked everything, and no difference or damage is left. */
-function isWhole(report: RepairReport): boolean {
+function isHealthy(report: RepairReport): boolean {
   return !hasFaults(report) && report.state === "done" && report.peers.every((peer) => peer.state === "complete");
 }
 

@@ -15,7 +15,7 @@ import {
   type ClusterOptions,
   jsonOf,
   openCluster,
-  PATIENCE_MS,
+  ANSWER_TIMEOUT_MS,
   problemFailure,
   Unanswered,
   urlOf,
@@ -82,7 +82,7 @@ async function nonMembers(cluster: Cluster): Promise<LayoutReport["members"]> {
 /** Why a node is not ready, or undefined when it is. */
 async function notReadyReason(url: string): Promise<string | undefined> {
   try {
-    const { isReady, reason } = await askReadiness(new Cluster([url], PATIENCE_MS));
+    const { isReady, reason } = await askReadiness(new Cluster([url], ANSWER_TIMEOUT_MS));
     if (isReady) return undefined;
     return `is not ready${reason === undefined ? "" : ` (${reason})`}`;
   } catch (error) {
@@ -95,7 +95,7 @@ async function notReadyReason(url: string): Promise<string | undefined> {
 async function hintsAt(urls: readonly string[]): Promise<number> {
   const counts = urls.map(async (url) => {
     try {
-      const { targets } = await askJson<HintsReport>(new Cluster([url], PATIENCE_MS), "/v1/hints");
+      const { targets } = await askJson<HintsReport>(new Cluster([url], ANSWER_TIMEOUT_MS), "/v1/hints");
       return targets.reduce((sum, target) => sum + target.hints, 0);
     } catch (error) {
       if (!(error instanceof CommandFailure)) throw error;
@@ -151,7 +151,7 @@ const EVERY_MS = 100;
 /** Stops a node as SIGTERM does, and waits until it has stopped. */
 export async function drain(id: string, options: ClusterOptions): Promise<ExitCode> {
   const { url, expected } = await targetNamed(id, options);
-  const node = new Cluster([url], PATIENCE_MS, expected);
+  const node = new Cluster([url], ANSWER_TIMEOUT_MS, expected);
   const answer = await node.ask({ method: "POST", path: "/v1/drain" }).catch((error: unknown) => {
     if (!(error instanceof Unanswered)) throw error;
     throw new CommandFailure(EXIT.unreachable, `${id} does not answer at ${url}: it is not running`, error.data);
@@ -161,7 +161,7 @@ export async function drain(id: string, options: ClusterOptions): Promise<ExitCo
     throw new CommandFailure(EXIT.failure, `${id} runs a version without this command: send SIGTERM to its process`);
   // A node that is stopping already is waited for.
   if (answer.status !== 200 && code !== "draining") throw problemFailure(answer);
-  const left = await leftOf(node, isLocalUrl(url) ? pid : undefined, drainMsMax + PATIENCE_MS);
+  const left = await leftOf(node, isLocalUrl(url) ? pid : undefined, drainMsMax + ANSWER_TIMEOUT_MS);
   if (left !== undefined) throw new CommandFailure(EXIT.failure, `${id} is stopping, but ${left}: see its log`);
   if (options.json) printJson({ node: id, stopped: true });
   else say(`${id} has stopped. To start it again: ${commandLine("node", [id], { config: options.config })}`);

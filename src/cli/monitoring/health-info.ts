@@ -14,7 +14,7 @@ import {
   sayFailures,
   targetNamed,
 } from "../connection/each-node.js";
-import { askReadiness, type Readied } from "../connection/readiness.js";
+import { askReadiness, type NodeReadiness } from "../connection/readiness.js";
 import { EXIT, type ExitCode } from "../exit.js";
 import { grouped, paint, print, printJson, shown, span, table } from "../output/terminal.js";
 
@@ -27,7 +27,7 @@ export async function health(options: ClusterOptions): Promise<ExitCode> {
   return answers.every(({ status }) => status?.isReady) ? EXIT.ok : EXIT.failure;
 }
 
-function healthOf({ target, status, failure }: NodeAnswer<Readied>): object {
+function healthOf({ target, status, failure }: NodeAnswer<NodeReadiness>): object {
   return {
     node: target.node,
     ready: status?.isReady === true,
@@ -36,7 +36,7 @@ function healthOf({ target, status, failure }: NodeAnswer<Readied>): object {
   };
 }
 
-function healthRow({ target, status, failure }: NodeAnswer<Readied>): string[] {
+function healthRow({ target, status, failure }: NodeAnswer<NodeReadiness>): string[] {
   if (status === undefined) return [target.node, paint("red", failure?.message ?? "")];
   const disk = status.disk === undefined ? "" : ` (${diskMark(status.disk)})`;
   if (status.isReady) return [target.node, paint("green", "ready") + disk];

@@ -15,7 +15,7 @@ import {
   configPath,
   loadConfig,
   openCluster,
-  PATIENCE_MS,
+  ANSWER_TIMEOUT_MS,
   urlOf,
 } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
@@ -24,7 +24,7 @@ import { visible } from "../output/one-line.js";
 import { asTyped, counted, grouped, paint, print, printJson, shown, span, table } from "../output/terminal.js";
 
 /** A node that is seen as down may only be cut off, so it is asked too. Mostly it is not there, so not for long. */
-const DOWN_PATIENCE_MS = 1000;
+const DOWN_ANSWER_TIMEOUT_MS = 1000;
 /** The exit code tells whether all nodes are up and ready. Other findings leave it 0. */
 const NOT_READY: readonly Finding["kind"][] = ["down", "clock", "not-ready"];
 const COLOURS = { ok: "green", warning: "yellow", error: "red" } as const;
@@ -38,12 +38,12 @@ export async function status(options: ClusterOptions): Promise<ExitCode> {
   const first = inFile.length === 0 ? cluster : { ...cluster, missingCopies: inFile };
   const reports = [first, ...(await reportsOfOthers(cluster))] as const;
   const isAnyDown = reports.some(({ nodes }) => nodes.some(({ state }) => state === "down"));
-  const answering = new Cluster(cluster.nodes.filter(({ state }) => state === "up").map(urlOf), PATIENCE_MS);
+  const answering = new Cluster(cluster.nodes.filter(({ state }) => state === "up").map(urlOf), ANSWER_TIMEOUT_MS);
   const ring = isAnyDown
     ? await ifAnswered<RingStatus>(options.node === undefined ? answering : asked, "/v1/ring")
     : undefined;
   const verdict = verdictOf(reports, ring?.placements && [...ring.placements, ...(ring.alsoWritten ?? [])]);
-  const isReady = isWhole(cluster) && !verdict.findings.some(({ kind }) => NOT_READY.includes(kind));
+  const isReady = areAllReady(cluster) && !verdict.findings.some(({ kind }) => NOT_READY.includes(kind));
   const exitCode = isReady ? EXIT.ok : EXIT.failure;
   const nodes = cluster.nodes.map((node) => {
     const own: NodeReport | undefined = reports.find(({ self }) => self === node.node);
@@ -112,7 +112,7 @@ function membersAdviceOf({ nodes, waiting = [], change }: ClusterStatus): string
 async function reportsOfOthers({ cluster, self, nodes }: ClusterStatus): Promise<ClusterStatus[]> {
   const pending = nodes.map(async (node) => {
     if (node.node === self) return [];
-    const other = new Cluster([urlOf(node)], node.state === "up" ? PATIENCE_MS : DOWN_PATIENCE_MS);
+    const other = new Cluster([urlOf(node)], node.state === "up" ? ANSWER_TIMEOUT_MS : DOWN_ANSWER_TIMEOUT_MS);
     const report = await ifAnswered<ClusterStatus>(other, "/v1/cluster");
     // Behind a tunnel or in containers, a node's address may be another node's from here.
     return report?.cluster === cluster && report.self === node.node ? [report] : [];
@@ -134,7 +134,7 @@ function printVerdict({ level, sentence, findings }: Verdict): void {
 }
 
 /** All nodes are up, and none is known not to be ready. */
-function isWhole({ nodes, refusing }: ClusterStatus): boolean {
+function areAllReady({ nodes, refusing }: ClusterStatus): boolean {
   return refusing === undefined && nodes.every(({ state, rebuilding = 0 }) => state === "up" && rebuilding === 0);
 }
 

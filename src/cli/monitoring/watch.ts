@@ -41,7 +41,7 @@ export async function watch(options: WatchOptions): Promise<ExitCode> {
   return EXIT.ok;
 }
 
-interface Node extends Watched {
+interface WatchedNode extends Watched {
   node: string;
   state: Watched["state"];
   stats: StatsEvent | undefined;
@@ -56,7 +56,7 @@ class Watching {
   readonly ended: Promise<void>;
   end: () => void = () => {};
   private fail: (failure: CommandFailure) => void = () => {};
-  private readonly nodes: Node[];
+  private readonly nodes: WatchedNode[];
   private readonly followers: EventFollower[];
   private readonly ticking: NodeJS.Timeout;
   private lines = 0;
@@ -73,7 +73,7 @@ class Watching {
     });
     const initial = { state: "connecting", stats: undefined, heardMs: 0, isStopping: false } as const;
     this.nodes = targets.map(({ node }) => ({ ...initial, node, loss: undefined }));
-    this.followers = targets.map((target, index) => this.follow(this.nodes[index] as Node, target));
+    this.followers = targets.map((target, index) => this.follow(this.nodes[index] as WatchedNode, target));
     if (!json) say(paint("dim", wrapped(MARKS, invocation().stderr), invocation().stderr));
     for (const follower of this.followers) follower.start();
     this.ticking = setInterval(() => this.tick(), LINE_EVERY_MS);
@@ -84,7 +84,7 @@ class Watching {
     for (const follower of this.followers) follower.stop();
   }
 
-  private follow(node: Node, target: Target): EventFollower {
+  private follow(node: WatchedNode, target: Target): EventFollower {
     return new EventFollower(target, {
       onOpen: () => this.onOpen(node),
       onEvent: (name, data) => this.onEvent(node, name, data),
@@ -92,7 +92,7 @@ class Watching {
     });
   }
 
-  private onOpen(node: Node): void {
+  private onOpen(node: WatchedNode): void {
     if (!this.isReached) {
       this.isReached = true;
       for (const other of this.nodes) if (other.state === "lost") this.printLoss(other);
@@ -103,7 +103,7 @@ class Watching {
     node.isStopping = false;
   }
 
-  private onLost(node: Node, loss: Loss): void {
+  private onLost(node: WatchedNode, loss: Loss): void {
     const isUnexpected = node.state !== "lost" && !node.isStopping;
     node.state = "lost";
     node.stats = undefined;
@@ -112,7 +112,7 @@ class Watching {
     if (!this.isReached && this.nodes.every(({ state }) => state === "lost")) this.giveUp();
   }
 
-  private printLoss(node: Node): void {
+  private printLoss(node: WatchedNode): void {
     const reason = node.loss?.reason;
     this.printConnection(node, "lost", `no connection (${reason}), trying again`, reason);
   }
@@ -126,7 +126,7 @@ class Watching {
     this.fail(new CommandFailure(exitCode, sentence, { code: isAnswered ? "refused" : "unreachable" }));
   }
 
-  private onEvent(node: Node, name: string, data: unknown): void {
+  private onEvent(node: WatchedNode, name: string, data: unknown): void {
     node.heardMs = performance.now();
     if (name === "hello") node.node = (data as { node: string }).node;
     else if (name === "stats") this.onStats(node, data as StatsEvent);
@@ -137,7 +137,7 @@ class Watching {
     }
   }
 
-  private onStats(node: Node, stats: StatsEvent): void {
+  private onStats(node: WatchedNode, stats: StatsEvent): void {
     if (node.state === "silent") this.printConnection(node, "connected", "sends figures again");
     node.state = "open";
     node.stats = stats;
@@ -156,7 +156,7 @@ class Watching {
 
   /** Prints a change of a node's event stream. */
   private printConnection(
-    { node }: Node,
+    { node }: WatchedNode,
     state: "connected" | "lost" | "silent" | "stopping",
     words: string,
     reason?: string,

@@ -71,7 +71,7 @@ export function serverTimingLines(header: string): TraceLine[] {
   return parseServerTiming(header).map(({ node, askedMs, ms, role, state }, index) => {
     const endMs = ms === undefined ? undefined : askedMs + ms;
     const owner = /;for=([^;]+)/.exec(entries[index] ?? "")?.[1];
-    const note = role === "hint" || owner !== undefined ? hintText(state, owner) : toldOf(role, state);
+    const note = role === "hint" || owner !== undefined ? hintText(state, owner) : roleAndStateText(role, state);
     return { node, startMs: askedMs, endMs, isHedge: role === "hedge", note };
   });
 }
@@ -84,7 +84,7 @@ function hintText(state: string, owner: string | undefined): string {
 }
 
 /** The role `late` is left out: a write calls all replicas and waits for some. The others are not slow. */
-export function toldOf(role: string, state: string): string {
+export function roleAndStateText(role: string, state: string): string {
   const stateText = state === "pending" ? "no answer yet" : state;
   return role === "late" ? stateText : `${role}, ${stateText}`;
 }

@@ -103,7 +103,7 @@ const LINE_EVERY_MS = 5000;
 const CELLS = 24;
 const CLEAR_LINE = "\r\u001b[K";
 
-interface Progressed {
+interface ProgressState {
   /** The part that is done, from 0 to 1; undefined: the end is unknown. */
   readonly share: number | undefined;
   readonly text: string;
@@ -116,7 +116,7 @@ export class ProgressLine {
   private readonly timer: NodeJS.Timeout;
 
   /** `current` is called each time the line is drawn. */
-  constructor(private readonly current: () => Progressed) {
+  constructor(private readonly current: () => ProgressState) {
     this.timer = setInterval(() => this.draw(), this.isTerminal ? REDRAW_MS : LINE_EVERY_MS);
   }
 

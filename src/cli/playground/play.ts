@@ -17,7 +17,7 @@ const RACE_READS = 500;
 /** On one machine a message takes no time, and hardly ever hangs. The experiments get a network that does both. */
 const DISTANCE: Slowness = { percent: 100, delayMs: 5 };
 const HICCUPS: Slowness = { percent: 2, delayMs: 60 };
-const OWNERS_PATIENCE_MS = 500;
+const OWNERS_ANSWER_TIMEOUT_MS = 500;
 
 export class Play {
   private readonly watch: Watch;
@@ -52,7 +52,7 @@ export class Play {
     const { value } = written;
     const answer = await this.send(url, { method: "PUT", path: pathOf(KEY, `w=${level}&${EXPIRING}`), body: value });
     const picture = this.wayOf(answer, asked, "write", level);
-    if (!isDone(answer)) return { words: failureOf(answer), isWrong: true, picture };
+    if (!isDone(answer)) return { words: failureText(answer), isWrong: true, picture };
     if (value > this.acknowledged.value) this.acknowledged = written;
     return { words: `You have written \`${value}\`.`, isWrong: false, picture };
   }
@@ -63,7 +63,7 @@ export class Play {
     const answer = await this.send<number>(url, { method: "GET", path: pathOf(KEY, `r=${level}`) });
     const picture = this.wayOf(answer, asked, "read", level);
     const isAbsent = answer.status === 404;
-    if (!isAbsent && !isDone(answer)) return { words: failureOf(answer), isWrong: true, picture };
+    if (!isAbsent && !isDone(answer)) return { words: failureText(answer), isWrong: true, picture };
     // A value that was never sent is from an earlier `murmur up`.
     const isWrong = Date.now() < expiresMs && (isAbsent || answer.body < newest || answer.body > this.lastSent);
     const read = isAbsent ? "that the key has no value" : `\`${answer.body}\``;
@@ -83,14 +83,14 @@ export class Play {
     this.watch.stop();
   }
 
-  private async experiment<Result>(weather: Slowness, run: (ground: Ground) => Promise<Result>): Promise<Result> {
+  private async experiment<Result>(networkSlowness: Slowness, run: (ground: Ground) => Promise<Result>): Promise<Result> {
     const urls = this.stage.running.map(({ url }) => url);
     if (this.trouble !== undefined) throw new Refusal(409, this.trouble);
     if (urls.length === 0) throw new Refusal(409, "no node runs: heal one first");
     if (this.isMeasuring) throw new Refusal(409, "another measurement is running: wait for its end");
     this.isMeasuring = true;
     try {
-      return await this.stage.during(weather, () => run({ send: this.send, urls, bucket: BUCKET }));
+      return await this.stage.during(networkSlowness, () => run({ send: this.send, urls, bucket: BUCKET }));
     } finally {
       this.isMeasuring = false;
     }
@@ -113,12 +113,12 @@ export class Play {
     const [node] = this.stage.running;
     if (node === undefined) return;
     const request = { method: "GET", path: `/v1/owners/${KEY}` } as const;
-    const answer = await this.send<{ owners: { node: string }[] }>(node.url, request, OWNERS_PATIENCE_MS);
+    const answer = await this.send<{ owners: { node: string }[] }>(node.url, request, OWNERS_ANSWER_TIMEOUT_MS);
     if (answer.status === 200) this.owners = answer.body.owners.map((owner) => owner.node).sort();
   }
 }
 
-function failureOf(answer: Answer): string {
+function failureText(answer: Answer): string {
   const { code, detail } = problemOf(answer);
   return answer.status === 0 ? "The node has not answered." : `\`${answer.status} ${code}\`: ${detail}.`;
 }

@@ -13,14 +13,14 @@ import type { Action } from "./api.js";
 import { Refusal } from "./refusal.js";
 
 const SLOW: Slowness = { percent: 100, delayMs: 100 };
-const OUTSIDE_PATIENCE_MS = 1000;
+const OUTSIDE_ANSWER_TIMEOUT_MS = 1000;
 
 export class Stage {
   private readonly faults = new Map<NodeProcess, "slow" | "cut">();
   /** The nodes whose process here has ended, and which somebody has started by hand. */
   private readonly outside = new Set<NodeProcess>();
   /** Of all nodes without a fault, during an experiment. */
-  private weather = NO_FAULTS.slowness;
+  private networkSlowness = NO_FAULTS.slowness;
   /** A paused node would not notice that `murmur up` was killed, and would keep its ports for ever. */
   private cleanup: CleanupProcess | undefined;
 
@@ -76,13 +76,13 @@ export class Stage {
   }
 
   /** Runs `work` while all healthy nodes are this slow. */
-  async during<Result>(weather: Slowness, work: () => Promise<Result>): Promise<Result> {
+  async during<Result>(networkSlowness: Slowness, work: () => Promise<Result>): Promise<Result> {
     const change = (to: Slowness) => {
-      this.weather = to;
+      this.networkSlowness = to;
       return Promise.all(this.processes.map((node) => node.setFaults(this.faultsOf(node))));
     };
     try {
-      await change(weather);
+      await change(networkSlowness);
       return await work();
     } finally {
       await change(NO_FAULTS.slowness);
@@ -131,9 +131,9 @@ export class Stage {
     if (node.state !== "down") return void this.outside.delete(node);
     const url = this.urls[this.processes.indexOf(node)] as string;
     const request = { method: "GET", path: "/health/live" } as const;
-    const { body, elapsedMs } = await this.send<{ live?: boolean } | undefined>(url, request, OUTSIDE_PATIENCE_MS);
+    const { body, elapsedMs } = await this.send<{ live?: boolean } | undefined>(url, request, OUTSIDE_ANSWER_TIMEOUT_MS);
     // A closed port refuses at once. A node that is only late stays what it was.
-    if (body?.live === undefined && elapsedMs < OUTSIDE_PATIENCE_MS / 2) this.outside.delete(node);
+    if (body?.live === undefined && elapsedMs < OUTSIDE_ANSWER_TIMEOUT_MS / 2) this.outside.delete(node);
     if (body?.live === undefined || node.state !== "down") return;
     this.outside.add(node);
     this.faults.delete(node);
@@ -142,7 +142,7 @@ export class Stage {
   private faultsOf(node: NodeProcess): Faults {
     const fault = this.faults.get(node);
     const others = fault === "cut" ? this.processes.filter((each) => each !== node).map(({ id }) => id) : [];
-    return { ...NO_FAULTS, cutTo: others, cutFrom: others, slowness: fault === "slow" ? SLOW : this.weather };
+    return { ...NO_FAULTS, cutTo: others, cutFrom: others, slowness: fault === "slow" ? SLOW : this.networkSlowness };
   }
 
   private reportPaused(): void {

@@ -17,13 +17,13 @@ const LEFT_MS = 3000;
 const TRAFFIC_EVERY_MS = 50;
 const TRAFFIC_KEYS = 500;
 const TRAFFIC_PENDING_MAX = 32;
-const HINTS_PATIENCE_MS = 500;
+const HINTS_ANSWER_TIMEOUT_MS = 500;
 
 /** The hints of all nodes that answer quickly. */
 export async function hintsKept(send: Send, nodes: readonly NodeShown[]): Promise<Kept[]> {
   const asked = nodes.filter(({ state }) => state !== "down" && state !== "paused");
   const kept = asked.map(async ({ id: keeper, url }) => {
-    const { body } = await send<HintsReport | undefined>(url, { method: "GET", path: "/v1/hints" }, HINTS_PATIENCE_MS);
+    const { body } = await send<HintsReport | undefined>(url, { method: "GET", path: "/v1/hints" }, HINTS_ANSWER_TIMEOUT_MS);
     return (body?.targets ?? []).map(({ node: owner, hints }) => ({ keeper, owner, hints }));
   });
   return (await Promise.all(kept)).flat().filter(({ hints }) => hints > 0);

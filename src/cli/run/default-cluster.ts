@@ -17,7 +17,7 @@ const REMEDIES: Readonly<Record<string, string>> = {
 };
 
 /** The cluster.yaml for a project without one. `data`: the folder of `--data`. */
-export function fittingFile(data?: string): {
+export function defaultFileForData(data?: string): {
   readonly path: string;
   readonly text: string;
   readonly isDefault: boolean;
@@ -36,7 +36,7 @@ export function fittingFile(data?: string): {
 /** Called before nodes start. If the default cluster does not fit the data, the project gets a file that does. */
 export function keepDataReadable({ config, data }: { readonly config?: string; readonly data?: string }): void {
   if (configPath(config) !== undefined) return;
-  const { path, text, isDefault, kept } = fittingFile(data);
+  const { path, text, isDefault, kept } = defaultFileForData(data);
   if (isDefault) return;
   writeFileSync(path, text, { flag: "wx" });
   for (const name of kept) say(`${shown(path)}: written, so that ${name} stays an ordinary bucket; ${REMEDIES[name]}`);

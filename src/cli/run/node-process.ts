@@ -7,7 +7,7 @@ import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import type { Faults } from "../../testing/fault-transport.js";
 import type { NodeMessage, Numbered } from "../../testing/node-messages.js";
-import { type NodeReport, type ReadyReport, STARTED_BY_UP } from "./node-report.js";
+import { type StartupReport, type ReadyReport, STARTED_BY_UP } from "./startup-report.js";
 
 const MAIN_FILE = fileURLToPath(new URL("../main.js", import.meta.url));
 
@@ -17,7 +17,7 @@ type Ending = string;
 /** One life of a node, from a start to its end. */
 interface Life {
   readonly child: ChildProcess;
-  readonly started: Promise<NodeReport>;
+  readonly started: Promise<StartupReport>;
   readonly ready: Promise<ReadyReport>;
   readonly ended: Promise<Ending>;
 }
@@ -41,7 +41,7 @@ export class NodeProcess {
   }
 
   /** The first report of the node: it has started, or cannot start. */
-  get started(): Promise<NodeReport> {
+  get started(): Promise<StartupReport> {
     return this.life.started;
   }
 
@@ -139,14 +139,14 @@ export class NodeProcess {
       this.endListener(ending);
       return ending;
     });
-    const reported = new Promise<NodeReport>((resolve) =>
-      child.once("message", (report: NodeReport) => {
+    const reported = new Promise<StartupReport>((resolve) =>
+      child.once("message", (report: StartupReport) => {
         if (report.type !== "failed") this.state = "running";
         resolve(report);
       }),
     );
     const ready = new Promise<ReadyReport>((resolve) =>
-      child.on("message", (report: NodeReport) => {
+      child.on("message", (report: StartupReport) => {
         if (report.type === "ready") resolve(report);
       }),
     );

@@ -13,12 +13,12 @@ import { FaultTransport } from "../../testing/fault-transport.js";
 import type { NodeMessage, Numbered } from "../../testing/node-messages.js";
 import { nearestName } from "../../util/text.js";
 import { configPath, loadConfig, sourceOf } from "../connection/cluster.js";
-import { expectNoneLeft, keepPrivate } from "../connection/project.js";
+import { expectNoDataInPackage, ignoreDataInGit } from "../connection/project.js";
 import { CommandFailure, EXIT, type ExitCode, onStopSignals, usage } from "../exit.js";
 import { printJson, sayFailure } from "../output/terminal.js";
 import { startTrouble } from "../setup/check-security-files.js";
 import { keepDataReadable } from "./default-cluster.js";
-import { type NodeReport, STARTED_BY_UP } from "./node-report.js";
+import { type StartupReport, STARTED_BY_UP } from "./startup-report.js";
 
 interface NodeOptions {
   readonly config?: string;
@@ -67,7 +67,7 @@ async function runNode(id: string, options: NodeOptions): Promise<ExitCode> {
   const outcome = await Promise.race([started, stopRequested]);
   if (outcome === undefined) return EXIT.ok;
   if (!outcome.ok) throw new CommandFailure(EXIT.failure, `${id} cannot start: ${outcome.message}`);
-  keepPrivate(dataDir);
+  ignoreDataInGit(dataDir);
   const { running } = outcome;
   running.onFatal((message) => {
     log.warn(`the node stops at once: ${message}`);
@@ -134,14 +134,14 @@ async function checkedConfig(id: string, options: NodeOptions): Promise<ClusterC
     const hint = nearest === undefined ? `it has ${ids.join(", ")}` : `did you mean ${nearest}?`;
     throw usage(`${sourceOf(path)} has no node ${JSON.stringify(id)}; ${hint}`);
   }
-  if (options.data === undefined) expectNoneLeft(path, config.data);
+  if (options.data === undefined) expectNoDataInPackage(path, config.data);
   const trouble = (path === undefined ? undefined : startTrouble(config, id, path)) ?? (await runtimeTrouble());
   if (trouble !== undefined) throw new CommandFailure(EXIT.failure, trouble);
   return config;
 }
 
 /** Sends a message to the process that started this one, and waits until it is sent. */
-function report(message: NodeReport, options: NodeOptions): Promise<void> {
+function report(message: StartupReport, options: NodeOptions): Promise<void> {
   if (process.send === undefined || !process.connected) {
     if (options.json) printJson(message);
     return Promise.resolve();

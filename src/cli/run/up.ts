@@ -13,7 +13,7 @@ import { commandLine, paint, print, printJson, say, shown, table, type WordedOpt
 import { openPlayground, playgroundPort } from "../playground/open.js";
 import { keepDataReadable } from "./default-cluster.js";
 import { NodeProcess } from "./node-process.js";
-import type { ReadyReport } from "./node-report.js";
+import type { ReadyReport } from "./startup-report.js";
 
 interface UpOptions {
   readonly config?: string;

@@ -35,16 +35,16 @@ export function lastDayOf(certificate: X509Certificate): string {
   return dayOf(notAfterMs(certificate));
 }
 
-export function endsSoon(endMs: number): boolean {
+export function expiresSoon(endMs: number): boolean {
   return endMs < Date.now() + RENEWAL_DAYS * DAY_MS;
 }
 
 /** When an authority ends, or one above it in the same file if that is earlier. */
-export function authorityEndOf(authority: X509Certificate, trusted: readonly X509Certificate[]): number {
+export function caExpiryOf(authority: X509Certificate, trusted: readonly X509Certificate[]): number {
   return Math.min(notAfterMs(authority), issuersExpiryMs(authority, trusted) ?? Number.POSITIVE_INFINITY);
 }
 
-export function authorityEnding(endMs: number): string {
+export function caExpiryWarning(endMs: number): string {
   return `the authority ends on ${dayOf(endMs)}, and all certificates with it; ${NEW_AUTHORITY}`;
 }
 

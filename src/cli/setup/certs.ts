@@ -28,7 +28,7 @@ export async function certs(options: CertsOptions): Promise<ExitCode> {
   const config = loadConfig(path);
   const issued = await issueFiles(config, config.security.tls as TlsFiles, path, change);
   if (issued.token !== undefined) keepOutputPrivate();
-  if (options.json) printJson({ file: path, ...reportOf(issued) });
+  if (options.json) printJson({ file: path, ...issuedJson(issued) });
   else {
     for (const { file, isReplaced } of issued.written) say(`${shown(file)}: ${isReplaced ? "replaced" : "written"}`);
     // A new token is alone on stdout: see `sayToken`.
@@ -58,7 +58,7 @@ function expectNames(path: string): void {
   throw usage(`${path} names no certificates. ${remedy}:\n\n${lines.join("\n")}`);
 }
 
-export function reportOf({ nodes, authorities, warning, written, token }: IssuedFiles): object {
+export function issuedJson({ nodes, authorities, warning, written, token }: IssuedFiles): object {
   return {
     nodes: nodes.map(({ files: { node, tls }, until, change, reason }) => ({
       id: node.id,

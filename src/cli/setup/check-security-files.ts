@@ -11,7 +11,7 @@ import { readSecret } from "../../server/system/secret-files.js";
 import { dayOf, expiryOf, isIssuer, readTlsFiles } from "../../server/system/tls.js";
 import type { ConfigWarning } from "../config/warnings.js";
 import { shown } from "../output/terminal.js";
-import { authorityEnding, authorityEndOf, certificatesIn, endsSoon, troubleOf, urisOf } from "./certificate-facts.js";
+import { caExpiryWarning, caExpiryOf, certificatesIn, expiresSoon, troubleOf, urisOf } from "./certificate-facts.js";
 import { commonFiles, type NodeFiles, namesOf, nodeFilesOf } from "./host-folders.js";
 
 const REMEDY = "`murmur certs` makes what is missing";
@@ -86,7 +86,7 @@ export function fileWarnings(config: ClusterConfig, path: string): ConfigWarning
     folder !== undefined && commonFiles(config, path).some((file) => isOld(folder, file)) ? relative("", folder) : [],
   );
   return [
-    ...endings(places).map((sentence) => ({ keys: ["security.tls"], sentence })),
+    ...expiryWarnings(places).map((sentence) => ({ keys: ["security.tls"], sentence })),
     ...(outdated.length === 0
       ? []
       : [{ keys: ["hosts"], sentence: `${outdated.join(", ")}: other files than here; \`murmur certs\` copies them` }]),
@@ -94,19 +94,19 @@ export function fileWarnings(config: ClusterConfig, path: string): ConfigWarning
 }
 
 /** What ends soon. A certificate that ends with its authority cannot be renewed before there is a later authority. */
-function endings(places: readonly NodeFiles[]): string[] {
+function expiryWarnings(places: readonly NodeFiles[]): string[] {
   const sentences = new Set<string>();
   const renewable = places.flatMap(({ node, tls }) => {
     const { nodeMs, authorityMs = Number.POSITIVE_INFINITY } = expiryOf(readTlsFiles(tls));
     const endMs = Math.min(nodeMs, authorityMs);
-    if (!endsSoon(endMs)) return [];
+    if (!expiresSoon(endMs)) return [];
     // After `--new-ca` the first authority of the file is a later one, which has not signed this certificate.
     const trusted = certificatesIn(tls.ca);
     const [first] = trusted as [X509Certificate];
     const above = [...certificatesIn(tls.cert), ...trusted.slice(1)];
-    const isReplaced = !endsSoon(authorityEndOf(first, trusted)) && !above.some((each) => isIssuer(first, each));
-    if (!endsSoon(authorityMs) || isReplaced) return `${node.id} until ${dayOf(endMs)}`;
-    sentences.add(authorityEnding(authorityMs));
+    const isReplaced = !expiresSoon(caExpiryOf(first, trusted)) && !above.some((each) => isIssuer(first, each));
+    if (!expiresSoon(authorityMs) || isReplaced) return `${node.id} until ${dayOf(endMs)}`;
+    sentences.add(caExpiryWarning(authorityMs));
     return [];
   });
   if (renewable.length > 0)

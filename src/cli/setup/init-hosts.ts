@@ -10,7 +10,7 @@ import { defaultReplication } from "../../server/cluster-file/rules.js";
 import { projectAt } from "../connection/project.js";
 import { EXIT, type ExitCode, usage } from "../exit.js";
 import { printJson, say, shown } from "../output/terminal.js";
-import { copyCommand, reportOf, sayToken } from "./certs.js";
+import { copyCommand, issuedJson, sayToken } from "./certs.js";
 import { HOSTS } from "./host-folders.js";
 import { type IssuedFiles, issueFiles } from "./issue.js";
 import { keepOutputPrivate } from "./private-files.js";
@@ -44,7 +44,7 @@ export async function initHosts(options: InitHostsOptions): Promise<ExitCode> {
   writeFileSync(FILE, text, { flag: "wx", mode: 0o600 });
   const issued = await issueFiles(config, config.security.tls as TlsFiles, FILE, undefined);
   keepOutputPrivate();
-  if (options.json) printJson({ file: FILE, cluster: name, ...reportOf(issued) });
+  if (options.json) printJson({ file: FILE, cluster: name, ...issuedJson(issued) });
   else tell(name, issued);
   return EXIT.ok;
 }

@@ -3,16 +3,16 @@
  */
 import { writeFileSync } from "node:fs";
 import { configPath, loadConfig } from "../connection/cluster.js";
-import { expectNoneLeft } from "../connection/project.js";
+import { expectNoDataInPackage } from "../connection/project.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
 import { print, printJson, shown } from "../output/terminal.js";
-import { fittingFile } from "../run/default-cluster.js";
+import { defaultFileForData } from "../run/default-cluster.js";
 
 export async function init(options: { readonly json?: boolean }): Promise<ExitCode> {
   const existing = configPath(undefined);
   if (existing !== undefined) throw usage(`there is a cluster file already: ${existing}; murmur config check reads it`);
-  expectNoneLeft(undefined, loadConfig(undefined).data);
-  const { path, text } = fittingFile();
+  expectNoDataInPackage(undefined, loadConfig(undefined).data);
+  const { path, text } = defaultFileForData();
   try {
     writeFileSync(path, text, { flag: "wx" });
   } catch (error) {

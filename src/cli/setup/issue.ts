@@ -11,10 +11,10 @@ import { readSecret } from "../../server/system/secret-files.js";
 import { dayOf, isIssuer, NEW_AUTHORITY, notAfterMs } from "../../server/system/tls.js";
 import { CommandFailure, EXIT } from "../exit.js";
 import {
-  authorityEnding,
-  authorityEndOf,
+  caExpiryWarning,
+  caExpiryOf,
   certificatesIn,
-  endsSoon,
+  expiresSoon,
   lastDayOf,
   troubleOf,
 } from "./certificate-facts.js";
@@ -89,7 +89,7 @@ export async function issueFiles(
   }
   const nodes: NodeCertificate[] = [];
   for (const files of places) nodes.push(await certificateFor(config, files, authority, change));
-  const warning = endsSoon(authority.endMs) ? authorityEnding(authority.endMs) : undefined;
+  const warning = expiresSoon(authority.endMs) ? caExpiryWarning(authority.endMs) : undefined;
   return { nodes, authorities: certificatesIn(tls.ca).map(lastDayOf), warning, written, token };
 }
 
@@ -156,7 +156,7 @@ async function authorityOf(cluster: string, ca: string, change: AuthorityChange,
       `${ca} has no root: add the certificates of the authorities above yours to it, or nodes trust nobody`,
     );
   }
-  const endMs = authorityEndOf(certificate, trusted);
+  const endMs = caExpiryOf(certificate, trusted);
   if (endMs < Date.now()) throw failure(`the authority in ${ca} has expired on ${dayOf(endMs)}; ${NEW_AUTHORITY}`);
   return { certificate, key, endMs };
 }
@@ -227,7 +227,7 @@ function reasonToRenew({ cert }: TlsFiles, authority: Authority, change: Authori
   const [certificate] = certificatesIn(cert) as [X509Certificate];
   if (authority.key === undefined || change === "new") return undefined;
   const endMs = notAfterMs(certificate);
-  if (endsSoon(endMs) && endMs < authority.endMs) return `it ends on ${dayOf(endMs)}`;
+  if (expiresSoon(endMs) && endMs < authority.endMs) return `it ends on ${dayOf(endMs)}`;
   return isIssuer(authority.certificate, certificate) ? undefined : "the old authority has signed it";
 }
 

@@ -29,7 +29,7 @@ export function partsAt(dir: string, backups: readonly Backup[], nodes: readonly
 }
 
 /** The members that a cluster has after a restore of these parts; empty if the parts do not tell. */
-export function membersOf(parts: readonly Part[]): string[] {
+export function restoredMembers(parts: readonly Part[]): string[] {
   const state = newestPart(parts)?.record.state;
   return state === undefined ? (parts[0]?.layout?.members.map(({ id }) => id) ?? []) : nodesOf(state.topology);
 }

@@ -19,7 +19,7 @@ import { configPath, loadConfig, sourceOf } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
 import { inOneLine } from "../output/one-line.js";
 import { commandLine, counted, grouped, print, printJson, say, sayFailure, span, table } from "../output/terminal.js";
-import { membersOf, missingRowsText, partsAt } from "./backup-fit.js";
+import { restoredMembers, missingRowsText, partsAt } from "./backup-fit.js";
 
 export interface BackupOptions {
   readonly config?: string;
@@ -44,13 +44,13 @@ export async function backup(dir: string, ids: readonly string[], options: Backu
   const results = await runJobs(
     plans.map(({ node, earlier, target }) => ({ store: storeOf(node), files: earlier, target })),
   );
-  let isWhole = true;
+  let isComplete = true;
   const ownParts: Part[] = [];
   for (const [index, { node, chain, earlier, target }] of plans.entries()) {
     const result = results[index] as JobResult;
     if ("error" in result) {
       sayFailure(`${node} was not backed up: ${result.error}`);
-      isWhole = false;
+      isComplete = false;
       continue;
     }
     const { rows, written, gone, damaged, gaps, bytes } = result;
@@ -59,29 +59,29 @@ export async function backup(dir: string, ids: readonly string[], options: Backu
     if (damaged + gaps === 0) continue;
     sayDamage(node, result);
     say(`other replicas have what ${node} lacks: ${commandLine("repair", [], { config: options.config })} fetches it`);
-    isWhole = false;
+    isComplete = false;
   }
   const hasChanged = ownParts.some(({ record }) => (record?.state.topology.step ?? FIRST_STEP) > FIRST_STEP);
   const done = withRemedy(dir, () => fresh.finish(hasChanged ? 2 : 1));
   // A restore would take the newest part of each node, so those of members on other hosts count too.
-  const members = membersOf(ownParts);
+  const members = restoredMembers(ownParts);
   const others = members.filter((node) => done.nodes[node] === undefined);
   const parts = [...ownParts, ...partsAt(dir, fresh.earlier, others)];
   const missing = missingRowsOf(parts);
   if (missing.length > 0) {
     const remedy = `back up ${missing.map(({ node }) => node).join(", ")} again; until then a restore needs an earlier backup`;
     sayFailure(`the backup is kept, but it is not whole: ${missingRowsText(parts, missing)}\n${remedy}`);
-    isWhole = false;
+    isComplete = false;
   }
   const unlisted = ids.length > 0 ? [] : members.filter((id) => !config.nodes.some((node) => node.id === id));
   for (const node of unlisted) {
     const leftOut = `${node} is a member, but has no line in the cluster file, so it was not backed up`;
     if (existsSync(storeOf(node))) {
       sayFailure(`${leftOut}: give it one, and run this again`);
-      isWhole = false;
+      isComplete = false;
     } else say(`${leftOut}: run this command on its host too`);
   }
-  if (options.json) printJson({ ok: isWhole, ...done, missing });
+  if (options.json) printJson({ ok: isComplete, ...done, missing });
   else if (Object.keys(done.nodes).length > 0) {
     print(table([HEAD, ...linesOf(done)], NUMBERS));
     const saved = Object.keys(done.nodes);
@@ -90,7 +90,7 @@ export async function backup(dir: string, ids: readonly string[], options: Backu
     const next = missing.length === 0 ? `; to restore it: ${command}` : "";
     say(`backed up in ${span(performance.now() - startedMs)}${next}`);
   }
-  return isWhole ? EXIT.ok : EXIT.failure;
+  return isComplete ? EXIT.ok : EXIT.failure;
 }
 
 /** Begins a backup when no other is written into the folder: the hosts of a cluster may share it. */

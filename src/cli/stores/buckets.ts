@@ -23,7 +23,7 @@ export function buckets(ids: readonly string[], options: BucketsOptions): ExitCo
   const sums = new Map<string, BucketSize>();
   const types = new Map([...config.buckets].map(([name, { type }]) => [name, type]));
   const typeOf = ({ bucket }: BucketSize) => types.get(bucket) ?? config.defaults.type;
-  let isWhole = true;
+  let isComplete = true;
   for (const node of nodes) {
     const store = join(options.data ?? config.data, node, "store.db");
     try {
@@ -32,14 +32,14 @@ export function buckets(ids: readonly string[], options: BucketsOptions): ExitCo
       for (const [name, { settings, isFromFile }] of logged) if (!isFromFile) types.set(name, settings.type);
     } catch (error) {
       sayFailure(`${node} is not counted: ${store} cannot be read: ${(error as Error).message}`);
-      isWhole = false;
+      isComplete = false;
     }
   }
   const sizes = [...sums.values()].sort((a, b) => b.bytes - a.bytes);
   if (options.json) printJson(sizes.map((size) => ({ ...size, type: typeOf(size) })));
   else if (sizes.length > 0) print(table([["BUCKET", "TYPE", "ROWS", "MIB"], ...sizes.map(lineOf)], [2, 3]));
-  else if (isWhole) say("no bucket holds anything");
-  return isWhole ? EXIT.ok : EXIT.failure;
+  else if (isComplete) say("no bucket holds anything");
+  return isComplete ? EXIT.ok : EXIT.failure;
 
   function lineOf(size: BucketSize): string[] {
     return [size.bucket, typeOf(size), grouped(size.rows), (size.bytes / MIB).toFixed(1)];

@@ -27,7 +27,7 @@ import { RestoredStore } from "../../server/storage/restored-store.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
 import { commandLine, grouped, print, printJson, say, table } from "../output/terminal.js";
 import { nodesNamed, sayDamage, withRemedy } from "./backup.js";
-import { membersOf, missingRowsText, nodesIn, partsAt } from "./backup-fit.js";
+import { restoredMembers, missingRowsText, nodesIn, partsAt } from "./backup-fit.js";
 import { keepRevocations, type RestoredTokens, sayTokens } from "./restore-tokens.js";
 
 export interface RestoreOptions {
@@ -87,8 +87,8 @@ export async function restore(dir: string, ids: readonly string[], options: Rest
 }
 
 /** Whether the parts are those of all members of their time. */
-function isWholeCluster(parts: readonly Part[]): boolean {
-  const members = membersOf(parts);
+function coversAllMembers(parts: readonly Part[]): boolean {
+  const members = restoredMembers(parts);
   return members.length > 0 && members.every((id) => parts.some(({ node }) => node === id));
 }
 
@@ -104,9 +104,9 @@ function checkFit(
   at: string | undefined,
   { force }: RestoreOptions,
 ): MissingRows[] {
-  const others = isWholeCluster(own) ? [] : nodesIn(backups).filter((id) => !own.some(({ node }) => node === id));
+  const others = coversAllMembers(own) ? [] : nodesIn(backups).filter((id) => !own.some(({ node }) => node === id));
   const parts = [...own, ...partsAt(dir, backups, others, at)];
-  const absent = membersOf(parts).filter((id) => !parts.some(({ node }) => node === id));
+  const absent = restoredMembers(parts).filter((id) => !parts.some(({ node }) => node === id));
   if (absent.length > 0) {
     const condition = "their rows are missing unless they keep their data, or are restored from another folder";
     say(`${dir} has no backup of that time of these members: ${absent.join(", ")}; ${condition}`);
@@ -137,15 +137,15 @@ function lastFittingTime(dir: string, backups: readonly Backup[], at: string | u
   return backups.findLast((backup) => {
     if (!isUpTo(backup, at)) return false;
     const parts = partsAt(dir, backups, nodes, backup.time);
-    return isWholeCluster(parts) && missingRowsOf(parts).length === 0;
+    return coversAllMembers(parts) && missingRowsOf(parts).length === 0;
   })?.time;
 }
 
 /** A node that joined after the backup has the later layout, and rows that the restored cluster must not get. */
 function sayWhoStaysOff(parts: readonly Part[], known: readonly string[]): void {
-  const members = membersOf(parts);
+  const members = restoredMembers(parts);
   const others = [...new Set(known)].filter((id) => !members.includes(id));
-  if (!isWholeCluster(parts) || others.length === 0) return;
+  if (!coversAllMembers(parts) || others.length === 0) return;
   say(`the restored cluster has the members ${members.join(", ")}. ${staysOffText(others)}`);
 }
 
@@ -178,8 +178,8 @@ function finish(
     };
   });
   for (const [index, { node }] of plans.entries()) sayDamage(node, results[index] as CopyCounts);
-  const isWhole = nodes.every(({ damaged, gaps }) => damaged + gaps === 0);
-  if (options.json) printJson({ ok: isWhole, nodes, tokens, missing });
+  const isComplete = nodes.every(({ damaged, gaps }) => damaged + gaps === 0);
+  if (options.json) printJson({ ok: isComplete, nodes, tokens, missing });
   else {
     const lines = nodes.map(({ node, time, rows, data }) => [node, time, grouped(rows), data]);
     print(table([["NODE", "BACKUP", "ROWS", "DATA"], ...lines], [2]));
@@ -188,7 +188,7 @@ function finish(
     sayTokens(tokens);
     say("start the nodes together: each is ready when it has compared its rows with the others");
   }
-  return isWhole ? EXIT.ok : EXIT.failure;
+  return isComplete ? EXIT.ok : EXIT.failure;
 }
 
 function lockedStore(dataDir: string): RestoredStore {
@@ -212,7 +212,7 @@ function chosenBackup(
   if (chosen !== undefined) return chosen;
   const until = at === undefined ? "" : ` until ${at}`;
   const remedy = `${commandLine("backup", [dir], { list: true })} shows them all; to restore only some nodes, name them`;
-  const members = membersOf(partsAt(dir, backups, nodesIn(backups), at));
+  const members = restoredMembers(partsAt(dir, backups, nodesIn(backups), at));
   const isLater = members.length > 0 && !members.includes(node);
   const later = `. The members of that time were ${members.join(", ")}. ${staysOffText(named.filter((id) => !members.includes(id)))}`;
   throw failure(`${dir} has no backup of ${node}${until}: ${remedy}${isLater ? later : ""}`);

@@ -25,4 +25,4 @@ interface FailedReport {
   readonly message: string;
 }
 
-export type NodeReport = ReadyReport | FailedReport;
+export type StartupReport = ReadyReport | FailedReport;
