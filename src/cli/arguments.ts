@@ -4,6 +4,7 @@
  */
 import { checkBucket as checkBucketName, checkKey as checkKeyName } from "../client/arguments.js";
 import { BadRequestError } from "../client/errors.js";
+import { nearestName } from "../util/text.js";
 import { usage } from "./exit.js";
 
 export function checkBucket(bucket: string): void {
@@ -39,4 +40,13 @@ export function countOf(option: string, value: string, most: number = Number.MAX
   if (count >= 1 && count <= most) return count;
   const range = most === Number.MAX_SAFE_INTEGER ? "of at least 1" : `from 1 to ${most}`;
   throw usage(`${option}: expected a number ${range}, found ${JSON.stringify(value)}`);
+}
+
+/** Refuses the id of a node that is not among `known`. `source` says whose nodes those are, such as a cluster file. */
+export function checkNodeIds(ids: readonly string[], known: readonly string[], source = "the cluster"): void {
+  const unknown = ids.find((id) => !known.includes(id));
+  if (unknown === undefined) return;
+  const nearest = nearestName(unknown, known);
+  const hint = nearest === undefined ? `it has ${known.join(", ")}` : `did you mean ${nearest}?`;
+  throw usage(`${source} has no node ${JSON.stringify(unknown)}; ${hint}`);
 }

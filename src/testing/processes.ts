@@ -13,6 +13,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { clearTimeout, setTimeout } from "node:timers";
 import { setTimeout as wait } from "node:timers/promises";
+import type { Command, NodeMessage, Numbered, View } from "./node-messages.js";
 
 // Timers come from the modules of Node.js, because test runners may replace the global ones by fakes.
 
@@ -77,6 +78,8 @@ interface ForkOptions {
   readonly env?: Readonly<Record<string, string>>;
   /** In a process group of its own, so that Ctrl-C in a terminal does not reach it. */
   readonly detached?: boolean;
+  /** The child gets the flags and NODE_OPTIONS of this process, as the nodes of `murmur up` must. */
+  readonly inheritsSettings?: boolean;
   /** Called with each line of its log. */
   readonly onLine?: (line: string) => void;
 }
@@ -88,8 +91,8 @@ const END_DEADLINE_MS = 10_000;
 /**
  * A child process, with the end of its log.
  *
- * It gets none of the settings with which this process was started: no flags (--inspect, --test, loaders), no
- * NODE_OPTIONS, no arguments.
+ * By default it gets none of the settings with which this process was started: no flags (--inspect, --test, loaders),
+ * no NODE_OPTIONS, no arguments.
  */
 export class Forked {
   /** How it ended, in words. Resolves after the last line of its log. */
@@ -97,12 +100,15 @@ export class Forked {
   hasEnded = false;
   private readonly lines: string[] = [];
   private readonly child: ChildProcess;
+  private commandsSent = 0;
+  /** For each command that the process has not confirmed yet, by its number, the function that ends the wait. */
+  private readonly unconfirmed = new Map<number, (views: readonly View[]) => void>();
 
   constructor(file: string, argv: readonly string[], options: ForkOptions = {}) {
     const { NODE_OPTIONS: _options, NODE_V8_COVERAGE: _coverage, ...inherited } = process.env;
     this.child = fork(file, argv, {
-      env: { ...inherited, ...options.env },
-      execArgv: [],
+      env: { ...(options.inheritsSettings ? process.env : inherited), ...options.env },
+      execArgv: options.inheritsSettings ? process.execArgv : [],
       detached: options.detached ?? false,
       serialization: "advanced",
       stdio: ["ignore", "ignore", "pipe", "ipc"],
@@ -111,6 +117,11 @@ export class Forked {
       this.lines.push(line);
       if (this.lines.length > LINES_KEPT) this.lines.shift();
       options.onLine?.(line);
+    });
+    this.child.on("message", (message: NodeMessage) => {
+      if (message?.kind !== "done") return;
+      this.unconfirmed.get(message.number)?.(message.views ?? []);
+      this.unconfirmed.delete(message.number);
     });
     this.ended = new Promise<string>((resolve) => {
       this.child.once("close", (code, signal) => resolve(signal ?? `exit code ${code}`));
@@ -147,6 +158,23 @@ export class Forked {
 
   send(message: object): void {
     if (this.child.connected) this.child.send(message);
+  }
+
+  /**
+   * Sends a command to the process of a node. Resolves when the node has confirmed it, with the views that it has sent,
+   * or with none when the process has ended.
+   */
+  command(command: Command): Promise<readonly View[]> {
+    const number = ++this.commandsSent;
+    const confirmed = new Promise<readonly View[]>((resolve) => this.unconfirmed.set(number, resolve));
+    this.send({ ...command, number } satisfies Numbered);
+    return Promise.race([confirmed, this.ended.then(() => [])]);
+  }
+
+  /** Asks a node to stop in order. On Windows every signal kills at once, but a node also stops when its channel closes. */
+  terminate(): void {
+    if (process.platform === "win32" && this.child.connected) this.child.disconnect();
+    else this.signal("SIGTERM");
   }
 
   signal(signal: NodeJS.Signals): void {

@@ -64,8 +64,6 @@ export class TestNode implements ClusterNode {
   slowness: Slowness = NO_FAULTS.slowness;
   private forked: Forked | undefined;
   private isPaused = false;
-  private commands = 0;
-  private readonly acknowledged = new Map<number, (views: readonly View[]) => void>();
 
   constructor(
     { id, host, http, peer, rack, datacenter }: NodeConfig,
@@ -133,7 +131,6 @@ export class TestNode implements ClusterNode {
       await forked.kill();
       throw new Error(`${(error as Error).message}\n${forked.lastLines}`.trimEnd());
     }
-    forked.onMessage((message) => this.onMessage(message as NodeMessage));
   }
 
   /** Kills it, even while it is paused. */
@@ -145,7 +142,7 @@ export class TestNode implements ClusterNode {
   /** Stops it after it has finished its requests. */
   async drain(): Promise<void> {
     this.expect("running");
-    this.send({ kind: "drain" });
+    void this.forked?.command({ kind: "drain" });
     await this.ended();
   }
 
@@ -195,7 +192,7 @@ export class TestNode implements ClusterNode {
   async applyFaults(): Promise<void> {
     const command = { kind: "fault", faults: this.faults } as const;
     if (this.state === "running") await this.ask(command);
-    else if (this.state === "paused") this.send(command);
+    else if (this.state === "paused") void this.forked?.command(command);
   }
 
   /** What this node says of all nodes; empty if it ends before it answers. */
@@ -211,25 +208,9 @@ export class TestNode implements ClusterNode {
   }
 
   private async ask(command: Command): Promise<readonly View[]> {
-    const number = this.send(command);
-    const answer = new Promise<readonly View[]>((resolve) => this.acknowledged.set(number, resolve));
-    const ended = (this.forked as Forked).ended.then((): readonly View[] => []);
+    const confirmed = (this.forked as Forked).command(command);
     const complaint = () => `${this.id} does not confirm a command`;
-    try {
-      return await within(this.shared.deadlineMs, Promise.race([answer, ended]), complaint, () => this.lastLines);
-    } finally {
-      this.acknowledged.delete(number);
-    }
-  }
-
-  private send(command: Command): number {
-    const number = ++this.commands;
-    this.forked?.send({ ...command, number });
-    return number;
-  }
-
-  private onMessage(message: NodeMessage): void {
-    if (message.kind === "done") this.acknowledged.get(message.number)?.(message.views ?? []);
+    return within(this.shared.deadlineMs, confirmed, complaint, () => this.lastLines);
   }
 
   private expect(...states: readonly ClusterNode["state"][]): void {

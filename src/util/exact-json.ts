@@ -1,6 +1,9 @@
 /**
  * Parts of a JSON text, as text. `JSON.parse` reads each number as a double, so what is written from its result has other
- * digits: 1726275868403174266 becomes 1726275868403174100, and 1.10 becomes 1.1. All texts here must be valid JSON.
+ * digits: 1726275868403174266 becomes 1726275868403174100, and 1.10 becomes 1.1. The functions that return parts need valid JSON.
+ *
+ * A part keeps its bytes, with white space and escapes, which an import needs to store what was exported. Nodes use
+ * sent-json.ts instead, which keeps only the digits and the order of names, and costs nearly nothing for most texts.
  */
 
 /** A string, or a run of other characters that are no brackets, commas or colons, or one of those. */
@@ -36,4 +39,13 @@ export function membersOf(json: string): Map<string, string> {
 /** The JSON of a member that is known to be there, such as the one at `["a", "b"]` in `{"a":{"b":1}}`. */
 export function jsonAt(json: string, path: readonly string[]): string {
   return path.reduce((inner, name) => membersOf(inner).get(name) as string, json);
+}
+
+/** The value of a text, or undefined if the text is not JSON. */
+export function tryParseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
 }

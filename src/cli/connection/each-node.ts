@@ -3,8 +3,8 @@
  * node that does not answer is reported; if no node answers, the command fails.
  */
 import type { ClusterStatus } from "../../server/http/reports/reports.js";
-import { nearestName } from "../../util/text.js";
-import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
+import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
+import { checkNodeIds } from "../arguments.js";
 import { visible } from "../output/one-line.js";
 import { say } from "../output/terminal.js";
 import {
@@ -91,22 +91,13 @@ function withoutAdvice<Status>(answer: NodeAnswer<Status>): NodeAnswer<Status> {
 export async function targetNamed(id: string, options: ClusterOptions): Promise<Target> {
   const targets = options.node === undefined ? await targetsOf(options, true) : await memberTargets(options);
   const ids = targets.map(({ node }) => node);
-  expectKnown([id], ids);
+  checkNodeIds([id], ids);
   return targets[ids.indexOf(id)] as Target;
 }
 
 async function memberTargets(options: ClusterOptions): Promise<readonly Target[]> {
   const { nodes } = await askJson<ClusterStatus>(await openCluster(options), "/v1/cluster");
   return nodes.map((node) => ({ node: node.node, url: urlOf(node) }));
-}
-
-/** Refuses ids that no node of the cluster has. */
-export function expectKnown(ids: readonly string[], known: readonly string[]): void {
-  const unknown = ids.find((id) => !known.includes(id));
-  if (unknown === undefined) return;
-  const nearest = nearestName(unknown, known);
-  const hint = nearest === undefined ? `it has ${known.join(", ")}` : `did you mean ${nearest}?`;
-  throw usage(`the cluster has no node ${JSON.stringify(unknown)}; ${hint}`);
 }
 
 /** What `--json` prints for a node. */

@@ -13,7 +13,7 @@
 
 import { isUtf8 } from "node:buffer";
 import { textOf } from "../../util/bytes.js";
-import { compact, jsonAt } from "../../util/exact-json.js";
+import { compact, jsonAt, tryParseJson } from "../../util/exact-json.js";
 import { essenceOf, JSON_TYPE } from "../../util/json-value.js";
 import { parseStoredName } from "../../util/redis-keys.js";
 
@@ -54,22 +54,13 @@ function fieldsOf(bucket: string, { key, key64, sort, content }: Write): Fields 
   const head = { ...address, contentType, ...(expiresAt === undefined ? {} : { expiresAt }) };
   const text = isUtf8(value) ? value.toString() : undefined;
   if (text !== undefined && essenceOf(contentType).startsWith("text/")) return { ...head, value: text };
-  const json = text !== undefined && isJson(contentType) && parsed(text) !== undefined ? text : undefined;
+  const json = text !== undefined && isJson(contentType) && tryParseJson(text) !== undefined ? text : undefined;
   if (json !== undefined && !/[\r\n]/.test(json) && json.trim() === json) return { ...head, value: json };
   return { ...head, value64: value.toString("base64"), ...(json === undefined ? {} : { value: compact(json) }) };
 }
 
 function isJson(contentType: string): boolean {
   return essenceOf(contentType) === JSON_TYPE;
-}
-
-/** Undefined: the text is no JSON. */
-function parsed(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
 }
 
 /** The line without its line break. `value` and `op` are written as they are stored, so that numbers keep their digits. */
@@ -139,7 +130,7 @@ function putOf(contentType: string, expiresAt: unknown, text: string | undefined
   }
   const exact = typeof value64 === "string" ? bytesOfBase64(value64) : undefined;
   const isSame = (a: string, b: string) =>
-    parsed(a) !== undefined && parsed(b) !== undefined && compact(a) === compact(b);
+    tryParseJson(a) !== undefined && tryParseJson(b) !== undefined && compact(a) === compact(b);
   const isExact = exact !== undefined && (text === undefined || isSame(exact.toString(), text));
   return { contentType, expiresAt, value: isExact ? exact : bytesOfText(text ?? "") };
 }
@@ -166,7 +157,7 @@ export function writeOfRow(fields: readonly string[], columns: readonly (string 
   const named = key === "" ? keyOfBase64(fields[columns.indexOf("key64")] ?? "") : { key };
   const address = { ...named, sort: sort === "" ? undefined : sort };
   if (op !== "") {
-    if (!op.trimStart().startsWith("{") || parsed(op) === undefined) throw new InvalidRecord("op: expected a JSON object");
+    if (!op.trimStart().startsWith("{") || tryParseJson(op) === undefined) throw new InvalidRecord("op: expected a JSON object");
     return { ...address, content: { op } };
   }
   return { ...address, content: putOf(contentType, expiresAt || undefined, value || undefined, value64 || undefined) };

@@ -3,6 +3,7 @@
  * lines. Each record keeps its bytes.
  */
 import { LIMITS } from "../../core/config/limits.js";
+import { tryParseJson } from "../../util/exact-json.js";
 import type { Chunks } from "./source.js";
 
 export interface JsonText {
@@ -25,7 +26,7 @@ export function jsonFormOf(head: Buffer): JsonForm {
   const text = head.toString("utf8").trimStart();
   const hasLines = text.includes("\n") || !text.includes("\r");
   const firstLine = /^.*/.exec(text)?.[0] as string;
-  const first = parsed(firstLine);
+  const first = tryParseJson(firstLine);
   if (text.startsWith("[")) {
     const isRow = Array.isArray(first) && !first.some((item) => typeof item === "object" && item !== null);
     return isRow && first.length > 0 && text.length > firstLine.length ? "lines" : "array";
@@ -34,15 +35,7 @@ export function jsonFormOf(head: Buffer): JsonForm {
   if (first !== undefined) return hasLines ? "lines" : "objects";
   const splitter = new JsonSplitter(0);
   const [object] = [...splitter.take(Buffer.from(text))];
-  return object?.raw.includes(NEWLINE) && parsed(String(object.raw)) !== undefined ? "objects" : "lines";
-}
-
-function parsed(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
+  return object?.raw.includes(NEWLINE) && tryParseJson(String(object.raw)) !== undefined ? "objects" : "lines";
 }
 
 export async function* jsonTexts(chunks: Chunks, form: JsonForm): AsyncGenerator<JsonText> {

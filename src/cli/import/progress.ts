@@ -3,6 +3,7 @@
  * later run may skip only the beginning of the file up to the first record without a result.
  */
 import { readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { tryParseJson } from "../../util/exact-json.js";
 import { usage } from "../exit.js";
 import type { Batch, Rejected } from "./batches.js";
 
@@ -131,9 +132,5 @@ const MISMATCHES: Readonly<Record<keyof ImportIdentity, string>> = {
 };
 
 function parseCheckpoint(text: string): (ImportIdentity & Checkpoint) | undefined {
-  try {
-    return JSON.parse(text) as ImportIdentity & Checkpoint;
-  } catch {
-    return undefined;
-  }
+  return tryParseJson(text) as (ImportIdentity & Checkpoint) | undefined;
 }

@@ -6,7 +6,7 @@
  * `--json` prints all of them.
  */
 
-import { jsonAt } from "../../util/exact-json.js";
+import { jsonAt, tryParseJson } from "../../util/exact-json.js";
 import { keyPath } from "../../util/network.js";
 import { fetchBucketSettings } from "../connection/bucket-names.js";
 import { type Cluster, jsonOf, problemFailure } from "../connection/cluster.js";
@@ -148,12 +148,7 @@ function jsonFor(text: string, pair: string): string {
 }
 
 function isJson(text: string): boolean {
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
+  return tryParseJson(text) !== undefined;
 }
 
 function expectObject(json: string): void {

@@ -20,9 +20,10 @@ import {
   Unanswered,
   urlOf,
 } from "../connection/cluster.js";
-import { expectKnown, targetNamed } from "../connection/each-node.js";
+import { targetNamed } from "../connection/each-node.js";
 import { askReadiness } from "../connection/readiness.js";
 import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
+import { checkNodeIds } from "../arguments.js";
 import { commandLine, counted, paint, print, printJson, say } from "../output/terminal.js";
 
 export interface OkToStopOptions extends ClusterOptions {
@@ -42,7 +43,7 @@ export async function okToStop(stopped: readonly string[], options: OkToStopOpti
   const { nodes } = await askJson<ClusterStatus>(cluster, "/v1/cluster");
   const ids = nodes.map(({ node }) => node);
   const outside = stopped.every((id) => ids.includes(id)) ? [] : await nonMembers(cluster);
-  expectKnown(stopped, [...ids, ...outside.map(({ node }) => node)]);
+  checkNodeIds(stopped, [...ids, ...outside.map(({ node }) => node)]);
   const { placements, alsoWritten = [] } = await askJson<RingStatus>(cluster, "/v1/ring");
   const troubles = await Promise.all(nodes.map((node) => notReadyReason(urlOf(node))));
   const isLeft = (node: string) => !stopped.includes(node) && troubles[ids.indexOf(node)] === undefined;

@@ -6,6 +6,7 @@
  * that is in no node's list of hottest keys is not shown, even if its sum would be high.
  */
 import type { TopReport } from "../../server/http/reports/reports.js";
+import { sumHotKeys } from "../../server/http/survey/hot-keys.js";
 import { countOf } from "../arguments.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { askEach, exitCodeOfAll, type NodeAnswer, sayFailures, silentOf } from "../connection/each-node.js";
@@ -18,8 +19,6 @@ export interface TopOptions extends ClusterOptions {
   readonly once?: boolean;
   readonly limit?: string;
 }
-
-type TopKey = TopReport["keys"][number];
 
 const EVERY_MS = 2000;
 const KEYS_SHOWN = 20;
@@ -43,7 +42,7 @@ export async function top(options: TopOptions): Promise<ExitCode> {
 }
 
 function show(answers: readonly NodeAnswer<TopReport>[], keysMax: number, { json, once }: TopOptions): void {
-  const keys = summedUp(answers.flatMap(({ status }) => status ?? [])).slice(0, keysMax);
+  const keys = sumHotKeys(answers.flatMap(({ status }) => status ?? [])).slice(0, keysMax);
   if (json) return printJson({ at: Date.now(), silent: silentOf(answers), keys });
   const { stdout } = invocation();
   if (stdout.isTTY && !once) stdout.write(CLEAR);
@@ -56,21 +55,4 @@ function show(answers: readonly NodeAnswer<TopReport>[], keysMax: number, { json
   print(table([heads.map((head) => paint("bold", head)), ...cutRows], [0, 1, 2]));
   if (keys.length === 0) say("no requests for any key at present");
   sayFailures(answers);
-}
-
-/** The sum of each key over all nodes, the hottest key first. */
-function summedUp(reports: readonly TopReport[]): TopKey[] {
-  const sums = new Map<string, TopKey>();
-  for (const each of reports.flatMap(({ keys }) => keys)) {
-    const name = `${each.bucket}\n${each.key}`;
-    const sum = sums.get(name);
-    sums.set(name, {
-      ...each,
-      readsPerSecond: each.readsPerSecond + (sum?.readsPerSecond ?? 0),
-      writesPerSecond: each.writesPerSecond + (sum?.writesPerSecond ?? 0),
-      errorPerSecond: each.errorPerSecond + (sum?.errorPerSecond ?? 0),
-    });
-  }
-  const heat = ({ readsPerSecond, writesPerSecond }: TopKey) => readsPerSecond + writesPerSecond;
-  return [...sums.values()].sort((a, b) => heat(b) - heat(a));
 }

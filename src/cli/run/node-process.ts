@@ -2,11 +2,9 @@
  * The process of one node of `murmur up`. It stays in the terminal's process group, so that Ctrl-Z pauses all nodes.
  * When `murmur up` is killed, the IPC channel closes, and the node stops by itself.
  */
-import { type ChildProcess, fork } from "node:child_process";
-import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import type { Faults } from "../../testing/fault-transport.js";
-import type { NodeMessage, Numbered } from "../../testing/node-messages.js";
+import { Forked } from "../../testing/processes.js";
 import { type StartupReport, type ReadyReport, STARTED_BY_UP } from "./startup-report.js";
 
 const MAIN_FILE = fileURLToPath(new URL("../main.js", import.meta.url));
@@ -16,7 +14,7 @@ type Ending = string;
 
 /** One life of a node, from a start to its end. */
 interface Life {
-  readonly child: ChildProcess;
+  readonly child: Forked;
   readonly started: Promise<StartupReport>;
   readonly ready: Promise<ReadyReport>;
   readonly ended: Promise<Ending>;
@@ -28,7 +26,6 @@ export class NodeProcess {
   wasKilled = false;
   private life: Life;
   private isStopped = false;
-  private commands = 0;
   private endListener: (ending: Ending) => void = () => {};
 
   /** `onLine` gets each line of the node's log. */
@@ -69,14 +66,13 @@ export class NodeProcess {
     const { child } = this.life;
     if (this.state === "down") return;
     this.resume();
-    // On Windows every signal kills at once. A node stops in order when its channel closes, too.
-    if (signal === "SIGTERM" && process.platform === "win32" && child.connected) child.disconnect();
-    else child.kill(signal);
+    if (signal === "SIGTERM") child.terminate();
+    else child.signal(signal);
   }
 
   async kill(): Promise<void> {
     this.wasKilled = true;
-    this.life.child.kill("SIGKILL");
+    this.life.child.signal("SIGKILL");
     await this.ended;
   }
 
@@ -95,62 +91,41 @@ export class NodeProcess {
   pause(): void {
     if (process.platform === "win32") throw new Error("Windows cannot pause a process; cut the node off instead");
     if (this.isStopped) return;
-    this.life.child.kill("SIGSTOP");
+    this.life.child.signal("SIGSTOP");
     this.state = "paused";
   }
 
   resume(): void {
     if (this.state !== "paused") return;
-    this.life.child.kill("SIGCONT");
+    this.life.child.signal("SIGCONT");
     this.state = "running";
   }
 
   /** Resolves when the faults are in effect. A paused node gets them when it goes on. They end with the process. */
   async setFaults(faults: Faults): Promise<void> {
-    const { child, ended } = this.life;
     if (this.state !== "running" && this.state !== "paused") return;
-    const command: Numbered = { kind: "fault", faults, number: ++this.commands };
-    const done = new Promise<void>((resolve) => {
-      const listen = (message: NodeMessage) => {
-        if (message.kind !== "done" || message.number !== command.number) return;
-        child.off("message", listen);
-        resolve();
-      };
-      child.on("message", listen);
-    });
-    child.send(command, () => {});
-    if (this.state === "running") await Promise.race([done, ended]);
+    const confirmed = this.life.child.command({ kind: "fault", faults });
+    if (this.state === "running") await confirmed;
   }
 
   private begin(): Life {
-    const env = { ...process.env, [STARTED_BY_UP]: "1" };
-    const child = fork(MAIN_FILE, ["node", this.id, ...this.argv], { env, stdio: ["ignore", "ignore", "pipe", "ipc"] });
-    let lastLine = "";
-    createInterface({ input: child.stderr as NodeJS.ReadableStream }).on("line", (line) => {
-      lastLine = line;
-      this.onLine(line);
-    });
-    const ended = new Promise<Ending>((resolve) => {
-      child.once("error", (error) => resolve(error.message));
-      // "close" comes after the last line of the log, "exit" may come before.
-      child.once("close", (code, signal) => resolve(signal ?? `exit code ${code}`));
-    }).then((ending) => {
+    const options = { env: { [STARTED_BY_UP]: "1" }, inheritsSettings: true, onLine: this.onLine };
+    const child = new Forked(MAIN_FILE, ["node", this.id, ...this.argv], options);
+    const ended = child.ended.then((ending) => {
       this.state = "down";
       this.endListener(ending);
       return ending;
     });
-    const reported = new Promise<StartupReport>((resolve) =>
-      child.once("message", (report: StartupReport) => {
-        if (report.type !== "failed") this.state = "running";
-        resolve(report);
-      }),
-    );
+    const started = child.firstMessage<StartupReport>().then(async (report): Promise<StartupReport> => {
+      if (report === undefined) return { type: "failed", message: `${await ended}: ${child.lastLines.split("\n").at(-1)}` };
+      if (report.type !== "failed" && !child.hasEnded) this.state = "running";
+      return report;
+    });
     const ready = new Promise<ReadyReport>((resolve) =>
-      child.on("message", (report: StartupReport) => {
-        if (report.type === "ready") resolve(report);
+      child.onMessage((message) => {
+        if ((message as StartupReport).type === "ready") resolve(message as ReadyReport);
       }),
     );
-    const endedFirst = ended.then((ending) => ({ type: "failed" as const, message: `${ending}: ${lastLine}` }));
-    return { child, started: Promise.race([reported, endedFirst]), ready, ended };
+    return { child, started, ready, ended };
   }
 }

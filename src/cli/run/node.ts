@@ -11,10 +11,10 @@ import { type RunningNode, type StartOptions, type StartOutcome, startNode } fro
 import { type LogFormat, openLog } from "../../server/system/log.js";
 import { FaultTransport } from "../../testing/fault-transport.js";
 import type { NodeMessage, Numbered } from "../../testing/node-messages.js";
-import { nearestName } from "../../util/text.js";
 import { configPath, loadConfig, sourceOf } from "../connection/cluster.js";
 import { expectNoDataInPackage, ignoreDataInGit } from "../connection/project.js";
-import { CommandFailure, EXIT, type ExitCode, onStopSignals, usage } from "../exit.js";
+import { CommandFailure, EXIT, type ExitCode, onStopSignals } from "../exit.js";
+import { checkNodeIds } from "../arguments.js";
 import { printJson, sayFailure } from "../output/terminal.js";
 import { startTrouble } from "../setup/check-security-files.js";
 import { keepDataReadable } from "./default-cluster.js";
@@ -129,11 +129,7 @@ async function checkedConfig(id: string, options: NodeOptions): Promise<ClusterC
   const path = configPath(options.config);
   const config = loadConfig(path);
   const ids = config.nodes.map((candidate) => candidate.id);
-  if (!ids.includes(id)) {
-    const nearest = nearestName(id, ids);
-    const hint = nearest === undefined ? `it has ${ids.join(", ")}` : `did you mean ${nearest}?`;
-    throw usage(`${sourceOf(path)} has no node ${JSON.stringify(id)}; ${hint}`);
-  }
+  checkNodeIds([id], ids, sourceOf(path));
   if (options.data === undefined) expectNoDataInPackage(path, config.data);
   const trouble = (path === undefined ? undefined : startTrouble(config, id, path)) ?? (await runtimeTrouble());
   if (trouble !== undefined) throw new CommandFailure(EXIT.failure, trouble);

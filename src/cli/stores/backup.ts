@@ -14,9 +14,10 @@ import { missingRowsOf, type Part, readPart } from "../../server/storage/backup-
 import type { CopyCounts } from "../../server/storage/backup-rows.js";
 import { type JobResult, runJobs } from "../../server/storage/backup-threads.js";
 import { errorCode } from "../../server/storage/errors.js";
-import { nearestName, parseDurationMs } from "../../util/text.js";
+import { parseDurationMs } from "../../util/text.js";
 import { configPath, loadConfig, sourceOf } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
+import { checkNodeIds } from "../arguments.js";
 import { inOneLine } from "../output/one-line.js";
 import { commandLine, counted, grouped, print, printJson, say, sayFailure, span, table } from "../output/terminal.js";
 import { restoredMembers, missingRowsText, partsAt } from "./backup-fit.js";
@@ -141,11 +142,8 @@ export function nodesNamed(
   const path = configPath(options.config);
   const config = loadConfig(path);
   const known = config.nodes.map(({ id }) => id);
-  const unknown = ids.find((id) => !known.includes(id));
-  if (unknown === undefined) return { config, nodes: ids.length === 0 ? known : [...new Set(ids)] };
-  const nearest = nearestName(unknown, known);
-  const hint = nearest === undefined ? `it has ${known.join(", ")}` : `did you mean ${nearest}?`;
-  throw usage(`${sourceOf(path)} has no node ${JSON.stringify(unknown)}; ${hint}`);
+  checkNodeIds(ids, known, sourceOf(path));
+  return { config, nodes: ids.length === 0 ? known : [...new Set(ids)] };
 }
 
 /** The nodes that a command names, or those of this machine: all but the ones on hosts of which no store is here. */

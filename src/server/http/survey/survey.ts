@@ -17,6 +17,7 @@ import {
 import type { Edge, ReadableMeter } from "../server/edge.js";
 import { verdictOf } from "../verdict.js";
 import { History } from "./history.js";
+import { sumHotKeys } from "./hot-keys.js";
 
 /** An overview is due each second, and a node that hangs must not hold it up for longer. */
 const PEER_TIMEOUT_MS = 900;
@@ -50,16 +51,7 @@ export class Survey {
 
   async top(): Promise<ClusterTop> {
     const { reports, missing } = await this.askAll("top", TOP_KEYS);
-    const sums = new Map<string, ClusterTop["keys"][number]>();
-    for (const hot of reports.flatMap(({ keys }) => keys)) {
-      const name = `${hot.bucket}/${hot.key}`;
-      const sum = (rate: `${"reads" | "writes" | "error"}PerSecond`) =>
-        Math.round((hot[rate] + (sums.get(name)?.[rate] ?? 0)) * 1000) / 1000;
-      const rates = { readsPerSecond: sum("readsPerSecond"), writesPerSecond: sum("writesPerSecond") };
-      sums.set(name, { ...hot, ...rates, errorPerSecond: sum("errorPerSecond") });
-    }
-    const heatOf = (hot: ClusterTop["keys"][number]) => hot.readsPerSecond + hot.writesPerSecond;
-    const keys = [...sums.values()].sort((one, other) => heatOf(other) - heatOf(one)).slice(0, TOP_KEYS);
+    const keys = sumHotKeys(reports).slice(0, TOP_KEYS);
     return { node: this.edge.node.self, keys, missing };
   }
 
