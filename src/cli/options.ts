@@ -97,7 +97,8 @@ export function examples(...lines: readonly string[]): string {
  * be such a key; before any other, the user writes `--`.
  */
 export function withDashedKey(program: Command, words: readonly string[]): readonly string[] {
-  let [command, place] = [program, 0];
+  let command = program;
+  let place = 0;
   for (let next: Command | undefined = program; next !== undefined; place++) {
     command = next;
     next = command.commands.find((each) => each.name() === words[place]);

@@ -92,7 +92,8 @@ test("the new file that gets a token becomes private, and a log keeps its mode",
   const modeAfter = (content: string) => {
     const file = join(temporaryFolder(), "shop.token");
     writeFileSync(file, content, { mode: 0o644 });
-    const [fd, before] = [openSync(file, "a"), statSync(file).mode];
+    const fd = openSync(file, "a");
+    const before = statSync(file).mode;
     const stream = Object.assign(new PassThrough(), { fd });
     within({ stdin: stream, stdout: stream, stderr: stream, env: {} }, keepOutputPrivate);
     closeSync(fd);

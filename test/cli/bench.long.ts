@@ -224,7 +224,8 @@ function projectOf(node: FakeNode): { folder: string; file: string; env: { TMPDI
 test("--fault has a cluster of its own, with the file's settings only, and writes page and picture", async (context) => {
   const node = await fakeNode(context);
   const { folder, file, env } = projectOf(node);
-  const [html, svg] = [join(folder, "a.html"), join(folder, "a.svg")];
+  const html = join(folder, "a.html");
+  const svg = join(folder, "a.svg");
   const words = ["bench", "--fault", "stall", ...COLD, "--config", file, "--html", html, "--svg", svg];
   const { code, stdout, stderr } = await start(words, env).ended;
   assert.equal(code, 0, stderr);

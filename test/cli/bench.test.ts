@@ -39,15 +39,19 @@ function rounds(count: number, slowMs: number, slow = 50): Counts[] {
 
 function side(readRounds: readonly Counts[], changed: Partial<LoadReport> = {}): LoadReport {
   return {
-    ...{ readRounds, writes: [], waits: [], errors: [], answered: merged(readRounds).count, missing: 0 },
-    ...{
-      nodeHedges: 500,
-      clientHedges: 100,
-      seconds: readRounds.length,
-      overrunSeconds: 0,
-      cpuMicros: 1,
-      loopLagMs: 0,
-    },
+    readRounds,
+    writes: [],
+    waits: [],
+    errors: [],
+    answered: merged(readRounds).count,
+    missing: 0,
+
+    nodeHedges: 500,
+    clientHedges: 100,
+    seconds: readRounds.length,
+    overrunSeconds: 0,
+    cpuMicros: 1,
+    loopLagMs: 0,
     ...changed,
   };
 }
@@ -56,12 +60,17 @@ function judge(sides: readonly LoadReport[], changed: Partial<Measurement> = {})
   return judged({
     settings: COMPARING,
     setup: { urls: ["http://127.0.0.1:1"], via: "client", replication: 3, consistency: undefined, hedge: "p95" },
-    ...{ sides, floor: side(rounds(20, 2)), isComplete: true, clusterCounts: undefined, mostPerSecond: undefined },
+    sides,
+    floor: side(rounds(20, 2)),
+    isComplete: true,
+    clusterCounts: undefined,
+    mostPerSecond: undefined,
     ...changed,
   });
 }
 
-const [STALLED, HEDGED] = [side(rounds(20, 150)), side(rounds(20, 9))];
+const STALLED = side(rounds(20, 150));
+const HEDGED = side(rounds(20, 9));
 
 test("on real reads of one policy, split in two, a gain is claimed in at most one of twenty", () => {
   const random = new SeededRandom("split");

@@ -11,7 +11,8 @@ const DAY_MS = 86_400_000;
 const names = { cluster: "shop", id: "n1", hosts: ["a.example", "10.0.0.1", "fd00::1"] };
 
 test("a node's certificate is signed by the authority, for its hosts and its node", async () => {
-  const [authority, other] = [await newAuthority("shop"), await newAuthority("shop")];
+  const authority = await newAuthority("shop");
+  const other = await newAuthority("shop");
   const { cert, key } = await newNodeCertificate(authority, names);
   const certificate = new X509Certificate(cert);
   assert.ok(certificate.checkIssued(new X509Certificate(authority.cert)));

@@ -72,7 +72,8 @@ export async function murmur(
   environment: Readonly<Record<string, string>> = {},
 ): Promise<Ran> {
   if (words[0] === "node" || words[0] === "up") return start(words, environment).ended;
-  const [stdout, stderr] = [new PassThrough(), new PassThrough()];
+  const stdout = new PassThrough();
+  const stderr = new PassThrough();
   const outputs = Promise.all([buffer(stdout), buffer(stderr)]);
   const stdin = new PassThrough().end(input);
   const env = { ...plainEnvironment(), ...environment };

@@ -278,7 +278,8 @@ test("a checkpoint replaces an older one, but no other file", async () => {
 test("a checkpoint of another cluster is refused", async () => {
   const file = written("moved.ndjson", lines(3));
   utimesSync(file, 5, 5);
-  const [fileBytes, fileChangedMs] = [statSync(file).size, 5000];
+  const fileBytes = statSync(file).size;
+  const fileChangedMs = 5000;
   const identity = { cluster: "elsewhere", bucket: "users", keyField: "id", fileBytes, fileChangedMs };
   const place = { line: 2, bytes: 1 };
   const state = written("moved.state", JSON.stringify({ ...identity, place, records: 1, failed: 0, name: "x" }));

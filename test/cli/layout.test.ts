@@ -126,7 +126,8 @@ test("a replacement takes exactly the partitions of a dead member", async (conte
 test("of two operators none loses an edit, and none commits what the other has staged since", async (context) => {
   const { log, run, json } = await start(context);
   await run("layout add n4");
-  const [{ number }, wanted] = [await json("layout plan"), log.state.staged];
+  const { number } = await json("layout plan");
+  const wanted = log.state.staged;
   await run("layout cancel");
   log.meanwhile = () => log.enter({ kind: "stage", wanted });
   assert.equal((await json("layout add n5")).staged.length, 2);

@@ -87,7 +87,8 @@ test("hints --wait sends further requests when it waits longer than one request 
     return true;
   };
   const late = await run(["hints", "--wait", "--timeout", "500ms"]);
-  const [hints, kept] = [5 + 3 * rounds, 4 + 2 * rounds];
+  const hints = 5 + 3 * rounds;
+  const kept = 4 + 2 * rounds;
   const sentence = `n1: ${kept} of ${hints} hints still kept; murmur hints shows for which nodes\n`;
   assert.deepEqual([late.code, late.stdout], [1, sentence]);
 });

@@ -9,7 +9,8 @@ describe("refused requests", () => {
   let second: FakeNode;
   let cluster: Cluster;
   before(async () => {
-    [first, second] = [await FakeNode.start(), await FakeNode.start()];
+    first = await FakeNode.start();
+    second = await FakeNode.start();
     cluster = new Cluster([first.url, second.url], 5000);
   });
   after(() => Promise.all([first.stop(), second.stop()]));

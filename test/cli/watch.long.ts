@@ -17,7 +17,12 @@ function statsOf(node: string, changes: Partial<StatsEvent> = {}): StatsEvent {
     node,
     perSecond: { reads: {}, writes: {}, hedges: {}, readRepairs: 0, mends: 0 },
     requests: { pending: 0, answered: 0 },
-    ...{ rows: 10, hintsPending: 0, rebuilding: 0, loopLagMs: 0.5, rssBytes: 64 * 1024 * 1024, heapBytes: 1 },
+    rows: 10,
+    hintsPending: 0,
+    rebuilding: 0,
+    loopLagMs: 0.5,
+    rssBytes: 64 * 1024 * 1024,
+    heapBytes: 1,
     ...changes,
   };
 }

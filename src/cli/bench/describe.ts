@@ -8,7 +8,7 @@ import type { Curve } from "../../web/parts/tail.js";
 import { counted, figure, grouped } from "../output/terminal.js";
 import { FAULT_TEXTS } from "./own-cluster.js";
 import type { CurvePanel } from "./svg.js";
-import type { Figures, BenchResult } from "./verdict.js";
+import type { BenchResult, Figures } from "./verdict.js";
 
 /** A curve ends at so many reads: the very slowest would add a power of ten to its axis, and tell nothing. */
 const CURVE_END_READS = 3;

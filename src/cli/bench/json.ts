@@ -4,7 +4,7 @@
 import { type Histogram, PERCENTILES } from "../../testing/load/report.js";
 import { extraReadsPercent, type HedgeCounts } from "../../testing/load/scrape.js";
 import { coresOf, levelsOf, sideNames } from "./describe.js";
-import type { Figures, BenchResult } from "./verdict.js";
+import type { BenchResult, Figures } from "./verdict.js";
 
 export function resultJson(result: BenchResult): object {
   const { settings, setup, figures, floorFigures, ratios, verdict, warnings } = result;
@@ -15,8 +15,20 @@ export function resultJson(result: BenchResult): object {
     return { hedge, policy, ...sideJson(figures[index] as Figures, clusterCountsOf(result, index)) };
   });
   return {
-    ...{ nodes: setup.urls, bucket, keys, distribution, valueBytes, readShare, consistency: levels.read ?? "default" },
-    ...{ rate, seconds, warmUpSeconds, levels, via: setup.via, replication: setup.replication, fault },
+    nodes: setup.urls,
+    bucket,
+    keys,
+    distribution,
+    valueBytes,
+    readShare,
+    consistency: levels.read ?? "default",
+    rate,
+    seconds,
+    warmUpSeconds,
+    levels,
+    via: setup.via,
+    replication: setup.replication,
+    fault,
     mix: { reads: settings.reads ?? "read", writes: settings.writes ?? "update" },
     ownCluster: setup.source && { settingsOf: setup.source.name, nodesThere: setup.source.nodes },
     sides,
@@ -33,7 +45,10 @@ export function resultJson(result: BenchResult): object {
 function sideJson(side: Figures, counts: HedgeCounts | undefined): object {
   const { report, requests, perSecond, extraPercent, waitedMs } = side;
   return {
-    ...{ answered: report.answered, requests, seconds: report.seconds, perSecond },
+    answered: report.answered,
+    requests,
+    seconds: report.seconds,
+    perSecond,
     readsMs: percentilesOf(side.reads),
     writesMs: percentilesOf(side.writes),
     errors: Object.fromEntries(side.errors),

@@ -12,7 +12,7 @@ import { CommandFailure, EXIT } from "../exit.js";
 import { counted, grouped } from "../output/terminal.js";
 import { disturb } from "./own-cluster.js";
 import { type Settings, turnsOf } from "./settings.js";
-import { ownTarget, runningTarget, type Setup, type BenchTarget, tryRequests } from "./target.js";
+import { type BenchTarget, ownTarget, runningTarget, type Setup, tryRequests } from "./target.js";
 
 export interface Measurement {
   readonly settings: Settings;
@@ -76,8 +76,18 @@ class Run {
     const { bucket, keys, distribution, valueBytes, readShare, reads, writes, readLevel, writeLevel } = settings;
     this.policies = settings.policies.map((hedge) => ({ kind: "cluster", hedge }));
     this.base = {
-      ...{ urls: target.setup.urls, via: target.setup.via, ...target.access },
-      ...{ bucket, keys, distribution, valueBytes, readShare, reads, writes, readLevel, writeLevel },
+      urls: target.setup.urls,
+      via: target.setup.via,
+      ...target.access,
+      bucket,
+      keys,
+      distribution,
+      valueBytes,
+      readShare,
+      reads,
+      writes,
+      readLevel,
+      writeLevel,
       arrivals: { kind: "each" },
       lastingMs: 0,
       timeoutMs: TIMEOUT_MS,

@@ -20,9 +20,14 @@ interface CurveChart {
 }
 
 const WIDTH_PX = 872;
-const [MARGIN_PX, HEAD_PX, FOOT_PX] = [16, 50, 26];
+const MARGIN_PX = 16;
+const HEAD_PX = 50;
+const FOOT_PX = 26;
 /** The room around the plot of a panel, for its title, its legend and the numbers of its axes. */
-const [LEFT_PX, RIGHT_PX, TOP_PX, BOTTOM_PX] = [56, 26, 52, 28];
+const LEFT_PX = 56;
+const RIGHT_PX = 26;
+const TOP_PX = 52;
+const BOTTOM_PX = 28;
 const CHARACTER_PX = 6.6;
 
 const STYLE = `
@@ -79,7 +84,8 @@ export function curveChart({ title, panels, footer }: CurveChart): string {
 }
 
 function panelMarks({ title, curves }: CurvePanel, { times, shares, widthPx, heightPx }: Frame): string {
-  const [right, bottom] = [widthPx - RIGHT_PX, heightPx - BOTTOM_PX];
+  const right = widthPx - RIGHT_PX;
+  const bottom = heightPx - BOTTOM_PX;
   const x = (ms: number) => (LEFT_PX + place(ms, times) * (right - LEFT_PX)).toFixed(1);
   const y = (share: number) => (bottom - place(share, shares) * (bottom - TOP_PX)).toFixed(1);
   const grid = powersOf(times).map(

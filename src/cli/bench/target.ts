@@ -9,13 +9,13 @@ import { keyName, type LoadPlan } from "../../testing/load/plan.js";
 import type { TestCluster } from "../../testing/start-cluster.js";
 import { keyPath } from "../../util/network.js";
 import {
+  ANSWER_TIMEOUT_MS,
   askJson,
   Cluster,
   type ClusterOptions,
   configPath,
   loadConfig,
   openCluster,
-  ANSWER_TIMEOUT_MS,
   problemFailure,
   sourceOf,
   urlOf,
@@ -23,7 +23,7 @@ import {
 import { trustedCa } from "../connection/tls.js";
 import { presentedToken, tokenHeaders } from "../connection/token.js";
 import { usage } from "../exit.js";
-import { optionsLike, loadBenchConfig, startOwn } from "./own-cluster.js";
+import { loadBenchConfig, optionsLike, startOwn } from "./own-cluster.js";
 import type { Settings } from "./settings.js";
 
 /** What a result says about the cluster. */

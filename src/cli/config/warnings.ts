@@ -34,7 +34,8 @@ export function warningsOf(config: ClusterConfig): ConfigWarning[] {
 /** R + W <= N: the replicas that a read asks need not include one that has the latest write. */
 function staleReads({ consistency: { read, write }, replication }: BucketConfig): string | undefined {
   const replicas = totalOf(replication);
-  const [asked, written] = [neededFor(read, replicas), neededFor(write, replicas)];
+  const asked = neededFor(read, replicas);
+  const written = neededFor(write, replicas);
   if (asked + written > replicas) return undefined;
   return `reads at ${read} and writes at ${write} of ${replicas} replicas: a read may miss the latest write; QUORUM for both never does`;
 }

@@ -20,7 +20,7 @@ import { TIMER_MS_MAX } from "../../util/text.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
 import { invocation, perInvocation } from "../invocation.js";
 import { commandLine, say, shown } from "../output/terminal.js";
-import { ExpectedCluster, OtherCluster, EXPECTATION_FAILED } from "./expected-cluster.js";
+import { EXPECTATION_FAILED, ExpectedCluster, OtherCluster } from "./expected-cluster.js";
 import { defaultFile, projectAt } from "./project.js";
 import {
   hasCaFile,

@@ -3,17 +3,17 @@
  * node that does not answer is reported; if no node answers, the command fails.
  */
 import type { ClusterStatus } from "../../server/http/reports/reports.js";
-import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
 import { checkNodeIds } from "../arguments.js";
+import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
 import { visible } from "../output/one-line.js";
 import { say } from "../output/terminal.js";
 import {
+  ANSWER_TIMEOUT_MS,
   askJson,
   Cluster,
   type ClusterOptions,
   type ClusterRequest,
   openCluster,
-  ANSWER_TIMEOUT_MS,
   type Target,
   targetsOf,
   Unanswered,

@@ -4,7 +4,7 @@
  */
 import { type ClientRequest, type IncomingMessage, request } from "node:http";
 import type { Target } from "./cluster.js";
-import { OtherCluster, EXPECTATION_FAILED } from "./expected-cluster.js";
+import { EXPECTATION_FAILED, OtherCluster } from "./expected-cluster.js";
 import { nodeAgent, reasonOf } from "./tls.js";
 import { tokenHeaders } from "./token.js";
 

@@ -96,9 +96,11 @@ export function ignoreDataInGit(folder: string): void {
  */
 export function expectNoDataInPackage(path: string | undefined, data: string): void {
   const folder = realpathSync(path === undefined ? PACKAGE : dirname(path));
-  const [home, oldData] = [homeOf(folder), join(folder, "data")];
+  const home = homeOf(folder);
+  const oldData = join(folder, "data");
   if (home === folder || data === oldData || !existsSync(oldData)) return;
-  const [from, to] = [shellWord(oldData), shellWord(home)];
+  const from = shellWord(oldData);
+  const to = shellWord(home);
   const keep = `mv ${from} ${to} && cp ${shellWord(join(folder, CLUSTER_FILE))} ${to}`;
   const sentence = `${oldData} holds data of an earlier release, and the next install deletes them`;
   throw new CommandFailure(EXIT.failure, `${sentence}. To keep them: ${keep}. To start without them: rm -r ${from}`);

@@ -11,7 +11,7 @@ import { utf8 } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
 import { partitionPath } from "../../util/network.js";
 import { checkBucket } from "../arguments.js";
-import { sayIfUnknown, bucketSettingsIn } from "../connection/bucket-names.js";
+import { bucketSettingsIn, sayIfUnknown } from "../connection/bucket-names.js";
 import {
   askJson,
   type Cluster,
@@ -222,7 +222,9 @@ class BucketReader {
         Buffer.from(JSON.stringify({ reads, r: this.level, merge: "never", details: true }));
       const { results } = await this.ask<{ results: readonly ReadResult[] }>(
         (limit) => ({
-          ...{ method: "POST", path: "/v1/batch", isRepeatable: true },
+          method: "POST",
+          path: "/v1/batch",
+          isRepeatable: true,
           headers: { "Content-Type": "application/json" },
           body: body(some.slice(0, Number(limit))),
         }),

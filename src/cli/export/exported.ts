@@ -126,7 +126,9 @@ function valuesOfRead(read: Record<string, unknown>): readonly Put[] {
 /** Where a line has the value twice, the exact bytes count, unless somebody has edited `value`. */
 function putOf(contentType: string, expiresAt: unknown, text: string | undefined, value64: unknown): Put {
   if (expiresAt !== undefined && (typeof expiresAt !== "string" || Number.isNaN(Date.parse(expiresAt)))) {
-    throw new InvalidRecord(`expiresAt: expected a time such as 2027-01-01T00:00:00Z, found ${JSON.stringify(expiresAt)}`);
+    throw new InvalidRecord(
+      `expiresAt: expected a time such as 2027-01-01T00:00:00Z, found ${JSON.stringify(expiresAt)}`,
+    );
   }
   const exact = typeof value64 === "string" ? bytesOfBase64(value64) : undefined;
   const isSame = (a: string, b: string) =>
@@ -157,7 +159,8 @@ export function writeOfRow(fields: readonly string[], columns: readonly (string 
   const named = key === "" ? keyOfBase64(fields[columns.indexOf("key64")] ?? "") : { key };
   const address = { ...named, sort: sort === "" ? undefined : sort };
   if (op !== "") {
-    if (!op.trimStart().startsWith("{") || tryParseJson(op) === undefined) throw new InvalidRecord("op: expected a JSON object");
+    if (!op.trimStart().startsWith("{") || tryParseJson(op) === undefined)
+      throw new InvalidRecord("op: expected a JSON object");
     return { ...address, content: { op } };
   }
   return { ...address, content: putOf(contentType, expiresAt || undefined, value || undefined, value64 || undefined) };

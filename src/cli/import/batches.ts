@@ -47,7 +47,8 @@ export async function* batchesOf(
   { type, name, recordsMax }: { readonly type: string; readonly name: string; readonly recordsMax: number },
 ): AsyncGenerator<Batch> {
   let batch = new OpenBatch();
-  let [place, part] = [0, 0];
+  let place = 0;
+  let part = 0;
   for await (const record of records) {
     part = record.place === place ? part + 1 : 0;
     place = record.place;
@@ -108,7 +109,8 @@ function together(type: string, first: Put | Change, second: Put | Change): Put 
     const sum = amountIn(first) + amountIn(second);
     return Number.isSafeInteger(sum) ? { op: JSON.stringify({ add: sum }) } : undefined;
   }
-  const [{ add: a, ...rest }, { add: b, ...others }] = [JSON.parse(first.op), JSON.parse(second.op)];
+  const { add: a, ...rest } = JSON.parse(first.op);
+  const { add: b, ...others } = JSON.parse(second.op);
   if (Object.keys(rest).length + Object.keys(others).length > 0 || !Array.isArray(a) || !Array.isArray(b))
     return undefined;
   return { op: JSON.stringify({ add: [...new Set([...a, ...b])] }) };

@@ -30,7 +30,8 @@ interface ParsedRow {
 const WINDOW_BYTES = 131_072;
 /** No value may be longer, so a longer quoted field has lost its closing quote. */
 const RECORD_BYTES_MAX = 2 * LIMITS.valueBytesMax.most;
-const [NEWLINE, RETURN] = [10, 13];
+const NEWLINE = 10;
+const RETURN = 13;
 
 /** Rows that are not empty. `isSpaced`: spaces after a delimiter do not belong to the value. */
 export async function* csvRows(
@@ -177,7 +178,8 @@ function breaksIn(bytes: Buffer): number {
 /** The start and the end of the text, without the line breaks around it. */
 function trimmedLines(bytes: Buffer): readonly [start: number, end: number] {
   const isBreak = (byte: number | undefined) => byte === NEWLINE || byte === RETURN;
-  let [start, end] = [0, bytes.length];
+  let start = 0;
+  let end = bytes.length;
   while (start < end && isBreak(bytes[start])) start++;
   while (end > start && isBreak(bytes[end - 1])) end--;
   return [start, end];

@@ -293,7 +293,8 @@ async function runImport(preparation: Preparation): Promise<ExitCode> {
   }
   printTotals(run, run.settled.records - begin.records, line.elapsedMs / 1000, options.json === true);
   // Without a stored record a later run starts at the beginning. It still needs the name, if writes were sent with it.
-  const isWorthResuming = run.isStopping && (run.settled.records > 0 || run.hasSentIdempotencyKey || found?.records === 0);
+  const isWorthResuming =
+    run.isStopping && (run.settled.records > 0 || run.hasSentIdempotencyKey || found?.records === 0);
   if (isWorthResuming && statePath !== undefined) {
     save();
     say(`stopped before the end; go on with the same command and --resume (checkpoint: ${statePath})`);
@@ -316,7 +317,13 @@ function typeOf(status: ClusterStatus, bucket: string): Pick<RecordOptions, "typ
 }
 
 /** The text of the progress line. The rate is that of this run only. */
-function progressState(bytes: number, source: Source, begin: Progress, { records, failed }: Progress, elapsedMs: number) {
+function progressState(
+  bytes: number,
+  source: Source,
+  begin: Progress,
+  { records, failed }: Progress,
+  elapsedMs: number,
+) {
   const perSecond = ((records - begin.records) / elapsedMs) * 1000;
   const share = bytes === 0 ? undefined : source.bytesRead() / bytes;
   const left = share === undefined || share === 0 ? "" : `, ${span((elapsedMs * (1 - share)) / share)} left`;
@@ -365,7 +372,10 @@ function checkOptions(options: ImportOptions): number {
 function recordOptions(options: ImportOptions, status: ClusterStatus): RecordOptions {
   const { key = [], keySeparator: separator, sort, value, columns, headerLine } = options;
   return {
-    ...{ key, separator, sort, value },
+    key,
+    separator,
+    sort,
+    value,
     columns: columns?.split(",").map((name) => name.trim()),
     headerLine: headerLine === undefined || headerLine === "0" ? headerLine && 0 : countOf("--header-line", headerLine),
     ...typeOf(status, options.bucket),

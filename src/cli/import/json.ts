@@ -18,8 +18,13 @@ export type JsonForm = "lines" | "array" | "objects";
 /** No value may be longer, so longer records are not kept in memory. */
 const RECORD_BYTES_MAX = 2 * LIMITS.valueBytesMax.most;
 const TOO_LONG = `longer than ${RECORD_BYTES_MAX} bytes`;
-const [NEWLINE, RETURN, QUOTE, BACKSLASH, COMMA] = [10, 13, 34, 92, 44];
-const [OPENING, CLOSING] = [new Set([0x7b, 0x5b]), new Set([0x7d, 0x5d])];
+const NEWLINE = 10;
+const RETURN = 13;
+const QUOTE = 34;
+const BACKSLASH = 92;
+const COMMA = 44;
+const OPENING = new Set([0x7b, 0x5b]);
+const CLOSING = new Set([0x7d, 0x5d]);
 
 /** Detects from the beginning of the file how the records are written. */
 export function jsonFormOf(head: Buffer): JsonForm {
@@ -61,7 +66,8 @@ class LineSplitter {
 
   *end(): Generator<JsonText> {
     const place = this.line++;
-    const [isTooLong, raw] = [this.bytes > RECORD_BYTES_MAX, withoutReturn(Buffer.concat(this.parts))];
+    const isTooLong = this.bytes > RECORD_BYTES_MAX;
+    const raw = withoutReturn(Buffer.concat(this.parts));
     [this.parts, this.bytes] = [[], 0];
     if (isTooLong) yield { place, raw, trouble: TOO_LONG };
     else if (raw.some((byte) => byte > 32)) yield { place, raw };

@@ -237,7 +237,9 @@ function keyPart(parsed: ParsedRecord, name: string): string {
   }
   const digits = String(value);
   if (json() === digits) return digits;
-  throw new InvalidRecord(`${name} is a number that would become ${digits}; write it as text in quotes to keep its digits`);
+  throw new InvalidRecord(
+    `${name} is a number that would become ${digits}; write it as text in quotes to keep its digits`,
+  );
 }
 
 /** Many APIs answer `{"items":[…]}`: the records are in a list inside. `field`: one that they have. */

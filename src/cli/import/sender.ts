@@ -9,7 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { BinaryKey } from "../../client/batch.js";
 import { type BatchChange, type BatchPut, type MurmurClient, MurmurError } from "../../client/client.js";
 import type { Cluster } from "../connection/cluster.js";
-import { OtherCluster, EXPECTATION_FAILED } from "../connection/expected-cluster.js";
+import { EXPECTATION_FAILED, OtherCluster } from "../connection/expected-cluster.js";
 import { clientOf, commandFailureOf } from "../connection/library.js";
 import { CommandFailure, EXIT } from "../exit.js";
 

@@ -49,7 +49,10 @@ export function addKeyCommands(program: Command, onExit: OnExit): void {
     .addOption(TRACE())
     .addOption(
       new Option("--replicas", "show what each owner holds, with stamp and writer, and repair nothing").conflicts([
-        ...["consistency", "hedge", "merge", "trace"],
+        "consistency",
+        "hedge",
+        "merge",
+        "trace",
       ]),
     );
   withClusterOptions(get, JSON_VALUES()).action(async (bucket, keys, options) => {
@@ -136,7 +139,12 @@ function addWriteCommands(program: Command, onExit: OnExit): void {
     .argument("<keys...>", "one key or several; - reads keys from stdin, in the format of murmur keys")
     .addOption(
       new Option("--cells", "delete all cells of the key").conflicts([
-        ...["sort", "context", "idempotencyKey", "trace", "ifVersion", "fence"],
+        "sort",
+        "context",
+        "idempotencyKey",
+        "trace",
+        "ifVersion",
+        "fence",
       ]),
     )
     .addOption(IF_VERSION())

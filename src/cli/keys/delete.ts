@@ -12,10 +12,10 @@ import {
   conditionHeaders,
   type KeyOptions,
   needsContext,
-  openForKeys,
   openForKey,
-  type WriteOptions,
+  openForKeys,
   reportWrite,
+  type WriteOptions,
 } from "./get-put.js";
 import { keyBatchesOf, keysOf } from "./given-keys.js";
 

@@ -21,7 +21,7 @@ import {
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
 import { invocation } from "../invocation.js";
 import { visible, wordFor } from "../output/one-line.js";
-import { drawTrace, serverTimingLines, type TraceLine, roleAndStateText } from "../output/request-trace.js";
+import { drawTrace, roleAndStateText, serverTimingLines, type TraceLine } from "../output/request-trace.js";
 import { commandLine, counted, printJson, say, shellWord, shown } from "../output/terminal.js";
 import { printSiblings, type Sibling } from "./siblings.js";
 

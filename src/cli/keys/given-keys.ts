@@ -59,7 +59,10 @@ export interface BatchLimits {
 }
 
 /** `limits` may change between two batches. */
-export async function* keyBatchesOf(keys: AsyncIterable<string>, limits: BatchLimits): AsyncGenerator<readonly string[]> {
+export async function* keyBatchesOf(
+  keys: AsyncIterable<string>,
+  limits: BatchLimits,
+): AsyncGenerator<readonly string[]> {
   let batch: string[] = [];
   let bytes = 0;
   for await (const key of keys) {

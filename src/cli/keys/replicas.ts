@@ -7,7 +7,7 @@ import { jsonOf, problemFailure } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
 import { paint, print, printJson, say, shown, table } from "../output/terminal.js";
 import { withLastCut } from "../output/width.js";
-import { type ReadOptions, openForKey } from "./get-put.js";
+import { openForKey, type ReadOptions } from "./get-put.js";
 import { contentLine } from "./siblings.js";
 
 type Replica = ReplicasReport["replicas"][number];

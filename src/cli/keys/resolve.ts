@@ -17,11 +17,11 @@ import {
   contentTypeOf,
   type Envelope,
   headerValue,
-  readEnvelope,
-  sayHowToResolve,
   openForKey,
-  type WriteOptions,
+  readEnvelope,
   reportWrite,
+  sayHowToResolve,
+  type WriteOptions,
 } from "./get-put.js";
 import { printSiblings, type Sibling } from "./siblings.js";
 

@@ -9,7 +9,8 @@ import { sayFailure, shown } from "../output/terminal.js";
 
 const HAS_GROUPS = process.platform !== "win32";
 /** The exit codes of shells for a command that is not there, and for one that cannot run. */
-const [NOT_FOUND, CANNOT_RUN] = [127, 126];
+const NOT_FOUND = 127;
+const CANNOT_RUN = 126;
 
 /**
  * After `kill -9` of `murmur lock`, nobody renews the lock, and the command must not go on. So a shell reads the group from

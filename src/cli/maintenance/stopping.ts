@@ -9,13 +9,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { LayoutReport } from "../../server/http/reports/layout-reports.js";
 import type { ClusterStatus, HintsReport, RingStatus } from "../../server/http/reports/reports.js";
 import { isLocalUrl } from "../../util/network.js";
+import { checkNodeIds } from "../arguments.js";
 import {
+  ANSWER_TIMEOUT_MS,
   askJson,
   Cluster,
   type ClusterOptions,
   jsonOf,
   openCluster,
-  ANSWER_TIMEOUT_MS,
   problemFailure,
   Unanswered,
   urlOf,
@@ -23,7 +24,6 @@ import {
 import { targetNamed } from "../connection/each-node.js";
 import { askReadiness } from "../connection/readiness.js";
 import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
-import { checkNodeIds } from "../arguments.js";
 import { commandLine, counted, paint, print, printJson, say } from "../output/terminal.js";
 
 export interface OkToStopOptions extends ClusterOptions {

@@ -9,13 +9,13 @@ import type { ClusterStatus, NodeStatus, RingStatus } from "../../server/http/re
 import { type Finding, type NodeReport, type Verdict, verdictOf } from "../../server/http/verdict.js";
 import { authority } from "../../util/network.js";
 import {
+  ANSWER_TIMEOUT_MS,
   askJson,
   Cluster,
   type ClusterOptions,
   configPath,
   loadConfig,
   openCluster,
-  ANSWER_TIMEOUT_MS,
   urlOf,
 } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode } from "../exit.js";

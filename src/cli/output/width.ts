@@ -98,7 +98,8 @@ const WIDE =
 /** Cuts between two characters as a reader sees them, never inside an emoji, and ends the text with `…`. */
 export function cut(value: string, columnsMax: number): string {
   if (2 * value.length <= columnsMax) return value;
-  let [kept, columns] = ["", 0];
+  let kept = "";
+  let columns = 0;
   for (const { segment } of new Intl.Segmenter().segment(value)) {
     const segmentWidth = widthOf(segment);
     if (columns + segmentWidth > columnsMax) return `${shortened(kept, columns, columnsMax)}…`;

@@ -78,7 +78,9 @@ export class Classroom {
   private async stopLab(): Promise<void> {
     const { lab } = this;
     clearTimeout(this.idle);
-    [this.lab, this.run, this.idle] = [undefined, undefined, undefined];
+    this.lab = undefined;
+    this.run = undefined;
+    this.idle = undefined;
     await lab?.close();
   }
 

@@ -83,7 +83,10 @@ export class Play {
     this.watch.stop();
   }
 
-  private async experiment<Result>(networkSlowness: Slowness, run: (ground: Ground) => Promise<Result>): Promise<Result> {
+  private async experiment<Result>(
+    networkSlowness: Slowness,
+    run: (ground: Ground) => Promise<Result>,
+  ): Promise<Result> {
     const urls = this.stage.running.map(({ url }) => url);
     if (this.trouble !== undefined) throw new Refusal(409, this.trouble);
     if (urls.length === 0) throw new Refusal(409, "no node runs: heal one first");

@@ -131,7 +131,11 @@ export class Stage {
     if (node.state !== "down") return void this.outside.delete(node);
     const url = this.urls[this.processes.indexOf(node)] as string;
     const request = { method: "GET", path: "/health/live" } as const;
-    const { body, elapsedMs } = await this.send<{ live?: boolean } | undefined>(url, request, OUTSIDE_ANSWER_TIMEOUT_MS);
+    const { body, elapsedMs } = await this.send<{ live?: boolean } | undefined>(
+      url,
+      request,
+      OUTSIDE_ANSWER_TIMEOUT_MS,
+    );
     // A closed port refuses at once. A node that is only late stays what it was.
     if (body?.live === undefined && elapsedMs < OUTSIDE_ANSWER_TIMEOUT_MS / 2) this.outside.delete(node);
     if (body?.live === undefined || node.state !== "down") return;

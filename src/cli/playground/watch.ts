@@ -23,7 +23,11 @@ const HINTS_ANSWER_TIMEOUT_MS = 500;
 export async function hintsKept(send: Send, nodes: readonly NodeShown[]): Promise<Kept[]> {
   const asked = nodes.filter(({ state }) => state !== "down" && state !== "paused");
   const kept = asked.map(async ({ id: keeper, url }) => {
-    const { body } = await send<HintsReport | undefined>(url, { method: "GET", path: "/v1/hints" }, HINTS_ANSWER_TIMEOUT_MS);
+    const { body } = await send<HintsReport | undefined>(
+      url,
+      { method: "GET", path: "/v1/hints" },
+      HINTS_ANSWER_TIMEOUT_MS,
+    );
     return (body?.targets ?? []).map(({ node: owner, hints }) => ({ keeper, owner, hints }));
   });
   return (await Promise.all(kept)).flat().filter(({ hints }) => hints > 0);

@@ -5,7 +5,7 @@
 import { fileURLToPath } from "node:url";
 import type { Faults } from "../../testing/fault-transport.js";
 import { Forked } from "../../testing/processes.js";
-import { type StartupReport, type ReadyReport, STARTED_BY_UP } from "./startup-report.js";
+import { type ReadyReport, STARTED_BY_UP, type StartupReport } from "./startup-report.js";
 
 const MAIN_FILE = fileURLToPath(new URL("../main.js", import.meta.url));
 
@@ -117,7 +117,8 @@ export class NodeProcess {
       return ending;
     });
     const started = child.firstMessage<StartupReport>().then(async (report): Promise<StartupReport> => {
-      if (report === undefined) return { type: "failed", message: `${await ended}: ${child.lastLines.split("\n").at(-1)}` };
+      if (report === undefined)
+        return { type: "failed", message: `${await ended}: ${child.lastLines.split("\n").at(-1)}` };
       if (report.type !== "failed" && !child.hasEnded) this.state = "running";
       return report;
     });

@@ -11,14 +11,14 @@ import { type RunningNode, type StartOptions, type StartOutcome, startNode } fro
 import { type LogFormat, openLog } from "../../server/system/log.js";
 import { FaultTransport } from "../../testing/fault-transport.js";
 import type { NodeMessage, Numbered } from "../../testing/node-messages.js";
+import { checkNodeIds } from "../arguments.js";
 import { configPath, loadConfig, sourceOf } from "../connection/cluster.js";
 import { expectNoDataInPackage, ignoreDataInGit } from "../connection/project.js";
 import { CommandFailure, EXIT, type ExitCode, onStopSignals } from "../exit.js";
-import { checkNodeIds } from "../arguments.js";
 import { printJson, sayFailure } from "../output/terminal.js";
 import { startTrouble } from "../setup/check-security-files.js";
 import { keepDataReadable } from "./default-cluster.js";
-import { type StartupReport, STARTED_BY_UP } from "./startup-report.js";
+import { STARTED_BY_UP, type StartupReport } from "./startup-report.js";
 
 interface NodeOptions {
   readonly config?: string;

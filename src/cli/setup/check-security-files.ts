@@ -11,7 +11,7 @@ import { readSecret } from "../../server/system/secret-files.js";
 import { dayOf, expiryOf, isIssuer, readTlsFiles } from "../../server/system/tls.js";
 import type { ConfigWarning } from "../config/warnings.js";
 import { shown } from "../output/terminal.js";
-import { caExpiryWarning, caExpiryOf, certificatesIn, expiresSoon, troubleOf, urisOf } from "./certificate-facts.js";
+import { caExpiryOf, caExpiryWarning, certificatesIn, expiresSoon, troubleOf, urisOf } from "./certificate-facts.js";
 import { commonFiles, type NodeFiles, namesOf, nodeFilesOf } from "./host-folders.js";
 
 const REMEDY = "`murmur certs` makes what is missing";

@@ -10,14 +10,7 @@ import { hashOfToken, newToken, tokenLine } from "../../server/http/tokens.js";
 import { readSecret } from "../../server/system/secret-files.js";
 import { dayOf, isIssuer, NEW_AUTHORITY, notAfterMs } from "../../server/system/tls.js";
 import { CommandFailure, EXIT } from "../exit.js";
-import {
-  caExpiryWarning,
-  caExpiryOf,
-  certificatesIn,
-  expiresSoon,
-  lastDayOf,
-  troubleOf,
-} from "./certificate-facts.js";
+import { caExpiryOf, caExpiryWarning, certificatesIn, expiresSoon, lastDayOf, troubleOf } from "./certificate-facts.js";
 import type { Issued } from "./certificates.js";
 import { commonFiles, HOSTS, type NodeFiles, namesOf, nodeFilesOf } from "./host-folders.js";
 import { ignoreInGit, ignoreLineOf } from "./private-files.js";

@@ -15,12 +15,12 @@ import type { CopyCounts } from "../../server/storage/backup-rows.js";
 import { type JobResult, runJobs } from "../../server/storage/backup-threads.js";
 import { errorCode } from "../../server/storage/errors.js";
 import { parseDurationMs } from "../../util/text.js";
+import { checkNodeIds } from "../arguments.js";
 import { configPath, loadConfig, sourceOf } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
-import { checkNodeIds } from "../arguments.js";
 import { inOneLine } from "../output/one-line.js";
 import { commandLine, counted, grouped, print, printJson, say, sayFailure, span, table } from "../output/terminal.js";
-import { restoredMembers, missingRowsText, partsAt } from "./backup-fit.js";
+import { missingRowsText, partsAt, restoredMembers } from "./backup-fit.js";
 
 export interface BackupOptions {
   readonly config?: string;

@@ -27,7 +27,7 @@ import { RestoredStore } from "../../server/storage/restored-store.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
 import { commandLine, grouped, print, printJson, say, table } from "../output/terminal.js";
 import { nodesNamed, sayDamage, withRemedy } from "./backup.js";
-import { restoredMembers, missingRowsText, nodesIn, partsAt } from "./backup-fit.js";
+import { missingRowsText, nodesIn, partsAt, restoredMembers } from "./backup-fit.js";
 import { keepRevocations, type RestoredTokens, sayTokens } from "./restore-tokens.js";
 
 export interface RestoreOptions {
