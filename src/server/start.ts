@@ -21,7 +21,7 @@ import { PeerSettings } from "../core/membership/peer-settings.js";
 import type { CommonAbilities } from "../core/membership/redis-peers.js";
 import { sharedSettingsOf } from "../core/membership/shared-settings.js";
 import { asAnnounced, peersOf, wishOf } from "../core/node/live-config.js";
-import { Member } from "../core/node/node.js";
+import { Node } from "../core/node/node.js";
 import type { Clock, Log, NodeId, Random, Storage, Transport, World } from "../core/ports.js";
 import { lastEndOf } from "../core/replica/hybrid-clock.js";
 import { holdsRows } from "../core/replica/rows.js";
@@ -329,7 +329,7 @@ class Starting {
       const mayStay = (peer: NodeId) => !departures[peer]?.isDead || !peerSettings.isBarred(peer);
       tcp.setPeers(peersOf(this.config, record.state), mayStay);
     };
-    const member = new Member(this.worldWith(wrapTransport?.(tcp, clock, random) ?? tcp), {
+    const localNode = new Node(this.worldWith(wrapTransport?.(tcp, clock, random) ?? tcp), {
       config: this.config,
       layout,
       self: node.id,
@@ -340,20 +340,20 @@ class Starting {
       onState,
       onFatal: (message: string) => this.onFatal(message),
     });
-    const { config } = member;
+    const { config } = localNode;
     const connectionsMax = connectionsWithin(limits.connectionsMax);
     try {
-      this.access = openAccess(config.security, member.tokens(), { clock, meter, log });
+      this.access = openAccess(config.security, localNode.tokens(), { clock, meter, log });
     } catch (error) {
       return this.fail((error as Error).message);
     }
     for (const error of loadWebFiles()) log.warn("a file of the dashboard cannot be read", { error });
     const http: HttpServer = createHttpServer({
-      node: member,
+      node: localNode,
       reports: reportsOf(
-        member,
+        localNode,
         config,
-        this.host(member, peerSettings, () => http.connections),
+        this.host(localNode, peerSettings, () => http.connections),
       ),
       config,
       nodeConfig: node,
@@ -365,33 +365,33 @@ class Starting {
       certificate: this.certificate,
       extraProtocol: redisProtocol,
       wallMs: () => clock.wallMs(),
-      step: () => member.ring.step,
+      step: () => localNode.ring.step,
     });
     http.listen((error) => {
       if (error !== undefined) return this.fail(error.message);
       this.stopServing = runOnce((onDrained) => http.drain(onDrained));
-      this.leave = (onLeft) => this.stopInOrder(member, onLeft);
+      this.leave = (onLeft) => this.stopInOrder(localNode, onLeft);
       peerSettings.onOtherLayout = () => {
-        const isEmpty = member.log?.state === undefined && !holdsRows(this.storage as SqliteStorage);
+        const isEmpty = localNode.clusterLog?.state === undefined && !holdsRows(this.storage as SqliteStorage);
         if (this.mayRejoin && isEmpty) clock.after(0, () => this.onFatal(MUST_REJOIN));
       };
       // With --new-cluster the node is not ready before its peers have had `startSettleMs` to object: see `Bootstrap`.
       const patienceMs = (newCluster ? 2 : 1) * limits.startSettleMs;
-      member.start(() => this.awaitReadiness(member, http, node, clock.nowMs() + patienceMs));
+      localNode.start(() => this.awaitReadiness(localNode, http, node, clock.nowMs() + patienceMs));
     });
   }
 
   /** First this node's own clients get their answers, and then the requests that other nodes have begun. */
-  private stopInOrder(member: Member, onStopped: () => void): void {
+  private stopInOrder(localNode: Node, onStopped: () => void): void {
     const { drainMsMax } = this.limits;
     const untilMs = this.clock.nowMs() + drainMsMax;
     this.stopServing(() => {
       const leftMs = Math.max(untilMs - this.clock.nowMs(), Math.min(drainMsMax, PEERS_DRAIN_MS_MIN));
-      member.drain(leftMs, () => member.stop(onStopped));
+      localNode.drain(leftMs, () => localNode.stop(onStopped));
     });
   }
 
-  private host(member: Member, peerSettings: PeerSettings, connections: () => number): Host {
+  private host(localNode: Node, peerSettings: PeerSettings, connections: () => number): Host {
     const data = resolve(this.options.dataDir);
     return {
       version: VERSION,
@@ -400,7 +400,7 @@ class Starting {
       describe: () => {
         return { pid: process.pid, data, memoryBytes: process.memoryUsage.rss(), connections: connections() };
       },
-      waitsFor: () => this.waitsFor(member),
+      waitsFor: () => this.waitsFor(localNode),
       disk: () => this.storage?.disk,
       roomBytes: () => this.storage?.roomBytes,
       certificateEnds: () => this.certificate?.expiry,
@@ -409,9 +409,9 @@ class Starting {
   }
 
   /** Why the node is not ready. Anybody may ask for it, so the settings that differ are named in the log only. */
-  private waitsFor(member: Member): string | undefined {
-    if (this.transport?.isRefusedByPeers !== true) return member.waitsFor();
-    return `the other nodes refuse ${member.self}: its log says why`;
+  private waitsFor(localNode: Node): string | undefined {
+    if (this.transport?.isRefusedByPeers !== true) return localNode.waitsFor();
+    return `the other nodes refuse ${localNode.self}: its log says why`;
   }
 
   /**
@@ -419,12 +419,12 @@ class Starting {
    * milliseconds, and so its clients can write at once. A node that its peers refuse waits until it is clear whether it
    * must stop.
    */
-  private awaitReadiness(member: Member, http: HttpServer, node: NodeConfig, untilMs: number): void {
+  private awaitReadiness(localNode: Node, http: HttpServer, node: NodeConfig, untilMs: number): void {
     if (this.isOver) return;
     const isRefusedByPeers = this.transport?.isRefusedByPeers === true;
-    const isSettling = member.waitsFor() !== undefined && member.describe().refusing === undefined;
+    const isSettling = localNode.waitsFor() !== undefined && localNode.describe().refusing === undefined;
     if (isRefusedByPeers || (isSettling && this.clock.nowMs() < untilMs)) {
-      this.clock.after(READINESS_CHECK_MS, () => this.awaitReadiness(member, http, node, untilMs));
+      this.clock.after(READINESS_CHECK_MS, () => this.awaitReadiness(localNode, http, node, untilMs));
       return;
     }
     this.isOver = true;
@@ -433,8 +433,8 @@ class Starting {
       running: {
         httpUrl: clientUrl(this.config.security, { host: node.host, http: http.port }),
         peerPort: (this.transport as TcpTransport).port,
-        waitsFor: () => this.waitsFor(member),
-        onReady: (fn) => this.awaitReady(member, fn),
+        waitsFor: () => this.waitsFor(localNode),
+        onReady: (fn) => this.awaitReady(localNode, fn),
         stop: (onStopped) => this.leave(() => this.close(onStopped)),
         onStopRequest: (fn) => {
           this.onStopRequest = fn;
@@ -447,10 +447,10 @@ class Starting {
     });
   }
 
-  private awaitReady(member: Member, onReady: () => void): void {
+  private awaitReady(localNode: Node, onReady: () => void): void {
     if (this.isClosing) return;
-    if (this.waitsFor(member) === undefined) onReady();
-    else this.clock.after(READY_CHECK_MS, () => this.awaitReady(member, onReady));
+    if (this.waitsFor(localNode) === undefined) onReady();
+    else this.clock.after(READY_CHECK_MS, () => this.awaitReady(localNode, onReady));
   }
 
   private onVerdict(refusal: Refusal): void {

@@ -15,7 +15,7 @@ import type { LostUpdate } from "../core/coordinator/lost-updates.js";
 import { quorumOf } from "../core/coordinator/quorum.js";
 import type { PeerSettings } from "../core/membership/peer-settings.js";
 import { type SettingDifference, UNKNOWN } from "../core/membership/shared-settings.js";
-import type { Member } from "../core/node/node.js";
+import type { Node } from "../core/node/node.js";
 import type { ReplicaCopy } from "../core/node/replicas.js";
 import type { NodeId } from "../core/ports.js";
 import type { Layout } from "../core/ring/layout.js";
@@ -55,27 +55,28 @@ export interface Host {
   stopper: ReportSource["stopper"];
 }
 
-export function reportsOf(member: Member, config: ClusterConfig, host: Host): ReportSource {
-  const { self } = member;
+export function reportsOf(localNode: Node, config: ClusterConfig, host: Host): ReportSource {
+  const { self } = localNode;
   const startedMs = performance.now();
-  const missingCopies = watchCopies(member, host);
-  if (member.log !== undefined) member.log.facts = () => JSON.stringify(storeFacts(member, host, missingCopies()));
+  const missingCopies = watchCopies(localNode, host);
+  if (localNode.clusterLog !== undefined)
+    localNode.clusterLog.facts = () => JSON.stringify(storeFacts(localNode, host, missingCopies()));
   return {
-    cluster: () => clusterStatus(member, config, self, host, performance.now() - startedMs, missingCopies()),
-    clusterLog: () => member.log,
-    ring: () => ringStatus(member),
-    owners: (bucket, key) => ownersStatus(member, bucket, key),
-    replicas: (request, done) => member.replicas(request, (copies) => done(copies.map(replicaReport))),
-    latency: () => latencyReport(member, config, self),
-    conflicts: (bucket, itemsMax) => conflictsReport(member, self, bucket, itemsMax),
-    top: () => topReport(member, self),
+    cluster: () => clusterStatus(localNode, config, self, host, performance.now() - startedMs, missingCopies()),
+    clusterLog: () => localNode.clusterLog,
+    ring: () => ringStatus(localNode),
+    owners: (bucket, key) => ownersStatus(localNode, bucket, key),
+    replicas: (request, done) => localNode.replicas(request, (copies) => done(copies.map(replicaReport))),
+    latency: () => latencyReport(localNode, config, self),
+    conflicts: (bucket, itemsMax) => conflictsReport(localNode, self, bucket, itemsMax),
+    top: () => topReport(localNode, self),
     readiness: () => {
-      const { rebuilding, refusing } = member.describe();
-      const sees = member.ring.members.map(({ id }) => id).filter((id) => member.opinionOf(id).alive);
+      const { rebuilding, refusing } = localNode.describe();
+      const sees = localNode.ring.members.map(({ id }) => id).filter((id) => localNode.opinionOf(id).alive);
       const disk = host.disk();
       return { sees, rebuilding, refusing, waitsFor: host.waitsFor(), disk: disk === "ok" ? undefined : disk };
     },
-    cutOff: () => cutOff(member, config),
+    cutOff: () => cutOff(localNode, config),
     roomBytes: host.roomBytes,
     stopper: host.stopper,
   };
@@ -88,7 +89,7 @@ const DIFFERENCES_SHOWN = 100;
  * Returns a function that tells which copies the cluster file asks for in vain. Those that the layout had at the start
  * do not count: an operator has given them up since the file was read.
  */
-function watchCopies({ ring }: Member, { file }: Host): () => MissingCopies[] {
+function watchCopies({ ring }: Node, { file }: Host): () => MissingCopies[] {
   const missingNow = () => {
     const { placements } = ring.topology.new ?? ring.topology.old;
     return missingCopiesOf(file, (bucket) => placements[ring.placementOf(bucket)]?.replication);
@@ -100,20 +101,20 @@ function watchCopies({ ring }: Member, { file }: Host): () => MissingCopies[] {
       .slice(0, DIFFERENCES_SHOWN);
 }
 
-function storeFacts(member: Member, host: Host, missingCopies: readonly MissingCopies[]): StoreFacts {
-  const bytes = member.partitionBytes().map((partitions) => partitions.reduce((sum, each) => sum + each, 0));
-  const { clockMs, refusing } = member.describe();
+function storeFacts(localNode: Node, host: Host, missingCopies: readonly MissingCopies[]): StoreFacts {
+  const bytes = localNode.partitionBytes().map((partitions) => partitions.reduce((sum, each) => sum + each, 0));
+  const { clockMs, refusing } = localNode.describe();
   const isOfLackingBucket = ({ ours, theirs }: SettingDifference) => Number([ours, theirs].includes(UNKNOWN));
   const differences = host.peerSettings.differences().sort((a, b) => isOfLackingBucket(b) - isOfLackingBucket(a));
   return {
     bytes,
     freeBytes: host.roomBytes(),
-    buckets: shortList(member.storedBuckets()),
+    buckets: shortList(localNode.storedBuckets()),
     disk: host.disk(),
     clockMs,
     refusing,
-    waitsFor: nodesOf(member.ring.topology).includes(member.self) ? host.waitsFor() : undefined,
-    down: member.ring.members.map(({ id }) => id).filter((id) => !member.opinionOf(id).alive),
+    waitsFor: nodesOf(localNode.ring.topology).includes(localNode.self) ? host.waitsFor() : undefined,
+    down: localNode.ring.members.map(({ id }) => id).filter((id) => !localNode.opinionOf(id).alive),
     differences: differences.slice(0, DIFFERENCES_SHOWN),
     missingCopies,
   };
@@ -124,8 +125,8 @@ function storeFacts(member: Member, host: Host, missingCopies: readonly MissingC
  * ready owners. A lower share would not do: with two of five nodes down, the others still serve most keys, and must
  * get the requests. Where the default levels are local, only the owners in its own datacenter count.
  */
-export function cutOff(member: Member, { defaults }: ClusterConfig): string | undefined {
-  const { ring, self } = member;
+export function cutOff(localNode: Node, { defaults }: ClusterConfig): string | undefined {
+  const { ring, self } = localNode;
   const isLocal = Object.values(defaults.consistency).every((level) => String(level).startsWith("LOCAL_"));
   const counts = (node: NodeId) => !isLocal || ring.datacenterOf(node) === ring.datacenterOf(self);
   // No bucket has this name, so it has the defaults.
@@ -133,30 +134,30 @@ export function cutOff(member: Member, { defaults }: ClusterConfig): string | un
   let served = 0;
   for (let partition = 0; partition < ring.partitions; partition++) {
     const owners = ring.ownersOf(placement, partition).filter(counts);
-    const up = owners.filter((node) => ownerState(member, node, placement, partition) === "up");
+    const up = owners.filter((node) => ownerState(localNode, node, placement, partition) === "up");
     if (up.length >= quorumOf(owners.length)) served++;
   }
   if (2 * served >= ring.partitions) return undefined;
-  const down = ring.members.map(({ id }) => id).filter((id) => counts(id) && !member.opinionOf(id).alive);
+  const down = ring.members.map(({ id }) => id).filter((id) => counts(id) && !localNode.opinionOf(id).alive);
   const cause = down.length === 0 ? "too few of their owners are ready" : `it does not reach ${down.join(", ")}`;
   return `${self} has a quorum in ${served} of ${ring.partitions} partitions; ${cause}`;
 }
 
 function clusterStatus(
-  member: Member,
+  localNode: Node,
   config: ClusterConfig,
   self: NodeId,
   host: Host,
   uptimeMs: number,
   missingCopies: readonly MissingCopies[],
 ): ClusterStatus {
-  const { rows, incarnation, refusing, clockMs } = member.describe();
-  const { version: layoutVersion, digest } = member.ring.layout;
-  const { step, phase, leaving, old, new: coming } = member.ring.topology;
-  const members = nodesOf(member.ring.topology);
+  const { rows, incarnation, refusing, clockMs } = localNode.describe();
+  const { version: layoutVersion, digest } = localNode.ring.layout;
+  const { step, phase, leaving, old, new: coming } = localNode.ring.topology;
+  const members = nodesOf(localNode.ring.topology);
   const waiting = config.nodes.map(({ id }) => id).filter((id) => !members.includes(id));
-  const dataLoss = member.lostData();
-  const differences = member
+  const dataLoss = localNode.lostData();
+  const differences = localNode
     .settingDifferences()
     .map(({ node, field, ours, theirs }) => ({ node, field, here: ours, there: theirs }));
   return {
@@ -177,17 +178,17 @@ function clusterStatus(
     differences: differences.length === 0 ? undefined : differences,
     dataLoss: dataLoss.partitions === 0 ? undefined : dataLoss,
     missingCopies: missingCopies.length === 0 ? undefined : missingCopies,
-    nodes: placedMembers(member, config).map((node) => nodeStatus(member, node, config.security)),
+    nodes: placedMembers(localNode, config).map((node) => nodeStatus(localNode, node, config.security)),
     waiting: waiting.length === 0 ? undefined : waiting,
-    buckets: [...config.buckets].map(([bucket, facts]) => ({ bucket, ...bucketStatus(member, bucket, facts) })),
-    defaults: bucketStatus(member, "", config.defaults),
+    buckets: [...config.buckets].map(([bucket, facts]) => ({ bucket, ...bucketStatus(localNode, bucket, facts) })),
+    defaults: bucketStatus(localNode, "", config.defaults),
     process: host.describe(),
-    storedBuckets: shortList(member.storedBuckets()),
+    storedBuckets: shortList(localNode.storedBuckets()),
     clockSkewMsMax: config.limits.clockSkewMsMax,
     waitsFor: host.waitsFor(),
     disk: host.disk(),
     certificateEnds: host.certificateEnds(),
-    hints: member.hints(),
+    hints: localNode.hints(),
   };
 }
 
@@ -199,14 +200,14 @@ function shortList(names: readonly string[] | undefined): readonly string[] | un
 }
 
 /** The members in the order of the cluster file, each with the rack and the datacenter that the layout gives it. */
-function placedMembers({ ring }: Member, config: ClusterConfig): NodeConfig[] {
+function placedMembers({ ring }: Node, config: ClusterConfig): NodeConfig[] {
   return config.nodes.flatMap((node) => {
     const placed = ring.members.find(({ id }) => id === node.id);
     return placed === undefined ? [] : { ...node, rack: placed.rack, datacenter: placed.datacenter };
   });
 }
 
-function bucketStatus({ ring }: Member, bucket: string, settings: BucketConfig): ClusterStatus["defaults"] {
+function bucketStatus({ ring }: Node, bucket: string, settings: BucketConfig): ClusterStatus["defaults"] {
   const { type, cells, isAgreed, ttlMs, consistency, hedge } = settings;
   const placement = ring.placementOf(bucket);
   const replication = ring.layout.placements[placement]?.replication;
@@ -214,10 +215,10 @@ function bucketStatus({ ring }: Member, bucket: string, settings: BucketConfig):
   return { type, cells, writes, ttlMs, replication, placement, consistency, hedge: hedgePolicyText(hedge.after) };
 }
 
-function nodeStatus(member: Member, node: NodeConfig, security: SecurityConfig): NodeStatus {
+function nodeStatus(localNode: Node, node: NodeConfig, security: SecurityConfig): NodeStatus {
   const { id, rack, datacenter } = node;
-  const { host, http, peer } = member.addressOf(id) ?? node;
-  const { alive, membership, clockOffsetMs } = member.opinionOf(id);
+  const { host, http, peer } = localNode.addressOf(id) ?? node;
+  const { alive, membership, clockOffsetMs } = localNode.opinionOf(id);
   return {
     node: id,
     state: alive ? "up" : "down",
@@ -228,14 +229,14 @@ function nodeStatus(member: Member, node: NodeConfig, security: SecurityConfig):
     url: clientUrl(security, { host, http }),
     rack,
     datacenter,
-    partitions: ownedPartitions(member, id).length,
-    rebuilding: rebuildingOf(member, id),
+    partitions: ownedPartitions(localNode, id).length,
+    rebuilding: rebuildingOf(localNode, id),
     clockOffsetMs: clockOffsetMs === undefined ? undefined : Math.round(clockOffsetMs * 10) / 10,
   };
 }
 
-function ringStatus(member: Member): RingStatus {
-  const { layout, topology } = member.ring;
+function ringStatus(localNode: Node): RingStatus {
+  const { layout, topology } = localNode.ring;
   const { partitions, version, digest } = layout;
   const other = PHASES[topology.phase].writes.map((name) => topology[name]).find((each) => each !== layout);
   const placementsOf = ({ placements, owners }: Layout) =>
@@ -248,15 +249,15 @@ function ringStatus(member: Member): RingStatus {
   };
 }
 
-function latencyReport(member: Member, config: ClusterConfig, self: NodeId): LatencyReport {
+function latencyReport(localNode: Node, config: ClusterConfig, self: NodeId): LatencyReport {
   const { after, budgetPercent } = config.defaults.hedge;
-  const { tokens, peers } = member.latency();
+  const { tokens, peers } = localNode.latency();
   const hedge = { after: hedgePolicyText(after), budgetPercent, tokens: rounded(tokens) as number };
   return { node: self, hedge, peers: peers.map((peer) => ({ ...peer, ...timesOf(peer) })) };
 }
 
-function conflictsReport(member: Member, self: NodeId, bucket: string | undefined, itemsMax: number): ConflictsReport {
-  const conflicts = member.lostUpdates(bucket, itemsMax).map(({ key, sort, atMs, lost, kept, ...named }) => ({
+function conflictsReport(localNode: Node, self: NodeId, bucket: string | undefined, itemsMax: number): ConflictsReport {
+  const conflicts = localNode.lostUpdates(bucket, itemsMax).map(({ key, sort, atMs, lost, kept, ...named }) => ({
     ...named,
     key: Buffer.from(key).toString("utf8"),
     ...(sort.length === 0 ? {} : { sort: Buffer.from(sort).toString("utf8") }),
@@ -285,8 +286,8 @@ function stampReport({ stamp, node }: LostUpdate["lost"]): StampReport {
 /** Keys further down are not reliable, because they are counted in a sketch (util/heavy-hitters.ts). */
 const TOP_KEYS = 100;
 
-function topReport(member: Member, self: NodeId): TopReport {
-  const keys = member.hotKeys(TOP_KEYS).map(({ bucket, key, ...rates }) => ({
+function topReport(localNode: Node, self: NodeId): TopReport {
+  const keys = localNode.hotKeys(TOP_KEYS).map(({ bucket, key, ...rates }) => ({
     bucket,
     key: Buffer.from(key).toString("utf8"),
     readsPerSecond: rounded(rates.readsPerSecond) as number,
@@ -308,41 +309,46 @@ function rounded(value: number | undefined): number | undefined {
   return value === undefined ? undefined : Math.round(value * 1000) / 1000;
 }
 
-function ownersStatus(member: Member, bucket: string, key: Uint8Array): OwnersStatus {
-  const { ring } = member;
+function ownersStatus(localNode: Node, bucket: string, key: Uint8Array): OwnersStatus {
+  const { ring } = localNode;
   const token = tokenOf(key);
   const placement = ring.placementOf(bucket);
   const partition = ring.partitionOf(token);
   const owners = ring.ownersOf(placement, partition).map((node) => {
     const rack = ring.members.find(({ id }) => id === node)?.rack ?? "";
-    return { node, datacenter: ring.datacenterOf(node), rack, state: ownerState(member, node, placement, partition) };
+    return {
+      node,
+      datacenter: ring.datacenterOf(node),
+      rack,
+      state: ownerState(localNode, node, placement, partition),
+    };
   });
   return { token: String(token), partition, owners };
 }
 
 function ownerState(
-  member: Member,
+  localNode: Node,
   node: NodeId,
   placement: number,
   partition: number,
 ): OwnersStatus["owners"][number]["state"] {
-  if (!member.opinionOf(node).alive) return "down";
-  const readyPartitions = member.readyPartitionsOf(node);
+  if (!localNode.opinionOf(node).alive) return "down";
+  const readyPartitions = localNode.readyPartitionsOf(node);
   if (readyPartitions === undefined || readyPartitions.length === 0) return "up";
   return hasBit(readyPartitions[placement] as Uint8Array, partition) ? "up" : "rebuilding";
 }
 
-function rebuildingOf(member: Member, node: NodeId): number | undefined {
-  const readyPartitions = member.readyPartitionsOf(node);
+function rebuildingOf(localNode: Node, node: NodeId): number | undefined {
+  const readyPartitions = localNode.readyPartitionsOf(node);
   if (readyPartitions === undefined) return undefined;
   if (readyPartitions.length === 0) return 0;
-  return ownedPartitions(member, node).filter(
+  return ownedPartitions(localNode, node).filter(
     ({ placement, partition }) => !hasBit(readyPartitions[placement] as Uint8Array, partition),
   ).length;
 }
 
-function ownedPartitions(member: Member, node: NodeId): { placement: number; partition: number }[] {
-  const { ring } = member;
+function ownedPartitions(localNode: Node, node: NodeId): { placement: number; partition: number }[] {
+  const { ring } = localNode;
   return Array.from({ length: ring.placements }, (_, placement) =>
     ring.ownedBy(node, placement).map((partition) => ({ placement, partition })),
   ).flat();

@@ -24,7 +24,7 @@ import type { Stamp } from "../core/crdt/stamp.js";
 import type { Cancel, NodeId, Row, Storage, StorageError, World, Write } from "../core/ports.js";
 import { AgreementJoin } from "../core/repair/agreement-join.js";
 import { Acceptor, ALL_AGREEMENTS } from "../core/replica/acceptor.js";
-import { AgreementMember } from "../core/replica/agreement-member.js";
+import { AcceptorStatus } from "../core/replica/acceptor-status.js";
 import { encodeRecord, stateOfRecord } from "../core/replica/rows.js";
 import type { Merge, Reply, Request } from "../core/rpc/messages.js";
 import { assert } from "../util/assert.js";
@@ -118,7 +118,7 @@ class WalkStorage implements Storage {
 /** One process of a node. */
 class WalkNode {
   readonly acceptor: Acceptor;
-  readonly member: AgreementMember;
+  readonly acceptorStatus: AcceptorStatus;
   readonly join: AgreementJoin;
   readonly cells: AgreedCells;
   readonly parts: CoordinatorParts;
@@ -164,11 +164,12 @@ class WalkNode {
       tick: (aboveUs: number, onStamp: (stamp: Stamp) => void) => onStamp(this.tick(aboveUs)),
     };
     const world = { clock, meter, log, storage } as unknown as World;
-    this.member = new AgreementMember(world, () => actor, hasRows);
+    this.acceptorStatus = new AcceptorStatus(world, () => actor, hasRows);
+    const isReady = () => this.hasRows;
     this.acceptor = new Acceptor({
       ...{ world, hybridClock, entryAges, latticeOf: () => AGREED, bucketRefusal: () => undefined },
-      replica: { isOwnAndReady: () => this.hasRows, holds: () => this.hasRows, hasRoomFor: YES, onDamaged: () => {} },
-      isMember: () => this.member.isMember,
+      replica: { isOwnAndReady: isReady, countsForWrites: isReady, hasRoomFor: YES, onDamaged: () => {} },
+      isAdmitted: () => this.acceptorStatus.isAdmitted,
       isConfirmed: () => true,
     });
     const call = (to: NodeId, request: Request, timeoutMs: number, onReply: (reply: Reply | undefined) => void) =>
@@ -204,7 +205,7 @@ class WalkNode {
         storage,
         entryAges,
         acceptor: this.acceptor,
-        member: this.member,
+        acceptorStatus: this.acceptorStatus,
         isAlive: () => true,
         canAgree: () => true,
       },
@@ -212,7 +213,7 @@ class WalkNode {
         isFirstStore: () => isFirstStore,
         incarnationsWith: (peer: NodeId) => `${actor} ${walk.nodeOf(peer).actor}`,
       },
-      sync: { run: ({ peer }: { peer: NodeId }, onEnd: (end: string) => void) => walk.sync(this, peer, onEnd) },
+      antiEntropy: { run: ({ peer }: { peer: NodeId }, onEnd: (end: string) => void) => walk.sync(this, peer, onEnd) },
       readiness: {
         rebuilding: 0,
         isCovered: (_placement: number, _partition: number, { synced, ready }: Record<string, ReadonlySet<NodeId>>) => {
@@ -450,7 +451,7 @@ class Walk {
   }
 
   /**
-   * A change counts on a store that forgets it: the victim accepts the new state first, loses its disk, and is a member
+   * A change counts on a store that forgets it: the victim accepts the new state first, loses its disk, and is admitted
    * again before another owner gets that state. With the answer from its former life, that is a majority. All other owners
    * hear of the state last, and the next operations ask them and the victim.
    */
@@ -510,19 +511,19 @@ class Walk {
     const node = this.nodeOf(pick(this.random, this.ids));
     const kind = below(this.random, 10);
     if (kind < 4 || this.isCalm) {
-      if (!node.member.isMember) node.join.tick();
+      if (!node.acceptorStatus.isAdmitted) node.join.tick();
       else node.keepUp();
     } else if (kind < 6) this.crash(node, false);
     else if (this.isWhole) this.crash(node, true);
   }
 
   private get isWhole(): boolean {
-    return [...this.nodes.values()].every(({ member }) => member.isMember);
+    return [...this.nodes.values()].every(({ acceptorStatus }) => acceptorStatus.isAdmitted);
   }
 
-  /** A store that is no member tries to become one. Its clock has to go on for that. */
+  /** A store whose acceptor is not admitted tries to join. Its clock has to go on for that. */
   private rejoin(): void {
-    const node = [...this.nodes.values()].find(({ member }) => !member.isMember);
+    const node = [...this.nodes.values()].find(({ acceptorStatus }) => !acceptorStatus.isAdmitted);
     if (node === undefined) return this.deliver();
     this.nowMs += below(this.random, 20);
     node.join.tick();

@@ -105,7 +105,7 @@ export function overBound(cluster: SimCluster): string | undefined {
 
 /** Which member that runs knows no leader of the cluster's log, or one that does not lead; undefined if none. */
 export function whyNoLeader(cluster: SimCluster): string | undefined {
-  const leaderAt = (node: NodeId) => (cluster.runs(node) ? cluster.member(node).log?.leader : undefined);
+  const leaderAt = (node: NodeId) => (cluster.runs(node) ? cluster.member(node).clusterLog?.leader : undefined);
   const isLed = (node: NodeId) => {
     const leader = leaderAt(node);
     return leader !== undefined && leaderAt(leader) === leader;

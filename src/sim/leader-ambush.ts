@@ -26,7 +26,7 @@ export class LeaderAmbush {
   /** A node has written a line to its log. A leader does so when it changes the voters, before any message leaves. */
   onSaid(node: NodeId): void {
     const { cluster } = this;
-    const log = cluster.runs(node) ? cluster.member(node).log : undefined;
+    const log = cluster.runs(node) ? cluster.member(node).clusterLog : undefined;
     if (log === undefined) return;
     const removed = this.voters.get(node)?.find((voter) => !log.voters.includes(voter));
     this.voters.set(node, log.voters);

@@ -46,7 +46,7 @@ export class Operator {
     }
     const awake = cluster.members.filter((node) => this.faults.isAwake(node));
     const node = awake.length === 0 ? undefined : pick(this.random, awake);
-    const log = node === undefined ? undefined : cluster.member(node).log;
+    const log = node === undefined ? undefined : cluster.member(node).clusterLog;
     if (log?.state === undefined) return;
     const command = this.commandOf(order, log.state, node);
     if (command !== undefined) log.propose(command, log.state.revision, "operator", () => {});
@@ -98,7 +98,7 @@ export class Operator {
   private awaitRemoval(dead: NodeId, revision: number, untilMs: number): void {
     const { cluster, lagging } = this;
     const running = cluster.ids.filter((node) => cluster.runs(node));
-    const states = lagging ? [lagging.state] : running.flatMap((node) => cluster.member(node).log?.state ?? []);
+    const states = lagging ? [lagging.state] : running.flatMap((node) => cluster.member(node).clusterLog?.state ?? []);
     const isKept = (state: ClusterState) =>
       !state.topology.dead?.includes(dead) && (state.revision > revision || cluster.clock.nowMs() > untilMs);
     const isRemoved = states.every(({ topology }) => !nodesOf(topology).includes(dead));

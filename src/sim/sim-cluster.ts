@@ -1,5 +1,5 @@
 /**
- * A whole cluster in one process and in virtual time: the `Member` of production, with simulated ports. A run depends
+ * A whole cluster in one process and in virtual time: the `Node` of production, with simulated ports. A run depends
  * on nothing but its seed.
  */
 
@@ -17,7 +17,7 @@ import type { ListOutcome, ListRequest } from "../core/coordinator/list.js";
 import type { RangeOutcome, RangeRequest } from "../core/coordinator/range.js";
 import { ROW } from "../core/crdt/registry.js";
 import type { PeerSettings } from "../core/membership/peer-settings.js";
-import { Member } from "../core/node/node.js";
+import { Node } from "../core/node/node.js";
 import type { Log, NodeId } from "../core/ports.js";
 import { computeLayout, isRefusal, type Layout, partitionOf } from "../core/ring/layout.js";
 import { layoutSpecOf } from "../core/ring/ring.js";
@@ -65,7 +65,7 @@ export interface SimClusterOptions {
 }
 
 interface Running {
-  readonly member: Member;
+  readonly member: Node;
   readonly clock: NodeClock;
   readonly storage: SimStorage;
 }
@@ -137,7 +137,7 @@ export class SimCluster {
     const peerSettings = this.options.peerSettings?.(id);
     const { config, layout } = this;
     const onFatal = (message: string) => world.log.warn(message);
-    const member = new Member(world, {
+    const member = new Node(world, {
       config,
       layout,
       topology: node.topology,
@@ -221,7 +221,7 @@ export class SimCluster {
     return node.disk.losePower(groupsMax);
   }
 
-  member(id: NodeId): Member {
+  member(id: NodeId): Node {
     return this.runningOf(id).member;
   }
 

@@ -11,17 +11,17 @@ import type { Ring } from "../ring/ring.js";
 import type { Progress } from "../ring/topology.js";
 import type { Turn } from "../turn.js";
 import type { LiveConfig } from "./live-config.js";
-import type { MemberOptions, MemberParts } from "./wiring.js";
+import type { NodeOptions, NodeParts } from "./wiring.js";
 
 interface LoggedNode {
   readonly turn: Turn;
   readonly ring: Ring;
   readonly live: LiveConfig;
-  readonly parts: MemberParts;
+  readonly parts: NodeParts;
   progress(): Progress;
 }
 
-export function openLog({ turn, ring, live, parts, progress }: LoggedNode, options: MemberOptions): ClusterLog {
+export function openLog({ turn, ring, live, parts, progress }: LoggedNode, options: NodeOptions): ClusterLog {
   const { self, config, peerSettings } = options;
   const { world } = turn;
   const { rpc, peers } = parts.network;

@@ -45,7 +45,7 @@ export interface PeersApi {
   answer: (question: PeerQuestion) => string;
 }
 
-/** What the HTTP server asks of the node itself: see `Member` in core/node/node.ts. */
+/** What the HTTP server asks of the node itself: see `Node` in core/node/node.ts. */
 export interface NodeApi {
   readonly self: NodeId;
   read(request: ReadRequest, done: (outcome: ReadOutcome) => void): void;

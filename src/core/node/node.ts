@@ -45,7 +45,7 @@ import { apiOf, openLog } from "./log-wiring.js";
 import type { NodeApi, SharedTokens } from "./node-api.js";
 import { PeerSurvey } from "./peer-survey.js";
 import { type ReplicaCopy, type ReplicasRequest, readReplicas } from "./replicas.js";
-import { type MemberOptions, type MemberParts, openParts } from "./wiring.js";
+import { type NodeOptions, type NodeParts, openParts } from "./wiring.js";
 
 /** The size of one limited queue or cache. */
 interface Usage {
@@ -55,7 +55,7 @@ interface Usage {
 }
 
 /** The sizes of queues and caches, with their limits. The simulator checks them all the time. */
-function usageOf({ store, background, coordinators }: MemberParts, limits: Limits): readonly Usage[] {
+function usageOf({ local, background, coordinators }: NodeParts, limits: Limits): readonly Usage[] {
   const { hintDelivery, rowRepair, tombstoneCollection } = background;
   // The last write before the limit is reached may exceed it.
   const commitBytesMax = limits.pendingCommitBytesMax + Math.max(limits.stateBytesMax, limits.valueBytesMax);
@@ -66,14 +66,14 @@ function usageOf({ store, background, coordinators }: MemberParts, limits: Limit
     ...hints,
     { name: "damaged rows that wait for repair", amount: rowRepair.pending, most: limits.healRowsPendingMax },
     { name: "tombstones that wait for the second vote", amount: tombstoneCollection.waiting, most: limits.reapRowsMax },
-    { name: "recently collected rows", amount: store.collectedRows.count, most: limits.reapRowsMax },
+    { name: "recently collected rows", amount: local.collectedRows.count, most: limits.reapRowsMax },
     { name: "bytes of increments", amount: coordinators.increments.pendingBytes, most: limits.incrementBytesMax },
-    { name: "bytes that wait for the disk", amount: store.replica.pending, most: commitBytesMax },
+    { name: "bytes that wait for the disk", amount: local.replica.pending, most: commitBytesMax },
   ];
 }
 
 /** The state of this node. */
-interface MemberCondition {
+interface NodeCondition {
   /** Stored rows. */
   readonly rows: number;
   /** The actor of its store's current incarnation, as 16 hex digits. */
@@ -106,21 +106,21 @@ interface HedgeAfter {
   readonly hedgeAfterMs: number | undefined;
 }
 
-export class Member implements NodeApi {
+export class Node implements NodeApi {
   readonly self: NodeId;
   readonly ring: Ring;
   /** The cluster file, with the members and buckets that the cluster has now. */
   readonly config: ClusterConfig;
   /** The cluster file as it was read. */
   readonly file: ClusterConfig;
-  readonly log: LogApi | undefined;
+  readonly clusterLog: LogApi | undefined;
   readonly peers: PeerSurvey;
   /** Called when the state of a member changes for this node, its own included. */
   onMemberChange: (node: NodeId, change: MemberChange) => void = () => {};
   private readonly turn: Turn;
   private readonly world: World;
-  private readonly parts: MemberParts;
-  private readonly clusterLog: ClusterLog | undefined;
+  private readonly parts: NodeParts;
+  private readonly clusterLogPart: ClusterLog | undefined;
   private readonly early: EarlyRequests;
   private readonly requests = new RunningRequests();
   private isStopped = false;
@@ -128,7 +128,7 @@ export class Member implements NodeApi {
   /** Opens the node's state. Nothing is sent before `start`. */
   constructor(
     world: World,
-    private readonly options: MemberOptions,
+    private readonly options: NodeOptions,
   ) {
     this.self = options.self;
     const { layout, self, hasLog } = options;
@@ -147,8 +147,8 @@ export class Member implements NodeApi {
         this.ring,
         { ...options, config },
         {
-          onLaterStep: (from) => this.clusterLog?.fetch(from),
-          onDoubted: () => this.clusterLog?.onStoreDoubted(),
+          onLaterStep: (from) => this.clusterLogPart?.fetch(from),
+          onDoubted: () => this.clusterLogPart?.onStoreDoubted(),
           onRequest: (from, request, reply) => this.onRequest(from, request, reply),
           isServing: () => !this.requests.isEmpty,
           isAwaitedBy: (peer) => this.requests.isAwaitedBy(peer),
@@ -159,24 +159,24 @@ export class Member implements NodeApi {
     this.parts.network.peers.skew.onCompared = () => this.early.beginAll();
     const { turn, ring, parts } = this;
     this.peers = new PeerSurvey(turn, ring, parts.network);
-    this.clusterLog = live && openLog({ turn, ring, live, parts, progress: () => this.progress() }, options);
-    this.log = this.clusterLog && apiOf(this.clusterLog, turn);
+    this.clusterLogPart = live && openLog({ turn, ring, live, parts, progress: () => this.progress() }, options);
+    this.clusterLog = this.clusterLogPart && apiOf(this.clusterLogPart, turn);
   }
 
   /** Joins the cluster. `onBuilt` comes when the hash trees cover all stored rows. */
   start(onBuilt: () => void): void {
-    const { network, store, background, tokens } = this.parts;
+    const { network, local, background, tokens } = this.parts;
     this.turn.run(() => {
       network.lag.start();
       network.peers.tick();
-      store.hints.load();
+      local.hints.load();
       tokens.exchange.tick();
-      this.clusterLog?.tick();
-      store.merkle.build(
+      this.clusterLogPart?.tick();
+      local.merkle.build(
         () => {
           // A build may end while the node stops. Its background work would then go on for ever.
           if (this.isStopped) return;
-          background.sync.tick();
+          background.antiEntropy.tick();
           background.scrub.start();
           background.tombstoneCollection.tick();
           background.agreementJoin.tick();
@@ -201,7 +201,7 @@ export class Member implements NodeApi {
 
   /** The estimated bytes that this node stores, by placement and partition. */
   partitionBytes(): number[][] {
-    return partitionBytes(this.world.storage, this.ring, this.parts.store.merkle);
+    return partitionBytes(this.world.storage, this.ring, this.parts.local.merkle);
   }
 
   /** Reads one key; `done` comes exactly once. */
@@ -295,13 +295,13 @@ export class Member implements NodeApi {
 
   /** Stops all work, and records on disk that the node stopped cleanly. The ports may be closed after it. */
   stop(onStopped: () => void): void {
-    const { incarnation, store, network, background, coordinators, tokens } = this.parts;
+    const { incarnation, local, network, background, coordinators, tokens } = this.parts;
     this.isStopped = true;
     this.turn.run(() => {
-      this.clusterLog?.stop();
+      this.clusterLogPart?.stop();
       network.lag.stop();
       network.peers.stop();
-      background.sync.stop();
+      background.antiEntropy.stop();
       background.scrub.stop();
       background.rowRepair.stop();
       background.storeRebuild.stop();
@@ -321,21 +321,21 @@ export class Member implements NodeApi {
       incarnation.readiness.stop();
       network.rpc.close();
       // The record of a clean stop must be the last write.
-      store.merkle.stop(() => incarnation.hybridClock.stop(() => this.turn.answer(onStopped)));
+      local.merkle.stop(() => incarnation.hybridClock.stop(() => this.turn.answer(onStopped)));
     });
   }
 
   /** The first error in the hash trees: a sum that differs from the stored rows. For tests and the simulator. */
   treeFault(): string | undefined {
-    return treeFault(this.world.storage, this.ring, this.parts.store.merkle);
+    return treeFault(this.world.storage, this.ring, this.parts.local.merkle);
   }
 
   /** The state of this node. */
-  describe(): MemberCondition {
+  describe(): NodeCondition {
     const { hybridClock, readiness } = this.parts.incarnation;
     const { peers } = this.parts.network;
     return {
-      rows: this.parts.store.merkle.rows,
+      rows: this.parts.local.merkle.rows,
       incarnation: hybridClock.actorName(),
       refusing: peers.skew.refusal,
       stamps: peers.skew.stampRefusal === undefined,
@@ -353,7 +353,7 @@ export class Member implements NodeApi {
     const isAlive = (node: NodeId) => peers.isAlive(node);
     const readyPartitionsOf = (node: NodeId) => peers.readyPartitionsOf(node);
     const rebuilding = rebuildingText({ readiness, owners: this.ring, isAlive, readyPartitionsOf });
-    const isMember = this.log === undefined || nodesOf(this.ring.topology).includes(this.self);
+    const isMember = this.clusterLog === undefined || nodesOf(this.ring.topology).includes(this.self);
     if (!isMember) return `${this.self} is no member of the cluster: \`murmur layout add ${this.self}\` makes it one`;
     return peers.skew.stampRefusal ?? rebuilding ?? this.parts.background.agreementJoin.waitsFor;
   }
@@ -365,10 +365,10 @@ export class Member implements NodeApi {
 
   /** The operator accepts that this data is lost. Returns what was accepted. */
   acceptLoss(): LossSummary {
-    const { incarnation, store } = this.parts;
+    const { incarnation, local } = this.parts;
     const accepted = this.lostData();
     // In the cluster's time, because all nodes copy it: a time in the future would accept later losses too.
-    this.turn.run(() => incarnation.lostData.accept(store.entryAges.nowUs()));
+    this.turn.run(() => incarnation.lostData.accept(local.entryAges.nowUs()));
     return accepted;
   }
 
@@ -379,7 +379,7 @@ export class Member implements NodeApi {
 
   /** The buckets that have or had rows on this node; undefined if there are too many to record. */
   storedBuckets(): readonly string[] | undefined {
-    return this.parts.store.replica.storedBuckets;
+    return this.parts.local.replica.storedBuckets;
   }
 
   /** The sizes of queues and caches, with their limits. */
@@ -458,7 +458,7 @@ export class Member implements NodeApi {
   }
 
   private onRequest(from: NodeId, request: Request, reply: (reply: Reply) => void): void {
-    const { store, network, background, coordinators, tokens } = this.parts;
+    const { local, network, background, coordinators, tokens } = this.parts;
     switch (request.kind) {
       case "ping":
         return reply(network.peers.onPing(from, request));
@@ -479,41 +479,41 @@ export class Member implements NodeApi {
       case "survey":
         return reply(this.peers.onRequest(request));
       case "log-tell":
-        this.clusterLog?.onTell(request);
+        this.clusterLogPart?.onTell(request);
         return;
       case "log-ask":
-        this.clusterLog?.onAsk(request, reply);
+        this.clusterLogPart?.onAsk(request, reply);
         return;
       case "read":
-        return reply({ kind: "read-reply", answers: store.replica.read(request.rows) });
+        return reply({ kind: "read-reply", answers: local.replica.read(request.rows) });
       case "clock-check":
         return reply({ kind: "clock-check-reply", wereRight: wereClocksRight(coordinators.single, request.sinceUs) });
       case "merge":
-        store.replica.merge(request.cause, request.entries, (results) => reply({ kind: "merge-reply", results }));
+        local.replica.merge(request.cause, request.entries, (results) => reply({ kind: "merge-reply", results }));
         return;
       case "update":
-        store.updateApplier.apply(request.changes, (results) => reply({ kind: "update-reply", results }));
+        local.updateApplier.apply(request.changes, (results) => reply({ kind: "update-reply", results }));
         return;
       case "keep-hint":
-        store.hints.keep(request.target, request.entries, (kept) => reply({ kind: "keep-hint-reply", kept }));
+        local.hints.keep(request.target, request.entries, (kept) => reply({ kind: "keep-hint-reply", kept }));
         return;
       case "sync-shared":
       case "sync-blocks":
       case "sync-fetch":
-        background.sync.onRequest(from, request, reply);
+        background.antiEntropy.onRequest(from, request, reply);
         return;
       case "scan":
-        return reply({ kind: "scan-reply", pages: store.pages.scan(request) });
+        return reply({ kind: "scan-reply", pages: local.pages.scan(request) });
       case "range":
       case "reverse-range":
-        return reply({ kind: "range-reply", pages: store.ranges.range(request) });
+        return reply({ kind: "range-reply", pages: local.ranges.range(request) });
       case "tombstone-vote":
-        return reply(store.tombstones.vote(request.rows));
+        return reply(local.tombstones.vote(request.rows));
       case "prepare":
-        store.acceptor.prepare(request, (answers) => reply({ kind: "agreement-reply", answers }));
+        local.acceptor.prepare(request, (answers) => reply({ kind: "agreement-reply", answers }));
         return;
       case "accept":
-        store.acceptor.accept(request, (answers) => reply({ kind: "agreement-reply", answers }));
+        local.acceptor.accept(request, (answers) => reply({ kind: "agreement-reply", answers }));
         return;
       case "propose":
         coordinators.agreedCells.propose(request, reply);
@@ -522,7 +522,7 @@ export class Member implements NodeApi {
         background.agreementJoin.onRequest(from, request, reply);
         return;
       case "collect-tombstones":
-        store.tombstones.collect(request.actor, request.rows, reply);
+        local.tombstones.collect(request.actor, request.rows, reply);
         return;
       default:
         unreachable(request);

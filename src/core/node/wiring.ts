@@ -35,7 +35,7 @@ import { PubSub } from "../pubsub/pubsub.js";
 import { Moves } from "../rebalance/moves.js";
 import { AgreementJoin } from "../repair/agreement-join.js";
 import { AgreementUpkeep } from "../repair/agreement-upkeep.js";
-import { Sync } from "../repair/anti-entropy.js";
+import { AntiEntropy } from "../repair/anti-entropy.js";
 import { DiskNewsExchange } from "../repair/disk-news.js";
 import { Flushes, HintDelivery } from "../repair/hint-delivery.js";
 import { Repair } from "../repair/repair.js";
@@ -47,7 +47,7 @@ import { Throttle } from "../repair/throttle.js";
 import { TokenExchange } from "../repair/token-exchange.js";
 import { TombstoneCollection } from "../repair/tombstone-collection.js";
 import { Acceptor } from "../replica/acceptor.js";
-import { AgreementMember } from "../replica/agreement-member.js";
+import { AcceptorStatus } from "../replica/acceptor-status.js";
 import { UpdateApplier } from "../replica/apply-update.js";
 import { CollectedRows } from "../replica/collected-rows.js";
 import { EmptyDisk } from "../replica/empty-disk.js";
@@ -72,7 +72,7 @@ import type { Turn } from "../turn.js";
 
 const INCARNATIONS_KEY = ownKey("lives");
 
-export interface MemberOptions {
+export interface NodeOptions {
   readonly config: ClusterConfig;
   /** The layout with which the cluster was created. */
   readonly layout: Layout;
@@ -85,7 +85,7 @@ export interface MemberOptions {
   readonly peerSettings?: PeerSettings | undefined;
   /** Where the node keeps the abilities that all members have had; undefined: only in memory. */
   readonly common?: CommonAbilities | undefined;
-  /** The node runs the cluster's log, and has its topology from there. Without it `Member.follow` hands one over. */
+  /** The node runs the cluster's log, and has its topology from there. Without it `Node.follow` hands one over. */
   readonly hasLog?: boolean | undefined;
   /** Called within a turn for each new state of the log, before the node obeys it. */
   readonly onState?: (record: StateRecord) => void;
@@ -93,8 +93,8 @@ export interface MemberOptions {
   readonly onFatal?: (message: string) => void;
 }
 
-/** What the parts need from their `Member`. */
-interface MemberHost extends Pick<Required<RpcHost>, "onRequest" | "onLaterStep"> {
+/** What the parts need from their `Node`. */
+interface NodeHost extends Pick<Required<RpcHost>, "onRequest" | "onLaterStep"> {
   /** The store may have lost acknowledged writes. */
   onDoubted(): void;
   onChanged(node: NodeId, change: MemberChange): void;
@@ -114,7 +114,7 @@ interface NodeBase {
   readonly self: NodeId;
   /** The other members. The list changes with them: see `Peers.setOthers`. */
   readonly others: NodeId[];
-  readonly host: MemberHost;
+  readonly host: NodeHost;
   readonly peers: () => Peers;
   readonly isAlive: (node: NodeId) => boolean;
   readonly latticeOf: (bucket: string) => AnyLattice;
@@ -124,9 +124,9 @@ interface NodeBase {
 }
 
 /** All parts of a node, by subsystem. */
-export interface MemberParts {
+export interface NodeParts {
   readonly incarnation: ReturnType<typeof openIncarnation>;
-  readonly store: ReturnType<typeof openStore>;
+  readonly local: ReturnType<typeof openLocal>;
   readonly network: ReturnType<typeof openNetwork>;
   readonly background: ReturnType<typeof openRepair>;
   readonly coordinators: ReturnType<typeof openCoordinators>;
@@ -136,7 +136,7 @@ export interface MemberParts {
 }
 
 /** A subsystem is created from those above it. What it tells or asks a later one goes through a function. */
-export function openParts(turn: Turn, ring: Ring, options: MemberOptions, host: MemberHost): MemberParts {
+export function openParts(turn: Turn, ring: Ring, options: NodeOptions, host: NodeHost): NodeParts {
   const { config, self, newCluster, peerSettings } = options;
   const isAlive = (peer: NodeId) => network.peers.isAlive(peer);
   const ids = options.hasLog ? nodesOf(ring.topology) : [...ring.members, ...config.nodes].map(({ id }) => id);
@@ -163,40 +163,40 @@ export function openParts(turn: Turn, ring: Ring, options: MemberOptions, host: 
   };
   const incarnation = openIncarnation({
     node,
-    storedRows: () => store.merkle.rows,
+    storedRows: () => local.merkle.rows,
     onRenewed: () => background.moves.wake(),
   });
-  const store = openStore({ node, incarnation });
+  const local = openLocal({ node, incarnation });
   const agreeing = agreeingPeersOf(node);
   const onUp = (peer: NodeId) => {
     redisPeers.onUp();
     agreeing.onUp(peer);
-    background.sync.wake(peer);
+    background.antiEntropy.wake(peer);
     tokens.exchange.compare(peer);
     pubsub.remind(peer);
     background.hintDelivery.onUp(peer);
     coordinators.breaker.onUp(peer, turn.world.clock.nowMs());
   };
   const network = openNetwork({ node, incarnation, onUp, onDown: () => pubsub.onGap() });
-  const background = openRepair({ node, incarnation, store, network });
-  const coordinators = openCoordinators({ node, incarnation, store, network }, agreeing);
+  const background = openRepair({ node, incarnation, local, network });
+  const coordinators = openCoordinators({ node, incarnation, local, network }, agreeing);
   const tokens = openTokens({ node, network });
   const pubsub: PubSub = new PubSub({ ...node, rpc: network.rpc });
   ring.onTopology((previous) => {
-    store.merkle.addPlacements();
+    local.merkle.addPlacements();
     incarnation.readiness.follow(previous);
-    background.sync.onTopology();
+    background.antiEntropy.onTopology();
     if (previous.step === ring.step) return;
     background.tombstoneCollection.startOver();
     background.agreementJoin.startOver();
     background.moves.wake();
   });
   if (newCluster && ring.step === 1) incarnation.bootstrap.begin();
-  return { incarnation, store, network, background, coordinators, tokens, pubsub, redisPeers };
+  return { incarnation, local, network, background, coordinators, tokens, pubsub, redisPeers };
 }
 
 /** What a subsystem is created from. */
-interface Opened extends Omit<MemberParts, "background" | "coordinators" | "tokens" | "pubsub" | "redisPeers"> {
+interface Opened extends Omit<NodeParts, "background" | "coordinators" | "tokens" | "pubsub" | "redisPeers"> {
   readonly node: NodeBase;
 }
 
@@ -227,9 +227,13 @@ function openIncarnation({
     else world.log.info("all partitions of this node are complete", { rows: storedRows() });
     host.onChanged(self, isRebuilding ? "rebuilding" : "rebuilt");
   };
-  const member = new AgreementMember(world, () => hybridClock.actor, readiness.rebuilding === 0 && !emptyDisk.isEmpty);
+  const acceptorStatus = new AcceptorStatus(
+    world,
+    () => hybridClock.actor,
+    readiness.rebuilding === 0 && !emptyDisk.isEmpty,
+  );
   let isFirstStore = emptyDisk.isFirstStore(actor);
-  hybridClock.recordsOfIncarnation = () => [readiness.record(), ...emptyDisk.record(), ...member.record()];
+  hybridClock.recordsOfIncarnation = () => [readiness.record(), ...emptyDisk.record(), ...acceptorStatus.record()];
   hybridClock.onRenewed = (keepsReadiness) => {
     emptyDisk.onRenewed(hybridClock.actor);
     // Until a peer has confirmed this store, it may be an old copy. In a new incarnation no peer could recognise it as
@@ -237,7 +241,7 @@ function openIncarnation({
     const hasAll = keepsReadiness && peers().isConfirmed;
     if (hasAll) readiness.carryOver();
     else readiness.reset();
-    member.onRenewed(hasAll);
+    acceptorStatus.onRenewed(hasAll);
     isFirstStore &&= hasAll;
     if (!keepsReadiness) host.onDoubted();
     onRenewed();
@@ -249,13 +253,13 @@ function openIncarnation({
     isFirstStore = false;
     bootstrap.onObjected();
   };
-  return { hybridClock, readiness, bootstrap, emptyDisk, lostData, member, isFirstStore: () => isFirstStore };
+  return { hybridClock, readiness, bootstrap, emptyDisk, lostData, acceptorStatus, isFirstStore: () => isFirstStore };
 }
 
 /** The rows of this node, their hash trees, and the hints that it keeps for others. */
-function openStore({ node, incarnation }: Pick<Opened, "node" | "incarnation">) {
+function openLocal({ node, incarnation }: Pick<Opened, "node" | "incarnation">) {
   const { world, limits, ring, latticeOf, bucketRefusal, isAlive, peers } = node;
-  const { hybridClock, readiness, member } = incarnation;
+  const { hybridClock, readiness, acceptorStatus } = incarnation;
   const merkle = new Merkle(world, limits, ring);
   const collectedRows = new CollectedRows(world.clock, limits);
   const entryAges = new EntryAges({
@@ -297,7 +301,7 @@ function openStore({ node, incarnation }: Pick<Opened, "node" | "incarnation">) 
   const ranges = new RangeReader(shared, (row) => replica.onDamaged(row));
   const acceptor = new Acceptor({
     ...{ world, latticeOf, bucketRefusal, replica, hybridClock, entryAges },
-    isMember: () => member.isMember,
+    isAdmitted: () => acceptorStatus.isAdmitted,
     isConfirmed: () => peers().isConfirmed,
   });
   const tombstones = new Tombstones(shared, acceptor);
@@ -364,11 +368,11 @@ function incarnationStoreIn(storage: Storage): IncarnationStore {
 }
 
 /** Background repair: everything that makes replicas complete and equal again. */
-function openRepair({ node, incarnation, store, network }: Opened) {
+function openRepair({ node, incarnation, local, network }: Opened) {
   const { world, limits, ring, others, host, isAlive, latticeOf } = node;
   const { clock, random, meter, log, storage } = world;
   const { hybridClock, readiness } = incarnation;
-  const { replica, merkle, entryAges, restoredRows, tombstones, hints } = store;
+  const { replica, merkle, entryAges, restoredRows, tombstones, hints } = local;
   const { peers, rpc, diskNews } = network;
   const throttle = new Throttle({ clock, limits, isBusy: () => host.isServing() });
   const onDisorder = () => storeRebuild.begin();
@@ -400,29 +404,36 @@ function openRepair({ node, incarnation, store, network }: Opened) {
     onBroken: onDisorder,
     onRebuilt: () => scrub.start(),
     onDamaged: (row: Uint8Array) => rowRepair.onDamaged(row),
-    onMissing: () => sync.wakeAll(),
+    onMissing: () => antiEntropy.wakeAll(),
   };
-  const sync: Sync = new Sync(shared, others);
+  const antiEntropy: AntiEntropy = new AntiEntropy(shared, others);
   const tombstoneCollection = new TombstoneCollection(shared);
   const storeRebuild: StoreRebuild = new StoreRebuild(shared);
   const rowRepair: RowRepair = new RowRepair(shared);
   const awaitsPeer = () => !peers.isConfirmed && (!peers.skew.isCompared || ring.topology.new !== undefined);
   const scrub: Scrub = new Scrub({ ...shared, awaitsPeer });
-  const repair = new Repair({ clock, random, limits, merkle, sync, scrub, rowRepair }, others);
+  const repair = new Repair({ clock, random, limits, merkle, antiEntropy, scrub, rowRepair }, others);
   const canAgree = canAgreeIn(node);
   const isFirstStore = () =>
     incarnation.isFirstStore() && others.every((peer) => !isAlive(peer) || diskNews.hasHeard(peer));
   const isNeeded = () => [node.config.defaults, ...node.config.buckets.values()].some(({ isAgreed }) => isAgreed);
   const agreementJoin = new AgreementJoin(
-    { ...shared, acceptor: store.acceptor, member: incarnation.member, sync, canAgree, isFirstStore },
+    {
+      ...shared,
+      acceptor: local.acceptor,
+      acceptorStatus: incarnation.acceptorStatus,
+      antiEntropy,
+      canAgree,
+      isFirstStore,
+    },
     others,
     () => hybridClock.actor,
     isNeeded,
   );
-  const agreementUpkeep = new AgreementUpkeep({ ...shared, acceptor: store.acceptor, settle: node.settle }, isNeeded);
+  const agreementUpkeep = new AgreementUpkeep({ ...shared, acceptor: local.acceptor, settle: node.settle }, isNeeded);
   const agreements = { agreementJoin, agreementUpkeep };
   const moves = new Moves({
-    ...{ ...shared, sync, acceptor: store.acceptor, hasAgreements: isNeeded },
+    ...{ ...shared, antiEntropy, acceptor: local.acceptor, hasAgreements: isNeeded },
     missesPromises: () => agreementJoin.isPending,
     isConfirmed: () => peers.isConfirmed,
   });
@@ -432,7 +443,7 @@ function openRepair({ node, incarnation, store, network }: Opened) {
   replica.onSound = (row) => rowRepair.onSound(row);
   hints.onKept = (target) => hintDelivery.onKept(target);
   const checks = { storeRebuild, rowRepair, scrub, repair };
-  return { throttle, sync, tombstoneCollection, hintDelivery, flushes, moves, ...checks, ...agreements };
+  return { throttle, antiEntropy, tombstoneCollection, hintDelivery, flushes, moves, ...checks, ...agreements };
 }
 
 function canAgreeIn({ self, world }: Pick<NodeBase, "self" | "world">): (peer: NodeId) => boolean {
@@ -460,11 +471,11 @@ function agreeingPeersOf(node: NodeBase) {
  * The coordinators for clients' requests. Single rows, batches and listings have separate latency statistics, because
  * their messages take different times.
  */
-function openCoordinators({ node, incarnation, store, network }: Opened, agreeing: ReturnType<typeof agreeingPeersOf>) {
+function openCoordinators({ node, incarnation, local, network }: Opened, agreeing: ReturnType<typeof agreeingPeersOf>) {
   const { turn, world, limits, ring, self, others, config, isAlive, latticeOf, bucketRefusal } = node;
   const { clock, meter, random } = world;
   const { hybridClock, lostData } = incarnation;
-  const { entryAges, replica } = store;
+  const { entryAges, replica } = local;
   const { peers, rpc } = network;
   const nodeOf = (actor: Actor) =>
     actor === hybridClock.actor ? self : others.find((peer) => peers.actorOf(peer) === actor);

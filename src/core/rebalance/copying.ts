@@ -13,18 +13,18 @@
 import { NO_BYTES } from "../../util/bytes.js";
 import { shuffled } from "../../util/seeded-random.js";
 import type { NodeId } from "../ports.js";
-import type { Sync } from "../repair/anti-entropy.js";
+import type { AntiEntropy } from "../repair/anti-entropy.js";
 import type { SyncParts } from "../repair/blocks.js";
 import type { Move, SessionEnd } from "../repair/exchange.js";
 import { partitionsWhere } from "../repair/sync-scope.js";
 import type { Acceptor } from "../replica/acceptor.js";
-import type { Met } from "../replica/readiness.js";
+import type { SyncedPeers } from "../replica/readiness.js";
 import { isRow, partitionOfRow, placementOfRow } from "../replica/rows.js";
 import { ownersIn } from "../ring/layout.js";
 import type { PartitionSet, Ring } from "../ring/ring.js";
 
 export interface CopyingParts extends SyncParts {
-  readonly sync: Pick<Sync, "run">;
+  readonly antiEntropy: Pick<AntiEntropy, "run">;
   readonly acceptor: Acceptor;
   /** Whether any bucket is agreed. */
   readonly hasAgreements: () => boolean;
@@ -57,7 +57,7 @@ export class Copying {
   /** The sources whose records are here, with the incarnations in which they came. */
   private readonly recorded = new Map<NodeId, string>();
   /** By placement and partition. */
-  private readonly met: Map<number, Met>[];
+  private readonly syncedPeers: Map<number, SyncedPeers>[];
 
   constructor(
     private readonly parts: CopyingParts,
@@ -66,7 +66,7 @@ export class Copying {
     const { ring, random } = parts;
     this.step = ring.step;
     this.wanted = partitionsToCopy(ring);
-    this.met = this.wanted.byPlacement.map(() => new Map());
+    this.syncedPeers = this.wanted.byPlacement.map(() => new Map());
     const owners = new Set(
       this.wanted.all.flatMap(([placement, partition]) => ring.readOwnersOf(placement, partition)),
     );
@@ -96,7 +96,7 @@ export class Copying {
       up.find((each) => missing.some(([placement, partition]) => this.needs(each, placement, partition)));
     if (source === undefined) return onDone(false);
     this.sources.push(...this.sources.splice(this.sources.indexOf(source), 1));
-    this.meet(source, (end) => {
+    this.copyFrom(source, (end) => {
       if (end === "flawed") this.flawed.set(source, (this.flawed.get(source) ?? 0) + 1);
       if (end === "complete" || this.flawed.get(source) === FLAWED_MAX) this.tried.add(source);
       onDone(end === "complete" && untried.length > 1);
@@ -109,42 +109,42 @@ export class Copying {
     if (!this.wanted.byPlacement[placement]?.has(partition)) return false;
     if (!ring.readOwnersOf(placement, partition).includes(source)) return false;
     if (!this.tried.has(source)) return true;
-    return !readiness.hasCopied(placement, partition) && !this.metIn(placement, partition).ready.has(source);
+    return !readiness.hasCopied(placement, partition) && !this.syncedPeersIn(placement, partition).ready.has(source);
   }
 
-  private meet(source: NodeId, onEnd: (end: SessionEnd | "flawed") => void): void {
-    const { ring, sync, hasAgreements, incarnationsWith } = this.parts;
+  private copyFrom(source: NodeId, onEnd: (end: SessionEnd | "flawed") => void): void {
+    const { ring, antiEntropy, hasAgreements, incarnationsWith } = this.parts;
     const partitions = partitionsWhere(ring, (placement, partition) => this.needs(source, placement, partition));
     const incarnations = incarnationsWith(source);
-    const syncRows = (isMember: boolean) => {
+    const syncRows = (isAdmitted: boolean) => {
       const onSynced: Move["onSynced"] = (placement, partition, isReady) => {
         if (incarnationsWith(source) !== incarnations) return;
-        const { synced, ready } = this.metIn(placement, partition);
+        const { synced, ready } = this.syncedPeersIn(placement, partition);
         synced.add(source);
-        if (isReady && isMember) ready.add(source);
+        if (isReady && isAdmitted) ready.add(source);
         this.check(placement, partition);
       };
       const move: Move = { kind: "copy", step: this.step, partitions, onSynced, onPulled: this.onPulled };
-      sync.run({ peer: source, isCheck: false, bucket: undefined, isWhole: true, move }, (end, report) =>
+      antiEntropy.run({ peer: source, isCheck: false, bucket: undefined, isWhole: true, move }, (end, report) =>
         onEnd(end === "broken" && report.partitions === partitions.all.length ? "flawed" : end),
       );
     };
     if (!hasAgreements() || this.recorded.get(source) === incarnations) return syncRows(true);
     this.isAtStep(source, (isAtStep) => {
       if (!isAtStep) return onEnd("busy");
-      this.copyRecords(source, partitions, NO_BYTES, (isMember) => {
-        if (isMember === undefined) return onEnd("broken");
-        if (isMember) this.recorded.set(source, incarnations);
-        syncRows(isMember);
+      this.copyRecords(source, partitions, NO_BYTES, (isAdmitted) => {
+        if (isAdmitted === undefined) return onEnd("broken");
+        if (isAdmitted) this.recorded.set(source, incarnations);
+        syncRows(isAdmitted);
       });
     });
   }
 
   /** A sync of no partitions tells it. Records that a source sent before this phase could lack later states. */
   private isAtStep(source: NodeId, onKnown: (isAtStep: boolean) => void): void {
-    const { sync, ring } = this.parts;
+    const { antiEntropy, ring } = this.parts;
     const move: Move = { kind: "copy", step: this.step, partitions: partitionsWhere(ring, () => false), onSynced() {} };
-    sync.run({ peer: source, isCheck: false, bucket: undefined, move }, (end) => onKnown(end === "complete"));
+    antiEntropy.run({ peer: source, isCheck: false, bucket: undefined, move }, (end) => onKnown(end === "complete"));
   }
 
   /** Page by page. `onDone` gets whether the source remembers all its promises, or undefined after a failure. */
@@ -152,20 +152,20 @@ export class Copying {
     source: NodeId,
     partitions: PartitionSet,
     from: Uint8Array,
-    onDone: (isMember: boolean | undefined) => void,
+    onDone: (isAdmitted: boolean | undefined) => void,
   ): void {
     const { rpc, ring, limits, acceptor, throttle } = this.parts;
     const isWanted = (row: Uint8Array) =>
       isRow(row) && partitions.byPlacement[placementOfRow(row)]?.has(partitionOfRow(row, ring.partitions)) === true;
     rpc.call(source, { kind: "agreement-records", floorUs: 0, from }, limits.syncDeadlineMs, (reply) => {
       if (reply?.kind !== "agreement-records-reply" || ring.step !== this.step) return onDone(undefined);
-      const { records, next, isMember } = reply;
-      const onRest = (rest: boolean | undefined) => onDone(rest && isMember);
+      const { records, next, isMember: isAdmitted } = reply;
+      const onRest = (rest: boolean | undefined) => onDone(rest && isAdmitted);
       acceptor.copy(
         records.filter(({ row }) => isWanted(row)),
         (error) => {
           if (error !== undefined) onDone(undefined);
-          else if (next === undefined) onDone(isMember);
+          else if (next === undefined) onDone(isAdmitted);
           else throttle.soon(() => this.copyRecords(source, partitions, next, onRest));
         },
       );
@@ -175,16 +175,16 @@ export class Copying {
   private check(placement: number, partition: number): void {
     const { ring, readiness } = this.parts;
     if (readiness.hasCopied(placement, partition)) return;
-    const met = this.metIn(placement, partition);
+    const syncedPeers = this.syncedPeersIn(placement, partition);
     const isOldOwner = ring.readOwnersOf(placement, partition).includes(ring.self);
-    if (isOldOwner && readiness.has(placement, partition)) met.ready.add(ring.self);
-    if (readiness.isCovered(placement, partition, met)) readiness.markCopied(placement, partition);
+    if (isOldOwner && readiness.isReady(placement, partition)) syncedPeers.ready.add(ring.self);
+    if (readiness.isCovered(placement, partition, syncedPeers)) readiness.markCopied(placement, partition);
   }
 
-  private metIn(placement: number, partition: number): Met {
-    const ofPlacement = this.met[placement] as Map<number, Met>;
-    const met = ofPlacement.get(partition) ?? { synced: new Set(), ready: new Set() };
-    ofPlacement.set(partition, met);
-    return met;
+  private syncedPeersIn(placement: number, partition: number): SyncedPeers {
+    const ofPlacement = this.syncedPeers[placement] as Map<number, SyncedPeers>;
+    const syncedPeers = ofPlacement.get(partition) ?? { synced: new Set(), ready: new Set() };
+    ofPlacement.set(partition, syncedPeers);
+    return syncedPeers;
   }
 }

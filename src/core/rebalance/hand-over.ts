@@ -10,12 +10,12 @@
 import { each } from "../../util/each.js";
 import { shuffled } from "../../util/seeded-random.js";
 import { type NodeId, type Storage, StorageDamage } from "../ports.js";
-import { keysFrom } from "../repair/agreement-upkeep.js";
-import type { Sync } from "../repair/anti-entropy.js";
+import { agreementKeysFrom } from "../repair/agreement-upkeep.js";
+import type { AntiEntropy } from "../repair/anti-entropy.js";
 import type { SyncParts } from "../repair/blocks.js";
 import type { Move } from "../repair/exchange.js";
 import { partitionsWhere } from "../repair/sync-scope.js";
-import { keyOf } from "../replica/acceptor.js";
+import { agreementKeyOf } from "../replica/acceptor.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import { countOf } from "../replica/merkle/leaves.js";
 import { isSoundRecord, partitionBounds } from "../replica/rows.js";
@@ -23,7 +23,7 @@ import { readSlice } from "../replica/slice.js";
 import type { PartitionSet } from "../ring/ring.js";
 
 export interface HandOverParts extends SyncParts {
-  readonly sync: Pick<Sync, "run">;
+  readonly antiEntropy: Pick<AntiEntropy, "run">;
   readonly hybridClock: Pick<HybridClock, "advance">;
 }
 
@@ -33,7 +33,7 @@ type Partition = PartitionSet["all"][number];
 export function isStored(storage: Storage, partitions: number, [placement, partition]: Partition): boolean {
   const { from, to } = partitionBounds(placement, partitions, partition);
   try {
-    return storage.scan(from, to, 1).length > 0 || storage.scan(keyOf(from), keyOf(to), 1).length > 0;
+    return storage.scan(from, to, 1).length > 0 || storage.scan(agreementKeyOf(from), agreementKeyOf(to), 1).length > 0;
   } catch (error) {
     if (!(error instanceof StorageDamage)) throw error;
     return true;
@@ -62,7 +62,7 @@ export class HandOver {
 
   /** Hands over all that one owner takes, and deletes it. `onDone` says whether it is worth going on at once. */
   next(onDone: (goesOn: boolean) => void): void {
-    const { ring, sync } = this.parts;
+    const { ring, antiEntropy } = this.parts;
     const peer = this.chooseOwner();
     if (peer === undefined) return onDone(false);
     const partitions = partitionsWhere(
@@ -73,7 +73,7 @@ export class HandOver {
     const synced: Partition[] = [];
     const onSynced = (placement: number, partition: number) => void synced.push([placement, partition]);
     const move: Move = { kind: "hand-over", step: this.step, partitions, onSynced };
-    sync.run({ peer, isCheck: false, bucket: undefined, move }, () => {
+    antiEntropy.run({ peer, isCheck: false, bucket: undefined, move }, () => {
       const before = this.partitionsLeft;
       this.dropAll(synced, () => onDone(this.partitionsLeft < before));
     });
@@ -103,7 +103,7 @@ export class HandOver {
     const { from, to } = partitionBounds(placement, ring.partitions, partition);
     this.dropRows(from, to, (areDropped) => {
       if (!areDropped) return onDone();
-      this.dropRecords(keyOf(from), keyOf(to), (areDropped) => {
+      this.dropRecords(agreementKeyOf(from), agreementKeyOf(to), (areDropped) => {
         if (!areDropped) return onDone();
         this.onDropped(next);
         this.dropAll(partitions, onDone);
@@ -140,7 +140,7 @@ export class HandOver {
   private dropRecords(from: Uint8Array, to: Uint8Array, onDone: (areDropped: boolean) => void): void {
     const { storage, limits } = this.parts;
     if (this.isOver()) return onDone(false);
-    const keys = keysFrom(storage, from, limits.scanRowsMax, limits.scanBytesMax, to);
+    const keys = agreementKeysFrom(storage, from, limits.scanRowsMax, limits.scanBytesMax, to);
     const deletes = keys.map((key) => ({ key, value: undefined }));
     if (deletes.length === 0) return onDone(true);
     storage.commit(deletes, (error) => (error === undefined ? this.dropRecords(from, to, onDone) : onDone(false)));

@@ -1,7 +1,7 @@
 /**
  * Moves: this replica's part in changes of the layout, and the `Progress` that it tells the cluster's log.
  *
- * At each step of the topology it surveys what is stored. Then it copies what it gains (copying.ts), hands over what it
+ * At each step of the topology it scans what is stored. Then it copies what it gains (copying.ts), hands over what it
  * has lost (hand-over.ts), and reroutes hints (hint-rerouting.ts), one piece of work at a time. All of that follows
  * from the topology and the store, so it goes on after a restart. In a cluster whose layout has never changed, nothing
  * runs here.
@@ -10,7 +10,7 @@
 import { jitter } from "../../util/seeded-random.js";
 import type { Actor } from "../crdt/stamp.js";
 import type { Cancel } from "../ports.js";
-import { keysFrom } from "../repair/agreement-upkeep.js";
+import { agreementKeysFrom } from "../repair/agreement-upkeep.js";
 import { partitionsWhere } from "../repair/sync-scope.js";
 import { ALL_AGREEMENTS } from "../replica/acceptor.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
@@ -57,7 +57,7 @@ export class Moves {
   private copiedBytes = 0;
   /** The version of the layout for which they were copied. */
   private copiedFor: number | undefined;
-  private arePromisesSurveyed = false;
+  private arePromisesScanned = false;
   private isRunning = false;
   private isBusy = false;
   private pauses = 1;
@@ -91,18 +91,18 @@ export class Moves {
     const { work } = this;
     const facts = { highestBallotUs: acceptor.highestUs, copiedBytes: this.copiedBytes };
     if (work === undefined || !this.isPresent(work)) {
-      // Until the survey is done this replica tells of an earlier step, and promises nothing for it.
+      // Until the scan is done this replica tells of an earlier step, and promises nothing for it.
       const unknown = ring.step === FIRST_STEP ? 0 : 1;
       const unreadyOld = Math.max(unknown, readiness.rebuilding);
       return { step: ring.step - unknown, unreadyOld, unreadyNew: unknown, undropped: unknown, ...facts };
     }
-    const lacking = ({ all }: PartitionSet, has: "has" | "hasCopied") =>
+    const lacking = ({ all }: PartitionSet, condition: "isReady" | "hasCopied") =>
       missesPromises()
         ? all.length
-        : all.filter(([placement, partition]) => !readiness[has](placement, partition)).length;
+        : all.filter(([placement, partition]) => !readiness[condition](placement, partition)).length;
     return {
       step: work.step,
-      unreadyOld: lacking(work.old, "has"),
+      unreadyOld: lacking(work.old, "isReady"),
       unreadyNew: Math.max(lacking(work.toCopy, "hasCopied"), work.copying?.hasUntried ? 1 : 0),
       undropped: Math.max(work.stale.partitionsLeft + work.lost.partitionsLeft, this.hasHintsToMove(work) ? 1 : 0),
       ...facts,
@@ -141,7 +141,7 @@ export class Moves {
   private nextTask(): Task | undefined {
     const { ring, readiness, missesPromises, isConfirmed } = this.parts;
     const { work } = this;
-    if (work === undefined || !this.isPresent(work)) return (onDone) => this.survey(() => onDone(true));
+    if (work === undefined || !this.isPresent(work)) return (onDone) => this.scanStore(() => onDone(true));
     const tasks: Task[] = [];
     if (this.hasHintsToMove(work)) tasks.push((onDone) => this.reroute(work, onDone));
     if (work.stale.partitionsLeft > 0) tasks.push((onDone) => work.stale.next(onDone));
@@ -177,26 +177,26 @@ export class Moves {
   }
 
   /** Begins when all that was taken at earlier steps is durable, and so can be found and copied. */
-  private survey(onDone: () => void): void {
+  private scanStore(onDone: () => void): void {
     const { ring, storage, hybridClock } = this.parts;
     const [{ step }, { actor }] = [ring, hybridClock];
     this.work = undefined;
     storage.commit([], () =>
-      this.surveyPromises(ALL_AGREEMENTS.from, () => {
+      this.scanPromises(ALL_AGREEMENTS.from, () => {
         if (this.isPresent({ step, actor })) this.work = this.workNow();
         onDone();
       }),
     );
   }
 
-  private surveyPromises(from: Uint8Array, onDone: () => void): void {
+  private scanPromises(from: Uint8Array, onDone: () => void): void {
     const { storage, limits, acceptor, throttle } = this.parts;
-    if (this.arePromisesSurveyed || !this.isRunning) return onDone();
-    const keys = keysFrom(storage, from, limits.scanRowsMax, limits.scanBytesMax);
-    acceptor.survey(keys);
+    if (this.arePromisesScanned || !this.isRunning) return onDone();
+    const keys = agreementKeysFrom(storage, from, limits.scanRowsMax, limits.scanBytesMax);
+    acceptor.noteStoredPromises(keys);
     const last = keys.at(-1);
-    if (last !== undefined) return void throttle.soon(() => this.surveyPromises(positionAfter(last), onDone));
-    this.arePromisesSurveyed = true;
+    if (last !== undefined) return void throttle.soon(() => this.scanPromises(positionAfter(last), onDone));
+    this.arePromisesScanned = true;
     onDone();
   }
 

@@ -8,10 +8,10 @@
  *    have passed it.
  * 2. It asks the other owners to take no ballots up to that time any more, and then to hand over their records. After
  *    that it syncs all rows with them: a state may have moved from the record into the row meanwhile.
- * 3. Once N-W+1 members among the other owners have done so, or all others, one of them knew each decided state, and
+ * 3. Once N-W+1 admitted acceptors among the other owners have done so, or all others, one of them knew each decided state, and
  *    nothing older can be decided any more.
  *
- * An old copy has records of its own. Where N-W+1 members know every decided state, it deletes these, and asks again: they
+ * An old copy has records of its own. Where N-W+1 admitted acceptors know every decided state, it deletes these, and asks again: they
  * may have states that were deleted since, and whose tombstones are forgotten.
  *
  * A new node of a new cluster has forgotten nothing, and need not wait.
@@ -22,8 +22,8 @@
 
 import { MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
 import { type Cancel, type NodeId, StorageDamage } from "../ports.js";
-import { type Acceptor, ALL_AGREEMENTS, rowOfKey } from "../replica/acceptor.js";
-import type { AgreementMember } from "../replica/agreement-member.js";
+import { type Acceptor, ALL_AGREEMENTS, rowOfAgreementKey } from "../replica/acceptor.js";
+import type { AcceptorStatus } from "../replica/acceptor-status.js";
 import { skewMsMax } from "../replica/entry-age.js";
 import { placementsOf } from "../replica/merkle/leaves.js";
 import { ownsAt } from "../replica/readiness.js";
@@ -38,8 +38,8 @@ import {
 } from "../replica/rows.js";
 import type { AgreementRecord, AskRecords, RecordsReply } from "../rpc/agreement-messages.js";
 import type { Refused } from "../rpc/messages.js";
-import { keysFrom } from "./agreement-upkeep.js";
-import type { Sync } from "./anti-entropy.js";
+import { agreementKeysFrom } from "./agreement-upkeep.js";
+import type { AntiEntropy } from "./anti-entropy.js";
 import type { SyncParts } from "./blocks.js";
 
 export interface JoinParts
@@ -48,8 +48,8 @@ export interface JoinParts
     "clock" | "limits" | "log" | "rpc" | "ring" | "storage" | "readiness" | "entryAges" | "isAlive" | "incarnationsWith"
   > {
   readonly acceptor: Acceptor;
-  readonly member: AgreementMember;
-  readonly sync: Pick<Sync, "run">;
+  readonly acceptorStatus: AcceptorStatus;
+  readonly antiEntropy: Pick<AntiEntropy, "run">;
   readonly canAgree: (node: NodeId) => boolean;
   /** Whether this store is the first one of its node, as far as the peers that are up remember. */
   readonly isFirstStore: () => boolean;
@@ -95,12 +95,12 @@ export class AgreementJoin {
     this.synced.clear();
     this.ready.clear();
     // At once: a node that has just become an owner is asked to accept from now on.
-    if (!this.isStopped && this.cancelTick !== undefined && !this.parts.member.isMember) this.step();
+    if (!this.isStopped && this.cancelTick !== undefined && !this.parts.acceptorStatus.isAdmitted) this.step();
   }
 
   tick(): void {
-    const { clock, member, readiness } = this.parts;
-    if (!member.isMember) this.step();
+    const { clock, acceptorStatus, readiness } = this.parts;
+    if (!acceptorStatus.isAdmitted) this.step();
     const isStarting = this.isPending && readiness.rebuilding > 0;
     this.cancelTick = clock.after(isStarting ? FIRST_MS : RETRY_MS, () => this.tick());
   }
@@ -110,7 +110,7 @@ export class AgreementJoin {
    * copy of a state that this store had accepted.
    */
   get isPending(): boolean {
-    return this.isNeeded() && !this.parts.member.isMember && this.ownsAny;
+    return this.isNeeded() && !this.parts.acceptorStatus.isAdmitted && this.ownsAny;
   }
 
   private get ownsAny(): boolean {
@@ -153,21 +153,21 @@ export class AgreementJoin {
 
   /** Undefined: the disk cannot read them. */
   private recordsFor(node: NodeId, position: Uint8Array): Omit<RecordsReply, "kind"> | undefined {
-    const { storage, limits, ring, member } = this.parts;
+    const { storage, limits, ring, acceptorStatus } = this.parts;
     const from = position.length === 0 ? ALL_AGREEMENTS.from : position;
     const records: AgreementRecord[] = [];
-    let { isMember } = member;
+    let { isAdmitted } = acceptorStatus;
     try {
       const rows = storage.scan(from, ALL_AGREEMENTS.to, limits.scanRowsMax, limits.syncBatchBytesMax);
       for (const { key } of rows) {
-        const row = rowOfKey(key);
+        const row = rowOfAgreementKey(key);
         const record = isRow(row) && ownsAt(ring, row, node) ? this.recordOf(row) : undefined;
         // A damaged record stays so. This node does not know all that it has promised, but it must not hold up the other.
-        if (record === "damaged") isMember = false;
+        if (record === "damaged") isAdmitted = false;
         else if (record !== undefined) records.push(record);
       }
       const last = rows.at(-1);
-      return { isMember, records, next: last === undefined ? undefined : positionAfter(last.key) };
+      return { isMember: isAdmitted, records, next: last === undefined ? undefined : positionAfter(last.key) };
     } catch (error) {
       if (!(error instanceof StorageDamage)) throw error;
       return undefined;
@@ -184,7 +184,7 @@ export class AgreementJoin {
   }
 
   private step(): void {
-    const { readiness, member, entryAges, isFirstStore, limits, storage } = this.parts;
+    const { readiness, acceptorStatus, entryAges, isFirstStore, limits, storage } = this.parts;
     const actor = this.actor();
     if (!this.isNeeded()) this.noteOlder(actor);
     // An old copy of a store may learn only from its peers that there are agreed buckets.
@@ -194,7 +194,7 @@ export class AgreementJoin {
     if (this.incarnation !== actor || aboveAllUs < this.floorUs) {
       this.incarnation = actor;
       this.floorUs = aboveAllUs;
-      this.hasOldRecords = keysFrom(storage, ALL_AGREEMENTS.from, 1, 1).length > 0;
+      this.hasOldRecords = agreementKeysFrom(storage, ALL_AGREEMENTS.from, 1, 1).length > 0;
       this.synced.clear();
       this.ready.clear();
     }
@@ -204,8 +204,8 @@ export class AgreementJoin {
     // A node that owns nothing may have lost its disk, and not know yet what it owns.
     if (!this.ownsAny) return;
     // A single node has promised nothing to anybody else.
-    if (this.others.length === 0) return member.admit();
-    if (isFirstStore()) return member.admit();
+    if (this.others.length === 0) return acceptorStatus.admit();
+    if (isFirstStore()) return acceptorStatus.admit();
     if (!this.isNeeded() || entryAges.isClockOff || entryAges.passedMs * 1000 < this.floorUs) return;
     if (!this.isCovered()) this.askNext();
     else if (this.hasOldRecords) this.deleteOldRecords(ALL_AGREEMENTS.from);
@@ -221,7 +221,7 @@ export class AgreementJoin {
   /** From a position on, page by page. Then all others are asked again, because what they have told is deleted too. */
   private deleteOldRecords(from: Uint8Array): void {
     const { storage, limits } = this.parts;
-    const keys = keysFrom(storage, from, limits.scanRowsMax, limits.scanBytesMax);
+    const keys = agreementKeysFrom(storage, from, limits.scanRowsMax, limits.scanBytesMax);
     const last = keys.at(-1);
     if (last === undefined) {
       this.hasOldRecords = false;
@@ -230,7 +230,7 @@ export class AgreementJoin {
       return this.onAsked();
     }
     this.isAsking = true;
-    const known = keys.filter((key) => this.isKnownToMembers(rowOfKey(key)));
+    const known = keys.filter((key) => this.isKnownToAcceptors(rowOfAgreementKey(key)));
     const deletes = known.map((key) => ({ key, value: undefined }));
     storage.commit(deletes, (error) => {
       if (error !== undefined || this.isStopped) this.onAsked();
@@ -238,8 +238,8 @@ export class AgreementJoin {
     });
   }
 
-  /** Whether enough members were asked to know each decided state of a row. */
-  private isKnownToMembers(row: Uint8Array): boolean {
+  /** Whether enough admitted acceptors were asked to know each decided state of a row. */
+  private isKnownToAcceptors(row: Uint8Array): boolean {
     const { ring, readiness } = this.parts;
     if (!isRow(row) || !ownsAt(ring, row)) return true;
     const [placement, partition] = [placementOfRow(row), partitionOfRow(row, ring.partitions)];
@@ -248,11 +248,11 @@ export class AgreementJoin {
   }
 
   private finish(): void {
-    const { acceptor, log, member } = this.parts;
+    const { acceptor, log, acceptorStatus } = this.parts;
     // What this store may have promised lies below the floor too. The two commits become durable in this order.
     acceptor.raiseFloor(this.floorUs, () => {});
     log.info("this node takes part in agreements again");
-    member.admit();
+    acceptorStatus.admit();
   }
 
   private isCovered(): boolean {
@@ -276,13 +276,13 @@ export class AgreementJoin {
     const incarnations = this.parts.incarnationsWith(node);
     const { floorUs } = this;
     this.isAsking = true;
-    this.ask(node, NO_BYTES, true, (isMember) => {
-      if (isMember === undefined) return this.onAsked();
-      this.parts.sync.run({ peer: node, isCheck: false, bucket: undefined, isWhole: true }, (end) => {
+    this.ask(node, NO_BYTES, true, (isAdmitted) => {
+      if (isAdmitted === undefined) return this.onAsked();
+      this.parts.antiEntropy.run({ peer: node, isCheck: false, bucket: undefined, isWhole: true }, (end) => {
         const isSame = incarnations === this.parts.incarnationsWith(node) && floorUs === this.floorUs;
         if (end === "complete" && isSame && step === this.parts.ring.step) {
           this.synced.add(node);
-          if (isMember) this.ready.add(node);
+          if (isAdmitted) this.ready.add(node);
         }
         this.onAsked();
       });
@@ -297,18 +297,18 @@ export class AgreementJoin {
   private ask(
     node: NodeId,
     from: Uint8Array,
-    wasMember: boolean,
-    onDone: (isMember: boolean | undefined) => void,
+    wasAdmitted: boolean,
+    onDone: (isAdmitted: boolean | undefined) => void,
   ): void {
     const { rpc, limits, acceptor } = this.parts;
     const request = { kind: "agreement-records", floorUs: this.floorUs, from } as const;
     rpc.call(node, request, limits.syncDeadlineMs, (reply) => {
       if (reply?.kind !== "agreement-records-reply") return onDone(undefined);
-      const isMember = wasMember && reply.isMember;
+      const isAdmitted = wasAdmitted && reply.isMember;
       acceptor.takeOver(reply.records, (error) => {
         if (error !== undefined) onDone(undefined);
-        else if (reply.next === undefined) onDone(isMember);
-        else this.ask(node, reply.next, isMember, onDone);
+        else if (reply.next === undefined) onDone(isAdmitted);
+        else this.ask(node, reply.next, isAdmitted, onDone);
       });
     });
   }

@@ -58,7 +58,7 @@ export class AgreementUpkeep {
       acceptor.raiseFloor(Math.floor((entryAges.passedMs - FLOOR_AGE_MS) * 1000), () => {});
     }
     const isFirst = this.position === ALL_AGREEMENTS.from;
-    const keys = keysFrom(storage, this.position, limits.scanRowsMax, limits.scanBytesMax);
+    const keys = agreementKeysFrom(storage, this.position, limits.scanRowsMax, limits.scanBytesMax);
     // Peers remember how far the clock was, so a disk that is set back to an earlier state is recognized.
     if (isFirst && keys.length > 0) hybridClock.advance();
     for (const row of acceptor.prune(keys).slice(0, SETTLED_PER_SLICE)) settle(row);
@@ -69,7 +69,7 @@ export class AgreementUpkeep {
 }
 
 /** The keys of the next agreements. */
-export function keysFrom(
+export function agreementKeysFrom(
   storage: Pick<Storage, "scan">,
   from: Uint8Array,
   rowsMax: number,

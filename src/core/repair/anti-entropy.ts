@@ -15,7 +15,7 @@ import { jitter, shuffled } from "../../util/seeded-random.js";
 import type { Cancel, NodeId } from "../ports.js";
 import type { Refused, Reply, RequestOf, SyncShared, SyncSharedReply } from "../rpc/messages.js";
 import type { SyncParts } from "./blocks.js";
-import { Session, type SessionEnd, type SessionOrder, type SessionReport } from "./exchange.js";
+import { type SessionEnd, type SessionOrder, type SessionReport, SyncSession } from "./exchange.js";
 import { BlockAnswers } from "./exchange-answers.js";
 import { answerFetch } from "./fetch-answer.js";
 import { digestOfPartitions, isAtSameStep, partitionsIn } from "./sync-scope.js";
@@ -37,13 +37,13 @@ interface QueuedOrder extends SessionOrder {
   readonly onEnd: (end: SessionEnd, report: SessionReport) => void;
 }
 
-export class Sync {
+export class AntiEntropy {
   /** Peers to sync with. */
   private readonly waiting = new Set<NodeId>();
   /** Peers that were busy; they are tried again soon. */
   private readonly postponed = new Set<NodeId>();
   private readonly orders: QueuedOrder[] = [];
-  private running: Session | undefined;
+  private running: SyncSession | undefined;
   private exchange: Exchange | undefined;
   private cancelTick: Cancel | undefined;
   /** The number of rebuilding partitions at the last tick. */
@@ -150,7 +150,7 @@ export class Sync {
   private begin(order: SessionOrder, onEnd: QueuedOrder["onEnd"]): void {
     const { clock, log, meter } = this.parts;
     const startedMs = clock.nowMs();
-    this.running = new Session(this.parts, order, {
+    this.running = new SyncSession(this.parts, order, {
       mayExchange: (peer) => this.lead(peer),
       onEnd: (end, report) => {
         this.running = undefined;

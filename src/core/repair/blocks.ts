@@ -78,7 +78,7 @@ const TOKENS = 1n << BigInt(TOKEN_BITS);
 export const WHOLE_RING: TokenBlock = { from: 0n, bits: 0 };
 
 /** The parts of a block in ascending order. A single token has no parts. */
-export function partsOf({ from, bits }: TokenBlock): TokenBlock[] {
+export function subBlocksOf({ from, bits }: TokenBlock): TokenBlock[] {
   const partBits = Math.min(PART_BITS, TOKEN_BITS - bits);
   const size = 1n << BigInt(TOKEN_BITS - bits - partBits);
   return Array.from({ length: 2 ** partBits }, (_, part) => ({
@@ -154,7 +154,7 @@ export class Blocks {
       placement,
       listedMax,
       sum: newSum(),
-      parts: partsOf(block).map(newSum),
+      parts: subBlocksOf(block).map(newSum),
       rows: [],
     };
     const take = ({ rows }: Slice) => {

@@ -10,7 +10,7 @@ import type { NodeId } from "../ports.js";
 import { TOKEN_BITS } from "../replica/rows.js";
 import type { BlockAnswer, BlockSum, Refused, SummedBlock, SyncBlocks, SyncBlocksReply } from "../rpc/messages.js";
 import type { SyncParts } from "./blocks.js";
-import { type BlockRead, Blocks, blockSum, bytesOfListed, isBlock, partsOf } from "./blocks.js";
+import { type BlockRead, Blocks, blockSum, bytesOfListed, isBlock, subBlocksOf } from "./blocks.js";
 import { partitionsIn } from "./sync-scope.js";
 
 const MALFORMED: Refused = { kind: "refused", reason: "malformed" };
@@ -66,7 +66,7 @@ export class BlockAnswers {
     const ours = this.blocks.sumOf(placement, theirs);
     if (ours !== undefined && equalBytes(ours.digest, theirs.digest)) return onAnswer({ kind: "same" });
     const isSmall = theirs.count <= rowsMax && (ours === undefined || ours.count <= rowsMax);
-    const known = isSmall ? [] : partsOf(theirs).flatMap((part) => this.blocks.sumOf(placement, part) ?? []);
+    const known = isSmall ? [] : subBlocksOf(theirs).flatMap((part) => this.blocks.sumOf(placement, part) ?? []);
     if (known.length > 1) return onAnswer({ kind: "split", parts: known });
     const isCrowded = Math.max(theirs.count, ours?.count ?? 0) > CROWD_SCANS * scanRowsMax;
     if (isCrowded || theirs.bits === TOKEN_BITS) return this.list(theirs, onAnswer);

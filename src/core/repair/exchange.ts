@@ -39,7 +39,7 @@ import {
   boundsOf,
   differenceOf,
   type Listing,
-  partsOf,
+  subBlocksOf,
   WHOLE_RING,
 } from "./blocks.js";
 import { digestOfPartitions, scopeOf, usualPartitions } from "./sync-scope.js";
@@ -102,7 +102,7 @@ interface PendingBlock {
 /** Neighbouring blocks are fetched together until they have so many pages. Partitions get ready only between fetches. */
 const FETCH_PAGES = 32;
 
-export class Session {
+export class SyncSession {
   private readonly blocks: Blocks;
   private readonly transfer: Transfer;
   /** Blocks to compare, the lowest on top. */
@@ -274,7 +274,7 @@ export class Session {
     theirs: readonly BlockSum[],
     onDone: (differing: readonly PendingBlock[]) => void,
   ): void {
-    const parts = partsOf(block);
+    const parts = subBlocksOf(block);
     if (theirs.length !== parts.length) return this.end("broken");
     const known = parts.flatMap((part) => this.blocks.sumOf(placement, part) ?? []);
     const mayFetch = known.length === parts.length && this.mayFetchParts(block, parts[0] as TokenBlock);

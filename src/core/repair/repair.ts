@@ -9,14 +9,14 @@
 
 import { jitter, shuffled } from "../../util/seeded-random.js";
 import type { NodeId } from "../ports.js";
-import type { Sync } from "./anti-entropy.js";
+import type { AntiEntropy } from "./anti-entropy.js";
 import type { SyncParts } from "./blocks.js";
 import type { SessionReport } from "./exchange.js";
 import type { RowRepair } from "./row-repair.js";
 import type { Scrub, ScrubFound, ScrubReport } from "./scrub.js";
 
 type RepairParts = Pick<SyncParts, "clock" | "random" | "limits" | "merkle"> & {
-  readonly sync: Sync;
+  readonly antiEntropy: AntiEntropy;
   readonly scrub: Scrub;
   readonly rowRepair: RowRepair;
 };
@@ -108,7 +108,7 @@ export class Repair {
   }
 
   private pairNow(pair: PairStatus): PairStatus {
-    const report = pair.state === "running" ? this.parts.sync.report(pair.node) : undefined;
+    const report = pair.state === "running" ? this.parts.antiEntropy.report(pair.node) : undefined;
     if (report === undefined) return pair;
     return { ...pair, ...report, pulled: pair.pulled + report.pulled, pushed: pair.pushed + report.pushed };
   }
@@ -130,7 +130,7 @@ export class Repair {
     const pair = current.pairs[index] as PairStatus;
     const { isCheck, bucket, pairs } = current;
     pairs[index] = { ...pair, state: "running" };
-    this.parts.sync.run({ peer: pair.node, isCheck, bucket }, (end, report) => {
+    this.parts.antiEntropy.run({ peer: pair.node, isCheck, bucket }, (end, report) => {
       const moved = { pulled: pair.pulled + report.pulled, pushed: pair.pushed + report.pushed };
       const isLate = this.parts.clock.nowMs() > untilMs;
       if (end === "busy" && !isLate) {

@@ -54,7 +54,7 @@ export class RestoredRows {
 
   /** The creation time of a row for a sync, if it was read at `readUs` from a replica that is not ready. */
   createdAtUs(row: Uint8Array, state: Uint8Array, readUs: number): number {
-    const isReadyHere = this.parts.readiness.has(...this.placeOf(row));
+    const isReadyHere = this.parts.readiness.isReady(...this.placeOf(row));
     if (!isReadyHere && this.doOthersDecide(row) === false) return readUs;
     const lattice = this.parts.latticeOf(bucketOfRow(row));
     return writtenAtUs(lattice, lattice.decode(state), readUs);

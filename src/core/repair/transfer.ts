@@ -26,7 +26,7 @@ import {
 import type { SyncParts } from "./blocks.js";
 import type { Move } from "./exchange.js";
 
-/** What a transfer needs from its `Session` (exchange.ts). */
+/** What a transfer needs from its `SyncSession` (exchange.ts). */
 export interface TransferHost {
   readonly peer: NodeId;
   readonly move: Move | undefined;

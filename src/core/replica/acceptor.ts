@@ -15,7 +15,7 @@
  * everything below the floor is worthless, and a deleted record cannot be a forgotten promise. To refuse more is always
  * safe.
  *
- * A store that may have forgotten a promise is no *member*: it takes no part until core/repair/agreement-join.ts has
+ * A store that may have forgotten a promise is not admitted: it takes no part until core/repair/agreement-join.ts has
  * admitted it again.
  */
 
@@ -63,7 +63,7 @@ const NO_AGREEMENT: Agreement = { promised: NO_STAMP, state: undefined, accepted
 export interface AcceptorParts {
   readonly world: Pick<World, "storage" | "meter">;
   readonly latticeOf: (bucket: string) => AnyLattice;
-  readonly replica: Pick<Replica, "isOwnAndReady" | "holds" | "hasRoomFor" | "onDamaged">;
+  readonly replica: Pick<Replica, "isOwnAndReady" | "countsForWrites" | "hasRoomFor" | "onDamaged">;
   readonly hybridClock: Pick<HybridClock, "observe" | "latestSaneUs">;
   readonly entryAges: Pick<EntryAges, "isClockOff" | "passedMs">;
   /** Whether a peer has said since the start what it remembers of this store, so that it is no old copy. */
@@ -71,17 +71,17 @@ export interface AcceptorParts {
   /** Why a bucket cannot be used now: a running node takes it for another one; undefined when it can. */
   readonly bucketRefusal: (bucket: string) => string | undefined;
   /** Whether this store remembers all that it has promised. */
-  readonly isMember: () => boolean;
+  readonly isAdmitted: () => boolean;
 }
 
 /** What a replica must be for a row. A new owner accepts before it has copied, but promises only afterwards. */
-type Role = "isOwnAndReady" | "holds";
+type Role = "isOwnAndReady" | "countsForWrites";
 
 type OnAnswer = (answer: AgreementAnswer) => void;
 
 export class Acceptor {
   private readonly floor: Floor;
-  /** The highest ballot in the records that this process has written or surveyed. */
+  /** The highest ballot in the records that this process has written or scanned. */
   private promisedUs = 0;
 
   constructor(private readonly parts: AcceptorParts) {
@@ -93,14 +93,14 @@ export class Acceptor {
     return this.floor.timeUs;
   }
 
-  /** The highest ballot that this store has promised, or its floor. It is true once `survey` has seen all records. */
+  /** The highest ballot that this store has promised, or its floor. It is true once `noteStoredPromises` has seen all records. */
   get highestUs(): number {
     return Math.max(this.floorUs, this.promisedUs);
   }
 
   /** Notes the promises that earlier processes have stored under these keys. */
-  survey(keys: readonly Uint8Array[]): void {
-    for (const key of keys) this.notePromise(this.readOrNothing(rowOfKey(key)).promised);
+  noteStoredPromises(keys: readonly Uint8Array[]): void {
+    for (const key of keys) this.notePromise(this.readOrNothing(rowOfAgreementKey(key)).promised);
   }
 
   prepare({ rows }: Prepare, onDone: (answers: AgreementAnswer[]) => void): void {
@@ -110,7 +110,8 @@ export class Acceptor {
   accept({ proposals }: Accept, onDone: (answers: AgreementAnswer[]) => void): void {
     each(
       proposals,
-      (proposal, onAnswer) => this.answer(proposal.row, onAnswer, () => this.acceptState(proposal, onAnswer), "holds"),
+      (proposal, onAnswer) =>
+        this.answer(proposal.row, onAnswer, () => this.acceptState(proposal, onAnswer), "countsForWrites"),
       onDone,
     );
   }
@@ -126,7 +127,7 @@ export class Acceptor {
     return promised === NO_STAMP ? undefined : { row, promised, accepted: state };
   }
 
-  /** Takes over what another owner has promised and accepted. Only while this store is no member. */
+  /** Takes over what another owner has promised and accepted. Only while this store is not admitted. */
   takeOver(records: readonly AgreementRecord[], onDone: (error?: StorageError) => void): void {
     const writes = records.map(({ row, promised, accepted: state }) => {
       const ours = this.readOrNothing(row);
@@ -163,7 +164,7 @@ export class Acceptor {
     const undecided: Uint8Array[] = [];
     const deleted: Write[] = [];
     for (const key of keys) {
-      const row = rowOfKey(key);
+      const row = rowOfAgreementKey(key);
       const fate = this.fateOf(row);
       if (fate === "delete") deleted.push({ key, value: undefined });
       else if (fate === "settle") undecided.push(row);
@@ -249,8 +250,8 @@ export class Acceptor {
   }
 
   private refusalFor(row: Uint8Array, role: Role): AgreementStatus | undefined {
-    const { replica, isMember, isConfirmed, entryAges, latticeOf, bucketRefusal } = this.parts;
-    if (!replica[role](row) || !isMember()) return "not-member";
+    const { replica, isAdmitted, isConfirmed, entryAges, latticeOf, bucketRefusal } = this.parts;
+    if (!replica[role](row) || !isAdmitted()) return "not-member";
     if (!isConfirmed()) return "unconfirmed";
     if (entryAges.isClockOff) return "clock-skew";
     const bucket = bucketOfRow(row);
@@ -267,12 +268,12 @@ export class Acceptor {
 
   /** Throws StorageDamage. */
   private read(row: Uint8Array, view: "latest" | "durable"): Agreement {
-    const key = keyOf(row);
+    const key = agreementKeyOf(row);
     const record = this.parts.world.storage[view](key);
     return record === undefined ? NO_AGREEMENT : agreementIn(stateOfRecord(key, record));
   }
 
-  /** For a store that is no member: it has forgotten more than a damaged record. */
+  /** For a store that is not admitted: it has forgotten more than a damaged record. */
   private readOrNothing(row: Uint8Array): Agreement {
     try {
       return this.read(row, "latest");
@@ -310,7 +311,7 @@ export class Acceptor {
     this.parts.world.storage.commit(writes, (error) => {
       if (error !== undefined) return onAnswer(failed(error.kind === "full" ? "disk-full" : "damaged"));
       // This incarnation may have ended meanwhile, because the store may have lost something.
-      onAnswer(this.parts.isMember() ? answer() : failed("not-member"));
+      onAnswer(this.parts.isAdmitted() ? answer() : failed("not-member"));
     });
   }
 }
@@ -352,20 +353,20 @@ function behind(above: Stamp): AgreementAnswer {
   return { ...OK, status: "behind", above };
 }
 
-export function keyOf(row: Uint8Array): Uint8Array {
+export function agreementKeyOf(row: Uint8Array): Uint8Array {
   const key = Uint8Array.from(row);
   key[0] = SPACE.agreements;
   return key;
 }
 
-export function rowOfKey(key: Uint8Array): Uint8Array {
+export function rowOfAgreementKey(key: Uint8Array): Uint8Array {
   const row = Uint8Array.from(key);
   row[0] = SPACE.rows;
   return row;
 }
 
 function writeOf(row: Uint8Array, { promised, state, isCopy }: Agreement): Write {
-  const key = keyOf(row);
+  const key = agreementKeyOf(row);
   const writer = new Writer(32 + (state?.length ?? 0)).u8(isCopy ? COPY_FORMAT : RECORD_FORMAT);
   writeStamp(writer, promised);
   if (state !== undefined) writer.raw(state);

@@ -7,7 +7,7 @@ import type { Limits } from "../config/limits.js";
 import type { Cancel, Read, Storage } from "../ports.js";
 import { bytesOfRowChange } from "../rpc/codec-fields.js";
 import type { Refused, Request } from "../rpc/messages.js";
-import { keyOf } from "./acceptor.js";
+import { agreementKeyOf } from "./acceptor.js";
 import { ALL_ROWS, isRow } from "./rows.js";
 
 /** Calls `schedule`, which sets a timer for a turn of background work, as soon as that turn will find `read` cached. */
@@ -69,7 +69,7 @@ function bytesOf(request: Request): number {
 /** What a request will read, more or less. A write reads the row that it replaces. */
 function readsOf(request: Request, { scanRowsMax, scanBytesMax, rangeBytesMax }: Limits): readonly Read[] {
   const rowsOf = (items: readonly { readonly row: Uint8Array }[]) => items.map(({ row }) => row);
-  const withRecords = (rows: readonly Uint8Array[]) => [...rows, ...rows.filter(isRow).map(keyOf)];
+  const withRecords = (rows: readonly Uint8Array[]) => [...rows, ...rows.filter(isRow).map(agreementKeyOf)];
   /** The pages of one message share their limits. */
   const shareOf = (wanted: number, pages: number) => Math.min(wanted, Math.ceil(scanRowsMax / pages));
   switch (request.kind) {

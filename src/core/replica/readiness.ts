@@ -56,12 +56,12 @@ export function ownsAt(owners: Owners, row: Uint8Array, node = owners.self): boo
 }
 
 /** The nodes with which a partition was synced in this incarnation, and which of them were ready then. */
-export interface Met {
+export interface SyncedPeers {
   readonly synced: Set<NodeId>;
   readonly ready: Set<NodeId>;
 }
 
-interface OwnProgress extends Met {
+interface OwnProgress extends SyncedPeers {
   /** Those that had started on an empty disk and were not ready. */
   readonly empty: Set<NodeId>;
 }
@@ -114,13 +114,13 @@ export class Readiness {
   }
 
   /** Whether this node is ready in a partition. */
-  has(placement: number, partition: number): boolean {
+  isReady(placement: number, partition: number): boolean {
     return hasBit(this.durable[placement] ?? NO_BYTES, partition);
   }
 
-  /** Whether what this node stores in a partition counts for a write. A new owner holds before it is ready. */
-  holds(placement: number, partition: number): boolean {
-    if (this.has(placement, partition)) return true;
+  /** Whether what this node stores in a partition counts for a write. That of a new owner counts before it is ready. */
+  countsForWrites(placement: number, partition: number): boolean {
+    if (this.isReady(placement, partition)) return true;
     return this.change.isEmptied && !this.isBlocked && this.isNewcomer(placement, partition);
   }
 
@@ -144,7 +144,7 @@ export class Readiness {
 
   /** Whether this node may be asked as a new owner of a moving partition. */
   hasCopied(placement: number, partition: number): boolean {
-    return hasBit(this.change.durable[placement] ?? NO_BYTES, partition) && this.has(placement, partition);
+    return hasBit(this.change.durable[placement] ?? NO_BYTES, partition) && this.isReady(placement, partition);
   }
 
   /** The partition contains everything that enough of its old owners had. */
@@ -173,7 +173,7 @@ export class Readiness {
 
   /** Whether this node is ready in a partition, or has at least synced it with a ready replica in this incarnation. */
   hasSyncedWithReady(placement: number, partition: number): boolean {
-    return this.has(placement, partition) || (this.progress[placement]?.get(partition)?.ready.size ?? 0) > 0;
+    return this.isReady(placement, partition) || (this.progress[placement]?.get(partition)?.ready.size ?? 0) > 0;
   }
 
   /** If a partition is not ready, it has not been ready for at least this time. */
@@ -254,7 +254,7 @@ export class Readiness {
   }
 
   /** Whether these other replicas together have everything that this one ever acknowledged. */
-  isCovered(placement: number, partition: number, progress: Met): boolean {
+  isCovered(placement: number, partition: number, progress: SyncedPeers): boolean {
     const { self } = this.owners;
     const owners = this.owners.readOwnersOf(placement, partition);
     if (owners.every((owner) => owner === self || progress.synced.has(owner))) return true;
@@ -262,7 +262,7 @@ export class Readiness {
   }
 
   /** The same, counting only the ready ones. */
-  private doReadyCover(placement: number, partition: number, progress: Met): boolean {
+  private doReadyCover(placement: number, partition: number, progress: SyncedPeers): boolean {
     const { self } = this.owners;
     const owners = this.owners.readOwnersOf(placement, partition);
     const home = this.owners.datacenterOf(self);
@@ -369,7 +369,7 @@ export class Readiness {
   private countMissing(): number {
     let missing = 0;
     this.forEachOwned((placement, partition) => {
-      if (!this.has(placement, partition)) missing++;
+      if (!this.isReady(placement, partition)) missing++;
     });
     return missing;
   }
@@ -510,7 +510,7 @@ export function rebuildingText({ readiness, owners, isAlive, readyPartitionsOf }
     const partitions = owners.ownedBy(owners.self, placement).filter((each) => mustBeReady(owners, placement, each));
     owned += partitions.length;
     for (const partition of partitions) {
-      if (readiness.has(placement, partition)) continue;
+      if (readiness.isReady(placement, partition)) continue;
       const others = owners.readOwnersOf(placement, partition).filter((node) => node !== owners.self);
       const synced = new Set(others.filter(isAlive));
       const ready = new Set([...synced].filter((node) => isReadyIn(readyPartitionsOf(node), placement, partition)));

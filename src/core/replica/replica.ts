@@ -110,7 +110,9 @@ export class Replica {
   /** Merges each entry. `onDone` is called when the last one is durable or refused. */
   merge(cause: Cause, entries: readonly Entry[], onDone: (results: MergeResult[]) => void): void {
     const mergeOne = (entry: Entry, onResult: (result: MergeResult) => void) =>
-      this.mergeEntry(cause, entry, (status, stamp) => onResult({ status, isReady: this.holds(entry.row), stamp }));
+      this.mergeEntry(cause, entry, (status, stamp) =>
+        onResult({ status, isReady: this.countsForWrites(entry.row), stamp }),
+      );
     each(entries, mergeOne, onDone);
   }
 
@@ -120,9 +122,9 @@ export class Replica {
   }
 
   /** Whether this node's copy of a row counts toward the level of a write: it is ready, or a new owner. */
-  holds(row: Uint8Array): boolean {
+  countsForWrites(row: Uint8Array): boolean {
     const { readiness, owners } = this.parts;
-    return this.owns(row) && readiness.holds(placementOfRow(row), partitionOfRow(row, owners.partitions));
+    return this.owns(row) && readiness.countsForWrites(placementOfRow(row), partitionOfRow(row, owners.partitions));
   }
 
   hasRoomFor(bytes: number): boolean {
@@ -298,7 +300,7 @@ export class Replica {
 
   /** Only for a row that this node owns. */
   private isReadyFor(row: Uint8Array): boolean {
-    return this.parts.readiness.has(placementOfRow(row), partitionOfRow(row, this.parts.owners.partitions));
+    return this.parts.readiness.isReady(placementOfRow(row), partitionOfRow(row, this.parts.owners.partitions));
   }
 
   private owns(row: Uint8Array): boolean {

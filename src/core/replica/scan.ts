@@ -132,7 +132,7 @@ export class KeyScanner {
   private isReadyFor(position: Uint8Array): boolean {
     const { owners, readiness } = this.parts;
     if (!isPosition(position) || !ownsAt(owners, position)) return false;
-    return readiness.has(placementOfRow(position), partitionOfRow(position, owners.partitions));
+    return readiness.isReady(placementOfRow(position), partitionOfRow(position, owners.partitions));
   }
 
   private endOfPartition(position: Uint8Array): Uint8Array {
@@ -209,7 +209,7 @@ export class RangeReader {
     const isAtEnd =
       next === undefined || (kind === "range" ? compareBytes(next, to) >= 0 : compareBytes(next, from) <= 0);
     return {
-      isReady: readiness.has(placementOfRow(from), partitionOfRow(from, owners.partitions)),
+      isReady: readiness.isReady(placementOfRow(from), partitionOfRow(from, owners.partitions)),
       state: cells.length === 0 ? undefined : encodeCells(cells),
       next: isAtEnd ? undefined : next,
     };

@@ -207,7 +207,7 @@ export class Tombstones {
   private isReadyFor(row: Uint8Array): boolean {
     const { owners, readiness } = this.parts;
     if (!isRow(row) || !ownsAt(owners, row)) return false;
-    return readiness.has(placementOfRow(row), partitionOfRow(row, owners.partitions));
+    return readiness.isReady(placementOfRow(row), partitionOfRow(row, owners.partitions));
   }
 }
 

@@ -15,7 +15,7 @@ export function founded(options: Partial<SimClusterOptions> = {}): SimCluster {
 }
 
 const running = (cluster: SimCluster) => cluster.ids.filter((id) => cluster.runs(id));
-export const logOf = (cluster: SimCluster, id: string) => cluster.member(id).log as LogApi;
+export const logOf = (cluster: SimCluster, id: string) => cluster.member(id).clusterLog as LogApi;
 export const stateOf = (cluster: SimCluster, id: string) => logOf(cluster, id).state as ClusterState;
 export const votersOf = (cluster: SimCluster, id: string) => logOf(cluster, id).voters.map(nodeOfStore).sort();
 export const kindsOf = ({ history }: ClusterState) =>

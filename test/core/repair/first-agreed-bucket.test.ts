@@ -23,7 +23,7 @@ function restoredWithNewBucket(): SimCluster {
   restore(cluster, cluster.ids);
   cluster.run(10_000);
   assert.deepEqual(reasonsOf(cluster), []);
-  const log = cluster.member("n1").log as LogApi;
+  const log = cluster.member("n1").clusterLog as LogApi;
   const settings = { ...cluster.config.defaults, isAgreed: true };
   log.propose({ kind: "bucket", name: "locks", settings }, log.state?.revision ?? 0, "ada", () => {});
   cluster.runUntil(() => cluster.ids.every((id) => isJoining(cluster, id)));

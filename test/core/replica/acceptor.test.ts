@@ -20,13 +20,13 @@ const at = (timeUs: number, actor = 1n): Stamp => ({ timeUs, actor });
 let disk: SimDisk;
 let storage: SimStorage;
 let acceptor: Acceptor;
-let isMember: boolean;
+let isAdmitted: boolean;
 /** The writing of the disk, which the tests finish. */
 let written: (() => void)[];
 
 beforeEach(() => {
   written = [];
-  isMember = true;
+  isAdmitted = true;
   const after = (_delayMs: number, fn: () => void) => {
     written.push(fn);
     return () => {};
@@ -36,12 +36,12 @@ beforeEach(() => {
   acceptor = new Acceptor({
     world: { storage, meter: new SimMeter() },
     latticeOf: () => latticeNamed("agreed") as AnyLattice,
-    replica: { isOwnAndReady: () => true, holds: () => true, hasRoomFor: () => true, onDamaged: () => {} },
+    replica: { isOwnAndReady: () => true, countsForWrites: () => true, hasRoomFor: () => true, onDamaged: () => {} },
     hybridClock: { observe: () => {}, latestSaneUs: () => SANE_US },
     entryAges: { isClockOff: false, passedMs: 0 },
     isConfirmed: () => true,
     bucketRefusal: () => undefined,
-    isMember: () => isMember,
+    isAdmitted: () => isAdmitted,
   });
 });
 
@@ -91,7 +91,7 @@ test("an answer leaves when its promise is durable, and a store that has lost so
   const request = { kind: "prepare", rows: [{ row: ROW, ballot: at(10) }] } as const;
   acceptor.prepare(request, (answers) => statuses.push(...answers.map(({ status }) => status)));
   assert.deepEqual(statuses, []);
-  isMember = false;
+  isAdmitted = false;
   flush();
   assert.deepEqual(statuses, ["not-member"]);
 });
@@ -121,7 +121,7 @@ test("after all clocks were ahead and have been set back, a cell can still be ch
   assert.equal(accept(at(SANE_US + 501), at(SANE_US + 502)), "ok");
 });
 
-test("a store that is no member takes over a record though its own one is damaged", () => {
+test("a store that is not admitted takes over a record though its own one is damaged", () => {
   accept(at(10));
   const [{ key } = { key: ROW }] = storage.scan(ALL_AGREEMENTS.from, ALL_AGREEMENTS.to, 1);
   disk.flip(key, 0);

@@ -84,7 +84,7 @@ class Bench {
       }
     });
     this.clock.runUntil(this.clock.nowMs() + 10);
-    return this.readiness.has(0, 0);
+    return this.readiness.isReady(0, 0);
   }
 
   /** Flips one bit of the stored record. */
@@ -149,10 +149,10 @@ test("a partition is ready once that is durable, also after a crash, and until t
   bench.sync("a2 a3");
   assert.equal(bench.readiness.rebuilding, 0);
   bench.open();
-  assert.ok(bench.readiness.has(0, 0));
+  assert.ok(bench.readiness.isReady(0, 0));
   bench.actor = 2n;
   bench.open();
-  assert.ok(!bench.readiness.has(0, 0));
+  assert.ok(!bench.readiness.isReady(0, 0));
 });
 
 test("a new incarnation that may have lost data is not ready from the start", () => {
@@ -161,16 +161,16 @@ test("a new incarnation that may have lost data is not ready from the start", ()
   bench.run(() => {
     bench.actor = 2n;
     bench.readiness.reset();
-    assert.ok(!bench.readiness.has(0, 0));
+    assert.ok(!bench.readiness.isReady(0, 0));
   });
-  assert.ok(!bench.readiness.has(0, 0));
+  assert.ok(!bench.readiness.isReady(0, 0));
   assert.ok(bench.sync("a2 a3"));
 });
 
 test("every partition is ready when the operator says that the cluster is new", () => {
   const bench = new Bench("a1 a2 a3");
   bench.run(() => bench.readiness.makeAllReady());
-  assert.ok(bench.readiness.has(0, 0));
+  assert.ok(bench.readiness.isReady(0, 0));
 });
 
 for (const owners of ["a1", "a1 a2 a3"]) {
@@ -179,7 +179,7 @@ for (const owners of ["a1", "a1 a2 a3"]) {
     bench.disk.fail(5, "full");
     assert.ok(!bench.sync("a2 a3"));
     bench.clock.runUntil(bench.clock.nowMs() + 1000);
-    assert.ok(bench.readiness.has(0, 0));
+    assert.ok(bench.readiness.isReady(0, 0));
   });
 }
 
@@ -197,7 +197,7 @@ for (const [state, forMs] of [
     }, forMs);
     bench.run(() => bench.readiness.stop());
     assert.ok(!bench.clock.step());
-    assert.ok(!bench.readiness.has(0, 0));
+    assert.ok(!bench.readiness.isReady(0, 0));
   });
 }
 
@@ -208,9 +208,9 @@ test("a new incarnation that has lost nothing stays ready, also after a crash", 
     bench.actor = 2n;
     bench.readiness.carryOver();
   });
-  assert.ok(bench.readiness.has(0, 0));
+  assert.ok(bench.readiness.isReady(0, 0));
   bench.open();
-  assert.ok(bench.readiness.has(0, 0));
+  assert.ok(bench.readiness.isReady(0, 0));
 });
 
 test("with a damaged record no partition is ready", () => {
@@ -218,5 +218,5 @@ test("with a damaged record no partition is ready", () => {
   bench.sync("a2 a3");
   bench.damageRecord();
   bench.open();
-  assert.ok(!bench.readiness.has(0, 0));
+  assert.ok(!bench.readiness.isReady(0, 0));
 });

@@ -76,7 +76,13 @@ export const LAYOUT_MUTANTS: readonly LayoutMutant[] = [
   {
     name: "copies-from-one",
     defect: "a new owner copies from one old owner, which may lack a write that a majority holds",
-    edits: [{ file: COPYING, find: "readiness.isCovered(placement, partition, met)", replace: "met.ready.size > 0" }],
+    edits: [
+      {
+        file: COPYING,
+        find: "readiness.isCovered(placement, partition, syncedPeers)",
+        replace: "syncedPeers.ready.size > 0",
+      },
+    ],
     killedBy: [GUARDS, "has missed a write"],
   },
   {
@@ -141,7 +147,7 @@ export const LAYOUT_MUTANTS: readonly LayoutMutant[] = [
     edits: [
       {
         file: "core/rebalance/hand-over.js",
-        find: "sync.run({ peer, isCheck: false, bucket: undefined, move }, ",
+        find: "antiEntropy.run({ peer, isCheck: false, bucket: undefined, move }, ",
         replace: "((drop) => drop(synced.push(...partitions.all)))(",
       },
     ],

@@ -1,7 +1,7 @@
 /**
  * Whether this store takes part in agreements (acceptor.ts): it remembers every promise that it has made.
  *
- * That holds for one incarnation of the store. A new one that may have lost something is no member until
+ * That holds for one incarnation of the store. A new one that may have lost something is not admitted until
  * core/repair/agreement-join.ts has admitted it.
  */
 
@@ -13,9 +13,9 @@ import { ownKey, ownRecord, readOwnRecord } from "./rows.js";
 const RECORD_KEY = ownKey("agreement-member");
 const NOBODY: Actor = 0n;
 
-export class AgreementMember {
-  /** The incarnation that is a member; undefined: this one is not. */
-  private memberAs: Actor | undefined;
+export class AcceptorStatus {
+  /** The incarnation that is admitted; undefined: this one is not. */
+  private admittedAs: Actor | undefined;
 
   /** `isReady`: the store has all of its rows already. */
   constructor(
@@ -24,7 +24,7 @@ export class AgreementMember {
     isReady: boolean,
   ) {
     const record = readOwnRecord(world.storage, RECORD_KEY);
-    if (record !== undefined && new Reader(record).u64() === actor()) this.memberAs = actor();
+    if (record !== undefined && new Reader(record).u64() === actor()) this.admittedAs = actor();
     if (record !== undefined || isNoted(world.storage)) return;
     // An earlier release has filled this store, and never promised anything.
     if (isReady) this.admit();
@@ -32,30 +32,30 @@ export class AgreementMember {
     else world.storage.commit([recordOf(NOBODY)], () => {});
   }
 
-  get isMember(): boolean {
-    return this.memberAs === this.actor();
+  get isAdmitted(): boolean {
+    return this.admittedAs === this.actor();
   }
 
   /** This incarnation remembers all of its promises from now on. It takes part once that is durable. */
   admit(): void {
     const actor = this.actor();
     this.world.storage.commit([recordOf(actor)], (error) => {
-      if (error === undefined && actor === this.actor()) this.memberAs = actor;
+      if (error === undefined && actor === this.actor()) this.admittedAs = actor;
     });
   }
 
   /** A new incarnation has begun. `hasAll`: it has lost nothing. */
   onRenewed(hasAll: boolean): void {
-    this.memberAs = hasAll && this.memberAs !== undefined ? this.actor() : undefined;
+    this.admittedAs = hasAll && this.admittedAs !== undefined ? this.actor() : undefined;
   }
 
   /** Written together with the actor of a new incarnation. */
   record(): readonly Write[] {
-    return this.isMember ? [recordOf(this.actor())] : [];
+    return this.isAdmitted ? [recordOf(this.actor())] : [];
   }
 }
 
-/** Whether there is a record, which may be damaged: then this store may have forgotten promises, and is no member. */
+/** Whether there is a record, which may be damaged: then this store may have forgotten promises, and is not admitted. */
 function isNoted(storage: Storage): boolean {
   try {
     return storage.durable(RECORD_KEY) !== undefined;

@@ -2,31 +2,31 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { StorageDamage, type Write } from "../../../src/core/ports.js";
-import { AgreementMember } from "../../../src/core/replica/agreement-member.js";
+import { AcceptorStatus } from "../../../src/core/replica/acceptor-status.js";
 
 const ACTOR = 7n;
 
 /** A store whose reads do what `durable` does, and the writes that it gets. */
-function memberOn(durable: () => Uint8Array | undefined) {
+function statusOn(durable: () => Uint8Array | undefined) {
   const written: Write[] = [];
   const commit = (writes: readonly Write[], onDone: (error?: undefined) => void) => {
     written.push(...writes);
     onDone();
   };
   const storage = { durable, commit } as never;
-  return { member: new AgreementMember({ storage }, () => ACTOR, true), written };
+  return { acceptorStatus: new AcceptorStatus({ storage }, () => ACTOR, true), written };
 }
 
-test("a store of an earlier release becomes a member", () => {
-  const { member, written } = memberOn(() => undefined);
-  assert.equal(member.isMember, true);
+test("a store of an earlier release is admitted as an acceptor", () => {
+  const { acceptorStatus, written } = statusOn(() => undefined);
+  assert.equal(acceptorStatus.isAdmitted, true);
   assert.equal(written.length, 1);
 });
 
-test("a node starts although its record cannot be read, and is no member", () => {
-  const { member, written } = memberOn(() => {
+test("a node starts although its record cannot be read, and is not admitted", () => {
+  const { acceptorStatus, written } = statusOn(() => {
     throw new StorageDamage("a read that failed");
   });
-  assert.equal(member.isMember, false);
+  assert.equal(acceptorStatus.isAdmitted, false);
   assert.deepEqual(written, []);
 });
