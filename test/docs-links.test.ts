@@ -21,14 +21,16 @@ const FILES = ["src", "test", "bench"].flatMap((folder) =>
   readdirSync(join(root, folder), { recursive: true, encoding: "utf8" }).map((name) => `${folder}/${name}`),
 );
 
-/** As GitHub makes them of headings. */
+/** The anchors that GitHub makes of headings, and those that a page keeps for a heading's earlier words. */
 function anchorsOf(page: string): string[] {
-  return [...textOf(page).matchAll(/^#+ (.*)$/gm)].map(([, heading = ""]) =>
+  const ofHeadings = [...textOf(page).matchAll(/^#+ (.*)$/gm)].map(([, heading = ""]) =>
     heading
       .toLowerCase()
       .replace(/[^\p{L}\p{N}_\- ]/gu, "")
       .replaceAll(" ", "-"),
   );
+  const kept = [...textOf(page).matchAll(/<a id="([^"]+)"><\/a>/g)].map(([, anchor = ""]) => anchor);
+  return [...ofHeadings, ...kept];
 }
 
 test("every link leads to a file and a heading that exist", () => {
