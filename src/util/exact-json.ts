@@ -18,7 +18,8 @@ export function compact(json: string): string {
 /** The JSON of each member of an object or list, by its name or index. Of two with the same name the last counts. */
 export function membersOf(json: string): Map<string, string> {
   const members = new Map<string, string>();
-  let [depth, start] = [0, 0];
+  let depth = 0;
+  let start = 0;
   let name: string | undefined;
   for (const { 0: token, index } of json.matchAll(TOKEN)) {
     const isEnd = token === "}" || token === "]";

@@ -64,7 +64,8 @@ export interface ChangeId {
 }
 
 /**
- * The operation without its removals, for a client that has seen nothing of the key; undefined: nothing is left of it.
+ * The operation without its removals, for a client that has seen nothing of the key. Returns undefined if
+ * nothing is left of the operation.
  */
 export function withoutRemovals(op: Op): Op | undefined {
   if (op.kind === "edit-set") return { ...op, remove: [] };

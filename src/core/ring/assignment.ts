@@ -187,7 +187,7 @@ class Rebalancing {
     const { partitions, replicas, racks } = slots.group;
     this.slotsByMember = shares.map(() => new Set());
     const order = Array.from({ length: partitions }, (_, partition) => partition);
-    // In random order, so that a member that takes slots from many shares partitions with many.
+    // The order is random, so that a member that takes slots from many others shares partitions with many.
     for (const partition of shuffled(random, order)) {
       for (let slot = partition * replicas; slot < (partition + 1) * replicas; slot++) {
         const member = slots.member(slot);
