@@ -96,10 +96,10 @@ const NO_TLS = /wrong.version.number|packet.length.too.long/i;
  */
 export function tlsTrouble({ code = "", message }: NodeJS.ErrnoException, ca: string): string | undefined {
   if (UNKNOWN_AUTHORITY.has(code)) {
-    return `its certificate is signed by an unknown authority (${code}); give the ca.crt of its cluster as ${ca}`;
+    return `its certificate is signed by an unknown certificate authority (${code}); give the ca.crt of its cluster as ${ca}`;
   }
   if (code === "CERT_HAS_EXPIRED") {
-    return "its certificate or its authority has expired; `murmur certs` renews a certificate, and `murmur certs --new-ca` replaces the authority";
+    return "its certificate or its certificate authority (CA) has expired; `murmur certs` renews a certificate, and `murmur certs --new-ca` replaces the CA";
   }
   if (code === "CERT_NOT_YET_VALID") return "its certificate is not valid yet; check the clocks of both machines";
   if (code === "ERR_TLS_CERT_ALTNAME_INVALID") {

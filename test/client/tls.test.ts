@@ -71,7 +71,10 @@ test("a certificate that it does not trust is an error with the node, the reason
   cluster.node("n1").asked.length = 0;
   await assert.rejects(db.bucket("users").put("ada", 1), (error: ConnectionError) => {
     assert.ok(error instanceof ConnectionError);
-    assert.match(error.detail, /https:\/\/127.0.0.1:\d+: .*unknown authority .* give the ca.crt .* the option `ca`/);
+    assert.match(
+      error.detail,
+      /https:\/\/127.0.0.1:\d+: .*unknown certificate authority .* give the ca.crt .* the option `ca`/,
+    );
     assert.equal(error.mayHaveApplied, false);
     return true;
   });

@@ -27,19 +27,39 @@ export { HOUR_MS, KIB, type Limit, MIB, MINUTE_MS, SECOND_MS, YEAR_MS };
 /** Limits of clients' requests, and of the HTTP server. */
 const EDGE_LIMITS = {
   // Requests.
-  keyBytesMax: limit(KIB, 1, KIB, "the length of one key in bytes"),
-  valueBytesMax: limit(MIB, 1, 16 * MIB, "while a value is written, it is in the memory of each owner as a whole"),
+  keyBytesMax: limit(KIB, 1, KIB, "the length of the longest key, in bytes"),
+  valueBytesMax: limit(
+    MIB,
+    1,
+    16 * MIB,
+    "the largest value; while a value is written, each replica has all of it in memory",
+  ),
   // The length of a content type is stored in one byte.
-  contentTypeBytesMax: limit(255, 1, 255, "the `Content-Type` that is stored with a value"),
-  contextBytesMax: limit(4 * KIB, 64, 8 * KIB, "the context travels in a header, and servers limit headers"),
+  contentTypeBytesMax: limit(255, 1, 255, "the longest `Content-Type` that can be stored with a value"),
+  contextBytesMax: limit(
+    4 * KIB,
+    64,
+    8 * KIB,
+    "the largest context; it travels in a header, and servers limit headers",
+  ),
   siblingsMax: limit(
     100,
     1,
     1000,
-    "unresolved values of one key; at this number a write must replace at least one; merges are never refused",
+    "the most siblings of one key; at this number a write must replace at least one, but merges between replicas are never refused",
   ),
-  siblingsWarn: limit(25, 2, 10_000, "with so many values of one key there is a warning in the log and in a metric"),
-  elementBytesMax: limit(4 * KIB, 1, 64 * KIB, "an element of a set, or the name of a field in a map"),
+  siblingsWarn: limit(
+    25,
+    2,
+    10_000,
+    "the number of siblings of one key at which a node warns in its log and in a metric",
+  ),
+  elementBytesMax: limit(
+    4 * KIB,
+    1,
+    64 * KIB,
+    "the largest element of a set, and the longest name of a field in a map",
+  ),
   stateBytesMax: limit(
     4 * MIB,
     64 * KIB,
@@ -50,66 +70,81 @@ const EDGE_LIMITS = {
     10_000,
     5,
     50_000,
-    "changes that a key remembers by their Idempotency-Key, at 30 to 41 bytes each; up to twice as many for a while",
+    "how many idempotency keys one key remembers, at 30 to 41 bytes each; up to twice as many for a while",
   ),
   mintRepeatAfterMs: limit(
     200,
     1,
     MINUTE_MS,
-    "a change with an Idempotency-Key is sent to the next owner too, when one has not replied for so long",
+    "how long a coordinator waits for a replica before it also sends a write with an idempotency key to the next one",
   ),
   mintReadMs: limit(
     200,
     1,
     MINUTE_MS,
-    "how long the first change of a key at an owner waits to read all other owners; after that, as many as its level needs are enough",
+    "how long a replica's first change of a key waits to read all other replicas; after that, as many as the consistency level needs are enough",
   ),
   idKeptMs: limit(
     24 * HOUR_MS,
     10,
     30 * 24 * HOUR_MS,
-    "how long an Idempotency-Key is remembered; a change that is repeated later counts again",
+    "how long an idempotency key is remembered; a write that is repeated later counts again",
   ),
   requestDeadlineMs: limit(2 * SECOND_MS, 1, 5 * MINUTE_MS, "the deadline of a request without a timeout"),
   requestDeadlineMsMax: limit(30 * SECOND_MS, 1, 10 * MINUTE_MS, "the longest timeout that a client may choose"),
-  requestsPendingMax: limit(4096, 1, 1_000_000, "requests coordinated at once; further ones get 503 overloaded"),
+  requestsPendingMax: limit(
+    4096,
+    1,
+    1_000_000,
+    "the most requests that a node coordinates at once; further ones get 503 overloaded",
+  ),
 
   // Batches and listings.
-  batchItemsMax: limit(1000, 1, 10_000, "items of one batch; each counts as a request in requestsPendingMax"),
+  batchItemsMax: limit(1000, 1, 10_000, "the most items of one batch; each counts as a request in requestsPendingMax"),
   // A batch is parsed in one go, which blocks the event loop. A value of valueBytesMax fits in base64.
-  batchBytesMax: limit(4 * MIB, 64 * KIB, 64 * MIB, "the body of one batch"),
+  batchBytesMax: limit(4 * MIB, 64 * KIB, 64 * MIB, "the largest request body of one batch"),
   batchAnswerBytesMax: limit(
     16 * MIB,
     MIB,
     256 * MIB,
-    "values in one response; each further item gets 413 and can be read alone",
+    "the total of the values in the response to one batch; each further item gets 413 and can be read alone",
   ),
   batchTurnItemsMax: limit(
     128,
     1,
     10_000,
-    "items of a batch that begin in one turn; other requests are served between two turns",
+    "the most items of a batch that begin in one go; other requests are served before the next ones begin",
   ),
-  gatherItemsMax: limit(128, 1, 10_000, "items in one message to a peer"),
-  gatherBytesMax: limit(MIB, 64 * KIB, 16 * MIB, "the same in bytes; a larger value is sent alone"),
+  gatherItemsMax: limit(128, 1, 10_000, "the most items of a batch in one message to a peer"),
+  gatherBytesMax: limit(
+    MIB,
+    64 * KIB,
+    16 * MIB,
+    "the most bytes of a batch's items in one message to a peer; a larger value is sent alone",
+  ),
   sumsPendingMax: limit(
     2,
     1,
     1000,
-    "sums of coalesced increments of one counter that are being written at once; meanwhile the next sum grows, for 20 windows at most",
+    "the most sums of coalesced increments of one counter that are written at once; meanwhile the next sum grows, for at most 20 times the bucket's `coalesce`",
   ),
   // The default keeps a response to about a megabyte at most.
-  listKeysMax: limit(1000, 1, 10_000, "keys on one page of a list"),
+  listKeysMax: limit(1000, 1, 10_000, "the most keys on one page of a list"),
   listRowsMax: limit(
     65_536,
     1024,
     10_000_000,
-    "rows that the owners read for one page; a bucket with few keys gets a short page, and the list goes on from there",
+    "the most records that the replicas read for one page of a list; a bucket with few keys gets a short page, and the list goes on from there",
   ),
-  listRangesMax: limit(64, 1, 1024, "partitions that one list reads at once"),
+  listRangesMax: limit(64, 1, 1024, "the most partitions that one list reads at once"),
 
-  rangeItemsMax: limit(1000, 1, 10_000, "cells on one page of a range read"),
-  rangeBytesMax: limit(MIB, 64 * KIB, 16 * MIB, "the same in bytes; a larger cell is sent alone"),
+  rangeItemsMax: limit(1000, 1, 10_000, "the most cells on one page of a range read"),
+  rangeBytesMax: limit(
+    MIB,
+    64 * KIB,
+    16 * MIB,
+    "the most bytes of values on one page of a range read; a larger cell is sent alone",
+  ),
 
   // The HTTP server.
   admissionWaitMs: limit(
@@ -122,15 +157,15 @@ const EDGE_LIMITS = {
     SECOND_MS,
     0,
     10 * SECOND_MS,
-    "the longest delay of a refusal, so that clients do not try again at once",
+    "the longest time for which a node delays a refusal, so that clients do not try again at once",
   ),
   // The node accepts one connection in each turn of the event loop. A client further back in the queue would give up.
-  connectionsPendingMax: limit(128, 1, 65_535, "connections that wait in the kernel to be accepted"),
+  connectionsPendingMax: limit(128, 1, 65_535, "the most client connections that wait in the kernel to be accepted"),
   connectionsMax: limit(
     10_000,
     1,
     1_000_000,
-    "client connections of one node; fewer where the process may not open so many files (`ulimit -n`) and 256 more",
+    "the most client connections of one node; fewer if the process may not open so many files (`ulimit -n`) and 256 more",
   ),
   bodyBytesPendingMax: limit(
     128 * MIB,
@@ -144,12 +179,17 @@ const EDGE_LIMITS = {
     4096 * MIB,
     "the total of responses that clients have not read yet; beyond it the slowest client is disconnected",
   ),
-  headersDeadlineMs: limit(10 * SECOND_MS, 100, 10 * MINUTE_MS, "the time for the headers of a request"),
+  headersDeadlineMs: limit(
+    10 * SECOND_MS,
+    100,
+    10 * MINUTE_MS,
+    "the time in which a client must send the headers of a request",
+  ),
   bodyDeadlineMs: limit(
     60 * SECOND_MS,
     100,
     60 * MINUTE_MS,
-    "the time for a whole request: enough for 1 MiB over a slow line",
+    "the time in which a client must send a whole request; the default is enough for 1 MiB over a slow line",
   ),
   // The default is longer than that of usual clients and proxies.
   keepAliveMs: limit(
@@ -164,23 +204,28 @@ const EDGE_LIMITS = {
     MINUTE_MS,
     "how long the rest of a refused body is read and dropped, so that its sender sees the response",
   ),
-  targetBytesMax: limit(8 * KIB, KIB, 64 * KIB, "a request's path: enough for the longest key, percent-encoded"),
+  targetBytesMax: limit(
+    8 * KIB,
+    KIB,
+    64 * KIB,
+    "the longest path of a request; the default is enough for the longest key, percent-encoded",
+  ),
   // The time of expiry must stay a safe integer.
   ttlMsMax: limit(1000 * YEAR_MS, SECOND_MS, 10_000 * YEAR_MS, "the longest time to live of a value"),
-  headerBytesMax: limit(16 * KIB, KIB, MIB, "all headers of one request"),
-  eventListenersMax: limit(64, 0, 10_000, "open streams of /v1/events"),
+  headerBytesMax: limit(16 * KIB, KIB, MIB, "the total of all headers of one request"),
+  eventListenersMax: limit(64, 0, 10_000, "the most open streams of /v1/events at one node"),
   eventBytesPendingMax: limit(
     256 * KIB,
     KIB,
     16 * MIB,
-    "events that wait for one listener; a slower one is disconnected",
+    "the total of events that wait for one listener of /v1/events; a slower listener is disconnected",
   ),
   // The default is shorter than the time after which usual proxies close idle connections.
   eventHeartbeatMs: limit(
     15 * SECOND_MS,
     10,
     10 * MINUTE_MS,
-    "how often a stream without events sends a sign of life, so that proxies keep it open",
+    "how often a stream without events sends a heartbeat, so that proxies keep it open",
   ),
   statsIntervalMs: limit(SECOND_MS, 10, MINUTE_MS, "the time covered by one `stats` event"),
   startSettleMs: limit(
@@ -204,9 +249,14 @@ const MERGE_LIMITS = {
     100,
     1,
     MINUTE_MS,
-    "the time of a merge function for one key, and as long to wait for its turn; after that the client gets the siblings",
+    "how long a merge function may run for one key, and how long a read waits for it to be free; after that the client gets the siblings",
   ),
-  mergesPendingMax: limit(256, 1, 100_000, "reads that wait for one merge function; others get the siblings at once"),
+  mergesPendingMax: limit(
+    256,
+    1,
+    100_000,
+    "the most reads that wait for one merge function; further ones get the siblings at once",
+  ),
   mergeHeapBytesMax: limit(64 * MIB, 8 * MIB, 4096 * MIB, "the memory of one merge function"),
 } as const;
 
@@ -216,11 +266,21 @@ const RELAY_LIMITS = {
     2,
     2,
     1000,
-    "with so many owners of a key in another datacenter, a write is sent to one of them, which forwards it to the others; 1000: never",
+    "the number of replicas of a key in another datacenter from which a write is sent to only one of them, the relay, which forwards it to the others; 1000 turns relays off",
   ),
   // One slow write to a relay's disk must not make it count as late.
-  relayPatienceMsMin: limit(20, 1, MINUTE_MS, "the least time before a relay counts as late"),
-  relayRestMs: limit(2 * SECOND_MS, 1, 10 * MINUTE_MS, "how long an owner that failed as a relay is not used as one"),
+  relayPatienceMsMin: limit(
+    20,
+    1,
+    MINUTE_MS,
+    "the least time that a coordinator waits for a relay in another datacenter before it sends a write to the replicas there directly",
+  ),
+  relayRestMs: limit(
+    2 * SECOND_MS,
+    1,
+    10 * MINUTE_MS,
+    "how long a replica that failed to relay a write within its datacenter is not used as a relay",
+  ),
 };
 
 /** Limits of publish and subscribe. A channel's name is limited like a key, and a message like a value. */
@@ -229,31 +289,31 @@ const PUBSUB_LIMITS = {
     500,
     1,
     MINUTE_MS,
-    "how long a publisher waits for other nodes; a later one still gets the message",
+    "how long a publisher waits for other nodes to confirm a message; a slower node still gets the message",
   ),
   subscribedItemsMax: limit(
     100_000,
     0,
     10_000_000,
-    "subscriptions to channels and patterns at one node, and their streams",
+    "the most subscriptions to channels and patterns at one node, including their streams",
   ),
   patternBytesMax: limit(
     32 * KIB,
     0,
     MIB,
-    "all different patterns that are subscribed to at one node; each message is compared with each",
+    "the total length of the different patterns that are subscribed to at one node; every message is compared with each of them",
   ),
   subscriberBytesPendingMax: limit(
     4 * MIB,
     64 * KIB,
     256 * MIB,
-    "messages that wait for one subscriber; further ones are dropped",
+    "the total of messages that wait for one subscriber; further ones are dropped",
   ),
   subscriberHeartbeatMs: limit(
     SECOND_MS,
     10,
     MINUTE_MS,
-    "how often subscribers get a sign of life; after three missing ones a client moves to another node",
+    "how often subscribers get a heartbeat; after three missing ones a client moves to another node",
   ),
 };
 

@@ -256,10 +256,10 @@ class ForwardedProposal {
     const required = quorumOf(owners.length);
     const alive = owners.filter((owner) => owner.alive).length;
     const isOpen = this.undecided.size > 0 || this.mayHaveApplied;
-    const waited = `no majority of the owners agreed in ${Math.round(this.order.deadlineMs)} ms`;
+    const waited = `no majority of the replicas reached consensus in ${Math.round(this.order.deadlineMs)} ms`;
     const failure = {
       kind: isOpen ? ("timeout" as const) : kind,
-      detail: detail ?? (this.detail === "" ? waited : `no majority of the owners agreed: ${this.detail}`),
+      detail: detail ?? (this.detail === "" ? waited : `no majority of the replicas reached consensus: ${this.detail}`),
       level: this.order.level,
       required,
       received: 0,
@@ -272,7 +272,7 @@ class ForwardedProposal {
 }
 
 const UNKNOWN =
-  "an owner went down with this change, which may have been made and replaced since; send an Idempotency-Key to be sure";
+  "a replica went down with this change, which may have been made and replaced since; send an Idempotency-Key to be sure";
 
 function stateIn({ state }: ProposeReply): Agreed | undefined {
   return state === undefined ? undefined : agreed.decode(state);
@@ -319,7 +319,7 @@ export function writeAgreed(
 
 function earlierReleaseText(old: readonly Owner[]): string {
   const names = old.map(({ node }) => node).join(", ");
-  return `${names} cannot agree on writes yet: it runs an earlier release and has to be updated, or has just started`;
+  return `${names} cannot take part in consensus yet: it runs an earlier release and has to be updated, or has just started`;
 }
 
 /** Why a write may not have its level, if so: a majority of all owners decides, and no other number. */
@@ -330,7 +330,7 @@ function levelRefusal(parts: CoordinatorParts, { level }: WriteRequest, owners: 
   const isApart = level === "EACH_QUORUM" && owners.some(({ datacenter }) => datacenter !== owners[0]?.datacenter);
   const isBeyond = isApart || (!isLocal && asked.required > quorumOf(owners.length));
   if (!isLocal && !isBeyond) return undefined;
-  return `the writes of this bucket are agreed on by a majority of all owners; use QUORUM, not ${level}`;
+  return `the writes of an agreed bucket are decided by a majority of all replicas; use QUORUM, not ${level}`;
 }
 
 class AgreedWrite {
@@ -374,7 +374,8 @@ class AgreedWrite {
   send(aboveUs: number): void {
     this.tries++;
     this.parts.hybridClock.tick(aboveUs, (version) => {
-      if (version === undefined) return this.fail("disk-full", "this node cannot stamp, because its disk is full");
+      if (version === undefined)
+        return this.fail("disk-full", "this node cannot give the write a timestamp, because its disk is full");
       const order = { wanted: this.wanted, version, level: this.request.level, deadlineMs: this.time.remainingMs };
       new ForwardedProposal(this.parts, this.place, order, (end, calls) => {
         if ("failure" in end) this.done({ ok: false, failure: end.failure });

@@ -107,8 +107,8 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
     const received = this.received();
     const detail =
       kind === "timeout"
-        ? `${received} of ${required} owners answered in ${Math.round(deadlineMs)} ms`
-        : `too many owners could not answer: ${[...this.failed].map((node) => `${node} ${this.reasonOf(node)}`).join(", ")}`;
+        ? `${received} of ${required} replicas answered in ${Math.round(deadlineMs)} ms`
+        : `too many replicas could not answer: ${[...this.failed].map((node) => `${node} ${this.reasonOf(node)}`).join(", ")}`;
     const replicas = this.calls.report();
     this.done({
       ok: false,

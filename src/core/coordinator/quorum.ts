@@ -94,7 +94,7 @@ export function planFor(
   if (otherLayoutOwners === undefined || !plan.ok) return plan;
   const other = planOf(level, nearestGroups(level, otherLayoutOwners, here));
   if (other.ok) return { ...plan, otherLayoutGroups: other.groups };
-  return { ...other, detail: `this key moves, and needs its old and its new owners: ${other.detail}` };
+  return { ...other, detail: `this key is being moved, and needs its old and its new replicas: ${other.detail}` };
 }
 
 /**
@@ -119,7 +119,7 @@ function planOf(level: Level, groups: readonly Group[]): Plan | NoPlan {
     return { ok: true, groups, otherLayoutGroups: NO_GROUPS, required, alive, takesHints };
   const down = short.owners.filter((owner) => !owner.alive).map((owner) => owner.node);
   const where = groups.length > 1 ? ` in ${short.owners[0]?.datacenter}` : "";
-  const detail = `${level} needs ${short.needed} of ${short.owners.length} owners${where}, ${countAlive(short.owners)} alive; down: ${down.join(", ")}`;
+  const detail = `${level} needs ${short.needed} of ${short.owners.length} replicas${where}, ${countAlive(short.owners)} alive; down: ${down.join(", ")}`;
   // Spare owners in one datacenter do not replace missing ones in another.
   const countable = groups.reduce((sum, group) => sum + Math.min(group.needed, countAlive(group.owners)), 0);
   return { ok: false, kind: "unavailable", detail, required, alive: countable };
@@ -152,7 +152,7 @@ function groupsFor(level: Level, owners: readonly Owner[], here: Here): Group[] 
 
 function someOf(owners: readonly Owner[], needed: number, level: string, here: Here): Group[] | string {
   if (needed >= 1 && needed <= owners.length) return [{ owners: ranked(owners, here), needed }];
-  return `level ${level} needs ${needed} replicas, but this bucket has only ${owners.length}; use a lower level`;
+  return `the consistency level ${level} needs ${needed} replicas, but this bucket has only ${owners.length}; use a lower level`;
 }
 
 function locals(
@@ -163,7 +163,7 @@ function locals(
 ): Group[] | string {
   const near = owners.filter((owner) => owner.datacenter === here.datacenter);
   if (near.length > 0) return [{ owners: ranked(near, here), needed: neededOf(near.length) }];
-  return `${level} needs a replica in ${here.datacenter}, the datacenter of ${here.self}, but this key has none there; use another level`;
+  return `${level} needs a replica in ${here.datacenter}, the datacenter of ${here.self}, but this key has none there; use another consistency level`;
 }
 
 function eachDatacenter(owners: readonly Owner[], here: Here): Group[] {

@@ -92,7 +92,7 @@ function planOfPage(parts: CoordinatorParts, { span, isReverse, level, readRepai
   const planOfAble = planFor(level, able, hereOf(parts), holders);
   if (planOfAble.ok) return planOfAble;
   const nodes = unable.map(({ node }) => node).join(", ");
-  const detail = `too few owners can read a range in reverse at ${level}; not connected, or of a release before 0.3.0: ${nodes}`;
+  const detail = `too few replicas can read a range in reverse at ${level}; not connected, or of a release before 0.3.0: ${nodes}`;
   return { ...planOfAble, detail };
 }
 

@@ -349,7 +349,7 @@ class OtherReplicas {
   }
 
   private shortfall(): string {
-    return `has no copy of this key and must read the other replicas first; ${this.answered} of ${this.request.needed} answered`;
+    return `does not have this key and must read the other replicas first; ${this.answered} of ${this.request.needed} answered`;
   }
 }
 

@@ -443,8 +443,8 @@ class WritePath {
     const hintText = this.plan.takesHints ? ", and no hint was kept," : "";
     const timeoutText = `${hintText} in ${Math.round(this.request.deadlineMs)} ms`;
     const moveText =
-      this.plan.otherLayoutGroups.length > 0 ? "; this key moves, and needs its old and its new owners" : "";
-    const countText = `${received} of ${required} owners acknowledged${kind === "timeout" ? timeoutText : ""}${moveText}`;
+      this.plan.otherLayoutGroups.length > 0 ? "; this key is being moved, and needs its old and its new replicas" : "";
+    const countText = `${received} of ${required} replicas acknowledged${kind === "timeout" ? timeoutText : ""}${moveText}`;
     this.done({
       ok: false,
       failure: {
@@ -479,5 +479,5 @@ const TOO_LATE = "this request came late, and the value that is there may be new
 const READ_SHARE = 0.5;
 
 function cannotStamp(self: NodeId): string {
-  return `${self} cannot stamp this write, because its disk is full or has failed; free space there, or use another node`;
+  return `${self} cannot give this write a timestamp, because its disk is full or has failed; free space there, or use another node`;
 }

@@ -50,5 +50,5 @@ export function missingCopiesText({ bucket, replication, inFile }: MissingCopies
   const wished = replicationText(inFile);
   const [subject, option] = bucket === "*" ? ["", ""] : [` for the bucket ${bucket}`, ` --bucket ${bucket}`];
   const found = `asks for replication ${wished}${subject}, but the layout ${has} only ${replicationText(replication)}`;
-  return `${found}: correct the file, or stage the copies with \`murmur layout set --replication ${wished}${option}\``;
+  return `${found}: correct the file, or stage the additional replicas with \`murmur layout set --replication ${wished}${option}\``;
 }

@@ -69,9 +69,9 @@ for (const [level, text, self, expected] of TABLE) {
 
 test("a refusal names the level, the counts and the owners that are down", () => {
   const plan = planFor("QUORUM", owners("!a1 !a2 a3"), { self: "a3", datacenter: "a" });
-  assert.equal(plan.ok ? "" : plan.detail, "QUORUM needs 2 of 3 owners, 1 alive; down: a1, a2");
+  assert.equal(plan.ok ? "" : plan.detail, "QUORUM needs 2 of 3 replicas, 1 alive; down: a1, a2");
   const each = planFor("EACH_QUORUM", owners("a1 b1 a2 !b2"), { self: "a1", datacenter: "a" });
-  assert.equal(each.ok ? "" : each.detail, "EACH_QUORUM needs 2 of 2 owners in b, 1 alive; down: b2");
+  assert.equal(each.ok ? "" : each.detail, "EACH_QUORUM needs 2 of 2 replicas in b, 1 alive; down: b2");
 });
 
 test("two quorums always share an owner, and two smaller sets need not: W > N/2 and R+W > N (Gifford 1979)", () => {

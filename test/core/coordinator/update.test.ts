@@ -576,5 +576,5 @@ test("rebuilding owners do not count when a change must read the others first, a
   cluster.run(2000);
   const { kind, detail, mayHaveApplied } = failureOf(cluster.write(at, change(add(1))));
   assert.deepEqual([kind, mayHaveApplied], ["unavailable", false]);
-  assert.match(detail, /has no copy of this key and must read the other replicas first; 0 of 1 answered/);
+  assert.match(detail, /does not have this key and must read the other replicas first; 0 of 1 answered/);
 });

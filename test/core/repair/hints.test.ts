@@ -141,7 +141,7 @@ test("a write with ANY fails at its deadline when no node may keep a hint, and m
   const outcome = put(cluster, others[0] as string, "ada", "x", "ANY");
   assert.ok(!outcome.ok && outcome.failure.mayHaveApplied);
   assert.equal(outcome.failure.kind, "timeout");
-  assert.match(outcome.failure.detail, /^0 of 1 owners acknowledged, and no hint was kept, in 2000 ms/);
+  assert.match(outcome.failure.detail, /^0 of 1 replicas acknowledged, and no hint was kept, in 2000 ms/);
 });
 
 test("a hint for an owner that does not reply is kept when the deadline has passed", () => {
