@@ -121,31 +121,3 @@ function bucketOf(durationMs: number): number {
 function upperEdgeMs(bucket: number): number {
   return LEAST_MS * 2 ** (bucket / BUCKETS_PER_DOUBLING);
 }
-
-/** Quantiles of all durations since the last `clear`, with the same error. To record one costs a logarithm. */
-export class Durations {
-  private readonly counts = new Uint32Array(BUCKETS);
-  private total = 0;
-
-  record(durationMs: number): void {
-    const bucket = bucketOf(durationMs);
-    this.counts[bucket] = (this.counts[bucket] as number) + 1;
-    this.total++;
-  }
-
-  /** The duration that this share of all durations does not exceed, or undefined if none was recorded. */
-  quantile(share: number): number | undefined {
-    if (this.total === 0) return undefined;
-    let left = share * this.total;
-    const bucket = this.counts.findIndex((count) => {
-      left -= count;
-      return left <= 0;
-    });
-    return upperEdgeMs(bucket);
-  }
-
-  clear(): void {
-    this.counts.fill(0);
-    this.total = 0;
-  }
-}

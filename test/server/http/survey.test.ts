@@ -6,7 +6,6 @@ import type { ClusterConflicts, ClusterTop, Overview } from "../../../src/server
 import type { Edge } from "../../../src/server/http/server/edge.js";
 import { History } from "../../../src/server/http/survey/history.js";
 import { PromMeter } from "../../../src/server/system/meter.js";
-import { Durations } from "../../../src/util/quantile.js";
 import { EventListener } from "./event-listener.js";
 import { startEdge, type TestEdge } from "./harness.js";
 
@@ -79,20 +78,21 @@ test("the first overview comes at once, with what only a peer knows of itself", 
 });
 
 test("a node keeps three minutes of its seconds, also when its clock is set back", () => {
-  const [meter, durations] = [new PromMeter(), new Durations()];
+  const meter = new PromMeter();
+  const samplers: Edge["samplers"] = new Set();
   let [second, isUp] = [1000, true];
   const node = { peers: { members: () => [{ node: "n2", isUp }] } };
-  const history = new History({ node, durations, wallMs: () => second * 1000 } as unknown as Edge, meter);
+  const history = new History({ node, samplers, wallMs: () => second * 1000 } as unknown as Edge, meter);
   for (; second < 1200; second++) history.record();
   isUp = false;
   for (const [result, times] of Object.entries({ ok: 2, "not-found": 1, timeout: 1 })) {
     meter.count("murmur_reads_total", { level: "ONE", result }, times * 1000);
   }
-  for (const durationMs of [1, 1, 1, 50]) durations.record(durationMs);
+  for (const durationMs of [1, 1, 1, 2]) for (const sampler of samplers) sampler.record(durationMs);
   history.record();
   const [before, last] = history.last(2);
   assert.deepEqual([before?.reads, before?.p50Ms, before?.down], [0, undefined, undefined]);
-  assert.deepEqual([last?.at, last?.p50Ms, last?.p99Ms, last?.down], [1200, 1.04, 51.2, ["n2"]]);
+  assert.deepEqual([last?.at, last?.p50Ms, last?.p99Ms, last?.down], [1200, 1, 2, ["n2"]]);
   assert.equal(Math.round((last?.reads ?? 0) / (last?.failed ?? 0)), 4);
   assert.deepEqual([history.last(1000).length, history.last(0).length], [180, 0]);
   assert.notEqual(history.downMs("n2"), undefined);

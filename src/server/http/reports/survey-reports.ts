@@ -14,7 +14,7 @@ const SECOND = report("Second", {
   readRepairs: number("Replicas that were behind and that a read has repaired."),
   hedges: number("Reads that asked a spare replica."),
   hedgesWon: number("Those where the spare was quicker."),
-  p50Ms: number("The median time of requests, at most 9 % too high.").optional(),
+  p50Ms: number("The median time of requests.").optional(),
   p99Ms: number("The 99th percentile of the same.").optional(),
   down: texts("The members that the node did not reach.").optional(),
 });

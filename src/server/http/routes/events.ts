@@ -13,138 +13,66 @@
  */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { createHistogram } from "node:perf_hooks";
 import { overloaded, type Problem } from "../problem.js";
-import type { EventData, Rates, StatsEvent } from "../reports/events.js";
+import type { EventData, StatsEvent } from "../reports/events.js";
 import { DRAINING } from "../server/connections.js";
 import type { Edge, ReadableMeter } from "../server/edge.js";
+import { RequestSampler, toThousandths, totalOf } from "../server/request-sampler.js";
 import { SECONDS_KEPT } from "../survey/history.js";
 import type { Survey } from "../survey/survey.js";
 
 export type { EventData, MemberEvent, Rates, StatsEvent } from "../reports/events.js";
 
-/** The values of counters, by kind and label, such as `reads not-found`. */
-type Counters = ReadonlyMap<string, number>;
-
 const LAG_CHECK_MS = 20;
-const US_PER_MS = 1000;
 const MS_PER_SECOND = 1000;
-const RATES = {
-  reads: ["murmur_reads_total", "result"],
-  writes: ["murmur_writes_total", "result"],
-  hedges: ["murmur_hedges_total", "outcome"],
-} as const;
 
-/**
- * Collects the figures of the `stats` event. Rates come from the counters of the meter. Request times and the lag of
- * the event loop are recorded only between `start` and `stop`, so that they cost nothing while nobody wants them.
- */
+/** Collects the figures of the `stats` event, from its creation until `stop`. It exists only while somebody listens. */
 class Stats {
-  /** Request times, in microseconds. */
-  private readonly times = createHistogram({ lowest: 1, highest: 10 * 60 * MS_PER_SECOND * US_PER_MS, figures: 3 });
-  private counters: Counters = new Map();
-  private sinceMs = 0;
+  private readonly sampler: RequestSampler;
+  private readonly lagCheck: NodeJS.Timeout;
   private loopLagMs = 0;
-  private lagCheck: NodeJS.Timeout | undefined;
 
   constructor(
     private readonly edge: Edge,
     private readonly meter: ReadableMeter,
-  ) {}
-
-  /** Begins to record, and with it the first interval. */
-  start(): void {
-    this.edge.onRecorded = (durationMs) => this.times.record(Math.max(1, Math.round(durationMs * US_PER_MS)));
+  ) {
+    this.sampler = new RequestSampler(edge, meter);
     let checkedMs = performance.now();
     this.lagCheck = setInterval(() => {
       const nowMs = performance.now();
       this.loopLagMs = Math.max(this.loopLagMs, nowMs - checkedMs - LAG_CHECK_MS);
       checkedMs = nowMs;
     }, LAG_CHECK_MS);
-    this.begin(this.countAll());
   }
 
   stop(): void {
-    this.edge.onRecorded = undefined;
+    this.sampler.stop();
     clearInterval(this.lagCheck);
   }
 
   /** Ends an interval and begins the next one. */
   take(): StatsEvent {
     const { node } = this.edge;
-    const intervalMs = Math.max(1, performance.now() - this.sinceMs);
-    const counters = this.countAll();
+    const { intervalMs, reads, writes, hedges, readRepairs, durations } = this.sampler.take();
     const { rows, rebuilding, refusing } = node.describe();
     const { rss, heapUsed } = process.memoryUsage();
-    const event = {
+    const loopLagMs = toThousandths(this.loopLagMs);
+    this.loopLagMs = 0;
+    return {
       at: this.edge.wallMs(),
-      intervalMs: Math.round(intervalMs),
+      intervalMs,
       node: node.self,
-      perSecond: this.rates(counters, intervalMs),
-      requests: { pending: this.edge.pending, ...this.requestTimes() },
+      perSecond: { reads, writes, hedges, readRepairs, mends: readRepairs },
+      requests: { pending: this.edge.pending, ...durations },
       rows,
-      hintsPending: this.sum("murmur_hints_pending"),
+      hintsPending: totalOf(this.meter, "murmur_hints_pending"),
       rebuilding,
       refusing,
-      loopLagMs: round(this.loopLagMs),
+      loopLagMs,
       rssBytes: rss,
       heapBytes: heapUsed,
     };
-    this.begin(counters);
-    return event;
   }
-
-  private begin(counters: Counters): void {
-    this.counters = counters;
-    this.sinceMs = performance.now();
-    this.loopLagMs = 0;
-    this.times.reset();
-  }
-
-  private rates(counters: Counters, intervalMs: number): StatsEvent["perSecond"] {
-    const rate = (name: string) =>
-      round((((counters.get(name) ?? 0) - (this.counters.get(name) ?? 0)) * MS_PER_SECOND) / intervalMs);
-    const ratesOf = (kind: keyof typeof RATES): Rates => {
-      const names = [...counters.keys()].filter((name) => name.startsWith(`${kind} `) && rate(name) > 0);
-      return Object.fromEntries(names.map((name) => [name.slice(kind.length + 1), rate(name)]));
-    };
-    const readRepairs = rate("readRepairs");
-    const [reads, writes, hedges] = [ratesOf("reads"), ratesOf("writes"), ratesOf("hedges")];
-    return { reads, writes, hedges, readRepairs, mends: readRepairs };
-  }
-
-  private requestTimes(): Omit<StatsEvent["requests"], "pending"> {
-    const { times } = this;
-    if (times.count === 0) return { answered: 0 };
-    const ms = (us: number) => round(us / US_PER_MS);
-    return {
-      answered: times.count,
-      p50Ms: ms(times.percentile(50)),
-      p99Ms: ms(times.percentile(99)),
-      maxMs: ms(times.max),
-    };
-  }
-
-  /** The present values of the counters behind the rates, summed over all levels. */
-  private countAll(): Counters {
-    const counters = new Map([["readRepairs", this.sum("murmur_read_repairs_total")]]);
-    for (const [kind, [metric, label]] of Object.entries(RATES)) {
-      for (const { labels, value } of this.meter.readings(metric)) {
-        const name = `${kind} ${labels[label]}`;
-        counters.set(name, (counters.get(name) ?? 0) + value);
-      }
-    }
-    return counters;
-  }
-
-  private sum(metric: string): number {
-    return this.meter.readings(metric).reduce((sum, { value }) => sum + value, 0);
-  }
-}
-
-/** Rounds to three decimals. */
-function round(value: number): number {
-  return Math.round(value * 1000) / 1000;
 }
 
 /** The events that come each second. A listener gets one kind at most. */
@@ -183,7 +111,6 @@ export function beginEvents(request: IncomingMessage, response: ServerResponse):
 /** The listeners of this node, and what they are sent. */
 export class Events {
   private readonly listeners = new Set<Listener>();
-  private readonly stats: Stats;
   private stopStats: Stop | undefined;
   private stopOverviews: Stop | undefined;
   private stopHeartbeat: Stop | undefined;
@@ -191,10 +118,9 @@ export class Events {
 
   constructor(
     private readonly edge: Edge,
-    meter: ReadableMeter,
+    private readonly meter: ReadableMeter,
     private readonly survey: Survey,
   ) {
-    this.stats = new Stats(edge, meter);
     edge.node.onMemberChange = (node, change) => {
       if (this.listeners.size > 0) this.broadcast("member", { at: edge.wallMs(), by: edge.node.self, node, change });
     };
@@ -271,11 +197,11 @@ export class Events {
   }
 
   private startStats(): Stop {
-    this.stats.start();
-    const timer = setInterval(() => this.broadcast("stats", this.stats.take()), this.edge.limits.statsIntervalMs);
+    const stats = new Stats(this.edge, this.meter);
+    const timer = setInterval(() => this.broadcast("stats", stats.take()), this.edge.limits.statsIntervalMs);
     return () => {
       clearInterval(timer);
-      this.stats.stop();
+      stats.stop();
     };
   }
 

@@ -10,7 +10,6 @@ import type { NodeApi } from "../../../core/node/node-api.js";
 import type { Labels, Log, Meter } from "../../../core/ports.js";
 import { textOf } from "../../../util/bytes.js";
 import { OnceAMinute } from "../../../util/once-a-minute.js";
-import { Durations } from "../../../util/quantile.js";
 import type { Address } from "../address.js";
 import { badRequest, overloaded, Problem } from "../problem.js";
 import { quoted } from "../query.js";
@@ -21,6 +20,7 @@ import type { Access } from "./access.js";
 import { BucketMetrics, type Timed } from "./bucket-metrics.js";
 import { FailureLog } from "./failure-log.js";
 import type { HttpResponse } from "./http-call.js";
+import type { RequestSampler } from "./request-sampler.js";
 import { AnswerBatch, BackPressure } from "./responses.js";
 
 /** The label of all buckets that the cluster's file does not name. Clients may make any number of them. */
@@ -86,10 +86,8 @@ export class Edge {
   access: Access | undefined;
   /** The step of the cluster's topology. It rises with each change of members, and with each bucket that is made. */
   step: (() => number) | undefined;
-  /** Called with the duration of each answered request, if it is set. */
-  onRecorded: ((durationMs: number) => void) | undefined;
-  /** Of the requests of the present second: see survey/history.ts. */
-  readonly durations = new Durations();
+  /** The samplers that get the duration of each answered request. */
+  readonly samplers = new Set<RequestSampler>();
   readonly backPressure: BackPressure;
   readonly answerBatch: AnswerBatch;
   readonly siblingWarnings: SiblingWarnings;
@@ -213,8 +211,7 @@ export class Edge {
   private timeAll(operation: Timed, startedMs: number): number {
     const durationMs = performance.now() - startedMs;
     this.meter.time("murmur_request_seconds", durationMs, OPERATION[operation]);
-    this.durations.record(durationMs);
-    this.onRecorded?.(durationMs);
+    for (const sampler of this.samplers) sampler.record(durationMs);
     return durationMs;
   }
 }

@@ -39,6 +39,7 @@ import { ExtraConnections, type ExtraProtocol, type SharedServices } from "./ext
 import { FrameConnections, ignoreUpgrade } from "./frame-connection.js";
 import { type FramedAnswer, FramedRequest } from "./framed-call.js";
 import type { HttpRequest, HttpResponse } from "./http-call.js";
+import { toThousandths } from "./request-sampler.js";
 import { refuse } from "./responses.js";
 import { useTls } from "./tls-connections.js";
 
@@ -245,12 +246,8 @@ function logAnswer(log: Log, { method, url: path }: HttpRequest, response: HttpR
   const startedMs = performance.now();
   response.once("close", () => {
     const status = response.writableFinished ? response.statusCode : "the client left before its answer";
-    log.debug?.("request", { method, path, status, durationMs: rounded(performance.now() - startedMs) });
+    log.debug?.("request", { method, path, status, durationMs: toThousandths(performance.now() - startedMs) });
   });
-}
-
-function rounded(durationMs: number): number {
-  return Math.round(durationMs * 1000) / 1000;
 }
 
 function serverOptions(limits: Limits): Parameters<typeof createServer>[0] {
