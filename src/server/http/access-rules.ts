@@ -14,11 +14,11 @@ const PATTERNS = ROUTES.map(({ path }) => patternOf(path));
 
 export interface Permission {
   readonly role: RequiredRole;
-  /** Undefined: all buckets. */
+  /** The bucket in which the role is needed, or undefined if it is needed for all buckets. */
   readonly bucket: string | undefined;
 }
 
-/** What a request needs; undefined if there is no such path. */
+/** The permission that a request needs, or undefined if there is no such path. */
 export function permissionFor(method: string | undefined, target: string): Permission | undefined {
   const isRead = method === "GET" || method === "HEAD";
   if (target.startsWith(DATA)) return { role: isRead ? "read" : "write", bucket: bucketAfter(target, DATA.length) };

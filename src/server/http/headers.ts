@@ -95,14 +95,14 @@ const UNKNOWN = `is not one that this cluster answered: ${REMEDY}`;
 const FOREIGN = `is the context of another key: ${REMEDY}`;
 const OUTDATED = `was answered by an earlier version of MurmurDB: ${REMEDY}`;
 
-/** 128 bits: enough that two contexts of one key never share a tag. */
+/** The length of an ETag's hash. It has 128 bits, so that two contexts of one key never share a tag. */
 const ETAG_CHARACTERS = 22;
 
 interface KeyHeaders {
-  /** As in `Murmur-Context`. */
+  /** The context as it is sent in `Murmur-Context`. */
   readonly context: string;
   readonly etag: string;
-  /** Names and values in turn; the caller may add to them. */
+  /** The headers as a flat list of names and values. The caller may add to it. */
   readonly list: string[];
 }
 
@@ -127,7 +127,10 @@ export function keyHeaders(
   return { context: text, etag, list };
 }
 
-/** Its ETag names a version, so that a change can be made on this version only; see preconditions.ts. */
+/**
+ * The headers for a key of an agreed bucket. Its ETag names a version, so that a write can be made conditional on it
+ * (preconditions.ts).
+ */
 function agreedHeaders(text: string, context: Context, replicas: readonly ReplicaCall[]): KeyHeaders {
   const etag = `"${text}"`;
   const fence = highestTimeUs(context);
@@ -163,7 +166,9 @@ function rounded(ms: number): number {
   return Math.round(ms * 100) / 100;
 }
 
-/** The same text as `String` gives for a rounded time. V8 writes whole numbers many times faster than fractions. */
+/**
+ * Formats a rounded time as `String` does, but from whole numbers, which V8 writes many times faster than fractions.
+ */
 function decimal(ms: number): string {
   const hundredths = Math.round(ms * 100);
   const rest = hundredths % 100;

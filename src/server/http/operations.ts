@@ -28,7 +28,7 @@ export const JSON_TYPE = "application/json";
 
 export type Fields = Readonly<Record<string, unknown>>;
 
-/** Ends the parsing of a body from any depth. It is thrown only inside of `refused`, which catches it. */
+/** Ends the parsing of a body from any depth. It is thrown only inside of `catchRefusal`, which catches it. */
 class BodyError extends Error {
   constructor(readonly problem: Problem) {
     super(problem.detail);
@@ -109,14 +109,14 @@ export function isPostKind(kind: Op["kind"]): kind is PostKind {
   return Object.hasOwn(EXAMPLES, kind);
 }
 
-/** An example of each, for error messages. */
+/** An example of each operation, for error messages. */
 const EXAMPLES: Readonly<Record<PostKind, string>> = {
   add: '{"add": 5}',
   "edit-set": '{"add": ["a"], "remove": ["b"]}',
   "edit-map": '{"set": {"name": "Ada"}, "counters": {"logins": 1}, "remove": ["age"]}',
 };
 
-/** The commands that send them, for users of the command line. */
+/** The command that sends each operation, for users of the command line. */
 const COMMANDS: Readonly<Record<PostKind, string>> = {
   add: "murmur add",
   "edit-set": "murmur set",
@@ -193,7 +193,7 @@ function editSetOf(json: unknown, place: string, limits: Limits): EditSet {
 
 const MAP_FIELDS = ["set", "counters", "sets", "maps", "remove"];
 
-/** `level` counts the maps around this one, and itself. */
+/** Parses the edit of a map. `level` counts this map and the maps around it. */
 function editMapOf(json: unknown, place: string, limits: Limits, level: number): EditMap {
   if (level > JSON_LEVELS_MAX) throw tooDeep(place);
   const fields = fieldsOf(json, place);
@@ -220,7 +220,10 @@ function editMapOf(json: unknown, place: string, limits: Limits, level: number):
   return { kind: "edit-map", ...edit, remove: [...edit.remove.keys()] };
 }
 
-/** `sectionOf` has the fields that were changed so far, such as `logins` in `counters`. */
+/**
+ * Refuses a second change of one field. `sectionOf` has the fields that were changed so far, such as `logins` in
+ * `counters`.
+ */
 function checkChangedOnce(sectionOf: Map<string, string>, name: string, section: string, place: string): void {
   const other = sectionOf.get(name);
   if (other !== undefined) throw refusal(place, `${other} changes this field too; one request changes a field once`);
@@ -267,7 +270,10 @@ function checkJson(parent: object, name: string, place: string, level: number): 
   }
 }
 
-/** `text` is the number as it was sent. Most programs read it as a double, as `value` is. */
+/**
+ * Refuses a number that a double does not hold. `text` is the number as it was sent, and `value` is the double that
+ * most programs read.
+ */
 function checkNumber(value: number, text: string, place: string): void {
   // 1e400 is read as Infinity, and 1e-400 as 0.
   if (!Number.isFinite(value) || (value === 0 && /^[^eE]*[1-9]/.test(text))) {
@@ -282,7 +288,7 @@ function tooDeep(place: string): Error {
   return refusal(place, `nested deeper than ${JSON_LEVELS_MAX} levels`);
 }
 
-/** Nested objects and lists, the map itself included. All common JSON parsers read that many. */
+/** The deepest nesting of objects and lists, the map itself included. All common JSON parsers read that many levels. */
 const JSON_LEVELS_MAX = 32;
 
 /** An acknowledged write. */

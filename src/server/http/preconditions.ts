@@ -20,7 +20,7 @@ export function unmetStatus(headers: IncomingHttpHeaders, etag: string): 304 | 4
 }
 
 /**
- * Whether such a header, which has a list or `*`, names this ETag. In the strong comparison, two answers are equal only
+ * Whether If-Match or If-None-Match, which has a list or `*`, names this ETag. In the strong comparison, two answers are equal only
  * if they are the same byte for byte. A weak tag does not promise that, so it equals none.
  */
 function matchesEtag(header: string, etag: string, isStrong: boolean): boolean {
@@ -49,13 +49,13 @@ export function conditionalWriteRefusal(headers: IncomingHttpHeaders): Problem |
   return given === undefined ? undefined : new Problem("type-mismatch", `${given[1]} ${ONLY_AGREED}`);
 }
 
-/** For what only agreed buckets have. */
+/** The end of the refusal of a header or field that only agreed buckets support. */
 export const ONLY_AGREED =
   "is for keys of a bucket with `writes: agreed` in cluster.yaml: elsewhere two owners could decide differently";
 
 /**
- * The condition of a PUT or DELETE; undefined: it has none. The ETags of agreed buckets are contexts, so they name the
- * version that the client has read. An ETag that is none, or that of another key, is no present one.
+ * The condition of a PUT or DELETE, or undefined if it has none. The ETags of agreed buckets are contexts, so they name
+ * the version that the client has read. An ETag that is not a context of this key matches no version.
  */
 export function conditionOf(
   headers: IncomingHttpHeaders,

@@ -58,7 +58,7 @@ export class Problem {
   constructor(
     readonly code: ProblemCode,
     readonly detail: string,
-    /** More headers for the answer: names and values in turn. */
+    /** More headers for the answer, as a flat list of names and values. */
     readonly headers: readonly string[] = [],
     readonly counts?: Counts,
     /** The limits of this node that the request exceeds, by name, so that a client can keep to them. */
@@ -117,7 +117,10 @@ export function problemOf(failure: Failure, headers: readonly string[]): Problem
 
 const SIBLINGS_REMEDY = "GET and PUT with Murmur-Context; or `murmur resolve BUCKET KEY`, which does both";
 
-/** In seconds: long enough to relieve the node, and short enough for the timeout of most clients. */
+/**
+ * The header that asks a client to wait one second: long enough to relieve the node, and short enough for the timeout
+ * of most clients.
+ */
 const RETRY_AFTER = ["Retry-After", "1"];
 
 /** The code of each kind of failure. A level that a bucket cannot have is a wrong parameter like any other. */

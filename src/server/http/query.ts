@@ -69,18 +69,18 @@ export interface KeyQuery {
   level: Level;
   deadlineMs: number;
   hedge: Hedge;
-  /** False for `readRepair=never`. */
+  /** Whether replicas that are behind are repaired. `readRepair=never` turns that off. */
   readRepair: boolean;
-  /** False for `merge=never`: siblings are answered as they are, where a bucket has a merge function. */
+  /** Whether the bucket's merge function is applied. With `merge=never`, siblings are answered as they are. */
   merge: boolean;
   ttlMs: number | undefined;
   /** The client's own stamp, in microseconds since 1970. */
   stampUs: number | undefined;
-  /** For a repeated write: how long after its first attempt it was sent. */
+  /** How long after its first attempt a repeated write was sent. */
   repeatedMs: number | undefined;
   /** A fencing token. */
   fence: number | undefined;
-  /** Keys or cells on a page. */
+  /** The most keys or cells on a page. */
   keysMax: number;
   /** The page token behind which a listing goes on. */
   after: string | undefined;
@@ -314,7 +314,7 @@ function takeStamp(query: KeyQuery, value: string, bucket: BucketConfig): Proble
   return undefined;
 }
 
-/** The token of a lock: see docs/agreement.md. */
+/** Parses a fencing token, which comes from a lock: see docs/agreement.md. */
 function takeFence(query: KeyQuery, value: string, { isAgreed }: BucketConfig): Problem | undefined {
   if (isAgreed !== true) return new Problem("type-mismatch", `fence ${ONLY_AGREED}`);
   const fence = Number(value);
@@ -325,7 +325,10 @@ function takeFence(query: KeyQuery, value: string, { isAgreed }: BucketConfig): 
   return undefined;
 }
 
-/** A parameter, not a header: an older node refuses an unknown parameter, but would ignore a header and write again. */
+/**
+ * `repeated` is a parameter and not a header, because an older node refuses an unknown parameter, but would ignore a
+ * header and write again.
+ */
 function takeRepeated(query: KeyQuery, value: string, { type, cells = type }: BucketConfig): Problem | undefined {
   const repeatedMs = parseDurationMs(value);
   if (repeatedMs === undefined) return badRequest(`repeated takes a duration such as 500ms, not ${quoted(value)}`);
@@ -378,7 +381,7 @@ function takeTo(query: KeyQuery, value: string, _bucket: BucketConfig, limits: L
   return sortRefusal(query.to, limits.keyBytesMax + 1, "to");
 }
 
-/** Each key begins with the empty text. */
+/** An empty prefix is the same as none, since each key begins with it. */
 function takePrefix(query: KeyQuery, value: string, _bucket: BucketConfig, limits: Limits): Problem | undefined {
   if (value === "") return undefined;
   query.prefix = utf8(value);
@@ -428,7 +431,7 @@ export function quoted(text: string): string {
   return JSON.stringify(text.length <= ECHO_CHARACTERS_MAX ? text : `${text.slice(0, ECHO_CHARACTERS_MAX)}…`);
 }
 
-/** Keys or cells on a page without `limit`. */
+/** The most keys or cells on a page if the request has no `limit`. */
 const PAGE_ITEMS_DEFAULT = 100;
 
 const ECHO_CHARACTERS_MAX = 40;

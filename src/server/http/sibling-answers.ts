@@ -5,7 +5,7 @@
  * as JSON with base64 if Accept names that. Their order is the same at every node, so that "the second one" means
  * something.
  *
- * If the bucket has a merge function, it makes one value of them first. The store keeps all versions, and the program
+ * If the bucket has a merge function, it makes one value of them first. The database keeps all versions, and the program
  * that knows what they mean reconciles them (Dynamo 4.4).
  */
 
@@ -76,7 +76,7 @@ export interface Mergers {
   merge(bucket: string, key: string, contents: readonly Content[], onMerged: (content?: Content) => void): void;
 }
 
-/** The outcome of a read. `isMerged`: a merge function made its value from siblings. */
+/** The outcome of a read. `isMerged` is set if a merge function made its value from siblings. */
 export type MergedOutcome = ReadOutcome & { readonly isMerged?: boolean };
 
 /**

@@ -15,7 +15,7 @@ export type Role = (typeof ROLES)[number];
 /** What a token allows: a role, in all buckets or in some. */
 export interface Grant {
   readonly role: Role;
-  /** Undefined: all buckets. */
+  /** The buckets in which the role holds, or undefined for all buckets. */
   readonly buckets: readonly string[] | undefined;
 }
 
@@ -24,14 +24,14 @@ export interface TokenRecord {
   /** The SHA-256 of the token in hex. A random text of 256 bits needs no slower hash. */
   readonly hash: string;
   readonly grants: readonly Grant[];
-  /** When it expires, in milliseconds since 1970; undefined: never. */
+  /** When the token expires, in milliseconds since 1970, or undefined if it never does. */
   readonly expiresAtMs?: number | undefined;
 }
 
 const TOKEN_BYTES = 32;
 const PREFIX = "murmur_";
 const HASH = /^sha256:([0-9a-f]{64})$/;
-/** Before the time when a token expires, at the end of its line. */
+/** The prefix of a token's expiry time, which is the last word of its line. */
 const UNTIL = "until:";
 const NAME = /^(?!\.+$)[A-Za-z0-9_.-]{1,64}$/;
 
@@ -44,7 +44,7 @@ export function hashOfToken(token: string): string {
   return createHash("sha256").update(token).digest("hex");
 }
 
-/** A grant such as `read` or `write:carts,sessions`; undefined if it is none. */
+/** Parses a grant such as `read` or `write:carts,sessions`. Returns undefined if the text is not one. */
 export function parseGrant(text: string): Grant | undefined {
   const [name, list, ...more] = text.split(":");
   const role = ROLES.find((each) => each === name);
@@ -67,7 +67,7 @@ export function isTokenId(text: string): boolean {
   return NAME.test(text);
 }
 
-/** The token of a line; undefined if it is none. */
+/** Parses one line of a tokens file. Returns undefined if it is not valid. */
 export function parseToken(line: string): TokenRecord | undefined {
   const [id = "", hashed = "", ...words] = line.trim().split(/\s+/);
   const [, hash] = HASH.exec(hashed) ?? [];

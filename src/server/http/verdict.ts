@@ -28,7 +28,7 @@ export interface NodeReport
 }
 
 export interface Finding {
-  /** `error`: requests fail, or data are lost. `warning`: none do yet. */
+  /** The level is `error` if requests fail or data are lost, and `warning` if that has not happened yet. */
   readonly level: "error" | "warning";
   readonly kind:
     | "down"
@@ -45,31 +45,34 @@ export interface Finding {
     | "hints"
     | "versions";
   readonly nodes: readonly string[];
-  /** It has the command in backticks. */
+  /** What is wrong and what helps. The sentence has the command in backticks. */
   readonly sentence: string;
   readonly command: string;
 }
 
 export interface Verdict {
   readonly level: "ok" | Finding["level"];
-  /** That of the worst finding. */
+  /** The sentence of the worst finding, or one that says that all is well. */
   readonly sentence: string;
   readonly command: string | undefined;
-  /** The worst first. */
+  /** All findings, the worst first. */
   readonly findings: readonly Finding[];
 }
 
 type Reports = readonly [NodeReport, ...NodeReport[]];
 
 const DAY_MS = 86_400_000;
-/** As in the alerts. A new authority takes longer, because every client needs it. */
+/**
+ * How many days before its expiry a certificate is reported, as in the alerts. A new certificate authority takes
+ * longer, because every client needs it.
+ */
 const WARNING_DAYS = { certificate: 21, authority: 60 };
 /** More nodes are only counted, so that the sentence stays one. */
 const NAMED_MAX = 6;
 
 /**
- * `reports`: of all nodes that have answered. Of the others, the first report tells what is known. `placements`: as in
- * `/v1/ring`; without them the verdict does not say what nodes that are down mean for requests.
+ * Judges the `reports` of all nodes that have answered. The first report tells what is known of the other nodes.
+ * `placements` are as in `/v1/ring`. Without them the verdict does not say how nodes that are down affect requests.
  */
 export function verdictOf(reports: Reports, placements?: RingStatus["placements"]): Verdict {
   const [view] = reports;
@@ -163,7 +166,10 @@ function cutOf(reports: Reports, down: readonly string[]): Finding[] {
   return [finding(level, "cut-off", [id], `${id} runs, but is cut off from ${named([...peers])}: ${remedy}`)];
 }
 
-/** A node finds out by itself that its clock is off. Of one that was not asked, only the offset is known. */
+/**
+ * Reports clocks that are off. A node finds that out by itself, but for a node that was not asked, only the offset is
+ * known.
+ */
 function clocksOf(reports: Reports, unasked: readonly string[]): Finding[] {
   const [view] = reports;
   const { clockSkewMsMax = DEFAULT_LIMITS.clockSkewMsMax } = view;
@@ -208,7 +214,7 @@ function endsOf(reports: Reports, kind: "certificate" | "authority"): Finding[] 
   return [finding(endMs < nowMs ? "error" : "warning", kind, ids, text)];
 }
 
-/** Why nodes are not ready, by their ids. `told`: those of which something worse is said. */
+/** Why nodes are not ready, by their ids. The nodes in `told` are left out, because a worse finding names them. */
 function waitingOf(reports: Reports, told: readonly string[]): Map<string, string> {
   const entries = reports[0].nodes.flatMap((seen) => {
     const own = reports.find(({ self }) => self === seen.node);
@@ -279,7 +285,7 @@ function versionsOf(reports: Reports): Finding[] {
   ];
 }
 
-/** The command is the last text in backticks: a reason from a node may have others before it. */
+/** Makes a finding. Its command is the last text in backticks, since a reason from a node may have others before it. */
 function finding(level: Finding["level"], kind: Finding["kind"], nodes: readonly string[], text: string): Finding {
   return { level, kind, nodes, sentence: `${text}.`, command: text.split("`").at(-2) ?? "" };
 }

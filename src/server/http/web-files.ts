@@ -49,7 +49,7 @@ export interface WebFile {
 
 export interface WebPage {
   readonly title: string;
-  /** Its module and its own style sheets, as paths below src/web, such as `dashboard/main.js`. */
+  /** The page's module and its own style sheets, as paths below src/web, such as `dashboard/main.js`. */
   readonly script: string;
   readonly styles: readonly string[];
 }
@@ -68,7 +68,7 @@ export function loadWebFiles(): readonly string[] {
   return loaded.errors;
 }
 
-/** The file for the path of a request, such as `/web/parts/style.css`; undefined: there is none. */
+/** The file for the path of a request, such as `/web/parts/style.css`, or undefined if there is none. */
 export function webFile(path: string): WebFile | undefined {
   loaded ??= readFiles();
   return loaded.files.get(path);

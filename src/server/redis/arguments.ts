@@ -16,12 +16,15 @@ export function int64(text: string): string {
   return text;
 }
 
-/** Beyond 2^53 the nearest double: no index, count or time that is taken is so large. */
+/**
+ * Parses an integer of 64 bits. Beyond 2^53 it returns the nearest double: no index, count or time that is accepted is
+ * so large.
+ */
 export function integer(text: string): number {
   return Number(int64(text));
 }
 
-/** Undefined: the text is no double. */
+/** Parses a double as Redis does, or returns undefined if the text is not one. */
 export function parseDouble(text: string): number | undefined {
   if (/^[+-]?inf(inity)?$/i.test(text)) return text.startsWith("-") ? -Infinity : Infinity;
   const isDecimal = /^[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)(e[+-]?[0-9]+)?$/i.test(text);
@@ -30,7 +33,7 @@ export function parseDouble(text: string): number | undefined {
 
 export type Pairs = [string, string][];
 
-/** Throws `odd` if the last word has no partner. */
+/** Groups words into pairs. Throws `odd` if the last word has no partner. */
 export function pairs(words: readonly string[], odd: Refusal): Pairs {
   if (words.length % 2 !== 0) throw odd;
   return Array.from({ length: words.length / 2 }, (_, index) => words.slice(2 * index, 2 * index + 2) as Pairs[0]);
@@ -61,7 +64,7 @@ export function oneOf<Name extends string>(
   return first;
 }
 
-/** Seconds or milliseconds, from now or since 1970. */
+/** The options that give an expiry: in seconds or milliseconds, and from now or since 1970. */
 export const TIME_UNITS = ["EX", "PX", "EXAT", "PXAT"] as const;
 export type TimeUnit = (typeof TIME_UNITS)[number];
 

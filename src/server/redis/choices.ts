@@ -13,7 +13,7 @@ function isChoice(name: string, args: readonly string[]): boolean {
 }
 
 export class RefusedChoices {
-  /** By the name of the command. */
+  /** The last refusal of each choice, by the name of its command. */
   private readonly refused = new Map<string, Refusal>();
 
   /** Notes the outcome of any command. `refusal` is undefined if it has succeeded. */
@@ -28,7 +28,7 @@ export class RefusedChoices {
     return this.refused.get("SELECT") instanceof DatabaseNotReady;
   }
 
-  /** Why no key may be touched; undefined: keys may be used. */
+  /** Why the connection may not use any key, or undefined if it may. */
   get refusal(): Refusal | undefined {
     for (const [name, refusal] of this.refused) {
       return unsupported(`this connection uses no key until a ${name} succeeds; the last was refused: ${refusal.text}`);

@@ -1,8 +1,8 @@
 /**
- * What a row of the table of commands is (commands/table.ts), and the functions that make rows.
+ * The types of the entries in the command table (commands/table.ts), and the functions that make such entries.
  *
  * A command on keys only plans: it checks its arguments, and says what to do with each key. key-queue.ts does that, so
- * the same row serves merged and agreed buckets, pipelines and transactions.
+ * the same entry serves merged and agreed buckets, pipelines and transactions.
  */
 import type { DeferredReply, Draft } from "./draft.js";
 import type { Levels } from "./levels.js";
@@ -12,50 +12,56 @@ import type { Session } from "./session.js";
 
 /** How a command uses its key. */
 export interface KeyUse {
-  /** It needs the value before it can answer or edit. */
+  /** Whether the command needs the key's value before it can answer or edit. */
   readonly readsValue: boolean;
-  /** Not even the answer depends on the value, so a register need not be read. */
+  /** Set for a blind write: not even the reply depends on the old value, so a register need not be read. */
   readonly isBlind?: true;
-  /** The roles that a token needs. */
+  /** Whether the client's token needs the role `read` for the key's bucket. */
   readonly needsReadRole: boolean;
+  /** Whether the command may change the key. The token then needs the role `write`. */
   readonly writes: boolean;
-  /** `merges`: buckets of the type `redis`, or agreed ones. `agreement`: it would lose concurrent writes in any other. */
+  /**
+   * The kind of bucket that the command needs. `merges` means a bucket of the type `redis`, or an agreed one.
+   * `agreement` means an agreed bucket, because in any other the command would lose concurrent writes.
+   */
   readonly needs?: "merges" | "agreement";
 }
 
 export const READS: KeyUse = { readsValue: true, needsReadRole: true, writes: false };
-/** Changes the key as a whole, or its expiry. */
+/** The use of a command that changes the key as a whole, or its expiry. */
 export const REPLACES: KeyUse = { readsValue: false, needsReadRole: false, writes: true };
-/** The same, and nothing depends on what the key had. */
+/** The use of a command that replaces the key without regard to its old value. */
 export const OVERWRITES: KeyUse = { ...REPLACES, isBlind: true };
-/** Changes a part of the key. */
+/** The use of a command that changes a part of the key, such as one field of a hash. */
 export const EDITS: KeyUse = { ...REPLACES, needs: "merges" };
-/** Changes the key depending on what it has. */
+/** The use of a conditional write: the change depends on the key's present value. */
 export const DECIDES: KeyUse = { readsValue: true, needsReadRole: true, writes: true, needs: "agreement" };
 
+/** Reads or edits the draft of one key, and returns the reply for that key. */
 export type StepWork = (draft: Draft) => DeferredReply;
 
+/** What a command does with one of its keys. */
 export interface Step {
   readonly key: string;
   readonly use: KeyUse;
   readonly work: StepWork;
-  /** The size of its own value, where a command has several. */
+  /** The size of this step's value, in a command that writes several values. */
   readonly bytes?: number;
 }
 
 export interface Plan {
   readonly steps: readonly Step[];
-  /** The reply, from those of all steps. Without it there is one step. */
+  /** Makes the command's reply from the replies of all steps. A plan without `join` has exactly one step. */
   readonly join?: (replies: readonly Reply[]) => Reply;
-  /** The command with the option that decides on its use, for refusals. */
+  /** How refusals name the command, if an option decides which bucket it needs. An example is `SET NX`. */
   readonly name?: string;
 }
 
-/** The words after the command's name, or after its key. The row's arity makes sure that those it names are there. */
+/** The words after the command's name, or after its key. The command's arity makes sure that those it names are there. */
 export type Args = readonly [string, string, string, ...string[]];
 
 export interface KeyCommand {
-  /** The number of words, with the name; negative: at least so many. */
+  /** The number of words, including the command's name. A negative arity means at least so many, as in Redis. */
   readonly arity: number;
   plan(args: Args, name: string): Plan;
 }
@@ -63,13 +69,13 @@ export interface KeyCommand {
 export interface SessionCommand {
   readonly arity: number;
   run(session: Session, args: Args): Reply | Promise<Reply>;
-  /** See `Lane`. Default: `any`. */
+  /** Which other commands may be under way at the same time. The default is `any`. */
   readonly lane?: Lane;
-  /** After MULTI it is `queued`, or `runs` at once. Default: it is refused there. */
+  /** Whether the command is `queued` after MULTI, or `runs` at once. By default it is refused there. */
   readonly inMulti?: "queued" | "runs";
-  /** It needs no token. */
+  /** Set if a client may send the command before it has shown a token. */
   readonly isOpen?: true;
-  /** A subscriber may send it in RESP2. */
+  /** Set if a connection with subscriptions may send the command in RESP2. */
   readonly isForSubscribers?: true;
 }
 
@@ -77,8 +83,9 @@ export type Command = KeyCommand | SessionCommand;
 export type Commands = Readonly<Record<string, Command>>;
 
 /**
- * Which commands of one connection are under way together: those of the same lane, but none with one that is `alone`.
- * So a message is published after the writes that were sent before it. `any` waits for nothing.
+ * Lanes decide which commands of one connection are under way together. Commands of the same lane are, except in the
+ * lane `alone`. So a message is published after the writes that were sent before it. A command of the lane `any` does
+ * not wait for the other lanes.
  */
 export type Lane = "keys" | "messages" | "alone" | "any";
 
@@ -88,12 +95,12 @@ export interface Call {
   readonly command: Command;
   readonly args: Args;
   readonly levels: Levels;
-  /** The database of its keys. After MULTI it is that of the last SELECT which was queued. */
+  /** The database of the command's keys. After MULTI it is the database of the last SELECT that was queued. */
   readonly db: number;
   readonly bytes: number;
 }
 
-/** The keys of one command that are under way at once. */
+/** The most keys of one command that are under way at once. */
 export const STEPS_MAX = 256;
 
 export function laneOf({ command, args }: Call): Lane {
@@ -102,7 +109,10 @@ export function laneOf({ command, args }: Call): Lane {
   return command.lane ?? "any";
 }
 
-/** The same steps, but reads are refused once the replies are too large together: all are in memory until the last. */
+/**
+ * Wraps the steps so that reads are refused once their replies together are too large. All replies stay in memory until
+ * the last one is known.
+ */
 export function withReplyLimit(steps: readonly Step[]): readonly Step[] {
   if (steps.length === 1) return steps;
   let bytes = 0;
@@ -117,7 +127,7 @@ export function withReplyLimit(steps: readonly Step[]): readonly Step[] {
   }));
 }
 
-/** The reply of a command from those of its steps. */
+/** Makes the reply of a command from the replies of its steps. */
 export function joinReplies({ steps, join }: Plan, replies: readonly Reply[]): Reply {
   const refusals = replies.filter((reply) => reply instanceof Refusal);
   const [first] = refusals;
@@ -130,7 +140,7 @@ export function joinReplies({ steps, join }: Plan, replies: readonly Reply[]): R
   );
 }
 
-/** A command on one key, its first argument. `prepare` checks the others. */
+/** Declares a command on one key, which is its first argument. `prepare` checks the other arguments. */
 export function onKey(arity: number, use: KeyUse, prepare: (args: Args, name: string) => StepWork): KeyCommand {
   return { arity, plan: ([key, ...args], name) => ({ steps: [{ key, use, work: prepare(args as never, name) }] }) };
 }

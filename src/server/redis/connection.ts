@@ -11,19 +11,19 @@ import { Parser } from "./parser.js";
 import { asRefusal, encodeReply, Refusal, type Reply, refusalWith } from "./reply.js";
 import { type RedisNode, Session } from "./session.js";
 
-/** Commands of one connection whose replies have not left yet. Further ones wait in the socket. */
+/** The most commands of one connection whose replies have not been sent. Further commands wait in the socket. */
 const PENDING_REPLIES_MAX = 256;
 /**
- * No command begins while the client has more than this to read. It is much, because some clients read nothing before
+ * No command begins while the client has more than this to read. The limit is high, because some clients read nothing before
  * they have sent their whole pipeline.
  */
 const UNREAD_BYTES_MAX = 32 * 1024 * 1024;
-/** The socket is not read while so much waits to be begun. */
+/** The socket is not read while so many bytes of commands wait to begin. */
 const UNBEGUN_BYTES_MAX = 64 * 1024;
 /** The system probes an idle connection after this time, so that those of lost clients end. */
 const KEEP_ALIVE_MS = 60_000;
 const RETRY_MS = 10;
-/** These commands are admitted, as those on keys are. */
+/** The commands that pass admission control, beside those on keys. */
 const OTHER_WORK: ReadonlySet<string> = new Set(["PUBLISH", "SCAN", "EXEC"]);
 const OVERLOADED = new Refusal("TRYAGAIN this node is overloaded and did nothing");
 
@@ -41,7 +41,7 @@ export class Connection {
   private underWay = 0;
   private lane: Lane = "any";
   private isLeaving = false;
-  /** The client has sent all that it will. */
+  /** Whether the client has ended its side of the connection. */
   private hasEnded = false;
   private isScheduled = false;
   private refusedSinceMs: number | undefined;
@@ -74,7 +74,7 @@ export class Connection {
     socket.once("close", () => clearTimeout(timer));
   }
 
-  /** As `BackPressure` looks at an answer. */
+  /** Lets `BackPressure` reach the socket as it does for an HTTP response, by `req.socket`. */
   get req(): this {
     return this;
   }
@@ -89,7 +89,10 @@ export class Connection {
     this.step();
   }
 
-  /** What has arrived is still done: a client may leave without waiting for its replies. */
+  /**
+   * Notes the end of the input. Commands that have arrived still run, since a client may leave without waiting for its
+   * replies.
+   */
   private onEnd(): void {
     this.hasEnded = true;
     this.schedule();
@@ -100,7 +103,10 @@ export class Connection {
     this.schedule();
   }
 
-  /** A subscriber that does not read loses its connection, as in Redis, and so learns that it has missed messages. */
+  /**
+   * Sends a published message. A subscriber that does not read loses its connection, as in Redis, and so learns that it
+   * has missed messages.
+   */
   push(message: Reply): void {
     const { meter, limits } = this.services.edge;
     if (this.isLeaving) return;
@@ -115,7 +121,7 @@ export class Connection {
     this.schedule();
   }
 
-  /** Replies that become known together leave in one write. */
+  /** Schedules one `step` for the next tick, so that replies that become known together are sent in one write. */
   private schedule(): void {
     if (this.isScheduled) return;
     this.isScheduled = true;
@@ -188,10 +194,10 @@ export class Connection {
     }
   }
 
-  /** Admission control, which all clients of the node share. Unless it refuses, `exit` must follow. */
+  /** Passes the admission control that all clients of the node share. Unless it refuses, `exit` must follow. */
   private enter(call: Call): Refusal | undefined {
     const { edge, admission } = this.services;
-    // Without a line, a pipeline would take again all room that it frees, and other connections would get none.
+    // Without a queue, a pipeline would take again all room that it frees, and other connections would get none.
     if ((this.firstInQueue() ?? this.wake) !== this.wake) return OVERLOADED;
     const problem = edge.enter(call.bytes);
     if (problem !== undefined) return refusalWith("TRYAGAIN", problem.detail);
@@ -200,7 +206,10 @@ export class Connection {
     return OVERLOADED;
   }
 
-  /** Few clients repeat a refused command, so it waits for room as long as a request may take. */
+  /**
+   * Schedules another try at admission, or returns false if the time is up. Few clients repeat a refused command, so a
+   * command waits for as long as a request may take.
+   */
   private triesAgain(call: Call): boolean {
     this.refusedSinceMs ??= performance.now();
     if (performance.now() - this.refusedSinceMs > this.services.edge.limits.requestDeadlineMs) return false;
@@ -251,7 +260,7 @@ export class Connection {
     }
   }
 
-  /** Writes the first replies, as far as they are known. False: there was none. */
+  /** Writes the first replies, as far as they are known. Returns whether there was any. */
   private send(): boolean {
     const { pendingReplies, socket } = this;
     let [ready, count] = ["", 0];
@@ -268,7 +277,10 @@ export class Connection {
     return true;
   }
 
-  /** To close at once, with bytes unread, would reset the connection before the client has its last replies. */
+  /**
+   * Ends the connection, and reads on for a while. To close at once, with bytes unread, would reset the connection
+   * before the client has its last replies.
+   */
   private end(): void {
     const { socket } = this;
     this.isLeaving = true;

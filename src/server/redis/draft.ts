@@ -21,7 +21,10 @@ export type DeferredReply = Reply | (() => Reply);
 
 export class Draft implements Editable {
   readonly edits: AnyEdit[] = [];
-  /** One for each edit. The answers of the owner that has made them replace these. */
+  /**
+   * One answer for each edit. They are first computed here, and later replaced by those of the replica that has applied
+   * the edits.
+   */
   answers: readonly EditAnswer[];
   /** The edits that have changed the value. */
   readonly changes: Edit[] = [];
@@ -43,7 +46,7 @@ export class Draft implements Editable {
     this.answers = this.ownAnswers;
   }
 
-  /** Empty if the key has no value. */
+  /** The entries of the value, which are empty if the key has none. Throws a refusal if the value has another type. */
   entries(type: ValueType): ReadonlyMap<string, string> {
     if (this.value !== undefined && this.value.type !== type) throw WRONG_TYPE;
     return this.value?.entries ?? NO_ENTRIES;
@@ -53,13 +56,15 @@ export class Draft implements Editable {
     return this.entries("string").get("");
   }
 
-  /** `toReply` gets the text of the edit's answer; by default that is a count. */
+  /**
+   * Adds an edit. `toReply` makes the reply from the text of the edit's answer, which by default is read as a count.
+   */
   edit(edit: Edit, toReply: (text: string | undefined) => Reply = Number): () => Reply {
     if (edit.kind === "set") checkLength(edit.text.length, this.valueBytesMax);
     return this.add(edit, this.apply(edit), toReply);
   }
 
-  /** As `edit`, for one that looks at the value. */
+  /** Adds an edit whose effect depends on the present value. `toReply` is as in `edit`. */
   lookAndEdit(edit: DependentEdit, toReply: (text: string | undefined) => Reply): DeferredReply {
     const { plain, answer } = resolveEdit(this.value, edit);
     if (this.ownerLooks) {
@@ -73,7 +78,10 @@ export class Draft implements Editable {
     return this.edit(plain, plain.kind === "remove" ? toReply : () => toReply(answer.text));
   }
 
-  /** Edits that have found nothing to change are not written alone. With others they are, to see the same value. */
+  /**
+   * Whether anything has to be written. Edits that have found nothing to change are not written alone. Together with
+   * others they are, so that all see the same value.
+   */
   get needsWrite(): boolean {
     return this.edits.length > this.needless;
   }

@@ -22,18 +22,21 @@ import { asRefusal, Refusal, type Reply } from "./reply.js";
 /** The steps of a command or a transaction on one key. */
 export interface Job {
   readonly steps: readonly Step[];
-  /** The levels at which the key is read before the steps, and written after them; undefined: it is not. */
+  /**
+   * The consistency levels at which the key is read before the steps, and written after them. Undefined means no read,
+   * or no write.
+   */
   readonly read: Level | undefined;
   readonly write: Level | undefined;
   /** The steps are taken only if the key has this version. */
   readonly watched: string | undefined;
-  /** The id of its connection. */
+  /** The id of the connection that has sent the job. */
   readonly session: number;
   readonly bytes: number;
 }
 
 const UNREAD: View = { contents: [], context: EMPTY_CONTEXT };
-/** The longest first pause after another node was faster; it grows with each try. */
+/** The longest pause before the first retry after another node has changed the key first. It grows with each try. */
 const PAUSE_MS = 2;
 
 export class KeyChanges {
@@ -42,7 +45,10 @@ export class KeyChanges {
     private readonly edge: Pick<Edge, "limits" | "wallMs" | "node">,
   ) {}
 
-  /** For each job the replies of its steps; undefined: its watched key has changed. All jobs have the same levels. */
+  /**
+   * Runs jobs that all have the same levels. Returns for each job the replies of its steps, or undefined if its watched
+   * key has changed.
+   */
   async make(target: Target, jobs: readonly Job[]): Promise<(Reply[] | undefined)[]> {
     const { read, write } = jobs[0] as Job;
     const untilMs = performance.now() + this.edge.limits.requestDeadlineMs;
@@ -64,7 +70,7 @@ export class KeyChanges {
     }
   }
 
-  /** For WATCH, of an agreed key. */
+  /** Reads the version of a key in an agreed bucket, for WATCH. */
   async versionOf(target: Target): Promise<string> {
     const view = await this.requests.read(target, "QUORUM");
     return versionIn(view, this.draftOf(target, view));
@@ -101,7 +107,10 @@ export class KeyChanges {
     draft.answers = withRepeats(edits, answers);
   }
 
-  /** An agreed register has no expiry of its own, so that is a part of the value. */
+  /**
+   * Writes an agreed key if it is still as it was read. An agreed register has no expiry of its own, so the expiry is
+   * stored inside the value.
+   */
   private saveAgreed(target: Target, level: Level, { value }: Draft, { contents, context }: View): Promise<unknown> {
     const { valueBytesMax } = this.edge.limits;
     const isPlain = (value: Value) => value.type === "string" && value.expiresAtMs === undefined;
@@ -150,7 +159,7 @@ function runStep({ work }: Step, draft: Draft): DeferredReply {
   }
 }
 
-/** A key that expires changes too. */
+/** The version that WATCH compares. It includes whether the key has a value, because expiry counts as a change. */
 function versionIn({ context }: View, { value }: Draft): string {
   return `${highestTimeUs(context)} ${value !== undefined}`;
 }

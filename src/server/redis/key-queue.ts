@@ -23,7 +23,10 @@ export class KeyQueue {
     private readonly limits: Pick<Limits, "valueBytesMax">,
   ) {}
 
-  /** One reply for each step; undefined: the watched key has changed. Rejects if the key could not be read or written. */
+  /**
+   * Queues a job, and resolves to one reply for each of its steps, or to undefined if its watched key has changed.
+   * Rejects if the key could not be read or written.
+   */
   add(target: Target, job: Job): Promise<Reply[] | undefined> {
     return new Promise((resolve, reject) => {
       const queue = this.queues.get(target.id);
@@ -44,7 +47,9 @@ export class KeyQueue {
     this.queues.delete(target.id);
   }
 
-  /** Takes the first job, and those that need the same of the store. None overtakes a job of its own connection. */
+  /**
+   * Takes the first job, and all jobs with the same consistency levels. No job overtakes another of its own connection.
+   */
   private takeAlike(queue: Waiting[]): Waiting[] {
     if (queue.length === 1) return queue.splice(0);
     const { job: first } = queue[0] as Waiting;

@@ -13,15 +13,19 @@ import { integer } from "./arguments.js";
 import type { KeyUse } from "./command.js";
 import { Refusal, refusalWith, UNSUPPORTED, unsupported } from "./reply.js";
 
-/** The buckets that can hold such keys: of the type `redis`, agreed registers, and others, which have strings only. */
+/**
+ * The kinds of buckets that can hold keys of Redis' clients: those of the type `redis`, agreed registers, and other
+ * registers, which hold only strings.
+ */
 type BucketKind = "redis" | "agreed" | "register";
 
+/** Where a key of Redis' clients is stored. */
 export interface Target {
   readonly bucket: string;
   readonly settings: BucketConfig;
   readonly kind: BucketKind;
   readonly key: Uint8Array;
-  /** Of the bucket and the key together. */
+  /** A text that identifies the bucket and the key together. */
   readonly id: string;
 }
 
@@ -36,7 +40,7 @@ export class DatabaseNotReady extends Refusal {}
 
 export class Keyspace {
   readonly isMultiOrdered: boolean;
-  /** With prefixes as binary strings. The first one that matches counts. */
+  /** The rules, with their prefixes as binary strings. The first rule that matches a key counts. */
   private readonly rules: readonly RedisRule[];
 
   constructor(private readonly edge: Pick<Edge, "config" | "limits" | "bucket" | "unknownBucket" | "node">) {
@@ -51,7 +55,10 @@ export class Keyspace {
     return this.edge.node.redisPeers.keysRefusal() === undefined;
   }
 
-  /** The database that SELECT names so. Throws a refusal with Redis' own words, which clients know, if there is none. */
+  /**
+   * Parses the argument of SELECT. If there is no such database, it throws a refusal in Redis' own words, which clients
+   * know.
+   */
   databaseOf(text: string): number {
     const db = integer(text);
     const first = this.rules.find((rule) => rule.db === db);
@@ -65,7 +72,7 @@ export class Keyspace {
     return this.rules.find((rule) => rule.db === db && key.startsWith(rule.prefix))?.bucket;
   }
 
-  /** The buckets that may have keys which begin so. */
+  /** The buckets that may have keys which begin with `start`. */
   bucketsWith(db: number, start: string): string[] {
     const buckets = new Set<string>();
     for (const { prefix, bucket } of this.rules.filter((rule) => rule.db === db)) {
@@ -75,7 +82,7 @@ export class Keyspace {
     return [...buckets];
   }
 
-  /** Throws a refusal for a bucket that cannot hold such keys. */
+  /** Returns the kind of a bucket. Throws a refusal if the bucket cannot hold keys of Redis' clients. */
   kindOf(bucket: string): BucketKind {
     const unknown = this.edge.unknownBucket(bucket);
     if (unknown !== undefined) throw refusalWith("NOREPLICAS", unknown.detail);
@@ -84,7 +91,7 @@ export class Keyspace {
     throw unsupported(`the bucket ${bucket} has the type ${type}; Redis' clients need redis or register`);
   }
 
-  /** The name of a channel as a text. Throws a refusal if it is none. */
+  /** Decodes the name of a channel. Throws a refusal if it is empty, too long or not UTF-8. */
   channelOf(name: string): string {
     const { keyBytesMax } = this.edge.limits;
     const text = name.length > 0 && name.length <= keyBytesMax ? textOf(bytesOfText(name)) : undefined;
@@ -99,7 +106,7 @@ export class Keyspace {
     return isOwn ? parsed.name : undefined;
   }
 
-  /** Throws a refusal if `command` cannot use the key so. */
+  /** Finds where a key is stored. Throws a refusal if `command` cannot work in that bucket. */
   target(db: number, name: string, { needs }: KeyUse, command: string): Target {
     const { keyBytesMax } = this.edge.limits;
     if (name.length === 0 || name.length > keyBytesMax) {
@@ -128,7 +135,10 @@ export class Keyspace {
   }
 }
 
-/** The number in the mark of a key: only the bucket `redis` has keys of other databases than its own. */
+/**
+ * The database number that is part of a key's stored name. It is 0 outside the bucket `redis`, which alone holds the
+ * keys of several databases.
+ */
 function markOf(db: number, bucket: string): number {
   return bucket === REDIS_BUCKET ? db : 0;
 }

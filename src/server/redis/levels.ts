@@ -7,7 +7,7 @@ import { quorumOf } from "../../core/coordinator/quorum.js";
 import { ownersCount } from "../http/query.js";
 import { quoted, Refusal } from "./reply.js";
 
-/** Undefined: that of the bucket. */
+/** The consistency levels that a client has chosen. Where one is undefined, the bucket's default applies. */
 export interface Levels {
   readonly read: Level | undefined;
   readonly write: Level | undefined;
@@ -15,7 +15,7 @@ export interface Levels {
 
 export const DEFAULT_LEVELS: Levels = { read: undefined, write: undefined };
 
-/** `levels` as the first words change them, and the words after those. */
+/** Applies leading words such as `r=ONE` and `w=ALL` to `levels`. Returns the new levels and the remaining words. */
 export function levelsIn(words: readonly string[], levels: Levels): { levels: Levels; rest: readonly string[] } {
   const chosen = { ...levels };
   let index = 0;
@@ -36,7 +36,7 @@ function levelOf(text: string, use: keyof Levels): Level | undefined {
   throw new Refusal(`ERR ${quoted(text)} is no level to ${use} at: use ${names.join(", ")}, a number, or default`);
 }
 
-/** The fewest nodes that have a write once it is answered. */
+/** The fewest replicas that have a write at this level once it is acknowledged. */
 export function replicasAt(level: Level, { replication, isAgreed }: BucketConfig): number {
   const owners = ownersCount(replication);
   if (isAgreed || level === "QUORUM") return quorumOf(owners);

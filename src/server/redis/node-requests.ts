@@ -1,6 +1,6 @@
 /**
- * The node's reads and writes, for commands. Those of one step of the event loop go as batches, which share their messages
- * to other nodes. A failure is thrown as the refusal that Redis' clients understand.
+ * Sends the reads and writes of Redis commands to the node. The requests of one iteration of the event loop go as
+ * batches, which share their messages to other nodes. A failure is thrown as a refusal that Redis' clients understand.
  */
 import type { Level } from "../../core/config/limits.js";
 import type { BatchOutcome, BatchRequest } from "../../core/coordinator/batch.js";
@@ -74,7 +74,10 @@ type Change = Pick<WriteRequest, "op" | "context" | "condition" | "stampUs">;
 
 export class NodeRequests {
   private readonly reads: Batcher<ReadRequest, ReadOutcome>;
-  /** A batch ends with its slowest item. Puts wait for no single owner, so they do not go with the writes that do. */
+  /**
+   * Puts are batched apart from updates. A batch ends with its slowest item, and an update waits for one particular
+   * replica, which a put does not.
+   */
   private readonly puts: Batcher<WriteRequest, WriteOutcome>;
   private readonly updates: Batcher<WriteRequest, WriteOutcome>;
 
@@ -111,7 +114,7 @@ export class NodeRequests {
     return outcome.view;
   }
 
-  /** No other write of this key may be under way from here. */
+  /** Writes a key. The caller makes sure that no other write of this key is under way through this object. */
   async write(target: Target, level: Level, change: Change): Promise<Extract<WriteOutcome, { ok: true }>> {
     const { edge } = this;
     const { bucket, key, kind } = target;

@@ -9,14 +9,16 @@
 import { Refusal } from "./reply.js";
 
 export interface Request {
-  /** Binary strings. Empty if the request was too large: then it was read and dropped. */
+  /**
+   * The words as binary strings. The list is empty if the request was too large, and was therefore read and dropped.
+   */
   readonly words: readonly string[];
-  /** Of all words, and `WORD_BYTES` more for each. */
+  /** The bytes of all words, and `WORD_BYTES` more for each. */
   readonly bytes: number;
 }
 
 const WORD_BYTES = 8;
-/** A sign, ten digits and the end of the line. */
+/** The longest line that announces a length: a sign, ten digits and the end of the line. */
 const LINE_BYTES_MAX = 13;
 const LINE = /^[*$](0|[1-9][0-9]{0,9})\r\n$/;
 const PING = "PING\r\n";
@@ -47,7 +49,10 @@ export class Parser {
     return this.text.length - this.at;
   }
 
-  /** The next request, once it is there whole. Throws a refusal for bytes that are none: the connection must end then. */
+  /**
+   * Returns the next request once all of it has arrived. Throws a refusal for bytes that are not a request, and the
+   * connection must then end.
+   */
   next(bytesMax: number): Request | undefined {
     while (this.wordsLeft === 0) {
       if (this.text.startsWith(PING, this.at)) {

@@ -17,7 +17,7 @@ export class Refusal {
 }
 
 /**
- * The code for what Redis would have done, and this store does not do. It must not be `ERR`: PHP's client turns that into
+ * The code for what Redis would have done, and MurmurDB does not do. It must not be `ERR`: PHP's client turns that into
  * `false`, and frameworks then go on as if the command had been answered. No client repeats a command after this code.
  */
 export const UNSUPPORTED = "UNSUPPORTED";
@@ -34,7 +34,7 @@ class ProtocolReply {
   ) {}
 }
 
-/** A command may name one large value many times. */
+/** The largest reply. A limit is needed because a command may name one large value many times. */
 const REPLY_BYTES_MAX = 64 * 1024 * 1024;
 
 export function checkReplyBytes(bytes: number): void {
@@ -45,14 +45,14 @@ export function checkReplyBytes(bytes: number): void {
 /** The fewest bytes around a bulk string. */
 const FRAME_BYTES = 6;
 
-/** About the bytes of a reply, without encoding it. */
+/** Estimates the bytes of a reply without encoding it. */
 export function sizeOf(reply: Reply): number {
   if (typeof reply === "string") return reply.length + FRAME_BYTES;
   const items: readonly Reply[] = reply instanceof ProtocolReply ? reply.items : Array.isArray(reply) ? reply : [];
   return items.reduce<number>((bytes, item) => bytes + sizeOf(item), 0);
 }
 
-/** Throws a refusal if the reply is too large. */
+/** Encodes a reply in RESP2 or RESP3. Throws a refusal if the reply is too large. */
 export function encodeReply(reply: Reply, protocol: Protocol): string {
   if (typeof reply === "string") return `$${reply.length}\r\n${reply}\r\n`;
   if (typeof reply !== "object") return `:${reply}\r\n`;
@@ -81,7 +81,7 @@ export const OK: Reply = status("OK");
 /** What EXEC answers when a watched key has changed. */
 export const NO_ARRAY: Reply = new ProtocolReply((protocol) => (protocol === 2 ? "*-1\r\n" : "_\r\n"));
 
-/** RESP2 has arrays in place of all other aggregates. */
+/** A map, set or push of RESP3. In RESP2 it is sent as an array. */
 function aggregate(sign: string, count: number, items: readonly Reply[]): Reply {
   return new ProtocolReply(
     (protocol) => `${protocol === 2 ? `*${items.length}` : sign + count}\r\n${encodeAll(items, protocol)}`,
@@ -135,12 +135,12 @@ export function refusalWith(code: string, sentence: string): Refusal {
   return new Refusal(`${code} ${entryNameOf(sentence)}`);
 }
 
-/** A client's text in a refusal. */
+/** Quotes a client's text for a refusal, and cuts a long one. */
 export function quoted(text: string): string {
   return `'${text.slice(0, 128)}'`;
 }
 
-/** The reply for what a command has thrown. Anything but a refusal is a fault of the node. */
+/** Returns what a command has thrown, if it is a refusal. Anything else is a bug, and is thrown again. */
 export function asRefusal(thrown: unknown): Refusal {
   if (thrown instanceof Refusal) return thrown;
   throw thrown;

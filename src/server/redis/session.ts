@@ -32,7 +32,7 @@ export interface RedisNode {
   readonly keyspace: Keyspace;
   readonly requests: NodeRequests;
   readonly queue: KeyQueue;
-  /** The connections that wait for room, the oldest first. Each is called to try again. */
+  /** The connections that wait for admission, the oldest first. Each entry is a function that tries again. */
   readonly admissionQueue: Set<() => void>;
   /** For INFO: the connections that are open, and the connections and commands since the start. */
   readonly counts: { open: number; connections: number; commands: number };
@@ -64,17 +64,20 @@ export class Session {
   name = "";
   levels: Levels = DEFAULT_LEVELS;
   readonly choices = new RefusedChoices();
-  /** From MULTI until EXEC is answered. */
+  /** The open transaction, from MULTI until EXEC is answered. */
   transaction: Transaction | undefined;
   watch: { readonly target: Target; readonly version: string } | "refused" | undefined;
-  /** The function that ends each subscription, by its name. */
+  /** The function that ends each subscription, by the name of its channel or pattern. */
   readonly subscriptions: Readonly<Record<TopicKind, Map<string, () => void>>> = {
     channel: new Map(),
     pattern: new Map(),
   };
-  /** The fewest nodes that have any of the writes that WAIT asks about. The first write after a WAIT begins anew. */
+  /**
+   * The fewest replicas that have any of the writes that WAIT asks about. The first write after a WAIT starts a new
+   * count.
+   */
   written: { readonly replicas: number; wasAsked: boolean } | undefined;
-  /** The password, as the header that has a token in HTTP. */
+  /** The password, in the form of the HTTP header that carries a token, so that access control can check it. */
   private headers: { authorization?: string } = {};
 
   constructor(
@@ -133,7 +136,7 @@ export class Session {
     return { name, command, args: words.slice(1) as never, levels, db, bytes: bytes + queuedBytes };
   }
 
-  /** A refusal before the command has run or was queued. */
+  /** Notes that a command was refused before it ran or was queued. That also aborts an open transaction. */
   private refuse(name: string, args: readonly string[], refusal: Refusal): Refusal {
     if (this.transaction !== undefined) this.transaction.refusal ??= ABORTED;
     this.noteRefused(name, args, refusal);
@@ -175,7 +178,7 @@ export class Session {
     }
   }
 
-  /** Takes the steps of one command, key by key. None is taken if any is not allowed. */
+  /** Runs the steps of one command, key by key. No step runs if any of them is not allowed. */
   async perform(plan: Plan, { name, levels, db, bytes }: Omit<Call, "command" | "args">): Promise<Reply> {
     const steps = withReplyLimit(plan.steps);
     const targets = steps.map(({ key, use }) => this.target(db, key, use, plan.name ?? name));
@@ -196,7 +199,9 @@ export class Session {
     return joinReplies(plan, replies);
   }
 
-  /** Where a key lies. Throws a refusal if this session cannot use it so. */
+  /**
+   * Finds the bucket and the stored name of a key. Throws a refusal if this session may not use the key in this way.
+   */
   target(db: number, key: string, use: KeyUse, command: string): Target {
     this.checkChoices();
     const target = this.node.keyspace.target(db, key, use, command);
@@ -218,7 +223,7 @@ export class Session {
     throw refusal;
   }
 
-  /** Takes these steps on one key as one change. See `KeyQueue.add`. */
+  /** Runs these steps on one key as one change. See `KeyQueue.add` for the result. */
   submit(
     target: Target,
     steps: readonly Step[],
@@ -248,7 +253,10 @@ export class Session {
       this.written = { replicas, wasAsked: false };
   }
 
-  /** Why the token does not allow this; undefined: it does. `bucket` undefined: for all buckets. */
+  /**
+   * Why the session's token lacks a role, or undefined if it has it. Without `bucket`, the role is needed for all
+   * buckets.
+   */
   refusalOf(role: RequiredRole, bucket?: string): Refusal | undefined {
     const { access } = this.node.edge;
     const { headers } = this;
@@ -265,7 +273,10 @@ export class Session {
     if (refusal !== undefined) throw refusal;
   }
 
-  /** The password is a token; any user name goes with it. A node without tokens takes any. */
+  /**
+   * Authenticates the session. The password is a token, and the user name is ignored. A node without tokens accepts any
+   * password.
+   */
   async logIn(password: string): Promise<void> {
     const { access } = this.node.edge;
     const request = anyRequest({ authorization: `Bearer ${/^[!-~]+$/.test(password) ? password : "-"}` });
@@ -283,7 +294,7 @@ export class Session {
     this.watch = undefined;
   }
 
-  /** EXEC is refused, and with it any SELECT that was queued. */
+  /** Ends a transaction whose EXEC is refused. A SELECT that was queued in it counts as refused too. */
   abortTransaction(refusal: Refusal): void {
     for (const { call } of this.transaction?.queued ?? []) this.noteRefused(call.name, call.args, refusal);
     this.forgetTransaction();

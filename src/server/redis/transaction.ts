@@ -18,7 +18,10 @@ export const ABORTED: Refusal = new Refusal("EXECABORT Transaction discarded bec
 
 interface Queued {
   readonly call: Call;
-  /** Undefined: the command has no keys. As in Redis, wrong arguments fail this command alone. */
+  /**
+   * The command's plan, or undefined if it has no keys. Wrong arguments give a refusal, which fails this command alone,
+   * as in Redis.
+   */
   readonly plan: Plan | Refusal | undefined;
 }
 
@@ -80,7 +83,10 @@ export class Transaction {
     else if (this.hasRead) this.lateWrite ??= { key, db };
   }
 
-  /** Without agreement another write may come between the read and the change: GET and DEL would delete it unseen. */
+  /**
+   * Refuses a read before a write, unless the bucket is agreed. Elsewhere another write may come between the two: GET
+   * and DEL would delete it unseen.
+   */
   checkAsOneChange(): void {
     const { lateWrite } = this;
     if (lateWrite === undefined) return;

@@ -11,37 +11,37 @@ import type { MissingCopies } from "../../../core/ring/missing-copies.js";
 
 export interface ClusterView {
   readonly self: NodeId;
-  /** By this node's clock: when the nodes were asked for their reports, and when all had answered. */
+  /** When the nodes were asked for their reports, by this node's clock. `nowMs` is when all had answered. */
   readonly askedMs: number;
   readonly nowMs: number;
   readonly state: ClusterState;
   readonly leader: NodeId | undefined;
   readonly voters: readonly NodeId[];
-  /** All nodes that it has heard of, as their cluster files describe them. */
+  /** All nodes that this node has heard of, as their cluster files describe them. */
   readonly known: readonly LayoutMember[];
   /** The buckets as this node serves them, and its limits. */
   readonly config: Pick<ClusterConfig, "buckets" | "defaults" | "limits">;
-  /** Of the nodes that are up. */
+  /** The reports of the nodes that are up. */
   readonly reports: Reports;
 }
 
-/** What a node tells of itself and its store in a survey. Nodes of 0.2.0 tell only the first three. */
+/** What a node tells of itself and its store when it is polled. Nodes of 0.2.0 tell only the first three fields. */
 export interface StoreFacts {
-  /** By placement. */
+  /** The bytes that the node stores, by placement. */
   readonly bytes?: readonly number[];
   readonly freeBytes?: number | undefined;
-  /** Those of which it has rows. */
+  /** The buckets of which the node has records. */
   readonly buckets?: readonly string[] | undefined;
   readonly disk?: "ok" | "low" | "full" | undefined;
-  /** Its wall clock. */
+  /** The node's wall clock. */
   readonly clockMs?: number;
-  /** Why its clock keeps it from coordinating requests. */
+  /** Why the node's clock keeps it from coordinating requests. */
   readonly refusing?: string | undefined;
-  /** Why it is not ready. */
+  /** Why the node is not ready. */
   readonly waitsFor?: string | undefined;
-  /** The members that it does not reach. */
+  /** The members that the node does not reach. */
   readonly down?: readonly NodeId[];
-  /** Where its cluster file differs from those of connected nodes, members or not. */
+  /** Where the node's cluster file differs from those of connected nodes, members or not. */
   readonly differences?: readonly (SettingDifference & { readonly node: NodeId })[];
   readonly missingCopies?: readonly MissingCopies[];
 }
@@ -50,12 +50,15 @@ export function factsOf({ reports }: Pick<ClusterView, "reports">, node: NodeId)
   return JSON.parse(reports.get(node)?.facts || "{}") as StoreFacts;
 }
 
-/** As reports name the buckets that have no settings of their own. */
+/** The name of a bucket in reports. The defaults are "" in the cluster log, and `*` in reports. */
 export function bucketName(logged: string): string {
   return logged === "" ? "*" : logged;
 }
 
-/** The present settings of a bucket; of "", the defaults. Of a bucket of the file the log keeps only the placement. */
+/**
+ * The present settings of a bucket, or the defaults if `name` is "". For a bucket of the cluster file, the cluster log
+ * keeps only the placement.
+ */
 export function settingsOf({ state: { buckets, topology }, config }: ClusterView, name: string): BucketConfig {
   const logged = buckets.get(name);
   const settings =

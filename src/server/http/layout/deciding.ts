@@ -11,7 +11,7 @@ import { Problem } from "../problem.js";
 import type { RouteCall } from "../routes/route.js";
 import type { ClusterView } from "./cluster-view.js";
 
-/** The leader's own entries change the state too, a few in a row. */
+/** How often a request decides anew. The leader's own entries change the state too, a few in a row. */
 const ATTEMPTS_MAX = 10;
 const NEW_NODES_RETRY_MS = 100;
 
@@ -20,7 +20,7 @@ export function conflict(detail: string): Problem {
   return new Problem("conflict", detail);
 }
 
-/** The node's log, once it has a state. */
+/** The cluster log of this node, or a refusal while it has no state. */
 export function clusterLogOf({ edge }: RouteCall): LogApi | Problem {
   const log = edge.reports.clusterLog();
   if (log?.state !== undefined) return log;
@@ -47,7 +47,7 @@ export async function localViewOf(call: RouteCall): Promise<ClusterView | Proble
   };
 }
 
-/** The same with all that other operators have done before, through any node. */
+/** The cluster with all changes that were made before this request, through any node. This needs a majority. */
 export async function freshViewOf(call: RouteCall): Promise<ClusterView | Problem> {
   const log = clusterLogOf(call);
   if (log instanceof Problem) return log;
@@ -71,7 +71,7 @@ export async function awaitNewNodes(call: RouteCall, ids: readonly NodeId[] = []
   }
 }
 
-/** Proposes what `choose` returns; undefined: nothing has to be done. Resolves to the view after it. */
+/** Proposes the command that `choose` returns, unless that is undefined. Resolves to the view after the command. */
 export async function decide(
   call: RouteCall,
   choose: (view: ClusterView) => Command | Problem | undefined,

@@ -9,10 +9,10 @@ import { quoted } from "../query.js";
 import type { Parameter } from "../routes/route.js";
 
 const NAME_EXPECTED = "1 to 64 of A-Z a-z 0-9 _ . -";
-/** Beyond these, rounding decides what a member owns. */
+/** The range of a member's weight. Beyond it, rounding decides what a member owns. */
 const WEIGHT = { least: 0.01, most: 100 };
 
-/** Nodes, racks and datacenters have the same names as buckets. */
+/** A parameter that names a node, a rack or a datacenter. These names follow the same rule as those of buckets. */
 export function nameParameter(name: string, description: string): Parameter<string | undefined> {
   return {
     description,

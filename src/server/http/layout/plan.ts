@@ -17,7 +17,7 @@ import { lackingBuckets, otherSettings, wrongClocks } from "./troubles.js";
 
 export interface Plan {
   readonly report: PlanReport;
-  /** Undefined: nothing is staged, or no layout is possible. */
+  /** The layout that a commit would begin. It is undefined if nothing is staged, or if no layout is possible. */
   readonly layout: Layout | undefined;
 }
 
@@ -95,7 +95,10 @@ function sumOf(shares: readonly DataAmount[]): DataAmount {
   return { partitions: sum("partitions"), bytes: sum("bytes") };
 }
 
-/** The change would wait for these nodes for ever, while writes need more owners than before. */
+/**
+ * Reports nodes that are down and needed. The change would wait for them for ever, while writes need more owners than
+ * before.
+ */
 function missingNodes({ state, reports: up }: ClusterView, layout: Layout): string[] {
   const { old } = state.topology;
   const down = layout.members.flatMap(({ id }) =>
@@ -126,7 +129,10 @@ function unmetLevels(view: ClusterView, layout: Layout): string[] {
   });
 }
 
-/** A node drops what it loses only at the end, so that makes no room for what it gains. */
+/**
+ * Reports a disk that the plan would overfill. A node drops what it loses only at the end, so that makes no room for
+ * what it gains.
+ */
 function overflowOf({ node, gains, freeBytes }: PlanReport["nodes"][number]): string[] {
   const neededBytes = gains.bytes * ROOM_PER_BYTE;
   if (freeBytes === undefined || neededBytes === 0 || neededBytes <= freeBytes) return [];
@@ -151,7 +157,10 @@ function fewerCopies(view: ClusterView, { members, placements }: Layout): string
   return [...warnings.values()];
 }
 
-/** A plain number spreads the replicas over all members, so a new datacenter takes some from the others. */
+/**
+ * Warns of a new datacenter that the replication does not name. A plain number spreads the replicas over all members,
+ * so the new datacenter takes some from the others.
+ */
 function unnamedDatacenters(from: Layout, { members, placements }: Layout): string[] {
   const added = members.find(({ datacenter }) => !from.members.some((each) => each.datacenter === datacenter));
   if (added === undefined || placements.every(({ replication }) => typeof replication !== "number")) return [];

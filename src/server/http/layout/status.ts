@@ -65,7 +65,10 @@ function obstaclesOf(view: ClusterView): string[] {
   ];
 }
 
-/** A node that is not ready holds up the change until it is. A wrong clock is an obstacle of its own. */
+/**
+ * Says why a node is not ready, since it holds up the change until it is. A wrong clock is reported as an obstacle
+ * instead.
+ */
 function unreadiness(view: ClusterView, node: NodeId): string {
   const { waitsFor, refusing } = factsOf(view, node);
   return waitsFor === undefined || refusing !== undefined ? "" : `, and is not ready (${waitsFor})`;
@@ -90,7 +93,7 @@ function roleOf(topology: Topology, id: NodeId): LayoutReport["members"][number]
   return is || topology.leaving.includes(id) ? "leaving" : "waiting";
 }
 
-/** `isHeldUp`: the speed so far says nothing about the time that is left. */
+/** Describes the change under way. If it `isHeldUp`, the speed so far says nothing about the time that is left. */
 function changeOf(view: ClusterView, coming: Layout, isHeldUp: boolean): LayoutReport["change"] {
   const { state, reports, nowMs } = view;
   const { topology, change: begun } = state;
@@ -114,7 +117,7 @@ function changeOf(view: ClusterView, coming: Layout, isHeldUp: boolean): LayoutR
   };
 }
 
-/** Only newcomers have much to fetch, so only their partitions count. */
+/** The share of the copying that is done. Only new owners have much to fetch, so only their partitions count. */
 function copiedShare({ state: { topology }, reports }: ClusterView, coming: Layout): number {
   let [all, left] = [0, 0];
   for (const [id, { gains }] of movesOf(topology.old, coming, [])) {

@@ -59,14 +59,17 @@ export function otherSettings(view: ClusterView, nodes: readonly NodeId[], other
   });
 }
 
-/** A node finds out by itself that its clock is off, but only among enough peers. So its time is compared here too. */
+/**
+ * Reports the nodes whose clocks are off. A node finds that out by itself, but only among enough peers. So its time is
+ * compared here too.
+ */
 export function wrongClocks(view: ClusterView, nodes: readonly NodeId[]): string[] {
   const { self, askedMs, nowMs, config } = view;
   const isOwnClockOff = factsOf(view, self).refusing !== undefined;
   return nodes.flatMap((id) => {
     const { refusing, clockMs = nowMs } = factsOf(view, id);
     if (refusing !== undefined) return refusing;
-    // The node has read its clock at some moment of the survey.
+    // The node has read its clock at some moment between the question and the answer.
     const offMs = Math.round(Math.max(askedMs - clockMs, clockMs - nowMs));
     if (isOwnClockOff || offMs <= config.limits.clockSkewMsMax) return [];
     const side = clockMs > nowMs ? "ahead of" : "behind";
@@ -74,13 +77,16 @@ export function wrongClocks(view: ClusterView, nodes: readonly NodeId[]): string
   });
 }
 
-/** A full disk takes no copied row. */
+/** Reports the nodes whose disks are full, since these take no copied record. */
 export function fullDisks(view: ClusterView, nodes: readonly NodeId[]): string[] {
   const full = nodes.filter((id) => factsOf(view, id).disk === "full");
   return full.map((id) => `the disk of ${id} is full, so it takes no rows: make room there`);
 }
 
-/** Nodes that answer the survey, but not each other. One side alone may only be late to notice that a node is up. */
+/**
+ * Reports nodes that answer this node, but not each other. Both sides must say so: one alone may only be late to notice
+ * that a node is up.
+ */
 export function cutLinks(view: ClusterView, nodes: readonly NodeId[]): string[] {
   const down = new Map(nodes.map((id) => [id, factsOf(view, id).down ?? []]));
   return [...down].flatMap(([id, missed]) => {

@@ -358,7 +358,7 @@ export const CONTEXT_PARAMETER = headerParameter(
   "Murmur-Context",
   "The context of the last read of this key. The write supersedes what was read.",
 );
-/** In a batch, it applies to all deletes. */
+/** The header `Murmur-Delete`. In a batch, it applies to all deletes. */
 export const DELETE_OPTION = {
   ...headerParameter(
     "Murmur-Delete",
@@ -378,7 +378,7 @@ export const ID_PARAMETER = headerParameter(
   "The client's name for this change of this key, so that a retry counts once, at whichever node.",
 );
 
-/** With it, a write of a register may be repeated. */
+/** The header `Murmur-Began`, with which a write of a register may be repeated. */
 export const BEGAN_PARAMETER = headerParameter(
   "Murmur-Began",
   "When the client began this write, in microseconds since 1970, by the `clockMs` of `/v1/cluster`. All attempts send the same.",

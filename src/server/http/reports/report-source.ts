@@ -9,7 +9,7 @@ import type * as reports from "./reports.js";
 export interface ReportSource {
   cluster(): reports.ClusterStatus;
   ring(): reports.RingStatus;
-  /** Undefined: this node keeps none. */
+  /** The cluster log (Raft), or undefined if this node keeps none. */
   clusterLog(): LogApi | undefined;
   owners(bucket: string, key: Uint8Array): reports.OwnersStatus;
   /** What each owner of a key holds. */
@@ -21,12 +21,15 @@ export interface ReportSource {
   /** The last lost updates of registers through this node, of one bucket or of all. */
   conflicts(bucket: string | undefined, itemsMax: number): reports.ConflictsReport;
   top(): reports.TopReport;
-  /** The node is ready if it waits for nothing. */
+  /** What the node still waits for. It is ready if `waitsFor` is undefined. */
   readiness(): Omit<reports.ReadinessReport, "ready" | "draining">;
-  /** Why most requests at a quorum would fail at this node; undefined: they would not. */
+  /** Why most requests at a quorum would fail at this node, or undefined if they would not. */
   cutOff(): string | undefined;
-  /** By how much the rows of this node may still grow; undefined: not known. */
+  /** By how many bytes the data of this node may still grow, or undefined if that is not known. */
   roomBytes(): number | undefined;
-  /** The function that stops this node's process in order, as SIGTERM does; undefined: no request may stop it. */
+  /**
+   * The function that stops this node's process in order, as SIGTERM does. It is undefined if no request may stop the
+   * process.
+   */
   stopper(): (() => void) | undefined;
 }

@@ -183,7 +183,7 @@ export const OWNERS = report("Owners", {
   owners: z.array(OWNER).describe("In preference order."),
 });
 
-/** Figures with too few samples are left out. */
+/** How long one peer takes to answer. Figures with too few samples are left out. */
 const PEER_LATENCY = report("PeerLatency", {
   node: text("Its id."),
   samples: count("Answers that were measured."),
@@ -254,7 +254,7 @@ export const REPLICAS = report("Replicas", {
   replicas: z.array(REPLICA).describe("In preference order."),
 });
 
-/** Names and times, never a value. */
+/** A lost update. The report has names and times, but never a value. */
 export const CONFLICT = report("Conflict", {
   bucket: text("Its bucket."),
   key: text("The key."),

@@ -22,7 +22,7 @@ const NOT_STOPPED_HERE = new Problem(
 );
 const NOT_LOGGED_HERE = new Problem("forbidden", "this node runs inside another program, which keeps its log");
 
-/** In the order of the links on the first page. */
+/** All administrative routes, in the order of the links on the first page. */
 export const ROUTES: readonly Route[] = [
   route({
     method: "GET",

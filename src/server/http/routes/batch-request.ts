@@ -81,7 +81,7 @@ function opOfItem(edge: Edge, fields: Fields, place: string, ttlMs: () => number
   return fields.op === undefined ? putOf(edge, fields, place, bucket, ttlMs) : changeOf(edge, fields, place, bucket);
 }
 
-/** `op` is as the body of a POST to the key. */
+/** Parses the `op` of a write, which has the same form as the body of a POST to the key. */
 function changeOf(edge: Edge, fields: Fields, place: string, bucket: BucketConfig): Op {
   const kind = postKindOf(bucket);
   if (kind === undefined) throw refuseWith(postRefusal(bucket, `${place}.op: `));
@@ -166,9 +166,9 @@ function fieldCount(object: object): number {
 
 export interface ParsedBatch {
   readonly request: BatchRequest;
-  /** False: if one item fails, the answer is an error. */
+  /** Whether items may fail one by one. Otherwise one failure makes the whole answer an error. */
   readonly partial: boolean;
-  /** False: siblings are answered as they are, where a bucket has a merge function. */
+  /** Whether the merge function of a bucket is applied. Otherwise siblings are answered as they are. */
   readonly merge: boolean;
   /** Successful writes are answered without value and context. */
   readonly isMinimal: boolean;
@@ -253,7 +253,7 @@ class BatchParser {
     return { ...attempt, repeatedMs };
   }
 
-  /** Refuses to repeat a write that would count twice. */
+  /** The attempt that one write carries, if it needs one. Refuses to repeat a write that would count twice. */
   private attemptOf({ bucket }: Address, isIdempotent: boolean, place: string): WriteRequest["attempt"] {
     if (isIdempotent || this.attempt === undefined) return undefined;
     const { type, cells = type } = this.edge.bucket(bucket);

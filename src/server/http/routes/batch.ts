@@ -73,7 +73,7 @@ function conditionRefusal(headers: IncomingHttpHeaders): Problem | undefined {
   return badRequest("a batch has no conditions in its headers: give each write its own ifAbsent, ifVersion or fence");
 }
 
-/** A token must be for the buckets of all items. */
+/** Refuses a batch unless the token has the roles for the buckets of all its items. */
 function allowed(edge: Edge, request: HttpRequest, parsed: ParsedBatch | Problem): ParsedBatch | Problem {
   return parsed instanceof Problem ? parsed : (edge.access?.batchRefusal(request, parsed.request) ?? parsed);
 }
@@ -193,11 +193,14 @@ class WriteResults {
 interface ResultText {
   readonly text: string;
   readonly valueBytes: number;
-  /** The same without the value. */
+  /** The result as JSON without the value. */
   readonly short: string;
 }
 
-/** 200 with the new value for an `op`. 204 for a put or a delete, and for a value that the answer has no room for. */
+/**
+ * The result of one write. Its status is 200, with the new value, for an `op`. It is 204 for a put or a delete, and for
+ * a value that the answer has no room for.
+ */
 function writeResult(outcome: WriteOutcome, request: WriteRequest, isMinimal: boolean): ResultText {
   if (!outcome.ok) return withoutValue(failedResult(outcome.failure, request));
   if (isMinimal) return MINIMAL;

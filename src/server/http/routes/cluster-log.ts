@@ -92,7 +92,9 @@ function reportOf(node: string, log: LogApi, limit: number): ClusterLogReport {
   return { node, leader: log.leader, voters: log.voters.map(nodeOfStore), entries };
 }
 
-/** Undefined: the bucket is there, with these settings. */
+/**
+ * The command that creates a bucket, or why it cannot be created. Returns undefined if it exists with these settings.
+ */
 function creation(view: ClusterView, name: string, settings: BucketConfig): Command | Problem | undefined {
   const isKnown = view.state.buckets.has(name);
   const present = settingsOf(view, name);

@@ -13,7 +13,7 @@ import { WEB_PATH, type WebFile, webAnswer, webFile, webPage } from "../web-file
 
 let page: WebFile | undefined;
 
-/** The file that a request asks for; undefined: it is about something else. */
+/** The file that a request asks for, or undefined if the request is not for the dashboard. */
 export function dashboardFile(request: HttpRequest): WebFile | undefined {
   const { method, url = "" } = request;
   if (url.startsWith("/v1/") || (method !== "GET" && method !== "HEAD")) return undefined;

@@ -97,7 +97,7 @@ const HEADERS = [
   ...["X-Accel-Buffering", "no"],
 ];
 
-/** Begins a stream of Server-Sent Events. False: the request was a HEAD, and is answered. */
+/** Begins a stream of Server-Sent Events. Returns false if the request was a HEAD, which is then answered in full. */
 export function beginEvents(request: IncomingMessage, response: ServerResponse): boolean {
   // The connection ends with the stream.
   response.shouldKeepAlive = false;
@@ -205,7 +205,7 @@ export class Events {
     };
   }
 
-  /** The peers are asked once for all listeners. */
+  /** Sends an overview each second. The peers are asked once for all listeners. */
   private startOverviews(): Stop {
     const tell = () => this.withOverview(OVERVIEW_SECONDS, (overview) => this.broadcast("overview", overview));
     const timer = setInterval(tell, MS_PER_SECOND);
@@ -214,7 +214,10 @@ export class Events {
     };
   }
 
-  /** An absurd report of a peer must not end this node. The event is then left out, which a page notices and says. */
+  /**
+   * Calls `use` with a new overview. An absurd report of a peer must not end this node, so the event is then left out,
+   * which a page notices and says.
+   */
   private withOverview(secondsMax: number, use: (overview: EventData["overview"]) => void): void {
     this.survey.overview(secondsMax).then(use, () => {});
   }

@@ -9,7 +9,7 @@ import { cellRefusal, sortRefusal, timeoutMsOf } from "../query.js";
 import { OWNERS, REPLICAS } from "../reports/reports.js";
 import { type Route, route } from "./route.js";
 
-/** Each has a second form with the key in base64url: see address.ts. */
+/** The routes about the owners of a key. Each has a second form with the key in base64url: see address.ts. */
 export const OWNER_ROUTES: readonly Route[] = ["", "64"].flatMap((form) => [
   route({
     method: "GET",

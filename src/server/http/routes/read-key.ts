@@ -94,7 +94,10 @@ export function read(call: HttpCall): Problem | undefined {
   return undefined;
 }
 
-/** `owner`: of a write whose condition failed, for the ETag of the present value. */
+/**
+ * Answers with the problem of a failure. If a write's condition has failed, `owner` names its key, so that the answer
+ * has the ETag of the present value.
+ */
 export function sendFailure(edge: Edge, response: HttpResponse, failure: Failure, owner?: ContextKey): void {
   const { context, replicas } = failure;
   const headers = owner && context ? keyHeaders(owner, context, replicas, "", true).list : [];

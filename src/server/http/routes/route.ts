@@ -24,16 +24,19 @@ import type { Role } from "../tokens.js";
 import type { Events } from "./events.js";
 import type { Subscriptions } from "./subscriptions.js";
 
-/** `anyone`: no token is needed. `token`: any valid one is enough. */
+/** The role that a route needs. With `anyone` no token is needed, and with `token` any valid one is enough. */
 export type RequiredRole = Role | "anyone" | "token";
 
 /** A parameter of the query. */
 export interface Parameter<Value> {
   readonly description: string;
-  /** Its JSON Schema. Only a parameter of type `array` may be given several times. */
+  /** The parameter's JSON Schema. Only a parameter of type `array` may be given several times. */
   readonly schema: Json;
   readonly required?: true;
-  /** Its value, or what is wrong with it. `texts` is empty if the request does not have the parameter. */
+  /**
+   * Returns the parameter's value, or what is wrong with it. `texts` is empty if the request does not have the
+   * parameter.
+   */
   parse(texts: readonly string[], limits: Limits): Value | Problem;
 }
 
@@ -61,19 +64,19 @@ export interface RouteCall<Query = unknown> extends Services {
 export interface Route<Query = unknown, Schema extends ZodType = ZodType> {
   /** A route for GET answers HEAD too. */
   readonly method: "GET" | "POST" | "PUT" | "DELETE";
-  /** As in OpenAPI, such as `/v1/tokens/{id}`. openapi/openapi.ts describes the names in braces. */
+  /** The path as in OpenAPI, such as `/v1/tokens/{id}`. openapi/openapi.ts describes the names in braces. */
   readonly path: string;
-  /** If the path or the query has a `bucket`, a token with this role in that bucket is enough. */
+  /** The role that a token needs. If the path or the query has a `bucket`, this role in that bucket is enough. */
   readonly role: RequiredRole;
   /** The name of the operation in generated clients. */
   readonly name: string;
   readonly summary: string;
   readonly description?: string;
-  /** Other parameters are refused. A route without any ignores the query. */
+  /** The parameters of the query. Others are refused, but a route without any ignores the query. */
   readonly parameters?: { readonly [Name in keyof Query]: Parameter<Query[Name]> };
   /** What the refusal of another parameter calls the request, such as `a flush`. Default: its method and path. */
   readonly subject?: string;
-  /** What the bytes of its body are, if the handler reads one. */
+  /** A description of the request's body, if the handler reads one. */
   readonly body?: string;
   readonly answer: AnswerDeclaration<Schema>;
   /** The refusals that the description names. Default: only that of an unknown host. */
@@ -85,15 +88,15 @@ export interface Route<Query = unknown, Schema extends ZodType = ZodType> {
 
 interface AnswerDeclaration<Schema extends ZodType> {
   readonly description?: string;
-  /** For JSON. */
+  /** The schema of an answer in JSON. */
   readonly schema?: Schema;
-  /** For a text. */
+  /** The content type of an answer that is a text. */
   readonly contentType?: string;
-  /** For probes: the same report has the status 503 at these times. */
+  /** When a health check fails. The same report is then sent with the status 503. */
   readonly failure?: { readonly description: string; when(report: TypeOf<Schema>): boolean };
 }
 
-/** The handler has begun the answer itself, such as a stream. */
+/** What a handler returns if it has begun the answer itself, as for a stream. */
 export const ANSWERED: unique symbol = Symbol("answered");
 
 type Handled<Schema extends ZodType> = TypeOf<Schema> | Problem | typeof ANSWERED;
@@ -153,7 +156,7 @@ export function bucketParameter(description: string): Parameter<string | undefin
   };
 }
 
-/** The most items of a list. */
+/** The parameter `limit`: the most items of a list. */
 export const LIMIT: Parameter<number> = {
   description: "How many at most. Default: 100.",
   schema: COUNT_SCHEMA,

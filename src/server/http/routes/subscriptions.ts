@@ -92,13 +92,13 @@ function fieldsOf(message: PublishedMessage): Buffer {
 }
 
 class Stream {
-  /** Whoever knows it can change the stream. */
+  /** The stream's id is random, because whoever knows it can change the stream. */
   readonly id = randomUUID();
-  /** By kind and name. */
+  /** The function that cancels each subscription, by the kind and name of its topic. */
   private readonly subscribed = new Map<string, Cancel>();
   /** The bucket whose role each topic needs, by kind and name. */
   private readonly scopes = new Map<string, string | undefined>();
-  /** The client reads too slowly, and gets nothing until it has read all. */
+  /** Whether the client reads too slowly. It then gets nothing until it has read all that was sent. */
   private isDropping = false;
 
   constructor(

@@ -17,7 +17,7 @@ import type { Edge } from "../server/edge.js";
 import { type Grant, grantText, hashOfToken, isTokenId, newToken, parseGrant, ROLES, tokenLine } from "../tokens.js";
 import { type Route, route } from "./route.js";
 
-/** The end of a token is written as a date of RFC 3339, whose year has four digits. */
+/** The longest life of a token. Its expiry is written as a date of RFC 3339, whose year has four digits. */
 const TTL_MS_MAX = 5000 * YEAR_MS;
 
 const NO_TOKENS = new Problem(
@@ -99,7 +99,7 @@ export const TOKEN_ROUTES: readonly Route[] = [
   }),
 ];
 
-/** Why no new token can have this id; undefined: no token has or had it. */
+/** Why no new token can have this id, or undefined if no token has or had it. */
 function takenRefusal({ node, access }: Edge, id: string): Problem | undefined {
   if (node.tokens().revokedIds().includes(id)) {
     const detail = `the token ${id} was revoked, and its id can never be used again; choose another id`;

@@ -16,7 +16,9 @@ import { hashOfToken, parseToken, type Role, type TokenRecord } from "../tokens.
 const REMEMBERED_MAX = 1000;
 /** Wrong tokens get their answer after this time. It is shorter than the timeouts of clients, which need to see it. */
 const REFUSAL_DELAY_MS = 200;
-/** Further ones are answered at once: otherwise wrong tokens could take all memory. */
+/**
+ * The most refusals that are delayed at a time. Further ones are sent at once, or wrong tokens could take all memory.
+ */
 const DELAYED_REFUSALS_MAX = 256;
 const BEARER = /^Bearer +([\x21-\x7e]+) *$/i;
 const CHALLENGE = ["WWW-Authenticate", 'Bearer realm="murmur"'];
@@ -40,7 +42,7 @@ type Reason = "missing" | "unknown" | "expired" | "role" | "not-known-yet";
 export class Access {
   private fileTokens: readonly TokenRecord[] = [];
   private byHash = new Map<string, TokenRecord>();
-  /** By their header `Authorization`. Wrong tokens are not remembered. */
+  /** Recently used tokens, by the text of their header `Authorization`. Wrong tokens are not remembered. */
   private readonly recent = new Map<string, TokenRecord>();
   private delayedRefusals = 0;
 
@@ -69,13 +71,13 @@ export class Access {
     return [...fromFile, ...fromTable];
   }
 
-  /** The token of a request that was let in; undefined: it has none. */
+  /** The token of a request that was let in, or undefined if it has none. */
   tokenOf({ headers }: Pick<IncomingMessage, "headers">): TokenRecord | undefined {
     const { authorization } = headers;
     return authorization === undefined ? undefined : this.find(authorization);
   }
 
-  /** Why a request is not served; undefined: it is. */
+  /** Why a request is not served, or undefined if its token allows it. */
   refusal(
     request: Pick<IncomingMessage, "url" | "headers"> & { readonly method?: string | undefined },
   ): Problem | undefined {

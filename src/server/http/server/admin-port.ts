@@ -31,7 +31,10 @@ export class AdminPort {
     return this.listener.port;
   }
 
-  /** The callback for the port for clients: if that one listens, this one listens too. */
+  /**
+   * Returns the callback for the client port's `listen`. If that succeeds, this port listens too, and then
+   * `onListening` is called.
+   */
   after(backlog: number, onListening: (error?: Error) => void): (error?: Error) => void {
     return (error) => (error === undefined ? this.listen(backlog, onListening) : onListening(error));
   }
@@ -46,7 +49,9 @@ export class AdminPort {
     });
   }
 
-  /** Why a request is not served; undefined: it is. */
+  /**
+   * Refuses a request for administration that came on the port for clients. Returns undefined if the request is served.
+   */
   refusal({ method, url = "", socket }: HttpRequest): Problem | undefined {
     if (socket.localPort === this.port) return undefined;
     const needed = permissionFor(method, url);
@@ -54,7 +59,7 @@ export class AdminPort {
     return needed.role === "admin" ? ELSEWHERE : undefined;
   }
 
-  /** As the port for clients: `onClosed` is called when all its connections have ended. */
+  /** Stops listening. `onClosed` is called when all connections of this port have ended. */
   close(onClosed: () => void): void {
     this.listener.close(onClosed);
   }

@@ -15,7 +15,7 @@ import { isBatch } from "../address.js";
 import { Problem } from "../problem.js";
 import type { HttpRequest, HttpResponse } from "./http-call.js";
 
-/** The kinds of requests for data. `many`: batches, listings and ranges. */
+/** The kinds of requests for data. Batches, listings and ranges are of the kind `many`. */
 export type RequestKind = "write" | "read" | "many";
 
 /** The interval of `beat`. */
@@ -105,7 +105,7 @@ export function requestKindOf(method: string | undefined, target: string): Reque
   return target.startsWith("/keys/", end) || target.startsWith("/keys64/", end) ? "read" : "many";
 }
 
-/** Refusals in each beat, however few requests were served. */
+/** How many refusals may be sent in each beat, however few requests were served. */
 const REFUSED_LEAST = 8;
 /** Requests with larger bodies are refused at once, because a delayed one stays in memory. */
 const DELAYED_BODY_BYTES_MAX = 4096;

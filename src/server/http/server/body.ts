@@ -66,7 +66,7 @@ export function readBody(
   request.on("error", ignore).on("data", onData).on("end", onEnd).on("close", onGone);
 }
 
-/** The body of a request in a frame has arrived with it. */
+/** Does what `readBody` does, for a request in a frame, whose body has arrived with it. */
 function takeBody(
   edge: Edge,
   request: FramedRequest,
@@ -91,7 +91,7 @@ function tooLarge(what: string, bytes: string, bytesMax: number): Problem {
  * hundred times its size.
  */
 export class Pieces {
-  /** Joined blocks first, then single chunks. */
+  /** The joined blocks come first in this list, and then the single chunks. */
   private readonly pieces: Uint8Array[] = [];
   private blocks = 0;
 

@@ -33,8 +33,8 @@ export class BrowserGuard {
   }
 
   /**
-   * Why the request is not served, or undefined. `hasToken`: it has a valid token. No page of another site has one, so
-   * its Host may be any, such as that of a load balancer.
+   * Why the request is not served, or undefined. A request with a valid token (`hasToken`) cannot come from a page of
+   * another site, so its Host may be any, such as that of a load balancer.
    */
   refusal(request: GuardedRequest, hasToken = false): Problem | undefined {
     const { host = "" } = request.headers;

@@ -2,13 +2,16 @@
  * Requests by bucket: how many, how many of them fail, and how long they take.
  *
  * Clients may make any number of buckets. So only those that the cluster's file names have series of their own, up to
- * `NAMED_MAX`, and the label of all others is `other`.
+ * `LABELED_MAX`, and the label of all others is `other`.
  */
 import type { ClusterConfig } from "../../../core/config/cluster.js";
 import type { Labels, Meter } from "../../../core/ports.js";
 import { isFaultOfNodes } from "./failure-log.js";
 
-/** The first buckets of the file. Each has about 80 lines in a scrape once it is read, written, listed and batched. */
+/**
+ * How many declared buckets have series of their own. Each has about 80 lines in a scrape once it is read, written,
+ * listed and batched.
+ */
 const LABELED_MAX = 50;
 const OTHER = "other";
 
@@ -53,7 +56,7 @@ export class BucketMetrics {
     return this.labeled.get(bucket) ?? this.others;
   }
 
-  /** Buckets are also created while the node runs. */
+  /** Makes the labels of declared buckets that have none yet. Buckets are also created while the node runs. */
   private labelNewBuckets(): void {
     const names = [...this.buckets.keys()].slice(0, LABELED_MAX).filter((name) => !this.labeled.has(name));
     for (const name of names) this.labeled.set(name, name === OTHER ? this.others : labelsOf(name));

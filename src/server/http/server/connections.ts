@@ -56,7 +56,7 @@ export class Connections {
     return this.sockets.size;
   }
 
-  /** Why a request is refused that came on a spare connection; undefined if it is served. */
+  /** Refuses a request that came on a spare connection. Returns undefined if the request is served. */
   refusal({ socket, url = "" }: Pick<IncomingMessage, "socket" | "url">): Problem | undefined {
     if (!this.spare.has(socket) || MONITORED.test(url)) return undefined;
     this.onRefused();

@@ -1,5 +1,6 @@
 /**
- * The edge: what all HTTP requests of a node share, such as its store, its limits and the count of requests under way.
+ * The edge: what all HTTP requests of a node share, such as the node itself, its limits and the count of requests
+ * under way.
  */
 
 import { performance } from "node:perf_hooks";
@@ -34,7 +35,7 @@ const UNDECLARED = "*";
  * minute is logged, with what to do.
  */
 export class SiblingWarnings {
-  /** By bucket, with one entry for all unnamed buckets. */
+  /** When each bucket was last warned of, with one entry for all undeclared buckets. */
   private readonly warnings = new Map<string, OnceAMinute>();
 
   constructor(
@@ -80,9 +81,9 @@ export interface ReadableMeter extends Meter {
 export class Edge {
   /** Once true, every answer closes its connection. */
   draining = false;
-  /** Responses whose request's body is still arriving. The store knows nothing of them yet. */
+  /** Responses whose request's body is still arriving. The node knows nothing of them yet. */
   readonly readingBody = new WeakSet<HttpResponse>();
-  /** Undefined: requests need no token. */
+  /** Access control, or undefined if requests need no token. */
   access: Access | undefined;
   /** The step of the cluster's topology. It rises with each change of members, and with each bucket that is made. */
   step: (() => number) | undefined;
@@ -126,7 +127,10 @@ export class Edge {
     return detail === undefined ? undefined : new Problem("unavailable", detail);
   }
 
-  /** As `unknownBucket`. It also refuses a key that is not UTF-8, unless Redis' clients can have written it there. */
+  /**
+   * Refuses an unknown bucket as `unknownBucket` does, and a key that is not UTF-8, unless Redis' clients can have
+   * written it there.
+   */
   addressRefusal({ bucket, isBinary }: Address): Problem | undefined {
     const unknown = this.unknownBucket(bucket);
     if (unknown !== undefined || isBinary !== true) return unknown;
@@ -155,7 +159,10 @@ export class Edge {
     return undefined;
   }
 
-  /** Each item of a batch counts as a request. A batch with more than `requestsPendingMax` could never be accepted. */
+  /**
+   * The most items of a batch. Each counts as a request, so a batch with more than `requestsPendingMax` could never be
+   * accepted.
+   */
   get batchItemsMax(): number {
     return Math.min(this.limits.batchItemsMax, this.limits.requestsPendingMax);
   }
@@ -185,13 +192,13 @@ export class Edge {
     this.bodyBytesPending -= bodyBytes;
   }
 
-  /** Records the result and the duration of a request to the store. */
+  /** Records the result and the duration of a read or a write. */
   record(operation: "read" | "write", bucket: string, level: Level, result: string, startedMs: number): void {
     this.count(operation, bucket, level, result);
     this.time(operation, bucket, startedMs);
   }
 
-  /** Counts a result of a read or a write, alone or in a batch; `times`: for so many keys. */
+  /** Counts the result of a read or a write, alone or in a batch. `times` is the number of keys with this result. */
   count(operation: "read" | "write", bucket: string, level: Level, result: string, times = 1): void {
     this.meter.count(COUNTER[operation], { level: String(level), result }, times);
     this.bucketMetrics.count(bucket, operation, result, times);
@@ -216,7 +223,7 @@ export class Edge {
   }
 }
 
-/** For a node without merge functions. */
+/** The `Mergers` of a node without merge functions, which leave all siblings as they are. */
 const NO_MERGERS: Mergers = { merge: (_bucket, _key, _contents, onMerged) => onMerged() };
 
 const COUNTER = { read: "murmur_reads_total", write: "murmur_writes_total" } as const;

@@ -1,15 +1,15 @@
 /**
- * A guest: another protocol on the port for clients, which shares its TLS, tokens, limits and admission control.
+ * An extra protocol on the port for HTTP, such as Redis'. It shares the TLS, tokens, limits and admission control.
  *
- * node:http reports bytes that are no HTTP as an error. If these are a connection's first and the guest recognizes them,
- * it gets the connection. So HTTP pays nothing for it.
+ * node:http reports bytes that are no HTTP as an error. If these are a connection's first and the extra protocol
+ * recognizes them, it gets the connection. So HTTP pays nothing for it.
  */
 import type { Socket } from "node:net";
 import type { Admission } from "./admission.js";
 import type { Connections } from "./connections.js";
 import type { Edge } from "./edge.js";
 
-/** What the server shares with its guest. */
+/** What the HTTP server shares with the extra protocol. */
 export interface SharedServices {
   readonly edge: Edge;
   readonly admission: Pick<Admission, "enter" | "leave">;
@@ -23,7 +23,7 @@ interface ExtraConnection {
 
 export interface ExtraProtocol {
   recognizes(first: Buffer): boolean;
-  /** An error in the guest's protocol, for a connection that is not served. */
+  /** Encodes an error in this protocol, for a connection that is not served. */
   refusal(sentence: string): string;
   serve(socket: Socket): ExtraConnection;
 }
@@ -45,7 +45,10 @@ export class ExtraConnections {
     return this.open.has(socket);
   }
 
-  /** Whether an error of node:http is about a connection of the guest. Its time limit for a request still runs out. */
+  /**
+   * Handles an error of node:http, and returns whether it is about a connection of the extra protocol. Such errors also
+   * come after the takeover, because node:http's time limit for a request still runs out.
+   */
   takes(socket: Socket, packet: Buffer | undefined): boolean {
     if (this.has(socket)) return true;
     if (packet === undefined || socket.bytesRead !== packet.length || !socket.writable) return false;
@@ -60,7 +63,10 @@ export class ExtraConnections {
     return true;
   }
 
-  /** For a connection without TLS where that is needed. False: it is not the guest's. */
+  /**
+   * Refuses a connection that lacks the required TLS. Returns false, and does not refuse, if it does not speak the
+   * extra protocol.
+   */
   refusesPlain(socket: Socket): boolean {
     const first: Buffer = socket.read();
     if (this.extraProtocol?.recognizes(first) !== true) return false;

@@ -103,7 +103,7 @@ class FrameConnection {
     socket.on("close", () => this.onClosed());
   }
 
-  /** As an answer of node:http has it. */
+  /** Lets `BackPressure` reach the socket as it does for an HTTP response, by `req.socket`. */
   get req() {
     return this;
   }
@@ -140,7 +140,7 @@ class FrameConnection {
     this.send(LEAVING);
   }
 
-  /** Nothing was sent or read for `keepAliveMs`. */
+  /** Called when nothing was sent or read for `keepAliveMs`. */
   private onIdle(): void {
     if (this.answers.size > 0) return;
     // The client neither reads nor ends the connection.
@@ -148,7 +148,7 @@ class FrameConnection {
     else this.leave();
   }
 
-  /** The client sends nothing any more. It may still wait for answers. */
+  /** Called when the client has ended its side of the connection. It may still wait for answers. */
   private onEnd(): void {
     this.isLeaving = true;
     if (this.isDone) this.socket.end();
@@ -195,7 +195,7 @@ class FrameConnection {
     return this.answers.size === 0 && this.waiting.length === 0;
   }
 
-  /** The client ends the connection when it has read that the node leaves. This is for one that does not. */
+  /** Ends the connection after a delay. A client normally ends it first, when it has read that the node leaves. */
   private endSoon(): void {
     this.ending ??= setTimeout(() => {
       this.ending = undefined;

@@ -1,6 +1,6 @@
 /**
- * A request that came in a frame, and its answer. They have of node:http's objects what the routes about data use, so
- * that those serve both.
+ * A request that came in a frame, and its answer. Both imitate the parts of node:http's objects that the routes for
+ * data use, so that the same routes serve both protocols.
  */
 
 import type { IncomingHttpHeaders } from "node:http";
@@ -16,7 +16,7 @@ export class FramedRequest {
   /** The whole body. */
   readonly body: Uint8Array;
 
-  /** `shared`: see `sharedHeaders`. */
+  /** `shared` has the headers of the connection, from `sharedHeaders`. */
   constructor(
     readonly socket: Socket,
     { method, path, headers, body }: RequestMessage,
@@ -77,14 +77,14 @@ interface AnswerConnection {
   readonly req: { readonly socket: Socket };
   /** Bytes of all its answers that the client has not read yet. */
   readonly writableLength: number;
-  /** Called once, with the encoded answer; undefined: its client has left, or does not want it any more. */
+  /** Called once with the encoded answer, or with undefined if the client has left or has cancelled the request. */
   onAnswered(id: number, payload: Uint8Array | undefined): void;
 }
 
 export class FramedAnswer {
   destroyed = false;
   writableFinished = false;
-  /** False: the answer says `Connection: close`, because the node stops. */
+  /** Set to false when the node stops. The answer then says `Connection: close`. */
   shouldKeepAlive = true;
   statusCode = 0;
   private headers: readonly string[] = [];
@@ -94,7 +94,7 @@ export class FramedAnswer {
   constructor(
     readonly connection: AnswerConnection,
     private readonly id: number,
-    /** False for HEAD. */
+    /** Whether the body is sent, which is not so for HEAD. */
     private readonly hasBody: boolean,
   ) {}
 
@@ -118,7 +118,7 @@ export class FramedAnswer {
     this.close(encodeAnswer(this.id, this.statusCode, headers, body));
   }
 
-  /** The client does not wait for this answer any more. */
+  /** Drops the answer, because the client does not wait for it any more. */
   destroy(): void {
     if (!this.destroyed) this.close(undefined);
   }
@@ -135,8 +135,8 @@ export class FramedAnswer {
 }
 
 /**
- * The answer to HEAD keeps the length, which it is asked for. A longer value than a frame can have is left out: a context
- * may be so long if clients have made up parts of it.
+ * Selects the headers that go into a frame. The answer to HEAD keeps the length, which it is asked for. A value that is
+ * too long for a frame is left out: a context may be so long if clients have made up parts of it.
  */
 function sentHeaders(headers: readonly string[], hasBody: boolean): string[] {
   const sent: string[] = [];

@@ -43,7 +43,7 @@ export function sendTogether(
   if (begin(edge, response, status, headers)) edge.answerBatch.end(response, body);
 }
 
-/** Writes the head of an answer. False if the client has left. */
+/** Writes the head of an answer. Returns false if the client has left. */
 function begin(edge: Edge, response: HttpResponse, status: number, headers: string[]): boolean {
   if (response.destroyed) return false;
   if (edge.draining) response.shouldKeepAlive = false;
@@ -179,7 +179,9 @@ export class AnswerBatch {
   }
 }
 
-/** Where unread bytes are: in an answer of node:http, or in a connection that all its answers share. */
+/**
+ * What holds the bytes that a client has not read: a response of node:http, or a connection that all its answers share.
+ */
 interface BufferedOutput {
   readonly req: { readonly socket: Socket };
   readonly writableLength: number;

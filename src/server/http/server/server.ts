@@ -53,13 +53,13 @@ export interface HttpServerOptions {
   readonly limits: Limits;
   /** The wall clock for expiry, in milliseconds since 1970. Default: `Date.now`. */
   readonly wallMs?: () => number;
-  /** The step of the cluster's topology, which answers tell to clients. Undefined: they tell none. */
+  /** The step of the cluster's topology, which answers tell to clients. Without this option they tell none. */
   readonly step?: () => number;
-  /** Undefined: requests need no token. */
+  /** Access control. Without it, requests need no token. */
   readonly access?: Access | undefined;
   /** The merge functions of users. */
   readonly mergers?: Mergers;
-  /** Undefined: the port speaks plain HTTP. */
+  /** The certificate for HTTPS. Without it, the port speaks plain HTTP. */
   readonly certificate?: Certificate | undefined;
   /** Another protocol on the same port. */
   readonly extraProtocol?: (services: SharedServices) => ExtraProtocol;

@@ -45,7 +45,7 @@ export function useTls(
     allowsPlain: edge.config.security.plainHttp === true,
     onPlain: open,
     onSecure: (socket) => {
-      // As the HTTP server sets it for its own connections: see there.
+      // A client may end its side and still read the answer, as without TLS (`listenToClients` in server.ts).
       socket.allowHalfOpen = true;
       open(socket);
     },

@@ -45,7 +45,7 @@ export class History {
     return this.seconds.slice(Math.max(0, this.seconds.length - secondsMax));
   }
 
-  /** For how long this node has not reached a member; undefined: it does. */
+  /** For how long this node has not reached a member, or undefined if it reaches it. */
   downMs(node: NodeId): number | undefined {
     const sinceMs = this.downSinceMs.get(node);
     return sinceMs === undefined ? undefined : Math.round(performance.now() - sinceMs);

@@ -80,14 +80,17 @@ export class Survey {
     return { reports, missing };
   }
 
-  /** Undefined: a later release has asked for what this one does not have. */
+  /** This node's own report, or undefined if a later release has asked for a subject that this one does not have. */
   private own({ subject, bucket, itemsMax }: PeerQuestion): ReportOf<Subject> | undefined {
     if (subject === "vitals") return this.vitals(itemsMax);
     if (subject === "top") return this.edge.reports.top();
     return subject === "conflicts" ? this.edge.reports.conflicts(bucket, itemsMax) : undefined;
   }
 
-  /** It names few members, so that the reports of all nodes together do not grow with the square of their number. */
+  /**
+   * This node's vitals. They name few members, so that the reports of all nodes together do not grow with the square of
+   * their number.
+   */
   private vitals(secondsMax: number): Vitals {
     const { reports } = this.edge;
     const cluster = reports.cluster();
@@ -97,7 +100,7 @@ export class Survey {
   }
 }
 
-/** Undefined: the peer has no such report, or one of another form. */
+/** Parses a peer's report. Returns undefined if the peer has no such report, or one of another form. */
 function parseReport(schema: ZodType, json: string): unknown {
   try {
     return schema.safeParse(JSON.parse(json)).data;

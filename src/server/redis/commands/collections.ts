@@ -22,14 +22,14 @@ export function cursorOf(text: string): number {
   return Number(text);
 }
 
-/** The `COUNT` of a scan. */
+/** Parses the option `COUNT` of a scan. */
 export function countOf(given: readonly string[] | undefined): number {
   const count = integer(given?.[0] ?? "10");
   if (count < 1) throw SYNTAX;
   return count;
 }
 
-/** A key is read whole, so one page has all its entries, as Redis answers for small keys. */
+/** Declares HSCAN, SSCAN or ZSCAN. A key is read whole, so one page has all its entries, as in Redis for small keys. */
 export function scanOf(type: Collection, wordsOf: (entry: Pairs[0]) => readonly string[]): KeyCommand {
   return onKey(-3, READS, ([cursor, ...rest]) => {
     cursorOf(cursor);
@@ -51,7 +51,7 @@ export function sample<Item>(all: Iterable<Item>, count: number): Item[] {
   return items.slice(0, taken);
 }
 
-/** An answer with repeated entries has no other bound. */
+/** The largest reply with repeated entries, which the size of the key does not bound. */
 const REPEATED_BYTES_MAX = 16 * 1024 * 1024;
 
 function sampleWithRepeats(entries: Pairs, count: number): Pairs {
@@ -66,7 +66,10 @@ function sampleWithRepeats(entries: Pairs, count: number): Pairs {
   return drawn;
 }
 
-/** Random entries; with a negative count they may repeat. With `option` the reply has their texts too. */
+/**
+ * Declares a command that answers random entries, which may repeat if the count is negative. With `option` the reply
+ * has their values too.
+ */
 export function randomOf(type: Collection, option?: { name: string; reply: (entries: Pairs) => Reply }): KeyCommand {
   return onKey(-2, READS, (args: Args) => {
     if (args.length === 0) return (draft) => sample(draft.entries(type).keys(), 1)[0] ?? null;
@@ -82,7 +85,7 @@ export function randomOf(type: Collection, option?: { name: string; reply: (entr
   });
 }
 
-/** The count of a pop; undefined: none was given. */
+/** Parses the count of a pop, or returns undefined if none was given. */
 export function popCount([count, ...rest]: readonly string[]): number | undefined {
   if (rest.length > 0) throw SYNTAX;
   if (count === undefined || /^(0|[1-9][0-9]{0,17})$/.test(count)) return count === undefined ? count : Number(count);

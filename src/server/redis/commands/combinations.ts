@@ -11,10 +11,10 @@ type Operation = "union" | "inter" | "diff";
 type Scores = Map<string, number>;
 type Aggregate = (a: number, b: number) => number;
 
-/** Infinities that cancel out give 0, as in Redis. */
+/** The functions of the option AGGREGATE. Infinities that cancel out give 0, as in Redis. */
 const AGGREGATES: Readonly<Record<string, Aggregate>> = { SUM: (a, b) => a + b || 0, MIN: Math.min, MAX: Math.max };
 
-/** Reads the members and their scores. Those of a set are 1. */
+/** Reads the members and their scores. The members of a plain set count with the score 1. */
 const scoresOf =
   (takesSorted: boolean): StepWork =>
   (draft) => [...draft.entries(takesSorted && draft.value?.type !== "set" ? "zset" : "set")];
@@ -71,7 +71,9 @@ function optionsOf(words: string[], keys: number, known: readonly string[]) {
   return given;
 }
 
-/** A command that begins with the number of its keys. One that knows LIMIT answers a count. */
+/**
+ * Declares a command whose first argument is the number of its keys. If it has the option LIMIT, it answers a count.
+ */
 const counted = (operation: Operation, takesSorted: boolean, known: readonly string[]): KeyCommand => ({
   arity: -3,
   plan([number, ...words], name) {

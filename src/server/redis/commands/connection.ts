@@ -99,7 +99,10 @@ function config(_session: Session, [subcommand, ...patterns]: Args): Reply {
   return mapOf(Object.entries(SETTINGS).filter(([name]) => patterns.some((each) => matchesGlob(each, name))));
 }
 
-/** Without arguments it tells the levels; `default` is that of each bucket. */
+/**
+ * Answers MURMUR.LEVEL, which sets the consistency levels, or tells them if it has no arguments. `default` stands for
+ * the level of each bucket.
+ */
 function level(session: Session, args: readonly string[]): Reply {
   const { read = "default", write = "default" } = session.levels;
   if (args.length === 0) return mapOf(Object.entries({ r: String(read), w: String(write) }));
@@ -109,7 +112,10 @@ function level(session: Session, args: readonly string[]): Reply {
   return OK;
 }
 
-/** Writes are answered when their level is met, so there is nothing to wait for. No more copies are known later. */
+/**
+ * Answers WAIT at once. A write is acknowledged when its level is met, and the node learns of no further replicas
+ * later, so there is nothing to wait for.
+ */
 function wait({ written, node }: Session, [wanted, timeout]: Args): Reply {
   integer(timeout);
   if (written !== undefined) written.wasAsked = true;

@@ -9,7 +9,7 @@ import type { Args, Commands, SessionCommand } from "../command.js";
 import { push, quoted, Refusal, type Reply, several, unsupported } from "../reply.js";
 import type { Session, TopicKind } from "../session.js";
 
-/** The name as a text, if the session may use it so. */
+/** Decodes the name of a channel or pattern. Throws a refusal if the session lacks the role for it. */
 function allowed(session: Session, role: "read" | "write", name: string): string {
   const text = session.node.keyspace.channelOf(name);
   session.allow(role, scopeOf(text));
@@ -55,7 +55,7 @@ const subscribe = (kind: TopicKind, word: string): SessionCommand => ({
       for (const end of ends) end?.();
       throw new Refusal("TRYAGAIN this node has too many subscriptions (subscribedItemsMax, patternBytesMax)");
     }
-    // In the order of `fresh`.
+    // `ends` is in the order of `fresh`, which is the order in which the new names first come.
     let taken = 0;
     const confirm = (name: string) => {
       if (!own.has(name)) own.set(name, ends[taken++] as () => void);

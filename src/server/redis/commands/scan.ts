@@ -74,7 +74,7 @@ async function scan(session: Session, [cursorText, ...rest]: Args): Promise<Repl
       .filter((key) => cursorAt(orderedToken(tokenOf(key))) < end)
       .flatMap((key) => keyspace.nameIn(db, bucket, key) ?? [])
       .filter((name) => matchesGlob(pattern, name));
-    // The store does not know when an agreed key expires.
+    // A listing has the expired keys of an agreed bucket too, because their expiry is inside the value.
     const isListed = type === undefined && keyspace.kindOf(bucket) !== "agreed";
     return isListed ? names : keysWithValue(session, names, levels, type?.[0].toLowerCase());
   });

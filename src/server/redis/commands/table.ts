@@ -31,7 +31,7 @@ const COMMANDS: ReadonlyMap<string, Command> = new Map(
   }),
 );
 
-/** Clients take an empty answer for "no descriptions", and go on. */
+/** Answers COMMAND. Clients take an empty answer for "no descriptions", and go on. */
 function describe([subcommand = ""]: readonly string[]): Reply {
   const name = subcommand.toUpperCase();
   if (name.startsWith("GETKEYS")) throw unsupported("COMMAND GETKEYS is not supported: commands have no descriptions");
@@ -69,12 +69,18 @@ const REFUSED: Readonly<Record<string, string>> = {
 
 const REASONS = new Map(Object.entries(REFUSED).flatMap(([why, names]) => names.split(" ").map((name) => [name, why])));
 
-/** A single Redis refuses these too, and clients that try them while they connect expect its code. */
+/**
+ * The commands of Redis Cluster and Sentinel. A single Redis refuses them too, and clients that try them while they
+ * connect expect its error code.
+ */
 const OF_OTHER_MODES: ReadonlySet<string> = new Set(["CLUSTER", "ASKING", "SENTINEL"]);
 /** The commands of the modules that Redis 8 comes with. */
 const OF_MODULE = /^(JSON|FT|TS|BF|CF|CMS|TOPK|TDIGEST)\.[A-Z_]{1,20}$/;
 
-/** The row for these words, whose first is `name` in upper case. Throws a refusal if there is none. */
+/**
+ * Finds the command for these words, whose first is `name` in upper case. Throws a refusal if there is none, or if the
+ * number of words is wrong.
+ */
 export function commandOf(name: string, words: readonly string[]): Command {
   const command = COMMANDS.get(name);
   if (command !== undefined) {
