@@ -178,7 +178,8 @@ function decimal(ms: number): string {
 }
 
 function timing(asked: ReplicaCall): string {
-  const [begun, ms] = [startMs(asked), tookMs(asked)];
+  const begun = startMs(asked);
+  const ms = tookMs(asked);
   const start = begun === 0 ? "" : `;start=${decimal(begun)}`;
   const duration = ms === undefined ? "" : `;dur=${decimal(ms)}`;
   const owner = asked.hintFor === undefined ? "" : `;for=${asked.hintFor}`;

@@ -127,7 +127,8 @@ function downOf(
       2 * owners.filter((id) => !away.includes(id)).length <= owners.length;
     return partitions?.filter((sets) => sets.some(lacksQuorum)).length ?? 0;
   };
-  const [short, unsure] = [withoutQuorum(down), withoutQuorum([...down, ...notReady])];
+  const short = withoutQuorum(down);
+  const unsure = withoutQuorum([...down, ...notReady]);
   let effect = partitions === undefined ? "" : ", but every key still answers at QUORUM";
   if (unsure > 0) effect = `, and QUORUM may fail while ${subject(notReady)} not ready`;
   if (short > 0) effect = `, so QUORUM fails in ${grouped(short)} of ${grouped(partitions?.length ?? 0)} partitions`;

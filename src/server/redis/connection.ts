@@ -263,7 +263,8 @@ export class Connection {
   /** Writes the first replies, as far as they are known. Returns whether there was any. */
   private send(): boolean {
     const { pendingReplies, socket } = this;
-    let [ready, count] = ["", 0];
+    let ready = "";
+    let count = 0;
     for (const { text } of pendingReplies) {
       if (text === undefined || this.writableLength + ready.length > UNREAD_BYTES_MAX) break;
       ready += text;

@@ -64,7 +64,9 @@ export class Parser {
       else {
         const count = this.readLine("*");
         if (count === undefined) return undefined;
-        [this.wordsLeft, this.words, this.bytes] = [count, [], 0];
+        this.wordsLeft = count;
+        this.words = [];
+        this.bytes = 0;
       }
     }
     for (; this.wordsLeft > 0; this.wordsLeft--) if (!this.readWord(bytesMax)) return undefined;
@@ -87,7 +89,8 @@ export class Parser {
     const end = this.at + this.wordBytes;
     if (!this.text.startsWith("\r\n", end)) throw new Refusal("ERR Protocol error: invalid bulk length");
     if (this.bytes <= bytesMax) this.words.push(this.text.slice(this.at, end));
-    [this.at, this.wordBytes] = [end + 2, undefined];
+    this.at = end + 2;
+    this.wordBytes = undefined;
     return true;
   }
 

@@ -26,7 +26,9 @@ const LINES = [...TOKENS].map(([grant, token]) => lineOf(grant, token));
 function openAccess(changes: { store?: FakeStore; allowsAnonymous?: boolean; lines?: readonly string[] } = {}): Access {
   const { store = new FakeStore(), allowsAnonymous = false, lines = LINES } = changes;
   const access = new Access({
-    ...{ shared: store.tokens(), allowsAnonymous, meter: new PromMeter() },
+    shared: store.tokens(),
+    allowsAnonymous,
+    meter: new PromMeter(),
     wallMs: () => NOW_MS,
   });
   access.setFileTokens(parseTokens(lines.join("\n"), "tokens"));
@@ -151,7 +153,8 @@ test("a refusal names what is missing", () => {
 });
 
 test("an expired token is refused, and so is one that a node has not heard of yet", () => {
-  const [old, young] = [newToken(), newToken()];
+  const old = newToken();
+  const young = newToken();
   const store = new FakeStore();
   const access = openAccess({ store, lines: [lineOf("read", old, NOW_MS), lineOf("write", young, NOW_MS + 1)] });
   assert.match(refusalOf(access, old)?.detail ?? "", /the token read has expired/);

@@ -39,7 +39,8 @@ async function bytesFrom(socket: Socket): Promise<number> {
 }
 
 test("beyond the limit, only the connection with the oldest unread answer is closed", async () => {
-  const [first, second] = [await askAndWait(), await askAndWait()];
+  const first = await askAndWait();
+  const second = await askAndWait();
   const cut = () => edge.meter.readings("murmur_answers_cut_total")[0]?.value;
   await eventually(() => cut() !== 0);
   assert.ok((await bytesFrom(first)) < ANSWER_BYTES);

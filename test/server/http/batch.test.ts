@@ -49,8 +49,14 @@ const base64 = (text: string | Uint8Array) => Buffer.from(text).toString("base64
 const OF_ANOTHER = contextText({ bucket: "users", key: Buffer.from("b") }, contextUpTo({ timeUs: 1, actor: ACTOR }));
 const base64url = (text: string | Uint8Array) => Buffer.from(text).toString("base64url");
 const failure = (kind: FailureKind): Failure => ({
-  ...{ kind, detail: "one of two", level: "QUORUM", required: 2, received: 1, alive: 3 },
-  ...{ mayHaveApplied: true, replicas: [] },
+  kind,
+  detail: "one of two",
+  level: "QUORUM",
+  required: 2,
+  received: 1,
+  alive: 3,
+  mayHaveApplied: true,
+  replicas: [],
 });
 
 test("the results are those of the reads, then those of the writes, in the order of the request", async () => {
@@ -112,11 +118,16 @@ test("a value may have any bytes and keeps its type, and both forms of a key nam
 
 test("the options of a batch mean the same as the query parameters of a key", async () => {
   await resultsOf({
-    ...{ r: "one", w: 2, timeoutMs: 50, hedge: "10ms", readRepair: "never" },
+    r: "one",
+    w: 2,
+    timeoutMs: 50,
+    hedge: "10ms",
+    readRepair: "never",
     reads: [{ bucket: "users", key: "a" }],
     writes: [{ bucket: "users", key: "a", value: "", ttl: "60s" }],
   });
-  const [read, write] = [edge.store.reads[0], edge.store.writes[0]];
+  const read = edge.store.reads[0];
+  const write = edge.store.writes[0];
   assert.deepEqual([read?.level, read?.deadlineMs, read?.readRepair], ["ONE", 50, false]);
   assert.deepEqual(read?.hedge.after, { kind: "after", ms: 10 });
   assert.deepEqual([write?.level, write?.deadlineMs], [2, 50]);

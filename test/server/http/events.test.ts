@@ -211,7 +211,8 @@ describe("the stream of events", () => {
 describe("streams that nobody reads", () => {
   test("only the listener that reads too slowly is dropped", async () => {
     const edge = await startEdge({ limits: { eventBytesPendingMax: 1024 } });
-    const [slow, quick] = [await EventListener.open(edge.server.port), await EventListener.open(edge.server.port)];
+    const slow = await EventListener.open(edge.server.port);
+    const quick = await EventListener.open(edge.server.port);
     await slow.next("hello");
     slow.pause();
     const dropped = () => edge.meter.readings("murmur_event_listeners_dropped_total")[0]?.value;

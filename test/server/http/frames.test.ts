@@ -121,7 +121,8 @@ test("what is not about data is for HTTP, and an id in use or bytes that are no 
 test("a cancelled request gets no answer, and the others do", async () => {
   const framed = await connect(edge.server.port);
   edge.store.held = [];
-  const [first, second] = [framed.send("GET", ADA), framed.send("GET", ADA)];
+  const first = framed.send("GET", ADA);
+  const second = framed.send("GET", ADA);
   framed.send(CANCEL, "", [], NO_BODY, first);
   const third = framed.send("GET", "/v1/nothing");
   await framed.answerTo(third);

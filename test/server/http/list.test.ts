@@ -41,7 +41,8 @@ test("keys are texts, and next leads to the following page", async () => {
 });
 
 test("HEAD is GET without the keys", async () => {
-  const [got, head] = [await edge.ask("GET", LIST), await edge.ask("HEAD", LIST)];
+  const got = await edge.ask("GET", LIST);
+  const head = await edge.ask("HEAD", LIST);
   assert.equal(head.status, 200);
   assert.equal(head.headers["content-length"], got.headers["content-length"]);
   assert.equal(head.body.length, 0);
@@ -77,8 +78,14 @@ test("wrong parameters are refused by name", async () => {
 
 test("a listing fails with the same problems as a read", async () => {
   const failure: Failure = {
-    ...{ kind: "unavailable", detail: "down: n2, n3", level: "QUORUM", required: 2, received: 0, alive: 1 },
-    ...{ mayHaveApplied: false, replicas: [] },
+    kind: "unavailable",
+    detail: "down: n2, n3",
+    level: "QUORUM",
+    required: 2,
+    received: 0,
+    alive: 1,
+    mayHaveApplied: false,
+    replicas: [],
   };
   edge.store.listOutcome = { ok: false, failure };
   const answer = await edge.ask("GET", LIST);

@@ -144,7 +144,11 @@ test("parameters reach the store", async () => {
   const hedge = { after: { kind: "never" }, budgetPercent: 10 };
   const { key: _key, ...read } = edge.store.reads.at(-1) ?? {};
   assert.deepEqual(read, {
-    ...{ bucket: "users", sort: undefined, level: "ONE", deadlineMs: 500, readRepair: false },
+    bucket: "users",
+    sort: undefined,
+    level: "ONE",
+    deadlineMs: 500,
+    readRepair: false,
     hedge,
   });
   const expiries: [path: string, expiresAtMs: number | undefined][] = [

@@ -35,7 +35,13 @@ const text = fc.string({ unit: "grapheme", minLength: 1, maxLength: 9 }).filter(
 
 /** Legal values of each query parameter. `after` needs a real page, and `repeated` a header. */
 const VALUES: Readonly<Record<string, fc.Arbitrary<string>>> = {
-  ...{ r: level, w: level, timeout: duration, ttl: duration, sort: text, from: text, to: text },
+  r: level,
+  w: level,
+  timeout: duration,
+  ttl: duration,
+  sort: text,
+  from: text,
+  to: text,
   limit: fc.integer({ min: 1, max: 100 }).map(String),
   stamp: fc.integer({ min: 2 ** 50, max: 2 ** 50 + 9 }).map(String),
   readRepair: fc.constant("never"),
@@ -144,8 +150,13 @@ test("every legal batch is accepted by the description, and by the node", async 
   const read = fc.constantFrom({ bucket: "users", key: "ada" }, { bucket: "row", key64: "YWRh", sort: "a" });
   const levels = fc.oneof(level, fc.constantFrom(1, 2));
   const options = {
-    ...{ r: levels, w: levels, timeoutMs: fc.integer({ min: 1, max: 2000 }), partial: fc.boolean() },
-    ...{ readRepair: VALUES.readRepair, merge: VALUES.merge, hedge: VALUES.hedge },
+    r: levels,
+    w: levels,
+    timeoutMs: fc.integer({ min: 1, max: 2000 }),
+    partial: fc.boolean(),
+    readRepair: VALUES.readRepair,
+    merge: VALUES.merge,
+    hedge: VALUES.hedge,
     return: fc.constantFrom("minimal", "representation"),
   };
   const batches = fc.record(

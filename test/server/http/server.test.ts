@@ -91,7 +91,8 @@ test("HEAD is taken wherever GET is, and other methods are told which there are"
     const methods = new Set([...described, ...(described.includes("get") ? ["head"] : [])]);
     assert.deepEqual(allowed.map((method) => method.toLowerCase()).sort(), [...methods].sort(), path);
     if (!("get" in item)) continue;
-    const [got, head] = [await edge.ask("GET", path), await edge.ask("HEAD", path)];
+    const got = await edge.ask("GET", path);
+    const head = await edge.ask("HEAD", path);
     assert.deepEqual(
       [head.status, head.headers["content-type"], head.body.length],
       [got.status, got.headers["content-type"], 0],

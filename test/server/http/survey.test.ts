@@ -26,7 +26,8 @@ async function started(context: TestContext, changes?: Parameters<typeof startEd
 
 /** n1 and its peer n2, which answers. The other peers do not. */
 async function startPair(context: TestContext): Promise<readonly [TestEdge, TestEdge]> {
-  const [one, other] = [await started(context), await started(context)];
+  const one = await started(context);
+  const other = await started(context);
   const { peers } = one.store;
   peers.members = () => ["n1", "n2", ...Object.keys(OTHERS)].map((node) => ({ node, isUp: node !== "n3" }));
   peers.ask = (node, question, _, done) =>
@@ -80,7 +81,8 @@ test("the first overview comes at once, with what only a peer knows of itself", 
 test("a node keeps three minutes of its seconds, also when its clock is set back", () => {
   const meter = new PromMeter();
   const samplers: Edge["samplers"] = new Set();
-  let [second, isUp] = [1000, true];
+  let second = 1000;
+  let isUp = true;
   const node = { peers: { members: () => [{ node: "n2", isUp }] } };
   const history = new History({ node, samplers, wallMs: () => second * 1000 } as unknown as Edge, meter);
   for (; second < 1200; second++) history.record();
@@ -96,7 +98,8 @@ test("a node keeps three minutes of its seconds, also when its clock is set back
   assert.equal(Math.round((last?.reads ?? 0) / (last?.failed ?? 0)), 4);
   assert.deepEqual([history.last(1000).length, history.last(0).length], [180, 0]);
   assert.notEqual(history.downMs("n2"), undefined);
-  [second, isUp] = [1100, true];
+  second = 1100;
+  isUp = true;
   history.record();
   assert.deepEqual([history.last(1)[0]?.at, history.last(1000).length, history.downMs("n2")], [1100, 80, undefined]);
 });

@@ -19,7 +19,8 @@ test("ioredis and node-redis", async (context) => {
     DETECTS_FAILURES_SLOWLY,
   );
   const [first, second, third] = cluster.nodes.map(({ redisUrl }) => redisUrl) as [string, string, string];
-  const [io, listener] = [new Redis(cluster.redisUrl), new Redis(third)];
+  const io = new Redis(cluster.redisUrl);
+  const listener = new Redis(third);
   const others = await Promise.all([first, second].map((url) => createClient({ url }).connect()));
   const node = others[1] as (typeof others)[0];
   context.after(() => {
@@ -66,7 +67,8 @@ test("ioredis and node-redis", async (context) => {
     "a command that looks and then writes is one step beside a write through another node",
     async () => {
       for (let round = 0; round < 20; round++) {
-        const [text, scores] = [`text${round}`, `scores${round}`];
+        const text = `text${round}`;
+        const scores = `scores${round}`;
         await io.pipeline().set(text, "old").zadd(scores, 1, "a", 2, "b", 3, "c").exec();
         const [seen] = await Promise.all([io.getex(text, "EX", 100), node.set(text, "new")]);
         if (seen === "old") assert.equal(await io.ttl(text), -1);

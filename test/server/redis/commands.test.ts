@@ -10,7 +10,8 @@ import { nodeFor, type Shown, scanned } from "./harness.js";
 
 test("commands on a node of its own", async (context) => {
   const { open, url } = await nodeFor(context, "limits: { valueBytesMax: 2048, stateBytesMax: 65536 }");
-  const [client, other] = [await open(), await open()];
+  const client = await open();
+  const other = await open();
 
   await context.test("strings expire in each kind of bucket", async () => {
     for (const key of ["s", "x:s", "r:s"]) {
@@ -197,7 +198,8 @@ test("commands on a node of its own", async (context) => {
   });
 
   await context.test("messages reach subscribers in RESP2 and RESP3, after the writes before them", async () => {
-    const [old, modern] = [await open(), await open()];
+    const old = await open();
+    const modern = await open();
     await old.expect(
       ["SUBSCRIBE news", ["subscribe", "news", 1]],
       ["GET k", /only \(P\|S\)SUB/],

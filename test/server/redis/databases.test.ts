@@ -91,7 +91,8 @@ test("a token has the databases whose buckets its roles name", async (context) =
     own: ["read:part", "write:part"],
   });
   const { open } = await nodeFor(context, `security: { tokensFile: ${JSON.stringify(file)} }`);
-  const [shared, own] = [await open(), await open()];
+  const shared = await open();
+  const own = await open();
   await shared.expect(
     ["SELECT 4", /^-NOAUTH/],
     [`AUTH ${tokens.shared}`, "+OK"],

@@ -78,7 +78,8 @@ export class RawClient {
   private onText(text: string): void {
     this.text += text;
     for (let reply = this.read(); reply !== undefined; reply = this.read()) {
-      [this.text, this.at] = [this.text.slice(this.at), 0];
+      this.text = this.text.slice(this.at);
+      this.at = 0;
       const reader = this.readers.shift();
       if (reader === undefined) this.replies.push(reply);
       else reader(reply);
@@ -90,7 +91,8 @@ export class RawClient {
     const end = this.text.indexOf("\r\n", this.at);
     if (end < 0) return undefined;
     const line = this.text.slice(this.at, end);
-    const [sign, count] = [line.charAt(0), Number(line.slice(1))];
+    const sign = line.charAt(0);
+    const count = Number(line.slice(1));
     this.at = end + 2;
     if (sign === "_" || line === "$-1" || line === "*-1") return null;
     if (sign === ":" && Number.isSafeInteger(count)) return count;

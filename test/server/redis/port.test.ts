@@ -151,7 +151,8 @@ test("the time that HTTP gives a request", async (context) => {
 
 test("EXEC needs room as other commands do, and one that is refused ends its transaction", async (context) => {
   const { open, url } = await nodeFor(context, "limits: { requestsPendingMax: 1, requestDeadlineMs: 20 }");
-  const [client, upload] = [await open(), await open()];
+  const client = await open();
+  const upload = await open();
   // An upload takes the only room until its body has come.
   upload.socket.write("PUT /v1/buckets/plain/keys/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\n");
   // A command that came before the upload would take the room, and the upload would be refused.

@@ -83,7 +83,8 @@ export function* randomCommands(seed: number, suffix: string): Generator<string[
   const types = Object.keys(MERGED);
   const mixed = types.filter((type) => type !== "lexical");
   for (;;) {
-    const [type, prefix] = [pick(types), pick(["", "", "x:"])];
+    const type = pick(types);
+    const prefix = pick(["", "", "x:"]);
     // Now and then a key of another type. Ranges of members are defined only for equal scores.
     const keyOf = () =>
       `${prefix}${type !== "lexical" && random.u32() % 12 === 0 ? pick(mixed) : type}${pick([1, 2])}${suffix}`;

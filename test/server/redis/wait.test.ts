@@ -14,7 +14,8 @@ test("WAIT counts the weakest write since the last WAIT, and confirms none that 
     client.socket.destroy();
     return nodes.close();
   });
-  const [toAll, toOne] = ["MURMUR.WITH w=ALL SET k 1", "MURMUR.WITH w=ONE SET k 1"];
+  const toAll = "MURMUR.WITH w=ALL SET k 1";
+  const toOne = "MURMUR.WITH w=ONE SET k 1";
   const unconfirmed = /^-UNSUPPORTED a write has failed, or its level has waited for 0 replicas/;
   // The nodes need a moment to find each other.
   await eventually(async () => (await client.ask(toAll)) === "+OK");

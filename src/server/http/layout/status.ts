@@ -119,7 +119,8 @@ function changeOf(view: ClusterView, coming: Layout, isHeldUp: boolean): LayoutR
 
 /** The share of the copying that is done. Only new owners have much to fetch, so only their partitions count. */
 function copiedShare({ state: { topology }, reports }: ClusterView, coming: Layout): number {
-  let [all, left] = [0, 0];
+  let all = 0;
+  let left = 0;
   for (const [id, { gains }] of movesOf(topology.old, coming, [])) {
     const told = reports.get(id);
     all += gains.partitions;

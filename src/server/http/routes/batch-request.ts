@@ -225,7 +225,8 @@ class BatchParser {
     if (typeof partial !== "boolean") throw refusal("partial", "takes true or false");
     if (typeof hasDetails !== "boolean") throw refusal("details", "takes true or false");
     const isMinimal = this.isMinimal();
-    const [reads, writes] = [this.items("reads"), this.items("writes")];
+    const reads = this.items("reads");
+    const writes = this.items("writes");
     const { batchItemsMax } = this.edge;
     if (reads.length + writes.length > batchItemsMax) {
       const detail = `${reads.length + writes.length} reads and writes; the limit is ${batchItemsMax} (batchItemsMax)`;

@@ -239,13 +239,18 @@ export function worstProblem(
   writes: readonly WriteOutcome[],
   placeOf = (index: number) => `results[${index}]`,
 ): Problem | undefined {
-  let [highest, at, count]: [Problem | undefined, number, number] = [undefined, 0, 0];
+  let highest: Problem | undefined;
+  let at: number = 0;
+  let count: number = 0;
   const mayHaveApplied = writes.some((write) => write.ok || write.failure.mayHaveApplied);
   for (const [index, failure] of failures.entries()) {
     if (failure === undefined) continue;
     count++;
     const problem = problemOf({ ...failure, mayHaveApplied }, []);
-    if (highest === undefined || problem.status > highest.status) [highest, at] = [problem, index];
+    if (highest === undefined || problem.status > highest.status) {
+      highest = problem;
+      at = index;
+    }
   }
   if (highest === undefined) return undefined;
   const detail = `${count} of ${failures.length} items failed, such as ${placeOf(at)}: ${highest.detail}`;

@@ -92,9 +92,15 @@ const RETRY_MS = 1000;
 const OVERVIEW_SECONDS = 5;
 const HEARTBEAT = ":\n\n";
 const HEADERS = [
-  ...["Content-Type", "text/event-stream", "Cache-Control", "no-store", "X-Content-Type-Options", "nosniff"],
+  "Content-Type",
+  "text/event-stream",
+  "Cache-Control",
+  "no-store",
+  "X-Content-Type-Options",
+  "nosniff",
   // Tells proxies not to buffer, which would delay events.
-  ...["X-Accel-Buffering", "no"],
+  "X-Accel-Buffering",
+  "no",
 ];
 
 /** Begins a stream of Server-Sent Events. Returns false if the request was a HEAD, which is then answered in full. */

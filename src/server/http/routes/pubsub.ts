@@ -57,7 +57,8 @@ function changeRoute(method: "PUT" | "DELETE", name: string, summary: string): R
     },
     problems: ["bad-request", "forbidden", "not-found", "overloaded"],
     async handle({ edge, subscriptions, request, path, query }) {
-      const [stream, topics] = [path.slice(path.lastIndexOf("/") + 1), topicsOf(query)];
+      const stream = path.slice(path.lastIndexOf("/") + 1);
+      const topics = topicsOf(query);
       if (topics.length === 0) return badRequest("name a channel or a pattern, as in ?channel=news");
       const change = { isAdded: method === "PUT", topics };
       return topicsRefusal(edge, request, topics) ?? (await subscriptions.change(stream, change)) ?? { stream };

@@ -91,7 +91,11 @@ export class Admission {
     if (!isBusy || waitMs <= admissionWaitMs) this.pendingMax = this.pendingMax * INCREASE + 1;
     else this.pendingMax = (this.pendingMs / this.lengthMs) * Math.min(DECREASE, admissionWaitMs / waitMs);
     this.pendingMax = Math.max(PENDING_LEAST, this.pendingMax);
-    [this.beats, this.lengthMs, this.busyMs, this.pendingMs, this.finished] = [0, 0, 0, 0, 0];
+    this.beats = 0;
+    this.lengthMs = 0;
+    this.busyMs = 0;
+    this.pendingMs = 0;
+    this.finished = 0;
   }
 }
 
@@ -248,7 +252,9 @@ export class AdmissionControl {
     const { utilization } = performance.eventLoopUtilization(total, this.lastUtilization);
     this.admission.beat(nowMs - this.lastBeatMs, utilization);
     this.refusals.beat(nowMs, this.served);
-    [this.lastBeatMs, this.lastUtilization, this.served] = [nowMs, total, 0];
+    this.lastBeatMs = nowMs;
+    this.lastUtilization = total;
+    this.served = 0;
   }
 }
 

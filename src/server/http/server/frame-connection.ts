@@ -232,7 +232,8 @@ export function ignoreUpgrade(
   const { method, url, httpVersion, rawHeaders } = request;
   const lines = [`${method} ${url} HTTP/${httpVersion}`];
   for (let index = 0; index < rawHeaders.length; index += 2) {
-    const [name, value] = [rawHeaders[index] as string, rawHeaders[index + 1] as string];
+    const name = rawHeaders[index] as string;
+    const value = rawHeaders[index + 1] as string;
     if (name.toLowerCase() !== "upgrade") lines.push(`${name}:${value}`);
   }
   socket.unshift(Buffer.concat([Buffer.from(`${lines.join("\r\n")}\r\n\r\n`, "latin1"), head]));

@@ -141,7 +141,8 @@ export class FramedAnswer {
 function sentHeaders(headers: readonly string[], hasBody: boolean): string[] {
   const sent: string[] = [];
   for (let index = 0; index < headers.length; index += 2) {
-    const [name, value] = [headers[index] as string, headers[index + 1] as string];
+    const name = headers[index] as string;
+    const value = headers[index + 1] as string;
     const isOmitted = OMITTED.has(name) && (hasBody || name !== "Content-Length");
     if (!isOmitted && value.length <= TEXT_BYTES_MAX) sent.push(name, value);
   }

@@ -38,7 +38,8 @@ function planSet([key, text, ...rest]: Args): Plan {
   const condition = oneOf(given, "NX", "XX", "IFEQ", "IFNE");
   const unit = oneOf(given, ...TIME_UNITS, "KEEPTTL");
   const atMs = unit === undefined || unit === "KEEPTTL" ? undefined : expiry("SET", unit, given[unit]?.[0] as string);
-  const [keepsExpiry, answersOld] = [unit === "KEEPTTL", given.GET !== undefined];
+  const keepsExpiry = unit === "KEEPTTL";
+  const answersOld = given.GET !== undefined;
   const write: StepWork = (draft) => set(draft, text, { expiresAtMs: atMs?.(draft.nowMs), keepsExpiry, answersOld });
   if (condition === undefined) {
     const use = answersOld || keepsExpiry ? { ...REPLACES, needsReadRole: answersOld } : OVERWRITES;
@@ -105,7 +106,8 @@ function setRange([offsetText, part]: Args): StepWork {
 }
 
 const getRange = onKey(4, READS, (args) => {
-  const [first, last] = [integer(args[0]), integer(args[1])];
+  const first = integer(args[0]);
+  const last = integer(args[1]);
   return (draft) => {
     const text = draft.string() ?? "";
     const index = (given: number) => Math.max(0, given < 0 ? text.length + given : given);

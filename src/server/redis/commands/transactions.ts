@@ -79,11 +79,13 @@ async function run(session: Session, transaction: Transaction): Promise<Reply> {
 /** Runs commands as a pipeline does: each has its own outcome, and other clients may come in between. */
 async function inOrder(session: Session, calls: readonly Call[]): Promise<Reply> {
   const replies: (Reply | Promise<Reply>)[] = [];
-  let [lane, finished]: [Lane, number] = ["any", 0];
+  let lane: Lane = "any";
+  let finished: number = 0;
   for (const call of calls) {
     if (lane === "alone" || laneOf(call) !== lane || replies.length - finished >= session.node.edge.batchItemsMax) {
       await Promise.all(replies.slice(finished));
-      [lane, finished] = [laneOf(call), replies.length];
+      lane = laneOf(call);
+      finished = replies.length;
     }
     replies.push(session.runNow(call));
   }
