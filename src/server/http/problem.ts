@@ -50,7 +50,7 @@ export interface Counts {
   readonly required: number;
   readonly received: number;
   readonly alive: number;
-  /** False only if it is certain that the write was not made. */
+  /** Whether the write may have been made. It is false only if the write was certainly not made. */
   readonly mayHaveApplied: boolean;
 }
 

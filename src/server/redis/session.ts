@@ -34,7 +34,7 @@ export interface RedisNode {
   readonly queue: KeyQueue;
   /** The connections that wait for admission, the oldest first. Each entry is a function that tries again. */
   readonly admissionQueue: Set<() => void>;
-  /** For INFO: the connections that are open, and the connections and commands since the start. */
+  /** What INFO reports: the connections that are open, and the connections and commands since the start. */
   readonly counts: { open: number; connections: number; commands: number };
 }
 

@@ -90,7 +90,7 @@ export class Described {
   }
 }
 
-/** The same schema, but its objects have no other fields. */
+/** Returns a copy of the schema whose objects allow no other fields. */
 function closed(schema: unknown): unknown {
   if (Array.isArray(schema)) return schema.map(closed);
   if (typeof schema !== "object" || schema === null) return schema;

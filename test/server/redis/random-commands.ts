@@ -34,7 +34,7 @@ const WORDS: Readonly<Record<string, readonly string[]>> = {
 
 const lines = (text: string) => text.trim().split(/\s*[,\n]\s*/);
 
-/** By the type that their key mostly has. `lexical` is a sorted set whose scores are all 0. */
+/** The commands, by the type that their key mostly has. `lexical` is a sorted set whose scores are all 0. */
 const MERGED: Readonly<Record<string, readonly string[]>> = {
   string: lines(`
     GET key, GET key, SET key text, SET key integer, SET key text GET, SET key text KEEPTTL, SET key text EXAT second

@@ -12,7 +12,7 @@ import type { ClusterLogReport } from "../reports/layout-reports.js";
 import { bucketName } from "./cluster-view.js";
 
 export function entriesOf(history: readonly HistoryEntry[]): ClusterLogReport["entries"] {
-  // Undefined until the history tells it: the oldest entries are forgotten.
+  // The layout is unknown until an entry tells it, because the oldest entries are forgotten.
   let layout: LayoutSpec | undefined;
   let coming: LayoutSpec | undefined;
   return history.map((entry) => {

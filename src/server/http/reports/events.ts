@@ -48,7 +48,7 @@ const stats = z.strictObject({
     writes: rates("The same for writes."),
     hedges: rates("Hedged requests, by outcome: sent, won, wasted, cancelled, refused."),
     readRepairs: number("Replicas that were behind and that a read has repaired."),
-    // Its name in release 0.1.0.
+    // Release 0.1.0 called read repairs `mends`.
     mends: number("The same as readRepairs."),
   }),
   requests: z.strictObject({

@@ -255,7 +255,7 @@ export const ROUTES: readonly Route[] = [
     answer: { schema: reports.LIVENESS },
     handle: () => ({ live: true }),
   }),
-  // For restarts and upgrades. It stays 200 when peers go down: otherwise one outage would restart all nodes.
+  // Restarts and upgrades wait for this check. It stays 200 when peers go down, or one outage would restart all nodes.
   route({
     method: "GET",
     path: "/health/ready",

@@ -191,7 +191,7 @@ export class Events {
   private startHeartbeat(): Stop {
     const sendAll = () => {
       for (const listener of this.listeners) {
-        // Its token may have been revoked, or has expired.
+        // The listener's token may have been revoked, or has expired.
         if (this.edge.access?.refusal(listener.request) === undefined) this.send(listener, HEARTBEAT);
         else listener.response.end();
       }

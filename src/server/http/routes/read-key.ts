@@ -63,7 +63,7 @@ function envelope(address: Address, query: KeyQuery, outcome: Found, context: st
       state: asked.state,
     })),
     repaired: outcome.repaired,
-    // The same, by its name in release 0.1.0.
+    // Release 0.1.0 called this field `mended`.
     mended: outcome.repaired,
   });
 }

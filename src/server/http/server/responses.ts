@@ -47,7 +47,7 @@ export function sendTogether(
 function begin(edge: Edge, response: HttpResponse, status: number, headers: string[]): boolean {
   if (response.destroyed) return false;
   if (edge.draining) response.shouldKeepAlive = false;
-  // By the step clients notice new members. A cluster that has never changed has nothing to tell.
+  // Clients notice new members by the step. A cluster that has never changed has nothing to tell.
   const step = edge.step?.() ?? FIRST_STEP;
   response.writeHead(status, step === FIRST_STEP ? headers : [...headers, "Murmur-Step", String(step)]);
   return true;
