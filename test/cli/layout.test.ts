@@ -147,7 +147,7 @@ test("a plan that cannot work is refused with the remedy", async (context) => {
   log.stores.set("n4", { freeBytes: 50 * MIB });
   await refuses("add n4", /the disk of n4 would overflow: it needs 72\.0 MiB and has 50\.0 MiB/);
   await run("bucket create strict --read THREE");
-  await refuses("set --replication 2", /bucket strict has the level THREE/);
+  await refuses("set --replication 2", /bucket strict has the consistency level THREE/);
   log.stores.delete("n2");
   await refuses("add n5", /n2 is down: start it/);
   assert.equal(log.state.topology.phase, "stable");
@@ -252,7 +252,7 @@ test("leavers whose rows are still needed are not given up, and the remedy is na
   for (const words of ["replace n2 n4", "replace n3 n5", "commit"]) assert.match(await run(`layout ${words}`), /^0 /);
   for (const id of ["n2", "n3"]) log.stores.delete(id);
   assert.doesNotMatch(await run("layout status"), /layout remove/);
-  assert.match(await run("layout remove n2 n3"), /^1 .*without n2, n3 too few owners .*start n2, n3 .*layout cancel/);
+  assert.match(await run("layout remove n2 n3"), /^1 .*without n2, n3 too few replicas .*start n2, n3 .*layout cancel/);
   assert.deepEqual(log.state.topology.dead, []);
   while (log.state.topology.phase !== "read-new") assert.ok(log.enter({ kind: "next", aboveUs: 0 }));
   assert.match(await run("layout status"), /`murmur layout remove n2`/);

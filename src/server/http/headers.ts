@@ -234,7 +234,7 @@ export function idWithStampRefusal(
   place = "",
 ): Problem | undefined {
   if (idKey === undefined || stampUs === undefined) return undefined;
-  return badRequest(`${place}a write with a stamp takes no Idempotency-Key: it can be repeated as it is`);
+  return badRequest(`${place}a write with a timestamp takes no Idempotency-Key: it can be repeated as it is`);
 }
 
 export const ENVELOPE_TYPE = "application/vnd.murmur+json";

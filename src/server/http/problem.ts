@@ -32,13 +32,13 @@ export const PROBLEMS = {
   "headers-too-large": { status: 431, title: "The headers are too large" },
   internal: { status: 500, title: "Internal error of this node" },
   "not-built": { status: 501, title: "Not built yet" },
-  unavailable: { status: 503, title: "Too few owners are reachable" },
-  failed: { status: 503, title: "Too many owners refused" },
+  unavailable: { status: 503, title: "Too few replicas are reachable" },
+  failed: { status: 503, title: "Too many replicas refused" },
   "data-lost": { status: 503, title: "May be lost with the disks of all replicas" },
   overloaded: { status: 503, title: "Too busy" },
   draining: { status: 503, title: "This node is stopping" },
   "clock-skew": { status: 503, title: "This node's clock may be off" },
-  timeout: { status: 504, title: "Too few owners answered in time" },
+  timeout: { status: 504, title: "Too few replicas answered in time" },
   "disk-full": { status: 507, title: "A disk is full" },
 } as const satisfies Record<string, { status: number; title: string }>;
 

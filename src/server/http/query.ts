@@ -300,10 +300,10 @@ function takeTtl(query: KeyQuery, value: string, bucket: BucketConfig, limits: L
 
 /** Last-writer-wins trusts stamps: a client that chooses them decides which writes of others are lost. */
 function takeStamp(query: KeyQuery, value: string, bucket: BucketConfig): Problem | undefined {
-  if (bucket.isAgreed) return badRequest("stamp: a bucket with `writes: agreed` takes no stamps of clients");
+  if (bucket.isAgreed) return badRequest("stamp: a bucket with `writes: agreed` takes no timestamps from clients");
   if (!bucket.clientStamps) {
     return badRequest(
-      "stamp: only nodes stamp the writes of this bucket; for a register bucket, clientStamps: true in cluster.yaml lets clients do it",
+      "stamp: only nodes set the timestamps of writes in this bucket; for a register bucket, clientStamps: true in cluster.yaml lets clients do it",
     );
   }
   const stampUs = Number(value);

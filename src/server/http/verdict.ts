@@ -206,11 +206,11 @@ function endsOf(reports: Reports, kind: "certificate" | "authority"): Finding[] 
   const ids = idsOf(reports, (report) => endOf(report) < nowMs + WARNING_DAYS[kind] * DAY_MS);
   if (ids.length === 0) return [];
   const endMs = Math.min(...reports.map(endOf));
-  const when = `${endMs < nowMs ? "has expired" : "ends"} on ${new Date(endMs).toISOString().slice(0, 10)}`;
+  const when = `${endMs < nowMs ? "has expired" : "expires"} on ${new Date(endMs).toISOString().slice(0, 10)}`;
   const first = ids.length === 1 ? `The certificate of ${ids[0]}` : `The first of the certificates of ${named(ids)}`;
   const text =
     kind === "authority"
-      ? `The authority of ${named(ids)} ${when}: begin to replace it with \`murmur certs --new-ca\` where ca.key is`
+      ? `The certificate authority of ${named(ids)} ${when}: begin to replace it with \`murmur certs --new-ca\` where ca.key is`
       : `${first} ${when}: run \`murmur certs\` where ca.key is, and copy what it names`;
   return [finding(endMs < nowMs ? "error" : "warning", kind, ids, text)];
 }

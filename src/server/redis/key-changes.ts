@@ -103,7 +103,7 @@ export class KeyChanges {
         ? put(contentOf(stringValue(last.text, last.expiresAtMs)))
         : { kind: "edit-redis", nowMs, edits };
     const { answers = draft.answers } = await this.requests.write(target, level, { op, context: EMPTY_CONTEXT });
-    if (answers.length !== edits.length) throw new Refusal("INCOMPLETE an owner has answered other edits than these");
+    if (answers.length !== edits.length) throw new Refusal("INCOMPLETE a replica has answered other edits than these");
     draft.answers = withRepeats(edits, answers);
   }
 

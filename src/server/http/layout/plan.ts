@@ -111,7 +111,7 @@ function missingNodes({ state, reports: up }: ClusterView, layout: Layout): stri
   const ids = [...new Set(short.flat().filter((id) => !up.has(id)))].sort().join(", ");
   const remedy = "start them; one whose data are gone starts with an empty folder, on any host";
   const subject = short.length === 1 ? "1 partition has" : `${short.length} partitions have`;
-  return [`${subject} too few owners left to copy from, without ${ids}: ${remedy}`];
+  return [`${subject} too few replicas left to copy from, without ${ids}: ${remedy}`];
 }
 
 const REPLICAS_FOR: Readonly<Record<string, number>> = { TWO: 2, THREE: 3 };
@@ -125,7 +125,7 @@ function unmetLevels(view: ClusterView, layout: Layout): string[] {
     );
     if (level === undefined) return [];
     const replication = replicationText(layout.placements[placement]?.replication ?? replicas);
-    return `bucket ${bucketName(name)} has the level ${level}, which replication ${replication} cannot meet: lower its consistency first`;
+    return `bucket ${bucketName(name)} has the consistency level ${level}, which replication ${replication} cannot meet: lower its consistency first`;
   });
 }
 

@@ -80,7 +80,7 @@ export function wrongClocks(view: ClusterView, nodes: readonly NodeId[]): string
 /** Reports the nodes whose disks are full, since these take no copied record. */
 export function fullDisks(view: ClusterView, nodes: readonly NodeId[]): string[] {
   const full = nodes.filter((id) => factsOf(view, id).disk === "full");
-  return full.map((id) => `the disk of ${id} is full, so it takes no rows: make room there`);
+  return full.map((id) => `the disk of ${id} is full, so it takes no records: make room there`);
 }
 
 /**

@@ -100,11 +100,11 @@ const PARAMETER_TEXTS: Readonly<Record<string, string>> = {
   count: "true: answer how many cells there are, and no cells. If there is a `next`, go on from there and add up.",
   limit: "How many keys or cells at most. Default: 100.",
   after: "The `next` of the previous page.",
-  r: `How many owners must answer: ${READ_LEVEL_NAMES.join(", ")}, in any case, or a number. Default: the bucket's. \`r\` is the same.`,
-  w: `How many owners must have the write on disk: ${LEVEL_NAMES.join(", ")}, in any case, or a number. Default: the bucket's. \`w\` is the same.`,
+  r: `How many replicas must answer: ${READ_LEVEL_NAMES.join(", ")}, in any case, or a number. Default: the bucket's. \`r\` is the same.`,
+  w: `How many replicas must have the write on disk: ${LEVEL_NAMES.join(", ")}, in any case, or a number. Default: the bucket's. \`w\` is the same.`,
   timeout: "How long the request may take.",
   ttl: "After how long the value expires.",
-  stamp: "The client's own stamp, in microseconds since 1970. Only for buckets with clientStamps: true.",
+  stamp: "The client's own timestamp, in microseconds since 1970. Only for buckets with clientStamps: true.",
   repeated:
     "How long after the first attempt of this write, which was not answered, it is sent again. It needs Murmur-Began, and is for registers: others take an Idempotency-Key.",
   fence:
@@ -187,7 +187,7 @@ function put(limits: Limits): Json {
       content: { "application/octet-stream": BYTES, "*/*": BYTES },
     },
     responses: {
-      204: answer("Stored by as many owners as the level requires."),
+      204: answer("Stored by as many replicas as the consistency level requires."),
       ...problems(
         ...WRITE_PROBLEMS,
         ...CONDITION_PROBLEMS,
@@ -229,7 +229,7 @@ function remove(): Json {
     parameters: [...queryParameters("delete"), ...DELETE_PARAMETERS, ID_PARAMETER, BEGAN_PARAMETER, IF_MATCH],
     responses: {
       204: answer(
-        "Deleted by as many owners as the level requires: what the context covers, or without one what is there.",
+        "Deleted by as many replicas as the consistency level requires: what the context covers, or without one what is there.",
       ),
       ...problems(...WRITE_PROBLEMS, ...CONDITION_PROBLEMS, "type-mismatch", "outdated-context"),
     },

@@ -74,23 +74,24 @@ export function opSchema({ elementBytesMax }: Limits): object {
       set: { type: "object", additionalProperties: {}, description: "A map's registers by name, each any JSON." },
       counters: { ...fieldsOf(INTEGER), description: "What to add to a map's counters, by name." },
       sets: { ...fieldsOf(set), description: "Changes of a map's sets, by name." },
-      maps: { ...fieldsOf({ type: "object" }), description: "The same for maps in this map, by name." },
+      maps: { ...fieldsOf({ type: "object" }), description: "Changes of the maps in this map, by name." },
     },
   };
 }
 
 /** The level of a request, in an answer or in a batch. */
-const LEVEL = { description: "A consistency level: a name such as QUORUM, or a number of owners." };
+const LEVEL = { description: "A consistency level: a name such as QUORUM, or a number of replicas." };
 
 /** The fields of a request that did not meet its level. */
 const OF_FAILURES = {
   detail: { type: "string", description: "What is wrong, for people." },
   level: LEVEL,
-  required: { type: "integer", description: "Answers that the level needs." },
+  required: { type: "integer", description: "Answers that the consistency level needs." },
   received: { type: "integer", description: "Answers that came." },
   alive: {
     type: "integer",
-    description: "Owners that this node can reach; with code unavailable, those of them that count for the level.",
+    description:
+      "Replicas that this node can reach; with code unavailable, those of them that count for the consistency level.",
   },
   mayHaveApplied: { type: "boolean", description: "False only if it is certain that the write was not made." },
 };
@@ -196,11 +197,14 @@ const BATCH_ITEM = {
     op: { type: "string", description: "With details, of a map: the operation that makes an equal map, as JSON." },
     siblings: { type: "array", items: SIBLING_SCHEMA },
     merged: { type: "boolean" },
-    context: { type: "string", description: "Of a write with status 412: that of the present version." },
+    context: {
+      type: "string",
+      description: "The causal context. For a write with status 412, it is that of the present version.",
+    },
     fence: {
       type: "integer",
       format: "int64",
-      description: "Of a value in an agreed bucket: its fencing token. The context is then its version.",
+      description: "The fencing token of a value in an agreed bucket. The context is then its version.",
     },
     code: {
       type: "string",
@@ -226,7 +230,10 @@ export function batchSchema(limits: Limits): object {
       type: "string",
       description: "From the last read: the write supersedes that value, and a delete removes no newer one.",
     },
-    idempotencyKey: { type: "string", description: "The client's name for this change, so that a retry counts once." },
+    idempotencyKey: {
+      type: "string",
+      description: "An idempotency key that the client chooses for this write, so that a retry counts once.",
+    },
     ttl: { type: "string" },
     stamp: { type: "integer", minimum: 1, description: "As the query parameter of a key." },
     delete: { type: ["boolean", "null"], description: "true: delete the key. Not allowed beside a value or an op." },
@@ -375,7 +382,7 @@ export const DELETE_PARAMETERS = [
 ];
 export const ID_PARAMETER = headerParameter(
   "Idempotency-Key",
-  "The client's name for this change of this key, so that a retry counts once, at whichever node.",
+  "An idempotency key that the client chooses for this write of this key, so that a retry counts once, at any node.",
 );
 
 /** The header `Murmur-Began`, with which a write of a register may be repeated. */

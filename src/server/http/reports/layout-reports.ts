@@ -16,20 +16,22 @@ const WAIT = report("Wait", { node: text("Its id."), reason: text("What it has n
 
 const CHANGE = report("LayoutChange", {
   phase: z.enum(Object.keys(PHASES) as Phase[]).describe("See docs/members.md."),
-  version: count("Of the coming layout."),
+  version: count("The version of the coming layout."),
   changes: texts("What it changes, in words."),
   begunAt: DATE.optional(),
   by: text("Who has committed it.").optional(),
   done: number("The share of the copying that is done, from 0 to 1."),
-  copiedBytes: count("What the new owners have fetched so far."),
+  copiedBytes: count("What the new replicas have fetched so far."),
   leftMs: count("An estimate of the time until all is copied.").optional(),
-  canCancel: flag("False once reads go to the new owners."),
+  canCancel: flag("False once reads go to the new replicas."),
 });
 
 export type LayoutReport = TypeOf<typeof LAYOUT>;
 export const LAYOUT = report("LayoutStatus", {
   node: NODE,
-  version: count("Of the present layout: the step at which it was planned, so the numbers have gaps."),
+  version: count(
+    "The version of the present layout. It is the step at which it was planned, so the numbers have gaps.",
+  ),
   step: count("Increases with each phase of each change."),
   settled: flag("No change is under way, and those who left have handed everything over."),
   members: z.array(
@@ -43,7 +45,7 @@ export const LAYOUT = report("LayoutStatus", {
       datacenter: text("As in cluster.yaml."),
       weight: number("With twice the weight, a member owns twice the partitions."),
       partitions: count("Partitions that it owns."),
-      log: z.enum(["leader", "voter", "learner"]).describe("Its part in the cluster's log."),
+      log: z.enum(["leader", "voter", "learner"]).describe("Its part in the cluster log."),
     }),
   ),
   placements: z.array(
@@ -86,7 +88,7 @@ export const PLAN = report("LayoutPlan", {
   ),
   moved: share("Moved", "The sum of all gains."),
   obstacles: texts("Why it cannot be committed, each with a remedy."),
-  warnings: texts("What is rarely meant."),
+  warnings: texts("Effects of the plan that are rarely intended."),
 });
 
 export type ClusterLogReport = TypeOf<typeof CLUSTER_LOG>;
@@ -97,7 +99,7 @@ export const CLUSTER_LOG = report("ClusterLog", {
   entries: z
     .array(
       report("LogEntry", {
-        index: count("Its place in the log."),
+        index: count("Its place in the cluster log."),
         at: DATE.optional(),
         by: text("The token or the address of an operator, or a node.").optional(),
         kind: text("Such as plan, next or bucket."),

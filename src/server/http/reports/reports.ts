@@ -11,9 +11,9 @@ import { count, flag, number, report, type TypeOf, text, texts, withJsonSchema }
 export const NODE = text("The node that answers.");
 export const REPLICATION = z
   .unknown()
-  .describe("How many owners a key has: a number, or a number for each datacenter.");
+  .describe("How many replicas a key has: a number, or a number for each datacenter.");
 const LEVEL = withJsonSchema<Level>({
-  description: "The default level: a name such as QUORUM, or a number of owners.",
+  description: "The default consistency level: a name such as QUORUM, or a number of replicas.",
 });
 export const DATE = z.string().meta({ format: "date-time" });
 const DISK = "low: its disk is getting full. full: it accepts only deletes.";
@@ -27,13 +27,13 @@ export const LAYOUT_FIELDS = {
 const LOSS_FIELDS = {
   nodes: texts("The nodes with a replaced disk."),
   partitions: count("Partitions in which writes may be lost."),
-  empty: count("Those of them where all owners were empty."),
+  empty: count("Partitions among these in which all replicas were empty."),
 };
 
 export const BUCKET_FIELDS = {
   type: text("As in cluster.yaml."),
   cells: text("The type of the cells, in a row bucket.").optional(),
-  writes: z.enum(["agreed"]).describe("In buckets on whose writes the owners agree.").optional(),
+  writes: z.enum(["agreed"]).describe("Only in agreed buckets, whose writes are decided by consensus.").optional(),
   ttlMs: count("How long its values live, if that is limited.").optional(),
   replication: REPLICATION,
   placement: count("Its index among the placements of /v1/ring.").optional(),
@@ -49,7 +49,7 @@ export const INDEX = report("Index", {
   keys: text("The path of a key."),
   list: text("The path of a bucket's keys."),
   batch: text("The path of batches."),
-  owners: text("The path of a key's owners."),
+  owners: text("The path of a key's replicas."),
   links: texts("Paths that a browser can open."),
 });
 
@@ -67,13 +67,13 @@ const MEMBER = report("Member", {
   rack: text("What fails together."),
   datacenter: text("As in cluster.yaml."),
   partitions: count("Partitions that it owns."),
-  rebuilding: count("Those in which its replica is not ready yet.").optional(),
+  rebuilding: count("Owned partitions in which its replica is not ready yet.").optional(),
   clockOffsetMs: z.number().describe("How far its clock is ahead of this node's.").optional(),
 });
 
 export type ProcessStatus = TypeOf<typeof PROCESS>;
 const PROCESS = report("Process", {
-  pid: count("Of this node."),
+  pid: count("The process id of this node."),
   data: text("Its data folder."),
   memoryBytes: count("Its resident set."),
   connections: count("Open connections of clients."),
@@ -95,14 +95,14 @@ const DIFFERENCE = report("Difference", {
 });
 
 const HINTS_OF_OWNER = report("HintsOfOwner", {
-  node: text("The owner that they are for."),
+  node: text("The replica that they are for."),
   hints: count("How many."),
   bytes: count("How large they are."),
   oldestAgeMs: number("The age of the oldest, if there is one.").optional(),
   state: z
     .enum(["waiting", "delivering", "expired"])
     .describe(
-      "waiting: the owner is down. delivering: it is up. expired: it is down for so long that no more are kept.",
+      "waiting: the replica is down. delivering: it is up. expired: it is down for so long that no more are kept.",
     ),
 });
 
@@ -114,7 +114,7 @@ export const CLUSTER = report("Cluster", {
   partitions: count("Partitions of the ring."),
   layout: report("Layout", LAYOUT_FIELDS),
   step: count("Increases with each phase of each change of the layout, from 1.").optional(),
-  phase: text("Of a change of the layout. Left out while there is none.").optional(),
+  phase: text("The phase of a change of the layout. Left out while there is none.").optional(),
   change: report("LayoutVersions", {
     from: count("The version of the layout that it began with."),
     to: count("The version of the coming layout."),
@@ -122,10 +122,10 @@ export const CLUSTER = report("Cluster", {
     .describe("While a change is under way. `layout` is the one of the two by which reads are answered.")
     .optional(),
   durability: text("As in cluster.yaml."),
-  uptimeMs: count("Since the start of this node."),
+  uptimeMs: count("The time since the start of this node."),
   // Clients date their writes by it, and not by their own clock.
   clockMs: count("This node's clock, in milliseconds since 1970."),
-  rows: count("Rows of this node's own replica."),
+  rows: count("Records of this node's own replica."),
   incarnation: text("The incarnation of this node's store."),
   refusing: text("Why this node coordinates no requests. Left out when it does.").optional(),
   dataLoss: report("Loss", LOSS_FIELDS).optional(),
@@ -135,7 +135,7 @@ export const CLUSTER = report("Cluster", {
     .optional(),
   missingCopies: z
     .array(MISSING_COPIES)
-    .describe("Where the cluster file with which this node has started asks for more copies than the layout has.")
+    .describe("Where the cluster file with which this node has started asks for more replicas than the layout has.")
     .optional(),
   nodes: z.array(MEMBER),
   waiting: texts("Nodes that run, and wait to be added. Left out if there are none.").optional(),
@@ -143,22 +143,24 @@ export const CLUSTER = report("Cluster", {
   defaults: report("Defaults", BUCKET_FIELDS),
   process: PROCESS.optional(),
   // Left out if there are more than 1,000.
-  storedBuckets: texts("Buckets of which this node stores rows, or did.").optional(),
+  storedBuckets: texts("Buckets of which this node stores records, or did.").optional(),
   clockSkewMsMax: count(
     "By how much the clocks of nodes may differ. Clients judge the age of a lock by it.",
   ).optional(),
   waitsFor: text("Why this node is not ready, as in /health/ready. Left out when it is.").optional(),
   disk: z.enum(["ok", "low", "full"]).describe(DISK).optional(),
   certificateEnds: report("CertificateEnds", {
-    nodeMs: count("When this node's certificate ends, in milliseconds since 1970."),
-    authorityMs: count("The same for the authority that has signed it.").optional(),
+    nodeMs: count("When this node's certificate expires, in milliseconds since 1970."),
+    authorityMs: count(
+      "When the certificate of its certificate authority (CA) expires, in milliseconds since 1970.",
+    ).optional(),
   }).optional(),
   hints: z.array(HINTS_OF_OWNER).describe("The hints that this node keeps, as in /v1/hints.").optional(),
 });
 
 const PLACEMENT = report("Placement", {
   replication: REPLICATION,
-  owners: z.array(z.array(z.string())).describe("The owners of each partition in preference order."),
+  owners: z.array(z.array(z.string())).describe("The replicas of each partition in preference order."),
 });
 
 export type RingStatus = TypeOf<typeof RING>;
@@ -166,7 +168,10 @@ export const RING = report("Ring", {
   partitions: count("Partitions of the ring."),
   layout: report("Layout", LAYOUT_FIELDS),
   placements: z.array(PLACEMENT),
-  alsoWritten: z.array(PLACEMENT).describe("While the layout changes, writes meet their level here too.").optional(),
+  alsoWritten: z
+    .array(PLACEMENT)
+    .describe("While the layout changes, writes meet their consistency level here too.")
+    .optional(),
 });
 
 const OWNER = report("Owner", {
@@ -210,7 +215,7 @@ export const HOT_KEY = report("HotKey", {
   bucket: text("Its bucket."),
   key: text("The key."),
   readsPerSecond: number("Reads that this node coordinates."),
-  writesPerSecond: number("The same for writes."),
+  writesPerSecond: number("Writes that this node coordinates."),
   errorPerSecond: number("The sum of both rates may be too small by this much."),
 });
 
@@ -220,19 +225,19 @@ export const TOP = report("Top", { node: NODE, keys: z.array(HOT_KEY).describe("
 export type StampReport = TypeOf<typeof STAMP>;
 const STAMP = report("Stamp", {
   time: text("When it was written, as in RFC 3339."),
-  timeUs: count("The same in microseconds since 1970."),
-  actor: text("The incarnation of the store that made the stamp."),
+  timeUs: count("When it was written, in microseconds since 1970."),
+  actor: text("The incarnation of the store that made the timestamp."),
   node: text("The node that has this incarnation now, if one has.").optional(),
 });
 
 const REPLICA = report("Replica", {
-  node: text("An owner of the key."),
+  node: text("A replica of the key."),
   state: z
     .enum(["same", "behind", "down", "silent", "refused", "damaged"])
     .describe(
-      "same: it has all that the others have. behind: it lacks a part of that. Otherwise its copy is not known.",
+      "same: it has all that the others have. behind: it lacks a part of that. Otherwise its value is not known.",
     ),
-  rebuilding: flag("It is still fetching this partition, so its answers do not count for a level."),
+  rebuilding: flag("It is still fetching this partition, so its answers do not count for a consistency level."),
   values: z
     .array(
       report("ReplicaValue", {
@@ -287,26 +292,26 @@ export const REPAIR = report("Repair", {
   begun: flag("Only with POST: whether it has begun this repair.").optional(),
   state: z.enum(["idle", "running", "done"]),
   check: flag("It only counts, and repairs nothing."),
-  bucket: text("Only the rows of this bucket.").optional(),
-  scrubbedRows: count("Rows that were checked against their checksums."),
-  scrubbed: number("The same as a share of the store, from 0 to 1."),
+  bucket: text("Only the records of this bucket.").optional(),
+  scrubbedRows: count("Records that were checked against their checksums."),
+  scrubbed: number("The share of the store that was checked, from 0 to 1."),
   found: report("Found", {
-    row: count("Rows with a wrong checksum."),
+    row: count("Records with a wrong checksum."),
     stray: count("Impossible keys."),
     gap: count("Ranges that the disk cannot read."),
-    leaf: count("Sums that differ from the rows."),
+    leaf: count("Hashes of the Merkle tree that differ from the records."),
     order: count("Keys out of order."),
   }),
-  healedRows: count("Damaged rows that were repaired."),
-  damagedRows: count("Damaged rows that could not be repaired."),
+  healedRows: count("Damaged records that were repaired."),
+  damagedRows: count("Damaged records that could not be repaired."),
   peers: z.array(
     report("PeerRepair", {
       node: text("Its id."),
       state: z.enum(["waiting", "running", "complete", "broken"]),
       partitions: count("Shared partitions that are compared."),
-      differing: count("Rows that differed."),
-      pulled: count("Rows that came from it."),
-      pushed: count("Rows that it was sent."),
+      differing: count("Records that differed."),
+      pulled: count("Records that came from it."),
+      pushed: count("Records that it was sent."),
     }),
   ),
 });
@@ -315,7 +320,7 @@ export type LogLevelReport = TypeOf<typeof LOG_LEVEL>;
 export const LOG_LEVEL = report("LogLevel", {
   node: NODE,
   // Null for a node inside another program, which has a log of its own.
-  level: withJsonSchema<LogLevel | null>({ type: ["string", "null"], description: "The least level that is logged." }),
+  level: withJsonSchema<LogLevel | null>({ type: ["string", "null"], description: "The lowest level that is logged." }),
 });
 
 export const ACCEPTED_LOSS = report("AcceptedLoss", { node: NODE, accepted: report("Accepted", LOSS_FIELDS) });
@@ -324,7 +329,7 @@ export const DRAIN = report("Draining", {
   node: NODE,
   draining: z.boolean(),
   drainMsMax: count("It stops after at most this time."),
-  pid: count("The process that ends."),
+  pid: count("The process that exits."),
 });
 
 export const LIVENESS = report("Liveness", { live: z.boolean() });

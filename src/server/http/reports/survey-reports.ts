@@ -9,13 +9,13 @@ export type Second = TypeOf<typeof SECOND>;
 const SECOND = report("Second", {
   at: count("Its end, in seconds since 1970."),
   reads: number("Reads that the node coordinated. Each key of a batch counts."),
-  writes: number("The same for writes."),
-  failed: number("Those of both that failed."),
+  writes: number("Writes that the node coordinated. Each key of a batch counts."),
+  failed: number("Reads and writes that failed."),
   readRepairs: number("Replicas that were behind and that a read has repaired."),
-  hedges: number("Reads that asked a spare replica."),
-  hedgesWon: number("Those where the spare was quicker."),
+  hedges: number("Hedged reads: those that asked a spare replica too."),
+  hedgesWon: number("Hedged reads where the spare replica was quicker."),
   p50Ms: number("The median time of requests.").optional(),
-  p99Ms: number("The 99th percentile of the same.").optional(),
+  p99Ms: number("The 99th percentile of the time of requests.").optional(),
   down: texts("The members that the node did not reach.").optional(),
 });
 
@@ -40,7 +40,7 @@ export const VITALS = CLUSTER.pick({
 })
   .extend({
     nodes: CLUSTER.shape.nodes.describe("Itself, and the members that it does not reach."),
-    freeBytes: count("By how much its rows may still grow.").optional(),
+    freeBytes: count("By how much its records may still grow.").optional(),
     seconds: z.array(SECOND).describe("The oldest first."),
   })
   .meta({ title: "Vitals" });

@@ -61,7 +61,7 @@ export const ROUTES: readonly Route[] = [
     path: "/v1/ring",
     role: "token",
     name: "getRing",
-    summary: "The owners of every partition.",
+    summary: "The replicas of every partition.",
     answer: { schema: reports.RING },
     handle: ({ edge }) => edge.reports.ring(),
   }),
@@ -82,7 +82,7 @@ export const ROUTES: readonly Route[] = [
     path: "/v1/hints",
     role: "metrics",
     name: "getHints",
-    summary: "The hints that this node keeps, by owner: how many, how large, how old, and how their delivery goes.",
+    summary: "The hints that this node keeps, by replica: how many, how large, how old, and how their delivery goes.",
     answer: { schema: reports.HINTS },
     handle: ({ edge: { node } }) => ({ node: node.self, targets: node.hints() }),
   }),
@@ -131,7 +131,7 @@ export const ROUTES: readonly Route[] = [
     subject: "a repair",
     parameters: {
       check: flagParameter("check", "true: only count differences and damage, and repair nothing."),
-      bucket: bucketParameter("Only the rows of this bucket."),
+      bucket: bucketParameter("Only the records of this bucket."),
     },
     answer: {
       schema: reports.REPAIR,
@@ -157,10 +157,10 @@ export const ROUTES: readonly Route[] = [
     path: "/v1/log-level",
     role: "admin",
     name: "setLogLevel",
-    summary: "Sets what this node logs, until it ends.",
+    summary: "Sets what this node logs, until its process exits.",
     parameters: {
       level: {
-        description: "The least level that is logged.",
+        description: "The lowest level that is logged.",
         schema: { enum: LOG_LEVELS },
         required: true,
         parse: ([text = ""]) =>
@@ -236,7 +236,7 @@ export const ROUTES: readonly Route[] = [
     path: "/v1/drain",
     role: "admin",
     name: "drain",
-    summary: "Stops this node in order: it finishes its requests, refuses new ones, and its process ends.",
+    summary: "Stops this node in order: it finishes its requests, refuses new ones, and its process exits.",
     answer: { schema: reports.DRAIN, description: "It stops, after at most `drainMsMax` milliseconds." },
     problems: ["forbidden"],
     handle({ edge, response }) {

@@ -232,7 +232,7 @@ function hasDiedLeaving({ state: { topology }, reports }: ClusterView, node: Nod
 
 function cannotGiveUp(nodes: readonly NodeId[]): Problem {
   const ids = nodes.join(", ");
-  const cause = `the new owners have not copied all rows yet, and without ${ids} too few owners are left to copy from`;
+  const cause = `the new replicas have not copied all records yet, and without ${ids} too few replicas are left to copy from`;
   const remedy = `start ${ids} (if the data are gone, with an empty folder), or run \`murmur layout cancel\``;
   return conflict(`${cause}: ${remedy}`);
 }

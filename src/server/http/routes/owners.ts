@@ -16,8 +16,8 @@ export const OWNER_ROUTES: readonly Route[] = ["", "64"].flatMap((form) => [
     path: `/v1/owners${form}/{bucket}/{key}`,
     role: "read",
     name: `getOwners${form}`,
-    summary: "The owners of a key in preference order.",
-    answer: { schema: OWNERS, description: "The key's token, its partition, and its owners." },
+    summary: "The replicas of a key in preference order.",
+    answer: { schema: OWNERS, description: "The key's token, its partition, and its replicas." },
     problems: ["bad-request"],
     handle({ edge, path }) {
       const address = reportAddress(path, edge.limits.keyBytesMax);
@@ -31,7 +31,7 @@ export const OWNER_ROUTES: readonly Route[] = ["", "64"].flatMap((form) => [
     path: `/v1/replicas${form}/{bucket}/{key}`,
     role: "read",
     name: `getReplicas${form}`,
-    summary: "What each owner of a key holds, with the stamp and the writer. Nothing is repaired.",
+    summary: "What each replica of a key holds, with the timestamp and the writer. Nothing is repaired.",
     parameters: {
       sort: {
         description: "The sort key of a cell. Required in a row bucket, and not allowed in others.",
@@ -39,7 +39,7 @@ export const OWNER_ROUTES: readonly Route[] = ["", "64"].flatMap((form) => [
         parse: ([text], limits) => (text === undefined ? text : (sortRefusal(utf8(text), limits.keyBytesMax) ?? text)),
       },
       timeout: {
-        description: "How long to wait for the owners.",
+        description: "How long to wait for the replicas.",
         schema: DURATION_SCHEMA,
         parse: ([text], limits) => (text === undefined ? limits.requestDeadlineMs : timeoutMsOf(text, limits)),
       },
