@@ -33,7 +33,7 @@ export type OpenedLayout =
  *
  * The owners must not change because the cluster file of one machine was edited. So the first start computes the layout
  * and stores it. Later starts use the stored one, and refuse a cluster file that would give another one. Once
- * the cluster has its log, that decides, and the file may wish for anything.
+ * the cluster log exists, it decides the layout, and the file may differ from it.
  */
 export function openLayout(storage: Storage, spec: LayoutSpec, onOpened: (opened: OpenedLayout) => void): void {
   const layout = storedLayout(storage);
@@ -102,7 +102,9 @@ export function noteSpelling(storage: Storage): void {
   storage.release();
 }
 
-/** Why a node with this cluster file would refuse the store, as a sentence; undefined if it fits. Writes nothing. */
+/**
+ * Says why a node with this cluster file would refuse the store, or returns undefined if they fit. Nothing is written.
+ */
 export function storeMismatch(storage: Pick<Storage, "durable" | "scan">, file: ClusterConfig): string | undefined {
   const config = asStored(storage, file);
   const layout = storedLayout(storage);
@@ -114,7 +116,9 @@ export function storeMismatch(storage: Pick<Storage, "durable" | "scan">, file: 
   );
 }
 
-/** Why the buckets of a cluster file do not fit the stored rows, or the cluster's log; undefined: they do. */
+/**
+ * Says why the buckets of a cluster file do not fit the stored rows or the cluster log. Returns undefined if they fit.
+ */
 export function bucketMismatch(
   storage: Pick<Storage, "durable" | "scan">,
   file: ClusterConfig,
@@ -164,7 +168,10 @@ function inWordsOfFile(type: string): string {
 
 const RULES_KEY = ownKey("redis-rules");
 
-/** Notes the rules for Redis' clients. Returns a warning if they have changed while there are rows, which they may hide. */
+/**
+ * Stores the rules for Redis clients. Returns a warning if they have changed while there are rows, which the new rules
+ * may hide.
+ */
 export function noteRedisRules(storage: Storage, config: ClusterConfig): string | undefined {
   const noted = readOwnRecord(storage, RULES_KEY);
   const before = noted === undefined ? rulesText({}) : Buffer.from(noted).toString();
@@ -195,7 +202,7 @@ export function clusterMismatch(storage: Storage, name: string): string | undefi
   return undefined;
 }
 
-/** The name of the cluster that a store belongs to; undefined: no node has used it yet. */
+/** The name of the cluster that a store belongs to, or undefined if no node has used the store yet. */
 export function clusterOf(storage: Pick<Storage, "durable">): string | undefined {
   const stored = readOwnRecord(storage, NAME_KEY);
   return stored === undefined ? undefined : Buffer.from(stored).toString();

@@ -1,5 +1,5 @@
 /**
- * The start of a node that has no state of the cluster's log.
+ * The start of a node that has no state of the cluster log.
  *
  * Its cluster file cannot tell whether the cluster is new, or has run for years with other members. So the node first
  * tries each peer once. If one has the log, the node fetches the state and the first layout, and starts with those.

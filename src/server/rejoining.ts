@@ -10,7 +10,7 @@ import type { RunningNode, StartOutcome } from "./start.js";
 export const MUST_REJOIN = "the cluster has another layout than this empty node has assumed";
 const REJOINS_MAX = 3;
 
-/** `mayRejoin`: the node may fail with `MUST_REJOIN`. */
+/** Starts a node once. The node may fail with `MUST_REJOIN` only if `mayRejoin` is true. */
 type Start = (mayRejoin: boolean, onOutcome: (outcome: StartOutcome) => void) => void;
 
 export function startRejoining(start: Start, onOutcome: (outcome: StartOutcome) => void): void {
@@ -23,13 +23,13 @@ export function startRejoining(start: Start, onOutcome: (outcome: StartOutcome) 
 }
 
 function handleOf(first: RunningNode, attempt: (onEnd: (outcome: StartOutcome) => void) => void): RunningNode {
-  /** Undefined while the node begins again, and after that has failed. */
+  /** The running node. It is undefined while the node starts again, and after that start has failed. */
   let node: RunningNode | undefined;
   let isRejoining = false;
   let onStopped: (() => void) | undefined;
   let fatal: string | undefined;
   let onFatal: ((message: string) => void) | undefined;
-  /** What the caller has registered, for the next node too. */
+  /** The callbacks that the caller has registered. They are registered with each restarted node too. */
   const registrations: ((to: RunningNode) => void)[] = [];
   const register = (registration: (to: RunningNode) => void) => {
     registrations.push(registration);

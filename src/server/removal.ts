@@ -10,7 +10,10 @@ import type { NodeId, Storage } from "../core/ports.js";
 import { ownRecord, readOwnRecord, SPACE } from "../core/replica/rows.js";
 import { utf8 } from "../util/bytes.js";
 
-/** Backups leave this space out. So a cluster that is restored to a time before the removal has the node again. */
+/**
+ * The key of the record. Backups leave its space out, so a cluster that is restored to a time before the removal has
+ * the node again.
+ */
 const REMOVAL_KEY = Uint8Array.of(SPACE.log, 1);
 
 /** Stores that `witness` has refused this folder. `onStored` also comes if the disk has failed: the node ends anyway. */
@@ -19,7 +22,7 @@ export function noteRemoval(storage: Storage, witness: NodeId, onStored: () => v
   storage.release();
 }
 
-/** Why a node must not start with this store, as a sentence; undefined: it knows of no removal. */
+/** Says why a node must not start with this store, or returns undefined if the store knows of no removal. */
 export function knownRemoval(storage: Pick<Storage, "durable">, self: NodeId): string | undefined {
   const witness = readOwnRecord(storage, REMOVAL_KEY);
   if (witness !== undefined) return removalText(self, Buffer.from(witness).toString());

@@ -57,7 +57,10 @@ import { PeerSecurity } from "./transport/peer-security.js";
 import { isAboutRemoval, type Refusal, remedyOf } from "./transport/refusals.js";
 import { TcpTransport } from "./transport/transport.js";
 
-/** File descriptors that clients do not get: for the store and its threads, for peers, and for modules loaded later. */
+/**
+ * The file descriptors that are kept from clients, for the store and its threads, for peers, and for modules loaded
+ * later.
+ */
 const RESERVED_FILES = 256;
 /** If the process may open only few files, this share of them is reserved. */
 const RESERVED_SHARE = 0.5;
@@ -92,20 +95,20 @@ export interface StartOptions {
   /** Only for the very first start of a cluster: the node does not wait for data from nodes that are not up. */
   readonly newCluster: boolean;
   readonly log: Log;
-  /** Where `config` was read, for the first line of the log. */
+  /** The path from which `config` was read, for the first log line. */
   readonly file?: string;
-  /** For tests of wrong clocks: added to the wall clock. */
+  /** An offset that is added to the wall clock, for tests of wrong clocks. */
   readonly wallOffsetMs?: number;
-  /** For tests of power cuts: replaces the kernel's boot id. */
+  /** Replaces the kernel's boot id, for tests of power cuts. */
   readonly bootId?: string;
-  /** For tests of network faults: wraps the transport. */
+  /** Wraps the transport, for tests of network faults. */
   readonly wrapTransport?: (transport: Transport, clock: Clock, random: Random) => Transport;
 }
 
 export interface RunningNode {
   readonly httpUrl: string;
   readonly peerPort: number;
-  /** Why the node is not ready, in the words of `/health/ready`; undefined: it is ready. */
+  /** Why the node is not ready, in the words of `/health/ready`, or undefined if it is ready. */
   waitsFor(): string | undefined;
   /** Calls `fn` once, as soon as the node is ready; never if it stops before. */
   onReady(fn: () => void): void;
@@ -208,7 +211,7 @@ class Starting {
         limits: this.limits,
         log,
         meter: this.meter,
-        // Nodes on one machine usually share its disk, so each store leaves room there for the logs of the others.
+        // Nodes on one machine usually share its disk, so each store leaves room there for the WALs of the others.
         stores: config.nodes.filter(({ host }) => host === node.host).length,
         isLongLived: true,
       });
@@ -239,7 +242,10 @@ class Starting {
     }
   }
 
-  /** `mayAsk`: a node without a state of the cluster's log asks its peers for one, and then comes here again. */
+  /**
+   * Opens the layout. With `mayAsk`, a node without a state of the cluster log asks its peers for one, and then comes
+   * here again.
+   */
   private openLayout(node: NodeConfig, mayAsk: boolean): void {
     const storage = this.storage as SqliteStorage;
     openLayout(storage, layoutSpecOf(this.config), (opened) => {
@@ -279,7 +285,7 @@ class Starting {
     this.transport = transport;
   }
 
-  /** Tells later handshakes how much of the cluster's log this node knows. */
+  /** Tells later handshakes how much of the cluster log this node knows. */
   private announce(to: PeerSettings, node: NodeConfig, record: StateRecord | undefined, mayAsk = false): void {
     const bornStep = record?.bornStep ?? (holdsRows(this.storage as SqliteStorage) ? 1 : 0);
     const { rack, datacenter } = node;
@@ -381,7 +387,10 @@ class Starting {
     });
   }
 
-  /** First this node's own clients get their answers, and then the requests that other nodes have begun. */
+  /**
+   * Stops the node in order: first its own clients get their answers, and then the requests that other nodes have
+   * begun.
+   */
   private stopInOrder(localNode: Node, onStopped: () => void): void {
     const { drainMsMax } = this.limits;
     const untilMs = this.clock.nowMs() + drainMsMax;
@@ -537,7 +546,10 @@ function lastRunText(storage: Storage): string {
   return end === "stopped" ? "the last run was stopped in order" : "the last run was killed, or lost its power";
 }
 
-/** Changes with every start of the kernel. On systems without this file, it changes with every start of the process. */
+/**
+ * An id that changes with every start of the kernel. On systems without this file, it changes with every start of the
+ * process.
+ */
 function bootId(): string {
   try {
     return readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim();

@@ -42,14 +42,14 @@ import { siblingOf } from "./http/sibling-answers.js";
 /** The process in which a node runs. */
 export interface Host {
   readonly version: string;
-  /** The cluster file as it was at the start, without what the cluster's log has decided. */
+  /** The cluster file as it was at the start, without what the cluster log has decided. */
   readonly file: Pick<ClusterConfig, "buckets" | "defaults">;
   readonly peerSettings: Pick<PeerSettings, "differences">;
   describe(): ProcessStatus;
-  /** Why the node is not ready; undefined: it is. */
+  /** Why the node is not ready, or undefined if it is ready. */
   waitsFor(): string | undefined;
   disk(): ClusterStatus["disk"];
-  /** By how much its rows may still grow. */
+  /** By how many bytes the node's rows may still grow. */
   roomBytes(): number | undefined;
   certificateEnds(): ClusterStatus["certificateEnds"];
   stopper: ReportSource["stopper"];
@@ -82,7 +82,7 @@ export function reportsOf(localNode: Node, config: ClusterConfig, host: Host): R
   };
 }
 
-/** More differences of one kind are left out of a report. They have the same remedy as the first ones. */
+/** The most differences of one kind in a report. Further ones have the same remedy as the first ones. */
 const DIFFERENCES_SHOWN = 100;
 
 /**
@@ -192,7 +192,7 @@ function clusterStatus(
   };
 }
 
-/** Clients choose the names of buckets, and the answer must stay small. */
+/** The most buckets that a report lists. Clients choose the names of buckets, and the answer must stay small. */
 const STORED_BUCKETS_SHOWN = 1000;
 
 function shortList(names: readonly string[] | undefined): readonly string[] | undefined {
@@ -283,7 +283,10 @@ function stampReport({ stamp, node }: LostUpdate["lost"]): StampReport {
   return { time, timeUs, actor: actor.toString(16).padStart(16, "0"), node };
 }
 
-/** Keys further down are not reliable, because they are counted in a sketch (util/heavy-hitters.ts). */
+/**
+ * The number of hot keys in a report. Keys further down are not reliable, because they are counted in a sketch
+ * (util/heavy-hitters.ts).
+ */
 const TOP_KEYS = 100;
 
 function topReport(localNode: Node, self: NodeId): TopReport {

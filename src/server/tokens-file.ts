@@ -15,7 +15,7 @@ interface Ports {
 }
 
 export interface OpenAccess {
-  /** Undefined: requests need no token. */
+  /** The access control, or undefined if requests need no token. */
   readonly access: Access | undefined;
   readonly close: Cancel;
 }

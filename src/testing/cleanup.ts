@@ -6,7 +6,7 @@ import type { Watched } from "./cleanup-process.js";
 import { Forked, processFiles } from "./processes.js";
 
 export class CleanupProcess {
-  /** What `watch` has sent before this resolves is lost if this process ends first. */
+  /** Resolves when the cleanup process listens. What `watch` has sent before is lost if this process ends first. */
   readonly listening: Promise<unknown>;
   private readonly forked: Forked;
 

@@ -44,9 +44,12 @@ interface DelayedFrame {
 }
 
 export class FaultTransport implements Transport {
-  /** May be set at any time. Delayed frames keep their delay, but are dropped if their node is cut off by then. */
+  /**
+   * The faults may be set at any time. Delayed frames keep their delay, but are dropped if their node is cut off by
+   * then.
+   */
   faults: Faults = NO_FAULTS;
-  /** Delayed frames of the present turn, by their delay. It begins when the turn is released. */
+  /** The delayed frames of the present turn, by their delay. The delay begins when the turn is released. */
   private readonly delayed = new Map<number, DelayedFrame[]>();
   private heldBytes = 0;
 

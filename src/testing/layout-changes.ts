@@ -12,7 +12,10 @@ export interface Operator {
   lastLines(): string;
 }
 
-/** `edit`: such as `add?node=n4`. Resolves when all data have moved. If it is refused, nothing stays staged. */
+/**
+ * Stages and commits an `edit` such as `add?node=n4`, and resolves when all data have moved. If the edit is refused,
+ * nothing stays staged.
+ */
 export async function changeMembers(operator: Operator, edit: string): Promise<LayoutReport> {
   await ask(operator, "POST", `/v1/layout/${edit}`);
   await ask(operator, "POST", "/v1/layout/commit").catch(async (error: unknown) => {
@@ -33,7 +36,7 @@ export async function complaintsUntilSeen(id: string, operator: Operator): Promi
   return members.some(({ node, state }) => node === id && state === "up") ? [] : [`the cluster does not see ${id}`];
 }
 
-/** Repeats the request while the cluster's log has no leader. */
+/** Repeats the request while the cluster log has no leader. */
 async function ask(operator: Operator, method: string, path: string): Promise<LayoutReport> {
   const { url, token, deadlineMs, lastLines } = operator;
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };

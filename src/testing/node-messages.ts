@@ -25,7 +25,7 @@ export interface StartMessage {
 export interface View {
   readonly node: NodeId;
   readonly state: "up" | "down";
-  /** How many of its partitions are not ready yet; undefined while unknown. */
+  /** How many of the node's partitions are not ready yet; undefined while that is unknown. */
   readonly rebuilding?: number;
 }
 

@@ -34,7 +34,7 @@ type Rule = readonly [expected: string, isMet: (value: unknown) => boolean];
 const DELAY: Rule = [`milliseconds from 0 to ${TIMER_MS_MAX}`, (value) => isNumber(value, 0, TIMER_MS_MAX)];
 const PERCENT: Rule = ["0 to 100", (value) => isNumber(value, 0, 100)];
 const NODE: Rule = ["a node such as { id: 'a', rack: 'r1' }", isObject];
-/** For options that are checked as part of the cluster file. */
+/** The rule for options that are checked as part of the cluster file. */
 const ANYTHING: Rule = ["anything", () => true];
 
 const NODES_MAX = 256;
@@ -134,7 +134,7 @@ export interface ClusterSettings {
   readonly buckets?: Readonly<Record<string, BucketSettings>> | undefined;
   /** The options of all other buckets. */
   readonly defaults?: BucketSettings | undefined;
-  /** For Redis' clients: adds the bucket `redis`, of that type. `true`, or settings such as `{ multi: 'ordered' }`. */
+  /** Adds the bucket `redis` of type `redis`, for Redis clients: `true`, or settings such as `{ multi: 'ordered' }`. */
   readonly redis?: boolean | RedisSettings | undefined;
   /** When a write counts as durable. Default: `os`, which is faster; killing a node loses nothing with either value. */
   readonly durability?: Durability | undefined;

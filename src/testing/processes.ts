@@ -74,13 +74,13 @@ export function locateProcessFiles(folder: string): void {
 }
 
 interface ForkOptions {
-  /** In addition to the environment of this process. */
+  /** Variables that the child gets in addition to the environment of this process. */
   readonly env?: Readonly<Record<string, string>>;
-  /** In a process group of its own, so that Ctrl-C in a terminal does not reach it. */
+  /** Whether the child gets a process group of its own, so that Ctrl-C in a terminal does not reach it. */
   readonly detached?: boolean;
   /** The child gets the flags and NODE_OPTIONS of this process, as the nodes of `murmur up` must. */
   readonly inheritsSettings?: boolean;
-  /** Called with each line of its log. */
+  /** Called with each line of the child's log. */
   readonly onLine?: (line: string) => void;
 }
 
@@ -95,7 +95,7 @@ const END_DEADLINE_MS = 10_000;
  * no NODE_OPTIONS, no arguments.
  */
 export class Forked {
-  /** How it ended, in words. Resolves after the last line of its log. */
+  /** Resolves with how the process ended, in words, after the last line of its log. */
   readonly ended: Promise<string>;
   hasEnded = false;
   private readonly lines: string[] = [];
@@ -141,7 +141,7 @@ export class Forked {
     return this.child.exitCode;
   }
 
-  /** The end of its log. */
+  /** The last lines of the child's log. */
   get lastLines(): string {
     return this.lines.join("\n");
   }
@@ -229,7 +229,7 @@ export function releasePorts(ports: readonly number[]): void {
   }
 }
 
-/** False if the port is in use, or reserved by any process. */
+/** Reserves a port. Returns false if it is in use, or reserved by any process. */
 export async function reserve(port: number): Promise<boolean> {
   if (given.has(port)) return false;
   const socket = createSocket("udp4").unref();

@@ -227,7 +227,7 @@ export class TestCluster implements AsyncDisposable {
     await this.applyFaults();
   }
 
-  /** Cuts one direction only: `to` gets nothing more from `from`. */
+  /** Drops messages in one direction only: `to` gets nothing more from `from`. */
   async cut(from: Ids, to: Ids): Promise<void> {
     this.disconnect(from, to);
     await this.applyFaults();

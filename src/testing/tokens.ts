@@ -8,7 +8,7 @@ import { hashOfToken, isTokenId, newToken, parseGrant, ROLES, tokenLine } from "
 /** Roles by the name of their token, such as `{ shop: ['read', 'write:carts'] }`. */
 export type TokenRoles = Readonly<Record<string, readonly string[]>>;
 
-/** With this token the cluster looks at its own nodes, and changes its members. */
+/** The name of the token with which the test cluster checks its own nodes, and changes its members. */
 export const OWN_TOKEN = "murmurdb-testing";
 
 /** Writes a tokens file into `folder`. Returns its path, and the tokens by name. */

@@ -69,7 +69,7 @@ const VALUES_MAX = 20_000;
  * documents are mistakes.
  */
 class YamlFile {
-  /** Plain values without prototypes; undefined: the text is not valid YAML. */
+  /** The content as plain values without prototypes, or undefined if the text is not valid YAML. */
   readonly value: unknown;
   /** Renamed buckets, with their former names: for the bucket `007`, releases up to 0.1.0 read the number `7`. */
   readonly formerBuckets = new Map<string, string>();
@@ -79,7 +79,7 @@ class YamlFile {
   private readonly valueOffsets = new Map<string, number>();
   private readonly document: Document;
   private valueCount = 0;
-  /** An alias could not be resolved, so the file cannot be checked further. */
+  /** Whether an alias could not be resolved. The file cannot be checked further then. */
   private hasBrokenAlias = false;
 
   constructor(
@@ -175,7 +175,7 @@ class YamlFile {
   }
 }
 
-/** A name as it is spelled. YAML would read 007, 1.10 and 1e3 as numbers. Null: there is no text. */
+/** A name as it is spelled, or null if there is no text. YAML would read 007, 1.10 and 1e3 as numbers. */
 function asWritten({ value, source }: Scalar): string | null {
   return typeof value === "string" ? value : source || null;
 }

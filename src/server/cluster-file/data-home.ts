@@ -8,10 +8,10 @@ import { existsSync, realpathSync } from "node:fs";
 import { homedir } from "node:os";
 import { join, resolve, sep } from "node:path";
 
-/** A folder for data. `trouble`: what is wrong with its path, and a remedy. */
+/** A folder for data. `trouble` says what is wrong with its path, and gives a remedy. */
 export interface DataFolder {
   readonly path: string;
-  /** Whether the folder exists. Then its data is used. */
+  /** Whether the folder exists. If it does, its data is used in spite of `trouble`. */
   readonly exists: boolean;
   readonly trouble: string | undefined;
 }
@@ -39,7 +39,7 @@ function oddPath(written: string): string | undefined {
   return `${name} is not replaced by another path here; write that path itself, or ~ for your home folder`;
 }
 
-/** A file that a cluster file names. */
+/** The absolute path of a file that a cluster file names. */
 export function fileNamed(written: string, beside: string): string {
   const literal = resolve(beside, written);
   return existsSync(literal) ? literal : pathOf(written, beside);
@@ -49,7 +49,7 @@ function pathOf(written: string, beside: string): string {
   return /^~(\/|$)/.test(written) ? join(homedir(), written.slice(1)) : resolve(beside, written);
 }
 
-/** The folder itself. If it is below node_modules, the folder that contains the outermost node_modules. */
+/** Returns the folder itself or, if it is below node_modules, the folder that contains the outermost node_modules. */
 export function homeOf(folder: string): string {
   // A linked package is stored elsewhere, and installers do not delete it there.
   const steps = realOf(folder).split(sep);

@@ -6,7 +6,10 @@ import type { BucketConfig, ClusterConfig } from "../../core/config/cluster.js";
 import type { LayoutMember } from "../../core/ring/layout.js";
 import { parseClusterFile } from "./cluster-file.js";
 
-/** `written`: as in the file. Returns the settings with all defaults, or a sentence with their mistakes. */
+/**
+ * Returns the settings with all defaults, or a sentence with their mistakes. `written` has the form of a bucket in a
+ * cluster file.
+ */
 export function newBucket(
   written: object,
   { defaults, limits }: Pick<ClusterConfig, "defaults" | "limits">,

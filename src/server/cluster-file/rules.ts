@@ -39,7 +39,7 @@ export const DEFAULT_DATACENTER = "dc1";
 export const DEFAULT_LEVEL = "QUORUM";
 const DEFAULT_REPLICATION = 3;
 
-/** Three replicas, or as many as there are nodes. */
+/** The default replication: three replicas, or one for each node of a smaller cluster. */
 export function defaultReplication(nodes: number): number {
   return Math.min(DEFAULT_REPLICATION, nodes);
 }
@@ -267,7 +267,7 @@ function checkRedis({ redis, buckets }: ClusterDraft, refuse: Refuse): void {
   }
 }
 
-/** Agreed registers have no expiry and no stamps of clients. A majority of all owners decides on their writes. */
+/** Agreed registers have no expiry and no timestamps from clients. A majority of all owners decides on their writes. */
 function checkAgreed(bucket: BucketDraft, path: Path, refuse: Refuse): void {
   const { type = "register", cells = "register", ttl, clientStamps, consistency } = bucket;
   const content = type === ROW ? cells : type;

@@ -52,7 +52,7 @@ function leaf<Type>(
   });
 }
 
-/** A map with these keys and no others. */
+/** The schema of a map with these keys and no others. */
 function section<Shape extends z.ZodRawShape>(expected: string, shape: Shape, planned: readonly string[] = []) {
   const known: KnownKeys = { names: Object.keys(shape), planned };
   const others = z.custom<unknown>(() => false, { params: { known } });
@@ -71,7 +71,7 @@ function integer(least: number, most: number) {
 const name = (what: string) =>
   leaf<string>(`${what} of ${NAME_EXPECTED}`, (value) => typeof value === "string" && NAME.test(value));
 
-/** One of a few words. The message about a misspelt one suggests the nearest. */
+/** The schema of a value that is one of a few words. The message about a misspelt one suggests the nearest. */
 function word<Word extends string>(expected: string, words: readonly Word[]) {
   return leaf<Word>(
     expected,
@@ -193,7 +193,7 @@ const limits = Object.fromEntries(
   }),
 ) as { [Name in keyof typeof LIMITS]: z.ZodOptional<z.ZodType<number>> };
 
-/** Compared literally with the header that a browser sends, so it must have the same form. */
+/** An allowed origin is compared literally with the header that a browser sends, so it must have the same form. */
 const origin = leaf<string>(
   "an origin such as https://example.org",
   (value) => typeof value === "string" && URL.canParse(value) && new URL(value).origin === value,

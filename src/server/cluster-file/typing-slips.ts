@@ -13,7 +13,7 @@ export interface TypingSlip {
 
 interface Kind {
   readonly pattern: RegExp;
-  /** `before`: the text before the slip in its line. */
+  /** Describes the slip. `before` is the text before it in its line. */
   readonly sentence: (found: string, before: string) => string;
   /** Valid YAML never has this slip, so it is not searched for in a valid file. */
   readonly breaksYaml?: boolean;
@@ -43,7 +43,7 @@ const KINDS: readonly Kind[] = [
     },
   },
   {
-    // At the start of a line, and in a map in braces. In a list, `localhost:80` is a value.
+    // This slip is searched for at the start of a line, and in a map in braces. In a list, `localhost:80` is a value.
     pattern:
       /(?<=^ *(?:- +(?=(?:id|host|bind|http|peer|rack|datacenter):))?[\w.-]+:|\{[^[\]}\n]{0,500}(?<=[{,] *)[\w.-]+:(?![{[]))(?=\S)(?!\/\/)/gm,
     sentence: (_, before) => `expected a space after ${/[\w.-]+:$/.exec(before)?.[0]}`,

@@ -12,7 +12,7 @@ import { BYTES_TYPE, decodeValue, essenceOf, JSON_TYPE, jsonOfValue, TEXT_TYPE }
 /** One of several values of a key that were written concurrently. */
 export interface Sibling {
   readonly contentType: string;
-  /** Parsed for application/json, a string for text/*, else a Uint8Array. */
+  /** The value: parsed for application/json, a string for text/*, and otherwise a Uint8Array. */
   readonly value: unknown;
 }
 

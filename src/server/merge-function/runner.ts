@@ -68,7 +68,7 @@ class Merger {
     this.start();
   }
 
-  /** `onMerged` is called once; without a merged value, with undefined. */
+  /** Queues a merge. `onMerged` is called once, with undefined if there is no merged value. */
   merge(order: MergeRequest, onMerged: OnMerged): void {
     const { limits } = this.host;
     const hasThread = this.isReady || this.worker !== undefined;
@@ -153,13 +153,16 @@ class Merger {
     this.worker?.postMessage(call.order);
   }
 
-  /** The call has waited too long in the queue. */
+  /** Ends a call that has waited too long in the queue. */
   private onWaited(call: Call): void {
     this.queue.splice(this.queue.indexOf(call), 1);
     this.endCall(call, "busy");
   }
 
-  /** The thread is no longer usable. While the node starts, `open` reports this; later, a new thread is started. */
+  /**
+   * Handles a thread that is no longer usable. While the node starts, `open` reports this; later, a new thread is
+   * started.
+   */
   private onBroken(result: Result, sentence: string): void {
     const [call] = this.takeRunning();
     this.stopWorker();
@@ -247,7 +250,10 @@ export class Mergers {
     }
   }
 
-  /** `onMerged` is called once, possibly before this method returns; without a merged value, with undefined. */
+  /**
+   * Merges the siblings of a key. `onMerged` is called once, possibly before this method returns, and with undefined if
+   * there is no merged value.
+   */
   merge(bucket: string, key: string, contents: readonly Content[], onMerged: (content?: Content) => void): void {
     const { mergeFile } = this.config.buckets.get(bucket) ?? this.config.defaults;
     const merger = mergeFile === undefined ? undefined : this.byFile.get(mergeFile);

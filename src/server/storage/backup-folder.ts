@@ -15,16 +15,16 @@ import { errorCode } from "./errors.js";
 import { syncDirectory, syncFile } from "./files.js";
 import { type Connection, lockDirectory } from "./open.js";
 
-/** A file of a node: the time of its backup, and its level, see `nextChain`. */
+/** One file in a node's chain: the time of its backup, and its level (see `nextChain`). */
 export interface ChainLink {
   readonly time: string;
   readonly level: number;
 }
 
 export interface NodeBackup {
-  /** Rows of the node at this time. */
+  /** The number of rows that the node had at this time. */
   readonly rows: number;
-  /** Rows that are in this backup; the others are in earlier ones. */
+  /** The number of rows in this backup; the others are in earlier ones. */
   readonly written: number;
   readonly gone: number;
   readonly damaged: number;
@@ -35,9 +35,15 @@ export interface NodeBackup {
 
 /** The content of backup.json. */
 export interface Backup {
-  /** 2: the layout or the buckets are not those of the first start, which releases before 0.2.0 would serve by. */
+  /**
+   * The format is 2 if the layout or the buckets have changed since the first start. Releases before 0.2.0 would serve
+   * by those of the first start.
+   */
   readonly format: 1 | 2;
-  /** When it began, in UTC: the name of its folder. All writes that were acknowledged before are in it. */
+  /**
+   * When the backup began, in UTC. This is the name of its folder. All writes that were acknowledged before are in the
+   * backup.
+   */
   readonly time: string;
   readonly cluster: string;
   readonly nodes: Readonly<Record<string, NodeBackup>>;
@@ -65,7 +71,7 @@ function readManifest(path: string): Backup {
   throw new BackupError(`${path} was written by a newer version of MurmurDB: use that one`);
 }
 
-/** The message is a sentence for the operator, with a remedy. */
+/** A backup or restore has failed. The message is a sentence for the operator, with a remedy. */
 export class BackupError extends Error {
   override readonly name = "BackupError";
 }
@@ -110,7 +116,7 @@ export class NewBackup {
   private readonly nodes: Record<string, NodeBackup> = {};
   private readonly lock: Connection;
 
-  /** Undefined: another backup is being written into this folder. */
+  /** Begins a backup, or returns undefined if another one is being written into this folder. */
   static ifFree(dir: string, cluster: string, nowMs: number): NewBackup | undefined {
     try {
       return new NewBackup(dir, cluster, nowMs);
@@ -141,7 +147,10 @@ export class NewBackup {
     mkdirSync(this.folder);
   }
 
-  /** The chain of a node's backup, the earlier files in it, and the file to write. A full backup if one is missing. */
+  /**
+   * Returns the chain of a node's backup, the earlier files in it, and the file to write. If an earlier file is
+   * missing, a full backup is planned.
+   */
   plan(node: string): {
     readonly chain: readonly ChainLink[];
     readonly earlier: readonly string[];
@@ -188,7 +197,10 @@ export function backupAt(backups: readonly Backup[], node: string, at: string | 
   return backups.findLast((backup) => backup.nodes[node] !== undefined && isUpTo(backup, at));
 }
 
-/** `at` is a time or its beginning: `2026-12-20` includes all backups of that day. Undefined includes all. */
+/**
+ * Whether a backup is not later than `at`, which is a time or its beginning: `2026-12-20` includes all backups of that
+ * day. Undefined includes all backups.
+ */
 export function isUpTo({ time }: Backup, at: string | undefined): boolean {
   return at === undefined || time.slice(0, at.length) <= at;
 }

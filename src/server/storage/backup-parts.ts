@@ -1,9 +1,9 @@
 /**
  * Whether the backups of single nodes, the *parts*, give a whole cluster together.
  *
- * A restored cluster goes on with the newest state of the cluster's log among its parts, and reads each partition from
+ * A restored cluster goes on with the newest state of the cluster log among its parts, and reads each partition from
  * the owners that this state names. If the part of such an owner is from a time at which it did not own the partition,
- * it lacks the rows, and the former owners may have dropped them. Only owners are compared, because many steps of the
+ * it lacks the rows, and the former owners may have dropped them. Only owners are compared, because many steps of the cluster
  * log move no row.
  */
 import { readStateRecord, type StateRecord } from "../../core/cluster-log/records.js";
@@ -17,11 +17,11 @@ import { withBackup } from "./backup-rows.js";
 
 export interface Part {
   readonly node: NodeId;
-  /** The name of the backup that has it. */
+  /** The name of the backup that contains this part. */
   readonly time: string;
-  /** Undefined: the cluster had no log yet. */
+  /** The node's state of the cluster log, or undefined if there was no cluster log yet. */
   readonly record: StateRecord | undefined;
-  /** The layout by which the node answered reads; undefined: it had none. */
+  /** The layout by which the node answered reads, or undefined if it had none. */
   readonly layout: Layout | undefined;
 }
 
@@ -32,7 +32,7 @@ export interface MissingRows {
   readonly partitions: readonly number[];
 }
 
-/** `files`: those of the node's backup, the oldest first. */
+/** Reads the part of a node from the `files` of its backup, the oldest first. */
 export function readPart(node: NodeId, time: string, files: readonly string[]): Part {
   return withBackup(files, (storage) => {
     const record = readStateRecord(storage);
@@ -41,7 +41,10 @@ export function readPart(node: NodeId, time: string, files: readonly string[]): 
   });
 }
 
-/** The part whose state a restored cluster would take; undefined: none has a state, so the layout has never changed. */
+/**
+ * The part whose state a restored cluster would take. It is undefined if no part has a state, so that the layout has
+ * never changed.
+ */
 export function newestPart(parts: readonly Part[]): (Part & { readonly record: StateRecord }) | undefined {
   let newest: (Part & { readonly record: StateRecord }) | undefined;
   for (const part of parts) {
@@ -52,7 +55,10 @@ export function newestPart(parts: readonly Part[]): (Part & { readonly record: S
   return newest;
 }
 
-/** Empty if the parts fit together. Owners that have no part among them are not judged. */
+/**
+ * Lists the rows that the parts may lack; the list is empty if they fit together. Owners that have no part among them
+ * are not judged.
+ */
 export function missingRowsOf(parts: readonly Part[]): MissingRows[] {
   const state = newestPart(parts)?.record.state;
   if (state === undefined || state.topology.step === FIRST_STEP) return [];
@@ -71,7 +77,10 @@ export function missingRowsOf(parts: readonly Part[]): MissingRows[] {
   });
 }
 
-/** Whether a cluster with this state refuses the restored folder: it is from before a removal, or of an abandoned log. */
+/**
+ * Whether a cluster with this state refuses the restored folder, because it is from before a removal, or from an
+ * abandoned cluster log.
+ */
 function isRefused({ node, record }: Part, { departures, topology }: ClusterState): boolean {
   const step = record?.state.topology.step ?? 0;
   const departure = Object.hasOwn(departures, node) ? departures[node] : undefined;

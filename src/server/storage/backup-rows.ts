@@ -33,14 +33,14 @@ export interface DamagedRow {
 export interface CopyCounts {
   /** Rows of the store, or of the restored one. Hints and records of agreement are copied too, but not counted. */
   readonly rows: number;
-  /** Those of them that were written. */
+  /** How many of these rows were written into the new file. */
   readonly written: number;
-  /** Rows that are gone since the earlier backup. */
+  /** The number of rows that were removed since the earlier backup. */
   readonly gone: number;
   /** The number of damaged rows, which were left out, and the first of them. */
   readonly damaged: number;
   readonly firstDamaged: readonly DamagedRow[];
-  /** Parts of a file that could not be read. The number of their rows is unknown. */
+  /** How many parts of a file could not be read. The number of their rows is unknown. */
   readonly gaps: number;
 }
 
@@ -52,7 +52,9 @@ interface Gap {
 
 const STEP = { rowsMax: 512, bytesMax: 1024 * 1024 };
 const DAMAGED_LISTED_MAX = 100;
-/** Small: there may be dozens of files, and each is read once from its start to its end. */
+/**
+ * The page cache of each file is small: there may be dozens of files, and each is read once from its start to its end.
+ */
 const CACHE_KIB = 1024;
 
 const SPACES = [SPACE.self, SPACE.rows, SPACE.hints, SPACE.agreements].map((space) => ({
@@ -249,7 +251,7 @@ class CheckedWriter {
     if (isOfBucket(key)) this.rows++;
   }
 
-  /** `value`: undefined if it could not be read. */
+  /** Writes a row, or counts it as damaged. `value` is undefined if it could not be read. */
   put(key: Uint8Array, value: Uint8Array | undefined): void {
     if (value !== undefined && (key[0] === SPACE.self || isSoundRecord(key, value))) {
       this.table.put(key, value);

@@ -10,7 +10,7 @@ import { Worker } from "node:worker_threads";
 import type { CopyCounts } from "./backup-rows.js";
 
 export interface Job {
-  /** The store to back up; undefined: the files are restored. */
+  /** The store to back up, or undefined if the files are to be restored. */
   readonly store: string | undefined;
   /** Backup files, the oldest first. */
   readonly files: readonly string[];
@@ -89,7 +89,7 @@ function threadFailure(what: string): JobResult {
   return { error: `the thread that copies its rows ${what}: ${remedy}` };
 }
 
-/** Called by a backup's thread. The nodes on this machine serve clients, which are more urgent. */
+/** Lowers the priority of a backup's thread. The nodes on this machine serve clients, which are more urgent. */
 export function lowerPriority(): void {
   const { PRIORITY_BELOW_NORMAL } = constants.priority;
   try {

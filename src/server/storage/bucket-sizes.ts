@@ -15,7 +15,7 @@ export interface BucketSize {
   readonly bytes: number;
 }
 
-/** Throws if the file cannot be read. */
+/** Returns the sizes in the order of the buckets' names. Throws if the file cannot be read. */
 export function bucketSizesIn(store: string): BucketSize[] {
   cacheFile(store);
   const reader = connectReader(store);

@@ -5,7 +5,10 @@ import { closeSync, fstatSync, openSync, readSync } from "node:fs";
 import { freemem } from "node:os";
 
 const PIECE_BYTES = 1024 * 1024;
-/** A larger file would push its own beginning out of the page cache, and the pages that the nodes need. */
+/**
+ * The largest share of the free memory that a cached file may take. A larger file would push its own beginning out of
+ * the page cache, and the pages that the nodes need.
+ */
 const MEMORY_SHARE = 0.5;
 
 /**
@@ -24,7 +27,7 @@ export function cacheFile(file: string): void {
   closeSync(descriptor);
 }
 
-/** The same while a connection is open. The caller closes the descriptor after that connection. */
+/** Does what `cacheFile` does while a connection is open. The caller closes the descriptor after that connection. */
 export function cacheOpenFile(descriptor: number): void {
   const roomBytes = Math.min(freemem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
   try {

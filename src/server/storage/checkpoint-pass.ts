@@ -1,21 +1,24 @@
 /**
- * One pass of a checkpoint, which copies the write-ahead log into the database file.
+ * One pass of a checkpoint, which copies the write-ahead log (WAL) into the database file.
  *
- * SQLite syncs the log before it writes to the database, and the database before the log is reused. A pass never waits
- * for a reader or the writer: pages that are still in use stay in the log for the next pass.
+ * SQLite syncs the WAL before it writes to the database, and the database before the WAL is reused. A pass never waits
+ * for a reader or the writer: pages that are still in use stay in the WAL for the next pass.
  */
 import { errorCode } from "./errors.js";
 import { type Connection, connect } from "./open.js";
 import { withoutReaders } from "./read-ahead/gate.js";
 
-/** `held`: the last pass, during which nothing is written and no thread reads. */
+/**
+ * Writes continue during a `passing` pass. A `held` pass is the last one, during which nothing is written and no thread
+ * reads.
+ */
 export type PassKind = "passing" | "held";
 
 /** The result of a pass. */
 export interface PassResult {
-  /** Frames in the log. */
+  /** The number of frames in the WAL. */
   readonly frames: number;
-  /** How many of them are in the database file too. */
+  /** How many of these frames are in the database file too. */
   readonly copied: number;
   /** SQLite's code of the error that ended the pass, or "". */
   readonly error: string;
@@ -24,7 +27,7 @@ export interface PassResult {
 export interface PassTarget {
   /** The path of store.db. */
   readonly file: string;
-  /** See read-ahead/gate.ts. */
+  /** Keeps the threads that read ahead out of the last pass: see read-ahead/gate.ts. */
   readonly gate: Int32Array;
 }
 

@@ -19,7 +19,7 @@ export class CheckpointThread {
   /** The pass that was ordered and has no result yet. */
   private ordered: PassKind | undefined;
   private readonly onEventLoop: Passes;
-  /** Whether the log has been told that the thread is missing. */
+  /** Whether a warning about the missing thread has been logged. */
   private hasWarned = false;
   private onClosed: (() => void) | undefined;
 

@@ -1,9 +1,9 @@
 /**
- * Checkpoints: when the write-ahead log is copied into the database file.
+ * Checkpoints: when the write-ahead log (WAL) is copied into the database file.
  *
- * Writes continue during the first passes, so the log grows meanwhile, and such a pass cannot empty it. Once little is
- * left, the next group waits for one last pass, and then writes over the log from its start. So a group seldom waits
- * for more than a short pass. If writers are faster than the passes, they have to wait at twice the limit. The log is
+ * Writes continue during the first passes, so the WAL grows meanwhile, and such a pass cannot empty it. Once little is
+ * left, the next group waits for one last pass, and then writes over the WAL from its start. So a group seldom waits
+ * for more than a short pass. If writers are faster than the passes, they have to wait at twice the limit. The WAL is
  * never larger than that and one group, unless another process reads the files.
  */
 import { fdatasync } from "node:fs";
@@ -15,12 +15,12 @@ import { diskBroken, hasNoRoom } from "./errors.js";
 import type { StoreFiles } from "./open.js";
 import { WalReadAhead } from "./read-ahead/wal-read-ahead.js";
 
-/** A frame is a page and its header; the log's own header comes before the first. */
+/** A frame of the WAL is a page with a header of this size. The WAL's own header comes before the first frame. */
 const FRAME_HEADER_BYTES = 24;
 const WAL_HEADER_BYTES = 32;
 /** The last pass, for which the next group waits, starts when at most this share of the limit is left. */
 const HELD_SHARE = 1 / 8;
-/** When the log has reached the limit times this factor, no group starts before a pass has ended. */
+/** When the WAL has reached the limit times this factor, no group starts before a pass has ended. */
 export const HELD_AT_LIMITS = 2;
 /** After this many passes, the next group waits for the last pass, however much is left: the writers are too fast. */
 const PASSES_MAX = 4;
@@ -28,7 +28,8 @@ const PASSES_MAX = 4;
 /** Starts the passes, and holds back the next group while it must wait for one. */
 export class Checkpointer {
   /**
-   * `due`: the last pass starts when the running group ends. `held`: the last pass is running, and no group may start.
+   * In the phase `due`, the last pass starts when the running group ends. In the phase `held`, the last pass is
+   * running, and no group may start.
    */
   private phase: "idle" | "passing" | "due" | "held" | "closed" = "idle";
   private passes = 0;
@@ -55,7 +56,7 @@ export class Checkpointer {
     this.thread.start();
   }
 
-  /** The used bytes of the log. */
+  /** The number of bytes of the WAL that are in use. */
   walBytes(): number {
     return this.bytes;
   }
@@ -72,7 +73,7 @@ export class Checkpointer {
     }
   }
 
-  /** The group is durable, or has failed. `frames`: the length of the log. */
+  /** Called when a group is durable, or has failed. `frames` is the length of the WAL. */
   afterGroup(frames: number): void {
     this.groupUnderWay = false;
     this.bytes = this.bytesOf(frames);
@@ -85,7 +86,7 @@ export class Checkpointer {
     }
   }
 
-  /** The next group is followed by a pass, however short the log is. */
+  /** Lets a pass follow the next group, however short the WAL is. */
   passSoon(): void {
     this.startAtBytes = 0;
   }
@@ -136,7 +137,7 @@ export class Checkpointer {
 
   private release(complete: boolean): void {
     this.phase = "idle";
-    // After an incomplete pass the next one starts when the log has grown by the limit again, not after every group.
+    // After an incomplete pass the next one starts when the WAL has grown by the limit again, not after every group.
     this.startAtBytes = complete ? this.walBytesMax : this.bytes + this.walBytesMax;
     const group = this.heldGroup;
     this.heldGroup = undefined;

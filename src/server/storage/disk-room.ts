@@ -1,12 +1,12 @@
 /**
  * The free room of a store, and the reserve of it that is kept for deletes.
  *
- * A delete needs room before it gives any back: for its tombstone, and for the log. So rows may grow only while more
+ * A delete needs room before it gives any back: for its tombstone, and for the WAL. So rows may grow only while more
  * than the reserve is free. Deletes, and the records that the node itself needs, go on into the reserve, and a full
  * disk can be emptied.
  *
  * Free room is what the file system has, and the free pages in store.db, less what the files take even without new
- * rows: the database grows when the log is copied into it, and the log grows up to its limit.
+ * rows: the database grows when the WAL is copied into it, and the WAL grows up to its limit.
  */
 import { existsSync, type StatsFs, statfsSync } from "node:fs";
 import { dirname, resolve } from "node:path";
@@ -14,7 +14,7 @@ import type { Limits } from "../../core/config/limits.js";
 import type { Log, Meter } from "../../core/ports.js";
 
 const MIB = 1024 * 1024;
-/** The largest shares of a disk that the reserve and the log may take, so that a small disk has room for data. */
+/** The largest shares of a disk that the reserve and the WAL may take, so that a small disk has room for data. */
 const RESERVE_SHARE = 1 / 20;
 const WAL_SHARE = 1 / 40;
 /** The first warning comes when less than this share is free; on a large disk, when less than these bytes are free. */
@@ -25,22 +25,24 @@ const LOW_BYTES_MAX = 1024 * MIB;
  * actor to the row, and counters grow by a byte now and then.
  */
 const SMALL_GROWTH_BYTES = 64;
-/** The shortest time between two looks at a full disk. Each look takes some microseconds, and refusals may be many. */
+/**
+ * The shortest time between two measurements of a full disk. Each takes some microseconds, and refusals may be many.
+ */
 const UPDATE_PAUSE_MS = 5;
-/** After rows have grown by this share of the reserve, the disk is looked at again: other programs may use it too. */
+/** After rows have grown by this share of the reserve, the disk is measured again: other programs may use it too. */
 const CLAIMED_SHARE = 1 / 8;
 
 /** The sizes of a store's files. */
 export interface StoreSizes {
   readonly databaseBytes: number;
   readonly walBytes: number;
-  /** Free pages in the database. */
+  /** The size of the free pages in the database. */
   readonly freeBytes: number;
   /** How much the files will grow even without new writes. It includes the rows that wait for the disk. */
   readonly growthBytes: number;
 }
 
-/** `low`: it is getting full. `full`: only deletes are accepted. */
+/** A disk that is `low` is getting full. On one that is `full`, only deletes are accepted. */
 export type DiskState = "ok" | "low" | "full";
 
 interface FileSystem {
@@ -48,7 +50,7 @@ interface FileSystem {
   readonly freeBytes: number;
 }
 
-/** The limits of one of `stores` stores on the disk of `dir`: on a small disk their logs are shorter. */
+/** The limits of one of `stores` stores on the disk of `dir`: on a small disk their WALs are shorter. */
 export function limitsOnDisk(dir: string, limits: Limits, stores: number): Limits {
   const disk = fileSystemOf(dir);
   if (disk === undefined) return limits;
@@ -56,18 +58,18 @@ export function limitsOnDisk(dir: string, limits: Limits, stores: number): Limit
 }
 
 export class DiskRoom {
-  /** As of the last look at the disk, less the growth of rows since then. */
+  /** The free room at the last measurement, less the growth of rows since then. */
   private freeBytes = Number.POSITIVE_INFINITY;
   private reserveBytes = 0;
   private updatedMs = 0;
-  /** Growth of rows since the last look. */
+  /** The growth of rows since the last measurement. */
   private claimedBytes = 0;
   /** The growth that was refused last. The disk counts as full until there is room for it. */
   private refusedBytes = 0;
   private isLow = false;
   private isFull = false;
 
-  /** `othersBytes`: how much other stores on this disk may grow without new rows. */
+  /** `othersBytes` is how much other stores on this disk may grow without new rows. */
   constructor(
     private readonly dir: string,
     private readonly limits: Pick<Limits, "diskReserveBytes">,
@@ -80,12 +82,12 @@ export class DiskRoom {
     return this.isFull ? "full" : this.isLow ? "low" : "ok";
   }
 
-  /** By how much rows may still grow; undefined: the disk does not tell. */
+  /** By how many bytes rows may still grow, or undefined if the file system does not tell its size. */
   get roomBytes(): number | undefined {
     return Number.isFinite(this.freeBytes) ? Math.max(0, Math.floor(this.freeBytes - this.reserveBytes)) : undefined;
   }
 
-  /** See `Storage.claimRoom`. Before a refusal it looks at the disk again: a delete may just have made room. */
+  /** Implements `Storage.claimRoom`. Before a refusal the disk is measured again: a delete may just have made room. */
   claim(bytes: number, measure: () => StoreSizes): boolean {
     if (bytes <= 0) return true;
     if (this.claimedBytes > this.reserveBytes * CLAIMED_SHARE) this.update(measure());
@@ -160,7 +162,9 @@ export class DiskRoom {
   }
 }
 
-/** The file system of a folder, or of its nearest parent that exists. Undefined: it does not tell its size. */
+/**
+ * The file system of a folder, or of its nearest parent that exists. Returns undefined if it does not tell its size.
+ */
 export function fileSystemOf(dir: string): FileSystem | undefined {
   const path = resolve(dir);
   if (!existsSync(path)) return path === dirname(path) ? undefined : fileSystemOf(dirname(path));

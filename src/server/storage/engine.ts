@@ -1,7 +1,7 @@
 /**
- * The storage engine: SQLite writes on the event loop, and the thread pool syncs its log.
+ * The storage engine: SQLite writes on the event loop, and the thread pool syncs its WAL.
  *
- * A group is one transaction at synchronous=NORMAL, which only hands the bytes to the operating system. Then the log is
+ * A group is one transaction at synchronous=NORMAL, which only hands the bytes to the operating system. Then the WAL is
  * synced in the thread pool, and after that the group is durable. Meanwhile a second connection keeps the state before
  * the group open: this is the durable view, without a copy of any row. Keys that are not in the group are read through
  * the writing connection, whose page cache stays valid. With durability `os` only checkpoints sync, and a group counts
@@ -26,15 +26,18 @@ import { Table } from "./table.js";
 
 /** Stores the rows, one group at a time. The queue, its order and the latest view are in storage.ts. */
 export interface StorageEngine {
-  /** The durable value. `isPending`: the group that is being written may contain this key. */
+  /** Returns the durable value. `isPending` says that the group that is being written may contain this key. */
   read(key: Uint8Array, isPending: boolean): Uint8Array | undefined;
-  /** Durable rows; see `Storage.scan`. */
+  /** Returns durable rows, as `Storage.scan` describes. */
   scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax: number, order?: ScanOrder): Row[];
-  /** Makes the rows durable, all or none; one group at a time, keys distinct. `mustSync`: see `Write`. */
+  /**
+   * Makes the rows durable, all or none. One group is written at a time, and its keys are distinct. For `mustSync`, see
+   * `Write`.
+   */
   write(rows: Iterable<Write>, onDone: (error?: StorageError) => void, mustSync?: boolean): void;
   /** See `Storage.identity`. */
   identity(): string;
-  /** Bytes in the log. */
+  /** The number of bytes of the WAL that are in use. */
   walBytes(): number;
   sizes(): StoreSizes;
   /** Whether `shrink` has something to do. */
@@ -50,22 +53,24 @@ export interface StorageEngine {
 const PAGES_MAX = 0xfffffffe;
 /** SQLite's number of this kind of auto-vacuum. */
 const INCREMENTAL = 2;
-/** Small: this connection serves few reads, and its cache is emptied by every group. */
+/** The page cache of the connection `before` is small: it serves few reads, and its cache is emptied by every group. */
 const BEFORE_CACHE_KIB = 1024;
 /** The store keeps this share of its pages free: later writes need them, and giving them back costs writes. */
 const FREE_SHARE_KEPT = 1 / 8;
-/** What is given back in one step: less than a millisecond on the event loop. */
+/** The bytes that one step gives back to the file system. That takes less than a millisecond on the event loop. */
 const SHRINK_BYTES = 128 * 1024;
 
 export class WalEngine implements StorageEngine {
   private readonly files: StoreFiles;
-  /** For writes, and for reads of keys that are not in the group being synced: its page cache stays warm. */
+  /**
+   * The connection for writes, and for reads of keys that are not in the group being synced. Its page cache stays warm.
+   */
   private readonly written: Table;
   /** The state before the group that is being synced. */
   private readonly before: Table;
   private readonly checkpoints: Checkpointer;
   private readonly walFileBytes: number;
-  /** False in files of earlier versions: there free pages are only used again. */
+  /** Whether free pages can be given back to the file system. In files of earlier releases they are only used again. */
   private hasAutoVacuum: boolean;
   private isSyncing = false;
   private isFull = false;
@@ -74,7 +79,7 @@ export class WalEngine implements StorageEngine {
     dir: string,
     private readonly durability: Durability,
     limits: Limits,
-    /** See read-ahead/gate.ts. */
+    /** Keeps the threads that read ahead out of the last pass of a checkpoint: see read-ahead/gate.ts. */
     gate: Int32Array,
     log?: Log,
   ) {
@@ -86,7 +91,7 @@ export class WalEngine implements StorageEngine {
     reader.pragma(`cache_size = -${BEFORE_CACHE_KIB}`);
     this.before = new Table(reader);
     this.checkpoints = new Checkpointer(this.files, limits.walBytesMax, gate, log);
-    // A killed process may have left a long log; it was synced at opening.
+    // A killed process may have left a long WAL; it was synced at opening.
     this.checkpoints.afterGroup(this.written.walFrames());
     this.written.open();
   }
@@ -133,7 +138,7 @@ export class WalEngine implements StorageEngine {
   shrink(onDone: () => void): void {
     this.checkpoints.beforeGroup(() => {
       const spare = this.sparePages();
-      // Not synced: the next sync of the log includes it.
+      // This change is not synced: the next sync of the WAL includes it.
       const error = spare > 0 ? this.written.vacuum(Math.min(spare, SHRINK_BYTES / this.files.pageBytes)) : undefined;
       // A damaged page would fail each step. Nothing has changed, and the free pages are still used again.
       if (error?.kind === "io") this.hasAutoVacuum = false;
@@ -161,7 +166,7 @@ export class WalEngine implements StorageEngine {
     });
   }
 
-  /** Free pages beyond those that the store keeps. */
+  /** The number of free pages beyond those that the store keeps. */
   private sparePages(): number {
     const { all, free } = this.written.pages();
     return Math.floor(free - all * FREE_SHARE_KEPT);

@@ -5,8 +5,8 @@
  * - A failed commit is a `StorageError`.
  * - After a failed sync the process must end (`DiskBroken`): the kernel may have dropped the pages that it could not
  *   write, and a second sync would succeed without them. The process leaves a mark, so that the next one copies the
- *   store first (suspect-mark.ts). The same holds when the index of the log cannot be written, as the commit is in the
- *   log by then.
+ *   store first (suspect-mark.ts). The same holds when the index of the WAL cannot be written, as the commit is in the
+ *   WAL by then.
  * - An error while opening becomes one sentence with the path and a remedy (`StorageOpenError`).
  */
 import type { StorageError } from "../../core/ports.js";
@@ -57,7 +57,7 @@ export function hasNoRoom(code: string): boolean {
   return NO_ROOM.test(code);
 }
 
-/** The same for errors of the operating system. */
+/** Whether an error of the operating system means that the disk is full, or a quota is reached. */
 export function isOutOfRoom(code: string): boolean {
   return OUT_OF_ROOM.test(code);
 }
@@ -65,7 +65,7 @@ export function isOutOfRoom(code: string): boolean {
 const OUT_OF_ROOM = /^ENOSPC|^EDQUOT/;
 const NO_ROOM = /^SQLITE_FULL|^SQLITE_IOERR_WRITE|^SQLITE_IOERR_SHMSIZE/;
 
-/** Whether a sync failed, by this code or by SQLite. */
+/** Whether the error is a failed sync, either one of this code or one of SQLite. */
 export function isFailedSync(error: unknown): boolean {
   const isOurs = error instanceof Error && "syscall" in error && /^f(data)?sync$/.test(String(error.syscall));
   return isOurs || errorCode(error).includes("FSYNC");

@@ -20,7 +20,7 @@ import {
 } from "node:fs";
 import { dirname } from "node:path";
 
-/** Appended to the name of the database file, for the files beside it. */
+/** What is appended to the name of the database file to name the files beside it. */
 export type Suffix = "" | "-wal" | "-shm" | "-name";
 const SUFFIXES: readonly Suffix[] = ["", "-wal", "-shm", "-name"];
 
@@ -37,7 +37,7 @@ export function removeCopy(file: string): void {
 /** Replaces the file with its copy, which must be synced. The copy gets the owner and the mode of the database. */
 export function putInPlace(file: string, suffix: Suffix = ""): void {
   const { mode, uid, gid } = statSync(file);
-  // Only root can change the owner of a file. SQLite does the same for its log.
+  // Only root can change the owner of a file. SQLite does the same for its WAL.
   if (process.geteuid?.() === 0) chownSync(copyOf(file, suffix), uid, gid);
   chmodSync(copyOf(file, suffix), mode);
   renameSync(copyOf(file, suffix), file + suffix);

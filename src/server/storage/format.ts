@@ -27,7 +27,10 @@ export function hasLargeTable(format: number): boolean {
   return format >= 3;
 }
 
-/** SQLite stores these texts in the file. They are checked, because a flipped bit may change a column or the order. */
+/**
+ * The statements that create the tables. SQLite stores them in the file, and they are checked, because a flipped bit
+ * may change a column or the order.
+ */
 export function schemaOf(format: number): readonly string[] {
   return hasLargeTable(format) ? [ROWS, LARGE] : [ROWS];
 }

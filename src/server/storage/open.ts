@@ -3,7 +3,7 @@
  *
  *     <dir>/store.db       the rows, in WAL mode: see format.ts
  *     <dir>/store.db-wal   the write-ahead log: commits since the last checkpoint
- *     <dir>/store.db-shm   the index of the log
+ *     <dir>/store.db-shm   the index of the WAL
  *     <dir>/lock.db        an empty database, locked while the process runs; its size is a mark: see suspect-mark.ts
  *     <dir>/store.db-name  the identity of a store that was copied into new files: see files.ts
  *     <dir>/store.db.salvaged   a new file that is not complete yet: see files.ts
@@ -11,7 +11,7 @@
  * The lock is a lock of the kernel, taken by SQLite, so it ends with the process, even after kill -9. It has a file of
  * its own, because an exclusive lock of store.db would block this node's second connection too.
  *
- * SQLite reads the log that a killed process left as committed, though it may never have been synced. So the log is
+ * SQLite reads the WAL that a killed process left as committed, though it may never have been synced. So the WAL is
  * synced here, before any answer depends on it. The directory is synced too, so that no file loses its name.
  */
 import {
@@ -49,33 +49,36 @@ export type Connection = Sqlite.Database;
 export interface StoreFiles {
   /** The path of store.db. */
   readonly file: string;
-  /** Has the lock of the directory until it is closed. */
+  /** The connection that holds the lock of the directory until it is closed. */
   readonly lock: Connection;
   /** The only connection that writes. */
   readonly writer: Connection;
-  /** A file descriptor of the log, to sync it and read ahead. The log stays the same file while a connection is open. */
+  /** A file descriptor of the WAL, to sync it and read ahead. The WAL stays the same file while a connection is open. */
   readonly walFile: number;
   /**
    * A file descriptor of store.db, to sync it. It is closed after all connections: closing any descriptor of a file
    * releases all locks that this process has on it.
    */
   readonly databaseFile: number;
-  /** A file descriptor of the log's index, closed as late for the same reason. */
+  /** A file descriptor of the WAL's index, closed as late for the same reason. */
   readonly indexFile: number;
   /** See `Storage.identity`. */
   readonly identity: string;
   readonly pageBytes: number;
 }
 
-/** Short, because no other process should use these files, and waiting would block the event loop. */
+/**
+ * The wait for a locked file is short, because no other process should use these files, and waiting would block the
+ * event loop.
+ */
 const BUSY_MS_MAX = 50;
-/** Longer, because a process that only reads has no event loop to keep free. */
+/** A process that only reads may wait longer for a locked file, because it has no event loop to keep free. */
 const READER_BUSY_MS_MAX = 10_000;
-/** SQLite's index of the log grows by this size for every 4096 frames; the first part has room for a few less. */
+/** SQLite's index of the WAL grows by this size for every 4096 frames; the first part has room for a few less. */
 const INDEX_PART_BYTES = 32 * 1024;
 const INDEX_PART_FRAMES = 4096;
 
-/** Opens `dir`. The file of the log keeps a size of up to `walFileBytes`. Throws `StorageOpenError`. */
+/** Opens `dir`. The file of the WAL keeps a size of up to `walFileBytes`. Throws `StorageOpenError`. */
 export function openFiles(dir: string, walFileBytes: number, log?: Log): StoreFiles {
   const path = resolve(dir);
   const file = join(path, "store.db");
@@ -107,14 +110,14 @@ export function openFiles(dir: string, walFileBytes: number, log?: Log): StoreFi
   }
 }
 
-/** Closes all but the lock. No other connection of this process may be open. */
+/** Closes all files but the lock. No other connection of this process may be open. */
 export function closeFiles({ writer, walFile, databaseFile, indexFile }: StoreFiles): void {
-  // Closing the last connection removes the log.
+  // Closing the last connection removes the WAL.
   closeLast(writer);
   for (const file of [walFile, databaseFile, indexFile]) closeSync(file);
 }
 
-/** Syncs the log of the former process. This also reports a failure of the disk that no earlier sync has reported. */
+/** Syncs the WAL of the former process. This also reports a failure of the disk that no earlier sync has reported. */
 function syncLeftWal(file: string): void {
   try {
     if (existsSync(`${file}-wal`)) syncFile(`${file}-wal`);
@@ -124,7 +127,10 @@ function syncLeftWal(file: string): void {
   }
 }
 
-/** Locks a directory until the connection is closed, and creates it if it is missing. SQLITE_BUSY: it is in use. */
+/**
+ * Locks a directory until the connection is closed, and creates it if it is missing. Throws SQLITE_BUSY if it is in
+ * use.
+ */
 export function lockDirectory(path: string): Connection {
   makeDirectory(path);
   const lock = openLock(join(path, "lock.db"));
@@ -137,7 +143,7 @@ export function lockDirectory(path: string): Connection {
   }
 }
 
-/** Nothing is ever stored in the lock file, so a damaged one can be deleted. */
+/** Opens the lock file. Nothing is ever stored in it, so a damaged one can be deleted. */
 function openLock(file: string): Connection {
   try {
     return connect(file);
@@ -151,7 +157,7 @@ function openLock(file: string): Connection {
  * Opens a connection to a store.
  *
  * `synchronous = NORMAL`: SQLite syncs only where a power cut could damage the database, that is around a checkpoint
- * and when the log starts anew (half a millisecond once in `walBytesMax`). The engine syncs the commits. Automatic
+ * and when the WAL starts anew (half a millisecond once in `walBytesMax`). The engine syncs the commits. Automatic
  * checkpoints are off, because they would block the event loop. `fullfsync` is for macOS, where a plain sync leaves the
  * data in the cache of the drive.
  */
@@ -171,7 +177,7 @@ export function connect(file: string): Connection {
  * Closes the last connection to a store.
  *
  * Closing runs a checkpoint, but does not report a failed sync. So the checkpoint runs here first. After a failure the
- * connection stays open: closing it would sync once more, succeed, and remove the log.
+ * connection stays open: closing it would sync once more, succeed, and remove the WAL.
  */
 export function closeLast(writer: Connection): void {
   try {
@@ -207,14 +213,14 @@ function prepare(writer: Connection, file: string): void {
   }
   writer.pragma("cell_size_check = ON");
   if (isNew) createTables(writer, NEWEST_FORMAT);
-  // Creates the log, which a file that was written by VACUUM INTO does not have yet.
+  // Creates the WAL, which a file that was written by VACUUM INTO does not have yet.
   else writer.exec("SELECT 1 FROM sqlite_schema");
 }
 
 /**
  * Writes a complete new store, and syncs it.
  *
- * A log would need space for all rows once more, and a journal on disk is of no use: after an error the file is written
+ * A WAL would need space for all rows once more, and a journal on disk is of no use: after an error the file is written
  * anew. `mode`: WAL for a store that a node opens, and DELETE for a backup, which may lie on a disk that is only read.
  */
 export function writeStore<Result>(
@@ -251,7 +257,7 @@ export function connectReader(file: string): Connection {
 }
 
 /**
- * Gives the log's index its full size at once. SQLite would let it grow after a commit is in the log: on a full disk
+ * Gives the WAL's index its full size at once. SQLite would let it grow after a commit is in the WAL: on a full disk
  * such a commit fails, but is there after a restart.
  */
 function reserveIndex(file: number, frames: number): void {

@@ -7,8 +7,8 @@
  * may be used twice.
  *
  * A worker thread copies the rows. Meanwhile nothing is written, and reads go on from the old file. Then the old file
- * is closed, which removes its log, and the new one is renamed over it. A crash leaves one complete file or the other,
- * and never a log beside the wrong one.
+ * is closed, which removes its WAL, and the new one is renamed over it. A crash leaves one complete file or the other,
+ * and never a WAL beside the wrong one.
  */
 import { existsSync } from "node:fs";
 import { dirname } from "node:path";
@@ -44,11 +44,11 @@ export function copyInThread(file: string, onCopied: (copied: RebuildResult) => 
   );
 }
 
-/** Replaces the closed store with its copy. False: another process still reads the old one. */
+/** Replaces the closed store with its copy. Returns false if another process still reads the old one. */
 export function replaceWithCopy(file: string): boolean {
   if (existsSync(`${file}-wal`)) return false;
   try {
-    // Without this sync the removed log could come back after a power cut, and would be applied to the new file.
+    // Without this sync the removed WAL could come back after a power cut, and would be applied to the new file.
     syncDirectory(dirname(file));
     putInPlace(file);
   } catch (error) {
@@ -110,7 +110,7 @@ export class RowCopier {
       : undefined;
   }
 
-  /** Copies rows along the pages of the tree, from one end. False: an unreadable page ended the walk. */
+  /** Copies rows along the pages of the tree, from one end. Returns false if an unreadable page ended the walk. */
   walk(direction: "ASC" | "DESC"): boolean {
     return this.each(`rows ORDER BY key ${direction}`, (entry) => this.take(entry));
   }
@@ -141,7 +141,7 @@ export class RowCopier {
     if (!this.each("large ORDER BY id ASC", take)) this.each("large ORDER BY id DESC", take);
   }
 
-  /** Walks through a table. False: an unreadable page ended the walk. */
+  /** Walks through a table. Returns false if an unreadable page ended the walk. */
   private each(source: string, onEntry: (entry: Entry) => void): boolean {
     const isComplete = this.read(() => {
       for (const entry of this.from.prepare<[], Entry>(`SELECT key, value FROM ${source}`).iterate()) onEntry(entry);
@@ -150,7 +150,7 @@ export class RowCopier {
     return isComplete === true;
   }
 
-  /** Undefined: the old file is unreadable there. */
+  /** Runs a read of the old file. Returns undefined if the file is unreadable there. */
   private read<Result>(read: () => Result): Result | undefined {
     try {
       return read();
@@ -195,7 +195,7 @@ export class RowCopier {
   }
 }
 
-/** False if a flipped bit has turned the bytes into text or a number. */
+/** Whether key and value are bytes. A flipped bit may have turned them into text or a number. */
 function areBytes(entry: Entry): entry is Row {
   return entry.key instanceof Uint8Array && entry.value instanceof Uint8Array;
 }

@@ -4,8 +4,8 @@
  * Syncing the old files again, or writing them again in place, is not enough: a file system may report success and
  * still have holes after a power cut. New files get new blocks on the disk.
  *
- * The log is copied first, then the database. The log is only reused after a successful sync of the database. So with
- * the complete log both databases are correct: the old one, whatever is missing on disk, and its copy, to which the log
+ * The WAL is copied first, then the database. The WAL is only reused after a successful sync of the database. So with
+ * the complete WAL both databases are correct: the old one, whatever is missing on disk, and its copy, to which the WAL
  * may be applied once more. A crash at any point leaves such a pair and the mark, and the next start does all this
  * again.
  */
@@ -37,7 +37,7 @@ export function renewIfSuspect(file: string, log: Log | undefined): void {
 
 /** Copies one file, and returns its size. */
 function renew(file: string, suffix: Suffix): number {
-  // SQLite removes a log without its database.
+  // SQLite removes a WAL without its database.
   if (!existsSync(file) || !existsSync(file + suffix)) return 0;
   const { size } = statSync(file + suffix);
   try {
@@ -60,7 +60,7 @@ function pageBytesOf(file: string): number {
   try {
     readPage(database, size, PAGE_SIZE_AT);
   } catch (error) {
-    // The log may still have this page.
+    // The WAL may still have this page.
     if (errorCode(error) !== "EIO") throw error;
   } finally {
     closeSync(database);
@@ -72,7 +72,7 @@ interface CopyOptions {
   readonly pageBytes: number;
   /**
    * Replaces an unreadable page with an empty one. In the database the store finds that as damage, and gets the rows
-   * from other owners. In the log it would look like the end, so there an unreadable page is an error.
+   * from other owners. In the WAL it would look like the end, so there an unreadable page is an error.
    */
   readonly mayLackPages: boolean;
 }

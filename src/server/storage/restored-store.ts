@@ -37,7 +37,7 @@ export class RestoredStore {
     removeCopy(this.file);
   }
 
-  /** A disk that is mounted here cannot be renamed. */
+  /** Whether a disk is mounted at this directory, so that it cannot be renamed. */
   get isMountPoint(): boolean {
     return statSync(this.dir).dev !== statSync(dirname(this.dir)).dev;
   }
@@ -65,7 +65,7 @@ export class RestoredStore {
       changeOwner({ uid, gid }, dir);
       renameSync(join(aside, "store.db.salvaged"), file);
     } else {
-      // A log or a name that was left without its store does not belong to the new one.
+      // A WAL or a name that was left without its store does not belong to the new one.
       for (const suffix of ["-wal", "-shm", "-name"]) rmSync(file + suffix, { force: true });
       changeOwner(statSync(dir), join(dir, "lock.db"));
       renameSync(target, file);

@@ -9,7 +9,7 @@ const require = createRequire(import.meta.url);
 
 interface Library {
   readonly Database: typeof Sqlite;
-  /** The file of its native part. Undefined: a bundler or another loader hides it. */
+  /** The file of the library's native part, or undefined if a bundler or another loader hides it. */
   readonly binary: string | undefined;
   readonly inode: bigint | undefined;
 }

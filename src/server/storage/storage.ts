@@ -24,11 +24,11 @@ import { diskWaitMs } from "./read-ahead/slow-reads.js";
 import { copyInThread, replaceWithCopy } from "./rebuild.js";
 
 /**
- * The largest group, as a share of the log: so that one group can neither fill the log nor block the event loop for
+ * The largest group, as a share of the WAL: so that one group can neither fill the WAL nor block the event loop for
  * long.
  */
 const GROUP_SHARE_OF_WAL = 1 / 8;
-/** How often the store looks at the free room of its disk. */
+/** How often the store measures the free room of its disk. */
 const DISK_POLL_MS = 500;
 /** The pause between two steps of giving free pages back, which take less than a millisecond each. */
 const SHRINK_PAUSE_MS = 25;
@@ -37,12 +37,15 @@ interface OpenOptions {
   readonly dir: string;
   readonly durability: Durability;
   readonly limits: Limits;
-  /** Gets lines about a full disk, and about steps that take long. */
+  /** The logger for lines about a full disk, and about steps that take long. */
   readonly log?: Log;
   readonly meter?: Meter;
   /** How many stores share the disk, this one included. Default 1. */
   readonly stores?: number;
-  /** For a store that stays open for long: its thread for checkpoints starts at once, not with the first checkpoint. */
+  /**
+   * Whether the store stays open for long. If so, its thread for checkpoints starts at once, not with the first
+   * checkpoint.
+   */
   readonly isLongLived?: boolean;
 }
 
@@ -89,20 +92,20 @@ class Group {
 }
 
 export class SqliteStorage implements Storage {
-  /** The oldest first. Only the first one may be in the engine's hands. */
+  /** The groups that wait for the disk, the oldest first. Only the first one may be in the engine's hands. */
   private groups: Group[] = [];
-  /** `due`: the engine gets the first group when the inputs that are ready now have run. */
+  /** In the phase `due`, the engine gets the first group when the inputs that are ready now have run. */
   private phase: "idle" | "due" | "writing" | "rebuilding" | "closed" = "idle";
   private onClosed: (() => void) | undefined;
   private onRebuilt: ((rows: number | undefined) => void) | undefined;
-  /** A step of giving free pages back comes before the next group. */
+  /** Whether a step of giving free pages back comes before the next group. */
   private isShrinkDue = false;
   private diskPollTimer: NodeJS.Timeout | undefined;
 
   /** Without a `store`, a rebuild does nothing, and the free room is not measured. */
   constructor(
     private engine: StorageEngine,
-    /** Public for tests, which tell it of slow reads. */
+    /** The read-ahead is public for tests, which tell it of slow reads. */
     readonly ahead: ReadAhead,
     private readonly limits: Limits,
     private readonly store?: StoreOnDisk,
@@ -165,7 +168,7 @@ export class SqliteStorage implements Storage {
     if (this.isShrinkDue) return this.shrink();
     if (this.groups.length === 0) return;
     this.phase = "due";
-    // So that the turns of other sockets that are ready now can join this group.
+    // The write waits, so that the turns of other sockets that are ready now can join this group.
     setImmediate(() => this.writeFirst());
   }
 
@@ -200,7 +203,7 @@ export class SqliteStorage implements Storage {
     return this.groups.reduce((sum, group) => sum + group.bytes, 0);
   }
 
-  /** For tests: bytes of the log that are not in the database file yet. */
+  /** For tests: bytes of the WAL that are not in the database file yet. */
   walBytes(): number {
     return this.engine.walBytes();
   }
@@ -227,7 +230,10 @@ export class SqliteStorage implements Storage {
     return value;
   }
 
-  /** The threads that read ahead end first: only the last connection to a store removes its log. */
+  /**
+   * Closes the engine. The threads that read ahead end first, because only the last connection to a store removes its
+   * WAL.
+   */
   private closeEngine(onClosed: () => void): void {
     this.ahead.pause((resume) =>
       this.engine.close(() => {

@@ -12,7 +12,7 @@
 import { ftruncateSync, openSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 
-/** Leaves the mark. `file` is the database. Returns the error, or "". */
+/** Leaves the mark for the database `file`. Returns the error as text, or "" after a success. */
 export function markSuspect(file: string): string {
   try {
     resizeLock(file, 1);
@@ -34,7 +34,10 @@ function lockFileOf(file: string): string {
   return join(dirname(file), "lock.db");
 }
 
-/** The file descriptor is never closed: that would release the lock of the data directory. */
+/**
+ * Sets the size of the lock file. The file descriptor is never closed: that would release the lock of the data
+ * directory.
+ */
 function resizeLock(file: string, bytes: number): void {
   ftruncateSync(openSync(lockFileOf(file), "r+"), bytes);
 }

@@ -19,10 +19,13 @@ import { commitErrorOf, damageOf } from "./errors.js";
 import { formatOf, hasLargeTable } from "./format.js";
 import type { Connection } from "./open.js";
 
-/** At this size a new row writes twice as much in `rows` as in `large`, and a page still has about ten rows. */
+/**
+ * The largest value that stays in `rows`. At this size a new row writes twice as much in `rows` as in `large`, and a
+ * page still has about ten rows.
+ */
 const SMALL_BYTES_MAX = 256;
 
-/** Both tables as one. */
+/** An SQL expression that shows the tables `rows` and `large` as one. */
 export const JOINED = `(SELECT key, CASE typeof(value)
   WHEN 'integer' THEN coalesce((SELECT value FROM large WHERE id = rows.value AND key = rows.key), x'')
   ELSE value END AS value FROM rows)`;
@@ -49,7 +52,7 @@ export class Table {
   private readonly pageCount;
   private readonly freePageCount;
 
-  /** `scanned`: the SQL expression that a scan returns as the value of a row. */
+  /** `scanned` is the SQL expression that a scan returns as the value of a row. */
   constructor(
     readonly connection: Connection,
     scanned = "value",
@@ -113,7 +116,7 @@ export class Table {
 
   /** Ends the snapshot, so that checkpoints can pass it. Rolls back writes that are not committed. */
   close(): void {
-    // Not COMMIT: that would fail again if a read has met damage.
+    // COMMIT is not used here, because it would fail again if a read has met damage.
     if (this.connection.inTransaction) this.rollback.run();
   }
 
@@ -122,8 +125,8 @@ export class Table {
     const writes = [...rows];
     const error = this.transact(() => this.putAll(writes, this.large));
     if (this.large === undefined || !error?.detail.startsWith("SQLITE_CORRUPT")) return error;
-    // A repair must not fail because the old value cannot be read. So once more, as in format 1: the large values that
-    // these rows had stay in the file until a rebuild.
+    // A repair must not fail because the old value cannot be read. So the rows are written once more, as in format 1.
+    // The large values that they had stay in the file until a rebuild.
     return this.transact(() => this.putAll(writes, undefined));
   }
 
@@ -146,7 +149,9 @@ export class Table {
     else this.replace.run(key, value);
   }
 
-  /** Moves pages from the end of the file to free places, and cuts it. Only in files with auto-vacuum. */
+  /**
+   * Moves pages from the end of the file to free places, and truncates it. This works only in files with auto-vacuum.
+   */
   vacuum(pages: number): StorageError | undefined {
     return this.transact(() => this.connection.exec(`PRAGMA incremental_vacuum(${pages})`));
   }
@@ -169,7 +174,7 @@ export class Table {
     }
   }
 
-  /** The number of frames in the log. Only to be called without an open snapshot. */
+  /** The number of frames in the WAL. Only to be called without an open snapshot. */
   walFrames(): number {
     return this.walState.get()?.[1] ?? 0;
   }
@@ -208,7 +213,10 @@ class LargeValues {
     this.delete = connection.prepare<[Uint8Array, Uint8Array]>(`DELETE FROM large WHERE ${ofKey}`);
   }
 
-  /** False: the caller has yet to write the row into `rows`, or to delete it. Its large value is gone then. */
+  /**
+   * Writes a row, or returns false if the caller has yet to write it into `rows` or to delete it. Its large value is
+   * gone then.
+   */
   take(key: Uint8Array, value: Uint8Array | undefined): boolean {
     if (value !== undefined && value.length > SMALL_BYTES_MAX) {
       if (this.update.run(value, key, key).changes > 0) return true;

@@ -23,7 +23,7 @@ export interface Upgraded {
 
 const MIB = 1024 * 1024;
 
-/** Throws `StorageOpenError`; the old store is in place then. */
+/** Upgrades the store in `dir`. If this throws `StorageOpenError`, the old store is still in place. */
 export function upgradeStore(dir: string): Upgraded {
   const file = join(resolve(dir), "store.db");
   if (!existsSync(file)) throw new StorageOpenError(`there is no ${file}: name the folder of the data with --data`);

@@ -54,7 +54,10 @@ export class Certificate {
     this.log.info("the node uses its new certificate", { cert });
   }
 
-  /** All nodes mostly got their certificates on one day, so they also end on one day: an alert comes before that. */
+  /**
+   * Reports the expiry as metrics, for an alert. All nodes mostly got their certificates on one day, so these also
+   * expire on one day.
+   */
   private measure(): CertificateExpiry {
     const ends = expiryOf(this.current);
     const { nodeMs, authorityMs } = ends;

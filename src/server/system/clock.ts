@@ -42,7 +42,7 @@ export class RealClock implements Clock {
   }
 }
 
-/** One object, because a node under load has tens of thousands of timers a second. */
+/** A timer is a single object without closures, because a node under load has tens of thousands of timers a second. */
 class Timer {
   private timeout: NodeJS.Timeout | undefined;
   private immediate: NodeJS.Immediate | undefined;

@@ -20,7 +20,7 @@ export class Listener {
   /** Listens on the second address, and hands its connections to the server. */
   private second: Server | undefined;
 
-  /** `allowHalfOpen`: the same setting as that of the server. */
+  /** `allowHalfOpen` must be the same as the server's own setting. */
   constructor(
     private readonly server: Server,
     private readonly allowHalfOpen: boolean,

@@ -58,7 +58,7 @@ function unblockTerminal(): void {
   handle?.setBlocking?.(false);
 }
 
-/** `12:03:09 n1: n2 is up  layout=1` */
+/** Formats a record for people, such as `12:03:09 n1: n2 is up  layout=1`. */
 function lineOf(record: Record<string, unknown>, node: string): string {
   const {
     level,

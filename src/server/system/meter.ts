@@ -19,7 +19,7 @@ const SERIES_MAX = 10_000;
 const MS_PER_SECOND = 1000;
 
 export class PromMeter implements Meter {
-  /** Undefined before the first scrape. */
+  /** The registry is created at the first scrape. */
   private registry: Registry | undefined;
   private readonly families = new Map<string, Family>();
 
@@ -107,7 +107,7 @@ function closedSeries(labels: Labels): readonly Labels[] {
 interface Series {
   readonly labels: Labels;
   value: number;
-  /** Of a histogram: the count of each bucket alone, not cumulative; the last one is for all larger values. */
+  /** The count of each bucket of a histogram, not cumulative. The last bucket is for all larger values. */
   readonly buckets: number[];
 }
 
@@ -125,7 +125,7 @@ interface Branch {
 
 /** All series of one metric. */
 class Family {
-  /** Set by the first use. All series of a metric must have the same labels. */
+  /** The names of the labels, which the first use sets. All series of a metric must have the same labels. */
   private labelNames: readonly string[] | undefined;
   readonly all: Series[] = [];
   private readonly root: Branch = { below: new Map(), series: undefined };
@@ -184,7 +184,7 @@ class Family {
   }
 }
 
-/** The same values under the names that a counter or gauge had in an earlier release. */
+/** A counter or gauge under the name that it had in an earlier release. */
 class FormerFamily {
   constructor(
     readonly name: string,

@@ -8,14 +8,17 @@ export type Kind = "counter" | "gauge" | "histogram";
 
 export interface Metric {
   readonly kind: Kind;
-  /** One sentence. */
+  /** What the metric measures, in one sentence. */
   readonly help: string;
   /**
    * The possible values of each label, such as "late, refused". A single word between commas, colons or semicolons is a
    * value, and its series exists with 0 from the start. Several words are an explanation.
    */
   readonly labels: Readonly<Record<string, string>>;
-  /** Its name in release 0.1.0. The same values appear under it too, so that dashboards and alerts keep working. */
+  /**
+   * The metric's name in release 0.1.0. The same values appear under it too, so that dashboards and alerts keep
+   * working.
+   */
   readonly formerName?: string;
   /** Label values that had other names in that release, by their present names. */
   readonly formerValues?: Readonly<Record<string, string>>;
@@ -266,7 +269,7 @@ const MEMBERS: Metrics = {
   murmur_malformed_frames_total: counter("Frames from peers that could not be decoded."),
 };
 
-/** By the headings of docs/metrics.md. */
+/** The metrics, grouped by the headings of docs/metrics.md. */
 export const METRIC_GROUPS: Readonly<Record<string, Metrics>> = {
   "The node": NODE,
   Requests: REQUESTS,

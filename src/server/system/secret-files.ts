@@ -7,12 +7,15 @@ import type { Cancel, Clock, Log } from "../../core/ports.js";
 
 const OTHERS_CAN_READ = 0o004;
 const GROUP_CAN_READ = 0o040;
-/** Changes are found by looking, because file events are lost on network drives and in containers. */
+/** Changes are found by polling, because file events are lost on network drives and in containers. */
 const POLL_MS = 5_000;
 /** A file that is still missing after this time is not just being replaced. */
 const POLL_AGAIN_MS = 1_000;
 
-/** Why a file is not secret enough; undefined: it is. A file of root may be readable for the node's group. */
+/**
+ * Says why a file is not secret enough, or returns undefined if it is. A file of root may be readable for the node's
+ * group.
+ */
 export function permissionProblem(
   path: string,
   { mode, uid }: Pick<Stats, "mode" | "uid"> = statSync(path),

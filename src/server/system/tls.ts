@@ -14,7 +14,7 @@ import { readSecret } from "./secret-files.js";
 const TLS_HANDSHAKE = 0x16;
 /** The time until the first byte, and then for the TLS handshake. A slower client is closed. */
 const FIRST_BYTE_MS = 10_000;
-/** Connections that may be in their handshake, or before it. Beyond that, the oldest is closed. */
+/** The most connections that may be in their handshake, or before it. Beyond that, the oldest is closed. */
 const OPENING_MAX = 1024;
 const PEM = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
 
@@ -26,7 +26,7 @@ export function readTlsFiles({ ca, cert, key }: TlsFiles, nowMs: number = Date.n
   const material = { ca: readFileSync(ca), cert: readFileSync(cert), key: readSecret(key) };
   const certificate = new X509Certificate(material.cert);
   const { authorityMs } = expiryOf(material);
-  // The authority comes first, because no renewal helps once it has ended.
+  // The certificate authority is checked first, because no renewal helps once it has expired.
   if (authorityMs !== undefined && authorityMs < nowMs) {
     throw new Error(`the authority in ${ca} has expired on ${dayOf(authorityMs)}; ${NEW_AUTHORITY}`);
   }
@@ -42,10 +42,12 @@ export function readTlsFiles({ ca, cert, key }: TlsFiles, nowMs: number = Date.n
 
 export const NEW_AUTHORITY = "`murmur certs --new-ca` makes a new one";
 
-/** When a node's certificate ends, and when its authority does, in milliseconds since 1970. It is valid until the first. */
+/**
+ * When a node's certificate and its certificate authority expire, in milliseconds since 1970. The earlier time counts.
+ */
 export interface CertificateExpiry {
   readonly nodeMs: number;
-  /** Undefined: none of the authorities that the node has is the issuer. */
+  /** The expiry of the certificate authority, or undefined if none of those that the node has is the issuer. */
   readonly authorityMs: number | undefined;
 }
 
@@ -56,7 +58,10 @@ export function expiryOf({ ca, cert }: Pick<TlsMaterial, "ca" | "cert">): Certif
   return { nodeMs: notAfterMs(own), authorityMs: issuersExpiryMs(own, authorities) };
 }
 
-/** When the first authority above a certificate ends. Of one that was renewed with its key, the later end counts. */
+/**
+ * When the first certificate authority above a certificate expires. If one was renewed with the same key, its later
+ * expiry counts.
+ */
 export function issuersExpiryMs(certificate: X509Certificate, known: readonly X509Certificate[]): number | undefined {
   const issuers = known.filter((each) => isIssuer(each, certificate));
   const others = known.filter((each) => !issuers.includes(each));
@@ -79,7 +84,7 @@ export function notAfterMs({ validTo }: X509Certificate): number {
   return Date.parse(validTo);
 }
 
-/** `2028-12-19` */
+/** The day of a time in UTC, such as `2028-12-19`. */
 export function dayOf(timeMs: number): string {
   return new Date(timeMs).toISOString().slice(0, 10);
 }
@@ -91,14 +96,17 @@ export function handshakeReason({ message, reason = message }: Error & { readonl
 }
 
 export interface TlsPortOptions {
-  /** Undefined: all connections are plain. */
+  /** The options for TLS, or undefined if all connections are plain. */
   readonly tls: TlsOptions | undefined;
   readonly allowsPlain: boolean;
   onPlain(socket: Socket): void;
   onSecure(socket: TLSSocket): void;
-  /** A plain connection on a port that wants TLS. The first bytes can still be read from it. */
+  /** Called with a plain connection on a port that wants TLS. The first bytes can still be read from it. */
   onPlainRefused(socket: Socket): void;
-  /** The TLS handshake failed, for instance because the client does not trust the certificate. The port closes it. */
+  /**
+   * Called when a TLS handshake has failed, for instance because the client does not trust the certificate. The port
+   * closes the socket.
+   */
   onFailed(error: Error, socket: Socket): void;
 }
 

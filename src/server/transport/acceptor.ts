@@ -22,7 +22,7 @@ import { Handshake } from "./handshake.js";
 import type { LinkContext } from "./link.js";
 import type { Difference } from "./refusals.js";
 
-/** Connections that the system keeps until they are accepted: its own default. */
+/** How many connections the system keeps until they are accepted. This is its own default. */
 const PENDING_MAX = 511;
 
 interface Inbound {
@@ -82,7 +82,7 @@ export class Acceptor {
     });
   }
 
-  /** The reason to refuse a peer with this id and process; undefined: accept it. */
+  /** The reason to refuse a peer with this id and process, or undefined if the peer is to be accepted. */
   objectionTo(peer: NodeId, instance: Uint8Array, members: ReadonlySet<NodeId>): Difference | undefined {
     if (!members.has(peer)) return { field: "node id", ours: `one of ${[...members].join(", ")}`, theirs: peer };
     const present = this.inbound.get(peer);
@@ -139,7 +139,7 @@ export class Acceptor {
         this.bytesReceived += chunkBytes;
         this.onFrames(from, frames);
       },
-      // On a connection that a peer dialled, this node sends only pulses.
+      // On a connection that a peer dialled, this node sends only heartbeats.
       onWritten: () => {},
       onClosed: (malformed) => {
         this.pending.delete(connection);

@@ -2,10 +2,10 @@
  * One TCP connection: first the handshake, with a deadline, then frames. Both ends use this class; link.ts (the end
  * that dialled) and acceptor.ts do the rest.
  *
- * Frames go from the dialler to the acceptor only. Both ends send a pulse, an empty frame, at every tick. An end that
- * has received nothing for `peerSilenceMsMax` closes the connection: TCP alone keeps a connection to a vanished machine
- * for a quarter of an hour, and may wait two minutes after a partition before it tries again. Silence is counted in
- * ticks, not in milliseconds, so that a pause of this process does not count as silence of the peer.
+ * Frames go from the dialler to the acceptor only. Both ends send a heartbeat, an empty frame, at every tick. An end
+ * that has received nothing for `peerSilenceMsMax` closes the connection: TCP alone keeps a connection to a vanished
+ * machine for a quarter of an hour, and may wait two minutes after a partition before it tries again. Silence is
+ * counted in ticks, not in milliseconds, so that a pause of this process does not count as silence of the peer.
  *
  * Invariants:
  * - Before the handshake has ended, at most one small message is kept in memory.
@@ -23,11 +23,11 @@ const HEARTBEAT = Buffer.concat(packFrames([new Uint8Array(0)]));
 export interface ConnectionEvents {
   onAccepted(end: AcceptedEnd): void;
   onRefused(end: RefusedEnd): void;
-  /** All frames of one read of the socket, which had `chunkBytes` bytes. */
+  /** Called with all frames of one read of the socket, which had `chunkBytes` bytes. */
   onFrames(frames: readonly Uint8Array[], chunkBytes: number): void;
-  /** The socket's buffer was full, and is empty again. */
+  /** Called when the socket's buffer was full, and is empty again. */
   onWritten(): void;
-  /** `malformed`: the error in the received bytes, if that was the reason. */
+  /** Called last. `malformed` is the error in the received bytes, if that was the reason for closing. */
   onClosed(malformed: string | undefined): void;
 }
 
@@ -82,7 +82,10 @@ export class Connection {
     this.socket.destroy();
   }
 
-  /** An error, so that the end that dialled can name the port. A refused peer may also be late to close. */
+  /**
+   * Ends a handshake that took too long with an error, so that the end that dialled can name the port. A refused peer
+   * may also be late to close.
+   */
   private onLate(): void {
     if (this.phase === "handshake") this.socket.destroy(new Error("no answer; is this port open between the hosts?"));
     else this.destroy();

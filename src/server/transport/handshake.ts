@@ -8,7 +8,7 @@
  *
  * - A hello names both nodes, which reveals a wrong address, and the sender's process, which reveals two nodes with the
  *   same id. Its format is the same in every version of the protocol: later ones may only add fields at the end.
- * - Every message after the hello is sealed: see `sealMessage`. Each side proves that it knows the secret before it
+ * - Every message after the hello has a MAC: see `messageWithMac`. Each side proves that it knows the secret before it
  *   sees the other's facts. This keeps strangers out. Only TLS helps against changes of packets on the way.
  * - Each side compares the facts itself, and names the first one that differs. Beside the facts, nodes tell each other
  *   their settings one by one, with all buckets. An older release does not understand that, and gets one fact that
@@ -85,10 +85,10 @@ function readFacts(reader: Reader): Facts {
 const BUCKETS = "buckets";
 /** The facts that an empty node takes from the cluster. */
 const ADOPTED = ["replication", "layout"];
-/** Unpacked. Compressed, the settings of 1000 buckets take about 4 KiB of a message. */
+/** The largest size of the settings when unpacked. Compressed, those of 1000 buckets take about 4 KiB of a message. */
 const SETTINGS_BYTES_MAX = 1024 * 1024;
 
-/** The facts and settings for a peer that understands settings. */
+/** Encodes the facts and settings for a peer that understands settings. */
 export function writeSettings(facts: Facts, settings: SharedSettings): Uint8Array {
   const others = writeFacts(facts.filter(([field]) => field !== BUCKETS));
   return new Writer()
@@ -107,14 +107,14 @@ function readSettings(reader: Reader): SharedSettings {
   }
 }
 
-/** The end of the facts. */
+/** Encodes the names of abilities, with which the facts end. */
 export function writeAbilities(names: readonly string[] = ABILITIES): Uint8Array {
   const writer = new Writer().u16(names.length);
   for (const name of names) writer.text(name);
   return writer.finish();
 }
 
-/** Leaves out names that only later releases know. */
+/** Decodes the names of abilities, and leaves out those that only later releases know. */
 function readAbilities(reader: Reader): ReadonlySet<Ability> {
   const names = new Set<string>();
   for (let left = reader.u16(); left > 0; left--) names.add(reader.text());
@@ -142,7 +142,7 @@ const LABEL = "murmur handshake";
 
 type Role = "dialler" | "acceptor";
 
-/** The parts of a seal besides the body of the message. */
+/** What a message authentication code (MAC) covers besides the body of the message. */
 export interface MacContext {
   readonly diallerHello: Uint8Array;
   readonly acceptorHello: Uint8Array;
@@ -151,12 +151,12 @@ export interface MacContext {
 }
 
 /**
- * Builds a message of kind, body and seal. The seal proves that the sender knows the cluster's secret, without showing
+ * Builds a message of kind, body and MAC. The MAC proves that the sender knows the cluster's secret, without showing
  * it.
  *
  * It is an HMAC-SHA256 over both hellos (with both ids and both nonces), the sender's role, the kind and the body. The
- * nonces make every seal new. The role prevents that a seal is sent back to its sender as a proof. Without a secret the
- * seal is empty.
+ * nonces make every MAC new. The role prevents that a MAC is sent back to its sender as a proof. Without a secret the
+ * MAC is empty.
  */
 export function messageWithMac(secret: Uint8Array | undefined, context: MacContext, body: Uint8Array): Uint8Array {
   return new Writer()
@@ -166,7 +166,7 @@ export function messageWithMac(secret: Uint8Array | undefined, context: MacConte
     .finish();
 }
 
-/** The body of a sealed message; undefined: the sender does not know the secret. */
+/** The body of a message with a MAC, or undefined if the sender does not know the secret. */
 export function verifiedBody(
   secret: Uint8Array | undefined,
   context: MacContext,
@@ -198,7 +198,10 @@ const ABILITY_BITS: ReadonlyMap<Ability, number> = new Map([
   ["tls", 32],
   ["agreement", 64],
 ]);
-/** The sender names its abilities. A bit, because earlier releases ignore that, and refuse a longer hello. */
+/**
+ * The flag that the sender names its abilities. It is a bit, because earlier releases ignore unknown bits, but refuse a
+ * longer hello.
+ */
 const NAMES_ABILITIES = 128;
 
 const KIND = { hello: 1, proof: 2, facts: 3, welcome: 4, refused: 5 } as const;
@@ -210,13 +213,16 @@ export interface Party {
   /** A random id of this process. */
   readonly instance: Uint8Array;
   readonly facts: Facts;
-  /** Undefined: they do not fit into a message, and only the facts are compared. */
+  /** This node's settings, or undefined if they do not fit into a message. Only the facts are compared then. */
   readonly settings?: SharedSettings | undefined;
-  /** Seals the messages; undefined: they have no seal. */
+  /** The key for the MACs of messages, or undefined if they have no MAC. */
   readonly secret: Uint8Array | undefined;
   /** Whether this node takes connections with TLS. */
   readonly hasTls?: boolean;
-  /** Secrets that a dialler may use instead, while a secret is introduced or replaced; undefined in it: none. */
+  /**
+   * Other secrets that a dialler may use while a secret is introduced or replaced. An undefined entry stands for no
+   * secret.
+   */
   readonly otherSecrets?: readonly (Uint8Array | undefined)[];
   /** Why the connection itself is not good enough for this peer: it has no TLS, or the certificate of another node. */
   objectionTo?(peer: NodeId): Difference | undefined;
@@ -226,7 +232,7 @@ export interface Party {
   isSettled(): boolean;
   /** The acceptor's last check: the reason to refuse a peer that has passed all others. */
   admit(peer: NodeId, instance: Uint8Array, settings?: SharedSettings): Difference | undefined;
-  /** What the cluster's log has to say about a peer. */
+  /** What the cluster log knows about a peer. */
   readonly clusterLog?: Pick<PeerSettings, "isAdopting" | "isBarred" | "onOtherLayout"> | undefined;
 }
 
@@ -236,9 +242,9 @@ export interface AcceptedEnd {
   readonly kind: "accepted";
   readonly peer: NodeId;
   readonly instance: Uint8Array;
-  /** Those abilities of the peer that this release knows. */
+  /** The abilities of the peer that this release knows. */
   readonly abilities: ReadonlySet<Ability>;
-  /** Undefined: the peer did not tell them. */
+  /** The peer's settings, or undefined if it did not send them. */
   readonly settings: SharedSettings | undefined;
 }
 
@@ -256,7 +262,7 @@ export interface RefusedEnd {
 interface Step {
   /** Messages to send, in order. */
   readonly toSend: readonly Uint8Array[];
-  /** Undefined: the handshake continues. */
+  /** How the handshake has ended, or undefined if it continues. */
   readonly end: HandshakeEnd | undefined;
 }
 
@@ -268,7 +274,7 @@ interface Hello {
   readonly isSecured: boolean;
   readonly isSettled: boolean;
   readonly namesAbilities: boolean;
-  /** Those that have a bit. */
+  /** The abilities that have a bit in the hello. */
   readonly abilities: ReadonlySet<Ability>;
   readonly ageMs: number;
 }
@@ -288,11 +294,11 @@ export class Handshake {
   private theirSettings: SharedSettings | undefined;
   private theirFacts: Facts = [];
   private namedAbilities: ReadonlySet<Ability> | undefined;
-  /** Both hellos as they were sent: every seal covers them. */
+  /** Both hellos as they were sent: every MAC covers them. */
   private diallerHello = NO_BYTES;
   private acceptorHello = NO_BYTES;
 
-  /** `dialled`: the peer that this node has dialled; undefined for the acceptor. */
+  /** `dialled` is the peer that this node has dialled. It is undefined for the acceptor. */
   constructor(
     private readonly party: Party,
     private readonly dialled: NodeId | undefined,
@@ -443,14 +449,14 @@ export class Handshake {
     return difference === undefined ? this.accept([]) : this.refuse(difference);
   }
 
-  /** The peer refuses this node. Its `ours` is our `theirs`. */
+  /** Handles a refusal by the peer. Its `ours` is this node's `theirs`. */
   private onRefused(message: Uint8Array): Step {
     if (this.them === undefined) return this.broken("a refusal before a hello");
     const reader = new Reader(message);
     reader.u8();
     const difference = { field: reader.text(), theirs: reader.text(), ours: reader.text() };
     reader.end();
-    // A refusal has no seal, but a dialler that awaits the welcome has checked the seal of the peer's facts.
+    // A refusal has no MAC, but a dialler that awaits the welcome has checked the MAC of the peer's facts.
     const isRemoved = this.awaits === "welcome" && isAboutRemoval(difference);
     return this.end([], { ...this.refused(difference), isRemoved });
   }

@@ -61,11 +61,12 @@ const NO_ABILITIES: ReadonlySet<Ability> = new Set();
 const DIAL_JITTER = 0.2;
 
 /**
- * The socket gets this much at once: enough for a busy connection, and little enough for urgent frames to leave soon.
+ * How many bytes the socket gets at once: enough for a busy connection, and little enough for urgent frames to leave
+ * soon.
  */
 const WRITE_BYTES = 256 * 1024;
 
-/** The peer's TLS refuses the key that was made of the secret. */
+/** The errors with which the peer's TLS refuses the key that was derived from the secret. */
 const WRONG_PSK = /unknown psk identity|bad record mac|decrypt error/;
 
 /** The parts that both directions of a transport use. */
@@ -78,7 +79,7 @@ export interface LinkContext {
   readonly log: Log;
   readonly meter: Meter;
   readonly peerVerdicts: PeerVerdicts;
-  /** Called with the settings of each peer that was connected; undefined: it does not send them. */
+  /** Called with the settings of each peer that has connected, or with undefined if the peer does not send them. */
   onSettings(peer: NodeId, settings: SharedSettings | undefined): void;
 }
 
@@ -91,7 +92,7 @@ export class Link {
   private hasConnected = false;
   /** The optional messages that the connected peer understands. */
   private abilities: ReadonlySet<Ability> = NO_ABILITIES;
-  /** The peer dialled this node, and is being dialled back: frames wait. */
+  /** Whether the peer has dialled this node, and is being dialled back. Frames wait meanwhile. */
   private isExpected = false;
   private failures = 0;
   private cancelRedial: Cancel | undefined;
@@ -120,7 +121,7 @@ export class Link {
     return this.isConnected;
   }
 
-  /** Whether the peer has been reached, or was dialled in vain in every way. */
+  /** Whether the peer has been reached, or was dialled in vain in every mode. */
   get isTried(): boolean {
     return this.hasConnected || this.failures >= this.context.security.dialModes.length;
   }
@@ -129,7 +130,7 @@ export class Link {
     return this.abilities.has(ability);
   }
 
-  /** The peer has told its own address, which may differ from that in this node's cluster file. */
+  /** Takes the address that the peer itself has told, which may differ from that in this node's cluster file. */
   learn(address: Pick<PeerAddress, "host" | "port">): void {
     if (this.isConnected || (address.host === this.addresses[0]?.host && address.port === this.addresses[0].port))
       return;
@@ -138,7 +139,7 @@ export class Link {
     this.nextAddress = this.connection === undefined ? 0 : 1;
   }
 
-  /** The peer has dialled this node, so it is up: dials it at once. */
+  /** Dials the peer at once: it has dialled this node, so it is up. */
   onDialled(): void {
     if (this.isConnected || this.isClosed) return;
     this.isExpected = true;
@@ -212,14 +213,14 @@ export class Link {
         this.flush();
       },
       onRefused: (end) => this.onRefused(end),
-      // On a connection that this node dialled, only pulses come back.
+      // On a connection that this node dialled, only heartbeats come back.
       onFrames: () => this.connection?.destroy(),
       onWritten: () => this.flush(),
       onClosed: (malformed) => this.onClosed(malformed),
     });
   }
 
-  /** The peer may accept another secret, or TLS. */
+  /** Reports a refusal, unless the peer may still accept another secret, or TLS. */
   private onRefused(end: RefusedEnd): void {
     if (this.modeChooser.onRefused(end)) this.context.peerVerdicts.onRefused(end);
   }

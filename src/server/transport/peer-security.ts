@@ -19,7 +19,7 @@ import { permissionProblem, watchFiles } from "../system/secret-files.js";
 import type { Party } from "./handshake.js";
 import type { Difference } from "./refusals.js";
 
-/** One way to dial a peer. */
+/** How a peer is dialled: with or without TLS, and with which secret. */
 export interface DialMode {
   readonly isSecure: boolean;
   readonly secret: Uint8Array | undefined;
@@ -31,7 +31,9 @@ interface Address {
   readonly lookup: LookupFunction;
 }
 
-/** The only ciphers for keys that both sides know which also protect old connections when the secret leaks later. */
+/**
+ * The only cipher for pre-shared keys with forward secrecy: old connections stay protected if the secret leaks later.
+ */
 const PSK_CIPHERS = "ECDHE-PSK-CHACHA20-POLY1305";
 /** OpenSSL has these ciphers in TLS 1.2 only. */
 const PSK_VERSION = "TLSv1.2";
@@ -44,7 +46,7 @@ export class PeerSecurity {
   constructor(
     private readonly config: Pick<ClusterConfig, "cluster" | "nodes" | "security">,
     private readonly self: NodeId,
-    /** Undefined: nodes have no certificates. */
+    /** This node's certificate, or undefined if the nodes have no certificates. */
     readonly certificate?: Certificate | undefined,
   ) {
     this.secrets = config.security.secret === undefined ? [] : [config.security.secret];
@@ -87,7 +89,7 @@ export class PeerSecurity {
     return !this.hasTls || this.isMixed;
   }
 
-  /** The ways to dial a peer, in the order in which they are tried. */
+  /** The modes in which a peer is dialled, in the order in which they are tried. */
   get dialModes(): readonly DialMode[] {
     const secrets = this.secrets.length === 0 ? [undefined] : this.secrets;
     const secure = this.hasTls ? secrets.map((secret) => ({ isSecure: true, secret })) : [];
@@ -113,7 +115,7 @@ export class PeerSecurity {
     return socket.setNoDelay(true);
   }
 
-  /** The options of the server; undefined: it has no TLS. */
+  /** The options of the server, or undefined if it has no TLS. */
   serverOptions(): TlsOptions | undefined {
     if (this.certificate) return { ...this.certificate.material, requestCert: true, rejectUnauthorized: false };
     if (!this.usesPsk) return undefined;
@@ -178,7 +180,7 @@ function nameIn(identity: string): string {
   return identity.slice(0, identity.lastIndexOf("/"));
 }
 
-/** What is wrong with the certificate of a peer; undefined: nothing. */
+/** What is wrong with the certificate of a peer, or undefined if nothing is. */
 function certificateDifference(socket: TLSSocket, expected: string): Difference | undefined {
   const { subjectaltname, valid_to: validTo } = socket.getPeerCertificate();
   const field = "certificate";

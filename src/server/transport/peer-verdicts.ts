@@ -9,7 +9,7 @@
  * connection of this node's former process.
  *
  * But two wrong nodes accept each other. So an acceptance does not count against these refusals:
- * - That this node was removed is a fact from the cluster's log. The verdict comes at once.
+ * - That this node was removed is a fact from the cluster log. The verdict comes at once.
  * - If most members run for longer than this node, and have refused it from its start, it is the one that is wrong.
  *
  * Refusals repeat with every dial. The 1st, 2nd, 4th, 8th, … is logged.
@@ -41,7 +41,7 @@ export class PeerVerdicts {
     private readonly onVerdict: (refusal: Refusal) => void,
   ) {}
 
-  /** Peers have refused this node, and it gives up unless that changes. */
+  /** Whether peers have refused this node, so that it gives up unless that changes. */
   get isRefusedByPeers(): boolean {
     return this.hasGivenUp || this.latest !== undefined;
   }

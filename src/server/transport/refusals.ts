@@ -22,7 +22,7 @@ export const REMOVED: Difference = {
   theirs: "from before the node was removed",
 };
 
-/** Whether a refusal comes from the cluster's log, which has removed one of the two nodes. */
+/** Whether a refusal comes from the cluster log, which has removed one of the two nodes. */
 export function isAboutRemoval({ field }: Difference): boolean {
   return field === REMOVED.field;
 }
@@ -44,7 +44,10 @@ export function refusalSentence({ peer, field, ours, theirs }: Refusal): string 
   return remedy === undefined ? sentence : `${sentence}; ${remedy}`;
 }
 
-/** What to do about a field that is not the same on both sides. Fields without a line here are in the cluster file. */
+/**
+ * What to do about a field that is not the same on both sides. Fields without a line here are settings of the cluster
+ * file.
+ */
 const REMEDIES: Readonly<Record<string, string>> = {
   certificate:
     "`murmur certs` makes certificates that fit together, with `--new-ca` if the authority has expired: copy its folders to all hosts",

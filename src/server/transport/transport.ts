@@ -30,9 +30,9 @@ import { PeerSecurity } from "./peer-security.js";
 import { PeerVerdicts } from "./peer-verdicts.js";
 import type { Refusal } from "./refusals.js";
 
-/** Room for the parts of a message beside the settings: its kind and its seal. */
+/** Room for the parts of a message beside the settings: its kind and its MAC. */
 const KIND_AND_MAC_BYTES = 64;
-/** Of nodes that are connected without being members. */
+/** The most nodes that may be connected without being members. */
 const VISITORS_MAX = 256;
 const TOO_LONG =
   "the settings of the buckets do not fit into a message of handshakeBytesMax: only nodes with the same buckets can join, and other differences are not told; raise this limit on all nodes";
@@ -40,16 +40,16 @@ const TOO_LONG =
 export interface TcpTransportOptions {
   readonly self: NodeId;
   readonly bind: string;
-  /** 0: any free port; see `port`. */
+  /** The port to listen on. With 0 any free port is taken, which `TcpTransport.port` tells. */
   readonly port: number;
-  /** May contain this node itself, which is ignored. */
+  /** The members. The list may contain this node itself, which is ignored. */
   readonly peers: readonly PeerAddress[];
   /** The settings on which all members must agree. */
   readonly facts: Facts;
-  /** All settings that matter to peers; without it only the facts are compared. */
+  /** All settings that matter to peers. Without them only the facts are compared. */
   readonly peerSettings?: PeerSettings | undefined;
   readonly secret: Uint8Array | undefined;
-  /** Default: no TLS, and all peers have `secret`. */
+  /** How connections are secured. By default there is no TLS, and all peers have `secret`. */
   readonly security?: PeerSecurity;
   readonly limits: Limits;
   readonly clock: Clock;
@@ -60,7 +60,7 @@ export interface TcpTransportOptions {
   onVerdict(refusal: Refusal): void;
 }
 
-/** For tests. Operators have metrics. */
+/** The counters of a transport, for tests. Operators have metrics. */
 export interface TransportStatistics {
   readonly framesSent: number;
   readonly bytesSent: number;
@@ -77,7 +77,7 @@ export class TcpTransport implements Transport {
   private readonly context: LinkContext;
   private readonly acceptor: Acceptor;
   private readonly links = new Map<NodeId, Link>();
-  /** The nodes that are no members. They have a link as long as they stay connected to this node. */
+  /** The connected nodes that are not members. They have a link as long as they stay connected to this node. */
   private readonly visitors = new Set<NodeId>();
   private readonly peerSettings: PeerSettings | undefined;
   private receiver: ((from: NodeId, frames: readonly Uint8Array[]) => void) | undefined;
@@ -88,7 +88,7 @@ export class TcpTransport implements Transport {
   private flushing: NodeJS.Immediate | undefined;
   private cancelTick: Cancel | undefined;
   private isClosed = false;
-  /** Frames for unknown peers. */
+  /** The number of frames that were dropped, because their peer is unknown. */
   private framesDropped = 0;
 
   private constructor(options: TcpTransportOptions) {
@@ -214,7 +214,7 @@ export class TcpTransport implements Transport {
     this.flushing ??= setImmediate(() => this.flush());
   }
 
-  /** Peers have refused this node: `onVerdict` is called unless that changes. */
+  /** Whether peers have refused this node, so that `onVerdict` is called unless that changes. */
   get isRefusedByPeers(): boolean {
     return this.context.peerVerdicts.isRefusedByPeers;
   }

@@ -16,7 +16,7 @@ const BROKEN = "connection";
 export class FloorSender implements Sender {
   readonly hedges = 0;
   private readonly relays: ChildProcess[] = [];
-  /** Bytes come back in the order in which they were sent. */
+  /** The requests that wait for their byte. Bytes come back in the order in which they were sent. */
   private readonly waiting: OnEnded[] = [];
   private socket: Socket | undefined;
 
@@ -44,7 +44,10 @@ export class FloorSender implements Sender {
     for (const ended of this.waiting.splice(0, count)) ended(errorCode);
   }
 
-  /** Resolves with its port. It is not detached: Linux schedules each session apart, and it must wait as nodes do. */
+  /**
+   * Starts a relay, and resolves with its port. It is not detached: Linux schedules each session separately, and the
+   * relay must wait as nodes do.
+   */
   private async startRelay(nextPort: number): Promise<number> {
     const relay = fork(RELAY, [String(nextPort)], { execArgv: [] });
     this.relays.push(relay);

@@ -28,7 +28,7 @@ interface RunningSide {
   readonly tally: Tally;
   /** The hedges of the sender when its first counted turn began; undefined until then. */
   hedgesBefore: number | undefined;
-  /** When its last counted turn ended, and when its last counted request. */
+  /** When the side's last counted turn ended, and when its last counted request did. */
   lastTurnMs: number;
   lastAnswerMs: number;
 }
@@ -83,7 +83,7 @@ export class Generator {
     }
   }
 
-  /** No further request becomes due. Those under way are still waited for. */
+  /** Stops the schedule, so that no further request becomes due. Requests under way are still waited for. */
   stop(): void {
     this.endSchedule(this.elapsedMs);
     this.finishIfDone();

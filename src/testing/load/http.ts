@@ -18,7 +18,7 @@ export interface HttpResponse {
   readonly isLast: boolean;
   /** The beginning of the body, if the answer is an error; all of it, if that was asked for. */
   readonly text: string;
-  /** Its `Server-Timing`, if that tells of a hedge. */
+  /** The header `Server-Timing`, if it tells of a hedged read. */
   readonly timing?: string;
 }
 
@@ -55,7 +55,7 @@ export class ResponseReader {
     return this.readBody(body);
   }
 
-  /** The connection has ended: this completes an answer without a length. */
+  /** Called when the connection has ended, which completes a response without a length. */
   end(): HttpResponse | undefined {
     return this.rest === "all" ? this.whole() : undefined;
   }
@@ -118,7 +118,7 @@ interface HttpRequest {
 
 interface Waiting {
   answered(answer: HttpResponse): void;
-  /** The connection ended without an answer. `code` is the network error, or "no-http". */
+  /** Called when the connection has ended without a response. `code` is the network error, or "no-http". */
   lost(code: string, hadAnswered: boolean): void;
 }
 
@@ -194,7 +194,7 @@ const CLOSED: ReadonlySet<string> = new Set(["ECONNRESET", "EPIPE"]);
 interface Target {
   readonly host: string;
   readonly port: number;
-  /** Undefined: without TLS. */
+  /** The options for TLS, or undefined for plain HTTP. */
   readonly tls: { readonly ca: string | undefined } | undefined;
   /** The header lines of all requests. */
   readonly headers: string;
@@ -307,7 +307,7 @@ function withBody(methodAndPath: string, headers: string, body: Buffer): HttpReq
   return { head: `${methodAndPath} HTTP/1.1\r\n${headers}Content-Length: ${body.length}\r\n\r\n`, body };
 }
 
-/** The most recently used connection. So those that are not needed stay idle until the node closes them. */
+/** Takes the most recently used connection, so that those that are not needed stay idle until the node closes them. */
 function idleConnection({ idle }: Target): Connection | undefined {
   for (let last = idle.pop(); last !== undefined; last = idle.pop()) if (last.isOpen) return last;
   return undefined;
@@ -332,7 +332,7 @@ function errorCodeOf({ status, text }: HttpResponse): ErrorCode {
   return typeof code === "string" ? code : `status ${status}`;
 }
 
-/** None if the text is not JSON. */
+/** The fields of a JSON object. There are none if the text is not JSON. */
 function fieldsIn(text: string): Readonly<Record<string, unknown>> {
   try {
     return JSON.parse(text) ?? {};

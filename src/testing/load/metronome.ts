@@ -12,14 +12,15 @@ import type { LoadPlan } from "./plan.js";
 /** The start data of the thread, with the memory that it shares with the generator. */
 export interface MetronomeOrders {
   readonly plan: LoadPlan;
-  /** `IS_RINGING` and `HAS_BEGUN` are its indexes. */
+  /** The shared flags, at the indexes `IS_RINGING` and `HAS_BEGUN`. */
   readonly flags: Int32Array;
   /** The start of the schedule; valid once `HAS_BEGUN` is 1. */
   readonly startMs: Float64Array;
 }
 
 /** `IS_RINGING` is 1 from a ring until the generator has received it, so that rings never pile up. */
-export const [IS_RINGING, HAS_BEGUN] = [0, 1] as const;
+export const IS_RINGING = 0;
+export const HAS_BEGUN = 1;
 
 /** The clock that all threads of a process share, unlike `performance.now()`. */
 export function sharedNowMs(): number {

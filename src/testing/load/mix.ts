@@ -51,7 +51,7 @@ export class Requests {
     this.latestRank = this.nextRank - 1;
   }
 
-  /** `isFloor`: the request goes to the floor, which takes reads only. */
+  /** Draws the next request. With `isFloor` it goes to the floor, which takes reads only. */
   next(isFloor: boolean): LoadRequest {
     const { plan, random, value } = this;
     const target = below(random, plan.urls.length);

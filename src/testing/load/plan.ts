@@ -30,19 +30,25 @@ export const TURN_MS = 1000;
 
 /** A second of the schedule. All requests that are due in it go to one side. */
 export interface Turn {
-  /** The index of its side in the plan. */
+  /** The index of the turn's side in the plan. */
   readonly side: number;
-  /** The round in which its requests count; undefined: they only warm up. */
+  /** The round in which the turn's requests count, or undefined if they only warm up. */
   readonly round: number | undefined;
 }
 
 /** The kinds of requests; see mix.ts. */
 export interface Mix {
-  /** From 0 (writes only) to 1 (reads only). */
+  /** The share of reads, from 0 (writes only) to 1 (reads only). */
   readonly readShare: number;
-  /** `latest`: the newest keys are the most popular. `scan`: some keys from one on, with their values. Default: one key. */
+  /**
+   * What is read: by default one key. With `latest` the newest keys are the most popular; `scan` reads a range of keys
+   * with their values.
+   */
   readonly reads?: "latest" | "scan" | undefined;
-  /** `insert`: of a new key. `read-modify-write`: a read and then a write, timed as one. Default: of a key that is there. */
+  /**
+   * What is written: by default an existing key. `insert` writes a new key; `read-modify-write` is a read and then a
+   * write, timed as one.
+   */
   readonly writes?: "insert" | "read-modify-write" | undefined;
 }
 
@@ -54,23 +60,23 @@ export interface LoadPlan extends Mix {
    * `http`: plain HTTP to a random one of `urls`, and to no other node.
    */
   readonly via: "client" | "http";
-  /** The access token; undefined: none is needed. */
+  /** The access token, or undefined if none is needed. */
   readonly token?: string | undefined;
-  /** For `https://`: the authorities that sign the certificates of the nodes (PEM). */
+  /** The certificate authorities that sign the certificates of the nodes (PEM), for `https://`. */
   readonly ca?: string | undefined;
   readonly bucket: string;
   /** The number of different keys. Inserts add keys with the ranks from this one on. */
   readonly keys: number;
   readonly distribution: Distribution;
   readonly valueBytes: number;
-  /** Undefined: the level of the bucket. */
+  /** The consistency level of reads, and below that of writes. Undefined stands for the bucket's own. */
   readonly readLevel?: string | undefined;
   readonly writeLevel?: string | undefined;
-  /** For `http`: how long a node may wait for the replicas. Undefined: as long as it does by default. */
+  /** How long a node may wait for the replicas, if `via` is `http`. Undefined stands for the node's default. */
   readonly deadlineMs?: number;
-  /** Default: the cluster, with the bucket's policy. */
+  /** What is measured. The default is the cluster, with the bucket's hedging policy. */
   readonly sides?: readonly Side[];
-  /** One for each second of `lastingMs`. Default: all requests go to the first side, and count. */
+  /** One turn for each second of `lastingMs`. By default all requests go to the first side, and count. */
   readonly turns?: readonly Turn[];
   readonly arrivals: Arrivals;
   /** The time in which requests become due. After it, the run waits for the last answers. */
@@ -90,7 +96,7 @@ export interface LoadPlan extends Mix {
 /** The exponent of Zipf's law in the workloads of YCSB. */
 export const ZIPF_EXPONENT = 0.99;
 
-/** The limit exists because a Zipf distribution needs a table with an entry for each key. */
+/** The most keys of a plan. A Zipf distribution needs a table with an entry for each key. */
 export const KEYS_MAX = 1_000_000;
 
 /**

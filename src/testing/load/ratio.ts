@@ -20,11 +20,14 @@ const OUTSIDE = 0.001;
 export interface Ratio {
   /** How many times longer the first side took. */
   readonly value: number;
-  /** Undefined: there are too few rounds. */
+  /** The range in which other runs would probably end, or undefined if there are too few rounds. */
   readonly spread: readonly [least: number, most: number] | undefined;
 }
 
-/** Undefined if a side has too few samples for this percentile. The lists have the latencies of each round. */
+/**
+ * The ratio of a percentile, or undefined if a side has too few samples for it. The lists have the latencies of each
+ * round.
+ */
 export function ratioOf(first: readonly Counts[], second: readonly Counts[], share: number): Ratio | undefined {
   const [one, other] = [first, second].map((rounds) => merged(rounds).quantile(share));
   if (one === undefined || other === undefined) return undefined;

@@ -7,7 +7,7 @@ import { assert } from "../../util/assert.js";
 
 const LEAST_MS = 0.001;
 const BUCKETS_PER_DOUBLING = 64;
-/** Enough for about 70 minutes. */
+/** The number of buckets, which is enough for durations of about 70 minutes. */
 export const BUCKETS: number = 32 * BUCKETS_PER_DOUBLING;
 /** A percentile is reported only if at least so many samples lie above it. With fewer, it would be chance. */
 const SAMPLES_ABOVE_MIN = 10;
@@ -125,13 +125,13 @@ export interface LoadReport {
   readonly nodeHedges: number;
   /** Reads that the client has sent to a second node. */
   readonly clientHedges: number;
-  /** The time of its turns, and of the wait for its last answers. */
+  /** The time of the side's turns, and of the wait for its last answers. */
   readonly seconds: number;
-  /** That wait alone. It is long if the cluster is behind the schedule. */
+  /** The wait for the last answers alone. It is long if the cluster is behind the schedule. */
   readonly overrunSeconds: number;
   /** The CPU time of the generator. */
   readonly cpuMicros: number;
-  /** The 99th percentile of the delays of its event loop. */
+  /** The 99th percentile of the delays of the generator's event loop. */
   readonly loopLagMs: number;
 }
 

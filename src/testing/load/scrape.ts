@@ -20,7 +20,7 @@ const HEDGES = "murmur_hedges_total";
 const SAMPLE = /^(\w+)(?:\{(.*)\})? (\S+)$/;
 const OUTCOME = /\boutcome="(\w+)"/;
 
-/** `token` and `ca`: as in the plan. */
+/** Reads the counts from the metrics of all nodes. `token` and `ca` are those of the plan. */
 export async function scrape(urls: readonly string[], { token, ca }: Access = {}): Promise<HedgeCounts> {
   const texts = await Promise.all(urls.map((url) => fetchText(`${url}/metrics`, { token, ca })));
   return countsOf(texts.join("\n"));

@@ -7,15 +7,18 @@ import type { Replica } from "../../client/options.js";
 export interface LoadRequest {
   /** The index of the node, for a sender that does not choose one by itself. */
   readonly target: number;
-  /** The rank of its key. */
+  /** The rank of the request's key. */
   readonly rank: number;
-  /** What it writes; undefined: it is a read. */
+  /** The value to write, or undefined for a read. */
   readonly value: Buffer | undefined;
-  /** Only for a scan: how many keys it lists and then reads, from its key on. */
+  /** How many keys a scan lists and then reads, from its key on. Other requests do not have this field. */
   readonly scanKeys?: number;
 }
 
-/** Undefined after a success, else the code of a node's problem or a network error, or one of the codes below. */
+/**
+ * How a request has ended: undefined after a success, and otherwise the code of a node's problem, of a network error,
+ * or one of those below.
+ */
 export type ErrorCode = string | undefined;
 
 /** The key has no value. That is an answer, not an error: values may expire. */
@@ -30,13 +33,16 @@ export const NO_ROOM = "no-room";
 /** Requests that got no answer. Their durations count as latencies, because a client would have waited so long. */
 export const SILENT: ReadonlySet<string> = new Set([NO_ANSWER, NEVER_SENT, "timeout"]);
 
-/** `replicas`: those that the node has asked. They may be left out if it has not hedged. */
+/**
+ * Called when a request has ended. `replicas` are those that the node has asked; they may be left out if it has not
+ * hedged.
+ */
 export type OnEnded = (errorCode: ErrorCode, replicas?: readonly Replica[]) => void;
 
 export interface Sender {
-  /** How many reads it has sent to a second node. */
+  /** How many reads the sender has sent to a second node. */
   readonly hedges: number;
-  /** Resolves when it can send. */
+  /** Resolves when the sender is ready to send. */
   open?(): Promise<void>;
   /** Whether a request to this node can leave now. */
   hasRoom?(target: number): boolean;

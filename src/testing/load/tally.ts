@@ -8,7 +8,7 @@ import { type ErrorCode, hedgesAmong, NO_VALUE, SILENT } from "./sender.js";
 
 export class Tally {
   readonly waits = new Histogram();
-  /** The time of its turns so far, and the generator's CPU time in them. */
+  /** The time of the side's turns so far, and the generator's CPU time in them. */
   turnsMs = 0;
   cpuMicros = 0;
   private readonly readRounds: readonly Histogram[];
@@ -22,7 +22,7 @@ export class Tally {
     this.readRounds = Array.from({ length: rounds }, () => new Histogram());
   }
 
-  /** `round` is undefined for a write. */
+  /** Records a request that has ended. `round` is undefined for a write. */
   record(round: number | undefined, latencyMs: number, errorCode: ErrorCode, replicas?: readonly Replica[]): void {
     if (errorCode === undefined || errorCode === NO_VALUE) {
       this.answered++;

@@ -137,7 +137,7 @@ describe("the handshake", () => {
     const impostor = new Handshake(party("n2", { secret: utf8("guess") }), undefined, random);
     const hello = impostor.onMessage(dialler.open()[0] as Uint8Array).toSend[0] as Uint8Array;
     assert.equal(dialler.onMessage(hello).toSend.length, 1);
-    // It skips the check that it cannot make, and invents a reply: kind 3, a body, a seal.
+    // It skips the check that it cannot make, and invents a reply: kind 3, a body, a MAC.
     const { toSend, end } = dialler.onMessage(Buffer.concat([Buffer.from([3]), Buffer.alloc(60, 1)]));
     assert.equal(difference(end), "n2 | secret | a secret | a different secret");
     assert.ok(!Buffer.concat(toSend).toString("latin1").includes("murmur-demo"));
@@ -209,17 +209,17 @@ describe("a handshake among strangers", () => {
     assert.equal(difference(end), "n2 | secret | a secret | a different secret");
   });
 
-  test("a seal is valid for one sender, one kind of message and one pair of hellos", () => {
-    const sealed = { diallerHello: utf8("a"), acceptorHello: utf8("b"), sender: "dialler", kind: 3 } as const;
-    const message = messageWithMac(SECRET, sealed, utf8("body"));
-    assert.ok(verifiedBody(SECRET, sealed, message) !== undefined);
+  test("a MAC is valid for one sender, one kind of message and one pair of hellos", () => {
+    const context = { diallerHello: utf8("a"), acceptorHello: utf8("b"), sender: "dialler", kind: 3 } as const;
+    const message = messageWithMac(SECRET, context, utf8("body"));
+    assert.ok(verifiedBody(SECRET, context, message) !== undefined);
     for (const change of [
       { sender: "acceptor" },
       { kind: 2 },
       { diallerHello: utf8("c") },
       { acceptorHello: utf8("c") },
     ]) {
-      assert.equal(verifiedBody(SECRET, { ...sealed, ...change } as MacContext, message), undefined);
+      assert.equal(verifiedBody(SECRET, { ...context, ...change } as MacContext, message), undefined);
     }
   });
 

@@ -51,7 +51,7 @@ describe("strangers on the peer port", () => {
     ["a huge claimed length", claimsMuch],
     ["a wrong checksum", damaged],
     ["a frame that is no hello", frame],
-    ["a pulse", Buffer.concat(packFrames([new Uint8Array(0)]))],
+    ["a heartbeat", Buffer.concat(packFrames([new Uint8Array(0)]))],
   ];
 
   test("malformed bytes close only their own connection", async () => {

@@ -1,8 +1,8 @@
 /**
  * The gate between the threads that read ahead and the last pass of a checkpoint.
  *
- * SQLite begins its log anew only if no reader has begun before the end of that pass. Threads that read all the time
- * would never leave such a moment, and the log would grow without end. So the pass closes the gate, and waits for them.
+ * SQLite begins its WAL anew only if no reader has begun before the end of that pass. Threads that read all the time
+ * would never leave such a moment, and the WAL would grow without end. So the pass closes the gate, and waits for them.
  */
 
 const CLOSED = 0;
@@ -14,7 +14,7 @@ export function newGate(): Int32Array {
   return new Int32Array(new SharedArrayBuffer(2 * Int32Array.BYTES_PER_ELEMENT));
 }
 
-/** Reads when the gate is open. */
+/** Runs `read` as soon as the gate is open. */
 export function throughGate<Result>(gate: Int32Array, read: () => Result): Result {
   for (;;) {
     Atomics.add(gate, INSIDE, 1);
@@ -27,7 +27,7 @@ export function throughGate<Result>(gate: Int32Array, read: () => Result): Resul
   }
 }
 
-/** Works while no thread reads. */
+/** Closes the gate, and runs `work` while no thread reads. */
 export function withoutReaders<Result>(gate: Int32Array, work: () => Result): Result {
   Atomics.store(gate, CLOSED, 1);
   try {

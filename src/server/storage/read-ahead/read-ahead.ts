@@ -37,9 +37,9 @@ interface Job {
 }
 
 interface Thread {
-  /** Undefined: it could not start, and its end is about to be reported. */
+  /** The worker is undefined if it could not start. Its end is then about to be reported. */
   readonly worker: Worker | undefined;
-  /** What it reads now; undefined while it starts. */
+  /** What the thread reads now; undefined while it starts. */
   jobs: readonly Job[] | undefined;
 }
 
@@ -51,13 +51,16 @@ export interface ReadAheadOptions extends ThreadData {
 
 export class ReadAhead {
   private readonly recent = new RecentKeys();
-  /** Apart, because background scans of a large store are always slow, also while all keys of clients are cached. */
+  /**
+   * Gets and scans are judged separately, because background scans of a large store are always slow, even while all
+   * keys of clients are cached.
+   */
   private readonly gets = new DiskWaits(() => this.dispatch());
   private readonly scans = new DiskWaits(() => this.dispatch());
   private readonly lost = { sinceMs: 0, waitedMs: 0 };
   private readonly queue: Job[] = [];
   private readonly threads = new Set<Thread>();
-  /** Threads that have not exited yet, with those that were told to. */
+  /** The number of threads that have not exited yet, including those that were told to exit. */
   private running = 0;
   private threadsMax: number;
   private retry: NodeJS.Timeout | undefined;
@@ -75,13 +78,13 @@ export class ReadAhead {
     return (this.gets.areLong || !(read instanceof Uint8Array)) && !this.recent.has(keyOf(read));
   }
 
-  /** The event loop has read this key, and has waited so long for the disk. */
+  /** Notes that the event loop has read this key, and how long it waited for the disk. */
   onGet(key: Uint8Array, waitedMs: number): void {
     if (!this.recent.add(key)) this.gets.add(1, waitedMs);
     else if (waitedMs > 0) this.onLost(waitedMs);
   }
 
-  /** The same for a scan from this key on. */
+  /** Notes that the event loop has scanned from this key on, and how long it waited for the disk. */
   onScan(from: Uint8Array, waitedMs: number): void {
     this.scans.add(1, waitedMs);
     if (waitedMs > 0 && this.recent.has(from)) this.onLost(waitedMs);

@@ -23,7 +23,7 @@ export function diskWaitMs(tookMs: number, rows: number, bytes: number): number 
 
 /** Reads and their waits count half as much after this time. */
 const HALF_LIFE_MS = 250;
-/** Shorter waits, all together, are not worth a thread. */
+/** Waits that add up to less than this are not worth a thread. */
 const WAITED_MS_MIN = 10;
 /**
  * Reads must wait for so long on average. The way through a thread takes 0.3 ms of CPU, and its start 80 ms: on a busy
@@ -40,7 +40,7 @@ export class DiskWaits {
   private waitedMs = 0;
   private hold: NodeJS.Timeout | undefined;
 
-  /** `onShort` is called when they have ceased to be long. */
+  /** `onShort` is called when the waits are no longer long. */
   constructor(private readonly onShort: () => void) {}
 
   get areLong(): boolean {
@@ -63,7 +63,7 @@ export class DiskWaits {
 }
 
 const WAYS = 4;
-/** With `WAYS` keys each, these are 131,072 keys in half a megabyte. */
+/** There are 2 to this power sets. With `WAYS` keys each, they hold 131,072 keys in half a megabyte. */
 const SET_BITS = 15;
 
 /** The keys that were read last, by their hashes. Each set of a few keys drops the one that was read longest ago. */
@@ -77,7 +77,7 @@ export class RecentKeys {
     return false;
   }
 
-  /** Returns whether the key was there. */
+  /** Adds a key, and returns whether it was there already. */
   add(key: Uint8Array): boolean {
     const { hashes } = this;
     const hash = hashOf(key);

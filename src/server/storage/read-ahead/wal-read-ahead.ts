@@ -1,5 +1,5 @@
 /**
- * Reading ahead in the write-ahead log, which is written over again and again.
+ * Reading ahead in the write-ahead log (WAL), which is written over again and again.
  *
  * Its frames do not begin where the blocks of the file system do. So the kernel must have a block's old bytes before it
  * can write a frame, and if the page cache has lost them, each commit waits for the disk on the event loop. One large
@@ -8,7 +8,7 @@
 import { read } from "node:fs";
 
 const PIECE_BYTES = 512 * 1024;
-/** One buffer serves all logs and all reads at once, because nobody looks at the bytes. */
+/** One buffer serves all WALs and all reads at once, because nobody looks at the bytes. */
 const SCRATCH = Buffer.allocUnsafeSlow(2 * PIECE_BYTES);
 
 export class WalReadAhead {
@@ -16,7 +16,7 @@ export class WalReadAhead {
 
   constructor(private readonly walFile: number) {}
 
-  /** The next frame goes here. */
+  /** Reads ahead from `offset`, where the next frame will be written. */
   moveTo(offset: number): void {
     const piece = Math.floor(offset / PIECE_BYTES);
     if (piece === this.piece) return;

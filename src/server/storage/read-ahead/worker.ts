@@ -11,7 +11,7 @@ import { diskWaitMs } from "./slow-reads.js";
 
 export interface ThreadData {
   readonly file: string;
-  /** See gate.ts. */
+  /** Keeps this thread out of the last pass of a checkpoint: see gate.ts. */
   readonly gate: Int32Array;
 }
 
@@ -29,7 +29,7 @@ export type ThreadOrder = readonly ThreadRead[] | "end";
 
 /** A scan goes in steps, because a checkpoint waits for each of them. */
 const STEP_ROWS = 16;
-/** Small: the pages are wanted in the kernel's cache. */
+/** SQLite's own cache is small, because the pages are wanted in the kernel's cache. */
 const CACHE_KIB = 256;
 
 const port = parentPort;
