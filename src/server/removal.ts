@@ -30,7 +30,7 @@ export function knownRemoval(storage: Pick<Storage, "durable">, self: NodeId): s
   if (record === undefined || !Object.hasOwn(record.state.departures, self)) return undefined;
   const { departures, topology } = record.state;
   const isRemoved = isBarred(departures[self], { step: topology.step, bornStep: record.bornStep });
-  return isRemoved ? removalText(self, "the cluster's log") : undefined;
+  return isRemoved ? removalText(self, "the cluster log") : undefined;
 }
 
 export function removalText(self: NodeId, witness: string): string {

@@ -139,7 +139,7 @@ export function cutOff(localNode: Node, { defaults }: ClusterConfig): string | u
   }
   if (2 * served >= ring.partitions) return undefined;
   const down = ring.members.map(({ id }) => id).filter((id) => counts(id) && !localNode.opinionOf(id).alive);
-  const cause = down.length === 0 ? "too few of their owners are ready" : `it does not reach ${down.join(", ")}`;
+  const cause = down.length === 0 ? "too few of their replicas are ready" : `it does not reach ${down.join(", ")}`;
   return `${self} has a quorum in ${served} of ${ring.partitions} partitions; ${cause}`;
 }
 

@@ -190,7 +190,7 @@ test("an authority in its last weeks is told by each command, with the step that
 
 test("after the end of the authority, nodes and commands name --new-ca, which mends it at once", async () => {
   const { path, files } = await withAuthority(-2);
-  const advice = /the authority in .* has expired on .*`murmur certs --new-ca`/;
+  const advice = /the (certificate )?authority in .* has expired on .*`murmur certs --new-ca`/;
   assert.throws(() => readTlsFiles(files), advice);
   assert.match(fileMistakes(read(path), path).at(-1)?.sentence ?? "", advice);
   await assert.rejects(issue(path), advice);

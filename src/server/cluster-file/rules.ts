@@ -282,7 +282,7 @@ function checkAgreed(bucket: BucketDraft, path: Path, refuse: Refuse): void {
   for (const use of ["read", "write"] as const) {
     const level = consistency?.[use];
     if (level === undefined || String(level).toUpperCase() === DEFAULT_LEVEL) continue;
-    const why = "which is the default of a bucket with writes: agreed; a request may ask for another level";
+    const why = "which is the default of a bucket with writes: agreed; a request may ask for another consistency level";
     refuse([...path, "consistency", use], `expected QUORUM, ${why}, found ${level}; remove the line`);
   }
 }
@@ -331,12 +331,12 @@ export const LIMIT_PAIRS: readonly (readonly [keyof typeof LIMITS, keyof typeof 
   ["dialRetryMsMin", "dialRetryMsMax", 1, "waits grow from the first to the second"],
   ["pingIntervalMs", "peerSilenceMsMax", 2, "a peer must not count as down after one lost ping"],
   ["clockSkewMsMax", "carrierAgeMaxMs", 3, "a fresh write must not look old to a node whose clock is ahead"],
-  ["hintAgeMsMax", "carrierAgeMaxMs", 1, "owners refuse hints that are older"],
+  ["hintAgeMsMax", "carrierAgeMaxMs", 1, "replicas refuse hints that are older"],
   ["valueBytesMax", "frameBytesMax", 2, "a frame must have room for a value and more"],
   ["stateBytesMax", "frameBytesMax", 2, "a frame must have room for the whole state of a key and more"],
   ["valueBytesMax", "peerQueueBytesMax", 2, "a message that does not fit into the queue never reaches the peer"],
   ["stateBytesMax", "peerQueueBytesMax", 2, "a message that does not fit into the queue never reaches the peer"],
-  ["valueBytesMax", "batchAnswerBytesMax", 1, "a listing reads keys on which the owners differ in batches"],
+  ["valueBytesMax", "batchAnswerBytesMax", 1, "a listing reads keys on which the replicas differ in batches"],
 ];
 
 function checkLimits(limits: LimitsDraft, refuse: Refuse): void {

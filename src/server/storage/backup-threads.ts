@@ -86,7 +86,7 @@ function startThread(job: Job, workerFile: URL): Thread {
 
 function threadFailure(what: string): JobResult {
   const remedy = "check the limits for threads and memory and that the package is fully installed, and run this again";
-  return { error: `the thread that copies its rows ${what}: ${remedy}` };
+  return { error: `the thread that copies its records ${what}: ${remedy}` };
 }
 
 /** Lowers the priority of a backup's thread. The nodes on this machine serve clients, which are more urgent. */

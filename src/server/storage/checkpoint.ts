@@ -110,7 +110,8 @@ export class Checkpointer {
     if (!isTemporary) throw diskBroken(this.files.file, error);
     if (this.phase === "closed") return;
     if (this.phase === "held") {
-      if (error.includes("CANTOPEN")) this.log?.warn("a checkpoint cannot open the store, so its log grows", { error });
+      if (error.includes("CANTOPEN"))
+        this.log?.warn("a checkpoint cannot open the store, so its write-ahead log grows", { error });
       this.release(error === "" && frames === copied);
     } else {
       // SQLite syncs the database only in the last pass. Most of that work is done here, while no group waits.

@@ -42,7 +42,7 @@ export function commitErrorOf(file: string, error: unknown): StorageError {
   if (code.startsWith("SQLITE_IOERR_SHM")) {
     throw broken(
       file,
-      `the index of the store's log could not be written (${code}): it is unknown whether the last commit is stored, so this process ends; make sure that the disk has free space before starting it again`,
+      `the index of the store's write-ahead log could not be written (${code}): it is unknown whether the last commit is stored, so this process exits; make sure that the disk has free space before starting it again`,
     );
   }
   if (!code.startsWith("SQLITE_")) throw error;
@@ -75,7 +75,7 @@ export function isFailedSync(error: unknown): boolean {
 export function diskBroken(file: string, error: unknown): DiskBroken {
   return broken(
     file,
-    `the disk failed to sync (${messageOf(error)}): written data may be lost, so this process ends; check the disk before starting it again`,
+    `the disk failed to sync (${messageOf(error)}): written data may be lost, so this process exits; check the disk before starting it again`,
   );
 }
 

@@ -325,7 +325,7 @@ export class SqliteStorage implements Storage {
     }
     copyInThread(store.file, (copied) => {
       if ("error" in copied) {
-        store.log?.warn("the rows could not be copied into a new file", { file: store.file, error: copied.error });
+        store.log?.warn("the records could not be copied into a new file", { file: store.file, error: copied.error });
         return finish(undefined);
       }
       this.closeEngine(() => {

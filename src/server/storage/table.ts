@@ -187,7 +187,8 @@ function follows(key: Uint8Array, last: Uint8Array | undefined, from: Uint8Array
 
 /** A flipped bit in a row's header can turn its bytes into text or a number. */
 function soundBytes<Bytes extends Uint8Array | undefined>(found: Bytes): Bytes {
-  if (found !== undefined && !(found instanceof Uint8Array)) throw new StorageDamage("a stored row has a wrong type");
+  if (found !== undefined && !(found instanceof Uint8Array))
+    throw new StorageDamage("a stored record has a wrong type");
   return found;
 }
 

@@ -44,10 +44,10 @@ const NODE: Metrics = {
   murmur_ready: gauge("1 if /health/ready answers 200, else 0."),
   murmur_rebuilding_partitions: gauge("Partitions of this node that do not have all of their data yet."),
   murmur_certificate_expires_seconds: gauge(
-    "When the certificate of this node ends, or its authority if that is earlier, in seconds since 1970; 0 without a certificate.",
+    "When the certificate of this node expires, or its certificate authority (CA) if that is earlier, in seconds since 1970; 0 without a certificate.",
   ),
   murmur_authority_expires_seconds: gauge(
-    "When the authority that signed the certificate of this node ends, in seconds since 1970; 0 without a certificate.",
+    "When the certificate authority (CA) that signed the certificate of this node expires, in seconds since 1970; 0 without a certificate.",
   ),
   murmur_build_info: gauge("Always 1. Its label tells which version runs.", { version: "the version of MurmurDB" }),
 };
@@ -76,8 +76,8 @@ const REQUESTS: Metrics = {
       operation: "read, write, batch, list",
     },
   ),
-  murmur_redis_commands_total: counter("Commands of Redis' clients.", { command: "its name" }),
-  murmur_requests_refused_total: counter("Requests refused before they reached the store.", {
+  murmur_redis_commands_total: counter("Commands of Redis clients.", { command: "its name" }),
+  murmur_requests_refused_total: counter("Requests that were refused before any replica was asked.", {
     code: "the problem's code",
   }),
   murmur_access_refused_total: counter("Requests refused because of their token, or because they had none.", {
@@ -85,7 +85,7 @@ const REQUESTS: Metrics = {
   }),
   murmur_access_anonymous_total: counter("Requests that were served without a token, because of security.anonymous."),
   murmur_requests_admitted: gauge("Requests in progress, from their first line to the end of their response."),
-  murmur_requests_pending: gauge("Requests that wait for the store. Each item of a batch counts."),
+  murmur_requests_pending: gauge("Requests that wait for replicas. Each item of a batch counts."),
   murmur_body_bytes_pending: gauge("Bytes of request bodies that are being received or stored."),
   murmur_connections: gauge("Open connections of clients."),
   murmur_connections_refused_total: counter("Connections refused because connectionsMax were open."),
@@ -152,7 +152,7 @@ const READS_AND_WRITES: Metrics = {
     { updated: "minted", rebuilding: "not-voting", unconfirmed: "unvouched" },
   ),
   murmur_agreement_reads_settled_total: counter(
-    "Reads of agreed buckets that found a change under way, or left half done, and had it decided first.",
+    "Reads of agreed buckets that found a write under way, or left half done, and had it decided by consensus first.",
   ),
   murmur_updates_repeated_total: renamed(
     counter("Changes with an Idempotency-Key that were sent to another replica, because the first did not answer."),
@@ -167,9 +167,9 @@ const READS_AND_WRITES: Metrics = {
   murmur_increments_coalesced_total: counter(
     "Increments that were added to an earlier one and written together with it.",
   ),
-  murmur_any_by_hints_total: counter("Writes with level ANY that were acknowledged by hints alone."),
-  murmur_relayed_writes_total: counter("Writes sent to another datacenter through one of its owners."),
-  murmur_relay_fallbacks_total: counter("Relayed writes that also had to be sent to owners directly.", {
+  murmur_any_by_hints_total: counter("Writes with the consistency level ANY that were acknowledged by hints alone."),
+  murmur_relayed_writes_total: counter("Writes sent to another datacenter through one of the replicas there."),
+  murmur_relay_fallbacks_total: counter("Relayed writes that also had to be sent to the replicas directly.", {
     reason: "late, refused",
   }),
   murmur_siblings_warned_total: counter("Reads and writes that met a key with siblingsWarn siblings or more.", {
@@ -181,11 +181,13 @@ const READS_AND_WRITES: Metrics = {
 };
 
 const HINTS: Metrics = {
-  murmur_hints_pending: gauge("Hints that wait: rows kept for an owner that missed writes.", { target: "the owner" }),
+  murmur_hints_pending: gauge("Hints that wait: records kept for a replica that missed writes.", {
+    target: "the replica",
+  }),
   murmur_hints_kept_total: counter("Hints stored."),
-  murmur_hints_delivered_total: counter("Hints that were delivered to their owner."),
+  murmur_hints_delivered_total: counter("Hints that were delivered to their replica."),
   murmur_hints_expired_total: counter("Hints dropped because they were too old."),
-  murmur_hints_refused_total: counter("Hints that were not stored. Sync brings these rows instead.", {
+  murmur_hints_refused_total: counter("Hints that were not stored. Anti-entropy brings these records instead.", {
     reason: "age, bytes, count, busy, disk, owed, malformed",
   }),
   murmur_hints_dropped_total: counter("Hints dropped for another reason than age.", {
@@ -194,14 +196,16 @@ const HINTS: Metrics = {
 };
 
 const REPAIR: Metrics = {
-  murmur_syncs_total: counter("Syncs with a peer that this node began.", { end: "complete, broken, busy" }),
-  murmur_sync_rows_total: counter("Rows that were transferred by syncs.", { direction: "pulled, pushed" }),
-  murmur_scrubbed_rows_total: counter("Rows that the scrubber checked against their checksums."),
+  murmur_syncs_total: counter("Anti-entropy exchanges with a peer that this node began.", {
+    end: "complete, broken, busy",
+  }),
+  murmur_sync_rows_total: counter("Records that were transferred by anti-entropy.", { direction: "pulled, pushed" }),
+  murmur_scrubbed_rows_total: counter("Records that the scrubber checked against their checksums."),
   murmur_scrub_found_total: counter("Damage found by the scrubber.", { kind: "row, stray, leaf, gap, order" }),
-  murmur_reads_ahead_total: counter("Reads that a thread made first, because the disk was slow."),
-  murmur_damaged_rows_total: counter("Damaged rows met while reading the store."),
+  murmur_reads_ahead_total: counter("Reads that a background thread prefetched, because the disk was slow."),
+  murmur_damaged_rows_total: counter("Damaged records met while reading the store."),
   murmur_repaired_rows_total: renamed(
-    counter("Damaged rows that were replaced with the copies of other replicas."),
+    counter("Damaged records that were replaced with those of other replicas."),
     "murmur_healed_rows_total",
   ),
   murmur_store_rebuilds_total: renamed(
@@ -211,14 +215,14 @@ const REPAIR: Metrics = {
   murmur_partitions_lost: gauge(
     "Partitions in which writes may be lost, because too many disks were replaced at once.",
     {
-      owners: "majority, all: how many of the owners had an empty disk",
+      owners: "majority, all: how many of the replicas had an empty disk",
     },
   ),
   murmur_incarnations_total: counter("How often the store began a new incarnation, because it may have lost writes."),
 };
 
 const DISK: Metrics = {
-  murmur_rows: gauge("Rows of this node's replica, with tombstones."),
+  murmur_rows: gauge("Records that this node stores, including tombstones."),
   murmur_store_bytes: gauge("The size of the store's files.", { file: "database, log" }),
   murmur_store_free_bytes: gauge("Free bytes within the database file, which later writes use."),
   murmur_disk_free_bytes: gauge("Free bytes of the file system with the data directory."),
@@ -233,7 +237,7 @@ const TOMBSTONES: Metrics = {
     "murmur_reaped_rows_total",
   ),
   murmur_idempotency_keys_collected_total: renamed(
-    counter("Rows from which old Idempotency-Keys were removed."),
+    counter("Records from which old Idempotency-Keys were removed."),
     "murmur_folded_ids_total",
   ),
   murmur_tombstones_waiting: renamed(
@@ -247,10 +251,10 @@ const TOMBSTONES: Metrics = {
     "murmur_reap_votes_broken_total",
   ),
   murmur_dropped_rows_total: counter(
-    "Old rows of a restored disk that were deleted, because no other replica has them any more.",
+    "Old records of a restored disk that were deleted, because no other replica has them any more.",
   ),
   murmur_stale_entries_total: renamed(
-    counter("Rows from other nodes that were refused, because they had been on their way for too long."),
+    counter("Records from other nodes that were refused, because they had been on their way for too long."),
     "murmur_stale_carriers_total",
   ),
 };

@@ -28,7 +28,7 @@ export function readTlsFiles({ ca, cert, key }: TlsFiles, nowMs: number = Date.n
   const { authorityMs } = expiryOf(material);
   // The certificate authority is checked first, because no renewal helps once it has expired.
   if (authorityMs !== undefined && authorityMs < nowMs) {
-    throw new Error(`the authority in ${ca} has expired on ${dayOf(authorityMs)}; ${NEW_AUTHORITY}`);
+    throw new Error(`the certificate authority in ${ca} has expired on ${dayOf(authorityMs)}; ${NEW_AUTHORITY}`);
   }
   if (Date.parse(certificate.validTo) < nowMs) {
     throw new Error(`the certificate ${cert} has expired on ${certificate.validTo}; \`murmur certs\` renews it`);

@@ -50,7 +50,7 @@ export function refusalSentence({ peer, field, ours, theirs }: Refusal): string 
  */
 const REMEDIES: Readonly<Record<string, string>> = {
   certificate:
-    "`murmur certs` makes certificates that fit together, with `--new-ca` if the authority has expired: copy its folders to all hosts",
+    "`murmur certs` makes certificates that fit together, with `--new-ca` if the certificate authority has expired: copy its folders to all hosts",
   "node id": "start each node once, at the address that the cluster file has for it",
 };
 

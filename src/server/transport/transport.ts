@@ -35,7 +35,7 @@ const KIND_AND_MAC_BYTES = 64;
 /** The most nodes that may be connected without being members. */
 const VISITORS_MAX = 256;
 const TOO_LONG =
-  "the settings of the buckets do not fit into a message of handshakeBytesMax: only nodes with the same buckets can join, and other differences are not told; raise this limit on all nodes";
+  "the settings of the buckets do not fit into a message of handshakeBytesMax: only nodes with the same buckets can join, and other differences are not reported; raise this limit on all nodes";
 
 export interface TcpTransportOptions {
   readonly self: NodeId;
