@@ -7,7 +7,7 @@
  */
 
 import { DEFAULT_LIMITS, type Limits } from "../../src/core/config/limits.js";
-import { encodeTable, NOBODY } from "../../src/core/membership/member-table.js";
+import { encodeTable, NO_SUSPECTERS } from "../../src/core/membership/member-table.js";
 import { Peers } from "../../src/core/membership/peers.js";
 import type { Log, NodeId, Storage, Transport } from "../../src/core/ports.js";
 import type { Reply, Request } from "../../src/core/rpc/messages.js";
@@ -15,7 +15,7 @@ import { Rpc } from "../../src/core/rpc/rpc.js";
 import { Turn } from "../../src/core/turn.js";
 import { type NodeClock, SimClock } from "../../src/sim/clock.js";
 import { SimMeter } from "../../src/sim/meter.js";
-import { CALM, SimNetwork, type Weather } from "../../src/sim/transport.js";
+import { CALM, type NetworkConditions, SimNetwork } from "../../src/sim/transport.js";
 import { DIGEST_BYTES } from "../../src/util/hash.js";
 import { SeededRandom } from "../../src/util/seeded-random.js";
 
@@ -23,7 +23,7 @@ export interface FlockOptions {
   readonly nodes: number;
   readonly seed: string;
   readonly limits?: Partial<Limits>;
-  readonly weather?: Partial<Weather>;
+  readonly weather?: Partial<NetworkConditions>;
 }
 
 interface Bird {
@@ -104,7 +104,7 @@ export class Flock {
   startAll(): void {
     const others = this.ids.map((id) => [id, this.lifeOf(id)] as const);
     const table = encodeTable(
-      new Map(others.map(([id, life]) => [id, { ...life, version: 1, status: "alive", suspecters: NOBODY }])),
+      new Map(others.map(([id, life]) => [id, { ...life, version: 1, status: "alive", suspecters: NO_SUSPECTERS }])),
     );
     for (const id of this.ids) {
       this.run(this.limits.pingIntervalMs / this.ids.length);

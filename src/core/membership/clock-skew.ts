@@ -16,7 +16,7 @@ import type { Meter, NodeId } from "../ports.js";
 const READING_INTERVALS = 10;
 
 export class ClockSkew {
-  /** By peer: its clock minus this node's. */
+  /** Each peer's clock minus this node's. */
   private readonly offsetsMs = new Map<NodeId, number>();
   /** The times of the readings that count, the oldest first. */
   private readonly readings = new Map<NodeId, number>();
@@ -55,7 +55,7 @@ export class ClockSkew {
     return this.refusing;
   }
 
-  /** Why it must not stamp clients' writes: as above, or because it has not compared its clock yet. */
+  /** Why this node must not stamp clients' writes: it has a `refusal`, or has not compared its clock yet. */
   get stampRefusal(): string | undefined {
     return this.refusing ?? (this.isCompared ? undefined : this.uncomparedRefusal);
   }

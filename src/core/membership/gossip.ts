@@ -15,8 +15,8 @@ import type { Actor } from "../crdt/stamp.js";
 import type { NodeId, World } from "../ports.js";
 import type { PushPull, PushPullReply } from "../rpc/messages.js";
 import {
+  declaredDead,
   decodeTable,
-  died,
   encodeEntry,
   encodeTable,
   entryOf,
@@ -26,7 +26,7 @@ import {
   mergeAmong,
   mergeEntries,
   NO_MEMBERS,
-  NOBODY,
+  NO_SUSPECTERS,
   refuted,
 } from "./member-table.js";
 
@@ -40,12 +40,12 @@ const NO_RUMOURS: readonly Uint8Array[] = [];
  * The queue has only the names of members: what is sent is always the newest entry of the table.
  */
 export class RumourQueue {
-  /** Index: how often a rumour was sent. Each set is in the order of arrival. */
+  /** The rumours, indexed by how often they were sent. Each set is in the order of arrival. */
   private readonly bySent: readonly Set<NodeId>[];
-  /** The number of rumours: mostly none. */
+  /** The number of rumours in all sets, which mostly is 0. */
   private queued = 0;
 
-  /** `factor` is lambda. */
+  /** `factor` is SWIM's lambda, the multiplier for the number of retransmissions. */
   constructor(members: number, factor: number) {
     const sendsMax = Math.ceil(factor * Math.log(members + 1));
     this.bySent = Array.from({ length: sendsMax }, () => new Set());
@@ -84,21 +84,21 @@ export class RumourQueue {
   }
 }
 
-interface DisseminationHost {
+interface GossipHost {
   /** What this node reports of itself now. */
   present(): Omit<MemberReport, "version">;
   isAlive(node: NodeId): boolean;
-  exchange(to: NodeId, request: PushPull, onReply: (reply: PushPullReply) => void): void;
+  pushPull(to: NodeId, request: PushPull, onReply: (reply: PushPullReply) => void): void;
   /** The entry of another member has changed. */
-  onNews(node: NodeId, before: MemberEntry | undefined, after: MemberEntry): void;
+  onEntryChanged(node: NodeId, before: MemberEntry | undefined, after: MemberEntry): void;
   /** Another node has suspected this one, or taken it for dead. */
-  onAccused(): void;
+  onSuspected(): void;
   /** Others know this actor of the store, which may be that of an earlier incarnation. */
   onKnownAs(actor: Actor): void;
 }
 
 const TABLE_SEED = 0x6d656d62;
-const EXCHANGE_SPREAD = 0.2;
+const PUSH_PULL_SPREAD = 0.2;
 
 /** This node's copy of the table of members, and its exchange with the others. */
 export class Gossip {
@@ -106,27 +106,27 @@ export class Gossip {
   private own: MemberEntry;
   /** The xor of the digests of all entries: cheap to update, and enough to compare whole tables. */
   private readonly digest: Uint8Array = new Uint8Array(DIGEST_BYTES);
-  private gossip: RumourQueue;
+  private rumours: RumourQueue;
   private known: ReadonlySet<NodeId>;
   /** The last gossip of each member, encoded and decoded. */
   private readonly lastGossip = new Map<NodeId, { readonly gossip: Uint8Array; readonly table: MemberTable }>();
   /** Encoded entries, because each is sent many times. */
   private readonly encodings = new Map<NodeId, { readonly entry: MemberEntry; readonly bytes: Uint8Array }>();
-  private exchangeIntervalMs: number;
-  private nextExchangeMs = Number.NEGATIVE_INFINITY;
+  private presentIntervalMs: number;
+  private nextPushPullMs = Number.NEGATIVE_INFINITY;
 
   constructor(
     private readonly world: World,
     private readonly limits: Limits,
     private readonly self: NodeId,
     private readonly others: readonly NodeId[],
-    private readonly host: DisseminationHost,
+    private readonly host: GossipHost,
   ) {
     this.known = new Set(others);
-    this.gossip = new RumourQueue(others.length + 1, limits.gossipFactor);
-    this.exchangeIntervalMs = limits.pingIntervalMs;
+    this.rumours = new RumourQueue(others.length + 1, limits.gossipFactor);
+    this.presentIntervalMs = limits.pingIntervalMs;
     const { actor, isRebuilding } = host.present();
-    this.own = entryOf({ version: 1, actor, isRebuilding }, "alive", NOBODY);
+    this.own = entryOf({ version: 1, actor, isRebuilding }, "alive", NO_SUSPECTERS);
     this.announce(this.own);
   }
 
@@ -134,12 +134,14 @@ export class Gossip {
     return this.table.get(node);
   }
 
-  /** The list of the others has changed. Open rumours are dropped; the next comparison of tables makes up for them. */
-  onMembers(): void {
+  /**
+   * Called when members have come or gone. Open rumours are dropped; the next comparison of tables makes up for them.
+   */
+  onMembersChanged(): void {
     this.known = new Set(this.others);
-    this.gossip = new RumourQueue(this.others.length + 1, this.limits.gossipFactor);
+    this.rumours = new RumourQueue(this.others.length + 1, this.limits.gossipFactor);
     this.lastGossip.clear();
-    this.nextExchangeMs = Number.NEGATIVE_INFINITY;
+    this.nextPushPullMs = Number.NEGATIVE_INFINITY;
     const table = new Map(this.table);
     for (const [node, entry] of this.table) {
       if (node === this.self || this.known.has(node)) continue;
@@ -152,18 +154,18 @@ export class Gossip {
   /** Compares tables with another member from time to time. */
   tick(nowMs: number): void {
     this.refresh();
-    if (nowMs < this.nextExchangeMs) return;
-    this.nextExchangeMs = nowMs + jitter(this.world.random, this.exchangeIntervalMs, EXCHANGE_SPREAD);
+    if (nowMs < this.nextPushPullMs) return;
+    this.nextPushPullMs = nowMs + jitter(this.world.random, this.presentIntervalMs, PUSH_PULL_SPREAD);
     const candidates = this.others.filter((node) => this.host.isAlive(node));
     if (candidates.length === 0) return;
     const partner = pick(this.world.random, candidates);
-    this.host.exchange(partner, this.pushOf(NO_MEMBERS), (reply) => this.onPulled(partner, reply));
+    this.host.pushPull(partner, this.pushOf(NO_MEMBERS), (reply) => this.onPulled(partner, reply));
   }
 
   /**
-   * The gossip for a message to `to`: this node's own entry; the entry of `to` if that is news to it, so that it can
-   * refute a suspicion at once (Lifeguard 4.3, the buddy system); then rumours. `report`: the entry that `to` has sent
-   * of itself.
+   * The gossip to piggyback on a message to `to`: this node's own entry; the entry of `to` if that is news to it, so
+   * that it can refute a suspicion at once (Lifeguard 4.3, the buddy system); then rumours. `report` is the entry that
+   * `to` has sent of itself.
    */
   gossipFor(to: NodeId, report?: MemberEntry): Uint8Array {
     this.refresh();
@@ -171,7 +173,7 @@ export class Gossip {
     const known = this.table.get(to);
     const isNews = report === undefined ? known?.status !== "alive" : known && mergeEntries(report, known) !== report;
     if (known !== undefined && isNews === true) parts.push(this.encoded(to, known));
-    const rumours = this.gossip.take(this.limits.gossipBytesMax, (node) =>
+    const rumours = this.rumours.take(this.limits.gossipBytesMax, (node) =>
       this.encoded(node, this.table.get(node) as MemberEntry),
     );
     // Mostly there are no rumours, and nothing to copy.
@@ -181,26 +183,26 @@ export class Gossip {
   /**
    * Merges the gossip of a peer's message, and returns it decoded. Gossip that the peer repeats is not merged again.
    */
-  hear(from: NodeId, gossip: Uint8Array): MemberTable {
+  receive(from: NodeId, gossip: Uint8Array): MemberTable {
     const last = this.lastGossip.get(from);
     if (last !== undefined && equalBytes(last.gossip, gossip)) return last.table;
     const table = decodeTable(gossip);
     if (this.known.has(from)) this.lastGossip.set(from, { gossip: copyOf(gossip), table });
-    this.learn(table);
+    this.merge(table);
     return table;
   }
 
   /** Merges entries, and reports the changes. Returns whether there are any. */
-  learn(heard: MemberTable): boolean {
-    return this.take(heard, true);
+  merge(heard: MemberTable): boolean {
+    return this.mergeTable(heard, true);
   }
 
   onPushPull({ digest, table }: PushPull): PushPullReply {
-    this.take(decodeTable(table), false);
+    this.mergeTable(decodeTable(table), false);
     return { kind: "push-pull-reply", table: equalBytes(digest, this.digest) ? NO_BYTES : encodeTable(this.table) };
   }
 
-  private take(heard: MemberTable, isGossip: boolean): boolean {
+  private mergeTable(heard: MemberTable, isGossip: boolean): boolean {
     const ownReported = heard.get(this.self);
     // 0n: the actor was not durable yet.
     if (ownReported !== undefined && ownReported.actor !== 0n) this.host.onKnownAs(ownReported.actor);
@@ -215,8 +217,8 @@ export class Gossip {
       this.onChanged(node, old, now);
       // If a whole table names a member that is new to this node, the others know it already. After a start that would
       // be rumours of all members at once, which would delay newer ones.
-      if (isGossip || old !== undefined) this.gossip.add(node);
-      this.host.onNews(node, old, now);
+      if (isGossip || old !== undefined) this.rumours.add(node);
+      this.host.onEntryChanged(node, old, now);
     }
     return true;
   }
@@ -224,12 +226,12 @@ export class Gossip {
   private onPulled(partner: NodeId, { table }: PushPullReply): void {
     const theirs = decodeTable(table);
     const { pingIntervalMs, pushPullIntervalMs } = this.limits;
-    const intervalMs = this.exchangeIntervalMs * (this.take(theirs, false) ? 0.5 : 2);
-    this.exchangeIntervalMs = Math.min(pushPullIntervalMs, Math.max(pingIntervalMs, intervalMs));
+    const intervalMs = this.presentIntervalMs * (this.mergeTable(theirs, false) ? 0.5 : 2);
+    this.presentIntervalMs = Math.min(pushPullIntervalMs, Math.max(pingIntervalMs, intervalMs));
     if (theirs.size === 0) return;
     const isNews = (node: NodeId, ours: MemberEntry) => mergeEntries(theirs.get(node), ours) !== theirs.get(node);
     const lacking = [...this.table].filter(([node, ours]) => isNews(node, ours));
-    if (lacking.length > 0) this.host.exchange(partner, this.pushOf(new Map(lacking)), () => {});
+    if (lacking.length > 0) this.host.pushPull(partner, this.pushOf(new Map(lacking)), () => {});
   }
 
   private pushOf(table: MemberTable): PushPull {
@@ -241,12 +243,12 @@ export class Gossip {
     // An old report of an earlier process is no suspicion.
     if (reported.status === "alive") return;
     this.world.meter.count("murmur_refutations_total");
-    this.host.onAccused();
+    this.host.onSuspected();
   }
 
   /** This node stops. From now on it reports itself as dead. After a restart it refutes that. */
   leave(): void {
-    this.announce(died(this.own));
+    this.announce(declaredDead(this.own));
   }
 
   /** Announces changes of this node with a new version. */
@@ -262,7 +264,7 @@ export class Gossip {
     this.own = own;
     this.table = new Map(this.table).set(this.self, own);
     this.onChanged(this.self, before, own);
-    this.gossip.add(this.self);
+    this.rumours.add(this.self);
   }
 
   private onChanged(node: NodeId, before: MemberEntry | undefined, after: MemberEntry): void {

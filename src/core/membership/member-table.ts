@@ -2,10 +2,10 @@
  * The table of members: which are alive, suspected or dead, and what each reports of itself.
  *
  * It is a join-semilattice like every stored value: it may be gossiped in any order, any number of times, and all nodes
- * end with the same table. The entry with the higher version wins, and only the member itself raises its version. (SWIM
- * 4.2 calls it incarnation.) Within one version suspect wins over alive, and dead over both. So a member refutes a
- * suspicion with a higher version. Suspecters are part of an entry, so that the merge also collects confirmations
- * (Lifeguard, LHA-Suspicion).
+ * end with the same table. The entry with the higher version wins, and only the member itself raises its version. (It is
+ * the incarnation number of SWIM 4.2; here an incarnation is one life of a store.) Within one version suspect wins over
+ * alive, and dead over both. So a member refutes a suspicion with a higher version. Suspecters are part of an entry, so
+ * that the merge also collects confirmations (Lifeguard, LHA-Suspicion).
  *
  * The layout decides who is a member, and who owns what. Dead members stay in the table.
  */
@@ -15,17 +15,17 @@ import { MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
 import type { Actor } from "../crdt/stamp.js";
 import type { NodeId } from "../ports.js";
 
-/** A later one supersedes an earlier one within one version. */
+/** The statuses of a member. Within one version, a later one in this list overrides an earlier one. */
 const STATUSES = ["alive", "suspect", "dead"] as const;
 export type MemberStatus = (typeof STATUSES)[number];
 
 /** What a member reports of itself. */
 export interface MemberReport {
-  /** Rises with each change, and with each refutation. */
+  /** SWIM's incarnation number. Only the member raises it: with each change, and with each refutation. */
   readonly version: number;
-  /** The actor of its store's present incarnation; 0n while that is not durable. */
+  /** The actor of the present incarnation of the member's store; 0n while that is not durable. */
   readonly actor: Actor;
-  /** It is not ready in all partitions that it owns. */
+  /** Whether the member is not ready in all partitions that it owns. */
   readonly isRebuilding: boolean;
 }
 
@@ -35,13 +35,16 @@ export interface MemberEntry extends MemberReport {
   readonly suspecters: readonly NodeId[];
 }
 
-/** Members that nobody has heard of have no entry. A table is never changed, only replaced. */
+/** SWIM's membership list. Members that nobody has heard of have no entry. A table is never changed, only replaced. */
 export type MemberTable = ReadonlyMap<NodeId, MemberEntry>;
 
-/** The first suspecter and three that confirm it (Lifeguard 4.2: K = 3). More would change nothing. */
+/**
+ * The most suspecters in an entry: the first one, and three that confirm it (Lifeguard 4.2: K = 3). More would change
+ * nothing.
+ */
 export const SUSPECTERS_MAX = 4;
 
-export const NOBODY: readonly NodeId[] = [];
+export const NO_SUSPECTERS: readonly NodeId[] = [];
 
 export const NO_MEMBERS: MemberTable = new Map();
 
@@ -90,18 +93,22 @@ export function suspected(entry: MemberEntry, suspecter: NodeId): MemberEntry {
   return mergeEntries(entry, entryOf(entry, "suspect", [suspecter]));
 }
 
-/** The last version cannot be refuted by a higher one, so in it alive wins. Only a forged entry gets there. */
+/**
+ * The precedence of an entry's status. The highest version cannot be refuted by a higher one, so there alive wins. Only
+ * a forged entry gets that far.
+ */
 function rankOf({ version, status }: MemberEntry): number {
   const rank = STATUSES.indexOf(status);
   return version < VERSION_MAX ? rank : -rank;
 }
 
-export function died(entry: MemberEntry): MemberEntry {
-  return entryOf(entry, "dead", NOBODY);
+export function declaredDead(entry: MemberEntry): MemberEntry {
+  return entryOf(entry, "dead", NO_SUSPECTERS);
 }
 
 /**
- * Equal versions have equal reports, unless the member forgot its version in a restart. Then any total order will do.
+ * Orders two reports of one member. Equal versions have equal reports, unless the member forgot its version in a
+ * restart. Then any total order will do.
  */
 function compareReports(a: MemberReport, b: MemberReport): number {
   if (a.version !== b.version) return a.version - b.version;
@@ -113,7 +120,7 @@ const STATUS_MASK = 3;
 const IS_REBUILDING = 4;
 const ENTRY_BYTES = 64;
 
-/** Canonical: equal entries of one member have equal bytes. */
+/** Encodes an entry canonically: equal entries of one member have equal bytes. */
 export function encodeEntry(node: NodeId, entry: MemberEntry): Uint8Array {
   const writer = new Writer(ENTRY_BYTES).shortText(node).u53(entry.version).u64(entry.actor);
   writer.u8(STATUSES.indexOf(entry.status) | (entry.isRebuilding ? IS_REBUILDING : 0));
@@ -122,7 +129,7 @@ export function encodeEntry(node: NodeId, entry: MemberEntry): Uint8Array {
   return writer.finish();
 }
 
-/** Members are sorted by name, so that equal tables have equal bytes. An empty table has none. */
+/** Encodes a table with its members sorted by name, so that equal tables have equal bytes. An empty table has none. */
 export function encodeTable(table: MemberTable): Uint8Array {
   if (table.size === 0) return NO_BYTES;
   const writer = new Writer(ENTRY_BYTES * table.size);
@@ -150,7 +157,7 @@ function readEntry(reader: Reader): MemberEntry {
   if (status === undefined || flags > (STATUS_MASK | IS_REBUILDING))
     throw new MalformedBytes("unknown status of a member");
   if (version > VERSION_MAX) throw new MalformedBytes("the version of a member is too high");
-  const suspecters = status === "suspect" ? readSuspecters(reader) : NOBODY;
+  const suspecters = status === "suspect" ? readSuspecters(reader) : NO_SUSPECTERS;
   return { version, actor, isRebuilding: (flags & IS_REBUILDING) !== 0, status, suspecters };
 }
 
@@ -163,7 +170,7 @@ function readSuspecters(reader: Reader): readonly NodeId[] {
   return suspecters;
 }
 
-/** Far from the largest safe integer, so that a member can always refute with a higher version. */
+/** The highest version. It is far below the largest safe integer, so that a member can always add one to it. */
 const VERSION_MAX = 2 ** 52;
 
 /** The entry with which a member refutes `said`: the same report with a higher version. */

@@ -12,7 +12,10 @@ import type { NodeId } from "../ports.js";
 
 /** The answer to an earlier incarnation: above any bound that a store can know, so that it begins a new one. */
 export const FORMER_BOUND_US = Number.MAX_SAFE_INTEGER;
-/** Per peer. An incarnation ends only when a disk or a clock fails, so 64 reach far back. */
+/**
+ * How many former incarnations are remembered of each peer. An incarnation ends only when a disk or a clock fails, so
+ * 64 reach far back.
+ */
 export const FORMER_INCARNATIONS_MAX = 64;
 
 /** The incarnations of one peer's store. The oldest are removed first. */
@@ -21,7 +24,7 @@ export class IncarnationHistory {
   private lastReported: Actor | undefined;
   /** The highest bound of stamps that the peer has reported for its present incarnation. */
   private boundUs = 0;
-  /** The oldest first. */
+  /** The actors of the earlier incarnations, the oldest first. `present` is never among them. */
   private readonly former = new Set<Actor>();
   private firstReady: Actor | undefined;
 
@@ -59,7 +62,7 @@ export class IncarnationHistory {
   }
 
   /** The peer is ready in some partition. Returns whether that was unknown. */
-  onCounting(): boolean {
+  onReadyAnywhere(): boolean {
     if (this.firstReady !== undefined || this.lastReported === undefined) return false;
     this.firstReady = this.lastReported;
     return true;
@@ -138,12 +141,12 @@ export class PeerIncarnations {
     this.save();
   }
 
-  /** Stores them with the next tick: a new incarnation may be the only later proof that a disk was replaced. */
+  /** Stores the incarnations at the next tick: a new one may be the only later proof that a disk was replaced. */
   saveSoon(): void {
     this.savedMs = Number.NEGATIVE_INFINITY;
   }
 
-  /** Stores them now. */
+  /** Stores the incarnations now. */
   save(): void {
     const writer = new Writer().u8(RECORD_FORMAT).u32(this.incarnations.size);
     for (const [node, incarnations] of this.incarnations) incarnations.write(writer.text(node));

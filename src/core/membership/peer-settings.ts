@@ -23,13 +23,18 @@ function hasState(settings: SharedSettings | undefined): boolean {
 }
 
 export class PeerSettings {
-  /** From the cluster's log. */
+  /** When each former member left, as the cluster log has it. */
   departures: Readonly<Record<NodeId, Departure>> = {};
   /** Called when a peer that has the cluster's log is refused for its layout. */
   onOtherLayout: () => void = () => {};
-  /** As each peer reported them when it last connected. Peers of older releases report none: no difference is shown. */
+  /**
+   * The settings that each peer reported when it last connected. Peers of older releases report none, so no difference
+   * is shown for them.
+   */
   private readonly settingsOf = new Map<NodeId, SharedSettings>();
-  /** The differences that are in the log, by peer: every reconnection finds them again. */
+  /**
+   * The differences that were logged for each peer. Every reconnection finds them again, and must not repeat the line.
+   */
   private readonly logged = new Map<NodeId, ReadonlySet<string>>();
   /** The nodes that do not know a bucket, by bucket; mostly empty. */
   private lacking: ReadonlyMap<string, readonly NodeId[]> = new Map();

@@ -26,14 +26,20 @@ import { Swim } from "./swim.js";
 interface Peer {
   readonly node: NodeId;
   readonly incarnations: IncarnationHistory;
-  /** Its ready partitions, from its last pong; none if it is ready in all that it owns. Undefined before its first. */
+  /**
+   * The peer's ready partitions, from its last pong; empty if it is ready in all that it owns, and undefined before its
+   * first pong.
+   */
   bitmaps: readonly Uint8Array[] | undefined;
   reportedRebuilding: boolean;
-  /** The last time in which neither this node nor its helpers reached it, in milliseconds since 1970. */
+  /** The last period in which neither this node nor its helpers reached the peer, in milliseconds since 1970. */
   cutOff: { fromMs: number; untilMs: number };
 }
 
-/** `rebuilding`: the member is not ready in all partitions that it owns. `rebuilt`: it is again. */
+/**
+ * A change that users can watch. `rebuilding` means that the member is not ready in all partitions that it owns, and
+ * `rebuilt` that it is again.
+ */
 export type MemberChange = "up" | "down" | "rebuilding" | "rebuilt";
 
 /** What Peers needs of its node. */
@@ -52,18 +58,21 @@ export interface PeersHost {
   };
   /** A peer is up that was down, or had never answered. */
   onUp(node: NodeId): void;
-  /** For events that users watch; nothing else depends on it. */
+  /** Called for the events that users watch; nothing else depends on it. */
   onChanged(node: NodeId, change: MemberChange): void;
   /** The others know this actor of the store, which may be that of an earlier incarnation. */
   onKnownAs(actor: Actor): void;
-  /** A peer remembers this bound of the present actor. `isFirst`: it may remember it from before this process. */
+  /**
+   * A peer remembers this bound of the present actor. With `isFirst` this is its first answer, so the bound may be from
+   * before this process.
+   */
   onRemembered(boundUs: number, isFirst: boolean): void;
 }
 
 const TICKS_PER_INTERVAL = 5;
 
 /** The number of ping intervals after which helpers have been asked again. */
-const HELP_INTERVALS = 2;
+const INDIRECT_PROBE_INTERVALS = 2;
 
 function newPeer(node: NodeId, incarnations: IncarnationHistory): Peer {
   const cutOff = { fromMs: Number.POSITIVE_INFINITY, untilMs: Number.POSITIVE_INFINITY };
@@ -76,14 +85,16 @@ export class Peers {
   private readonly standstills: Standstills;
   private readonly swim: Swim;
   private readonly members: Gossip;
-  /** Also those that have left, since answers may still come from them. */
+  /** All peers, including those that have left, since answers may still come from them. */
   private readonly peers: Map<NodeId, Peer>;
   /**
    * The peers that have said what they remember of this store, and so have been told the stamps of this process. A peer
    * stays here when it leaves: if it is added again, what it remembers is no sign of a restored disk.
    */
   private readonly answered = new Set<NodeId>();
-  /** This node has been the only member at some time since its start, so no peer is left to remember more of it. */
+  /**
+   * Whether this node has been the only member at some time since its start, so no peer is left to remember more of it.
+   */
   private wasAlone: boolean;
   private readonly incarnations: PeerIncarnations;
   private readonly tickMs: number;
@@ -114,18 +125,18 @@ export class Peers {
     this.members = new Gossip(world, limits, self, others, {
       present: () => this.ownReport(),
       isAlive,
-      exchange: (to, request, onReply) => this.exchange(to, request, onReply),
-      onNews: (node, before, after) => this.onNews(node, before, after),
-      onAccused: () => this.swim.onAccused(),
+      pushPull: (to, request, onReply) => this.pushPull(to, request, onReply),
+      onEntryChanged: (node, before, after) => this.onEntryChanged(node, before, after),
+      onSuspected: () => this.swim.onSuspected(),
       onKnownAs: (actor) => host.onKnownAs(actor),
     });
     this.swim = new Swim(world, limits, self, others, {
       isAlive,
       entryOf: (node) => this.members.entryOf(node),
-      learn: (news) => this.members.learn(news),
+      merge: (news) => this.members.merge(news),
       ping: (to, timeoutMs, onEnd) => this.ping(to, Math.max(timeoutMs, limits.peerSilenceMsMax), onEnd),
-      askHelper: (helper, target, timeoutMs, onReply) => this.askHelper(helper, target, timeoutMs, onReply),
-      isHeard: (node) => this.reach.isHeard(node),
+      sendPingRequest: (helper, target, timeoutMs, onReply) => this.sendPingRequest(helper, target, timeoutMs, onReply),
+      hasAckedRecently: (node) => this.reach.hasAckedRecently(node),
     });
   }
 
@@ -136,8 +147,8 @@ export class Peers {
     this.lastTickMs = nowMs;
     if (lateMs > this.limits.pingIntervalMs) {
       this.standstills.add(nowMs, lateMs);
-      this.reach.onSlept(lateMs);
-      this.swim.onSlept(lateMs);
+      this.reach.onPaused(lateMs);
+      this.swim.onPaused(lateMs);
     }
     this.swim.tick(nowMs);
     this.members.tick(nowMs);
@@ -147,7 +158,7 @@ export class Peers {
     this.cancelTick = this.world.clock.after(this.tickMs, () => this.tick());
   }
 
-  /** Members have come or gone. */
+  /** Sets the other members, after some have come or gone. */
   setOthers(others: readonly NodeId[]): void {
     const before = this.others.splice(0, this.others.length, ...others);
     const gone = before.filter((node) => !others.includes(node));
@@ -163,8 +174,8 @@ export class Peers {
       this.peers.set(node, newPeer(node, this.incarnations.of(node)));
       this.reach.add(node);
     }
-    this.members.onMembers();
-    this.swim.onMembers();
+    this.members.onMembersChanged();
+    this.swim.onMembersChanged();
     for (const node of added) this.ping(node, this.limits.peerSilenceMsMax, () => {});
   }
 
@@ -227,7 +238,10 @@ export class Peers {
     return bitmaps.length === 0 ? undefined : bitmaps;
   }
 
-  /** The same, but only from a peer that is up and has answered this process as a member, if the table agrees. */
+  /**
+   * Like `readyPartitionsOf`, but only for a peer that is up and has answered this process as a member, and only if the
+   * table of members agrees.
+   */
   readyPartitionsAnsweredBy(node: NodeId): readonly Uint8Array[] | undefined {
     const bitmaps = this.peers.get(node)?.bitmaps;
     if (bitmaps === undefined || !this.isAlive(node)) return undefined;
@@ -235,18 +249,18 @@ export class Peers {
     return isRebuilding === bitmaps.length > 0 ? bitmaps : undefined;
   }
 
-  /** The news of members for a message to a peer. */
+  /** The entries of members to piggyback on a message to a peer. */
   gossipFor(node: NodeId): Uint8Array {
     return this.members.gossipFor(node);
   }
 
-  /** Takes the news of members from a peer's request. Returns what the peer reports of itself. */
+  /** Merges the entries that were piggybacked on a peer's request. Returns what the peer reports of itself. */
   onGossip(node: NodeId, gossip: Uint8Array): MemberEntry | undefined {
-    const report = this.members.hear(node, gossip).get(node);
+    const report = this.members.receive(node, gossip).get(node);
     // A late message must not take a node down that has started again, and refuted it.
     const isLeaving = report?.status === "dead" && this.members.entryOf(node)?.status === "dead";
     if (isLeaving) this.reach.onLeaving(node);
-    else this.reach.onAsking(node);
+    else this.reach.onRequest(node);
     return report;
   }
 
@@ -263,9 +277,9 @@ export class Peers {
     return { kind: "pong", actor, boundUs, wallMs, rememberedBoundUs, readyPartitions, gossip };
   }
 
-  /** Pings the target for another node. `reply` is called in any case, with whether the target has answered. */
+  /** Handles SWIM's ping-req: pings the target for another node. `reply` is called in any case, as an ack or a nack. */
   onPingRequest(from: NodeId, request: PingRequest, reply: (reply: PingRequestReply) => void): void {
-    this.members.hear(from, request.gossip);
+    this.members.receive(from, request.gossip);
     const answer = (reached: boolean) =>
       reply({ kind: "ping-request-reply", reached, gossip: this.members.gossipFor(from) });
     const { pingIntervalMs, awarenessFactorMax } = this.limits;
@@ -284,8 +298,8 @@ export class Peers {
     return { actor: boundUs === 0 ? 0n : actor, isRebuilding: readyPartitions.length > 0 };
   }
 
-  /** `onEnd` is called once, with whether the peer answered in time. */
-  private ping(to: NodeId, timeoutMs: number, onEnd: (isAnswered: boolean) => void): void {
+  /** Pings a peer. `onEnd` is called once, with whether the peer answered in time. */
+  private ping(to: NodeId, timeoutMs: number, onEnd: (isAcked: boolean) => void): void {
     const nowMs = this.world.clock.nowMs();
     this.reach.onPing(to);
     const { actor } = this.host.present();
@@ -293,9 +307,9 @@ export class Peers {
     const askedWallMs = this.world.clock.wallMs();
     const ping: Ping = { kind: "ping", actor, boundUs, gossip: this.members.gossipFor(to) };
     this.host.rpc.call(to, ping, timeoutMs, (reply) => {
-      const isAnswered = reply?.kind === "pong";
-      if (isAnswered) this.onPong(to, reply, actor, nowMs, askedWallMs);
-      onEnd(isAnswered);
+      const isAcked = reply?.kind === "pong";
+      if (isAcked) this.onPong(to, reply, actor, nowMs, askedWallMs);
+      onEnd(isAcked);
     });
   }
 
@@ -304,11 +318,11 @@ export class Peers {
     const peer = this.peers.get(from) as Peer;
     this.skew.onRead(from, pong.wallMs, askedWallMs, nowMs - askedMs, nowMs);
     peer.bitmaps = pong.readyPartitions;
-    const report = this.members.hear(from, pong.gossip).get(from);
+    const report = this.members.receive(from, pong.gossip).get(from);
     if (peer.incarnations.observe(pong.actor, pong.boundUs, this.isLate(from, report))) this.incarnations.saveSoon();
     const isReadyAnywhere =
       pong.readyPartitions.length === 0 || pong.readyPartitions.some((bits) => bits.some((byte) => byte !== 0));
-    if (isReadyAnywhere && peer.incarnations.onCounting()) this.incarnations.saveSoon();
+    if (isReadyAnywhere && peer.incarnations.onReadyAnywhere()) this.incarnations.saveSoon();
     const isFirst = !this.answered.has(from);
     this.answered.add(from);
     if (askedAs === this.host.present().actor) this.host.onRemembered(pong.rememberedBoundUs, isFirst);
@@ -328,21 +342,26 @@ export class Peers {
     return this.answered.has(node) ? boundUs : foundBoundUs;
   }
 
-  private askHelper(helper: NodeId, target: NodeId, timeoutMs: number, onReply: (isReached: boolean) => void): void {
+  private sendPingRequest(
+    helper: NodeId,
+    target: NodeId,
+    timeoutMs: number,
+    onReply: (isReached: boolean) => void,
+  ): void {
     const { peerSilenceMsMax, pingIntervalMs } = this.limits;
     const gossip = this.members.gossipFor(helper);
     const request: PingRequest = { kind: "ping-request", target, timeoutMs: Math.ceil(timeoutMs), gossip };
     this.host.rpc.call(helper, request, timeoutMs + peerSilenceMsMax, (reply) => {
       if (reply?.kind !== "ping-request-reply") return;
-      this.members.hear(helper, reply.gossip);
+      this.members.receive(helper, reply.gossip);
       const peer = this.peers.get(target) as Peer;
       if (reply.reached && !this.isAlive(target))
-        peer.cutOff.fromMs = this.world.clock.wallMs() + HELP_INTERVALS * pingIntervalMs;
+        peer.cutOff.fromMs = this.world.clock.wallMs() + INDIRECT_PROBE_INTERVALS * pingIntervalMs;
       onReply(reply.reached);
     });
   }
 
-  private exchange(to: NodeId, request: PushPull, onReply: (reply: PushPullReply) => void): void {
+  private pushPull(to: NodeId, request: PushPull, onReply: (reply: PushPullReply) => void): void {
     this.host.rpc.call(to, request, this.limits.peerSilenceMsMax, (reply) => {
       if (reply?.kind === "push-pull-reply") onReply(reply);
     });
@@ -361,8 +380,8 @@ export class Peers {
     this.reportRebuilding(node);
   }
 
-  private onNews(node: NodeId, before: MemberEntry | undefined, after: MemberEntry): void {
-    this.swim.onNews(node, before, after);
+  private onEntryChanged(node: NodeId, before: MemberEntry | undefined, after: MemberEntry): void {
+    this.swim.onEntryChanged(node, before, after);
     if (after.status === "alive") this.reach.onAlive(node);
     if (after.status === "dead" && before?.status !== "dead") this.reach.onDead(node);
     this.reportRebuilding(node);

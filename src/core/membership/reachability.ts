@@ -12,24 +12,25 @@
 import type { Limits } from "../config/limits.js";
 import type { NodeId, World } from "../ports.js";
 
-interface ReachHost {
+interface ReachabilityHost {
   ping(node: NodeId): void;
   onUp(node: NodeId): void;
   /** The peer has answered nothing for `silentMs`. */
   onDown(node: NodeId, silentMs: number): void;
 }
 
+/** What this node has seen of its link to one peer. */
 interface Path {
   readonly node: NodeId;
   isUp: boolean;
-  /** It was asked and did not answer: only an answer makes it up again. */
+  /** Whether the peer was pinged and did not answer. Then only an answer makes it up again. */
   isSilent: boolean;
-  /** It has said that it stops: its last answers do not make it up again. */
+  /** Whether the peer has said that it stops. Then its last answers do not make it up again. */
   isLeaving: boolean;
-  /** The time of the first ping since its last answer; undefined: none is open. */
+  /** The time of the first ping since the peer's last answer; undefined if no ping is open. */
   askedMs: number | undefined;
-  /** The time of its last answer. */
-  heardMs: number;
+  /** The time of the peer's last answer. */
+  ackedMs: number;
   pingedMs: number;
 }
 
@@ -48,15 +49,15 @@ export class Reachability {
   constructor(
     private readonly world: World,
     private readonly limits: Limits,
-    /** How often `tick` comes. */
+    /** The time between two calls of `tick`. */
     private readonly tickMs: number,
     others: readonly NodeId[],
-    private readonly host: ReachHost,
+    private readonly host: ReachabilityHost,
   ) {
     for (const node of others) this.add(node);
   }
 
-  /** A new peer is down until it answers. */
+  /** Adds a peer, which is down until it answers. */
   add(node: NodeId): void {
     const path = {
       node,
@@ -64,7 +65,7 @@ export class Reachability {
       isSilent: false,
       isLeaving: false,
       askedMs: undefined,
-      heardMs: NEVER_MS,
+      ackedMs: NEVER_MS,
       pingedMs: NEVER_MS,
     };
     this.paths.set(node, path);
@@ -83,9 +84,9 @@ export class Reachability {
   }
 
   /** Whether a peer has answered this node lately. */
-  isHeard(node: NodeId): boolean {
+  hasAckedRecently(node: NodeId): boolean {
     const path = this.paths.get(node);
-    return path !== undefined && this.world.clock.nowMs() - path.heardMs <= this.limits.peerSilenceMsMax;
+    return path !== undefined && this.world.clock.nowMs() - path.ackedMs <= this.limits.peerSilenceMsMax;
   }
 
   /** Pings peers that have not answered or are down, and marks those as down that were silent for too long. */
@@ -102,17 +103,17 @@ export class Reachability {
     }
   }
 
-  /** This process was stopped for `sleptMs`. That time does not count as silence of the peers. */
-  onSlept(sleptMs: number): void {
+  /** This process was stopped for `pausedMs`. That time does not count as silence of the peers. */
+  onPaused(pausedMs: number): void {
     const nowMs = this.world.clock.nowMs();
     // Answers that were read since then have their right time, which must not move into the future.
     for (const path of this.paths.values()) {
-      path.heardMs = Math.min(nowMs, path.heardMs + sleptMs);
-      if (path.askedMs !== undefined) path.askedMs = Math.min(nowMs, path.askedMs + sleptMs);
+      path.ackedMs = Math.min(nowMs, path.ackedMs + pausedMs);
+      if (path.askedMs !== undefined) path.askedMs = Math.min(nowMs, path.askedMs + pausedMs);
     }
   }
 
-  /** A ping is sent. */
+  /** Called when a ping is sent to a peer. */
   onPing(node: NodeId): void {
     const path = this.paths.get(node);
     if (path === undefined) return;
@@ -125,7 +126,7 @@ export class Reachability {
   onAnswered(node: NodeId): void {
     const path = this.paths.get(node);
     if (path === undefined) return;
-    path.heardMs = this.world.clock.nowMs();
+    path.ackedMs = this.world.clock.nowMs();
     path.askedMs = undefined;
     path.isSilent = false;
     this.unanswered.delete(path);
@@ -139,7 +140,7 @@ export class Reachability {
   }
 
   /** A peer sends requests, so it is alive. A ping finds out whether it receives this node's messages too. */
-  onAsking(node: NodeId): void {
+  onRequest(node: NodeId): void {
     const path = this.paths.get(node);
     if (path?.isUp === false) this.pingSoon(path);
   }
@@ -160,7 +161,7 @@ export class Reachability {
   onDead(node: NodeId): void {
     const path = this.paths.get(node);
     if (path === undefined) return;
-    if (this.isHeard(node)) this.pingSoon(path);
+    if (this.hasAckedRecently(node)) this.pingSoon(path);
     else this.markDown(path, "is dead for the other nodes");
   }
 
@@ -177,7 +178,7 @@ export class Reachability {
     const { peerSilenceMsMax, pingIntervalMs } = this.limits;
     const waitedMs = nowMs - (path.askedMs ?? nowMs);
     // It may have been silent for an interval before it was pinged.
-    if (waitedMs > peerSilenceMsMax - pingIntervalMs && !this.isHeard(path.node)) {
+    if (waitedMs > peerSilenceMsMax - pingIntervalMs && !this.hasAckedRecently(path.node)) {
       path.isSilent = true;
       this.unanswered.delete(path);
       this.markDown(path, "does not answer");
@@ -197,7 +198,7 @@ export class Reachability {
     this.host.onUp(path.node);
   }
 
-  /** `why` is logged. Undefined: the log has the reason already. */
+  /** Marks a peer as down, and logs `why`. Without `why` the caller has logged the reason already. */
   private markDown(path: Path, why?: string): void {
     if (!path.isUp) return;
     path.isUp = false;

@@ -15,7 +15,7 @@ import { hedgePolicyText } from "../config/hedge-policy.js";
 import type { Limits } from "../config/limits.js";
 import { replicationText } from "../ring/ring.js";
 
-/** Values by name; a setting without a value is left out. */
+/** The values of settings by name; a setting without a value is left out. */
 type Fields = ReadonlyMap<string, string>;
 
 /** The address of a node in its own cluster file. After a change, the files of other nodes may have the old one. */
@@ -27,18 +27,21 @@ export interface NodeAddress {
 
 /** How much of the cluster's log a node knows, and where its own cluster file places it. */
 export interface Standing extends Pick<NodeConfig, "rack" | "datacenter"> {
-  /** The step of its state; 0: it has none. */
+  /** The step of the node's state; 0 if it has none. */
   readonly step: number;
-  /** The step since which its folder may have rows; 0: it has none. */
+  /** The step since which the node's data directory may have rows; 0 if it has none. */
   readonly bornStep: number;
-  /** It is empty, and will take the layout of any peer that has a state, whatever its own file says. */
+  /** Whether the node is empty, and will take the layout of any peer that has a state, whatever its own file says. */
   readonly isAsking: boolean;
 }
 
 /** When a node left. Its folders from before that step have missed deletes, so they must not come back. */
 export interface Departure {
   readonly step: number;
-  /** It has not handed over and dropped its rows. So its folder is barred, even if that learns of later steps. */
+  /**
+   * Whether the node left without handing over and dropping its rows. Then its data directory is barred, even if it
+   * learns of later steps.
+   */
   readonly isDead: boolean;
 }
 
@@ -99,7 +102,10 @@ export function sharedSettingsOf(config: ClusterConfig, self?: NodeAddress): Sha
   };
 }
 
-/** Nodes with different rules look for a key in different buckets. Printable and short, as peers demand. */
+/**
+ * A text that stands for the rules of Redis keys, since nodes with different rules look for a key in different buckets.
+ * It is printable and short, as peers demand.
+ */
 export function rulesText({ redis }: Pick<ClusterConfig, "redis">): string {
   const rules = (redis?.rules ?? []).map(({ db, prefix, bucket }) => `${db}/${prefix}* in ${bucket}`);
   return (
@@ -111,8 +117,8 @@ export function rulesText({ redis }: Pick<ClusterConfig, "redis">): string {
 }
 
 /**
- * A setting that is added here later has to be left out where it has its default. Otherwise older nodes, which do not
- * send it, would seem to differ in each bucket.
+ * The settings of a bucket that nodes compare. A setting that is added here later has to be left out where it has its
+ * default. Otherwise older nodes, which do not send it, would seem to differ in each bucket.
  */
 function fieldsOf(bucket: BucketConfig): Fields {
   const { consistency, hedge, ttlMs, coalesceMs } = bucket;
@@ -188,7 +194,7 @@ function fieldsIn(value: unknown): Fields {
   return new Map(Object.entries(objectIn(value)).map(([name, each]) => [safe(name), safe(each)]));
 }
 
-/** Settings get into logs and terminals, so a peer may send printable characters only. */
+/** Checks a text from a peer. Settings get into logs and terminals, so a peer may send printable characters only. */
 function safe(value: unknown): string {
   if (typeof value === "string" && /^[ -~]{1,1000}$/.test(value)) return value;
   throw new MalformedBytes("a setting that is no printable text");

@@ -3,8 +3,9 @@
  * 2018): local health (`Awareness`) and a suspicion time that others shorten (`suspicionTimeoutMs`).
  *
  * Each period a node pings a few others in random order, so that its load does not grow with the cluster. If one does
- * not answer, helpers ping it too. If it answers none of them, it is suspected. A suspect that does not refute in time
- * counts as dead for all nodes, until it announces a newer version of itself.
+ * not ack, it is probed indirectly: a few helpers get a ping-req, and ping it too. If it answers none of them, it is
+ * suspected. A suspect that does not refute in time counts as dead for all nodes, until it announces a newer version of
+ * itself.
  *
  * The number of open probes is limited to those that begin in one period. So a node that gets no answers in time probes
  * less often, like with Lifeguard's longer interval, and a node that gets them is never slowed down.
@@ -13,7 +14,7 @@
 import { shuffled } from "../../util/seeded-random.js";
 import type { Limits } from "../config/limits.js";
 import type { NodeId, World } from "../ports.js";
-import { died, type MemberEntry, type MemberTable, SUSPECTERS_MAX, suspected } from "./member-table.js";
+import { declaredDead, type MemberEntry, type MemberTable, SUSPECTERS_MAX, suspected } from "./member-table.js";
 import { PING_TIMEOUT_SHARE } from "./reachability.js";
 
 /**
@@ -23,46 +24,49 @@ import { PING_TIMEOUT_SHARE } from "./reachability.js";
  * answer in time. The node waits (1 + counter) times as long before it suspects another one.
  */
 export class Awareness {
-  private missed = 0;
+  private multiplier = 0;
 
   constructor(private readonly max: number) {}
 
-  /** 0 is healthy. */
+  /** The local health multiplier of Lifeguard, from 0 (healthy) to the maximum. */
   get score(): number {
-    return this.missed;
+    return this.multiplier;
   }
 
   /** A probe of this node was answered in time. */
-  onAnswered(): void {
+  onAcked(): void {
     this.add(-1);
   }
 
-  /** So many signs that this node is slow: silent helpers, a suspicion of this node, a late tick. */
+  /** Counts signs that this node is slow: missed nacks, a suspicion of this node, a late tick. */
   onMissed(signs: number): void {
     this.add(signs);
   }
 
   /** A time to wait for others, made longer while this node seems slow. */
-  stretched(waitMs: number): number {
-    return waitMs * (1 + this.missed);
+  scaleTimeout(waitMs: number): number {
+    return waitMs * (1 + this.multiplier);
   }
 
   private add(signs: number): void {
-    this.missed = Math.min(this.max, Math.max(0, this.missed + signs));
+    this.multiplier = Math.min(this.max, Math.max(0, this.multiplier + signs));
   }
 }
 
 interface SuspicionOptions {
-  /** All members of the cluster. */
+  /** The number of members, including this node. */
   readonly members: number;
   readonly periodMs: number;
-  /** alpha */
+  /** Lifeguard's alpha, which scales the shortest suspicion timeout. */
   readonly factor: number;
-  /** beta */
+  /** Lifeguard's beta: the longest suspicion timeout divided by the shortest. */
   readonly spread: number;
 }
 
-/** The suspect and the first suspecter cannot confirm, so small clusters expect fewer confirmations. */
+/**
+ * How many confirmations make the suspicion timeout shortest (Lifeguard's K). The suspect and the first suspecter
+ * cannot confirm, so small clusters expect fewer.
+ */
 export function confirmationsWanted(members: number): number {
   return Math.max(0, Math.min(SUSPECTERS_MAX - 1, members - 2));
 }
@@ -91,14 +95,17 @@ export function suspicionTimeoutMs(options: SuspicionOptions, confirmations: num
 /** What Swim needs of its node. */
 interface SwimHost {
   entryOf(node: NodeId): MemberEntry | undefined;
-  /** Merges into the table of members. Returns whether anything is new. */
-  learn(news: MemberTable): boolean;
-  /** Pings `to`. `onEnd` is called once, with whether it answered. */
-  ping(to: NodeId, timeoutMs: number, onEnd: (isAnswered: boolean) => void): void;
-  /** Asks `helper` to ping `target`. `onReply` is called at most once, with whether the helper reached it. */
-  askHelper(helper: NodeId, target: NodeId, timeoutMs: number, onReply: (isReached: boolean) => void): void;
+  /** Merges entries into the table of members. Returns whether anything is new. */
+  merge(news: MemberTable): boolean;
+  /** Pings `to`. `onEnd` is called once, with whether an ack (a pong) came in time. */
+  ping(to: NodeId, timeoutMs: number, onEnd: (isAcked: boolean) => void): void;
+  /**
+   * Sends SWIM's ping-req: asks `helper` to ping `target`. `onReply` is called at most once, with true for an ack and
+   * false for a nack.
+   */
+  sendPingRequest(helper: NodeId, target: NodeId, timeoutMs: number, onReply: (isReached: boolean) => void): void;
   /** Whether a node answered this one lately. */
-  isHeard(node: NodeId): boolean;
+  hasAckedRecently(node: NodeId): boolean;
   isAlive(node: NodeId): boolean;
 }
 
@@ -107,8 +114,8 @@ interface Probe {
   readonly sinceMs: number;
   readonly waitMs: number;
   helpers: number;
-  /** Helpers that have not replied, not even that they did not reach the node. */
-  silentHelpers: number;
+  /** How many helpers have sent neither an ack nor a nack. */
+  missedNacks: number;
 }
 
 /** The share of the time for help after which a helper replies that it did not reach the node (Lifeguard 4.1: 80 %). */
@@ -119,7 +126,7 @@ export class Swim {
   /** The members still to be probed in this round, the next one last. */
   private round: NodeId[] = [];
   private readonly probes = new Map<NodeId, Probe>();
-  /** Since when each suspect is suspected. */
+  /** The time at which the present suspicion of each suspect began. */
   private readonly suspicions = new Map<NodeId, number>();
   private suspicionOptions: SuspicionOptions;
   private nextProbesMs = Number.NEGATIVE_INFINITY;
@@ -145,28 +152,28 @@ export class Swim {
   }
 
   /**
-   * The tick came late by `sleptMs`. During that time this node could not hear a refutation, so suspects get more time.
+   * The tick came late by `pausedMs`. During that time this node could not hear a refutation, so suspects get more time.
    */
-  onSlept(sleptMs: number): void {
+  onPaused(pausedMs: number): void {
     this.awareness.onMissed(1);
     const nowMs = this.world.clock.nowMs();
-    for (const [node, sinceMs] of this.suspicions) this.suspicions.set(node, Math.min(nowMs, sinceMs + sleptMs));
+    for (const [node, sinceMs] of this.suspicions) this.suspicions.set(node, Math.min(nowMs, sinceMs + pausedMs));
   }
 
-  /** The list of the others has changed. */
-  onMembers(): void {
+  /** Called when members have come or gone. */
+  onMembersChanged(): void {
     this.suspicionOptions = { ...this.suspicionOptions, members: this.others.length + 1 };
     this.round = [];
     for (const node of this.suspicions.keys()) if (!this.others.includes(node)) this.suspicions.delete(node);
   }
 
-  /** Others suspect this node: it may be slow. */
-  onAccused(): void {
+  /** Called when others suspect this node, which is a sign that it is slow. */
+  onSuspected(): void {
     this.awareness.onMissed(1);
   }
 
-  /** The table has changed for another member. */
-  onNews(node: NodeId, before: MemberEntry | undefined, after: MemberEntry): void {
+  /** Called when the entry of another member has changed. */
+  onEntryChanged(node: NodeId, before: MemberEntry | undefined, after: MemberEntry): void {
     if (after.status !== "suspect") this.suspicions.delete(node);
     else if (before?.status !== "suspect" || before.version !== after.version)
       this.suspicions.set(node, this.world.clock.nowMs());
@@ -184,7 +191,10 @@ export class Swim {
     }
   }
 
-  /** Each member once a round, in random order, so that none waits longer than two rounds for its probe (SWIM 4.3). */
+  /**
+   * The next member to probe. Each has its turn once a round, in random order, so that none waits longer than two
+   * rounds for its probe (SWIM 4.3).
+   */
   private nextInRound(): NodeId {
     if (this.round.length === 0) this.round = shuffled(this.world.random, this.others);
     return this.round.pop() as NodeId;
@@ -192,46 +202,46 @@ export class Swim {
 
   private beginProbe(node: NodeId, sinceMs: number): void {
     const { clock, meter } = this.world;
-    const waitMs = this.awareness.stretched(this.limits.pingIntervalMs);
-    const probe: Probe = { node, sinceMs, waitMs, helpers: 0, silentHelpers: 0 };
+    const waitMs = this.awareness.scaleTimeout(this.limits.pingIntervalMs);
+    const probe: Probe = { node, sinceMs, waitMs, helpers: 0, missedNacks: 0 };
     this.probes.set(node, probe);
-    const onReached = (isHelped: boolean): void => {
+    const onReached = (isIndirect: boolean): void => {
       if (!this.probes.delete(node)) return;
-      cancelHelp();
+      cancelIndirectProbe();
       cancelEnd();
-      this.awareness.onAnswered();
-      if (isHelped) meter.count("murmur_indirect_probes_helped_total");
+      this.awareness.onAcked();
+      if (isIndirect) meter.count("murmur_indirect_probes_helped_total");
     };
     const isOpen = () => this.probes.get(node) === probe;
-    const cancelHelp = clock.after(waitMs * PING_TIMEOUT_SHARE, () => {
-      this.askHelpers(probe, () => isOpen() && onReached(true));
+    const cancelIndirectProbe = clock.after(waitMs * PING_TIMEOUT_SHARE, () => {
+      this.probeIndirectly(probe, () => isOpen() && onReached(true));
     });
-    const cancelEnd = clock.after(waitMs, () => this.onUnanswered(probe));
-    this.host.ping(node, waitMs, (isAnswered) => isAnswered && isOpen() && onReached(false));
+    const cancelEnd = clock.after(waitMs, () => this.onProbeTimeout(probe));
+    this.host.ping(node, waitMs, (isAcked) => isAcked && isOpen() && onReached(false));
   }
 
-  private askHelpers(probe: Probe, onReached: () => void): void {
+  private probeIndirectly(probe: Probe, onReached: () => void): void {
     const candidates = this.others.filter((node) => node !== probe.node && this.host.isAlive(node));
     const helpers = shuffled(this.world.random, candidates).slice(0, this.limits.helpingPeersMax);
     probe.helpers = helpers.length;
-    probe.silentHelpers = helpers.length;
+    probe.missedNacks = helpers.length;
     const timeoutMs = probe.waitMs * (1 - PING_TIMEOUT_SHARE) * NACK_SHARE;
     for (const helper of helpers) {
-      this.host.askHelper(helper, probe.node, timeoutMs, (isReached) => {
-        probe.silentHelpers--;
+      this.host.sendPingRequest(helper, probe.node, timeoutMs, (isReached) => {
+        probe.missedNacks--;
         if (isReached) onReached();
       });
     }
   }
 
-  private onUnanswered({ node, sinceMs, waitMs, helpers, silentHelpers }: Probe): void {
+  private onProbeTimeout({ node, sinceMs, waitMs, helpers, missedNacks }: Probe): void {
     this.probes.delete(node);
-    // Silent helpers are a sign that this node is slow. Without any helper, it may be too.
-    this.awareness.onMissed(helpers === 0 ? 1 : silentHelpers);
+    // Missed nacks are a sign that this node is slow. Without any helper, it may be too.
+    this.awareness.onMissed(helpers === 0 ? 1 : missedNacks);
     // If this timer came late, the answer may have been missed: no suspicion.
     if (this.world.clock.nowMs() - sinceMs > waitMs + this.limits.pingIntervalMs) return;
     const entry = this.host.entryOf(node);
-    if (entry === undefined || !this.host.learn(new Map([[node, suspected(entry, this.self)]]))) return;
+    if (entry === undefined || !this.host.merge(new Map([[node, suspected(entry, this.self)]]))) return;
     this.world.meter.count("murmur_suspicions_total");
     this.world.log.info(`${node} is suspected to be down: it answers neither this node nor its helpers`, {
       peer: node,
@@ -242,9 +252,9 @@ export class Swim {
     const entry = this.host.entryOf(node) as MemberEntry;
     if (suspectedForMs < suspicionTimeoutMs(this.suspicionOptions, entry.suspecters.length - 1)) return;
     // A node that answers this one is alive, whatever the table says. It reads that in the next ping, and refutes it.
-    if (this.host.isHeard(node)) return;
+    if (this.host.hasAckedRecently(node)) return;
     this.world.meter.count("murmur_members_dead_total");
     this.world.log.warn(`${node} counts as dead: it has not answered any node since it was suspected`, { peer: node });
-    this.host.learn(new Map([[node, died(entry)]]));
+    this.host.merge(new Map([[node, declaredDead(entry)]]));
   }
 }

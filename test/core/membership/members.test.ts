@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import {
+  declaredDead,
   decodeTable,
-  died,
   encodeEntry,
   encodeTable,
   type MemberEntry,
@@ -29,7 +29,7 @@ const report = fc.record(
 const alive = report.map((each): MemberEntry => ({ ...each, status: "alive", suspecters: [] }));
 const entry: fc.Arbitrary<MemberEntry> = fc.oneof(
   alive,
-  alive.map(died),
+  alive.map(declaredDead),
   fc
     .tuple(alive, fc.array(node, { minLength: 1, maxLength: 6 }))
     .map(([each, suspecters]) => suspecters.reduce(suspected, each)),
@@ -46,8 +46,8 @@ test("a suspicion collects confirmations up to the maximum, and a node cannot co
   assert.equal(suspected(suspect, "n7"), suspect);
   for (const suspecter of NODES) suspect = suspected(suspect, suspecter);
   assert.deepEqual(suspect.suspecters, NODES.slice(0, SUSPECTERS_MAX));
-  assert.equal(mergeEntries(died(suspect), suspect).status, "dead");
-  assert.equal(suspected(died(ALIVE), "n1").status, "dead");
+  assert.equal(mergeEntries(declaredDead(suspect), suspect).status, "dead");
+  assert.equal(suspected(declaredDead(ALIVE), "n1").status, "dead");
 });
 
 /** Changes of one member's entry, by itself or by others, each in its own copy of the table. */
@@ -74,7 +74,7 @@ function play(all: readonly Deed[]): MemberEntry[] {
     const known = copies[at] as MemberEntry;
     if (kind === "gossip") hear(to, known);
     else if (at !== 0 && kind === "suspect") copies[at] = suspected(known, NODES[at] as string);
-    else if (at !== 0 && kind === "die") copies[at] = died(known);
+    else if (at !== 0 && kind === "die") copies[at] = declaredDead(known);
     else if (at === 0 && kind === "refute") copies[0] = refuted(known, known);
   }
   for (const [at] of copies.entries()) hear(0, copies[at] as MemberEntry);
@@ -98,7 +98,7 @@ test("a member's version only rises, and no other node raises it", () => {
       assert.ok(refuted(own, heard).version > Math.max(own.version, heard.version));
       assert.equal(mergeEntries(heard, refuted(own, heard)).status, "alive");
       assert.equal(suspected(own, "n2").version, own.version);
-      assert.equal(died(own).version, own.version);
+      assert.equal(declaredDead(own).version, own.version);
     }),
     { numRuns: 1000 },
   );

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Flock } from "../../../bench/membership/simulated-members.js";
-import { encodeTable, NOBODY } from "../../../src/core/membership/member-table.js";
+import { encodeTable, NO_SUSPECTERS } from "../../../src/core/membership/member-table.js";
 import { FORMER_BOUND_US, FORMER_INCARNATIONS_MAX } from "../../../src/core/membership/peer-incarnations.js";
 
 type Ping = (actor: bigint, boundUs: number, version: number) => number;
@@ -12,7 +12,7 @@ function listener(): { readonly ping: Ping; readonly reported: () => bigint | un
   const flock = new Flock({ nodes: 2, seed: "lives" });
   flock.start("n2");
   const ping: Ping = (actor, boundUs, version) => {
-    const entry = { version, actor, isRebuilding: false, status: "alive", suspecters: NOBODY } as const;
+    const entry = { version, actor, isRebuilding: false, status: "alive", suspecters: NO_SUSPECTERS } as const;
     const gossip = encodeTable(new Map([["n1", entry]]));
     return flock.of("n2").peers.onPing("n1", { kind: "ping", actor, boundUs, gossip }).rememberedBoundUs;
   };

@@ -26,12 +26,12 @@ test("a cluster where no node can confirm does not wait for confirmations", () =
 
 test("Lifeguard 4.1: a node that misses answers waits longer, up to a limit, and recovers with answers in time", () => {
   const awareness = new Awareness(8);
-  assert.equal(awareness.stretched(500), 500);
-  awareness.onAnswered();
+  assert.equal(awareness.scaleTimeout(500), 500);
+  awareness.onAcked();
   awareness.onMissed(3);
-  assert.deepEqual([awareness.score, awareness.stretched(500)], [3, 2000]);
+  assert.deepEqual([awareness.score, awareness.scaleTimeout(500)], [3, 2000]);
   awareness.onMissed(99);
-  assert.equal(awareness.stretched(500), 4500);
-  for (let answers = 0; answers < 8; answers++) awareness.onAnswered();
+  assert.equal(awareness.scaleTimeout(500), 4500);
+  for (let answers = 0; answers < 8; answers++) awareness.onAcked();
   assert.equal(awareness.score, 0);
 });
