@@ -39,7 +39,7 @@ export class AgreementHistory {
     return operation;
   }
 
-  /** `context`: of the version that the client was answered; undefined: none. */
+  /** Ends an operation. `context` is that of the version which the client was answered; undefined if there is none. */
   end(operation: Operation, kind: string, context: Context | undefined): void {
     if (!operation.isOpen) return;
     operation.isOpen = false;
@@ -61,7 +61,7 @@ export class AgreementHistory {
     this.made.add(serial);
   }
 
-  /** The clients of a node that dies get no answer. */
+  /** Called when a node dies, whose clients then get no answer. */
   onCrash(node: NodeId): void {
     for (const operation of this.operations) if (operation.node === node) this.end(operation, "unknown", undefined);
   }
@@ -75,7 +75,7 @@ export class AgreementHistory {
     this.decided.set(name, state);
   }
 
-  /** The decided states form one chain. */
+  /** Checks that the decided states form one chain. Returns the violation, if there is one. */
   check(): string | undefined {
     const chain = [...this.decided.values()].sort((a, b) => compareStamps(a.stamp, b.stamp));
     const versionOf = new Map<number, Stamp>();

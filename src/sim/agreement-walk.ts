@@ -123,7 +123,7 @@ class WalkNode {
   readonly cells: AgreedCells;
   readonly parts: CoordinatorParts;
   isRunning = true;
-  /** This node takes another one for down, so their changes of the cell queue at different owners. */
+  /** The node that this one takes for down, so that their changes of the cell queue at different owners. */
   suspected: NodeId | undefined;
   private lastUs = 0;
 
@@ -132,9 +132,9 @@ class WalkNode {
     readonly id: NodeId,
     readonly storage: WalkStorage,
     readonly actor: bigint,
-    /** By how much its clock is ahead. */
+    /** By how much the node's clock is ahead. */
     readonly skewMs: number,
-    /** Whether it has all rows; a new disk has none. */
+    /** Whether the node has all rows; a new disk has none. */
     public hasRows: boolean,
     isFirstStore: boolean,
   ) {
@@ -251,7 +251,7 @@ class WalkNode {
     }
   }
 
-  /** As a replica merges. */
+  /** Merges entries into the rows, as a replica does. */
   merge({ entries }: Pick<Merge, "entries">): void {
     for (const { row, state } of entries) {
       const record = this.storage.latest(row);
@@ -263,7 +263,7 @@ class WalkNode {
     }
   }
 
-  /** As core/repair/agreement-upkeep.ts does, but sooner. */
+  /** Does the upkeep of the Paxos records as production does, but sooner. */
   keepUp(): void {
     const { acceptor, storage, cells } = this;
     acceptor.raiseFloor(Math.floor((this.wallMs - 2 * SKEW_MS - FLOOR_AGE_MS) * 1000), () => {});
@@ -291,12 +291,12 @@ class Walk {
   nowMs = 1000;
   private readonly nodes = new Map<NodeId, WalkNode>();
   private messages: Message[] = [];
-  /** In staged walks: see `stagedStep`. */
+  /** The node that loses its disk in a staged walk: see `stagedStep`. */
   private readonly victim: NodeId | undefined;
   private hasLost = false;
-  /** In staged walks the only node that gets new states, besides the proposer. */
+  /** The only node besides the proposer that gets new states in a staged walk. */
   private reached: NodeId | undefined;
-  /** By kind and direction of messages. */
+  /** How urgent the messages of each kind and direction are: see `nextMessage`. */
   private readonly urgency = new Map<string, number>();
   private timers: Timer[] = [];
   private readonly soon: (() => void)[] = [];
@@ -305,7 +305,7 @@ class Walk {
   readonly limits: Limits;
   private readonly isCalm: boolean;
   private readonly isRough: boolean;
-  /** In percent of the steps. */
+  /** The percentage of the steps that are an `upset`. */
   private readonly upsets: number;
   private begun = 0;
 
@@ -397,7 +397,7 @@ class Walk {
     return () => {};
   }
 
-  /** As a whole sync: all decided states of a peer. */
+  /** Takes all decided states of a peer, as a whole run of anti-entropy does. */
   sync(node: WalkNode, peer: NodeId, onEnd: (end: string) => void): void {
     const what = `${node.id} syncs with ${peer}`;
     const arrive = () => {
@@ -506,7 +506,7 @@ class Walk {
     if (first.node.isRunning) first.fn();
   }
 
-  /** Upkeep, a crash, or a new disk. Only one node at a time has lost its records. */
+  /** Causes upkeep, a crash, or a new disk. Only one node at a time has lost its records. */
   private upset(): void {
     const node = this.nodeOf(pick(this.random, this.ids));
     const kind = below(this.random, 10);

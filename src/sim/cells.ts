@@ -8,9 +8,9 @@
 import { ROW } from "../core/crdt/registry.js";
 import { utf8 } from "../util/bytes.js";
 
-/** Cells have numbers above those of all other keys. */
+/** The number of the first cell. Cells have numbers above those of all other keys. */
 const FIRST_CELL = 2_000_000;
-/** Cells of one row. */
+/** The most cells in one row. */
 const CELLS_MAX = 100;
 /** Rows from this one on have counters as cells. */
 const FIRST_COUNTER_ROW = 50;
@@ -18,7 +18,7 @@ const FIRST_COUNTER_ROW = 50;
 /** A bucket is named after its type (`SimClusterOptions.types`). Only the bucket of registers, `BUCKET`, is not. */
 export const ROW_BUCKET = ROW;
 export const COUNTER_ROW_BUCKET = `${ROW} of counter`;
-/** Registers with agreed writes. */
+/** The bucket of registers with agreed writes. */
 export const AGREED_BUCKET = "agreed";
 const BUCKET = "b";
 
@@ -53,7 +53,7 @@ export function keyOf(key: number): Uint8Array {
   return utf8(isCell(key) ? `row ${(rowOfCell(key) - FIRST_CELL) / CELLS_MAX}` : `key ${key}`);
 }
 
-/** Sort keys are ordered by their bytes ("10" before "2"), not by number. */
+/** The sort key of a cell. Sort keys are ordered by their bytes ("10" before "2"), not by number. */
 export function sortOfCell(key: number): Uint8Array {
   return utf8(`${key - rowOfCell(key)}`);
 }

@@ -15,12 +15,12 @@ import { Heap } from "../util/heap.js";
 /** An event; only the clocks use its fields. */
 export interface Event {
   atMs: number;
-  /** A cancelled event is skipped. */
+  /** Whether the event is cancelled, and so is skipped. */
   readonly isCancelled: boolean;
   run(): void;
 }
 
-/** Added to a timer of a drifting clock, so that rounding never fires it before its time. */
+/** The time that is added to a timer of a drifting clock, so that rounding never fires it before its time. */
 const ROUNDING_MS = 0.001;
 
 /** The wall time at which every simulation begins. It is a real date, so that stamps have the size of real ones. */
@@ -89,7 +89,7 @@ export class SimClock implements Clock {
 export interface ClockError {
   /** Drift in millionths; negative: the clock is slow. */
   readonly driftPpm?: number;
-  /** How far its wall clock is ahead; negative: behind. */
+  /** How far the node's wall clock is ahead; negative if it is behind. */
   readonly offsetMs?: number;
 }
 
@@ -125,7 +125,7 @@ export class NodeClock implements Clock {
   }
 
   /** Whether a timer that is due may fire now: never in a dead process, and only after `resume` in a paused one. */
-  lets(timer: Event): boolean {
+  mayFire(timer: Event): boolean {
     if (this.stopped) return false;
     this.overdue?.push(timer);
     return this.overdue === undefined;
@@ -158,7 +158,7 @@ export class NodeClock implements Clock {
   }
 }
 
-/** A class and not a closure, because a run makes a million timers. */
+/** A timer of a clock. It is a class and not a closure, because a run makes a million timers. */
 class Timer implements Event {
   atMs = 0;
   isCancelled = false;
@@ -176,6 +176,6 @@ class Timer implements Event {
   }
 
   run(): void {
-    if (this.clock === undefined || this.clock.lets(this)) this.fn?.();
+    if (this.clock === undefined || this.clock.mayFire(this)) this.fn?.();
   }
 }

@@ -24,7 +24,7 @@ type Undo = ReadonlyMap<string, Row | undefined>;
 
 /** A kernel writes back within seconds, so a loss of power takes no more groups than this. */
 const UNSYNCED_GROUPS_MAX = 64;
-/** Above all keys. */
+/** A map key that sorts above all real keys. */
 const LAST_KEY = "\u0100";
 
 export class SimDisk {
@@ -37,12 +37,12 @@ export class SimDisk {
   private backup: readonly Row[] | undefined;
   /** How often the files were replaced by others. */
   private replacements = 0;
-  /** Only the reserve is free: commits still work, but rows may not grow. */
+  /** Whether only the reserve is free: commits still work, but rows may not grow. */
   hasReserveOnly = false;
-  /** Only one process may open a disk, as with the lock of a data directory. */
+  /** Whether a process has the disk open. Only one may, as with the lock of a data directory. */
   isOpen = false;
 
-  /** `isLazy`: groups are handed to the kernel, and not synced. */
+  /** With `isLazy`, groups are handed to the kernel and not synced. */
   constructor(private readonly isLazy = false) {}
 
   /** Lets the next `groups` commits fail, each together with all pending ones. 0: the disk works again. */
@@ -60,7 +60,7 @@ export class SimDisk {
     this.reading = failRate === 0 ? undefined : { failRate, random };
   }
 
-  /** Reads of this key throw until it is written again. */
+  /** Makes reads of this key throw until it is written again. */
   damage(key: Uint8Array): void {
     this.damaged.add(bytesToMapKey(key));
   }
@@ -136,7 +136,7 @@ export class SimDisk {
     for (const row of this.backup) this.rows.set(bytesToMapKey(row.key), row);
   }
 
-  /** The kernel has written everything. */
+  /** Makes all groups durable, as if the kernel had written everything. */
   sync(): void {
     this.unsynced = [];
   }
@@ -229,7 +229,7 @@ interface Entry {
  */
 class OrderedRows {
   private readonly rows = new Map<string, Entry>();
-  /** Never empty; a run may be empty only if it is the only one. */
+  /** The sorted runs of rows. There is always one, and a run may be empty only if it is the only one. */
   private runs: Entry[][] = [[]];
 
   get size(): number {
@@ -276,7 +276,7 @@ class OrderedRows {
     return found;
   }
 
-  /** The same from the last row on. */
+  /** Like `range`, but from the last row backwards. */
   reverseRange(from: string, to: string, limit: number): Readonly<Entry>[] {
     const found: Entry[] = [];
     for (let index = this.runOf(to); index >= 0; index--) {

@@ -57,13 +57,13 @@ export class Faults {
   /** The node that no fault starts, because it is removed as dead. */
   private dead: NodeId | undefined;
   private isHealed = false;
-  /** Some link is cut. */
+  /** Whether some link is cut. */
   private isCut = false;
   /** The last snapshot that was restored. */
   private oldCopy: OldCopy | undefined;
   private readonly random: Random;
 
-  /** `isQuiet`: no write is under way. `onGone`: a process died, with all requests that it had. */
+  /** `isQuiet` tells whether no write is under way. `onGone` is called when a process has died with its requests. */
   constructor(
     private readonly cluster: SimCluster,
     seed: number,
@@ -74,7 +74,7 @@ export class Faults {
   }
 
   /** Applies a fault; false if it was skipped. */
-  strike(fault: Fault, drawnFor: string): boolean {
+  inject(fault: Fault, drawnFor: string): boolean {
     if (this.isHealed) return false;
     const struck = "node" in fault ? this.applyToNode(fault, this.nodeOf(fault.node)) : this.applyToAll(fault);
     if (struck && !isHarmless(fault)) this.counts.set(drawnFor, (this.counts.get(drawnFor) ?? 0) + 1);
@@ -92,7 +92,7 @@ export class Faults {
   }
 
   /** How long a node has been paused so far. */
-  stillMs(node: NodeId): number {
+  totalPausedMs(node: NodeId): number {
     const sinceMs = this.paused.get(node);
     const nowMs = this.cluster.clock.nowMs();
     return (this.pausedMs.get(node) ?? 0) + (sinceMs === undefined ? 0 : nowMs - sinceMs);
@@ -248,8 +248,8 @@ export class Faults {
   }
 
   /**
-   * Synced groups survive a loss of power. Under `os` the others are lost, so the same condition applies as to a
-   * wiped disk.
+   * Cuts a node's power. Synced groups survive a loss of power. Under `os` the others are lost, so the same condition
+   * applies as to a wiped disk.
    */
   private losePower(node: NodeId, tail: Tail, groups: number): boolean {
     if (this.cluster.config.durability === "os" && !this.canLoseDisk(node)) return false;
@@ -301,7 +301,7 @@ export class Faults {
   }
 
   private resume(node: NodeId): true {
-    this.pausedMs.set(node, this.stillMs(node));
+    this.pausedMs.set(node, this.totalPausedMs(node));
     this.paused.delete(node);
     this.cluster.network.resume(node);
     this.cluster.nodeClock(node).resume();
@@ -345,7 +345,7 @@ class OldCopy {
   private readonly witnesses: Set<NodeId>;
   private hasCaughtUp = false;
 
-  /** Called right after the snapshot was restored. */
+  /** Must be called right after the snapshot was restored. */
   constructor(
     private readonly cluster: SimCluster,
     readonly node: NodeId,

@@ -1,6 +1,6 @@
 /**
  * What must be true of a simulated cluster: always, that no node exceeds its memory limits (`overBound`); in the end,
- * that all replicas are equal (`apart`) within the time that the script allows (`convergeMsMax`).
+ * that all replicas are equal (`whyDiverged`) within the time that the script allows (`convergeMsMax`).
  */
 
 import { latticesOf } from "../core/node/wiring.js";
@@ -13,7 +13,7 @@ import type { Script, Shape } from "./script/script.js";
 import { collectsWithinSeconds, deadRow } from "./script/short-limits.js";
 import type { SimCluster } from "./sim-cluster.js";
 
-/** Drift in the longest run, including the time after its faults. */
+/** How far a clock drifts in the longest run, including the time after its faults. */
 const CLOCK_DRIFT_MS = 200;
 
 /** How far a clock may be off, including all jumps. */
@@ -55,7 +55,7 @@ export function differingRow(
   return undefined;
 }
 
-/** More rows than any script writes. */
+/** A number of rows that no script reaches. */
 export const SIM_ROWS_MAX = 1_000_000;
 
 /** The rows on a node's disk, whether the node runs or not; undefined if one cannot be read. */
@@ -120,7 +120,7 @@ export function isDoubt(sentence: string): boolean {
 }
 
 /** Why the cluster has not converged yet; undefined if it has. */
-export function apart(cluster: SimCluster): string | undefined {
+export function whyDiverged(cluster: SimCluster): string | undefined {
   const rows = new Map<NodeId, Row[]>();
   const { members, topology } = cluster;
   for (const node of members) {
@@ -206,13 +206,16 @@ export function keptAllHints(cluster: SimCluster, script: Script): boolean {
 const CONVERGE_MS = 10_000;
 const ROUNDS = 2;
 /**
- * Commits of a slow disk to wait for: damaged rows are repaired one after the other, and hints for them are delivered
- * after that.
+ * How many commits of a slow disk to wait for: damaged rows are repaired one after the other, and hints for them are
+ * delivered after that.
  */
 const COMMITS = 30;
-/** One to compare, one to exchange rows that differ. */
+/** The round trips with one peer: one to compare, and one to exchange the rows that differ. */
 const EXCHANGES_WITH_A_PEER = 2;
-/** A sync may bring back a dead row, sometimes more than once, before all owners have deleted it. */
+/**
+ * How many passes the collection of a tombstone may need between distant datacenters. Anti-entropy may bring back a
+ * dead row, sometimes more than once, before all owners have deleted it.
+ */
 const FORGET_TIMES_AFAR = 4;
 const FORGET_TIMES_SLOWLY = 2;
 

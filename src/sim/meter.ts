@@ -4,7 +4,7 @@
 import type { Labels, Meter } from "../core/ports.js";
 
 export class SimMeter implements Meter {
-  /** By metric name, then by labels. */
+  /** The values by metric name, and then by labels. */
   private readonly values = new Map<string, Map<string, number>>();
 
   count(name: string, labels?: Labels, by = 1): void {

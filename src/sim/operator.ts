@@ -15,12 +15,12 @@ import type { SimCluster } from "./sim-cluster.js";
 import { layoutFor } from "./topologies.js";
 
 const CHECK_MS = 100;
-/** After this time an order that has had no effect is on its way no more. */
+/** The time after which an order that has had no effect is taken as lost. */
 const ORDER_MS_MAX = 60_000;
 
 export class Operator {
   private readonly random: Random;
-  /** Undefined: the nodes run the real log. */
+  /** The stand-in for the cluster log; undefined if the nodes run the real one. */
   private readonly lagging: LaggingLog | undefined;
   private dead: NodeId | undefined;
   /** The nodes of the first layout, and of all plans so far. */
@@ -70,7 +70,7 @@ export class Operator {
     return `the change of the layout stays in the phase ${phase} (step ${step}, leaving: ${leaving}; ${reports.join(", ")})`;
   }
 
-  /** `asked`: the node that takes the order. Undefined: `murmur layout` would refuse it. */
+  /** The command for an order that the node `asked` takes; undefined if `murmur layout` would refuse it. */
   private commandOf(order: LayoutOrder, state: ClusterState, asked?: NodeId): Command | undefined {
     if (order.kind === "cancel") return order;
     if (this.dead !== undefined) return undefined;
@@ -94,7 +94,7 @@ export class Operator {
     return { kind: "plan", layout: layoutFor(this.cluster.config, old, { members: [...this.planned] }), dead: [] };
   }
 
-  /** The dead node comes back: with an empty disk if it was removed, else with its own. */
+  /** Brings the dead node back: with an empty disk if it was removed, otherwise with its own. */
   private awaitRemoval(dead: NodeId, revision: number, untilMs: number): void {
     const { cluster, lagging } = this;
     const running = cluster.ids.filter((node) => cluster.runs(node));

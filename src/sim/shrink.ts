@@ -11,7 +11,7 @@ import type { Script, Shape, Step } from "./script/script.js";
 
 export interface Shrunk {
   readonly script: Script;
-  /** How many runs this took. */
+  /** How many runs the shrinking took. */
   readonly runs: number;
 }
 

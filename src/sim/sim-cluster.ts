@@ -37,7 +37,7 @@ export interface SimClusterOptions {
   readonly nodes?: number;
   /** How many of the nodes, the last ones, are not in the first layout: they run, and own nothing. */
   readonly spares?: number;
-  /** The nodes run the cluster's log. */
+  /** Whether the nodes run the cluster log. */
   readonly hasLog?: boolean;
   readonly partitions?: number;
   readonly replication?: Replication;
@@ -54,7 +54,7 @@ export interface SimClusterOptions {
   readonly durability?: ClusterConfig["durability"];
   /** How long a group commit takes. */
   readonly commitMs?: number;
-  /** Each start is a bootstrap (`--new-cluster`). */
+  /** Whether each start is a bootstrap (`--new-cluster`). */
   readonly newCluster?: boolean;
   /** How a node's clock is wrong, by index. */
   readonly clock?: (index: number) => ClockError;
@@ -75,7 +75,7 @@ interface SimNode {
   readonly meter: SimMeter;
   bootId: number;
   starts: number;
-  /** What `follow` has handed to it. */
+  /** The topology that `follow` has handed to the node. */
   topology?: Topology;
   running: Running | undefined;
 }

@@ -17,7 +17,6 @@ import { Checker } from "./checkers/registers.js";
 import { RowChecker } from "./checkers/row-checker.js";
 import { Faults } from "./faults.js";
 import {
-  apart,
   clocksOffMs,
   convergeMsMax,
   deadRowOf,
@@ -27,6 +26,7 @@ import {
   jumpsMs,
   keptAllHints,
   overBound,
+  whyDiverged,
 } from "./invariants.js";
 import { LeaderAmbush } from "./leader-ambush.js";
 import { Operator } from "./operator.js";
@@ -58,7 +58,10 @@ const HEDGE_BUDGET_PERCENT = 10;
 const START_MS = 1000;
 const ROUND_TRIPS_TO_START = 10;
 const CONVERGE_STEP_MS = 250;
-/** Where tombstone collection takes hours, the cluster is checked less often than every `CONVERGE_STEP_MS`. */
+/**
+ * The most checks of one condition. Where tombstone collection takes hours, the cluster is checked less often than
+ * every `CONVERGE_STEP_MS`.
+ */
 const CHECKS_MAX = 1000;
 /** Memory limits are checked once in so many steps. */
 const BOUNDS_EVERY = 16;
@@ -81,12 +84,12 @@ class Simulation {
   private readonly noted = new Set<string>();
   private readonly faults: Faults;
   private readonly workload: Workload;
-  /** Clocks jump so far that a node's clock may go back. */
+  /** Whether clocks jump so far that a node's clock may go back. */
   private readonly clocksMayGoBack: boolean;
   private readonly keys: ReadonlySet<number>;
   private readonly modelledKeys: ModelledKeys;
   private readonly rows: RowChecker;
-  /** Only in runs that change the layout. */
+  /** The operator, who exists only in runs that change the layout. */
   private operator: Operator | undefined;
   private ambush: LeaderAmbush | undefined;
   private agreedClients: AgreedClients | undefined;
@@ -100,7 +103,7 @@ class Simulation {
     const { shape } = script;
     this.keys = new Set(script.steps.flatMap(({ deed }) => ("operation" in deed ? deed.operation.key : [])));
     this.trace = new Trace(say);
-    this.cluster = clusterOf(script, (node, sentence) => this.onSaid(node, sentence));
+    this.cluster = clusterOf(script, (node, sentence) => this.onLogLine(node, sentence));
     const losesCopies = script.swarm.some((kind) => LOSING_KINDS.includes(kind));
     const isNumberOpen = hasOtherReplications(script);
     // If the replication names no datacenters, a key that moves may get another number of owners in each.
@@ -131,7 +134,7 @@ class Simulation {
       hedge: { after: script.hedge, budgetPercent: HEDGE_BUDGET_PERCENT },
       serves: (node) => this.serves(node),
       judgeAt: (node) => (this.clocksMayGoBack ? undefined : `${node}/${this.cluster.startsOf(node)}`),
-      stillMs: (node) => this.faults.stillMs(node),
+      totalPausedMs: (node) => this.faults.totalPausedMs(node),
       say: (line) => this.say(line),
     });
     this.faults = new Faults(
@@ -156,7 +159,7 @@ class Simulation {
     };
   }
 
-  /** An exception is a failure too: an assertion of the store did not hold. */
+  /** Runs the script, and returns its failure, if any. An exception is a failure too: an assertion did not hold. */
   private failureOf(): string | undefined {
     try {
       return this.runSteps() ?? this.recover();
@@ -183,7 +186,7 @@ class Simulation {
     const { cluster, script } = this;
     this.operator = new Operator(cluster, script, this.faults);
     if (script.shape.hasAmbush === true)
-      this.ambush = new LeaderAmbush(cluster, (fault, drawnFor) => this.strike(fault, drawnFor));
+      this.ambush = new LeaderAmbush(cluster, (fault, drawnFor) => this.inject(fault, drawnFor));
     if (script.shape.hasAgreedCell !== true) return;
     this.agreedClients = new AgreedClients({
       cluster,
@@ -195,7 +198,7 @@ class Simulation {
     this.agreedClients.tick();
   }
 
-  /** Clients use a node only while it takes itself for a member. */
+  /** Whether clients may use a node, which they do only while it takes itself for a member. */
   private serves(node: NodeId): boolean {
     return this.faults.serves(node) && this.cluster.member(node).ring.members.some(({ id }) => id === node);
   }
@@ -207,21 +210,24 @@ class Simulation {
     else if ("layout" in deed) {
       this.say(`OPERATOR ${JSON.stringify(deed.layout)}`);
       this.operator?.order(deed.layout);
-    } else this.strike(deed.fault, deed.drawnFor);
+    } else this.inject(deed.fault, deed.drawnFor);
   }
 
-  private strike(fault: Fault, drawnFor: string): boolean {
-    const hasStruck = this.faults.strike(fault, drawnFor);
+  private inject(fault: Fault, drawnFor: string): boolean {
+    const hasStruck = this.faults.inject(fault, drawnFor);
     if (hasStruck) this.say(faultText(fault));
     return hasStruck;
   }
 
-  /** A needless doubt makes no answer wrong, so only the node's log shows it. */
-  private onSaid(node: NodeId, sentence: string): void {
+  /**
+   * Watches the log lines for a store that doubts its disk without a reason. That makes no answer wrong, so only the
+   * log shows it.
+   */
+  private onLogLine(node: NodeId, sentence: string): void {
     this.say(`${node} says: ${sentence}`);
     if (isDoubt(sentence) && !this.faults.harmed.has(node))
       this.checker.violations.push(`${node} doubts its store, though nothing has happened to its disk (${sentence})`);
-    this.ambush?.onSaid(node);
+    this.ambush?.onLogLine(node);
   }
 
   /** Ends all faults. The cluster has a limited time to converge, and then to collect its tombstones. */
@@ -272,7 +278,7 @@ class Simulation {
   /** Why the cluster has not converged; undefined if it has. */
   private whyNotConverged(): string | undefined {
     const [unanswered] = this.workload.unanswered;
-    const wrong = unanswered === undefined ? apart(this.cluster) : `${unanswered}: not answered`;
+    const wrong = unanswered === undefined ? whyDiverged(this.cluster) : `${unanswered}: not answered`;
     const { swarm, shape } = this.script;
     // Damage is repaired when it is found, by the scrubber or, if there is none, by reading every key here.
     const isFound = scrubsSoon(shape) && !hasLoneDamage(this.cluster);
@@ -346,12 +352,12 @@ class Simulation {
   }
 }
 
-function clusterOf({ seed, shape, steps }: Script, onSaid: (node: NodeId, sentence: string) => void): SimCluster {
+function clusterOf({ seed, shape, steps }: Script, onLogLine: (node: NodeId, sentence: string) => void): SimCluster {
   const { datacenters, clocks, ...sizes } = shape;
   return new SimCluster({
     ...sizes,
     seed,
-    onLog: onSaid,
+    onLog: onLogLine,
     types: [
       ...(shape.hasAgreedCell === true ? [AGREED_BUCKET] : []),
       ...(steps.some(({ deed }) => "change" in deed) ? UPDATED_TYPES : []),

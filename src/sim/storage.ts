@@ -13,13 +13,13 @@ import type { SimDisk, Tail } from "./disk.js";
 /** Commits that are written together: the last write of each key, and the callbacks. */
 interface Group {
   readonly rows: Map<string, Write>;
-  /** In the order of the calls: a torn group ends between two batches. */
+  /** The writes of each commit, in the order of the calls. A torn group ends between two batches. */
   readonly batches: Array<readonly Write[]>;
   readonly callbacks: Array<(error?: StorageError) => void>;
 }
 
 export class SimStorage implements Storage {
-  /** Oldest first. */
+  /** The groups that are not durable yet, the oldest first. */
   private groups: Group[] = [];
   /** Whether the first group is being written. */
   private isWriting = false;
@@ -87,7 +87,10 @@ export class SimStorage implements Storage {
     this.clock.after(this.commitMs, () => this.onWritten());
   }
 
-  /** The order of rows is never damaged here. As on a real disk, the rows are counted after all pending commits. */
+  /**
+   * Only counts the rows, because their order is never damaged here. As on a real disk, they are counted after all
+   * pending commits.
+   */
   rebuild(onDone: (rows: number | undefined) => void): void {
     this.commit([], () => onDone(this.disk.size));
   }

@@ -1,7 +1,7 @@
 /**
  * The port Transport in virtual time, with a network that may do all that the port allows.
  *
- * Frames are lost, duplicated, delayed and reordered (`Weather`); links are cut in one direction or both; nodes
+ * Frames are lost, duplicated, delayed and reordered (`NetworkConditions`); links are cut in one direction or both; nodes
  * crash, pause or become slow. All random numbers come from one seed and all time from one SimClock, so a run can be
  * repeated exactly.
  *
@@ -21,7 +21,7 @@ import { fraction, type Random } from "../util/seeded-random.js";
 import type { Event, SimClock } from "./clock.js";
 
 /** What the network does to packets. Rates are from 0 to 1. */
-export interface Weather {
+export interface NetworkConditions {
   readonly delayMsMin: number;
   readonly delayMsMax: number;
   readonly lossRate: number;
@@ -30,7 +30,13 @@ export interface Weather {
   readonly togetherRate: number;
 }
 
-export const CALM: Weather = { delayMsMin: 0.05, delayMsMax: 0.5, lossRate: 0, duplicateRate: 0, togetherRate: 0.5 };
+export const CALM: NetworkConditions = {
+  delayMsMin: 0.05,
+  delayMsMax: 0.5,
+  lossRate: 0,
+  duplicateRate: 0,
+  togetherRate: 0.5,
+};
 
 /** Packets to a process that is further behind than this are lost. */
 const BACKLOG_MS_MAX = 3000;
@@ -45,13 +51,13 @@ export interface NetworkStatistics {
 
 interface Packet {
   readonly from: SimPort;
-  /** The process at the time of sending. A later process of the same node does not get the packet. */
+  /** The receiving process at the time of sending. A later process of the same node does not get the packet. */
   readonly to: SimPort;
   readonly frames: readonly Uint8Array[];
 }
 
 export class SimNetwork {
-  weather: Weather = CALM;
+  weather: NetworkConditions = CALM;
   /** The minimum delay between two nodes, whatever the weather. */
   distanceMs: (from: NodeId, to: NodeId) => number = () => 0;
   /** How long a process works on one frame; later frames wait. */
@@ -144,7 +150,7 @@ export class SimNetwork {
     for (const packet of joined(packets)) this.clock.after(0, () => this.arrive(packet));
   }
 
-  /** Called by a port: sends frames that were released together. */
+  /** Sends frames that a port has released together. */
   depart(from: SimPort, to: NodeId, frames: readonly Uint8Array[]): void {
     this.statistics.sent += frames.length;
     const port = this.ports.get(to);
@@ -221,7 +227,7 @@ export class SimNetwork {
     this.statistics.lost += frames.length;
   }
 
-  /** A rate of 0 takes no random number, so a fault that is off changes nothing. */
+  /** Draws whether something happens. A rate of 0 takes no random number, so a fault that is off changes nothing. */
   private happens(rate: number): boolean {
     return rate > 0 && fraction(this.random) < rate;
   }
@@ -259,7 +265,7 @@ class SimPort implements Transport {
   private queued: { readonly to: NodeId; readonly queue: LaneQueue }[] = [];
   private receiver: ((from: NodeId, frames: readonly Uint8Array[]) => void) | undefined;
   isClosed = false;
-  /** Not even frames that were sent before the crash arrive. */
+  /** Whether even the frames that were sent before the crash are lost. */
   isSilenced = false;
 
   constructor(

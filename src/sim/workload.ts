@@ -14,7 +14,7 @@ import { compareStamps, type Stamp } from "../core/crdt/stamp.js";
 import type { NodeId } from "../core/ports.js";
 import { utf8 } from "../util/bytes.js";
 import { addressOf } from "./cells.js";
-import type { Asked, Model } from "./checkers/model.js";
+import type { ClientOperation, Model } from "./checkers/model.js";
 import type { Owners } from "./checkers/owners.js";
 import type { Checker, Ticket } from "./checkers/registers.js";
 import { type PageAsked, type RowChecker, requestOf } from "./checkers/row-checker.js";
@@ -24,9 +24,9 @@ import { type Outcome, okText } from "./trace.js";
 
 export interface Tally {
   acknowledged: number;
-  /** The operation may have happened or not. */
+  /** The number of operations that may have happened or not. */
   unknown: number;
-  /** The operation did not happen. */
+  /** The number of operations that certainly did not happen. */
   refused: number;
 }
 
@@ -43,7 +43,7 @@ interface WorkloadHost {
   /** The process that decides what has expired at a node; undefined if its clock may go back too far. */
   judgeAt(node: NodeId): string | undefined;
   /** How long a node has been paused so far. */
-  stillMs(node: NodeId): number;
+  totalPausedMs(node: NodeId): number;
   say(line: string): void;
 }
 
@@ -77,17 +77,17 @@ export class Workload {
   /** The last stamp that each client has read of each key; it sends it with its writes. */
   private readonly seen = new Map<string, Stamp>();
   private readonly keptIds: KeptIds;
-  /** By name, the first attempt at each write of a register that may still be repeated. */
+  /** The first attempt at each write of a register that may still be repeated, by the name of the write. */
   private readonly firstAttempts = new Map<string, { readonly ticket: Ticket; readonly begunUs: number }>();
   private operations = 0;
-  /** Operations that wait for their next try. */
+  /** The number of operations that wait for their next try. */
   private retrying = 0;
 
   constructor(private readonly host: WorkloadHost) {
     this.keptIds = new KeptIds(host.cluster.config.limits);
   }
 
-  /** No write is under way. */
+  /** Whether no write is under way. */
   get isQuiet(): boolean {
     for (const { isWrite } of this.pending) if (isWrite) return false;
     return true;
@@ -216,10 +216,10 @@ export class Workload {
 
   private attemptUpdate(change: Change, name: string, node: NodeId, tryNumber: number): void {
     const { key, client } = change;
-    const wish = name.replace(/ time .*/, "");
-    const asked: Asked = {
+    const operationId = name.replace(/ time .*/, "");
+    const asked: ClientOperation = {
       name: `${name} time ${tryNumber} at ${node}`,
-      wish,
+      operationId,
       key,
       client,
       ...this.partsOf(change, node),
@@ -228,7 +228,7 @@ export class Workload {
     else this.change(change, asked, node, tryNumber);
   }
 
-  private readModelled(change: Change, asked: Asked, node: NodeId, tryNumber: number): void {
+  private readModelled(change: Change, asked: ClientOperation, node: NodeId, tryNumber: number): void {
     const { cluster, models, hedge } = this.host;
     const { type, key, level, deadlineMs, readRepair } = change;
     const onView = models[type].read(asked, readRepair);
@@ -239,13 +239,13 @@ export class Workload {
     });
   }
 
-  private change(change: Change, asked: Asked, node: NodeId, tryNumber: number): void {
+  private change(change: Change, asked: ClientOperation, node: NodeId, tryNumber: number): void {
     const { cluster, checker, models, noted } = this.host;
     const { type, key, level, deadlineMs } = change;
     const attempt = models[type].change(asked, change);
     const { op, context } = attempt;
     const done = this.expect(change, asked.name, node, tryNumber);
-    const id = change.isNamed ? changeIdOf(asked.wish, op) : undefined;
+    const id = change.isNamed ? changeIdOf(asked.operationId, op) : undefined;
     const request = { ...addressOf(key, type), op, context, id, level, deadlineMs };
     cluster.member(node).write(request, (outcome) => {
       if (outcome.ok) {
@@ -263,7 +263,7 @@ export class Workload {
    * How many owners answer at the change's level, per datacenter; and the same for the read that may come before the
    * change.
    */
-  private partsOf({ key, level }: Change, node: NodeId): Pick<Asked, "parts" | "firstParts"> {
+  private partsOf({ key, level }: Change, node: NodeId): Pick<ClientOperation, "parts" | "firstParts"> {
     const { cluster, owners } = this.host;
     const datacenter = cluster.member(node).ring.datacenterOf(node);
     const first = level === "LOCAL_ONE" || level === "LOCAL_QUORUM" ? "LOCAL_QUORUM" : "QUORUM";
@@ -293,7 +293,7 @@ export class Workload {
   /** Registers an operation and returns its callback, which must be called exactly once unless the node dies first. */
   private expect(operation: AnyRequest, name: string, node: NodeId, tryNumber: number): (outcome: Outcome) => void {
     const { checker, cluster } = this.host;
-    const runningMs = () => cluster.clock.nowMs() - this.host.stillMs(node);
+    const runningMs = () => cluster.clock.nowMs() - this.host.totalPausedMs(node);
     const dueMs = runningMs() + operation.deadlineMs * (1 + DRIFT_MAX) + SLACK_MS;
     const finish = (result: string, count: keyof Tally) => {
       if (!this.pending.delete(pending)) checker.violations.push(`${name}: answered twice, or after its node's death`);

@@ -29,7 +29,7 @@ function open() {
   const [first, second] = owners as [NodeId, NodeId];
   const stranger = cluster.ids.find((id) => !owners.includes(id)) as NodeId;
   const owned: Owned = { first, second, stranger };
-  return { cluster, faults, strike: (fault: Fault) => faults.strike(fault, ""), owned };
+  return { cluster, faults, inject: (fault: Fault) => faults.inject(fault, ""), owned };
 }
 
 function write(cluster: SimCluster, at: NodeId, value: string, level: Level = "ALL"): void {
@@ -45,72 +45,72 @@ function readAtAll(cluster: SimCluster, at: NodeId): string {
 /**
  * Restores an old copy at the first owner. It starts while the only node that remembers more of it cannot tell it so.
  */
-function restoreUnnoticed({ cluster, strike, owned: { first, second, stranger } }: ReturnType<typeof open>): void {
+function restoreUnnoticed({ cluster, inject, owned: { first, second, stranger } }: ReturnType<typeof open>): void {
   const at = (node: NodeId) => cluster.ids.indexOf(node);
-  assert.ok(strike({ kind: "restore", node: at(first), as: "snapshot" }));
+  assert.ok(inject({ kind: "restore", node: at(first), as: "snapshot" }));
   cluster.run(5000);
   cluster.crash(stranger);
   cluster.start(stranger);
   cluster.run(1000);
   cluster.network.partition([[second], [first, stranger]]);
-  assert.ok(strike({ kind: "start", node: at(first) }));
+  assert.ok(inject({ kind: "start", node: at(first) }));
   cluster.run(1000);
   assert.ok(cluster.ids.every((id) => cluster.member(id).describe().rebuilding === 0));
 }
 
 test("no disk is wiped while another one is an old copy that its node trusts", () => {
   const opened = open();
-  const { cluster, faults, strike, owned } = opened;
+  const { cluster, faults, inject, owned } = opened;
   const { first, second } = owned;
   write(cluster, first, "old");
-  assert.ok(strike({ kind: "copy", node: cluster.ids.indexOf(first) }));
+  assert.ok(inject({ kind: "copy", node: cluster.ids.indexOf(first) }));
   cluster.run(2000);
   write(cluster, first, "new");
   restoreUnnoticed(opened);
   const [at, lost] = [cluster.ids.indexOf(first), cluster.ids.indexOf(second)];
   const wipe: Fault = { kind: "wipe", node: lost };
-  assert.ok(!strike(wipe), "it has the last copy");
-  assert.ok(!strike({ kind: "cut", from: [lost], to: [at] }), "no peer could tell the node");
+  assert.ok(!inject(wipe), "it has the last copy");
+  assert.ok(!inject({ kind: "cut", from: [lost], to: [at] }), "no peer could tell the node");
   assert.deepEqual(
     [first, second].map((node) => faults.serves(node)),
     [false, true],
   );
-  strike({ kind: "heal" });
+  inject({ kind: "heal" });
   cluster.runUntil(() => cluster.meter(first).sum("murmur_incarnations_total") > 0);
   cluster.runUntil(() => cluster.member(first).describe().rebuilding === 0);
   assert.ok(faults.serves(first));
-  assert.ok(strike(wipe));
+  assert.ok(inject(wipe));
   cluster.start(second);
   cluster.runUntil(() => readAtAll(cluster, first) === "new");
 });
 
 test("an old copy that lacks nothing prevents no faults", () => {
   const opened = open();
-  const { cluster, strike, owned } = opened;
+  const { cluster, inject, owned } = opened;
   write(cluster, owned.first, "all there is");
-  assert.ok(strike({ kind: "copy", node: cluster.ids.indexOf(owned.first) }));
+  assert.ok(inject({ kind: "copy", node: cluster.ids.indexOf(owned.first) }));
   cluster.run(2000);
   restoreUnnoticed(opened);
-  assert.ok(strike({ kind: "wipe", node: cluster.ids.indexOf(owned.second) }));
+  assert.ok(inject({ kind: "wipe", node: cluster.ids.indexOf(owned.second) }));
 });
 
 test("a snapshot is restored only while no link is cut and all replicas are equal; copied files always", () => {
-  const { cluster, strike, owned } = open();
+  const { cluster, inject, owned } = open();
   const { first, second } = owned;
   const at = cluster.ids.indexOf(first);
-  const restore = (as: CopyKind) => strike({ kind: "restore", node: at, as });
+  const restore = (as: CopyKind) => inject({ kind: "restore", node: at, as });
   write(cluster, first, "old");
-  assert.ok(strike({ kind: "copy", node: at }));
-  assert.ok(strike({ kind: "cut", from: [cluster.ids.indexOf(owned.stranger)], to: [cluster.ids.indexOf(second)] }));
+  assert.ok(inject({ kind: "copy", node: at }));
+  assert.ok(inject({ kind: "cut", from: [cluster.ids.indexOf(owned.stranger)], to: [cluster.ids.indexOf(second)] }));
   assert.ok(!restore("snapshot"), "a link is cut");
-  strike({ kind: "heal" });
+  inject({ kind: "heal" });
   cluster.network.cut(first, second);
   write(cluster, first, "new", "ONE");
   cluster.network.heal();
   assert.ok(!restore("snapshot"), "one owner lacks a write");
   cluster.runUntil(() => readAtAll(cluster, second) === "new");
   assert.ok(restore("snapshot"));
-  assert.ok(strike({ kind: "start", node: at }));
+  assert.ok(inject({ kind: "start", node: at }));
   cluster.run(5000);
   write(cluster, first, "newest");
   assert.ok(restore("files"));

@@ -6,7 +6,7 @@ import { type Context, contextUpTo, EMPTY_CONTEXT } from "../../src/core/crdt/ca
 import { cellOf, counterCellOf } from "../../src/sim/cells.js";
 import { type Models, modelsOf } from "../../src/sim/checkers/all-models.js";
 import { CounterModel } from "../../src/sim/checkers/counter-model.js";
-import type { Asked, Attempt } from "../../src/sim/checkers/model.js";
+import type { Attempt, ClientOperation } from "../../src/sim/checkers/model.js";
 import { Owners } from "../../src/sim/checkers/owners.js";
 import { Checker } from "../../src/sim/checkers/registers.js";
 import { RowChecker } from "../../src/sim/checkers/row-checker.js";
@@ -16,7 +16,7 @@ import { utf8 } from "../../src/util/bytes.js";
 /** Any context; the models do not look at what it covers. */
 const SEEN = contextUpTo({ timeUs: 1, actor: 1n });
 
-type Wish = Partial<Change> & Pick<Change, "kind"> & { readonly wish?: string };
+type IntendedChange = Partial<Change> & Pick<Change, "kind"> & { readonly operationId?: string };
 
 interface Reading {
   readonly level?: Level;
@@ -46,14 +46,14 @@ class Clients {
     });
   }
 
-  change(change: Wish, level: Level = "QUORUM"): Attempt {
+  change(change: IntendedChange, level: Level = "QUORUM"): Attempt {
     const { client = 0 } = change;
-    const asked = this.readOwnersOf(level, client, change.wish);
+    const asked = this.operationOf(level, client, change.operationId);
     const request = { client, node: 0, retries: 0, key: 1, level, deadlineMs: 1, readRepair: true, isAware: false };
     return this.models[this.type].change(asked, { ...request, type: this.type, ...change });
   }
 
-  acknowledged(change: Wish, level?: Level): void {
+  acknowledged(change: IntendedChange, level?: Level): void {
     this.change(change, level).onAcknowledged(SEEN, undefined);
   }
 
@@ -62,15 +62,15 @@ class Clients {
     texts: readonly string[],
     { level = "QUORUM", client = 0, context = SEEN, readRepair = true }: Reading = {},
   ): string[] {
-    const onView = this.models[this.type].read(this.readOwnersOf(level, client), readRepair);
+    const onView = this.models[this.type].read(this.operationOf(level, client), readRepair);
     onView({ contents: texts.map((text) => ({ contentType: "", value: utf8(text) })), context });
     return this.violations.splice(0).map((violation) => violation.replace(/^.*?: /, ""));
   }
 
-  private readOwnersOf(level: Level, client: number, wish = ""): Asked {
+  private operationOf(level: Level, client: number, operationId = ""): ClientOperation {
     const parts = this.owners.partsOf(1, level, this.datacenter);
     const firstParts = this.owners.partsOf(1, level === "LOCAL_QUORUM" ? level : "QUORUM", this.datacenter);
-    return { name: `${++this.count}`, wish, key: 1, client, parts, firstParts };
+    return { name: `${++this.count}`, operationId, key: 1, client, parts, firstParts };
   }
 }
 
@@ -148,10 +148,10 @@ test("a counter has all acknowledged additions and may have those with unknown o
 
 test("an addition with an id counts once, however often it is tried", () => {
   const clients = new Clients("counter");
-  const wish = { kind: "add", by: 5, isNamed: true, wish: "one" } as const;
-  clients.change(wish);
-  clients.change(wish).onRefused();
-  clients.acknowledged(wish);
+  const intended = { kind: "add", by: 5, isNamed: true, operationId: "one" } as const;
+  clients.change(intended);
+  clients.change(intended).onRefused();
+  clients.acknowledged(intended);
   assert.deepEqual(clients.read([]), ["counts 0, less than was acknowledged: 5"]);
   assert.deepEqual(clients.read(['{"value":10}']), ["counts 10, more than was added: 5"]);
 });
@@ -217,12 +217,12 @@ test("the answer to an addition is the value at one owner, which may not have he
 test("a map's field stays until a removal may have seen it, with either of two values if it was set again", () => {
   const clients = new Clients("map");
   const set = { kind: "edit-map", fields: [{ kind: "set", field: "a" }] } as const;
-  clients.acknowledged({ ...set, wish: "one" });
+  clients.acknowledged({ ...set, operationId: "one" });
   assert.deepEqual(clients.read([]), ["lost a field: a one"]);
   assert.deepEqual(clients.read(['{"value":{"a":"two"}}']), ["read what nobody set: a two"]);
-  clients.acknowledged({ ...set, wish: "two" });
+  clients.acknowledged({ ...set, operationId: "two" });
   for (const value of ["one", "two"]) assert.deepEqual(clients.read([`{"value":{"a":"${value}"}}`]), []);
-  clients.acknowledged({ ...set, wish: "three" }, "ALL");
+  clients.acknowledged({ ...set, operationId: "three" }, "ALL");
   const removal = clients.change({ kind: "edit-map", fields: [{ kind: "remove", field: "a" }] });
   assert.deepEqual(clients.read([]), [], "it may have been removed");
   removal.onAcknowledged(SEEN, undefined);
@@ -232,14 +232,15 @@ test("a map's field stays until a removal may have seen it, with either of two v
 test("a value is gone if the owner that set the next one must have had it", () => {
   const clients = new Clients("map");
   const set = { kind: "edit-map", fields: [{ kind: "set", field: "a" }] } as const;
-  clients.acknowledged({ ...set, wish: "one" }, "ALL");
-  clients.acknowledged({ ...set, wish: "two" });
+  clients.acknowledged({ ...set, operationId: "one" }, "ALL");
+  clients.acknowledged({ ...set, operationId: "two" });
   assert.deepEqual(clients.read(['{"value":{"a":"one"}}']), ["read what was gone: a one"]);
 });
 
 test("a field outlives a removal that cannot have seen it", () => {
   const clients = new Clients("map");
-  const edit = (fields: readonly FieldEdit[], client = 0) => ({ kind: "edit-map", client, fields, wish: "v" }) as const;
+  const edit = (fields: readonly FieldEdit[], client = 0) =>
+    ({ kind: "edit-map", client, fields, operationId: "v" }) as const;
   clients.acknowledged(edit([{ kind: "put-in", field: "m/s", element: "x" }]));
   const shown = '{"value":{"m":{"s":["x"]}}}';
   assert.deepEqual(clients.read([shown]), []);
@@ -255,7 +256,7 @@ test("a read never has half an edit of a map, and the map's counters follow the 
     ...["p", "in/p"].map((field) => ({ kind: "set", field }) as const),
     { kind: "add", field: "m/n", by: 5 } as const,
   ];
-  clients.acknowledged({ kind: "edit-map", fields, wish: "v" });
+  clients.acknowledged({ kind: "edit-map", fields, operationId: "v" });
   assert.deepEqual(clients.read(['{"value":{"p":"v","m":{"n":5}}}']), [
     "read half an edit: v beside nothing",
     "lost a field: in/p v",
@@ -294,7 +295,7 @@ class RowClients {
   add(cell: number, by: number): void {
     const request = { client: 0, node: 0, retries: 0, key: cell, level: "QUORUM", deadlineMs: 1 } as const;
     const parts = this.checker.owners.partsOf(cell, "QUORUM", undefined);
-    const asked = { name: "add", wish: "add", key: cell, client: 0, parts, firstParts: parts };
+    const asked = { name: "add", operationId: "add", key: cell, client: 0, parts, firstParts: parts };
     const change = { ...request, type: "counter", kind: "add", by, isAware: false, readRepair: true } as const;
     this.counters.change(asked, change).onAcknowledged(SEEN, undefined);
   }
@@ -375,10 +376,10 @@ test("a range of counters has all acknowledged additions, and a missing cell cou
 
 test("a sibling with an id is one value, however often it is tried", () => {
   const clients = new Clients("siblings");
-  const wish = { kind: "put", isNamed: true, wish: "one" } as const;
-  clients.change(wish);
-  clients.change(wish).onRefused();
-  clients.acknowledged(wish);
+  const intended = { kind: "put", isNamed: true, operationId: "one" } as const;
+  clients.change(intended);
+  clients.change(intended).onRefused();
+  clients.acknowledged(intended);
   assert.deepEqual(clients.read([]), ["lost a sibling: value one"]);
   assert.deepEqual(clients.read(["value one", "value one"]), ["read one value twice: value one"]);
 });
@@ -398,11 +399,11 @@ test("an expiring sibling is there until the earliest clock, and gone after the 
 
 test("an element that was read and removed does not come back when its add is retried with the same id", () => {
   const clients = new Clients("set");
-  const wish = { kind: "edit-set", add: ["a"], isNamed: true, wish: "one", client: 1 } as const;
-  clients.change(wish);
+  const intended = { kind: "edit-set", add: ["a"], isNamed: true, operationId: "one", client: 1 } as const;
+  clients.change(intended);
   clients.read(['{"value":["a"]}']);
   clients.acknowledged({ kind: "edit-set", remove: ["a"], isAware: true });
-  clients.acknowledged(wish);
+  clients.acknowledged(intended);
   assert.deepEqual(clients.read(['{"value":["a"]}'], { client: 2 }), ["read what had been removed: a"]);
   assert.deepEqual(clients.read([]), []);
 });
@@ -410,7 +411,7 @@ test("an element that was read and removed does not come back when its add is re
 test("a retried change with an id may be answered by an owner that knows of its removal", () => {
   for (const isNamed of [true, false]) {
     const clients = new Clients("set");
-    const adding = clients.change({ kind: "edit-set", add: ["a"], isNamed, wish: "one" });
+    const adding = clients.change({ kind: "edit-set", add: ["a"], isNamed, operationId: "one" });
     const without = (): string[] => {
       adding.onAcknowledged(SEEN, { contents: [], context: SEEN });
       return clients.violations.splice(0);
@@ -422,13 +423,13 @@ test("a retried change with an id may be answered by an owner that knows of its 
   for (const isNamed of [true, false]) {
     const clients = new Clients("map");
     const fields = [{ kind: "set", field: "a" }] as const;
-    const setting = clients.change({ kind: "edit-map", fields, isNamed, wish: "one" });
+    const setting = clients.change({ kind: "edit-map", fields, isNamed, operationId: "one" });
     const answered = (value: string): string[] => {
       setting.onAcknowledged(SEEN, { contents: [{ contentType: "", value: utf8(value) }], context: SEEN });
       return clients.violations.splice(0);
     };
     assert.deepEqual(answered('{"value":{}}'), ["1: answers without what it set: a one"]);
-    clients.change({ kind: "edit-map", fields, wish: "two", client: 1 });
+    clients.change({ kind: "edit-map", fields, operationId: "two", client: 1 });
     assert.deepEqual(answered('{"value":{"a":"two"}}'), isNamed ? [] : ["1: answers without what it set: a one"]);
   }
 });
@@ -442,7 +443,7 @@ function twoDatacenters(): Owners {
 test("a replaced sibling with an id may be read where it has another stamp, until both stamps have met", () => {
   for (const isNamed of [true, false]) {
     const clients = new Clients("siblings", twoDatacenters());
-    clients.change({ kind: "put", isNamed, wish: "1" });
+    clients.change({ kind: "put", isNamed, operationId: "1" });
     clients.datacenter = "east";
     clients.read(["value 1"], { level: "LOCAL_QUORUM" });
     for (const [datacenter, replacing] of [
@@ -462,7 +463,7 @@ test("a replaced sibling with an id may be read where it has another stamp, unti
 
 test("a replaced sibling with an id that one owner had shown may be read from owners that have not met that one", () => {
   const clients = new Clients("siblings");
-  clients.change({ kind: "put", isNamed: true, wish: "1" });
+  clients.change({ kind: "put", isNamed: true, operationId: "1" });
   clients.read(["value 1"], { readRepair: false });
   clients.acknowledged({ kind: "put", isAware: true });
   assert.deepEqual(clients.read(["value 1", "value 3"], { client: 1 }), []);
@@ -478,8 +479,8 @@ test("a value that was written twice under one id may be replaced under only one
     [2500, 3000, replaced],
   ] as const) {
     const clients = new Clients("siblings");
-    clients.change({ kind: "put", isNamed: true, wish: "a" });
-    clients.acknowledged({ kind: "put", isNamed: true, wish: "a" });
+    clients.change({ kind: "put", isNamed: true, operationId: "a" });
+    clients.acknowledged({ kind: "put", isNamed: true, operationId: "a" });
     clients.nowMs = readMs;
     clients.read(["value a"]);
     clients.nowMs = atMs;
@@ -492,7 +493,7 @@ test("a removed element with an id may be read where it has another stamp, until
   for (const isNamed of [true, false]) {
     const clients = new Clients("set", twoDatacenters());
     clients.datacenter = "east";
-    clients.acknowledged({ kind: "edit-set", add: ["a"], isNamed, wish: "1" }, "LOCAL_QUORUM");
+    clients.acknowledged({ kind: "edit-set", add: ["a"], isNamed, operationId: "1" }, "LOCAL_QUORUM");
     clients.read(['{"value":["a"]}'], { level: "LOCAL_QUORUM" });
     clients.datacenter = "west";
     clients.acknowledged({ kind: "edit-set", remove: ["a"], isAware: true }, "LOCAL_QUORUM");
@@ -506,8 +507,8 @@ test("a removed element with an id may be read where it has another stamp, until
 test("a field's value with an id replaces an earlier one with an id only if its client had read that", () => {
   for (const isAware of [true, false]) {
     const clients = new Clients("map");
-    const set = (wish: string) =>
-      ({ kind: "edit-map", isNamed: true, wish, fields: [{ kind: "set", field: "a" }] }) as const;
+    const set = (operationId: string) =>
+      ({ kind: "edit-map", isNamed: true, operationId, fields: [{ kind: "set", field: "a" }] }) as const;
     clients.acknowledged(set("one"));
     clients.read(['{"value":{"a":"one"}}']);
     clients.acknowledged({ ...set("two"), isAware });

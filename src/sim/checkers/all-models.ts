@@ -9,7 +9,7 @@ import type { Change, Script, UpdatedType } from "../script/script.js";
 import type { SimCluster } from "../sim-cluster.js";
 import { CounterModel } from "./counter-model.js";
 import { MapModel, PAIR } from "./map-model.js";
-import type { Asked, Model, ModelWorld } from "./model.js";
+import type { ClientOperation, Model, ModelWorld } from "./model.js";
 import type { Owners } from "./owners.js";
 import { SetModel } from "./set-model.js";
 import { SiblingsModel } from "./siblings-model.js";
@@ -53,7 +53,7 @@ export class ModelledKeys {
   readAll(hedge: Hedge): string | undefined {
     let failure: string | undefined;
     for (const [key, type] of this.types) {
-      const asked = this.readOwnersOf(`last read of ${type} ${key}`, key);
+      const asked = this.operationOf(`last read of ${type} ${key}`, key);
       const onView = this.models[type].read(asked, true);
       const request = { ...addressOf(key, type), level: "ALL", deadlineMs: this.deadlineMs } as const;
       const outcome = this.cluster.read(this.nodeOf(key), { ...request, hedge, readRepair: true });
@@ -66,11 +66,15 @@ export class ModelledKeys {
   /** Changes every key at ALL, with the context of its last read; returns the first failure, if any. */
   changeAll(): string | undefined {
     for (const [key, type] of this.types) {
-      const asked = this.readOwnersOf(`last change of ${type} ${key}`, key);
+      const asked = this.operationOf(`last change of ${type} ${key}`, key);
       const attempt = this.models[type].change(asked, this.changeOf(key, type));
       const { op, context } = attempt;
-      const wish = { ...addressOf(key, type), op, context };
-      const outcome = this.cluster.write(this.nodeOf(key), { ...wish, level: "ALL", deadlineMs: this.deadlineMs });
+      const request = { ...addressOf(key, type), op, context };
+      const outcome = this.cluster.write(this.nodeOf(key), {
+        ...request,
+        level: "ALL",
+        deadlineMs: this.deadlineMs,
+      });
       if (!outcome.ok) return failureOf(asked, outcome.failure);
       attempt.onAcknowledged(outcome.context, outcome.view);
     }
@@ -83,11 +87,11 @@ export class ModelledKeys {
     return { ...request, key, type, isAware: true, readRepair: true, ...LAST_CHANGES[type] };
   }
 
-  private readOwnersOf(name: string, key: number): Asked {
+  private operationOf(name: string, key: number): ClientOperation {
     const parts = this.owners.partsOf(key, "ALL", undefined);
     const firstParts = this.owners.partsOf(key, "QUORUM", undefined);
-    const wish = `${name} (${++this.asked})`;
-    return { name: `${wish} at ${this.nodeOf(key)}`, wish, key, client: LAST_CLIENT, parts, firstParts };
+    const operationId = `${name} (${++this.asked})`;
+    return { name: `${operationId} at ${this.nodeOf(key)}`, operationId, key, client: LAST_CLIENT, parts, firstParts };
   }
 
   private nodeOf(key: number): string {
@@ -96,6 +100,6 @@ export class ModelledKeys {
   }
 }
 
-function failureOf({ name }: Asked, { kind, detail }: Failure): string {
+function failureOf({ name }: ClientOperation, { kind, detail }: Failure): string {
   return `${name}: ${kind}: ${detail}`;
 }

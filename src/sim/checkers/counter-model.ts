@@ -14,19 +14,19 @@
 import { type Context, EMPTY_CONTEXT, isEmptyContext } from "../../core/crdt/causal-context.js";
 import type { View } from "../../core/crdt/lattice.js";
 import type { Change } from "../script/script.js";
-import type { Asked, Attempt, Fact, Model, ModelWorld } from "./model.js";
+import type { Acknowledgement, Attempt, ClientOperation, Model, ModelWorld } from "./model.js";
 import { jsonValueOf, mustSee, Turns } from "./model.js";
-import { heldByMore, ONE_OWNER, type Part } from "./owners.js";
+import { heldByMore, ONE_OWNER, type OwnerCount } from "./owners.js";
 
 interface Addition {
   readonly by: number;
   readonly turn: number;
-  /** Tries that were not refused. With an id, all tries are one addition. */
+  /** The number of tries that were not refused. With an id, all tries are one addition. */
   tries: number;
-  /** The owners that acknowledged it. */
-  held: readonly Part[] | undefined;
-  /** Deletes that removed it. */
-  readonly taken: Fact[];
+  /** The owners that acknowledged the addition. */
+  held: readonly OwnerCount[] | undefined;
+  /** The deletes that removed the addition. */
+  readonly taken: Acknowledgement[];
 }
 
 /** The last answer to a client. */
@@ -42,16 +42,16 @@ interface OpenDelete {
 
 interface KeyModel {
   readonly additions: Set<Addition>;
-  /** Additions with an id, by `Asked.wish`. */
+  /** Additions with an id, by `ClientOperation.operationId`. */
   readonly named: Map<string, Addition>;
   readonly openDeletes: Set<OpenDelete>;
   /** Deletes with a known outcome may have removed additions up to this turn; 0: there was no delete. */
   deletedTurn: number;
   readonly sessions: Map<number, Session>;
-  /** There was no decrement and no delete so far. */
+  /** Whether there was no decrement and no delete so far. */
   isRising: boolean;
-  /** By number of owners: the highest value that so many are known to store. */
-  readonly highest: Map<readonly Part[], number>;
+  /** For each number of owners, the highest value that so many are known to store. */
+  readonly highest: Map<readonly OwnerCount[], number>;
 }
 
 /** Probe: the delete must not remove an addition that was made at the same time. */
@@ -63,7 +63,7 @@ export class CounterModel implements Model {
 
   constructor(private readonly world: ModelWorld) {}
 
-  read(asked: Asked, isRepaired: boolean): (view: View) => void {
+  read(asked: ClientOperation, isRepaired: boolean): (view: View) => void {
     const model = this.modelOf(asked.key);
     const turn = this.turns.next();
     const expected = this.metBy(model, asked.key, asked.parts);
@@ -79,18 +79,18 @@ export class CounterModel implements Model {
     };
   }
 
-  change(asked: Asked, change: Change): Attempt {
+  change(asked: ClientOperation, change: Change): Attempt {
     return change.kind === "delete" ? this.delete(asked, change) : this.add(asked, change);
   }
 
-  private add(asked: Asked, { by = 1, isNamed = false }: Change): Attempt {
+  private add(asked: ClientOperation, { by = 1, isNamed = false }: Change): Attempt {
     const model = this.modelOf(asked.key);
     const turn = this.turns.next();
-    const earlier = isNamed ? model.named.get(asked.wish) : undefined;
+    const earlier = isNamed ? model.named.get(asked.operationId) : undefined;
     const addition: Addition = earlier ?? { by, turn, tries: 0, held: undefined, taken: [] };
     addition.tries++;
     model.additions.add(addition);
-    if (isNamed) model.named.set(asked.wish, addition);
+    if (isNamed) model.named.set(asked.operationId, addition);
     if (by < 0) model.isRising = false;
     if (model.openDeletes.size > 0) this.world.noted.add(BESIDE_DELETE);
     return {
@@ -112,7 +112,7 @@ export class CounterModel implements Model {
     };
   }
 
-  private delete(asked: Asked, { isAware }: Change): Attempt {
+  private delete(asked: ClientOperation, { isAware }: Change): Attempt {
     const model = this.modelOf(asked.key);
     const session = isAware ? model.sessions.get(asked.client) : undefined;
     const takes = session === undefined ? this.metBy(model, asked.key, asked.firstParts) : [];
@@ -136,14 +136,14 @@ export class CounterModel implements Model {
    * Keeps the context of an answer about this counter, or about the map that it is in. Without a context the client
    * has read nothing.
    */
-  onSeen({ key, client }: Asked, context: Context): void {
+  onSeen({ key, client }: ClientOperation, context: Context): void {
     if (!isEmptyContext(context)) this.modelOf(key).sessions.set(client, { context, turn: this.turns.next() });
   }
 
   /** The least and the greatest value that a read may return. */
   private boundsOf(
     model: KeyModel,
-    { key, parts }: Pick<Asked, "key" | "parts">,
+    { key, parts }: Pick<ClientOperation, "key" | "parts">,
     expected: ReadonlySet<Addition>,
     turn: number,
   ): { readonly least: number; readonly most: number } {
@@ -161,19 +161,19 @@ export class CounterModel implements Model {
   }
 
   /** Additions that a read of these owners must meet, because enough owners acknowledged them. */
-  private metBy({ additions }: KeyModel, key: number, parts: readonly Part[]): Set<Addition> {
+  private metBy({ additions }: KeyModel, key: number, parts: readonly OwnerCount[]): Set<Addition> {
     const { owners } = this.world;
     return new Set([...additions].filter(({ held }) => held !== undefined && owners.mustMeet(key, held, parts)));
   }
 
-  private floorOf({ highest }: KeyModel, { key, parts }: Asked): number {
+  private floorOf({ highest }: KeyModel, { key, parts }: ClientOperation): number {
     let floor = Number.NEGATIVE_INFINITY;
     for (const [held, value] of highest)
       if (value > floor && this.world.owners.mustMeet(key, held, parts)) floor = value;
     return floor;
   }
 
-  private violate({ name }: Asked, what: string): void {
+  private violate({ name }: ClientOperation, what: string): void {
     this.world.violations.push(`${name}: ${what}`);
   }
 
@@ -189,6 +189,6 @@ export class CounterModel implements Model {
 }
 
 /** Records that as many owners as answered store at least this value. */
-function raise({ highest }: KeyModel, { parts }: Asked, value: number): void {
+function raise({ highest }: KeyModel, { parts }: ClientOperation, value: number): void {
   highest.set(parts, Math.max(value, highest.get(parts) ?? value));
 }

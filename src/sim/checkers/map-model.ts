@@ -14,14 +14,14 @@ import { utf8 } from "../../util/bytes.js";
 import type { Change, FieldEdit } from "../script/script.js";
 import { CounterModel } from "./counter-model.js";
 import {
-  type Adding,
-  type Asked,
+  type AddedValue,
   type Attempt,
+  type ClientOperation,
   jsonValueOf,
-  type Met,
   type Model,
   type ModelWorld,
-  Observed,
+  ObservedRemoveModel,
+  type VisibleValues,
 } from "./model.js";
 import { ONE_OWNER } from "./owners.js";
 
@@ -79,7 +79,7 @@ export const FIELD_HIDDEN = "a field's value was hidden by another";
 export const ADD_WON = "a field outlived a removal that had not seen it";
 
 interface KeyModel {
-  readonly fields: Observed;
+  readonly fields: ObservedRemoveModel;
   readonly counters: ReadonlyMap<string, CounterModel>;
 }
 
@@ -88,7 +88,7 @@ export class MapModel implements Model {
 
   constructor(private readonly world: ModelWorld) {}
 
-  read(asked: Asked, isRepaired: boolean): (view: View) => void {
+  read(asked: ClientOperation, isRepaired: boolean): (view: View) => void {
     const { fields, counters } = this.modelOf(asked.key);
     const turn = fields.turns.next();
     const met = fields.metBy(asked.key, asked.parts);
@@ -104,11 +104,11 @@ export class MapModel implements Model {
     };
   }
 
-  change(asked: Asked, change: Change): Attempt {
+  change(asked: ClientOperation, change: Change): Attempt {
     const { fields, counters } = this.modelOf(asked.key);
     const edits = change.kind === "delete" ? undefined : (change.fields ?? []);
-    const written = (edits ?? []).flatMap((edit) => writtenBy(edit, asked.wish));
-    const takes = (adding: Adding) => edits === undefined || edits.some((edit) => takesAt(edit, adding));
+    const written = (edits ?? []).flatMap((edit) => writtenBy(edit, asked.operationId));
+    const takes = (adding: AddedValue) => edits === undefined || edits.some((edit) => takesAt(edit, adding));
     const isTaking = edits === undefined || edits.some(({ kind }) => kind === "remove" || kind === "take-out");
     const sending = fields.send(asked, change, written, isTaking ? takes : undefined);
     const superseded = this.supersededBy(asked, change, fields, sending.seen);
@@ -117,7 +117,7 @@ export class MapModel implements Model {
       counterChangesAt(place, model, asked, changeOfCounters),
     );
     return {
-      op: edits === undefined ? { kind: "delete" } : editMapOf(edits, asked.wish),
+      op: edits === undefined ? { kind: "delete" } : editMapOf(edits, asked.operationId),
       context: sending.context,
       onAcknowledged: (context, view) => {
         const turn = sending.onAcknowledged();
@@ -138,12 +138,17 @@ export class MapModel implements Model {
   }
 
   /** Values of registers that a change certainly replaces, because the replica that makes it must have them. */
-  private supersededBy(asked: Asked, { fields: edits = [], isNamed }: Change, fields: Observed, seen: Met): Adding[] {
+  private supersededBy(
+    asked: ClientOperation,
+    { fields: edits = [], isNamed }: Change,
+    fields: ObservedRemoveModel,
+    seen: VisibleValues,
+  ): AddedValue[] {
     const isReading = isNamed || edits.some(({ kind }) => kind === "remove" || kind === "take-out");
     const set = new Set(edits.flatMap(({ kind, field }) => (kind === "set" ? [field] : [])));
     const met = fields.metBy(asked.key, isReading ? asked.firstParts : ONE_OWNER);
     // A change with an id replaces only what its client has read.
-    const isReplaced = (adding: Adding) => !isNamed || this.isKnown(asked, seen, adding);
+    const isReplaced = (adding: AddedValue) => !isNamed || this.isKnown(asked, seen, adding);
     return [...met.keys()].filter((adding) => set.has(adding.place) && isReplaced(adding));
   }
 
@@ -151,13 +156,18 @@ export class MapModel implements Model {
    * Whether the client's context certainly covers the value at the replica that makes the change. That replica reads
    * the others first.
    */
-  private isKnown({ key, firstParts }: Asked, seen: Met, adding: Adding): boolean {
+  private isKnown({ key, firstParts }: ClientOperation, seen: VisibleValues, adding: AddedValue): boolean {
     if (!adding.isNamed) return seen.has(adding);
     const knowers = seen.get(adding);
     return knowers !== undefined && this.world.owners.mustMeet(key, knowers, firstParts);
   }
 
-  private onMet(asked: Asked, fields: Observed, adding: Adding, parts: ReadonlyMap<string, readonly string[]>): void {
+  private onMet(
+    asked: ClientOperation,
+    fields: ObservedRemoveModel,
+    adding: AddedValue,
+    parts: ReadonlyMap<string, readonly string[]>,
+  ): void {
     const { place, value } = adding;
     const shown = parts.get(place) ?? [];
     if (shown.includes(value)) return;
@@ -166,13 +176,14 @@ export class MapModel implements Model {
   }
 
   /**
-   * The answer to a change must show the value that it set. There is one exception: a change with an id may have been
-   * made before, at an earlier try or by an owner that never answered, and the value may have been replaced since.
+   * Checks the answer to a change, which must show the value that it set. There is one exception: a change with an id
+   * may have been made before, at an earlier try or by an owner that never answered, and the value may have been
+   * replaced since.
    */
   private onAnswered(
-    asked: Asked,
-    fields: Observed,
-    adding: Adding,
+    asked: ClientOperation,
+    fields: ObservedRemoveModel,
+    adding: AddedValue,
     parts: ReadonlyMap<string, readonly string[]>,
   ): void {
     const { place, value, tries, isNamed } = adding;
@@ -183,7 +194,7 @@ export class MapModel implements Model {
   }
 
   /** Whether the value, or a later one that replaced it, may have been removed. */
-  private mayBeAbsent(fields: Observed, adding: Adding): boolean {
+  private mayBeAbsent(fields: ObservedRemoveModel, adding: AddedValue): boolean {
     if (fields.mayBeRemoved(adding)) return true;
     if (SETS.includes(adding.place)) return false;
     return [...fields.addings].some(
@@ -192,15 +203,15 @@ export class MapModel implements Model {
   }
 
   /**
-   * A value that is read must have been written, and not have been removed for certain. Returns the write that it
-   * must come from, if there is only one.
+   * Checks a value that was read. It must have been written, and not have been removed for certain. Returns the write
+   * that it must come from, if there is only one.
    */
   private onShown(
-    asked: Asked,
-    fields: Observed,
-    { place, value }: Pick<Adding, "place" | "value">,
+    asked: ClientOperation,
+    fields: ObservedRemoveModel,
+    { place, value }: Pick<AddedValue, "place" | "value">,
     turn: number,
-  ): readonly Adding[] {
+  ): readonly AddedValue[] {
     const shown = fields.shownBy(asked, { place, value }, turn);
     if (shown.some((adding) => fields.hasOutlived(adding))) this.world.noted.add(ADD_WON);
     if (shown.length === 0) {
@@ -211,14 +222,14 @@ export class MapModel implements Model {
   }
 
   /** The content of a map by path. Also checks that both fields of the pair agree. */
-  private partsOf(asked: Asked, view: View): ReadonlyMap<string, readonly string[]> {
+  private partsOf(asked: ClientOperation, view: View): ReadonlyMap<string, readonly string[]> {
     const parts = partsOfMap(jsonValueOf(view));
     const [left, right] = PAIR.map((place) => parts.get(place)?.join());
     if (left !== right) this.violate(asked, `read half an edit: ${left ?? "nothing"} beside ${right ?? "nothing"}`);
     return parts;
   }
 
-  private violate({ name }: Asked, what: string): void {
+  private violate({ name }: ClientOperation, what: string): void {
     this.world.violations.push(`${name}: ${what}`);
   }
 
@@ -226,7 +237,7 @@ export class MapModel implements Model {
     let model = this.keys.get(key);
     if (model === undefined) {
       const counters = new Map(COUNTERS.map((place) => [place, new CounterModel(this.world)]));
-      model = { fields: new Observed(this.world.owners), counters };
+      model = { fields: new ObservedRemoveModel(this.world.owners), counters };
       this.keys.set(key, model);
     }
     return model;
@@ -238,19 +249,22 @@ function isHiddenAmong(shown: readonly string[], place: string): boolean {
   return !SETS.includes(place) && shown.length > 0;
 }
 
-/** Each change of a register sets another value, so that values can be told apart. All its tries set the same one. */
-function writtenBy({ kind, field, element }: FieldEdit, wish: string): Pick<Adding, "place" | "value">[] {
-  if (kind === "set") return [{ place: field, value: wish }];
+/**
+ * The values that an edit writes. Each change of a register sets another value, so that values can be told apart. All
+ * its tries set the same one.
+ */
+function writtenBy({ kind, field, element }: FieldEdit, operationId: string): Pick<AddedValue, "place" | "value">[] {
+  if (kind === "set") return [{ place: field, value: operationId }];
   return kind === "put-in" ? [{ place: field, value: element ?? "" }] : [];
 }
 
-function takesAt({ kind, field, element }: FieldEdit, { place, value }: Adding): boolean {
+function takesAt({ kind, field, element }: FieldEdit, { place, value }: AddedValue): boolean {
   if (kind === "remove") return isWithin(place, field);
   return kind === "take-out" && place === field && value === element;
 }
 
 /** The change as the counter at this path sees it; empty if it does not concern the counter. */
-function counterChangesAt(place: string, model: CounterModel, asked: Asked, change: Change) {
+function counterChangesAt(place: string, model: CounterModel, asked: ClientOperation, change: Change) {
   const edit = change.fields?.find(({ kind, field }) => kind === "add" && field === place);
   const isReset =
     change.kind === "delete" || change.fields?.some(({ kind, field }) => kind === "remove" && isWithin(place, field));
@@ -259,7 +273,7 @@ function counterChangesAt(place: string, model: CounterModel, asked: Asked, chan
   return isReset ? [{ place, attempt: model.change(asked, { ...change, kind: "delete" }) }] : [];
 }
 
-/** A counter that is missing counts as 0. */
+/** The view of the counter at a path. A counter that is missing counts as 0. */
 function counterView(view: View, place: string): View {
   const value = partsOfMap(jsonValueOf(view)).get(place)?.[0] ?? "0";
   const contents = [{ contentType: "application/json", value: utf8(`{"value":${value}}`) }];

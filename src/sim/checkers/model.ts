@@ -5,25 +5,25 @@
  * A change ends in one of three ways. Acknowledged: reads that meet enough of its owners must show it (owners.ts).
  * Refused: no read may show it. Unknown outcome: reads may show it, now or later.
  *
- * `Observed` is the common half of the models of sets and maps.
+ * `ObservedRemoveModel` is the common half of the models of sets and maps.
  */
 import { type Context, EMPTY_CONTEXT, isEmptyContext } from "../../core/crdt/causal-context.js";
 import type { View } from "../../core/crdt/lattice.js";
 import type { Op } from "../../core/crdt/operation.js";
 import type { Change } from "../script/script.js";
-import { heldByMore, ONE_OWNER, type Owners, type Part } from "./owners.js";
+import { heldByMore, ONE_OWNER, type OwnerCount, type Owners } from "./owners.js";
 
 /** An operation as a client sends it. */
-export interface Asked {
+export interface ClientOperation {
   readonly name: string;
-  /** The same text for every try of one operation. */
-  readonly wish: string;
+  /** A text that identifies the operation, and is the same for all of its tries. */
+  readonly operationId: string;
   readonly key: number;
   readonly client: number;
-  /** How many owners answer at its level, per datacenter. */
-  readonly parts: readonly Part[];
-  /** The same for the read that comes before a change. */
-  readonly firstParts: readonly Part[];
+  /** How many owners answer at the operation's level, per datacenter. */
+  readonly parts: readonly OwnerCount[];
+  /** How many owners answer the read that comes before a change, per datacenter. */
+  readonly firstParts: readonly OwnerCount[];
 }
 
 /** A change that was sent. Until one of the two callbacks is called, it may have happened or not. */
@@ -31,7 +31,7 @@ export interface Attempt {
   readonly op: Op;
   /** The context that the client sends. */
   readonly context: Context;
-  /** `view`: the value after the change, if the answer had it. */
+  /** Called when the change is acknowledged. `view` is the value after the change, if the answer had it. */
   onAcknowledged(context: Context, view: View | undefined): void;
   /** The change did not happen, and will not. */
   onRefused(): void;
@@ -42,8 +42,8 @@ export interface Model {
    * Begins a read. The result is to be called with the answer. `isRepaired`: replicas that were behind were repaired
    * before the answer.
    */
-  read(asked: Asked, isRepaired: boolean): (view: View) => void;
-  change(asked: Asked, change: Change): Attempt;
+  read(asked: ClientOperation, isRepaired: boolean): (view: View) => void;
+  change(asked: ClientOperation, change: Change): Attempt;
 }
 
 /** What all models need. */
@@ -63,12 +63,12 @@ export interface ModelWorld {
 }
 
 /** An acknowledgement: at this turn, by so many owners. */
-export interface Fact {
+export interface Acknowledgement {
   readonly turn: number;
-  readonly parts: readonly Part[];
+  readonly parts: readonly OwnerCount[];
   /**
-   * Only for removed or replaced values with an id: the owners that knew the value by the stamp under which it was
-   * read.
+   * The owners that knew the value by the stamp under which it was read. Only removed or replaced values with an id
+   * have this.
    */
   readonly known?: Known;
 }
@@ -80,13 +80,13 @@ export interface Fact {
  * known at the owners that answered. An owner that knows only the other stamp shows the value beside its replacement,
  * until it learns that both stamps belong to one change.
  */
-export type Known = readonly Part[] | undefined;
+export type Known = readonly OwnerCount[] | undefined;
 
 /** Whether a read that began at `turn` had to meet one of these facts. */
 export function mustSee(
   owners: Owners,
-  facts: readonly Fact[],
-  { key, parts }: Pick<Asked, "key" | "parts">,
+  facts: readonly Acknowledgement[],
+  { key, parts }: Pick<ClientOperation, "key" | "parts">,
   turn: number,
 ): boolean {
   return facts.some(
@@ -113,7 +113,7 @@ export function jsonValueOf({ contents }: View): unknown {
 }
 
 /** An element that was added to a set, or a value that was written to a field. */
-export interface Adding {
+export interface AddedValue {
   /** The path of the field; empty for a set. */
   readonly place: string;
   readonly value: string;
@@ -121,24 +121,24 @@ export interface Adding {
   readonly isNamed: boolean;
   /** The turn of the first try. */
   readonly turn: number;
-  /** Tries that were not refused. With an id, all tries are one change. */
+  /** The number of tries that were not refused. With an id, all tries are one change. */
   tries: number;
-  /** It cannot happen after this turn. */
+  /** The turn after which the value cannot be added any more. */
   endTurn: number;
-  /** The owners that acknowledged it. */
-  held: readonly Part[] | undefined;
-  /** Removals that had to see it. */
-  readonly taken: Fact[];
+  /** The owners that acknowledged the value. */
+  held: readonly OwnerCount[] | undefined;
+  /** The removals that had to see the value. */
+  readonly taken: Acknowledgement[];
 }
 
 /** Values that a read had to meet, and the owners that know them. */
-export type Met = ReadonlyMap<Adding, Known>;
+export type VisibleValues = ReadonlyMap<AddedValue, Known>;
 
 interface Removing {
-  takes(adding: Adding): boolean;
-  /** The removal cannot have seen anything that began later. */
+  takes(adding: AddedValue): boolean;
+  /** The last turn that the removal may have seen: it cannot have seen anything that began later. */
   seenTurn: number;
-  /** The turn of its acknowledgement; 0 before. */
+  /** The turn in which the removal was acknowledged; 0 before that. */
   endTurn: number;
 }
 
@@ -147,16 +147,16 @@ interface Session {
   readonly context: Context;
   readonly turn: number;
   /** Values that the answer had to meet. */
-  readonly met: Met;
+  readonly met: VisibleValues;
 }
 
 /** A change of one key on its way: what it adds, and what it removes. */
-interface Sending {
+interface PendingChange {
   /** The context that the client sends. */
   readonly context: Context;
-  readonly addings: readonly Adding[];
+  readonly addings: readonly AddedValue[];
   /** Values that the context must cover. */
-  readonly seen: Met;
+  readonly seen: VisibleValues;
   /** Whether this is the first try: only then it is known to happen now and not earlier. */
   readonly isFirst: boolean;
   onAcknowledged(): number;
@@ -171,28 +171,28 @@ interface Sending {
  * removal cannot have seen what began after that answer, and must have seen what that answer had to meet. A removal
  * without a context is preceded by a read.
  */
-export class Observed {
-  readonly addings = new Set<Adding>();
+export class ObservedRemoveModel {
+  readonly addings = new Set<AddedValue>();
   readonly turns = new Turns();
   private readonly removings = new Set<Removing>();
   private readonly sessions = new Map<number, Session>();
-  /** Values of changes with an id, by `Asked.wish`; may be empty. */
-  private readonly named = new Map<string, readonly Adding[]>();
+  /** Values of changes with an id, by `ClientOperation.operationId`; may be empty. */
+  private readonly named = new Map<string, readonly AddedValue[]>();
 
   constructor(private readonly owners: Owners) {}
 
   /** Begins a change. `takes`: whether the change removes a value that it sees. */
   send(
-    asked: Asked,
+    asked: ClientOperation,
     { isAware, isNamed = false }: Change,
-    brought: readonly Pick<Adding, "place" | "value">[],
+    brought: readonly Pick<AddedValue, "place" | "value">[],
     takes: Removing["takes"] | undefined,
-  ): Sending {
+  ): PendingChange {
     const known = isAware ? this.sessions.get(asked.client) : undefined;
     // A client that has read nothing sends no context.
     const session = known === undefined || isEmptyContext(known.context) ? undefined : known;
     const met = session?.met ?? this.metFirst(asked);
-    const isFirst = !isNamed || !this.named.has(asked.wish);
+    const isFirst = !isNamed || !this.named.has(asked.operationId);
     const addings = this.addValues(asked, brought, isNamed);
     const removing = { takes: takes ?? (() => false), seenTurn: session?.turn ?? Number.POSITIVE_INFINITY, endTurn: 0 };
     if (takes !== undefined) this.removings.add(removing);
@@ -224,20 +224,20 @@ export class Observed {
 
   /** Keeps a client's answer. `isHeld`: as many owners as its level needs now store the values. */
   onSeen(
-    { client, parts }: Asked,
+    { client, parts }: ClientOperation,
     context: Context,
-    { met = new Map(), shown, isHeld }: { met?: Met; shown: readonly Adding[]; isHeld: boolean },
+    { met = new Map(), shown, isHeld }: { met?: VisibleValues; shown: readonly AddedValue[]; isHeld: boolean },
   ): void {
     const knowers = isHeld ? parts : ONE_OWNER;
-    const seen = [...met.keys(), ...shown].map((adding): [Adding, Known] => {
+    const seen = [...met.keys(), ...shown].map((adding): [AddedValue, Known] => {
       return [adding, adding.isNamed ? heldByMore(met.get(adding) ?? [], knowers) : undefined];
     });
     this.sessions.set(client, { context, turn: this.turns.next(), met: new Map(seen) });
   }
 
   /** Values that a read of these owners must meet, because enough owners acknowledged them. */
-  metBy(key: number, parts: readonly Part[]): Met {
-    const met = new Map<Adding, Known>();
+  metBy(key: number, parts: readonly OwnerCount[]): VisibleValues {
+    const met = new Map<AddedValue, Known>();
     for (const adding of this.addings) {
       const { isNamed, held } = adding;
       if (held === undefined || !this.owners.mustMeet(key, held, parts)) continue;
@@ -247,40 +247,40 @@ export class Observed {
   }
 
   /** Values that a change meets when it reads first. Such a change learns all their stamps. */
-  private metFirst({ key, firstParts }: Asked): Met {
+  private metFirst({ key, firstParts }: ClientOperation): VisibleValues {
     return new Map([...this.metBy(key, firstParts).keys()].map((adding) => [adding, undefined]));
   }
 
   /** Writes of this value that a read which began at `turn` may still see. */
-  shownBy(asked: Asked, { place, value }: Pick<Adding, "place" | "value">, turn: number): Adding[] {
+  shownBy(asked: ClientOperation, { place, value }: Pick<AddedValue, "place" | "value">, turn: number): AddedValue[] {
     return [...this.addings].filter(
       (adding) => adding.place === place && adding.value === value && !mustSee(this.owners, adding.taken, asked, turn),
     );
   }
 
-  wasWritten({ place, value }: Pick<Adding, "place" | "value">): boolean {
+  wasWritten({ place, value }: Pick<AddedValue, "place" | "value">): boolean {
     for (const adding of this.addings) if (adding.place === place && adding.value === value) return true;
     return false;
   }
 
-  mayBeRemoved(adding: Adding): boolean {
+  mayBeRemoved(adding: AddedValue): boolean {
     for (const removing of this.removings) if (removing.takes(adding) && adding.turn < removing.seenTurn) return true;
     return false;
   }
 
   /** Whether a removal that has ended would have removed the value, but cannot have seen it. */
-  hasOutlived(adding: Adding): boolean {
+  hasOutlived(adding: AddedValue): boolean {
     for (const removing of this.removings)
       if (removing.takes(adding) && removing.endTurn > adding.turn && adding.turn >= removing.seenTurn) return true;
     return false;
   }
 
   private addValues(
-    { wish }: Asked,
-    brought: readonly Pick<Adding, "place" | "value">[],
+    { operationId }: ClientOperation,
+    brought: readonly Pick<AddedValue, "place" | "value">[],
     isNamed: boolean,
-  ): readonly Adding[] {
-    const earlier = isNamed ? this.named.get(wish) : undefined;
+  ): readonly AddedValue[] {
+    const earlier = isNamed ? this.named.get(operationId) : undefined;
     const turn = this.turns.next();
     const endTurn = Number.POSITIVE_INFINITY;
     const addings =
@@ -289,7 +289,7 @@ export class Observed {
       adding.tries++;
       this.addings.add(adding);
     }
-    if (isNamed) this.named.set(wish, addings);
+    if (isNamed) this.named.set(operationId, addings);
     return addings;
   }
 }

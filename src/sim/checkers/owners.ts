@@ -8,35 +8,39 @@ import type { Replication } from "../../core/config/cluster.js";
 import type { Level } from "../../core/config/limits.js";
 
 /** A number of owners, in one datacenter or among all. */
-export interface Part {
+export interface OwnerCount {
   readonly among: string;
   readonly count: number;
 }
 
-/** `Part.among` for all owners, whatever their datacenter. */
+/** `OwnerCount.among` for all owners, whatever their datacenter. */
 export const ALL = "";
 /** Any one owner. */
-export const ONE_OWNER: readonly Part[] = [{ among: ALL, count: 1 }];
+export const ONE_OWNER: readonly OwnerCount[] = [{ among: ALL, count: 1 }];
 const NO_DATACENTERS: ReadonlyMap<string, number> = new Map();
 
 export class Owners {
   /**
-   * All hints were delivered and all replicas are equal, so every owner stores even the writes that only hints kept.
+   * Whether all hints were delivered and all replicas are equal, so every owner stores even the writes that only hints
+   * kept.
    */
   areHintsDelivered = false;
   /**
-   * Owners that may have lost rows without knowing it, for example by a flipped bit of a key. A read may meet that
-   * many fewer owners that still have a row.
+   * The number of owners that may have lost rows without knowing it, for example by a flipped bit of a key. A read may
+   * meet that many fewer owners that still have a row.
    */
   blind = 0;
-  /** The replication changes, and `number` is only the first. So only majorities must meet, until the run is over. */
+  /**
+   * Whether the replication changes, so that `number` is only the first. Then only majorities must meet, until the run
+   * is over.
+   */
   isNumberOpen = false;
   /** N: how many owners a key has. */
   readonly number: number;
   private readonly groups = new Map<number, ReadonlyMap<string, number>>();
-  private readonly parts = new Map<string, readonly Part[]>();
+  private readonly parts = new Map<string, readonly OwnerCount[]>();
 
-  /** `losesCopies`: disks are wiped or damaged, so only writes that a majority stored must survive. */
+  /** With `losesCopies`, disks are wiped or damaged, so only writes that a majority stored must survive. */
   constructor(
     private readonly replication: Replication,
     private readonly losesCopies: boolean,
@@ -60,7 +64,7 @@ export class Owners {
    * How many owners answer at a level, per datacenter, if a node of `datacenter` coordinates. Equal arguments give
    * the same array; counter-model.ts uses it as a key.
    */
-  partsOf(key: number, level: Level, datacenter: string | undefined): readonly Part[] {
+  partsOf(key: number, level: Level, datacenter: string | undefined): readonly OwnerCount[] {
     const question = `${key}/${level}/${datacenter ?? ""}`;
     let parts = this.parts.get(question);
     if (parts === undefined) {
@@ -77,7 +81,7 @@ export class Owners {
    * How many owners must store a write so that this read meets it. Undefined: no number is enough, because the only
    * copy may be lost with its disk.
    */
-  leastHolders(key: number, { among, count }: Part): number | undefined {
+  leastHolders(key: number, { among, count }: OwnerCount): number | undefined {
     const number = this.groupsOf(key).get(among) as number;
     // A datacenter's only owner may lose what no other owner had to store.
     if (this.losesCopies && number === 1 && among !== ALL) return undefined;
@@ -87,24 +91,24 @@ export class Owners {
   }
 
   /** Whether a read of `asked` must meet a write that `held` acknowledged. */
-  mustMeet(key: number, held: readonly Part[], asked: readonly Part[]): boolean {
+  mustMeet(key: number, held: readonly OwnerCount[], asked: readonly OwnerCount[]): boolean {
     return asked.some((part) => this.meets(key, held, part));
   }
 
   /** The parts of `held` that a read of `asked` must meet. */
-  metOf(key: number, held: readonly Part[], asked: readonly Part[]): readonly Part[] {
+  metOf(key: number, held: readonly OwnerCount[], asked: readonly OwnerCount[]): readonly OwnerCount[] {
     return held.filter(({ among }) => asked.some((part) => part.among === among && this.meets(key, held, part)));
   }
 
-  private meets(key: number, held: readonly Part[], part: Part): boolean {
+  private meets(key: number, held: readonly OwnerCount[], part: OwnerCount): boolean {
     const least = this.leastHolders(key, part);
     const holders = held.find(({ among }) => among === part.among)?.count;
     if (least === undefined || holders === undefined) return false;
     return (this.areHintsDelivered && holders === 0 ? this.number : holders) >= least;
   }
 
-  private localPartsOf(key: number, level: Level, datacenter: string | undefined): Part[] {
-    const parts: Part[] = [];
+  private localPartsOf(key: number, level: Level, datacenter: string | undefined): OwnerCount[] {
+    const parts: OwnerCount[] = [];
     for (const [name, number] of this.groupsOf(key)) {
       const isHome = name === datacenter;
       if (name === ALL) continue;
@@ -118,7 +122,7 @@ export class Owners {
 }
 
 /** The larger count of both, per datacenter. */
-export function heldByMore(held: readonly Part[], more: readonly Part[]): readonly Part[] {
+export function heldByMore(held: readonly OwnerCount[], more: readonly OwnerCount[]): readonly OwnerCount[] {
   const counts = new Map(held.map(({ among, count }) => [among, count]));
   for (const { among, count } of more) counts.set(among, Math.max(count, counts.get(among) ?? 0));
   return [...counts].map(([among, count]) => ({ among, count }));
@@ -128,7 +132,7 @@ function ownersOf(replication: Replication): number {
   return typeof replication === "number" ? replication : Object.values(replication).reduce((sum, count) => sum + count);
 }
 
-/** More than half. */
+/** The smallest number that is more than half of the owners. */
 function majorityOf(owners: number): number {
   return (owners >> 1) + 1;
 }

@@ -14,18 +14,18 @@ import type { View } from "../../core/crdt/lattice.js";
 import { CLIENT, compareStamps, type Stamp, stampAfter } from "../../core/crdt/stamp.js";
 import { CLOCKS_DIFFER_MS } from "../../core/replica/hybrid-clock.js";
 import type { ModelWorld } from "./model.js";
-import { ALL, type Owners, type Part } from "./owners.js";
+import { ALL, type OwnerCount, type Owners } from "./owners.js";
 
 /** The state of the checker when an operation began. */
 export interface Ticket {
   readonly key: number;
   readonly name: string;
-  /** How many owners answer at its level, per datacenter. */
-  readonly parts: readonly Part[];
+  /** How many owners answer at the operation's level, per datacenter. */
+  readonly parts: readonly OwnerCount[];
   readonly floor: Stamp | undefined;
   /** The number of operations that had begun. */
   readonly turn: number;
-  /** The true time when it began. */
+  /** The true time when the operation began. */
   readonly atMs: number;
 }
 
@@ -39,27 +39,30 @@ interface Expiry {
 export interface Vanishing {
   /** The true time of the attempt. */
   readonly atMs: number;
-  /** Undefined while it is not known. */
+  /** The stamp of the delete or write; undefined while it is not known. */
   stamp: Stamp | undefined;
-  /** The delete covers only what its client had read. It may win once the tombstones of later writes are collected. */
+  /**
+   * Whether the delete covers only what its client had read. It may win once the tombstones of later writes are
+   * collected.
+   */
   readonly isLate: boolean;
 }
 
 interface KeyHistory {
-  /** Per datacenter, by number of owners: the highest stamp that so many are known to store. */
+  /** For each datacenter and number of owners, the highest stamp that so many are known to store. */
   readonly held: ReadonlyMap<string, (Stamp | undefined)[]>;
   readonly values: Map<string, string>;
   /** The values whose clients were answered, with the turn of the answer. */
   readonly answered: Map<string, number>;
   /** The acknowledged writes, with the turn in which each began. */
   readonly written: { readonly stamp: Stamp; readonly turn: number }[];
-  /** By value: the number of tries that were not refused. */
+  /** For each value, the number of tries that were not refused. */
   readonly attempted: Map<string, number>;
   /** Deletes and expiring writes that may have happened. */
   readonly vanishings: Set<Vanishing>;
   /** Values that expire. */
   readonly expiring: Map<string, Expiry>;
-  /** By stamp and judge: the turn in which the value was first found to have expired. */
+  /** For each stamp and judge, the turn in which the value was first found to have expired. */
   readonly expired: Map<string, number>;
 }
 
@@ -68,7 +71,7 @@ const ATTEMPT_MS_MAX = 3000;
 
 const GONE = "-";
 
-/** For clocks that may be off by any time. */
+/** The time of a run whose clocks may be off by any amount. */
 const UNTIMED = { nowMs: () => 0, clocksOffMs: Number.POSITIVE_INFINITY };
 
 export class Checker {
@@ -146,7 +149,7 @@ export class Checker {
     return true;
   }
 
-  /** `seen`: the context that the write carried. */
+  /** Records an acknowledged write. `seen` is the context that the write carried. */
   onWritten(ticket: Ticket, value: string | undefined, context: Context, seen: Context): void {
     const stamp = lastStampOf(context) as Stamp;
     const id = idOf(stamp);
@@ -165,7 +168,10 @@ export class Checker {
     this.onHeld(ticket, stamp);
   }
 
-  /** A write that comes late must not be stamped above what was written after its client had been answered. */
+  /**
+   * Checks a new stamp. A write that comes late must not be stamped above what was written after its client had been
+   * answered.
+   */
   private onNewStamp(ticket: Ticket, stamp: Stamp, value: string): void {
     // A node cannot know that a request is late if its clock is behind.
     if (this.time.clocksOffMs > CLOCKS_DIFFER_MS) return;
@@ -188,8 +194,9 @@ export class Checker {
   }
 
   /**
-   * `isRepaired`: replicas that were behind were repaired before the answer, so enough owners store the value now.
-   * `judge`: the process that decided what has expired, if its clock does not go back.
+   * Checks the answer to a read. With `isRepaired`, replicas that were behind were repaired before the answer, so
+   * enough owners store the value now. `judge` is the process that decided what has expired, if its clock does not go
+   * back.
    */
   onRead(ticket: Ticket, { contents, context }: View, isRepaired: boolean, judge?: string): void {
     const stamp = lastStampOf(context);
@@ -233,7 +240,7 @@ export class Checker {
   }
 
   /** The highest stamp that a read of these owners must see. */
-  private floorOf(key: number, parts: readonly Part[]): Stamp | undefined {
+  private floorOf(key: number, parts: readonly OwnerCount[]): Stamp | undefined {
     let floor: Stamp | undefined;
     for (const part of parts) {
       const held = this.heldAmong(key, part.among);

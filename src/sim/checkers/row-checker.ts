@@ -109,11 +109,14 @@ export class RowChecker {
     return { sort: sortOfCell(cell), onAnswer };
   }
 
-  /** A missing counter counts as 0. */
+  /** Begins the check of a cell that is a counter. A missing counter counts as 0. */
   private checkCounter(cell: number, { name, level, client, datacenter, readRepair }: PageAsked): CellCheck {
     const parts = this.checker.owners.partsOf(cell, level, datacenter);
-    const wish = `${name} cell ${cell}`;
-    const onView = this.counters.read({ name: wish, wish, key: cell, client, parts, firstParts: parts }, readRepair);
+    const operationId = `${name} cell ${cell}`;
+    const onView = this.counters.read(
+      { name: operationId, operationId, key: cell, client, parts, firstParts: parts },
+      readRepair,
+    );
     return { sort: sortOfCell(cell), onAnswer: (view) => onView(view ?? NOTHING) };
   }
 

@@ -4,26 +4,26 @@
  */
 import type { View } from "../../core/crdt/lattice.js";
 import type { Change } from "../script/script.js";
-import type { Asked, Attempt, Model, ModelWorld } from "./model.js";
-import { type Adding, jsonValueOf, Observed } from "./model.js";
+import type { Attempt, ClientOperation, Model, ModelWorld } from "./model.js";
+import { type AddedValue, jsonValueOf, ObservedRemoveModel } from "./model.js";
 
-/** `Adding.place` of all elements: a set has no fields. */
+/** `AddedValue.place` of all elements: a set has no fields. */
 const HERE = "";
 
 /**
  * Whether the element may be missing from the answer: the add may have been made before, at an earlier try or by an
  * owner that never answered, and the element may have been removed since.
  */
-function mayBeRemovedAgain(adding: Adding, model: Observed): boolean {
+function mayBeRemovedAgain(adding: AddedValue, model: ObservedRemoveModel): boolean {
   return adding.tries > 1 || (adding.isNamed && model.mayBeRemoved(adding));
 }
 
 export class SetModel implements Model {
-  private readonly keys = new Map<number, Observed>();
+  private readonly keys = new Map<number, ObservedRemoveModel>();
 
   constructor(private readonly world: ModelWorld) {}
 
-  read(asked: Asked, isRepaired: boolean): (view: View) => void {
+  read(asked: ClientOperation, isRepaired: boolean): (view: View) => void {
     const model = this.modelOf(asked.key);
     const turn = model.turns.next();
     const met = model.metBy(asked.key, asked.parts);
@@ -37,12 +37,12 @@ export class SetModel implements Model {
     };
   }
 
-  change(asked: Asked, change: Change): Attempt {
+  change(asked: ClientOperation, change: Change): Attempt {
     const model = this.modelOf(asked.key);
     const { add = [], remove = [] } = change;
     const written = add.map((value) => ({ place: HERE, value }));
     const isDelete = change.kind === "delete";
-    const takes = ({ value }: Adding) => isDelete || remove.includes(value);
+    const takes = ({ value }: AddedValue) => isDelete || remove.includes(value);
     const sending = model.send(asked, change, written, isDelete || remove.length > 0 ? takes : undefined);
     return {
       op: isDelete ? { kind: "delete" } : { kind: "edit-set", add, remove },
@@ -61,10 +61,15 @@ export class SetModel implements Model {
   }
 
   /**
-   * An element that is read must have been added, and not have been removed for certain. Returns the add that it must
-   * come from, if there is only one.
+   * Checks an element that was read. It must have been added, and not have been removed for certain. Returns the add
+   * that it must come from, if there is only one.
    */
-  private onShown(asked: Asked, model: Observed, value: string, turn: number): readonly Adding[] {
+  private onShown(
+    asked: ClientOperation,
+    model: ObservedRemoveModel,
+    value: string,
+    turn: number,
+  ): readonly AddedValue[] {
     const element = { place: HERE, value };
     const shown = model.shownBy(asked, element, turn);
     if (shown.length === 0) {
@@ -74,21 +79,21 @@ export class SetModel implements Model {
     return shown.length === 1 ? shown : [];
   }
 
-  private shownTo(asked: Asked, view: View): Set<string> {
+  private shownTo(asked: ClientOperation, view: View): Set<string> {
     const elements = (jsonValueOf(view) ?? []) as string[];
     const shown = new Set(elements);
     if (shown.size !== elements.length) this.violate(asked, `one element twice: ${elements.join(" ")}`);
     return shown;
   }
 
-  private violate({ name }: Asked, what: string): void {
+  private violate({ name }: ClientOperation, what: string): void {
     this.world.violations.push(`${name}: ${what}`);
   }
 
-  private modelOf(key: number): Observed {
+  private modelOf(key: number): ObservedRemoveModel {
     let model = this.keys.get(key);
     if (model === undefined) {
-      model = new Observed(this.world.owners);
+      model = new ObservedRemoveModel(this.world.owners);
       this.keys.set(key, model);
     }
     return model;

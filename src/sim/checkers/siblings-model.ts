@@ -11,9 +11,9 @@ import { type Context, EMPTY_CONTEXT, isEmptyContext } from "../../core/crdt/cau
 import type { View } from "../../core/crdt/lattice.js";
 import { utf8 } from "../../util/bytes.js";
 import type { Change } from "../script/script.js";
-import type { Asked, Attempt, Fact, Known, Model, ModelWorld } from "./model.js";
+import type { Acknowledgement, Attempt, ClientOperation, Known, Model, ModelWorld } from "./model.js";
 import { mustSee, Turns } from "./model.js";
-import { heldByMore, ONE_OWNER, type Part } from "./owners.js";
+import { heldByMore, ONE_OWNER, type OwnerCount } from "./owners.js";
 
 interface Expiry {
   readonly fromMs: number;
@@ -28,16 +28,16 @@ interface Value {
   readonly isNamed: boolean;
   /** The true time of the first try. */
   readonly sinceMs: number;
-  /** Tries that were not refused. With an id, all tries are one write. */
+  /** The number of tries that were not refused. With an id, all tries are one write. */
   tries: number;
   /** When the value may expire at the earliest, and must have expired at the latest, in true time. */
   expiry: Expiry;
   /** Owners that acknowledged the value, or store it since a read repair. */
-  held: readonly Part[] | undefined;
-  /** Writes that had read the value, and may have happened. */
+  held: readonly OwnerCount[] | undefined;
+  /** The number of writes that had read the value, and may have happened. */
   successors: number;
-  /** Those of them that were acknowledged. */
-  readonly replaced: Fact[];
+  /** The acknowledged writes among the successors. */
+  readonly replaced: Acknowledgement[];
 }
 
 /** When a client was shown a value, and which owners knew it then. */
@@ -68,7 +68,7 @@ export class SiblingsModel implements Model {
 
   constructor(private readonly world: ModelWorld) {}
 
-  read(asked: Asked, isRepaired: boolean): (view: View) => void {
+  read(asked: ClientOperation, isRepaired: boolean): (view: View) => void {
     const { owners } = this.world;
     const model = this.modelOf(asked.key);
     const [turn, atMs] = [this.turns.next(), this.world.nowMs()];
@@ -87,7 +87,7 @@ export class SiblingsModel implements Model {
     };
   }
 
-  change(asked: Asked, change: Change): Attempt {
+  change(asked: ClientOperation, change: Change): Attempt {
     const model = this.modelOf(asked.key);
     const session = change.isAware ? model.sessions.get(asked.client) : undefined;
     const { context, seen } = session ?? { context: EMPTY_CONTEXT, seen: new Map<Value, Shown>() };
@@ -133,7 +133,7 @@ export class SiblingsModel implements Model {
     };
   }
 
-  private shownTo(asked: Asked, model: KeyModel, { contents }: View, turn: number): Set<Value> {
+  private shownTo(asked: ClientOperation, model: KeyModel, { contents }: View, turn: number): Set<Value> {
     const shown = new Set<Value>();
     for (const content of contents) {
       const text = Buffer.from(content.value).toString();
@@ -162,16 +162,19 @@ export class SiblingsModel implements Model {
     return isNamed && tries > 1 && isForgotten;
   }
 
-  /** Nodes may decide on expiry by different clocks, and each try has an expiry time of its own. */
+  /**
+   * Records when a value expires. Nodes may decide on expiry by different clocks, and each try has an expiry time of
+   * its own.
+   */
   private expire(value: Value, expiresAtMs: number): void {
     const { clocksOffMs } = this.world;
     const former = value.tries === 1 ? expiresAtMs : value.expiry.fromMs + clocksOffMs;
     value.expiry = { fromMs: Math.min(former, expiresAtMs) - clocksOffMs, byMs: expiresAtMs + clocksOffMs };
   }
 
-  /** All tries of a write with an id are one value. */
-  private valueOf(model: KeyModel, { name, wish }: Asked, { isNamed = false }: Change): Value {
-    const text = `value ${isNamed ? wish : name}`;
+  /** The value that a write sets. All tries of a write with an id are one value. */
+  private valueOf(model: KeyModel, { name, operationId }: ClientOperation, { isNamed = false }: Change): Value {
+    const text = `value ${isNamed ? operationId : name}`;
     const value = model.values.get(text) ?? this.newValue(model, text, isNamed);
     value.tries++;
     return value;
@@ -191,7 +194,7 @@ export class SiblingsModel implements Model {
     return value;
   }
 
-  private violate({ name }: Asked, what: string): void {
+  private violate({ name }: ClientOperation, what: string): void {
     this.world.violations.push(`${name}: ${what}`);
   }
 
@@ -205,7 +208,7 @@ export class SiblingsModel implements Model {
   }
 }
 
-function knownBy({ isNamed }: Value, knowers: readonly Part[]): Known {
+function knownBy({ isNamed }: Value, knowers: readonly OwnerCount[]): Known {
   return isNamed ? knowers : undefined;
 }
 

@@ -13,13 +13,15 @@ import type { Change, FieldEdit, Shape, Step, UpdatedType } from "./script.js";
 import { collectsWithinSeconds, forgettingIds } from "./short-limits.js";
 
 const UPDATES_CHANCE = 0.4;
-/** Chance in runs without other types. Maps have runs of their own, because they contain the other types. */
+/**
+ * The chance of maps in runs without other types. Maps have runs of their own, because they contain the other types.
+ */
 const MAP_CHANCE = 0.2;
 const CLIENTS = 4;
 const CHANGES_MAX = 400;
-/** An edit of a map does the work of several changes. */
+/** The most edits of maps in one run. An edit does the work of several changes. */
 const EDITS_MAX = 200;
-/** A client retries a change with an id until its outcome is known. */
+/** How often a client retries a change with an id while its outcome is unknown. */
 const NAMED_RETRIES = 3;
 const TTL_MS_MAX = 5000;
 const ELEMENTS = ["a", "b", "c", "d", "e", "f"];
@@ -91,7 +93,10 @@ function named(step: Step): Step {
   return { ...step, deed: { change: { ...step.deed.change, isNamed: true, retries: NAMED_RETRIES } } };
 }
 
-/** Two removals of a counter under one id look like one to the model, so removals get no ids. */
+/**
+ * Whether a change may get an id. Two removals of a counter under one id look like one to the model, so removals get no
+ * ids.
+ */
 function isNameable({ kind, fields = [] }: Change): boolean {
   if (kind === "edit-map") return fields.every(({ kind }) => kind !== "remove");
   return kind === "add" || kind === "put" || kind === "edit-set";
@@ -142,7 +147,9 @@ function drawChange(random: Random, { nodes }: Shape, mix: Mix): Change {
   return isDelete ? { ...request, kind: "delete" } : { ...request, ...drawEdit(random, type, number) };
 }
 
-/** Most counters are never deleted, because the model knows their values more exactly. */
+/**
+ * Whether clients delete this key. Most counters are never deleted, because the model knows their values more exactly.
+ */
 function isDeleted(type: UpdatedType, number: number): boolean {
   return type !== "counter" || number % 3 === 2;
 }
@@ -164,7 +171,7 @@ function drawEdit(random: Random, type: UpdatedType, number: number): Edit {
   return { kind: "edit-set", add, remove };
 }
 
-/** An edit names each field only once. */
+/** Draws the fields of one edit, each at most once. */
 function drawFields(random: Random): FieldEdit[] {
   if (happens(random, 0.2)) {
     const kind = happens(random, 0.7) ? "set" : "remove";

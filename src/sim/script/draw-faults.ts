@@ -4,7 +4,7 @@
  * CONTRIBUTING.md, "To add a fault", says how to add a kind.
  */
 import { below, between, fraction, happens, pick, type Random, shuffled } from "../../util/seeded-random.js";
-import { CALM, type Weather } from "../transport.js";
+import { CALM, type NetworkConditions } from "../transport.js";
 import type { Fault, Shape, Step } from "./script.js";
 import { collectsWithinSeconds } from "./short-limits.js";
 
@@ -22,7 +22,7 @@ function isolated(random: Random, nodes: number): Links[] {
 }
 
 function isolate(node: number, nodes: number): Links[] {
-  return apart([node], nodes);
+  return linksAround([node], nodes);
 }
 
 export function nodesOf(nodes: number): number[] {
@@ -30,7 +30,7 @@ export function nodesOf(nodes: number): number[] {
 }
 
 function halves(random: Random, nodes: number): Links[] {
-  return apart(some(random, nodes), nodes);
+  return linksAround(some(random, nodes), nodes);
 }
 
 /** Some nodes hear all others, but are heard by none of them. */
@@ -49,7 +49,7 @@ function ring(_random: Random, nodes: number): Links[] {
 }
 
 /** Cuts all links between these nodes and the others. */
-export function apart(side: readonly number[], nodes: number): Links[] {
+export function linksAround(side: readonly number[], nodes: number): Links[] {
   const other = others(side, nodes);
   return [
     { from: side, to: other },
@@ -57,7 +57,7 @@ export function apart(side: readonly number[], nodes: number): Links[] {
   ];
 }
 
-/** At least one node, but not all. */
+/** Draws some of the nodes: at least one, but not all. */
 function some(random: Random, nodes: number): number[] {
   return shuffled(random, nodesOf(nodes)).slice(0, between(random, 1, nodes - 1));
 }
@@ -87,30 +87,30 @@ const KINDS: readonly (readonly [name: string, draw: Draw])[] = [
   ["one-way cut", cuts(oneWay)],
   ["ring", cuts(ring)],
   ["flapping", flapping],
-  ["crash", now(4 * SECOND_MS, crash)],
-  ["blackout", now(10 * SECOND_MS, blackout)],
-  ["power loss", now(5 * SECOND_MS, power)],
-  ["wipe", now(4 * SECOND_MS, wipe)],
-  ["old copy", now(8 * SECOND_MS, oldCopy)],
-  ["pause", now(4 * SECOND_MS, pause)],
-  ["gray node", now(5 * SECOND_MS, gray)],
-  ["clock jump", now(5 * SECOND_MS, jump)],
-  ["failing disk", now(4 * SECOND_MS, disk)],
+  ["crash", repeatedly(4 * SECOND_MS, crash)],
+  ["blackout", repeatedly(10 * SECOND_MS, blackout)],
+  ["power loss", repeatedly(5 * SECOND_MS, power)],
+  ["wipe", repeatedly(4 * SECOND_MS, wipe)],
+  ["old copy", repeatedly(8 * SECOND_MS, oldCopy)],
+  ["pause", repeatedly(4 * SECOND_MS, pause)],
+  ["gray node", repeatedly(5 * SECOND_MS, gray)],
+  ["clock jump", repeatedly(5 * SECOND_MS, jump)],
+  ["failing disk", repeatedly(4 * SECOND_MS, disk)],
   ["failing reads", failingReads],
   ["damage", damage],
   ["rolling restart", rolling],
   // Clients send bursts as well (draw.ts).
-  ["overload", now(6 * SECOND_MS, overload)],
+  ["overload", repeatedly(6 * SECOND_MS, overload)],
 ];
 
-/** Drawn in draw.ts, for clusters with several datacenters. */
+/** The kind of fault that cuts off a datacenter. It is drawn in draw.ts, for clusters with several. */
 export const DATACENTER_CUT = "datacenter cut";
-/** Drawn in draw-rot.ts. */
+/** The kind of fault that flips bits of keys. It is drawn in draw-rot.ts. */
 export const ROTTEN_KEYS = "rotten keys";
 
 export const FAULT_KINDS: readonly string[] = [...KINDS.map(([name]) => name), DATACENTER_CUT, ROTTEN_KEYS];
 
-/** Only in runs that change the layout; see draw-layouts.ts. */
+/** The kind of fault in which a member dies for good, only in runs that change the layout: see draw-layouts.ts. */
 export const DEAD_MEMBER = "dead member";
 
 /** Kinds that destroy copies, so that only writes which a majority stored must survive. */
@@ -124,7 +124,10 @@ export const LOSING_KINDS: readonly string[] = [
   DEAD_MEMBER,
 ];
 
-/** Tombstone collection needs clocks that do not jump. Damaged rows need a second replica. */
+/**
+ * Whether a kind of fault fits the cluster. Tombstone collection needs clocks that do not jump. Damaged rows need a
+ * second replica.
+ */
 function isPossible(name: string, shape: Shape): boolean {
   if (name === "damage") return shape.replication !== 1;
   return !collectsWithinSeconds(shape) || name !== "clock jump";
@@ -152,7 +155,7 @@ export function stepsOf(faults: readonly FaultAt[], drawnFor: string): Step[] {
 }
 
 /** Repeats a fault, on average every `gapMs`. */
-export function now(gapMs: number, strike: Strike): Draw {
+export function repeatedly(gapMs: number, strike: Strike): Draw {
   return (random, shape, durationMs) => {
     const steps: FaultAt[] = [];
     for (let atMs = gapMs * fraction(random); atMs < durationMs; atMs += 2 * gapMs * fraction(random)) {
@@ -163,8 +166,8 @@ export function now(gapMs: number, strike: Strike): Draw {
 }
 
 /** Changes the weather several times, with calm in between. */
-function weather(storm: (random: Random) => Partial<Weather>): Draw {
-  return now(8 * SECOND_MS, (random, _shape, atMs) => [
+function weather(storm: (random: Random) => Partial<NetworkConditions>): Draw {
+  return repeatedly(8 * SECOND_MS, (random, _shape, atMs) => [
     { atMs, kind: "weather", weather: { ...CALM, ...storm(random) } },
     ...(happens(random, 0.5)
       ? [{ atMs: atMs + between(random, 1, 6) * SECOND_MS, kind: "weather" as const, weather: CALM }]
@@ -173,13 +176,13 @@ function weather(storm: (random: Random) => Partial<Weather>): Draw {
 }
 
 /** All packets are late by about the same time. */
-function slower(delayMs: number): Partial<Weather> {
+function slower(delayMs: number): Partial<NetworkConditions> {
   return { delayMsMin: delayMs, delayMsMax: 1.1 * delayMs };
 }
 
 /** Cuts links, and ends the cuts after a while. */
 function cuts(cut: Cut): Draw {
-  return now(6 * SECOND_MS, (random, { nodes }, atMs) => [
+  return repeatedly(6 * SECOND_MS, (random, { nodes }, atMs) => [
     ...cut(random, nodes).map((links): FaultAt => ({ atMs, kind: "cut", ...links })),
     { atMs: atMs + between(random, 100, 8 * SECOND_MS), kind: "heal" },
   ]);
@@ -187,7 +190,7 @@ function cuts(cut: Cut): Draw {
 
 /** Cuts the same links and ends the cuts, again and again. */
 function flapping(random: Random, shape: Shape, durationMs: number): FaultAt[] {
-  return now(8 * SECOND_MS, (_random, { nodes }, atMs) => {
+  return repeatedly(8 * SECOND_MS, (_random, { nodes }, atMs) => {
     const links = pick(random, [isolated, halves, oneWay, ring])(random, nodes);
     const lengthMs = between(random, 20, 900);
     return Array.from({ length: between(random, 3, 8) }, (_, time): FaultAt[] => [
@@ -306,7 +309,7 @@ function disk(random: Random, { nodes }: Shape, atMs: number): FaultAt[] {
 /** One node's disk fails some of its reads for a while. */
 function failingReads(random: Random, shape: Shape, durationMs: number): FaultAt[] {
   const node = below(random, shape.nodes);
-  return now(5 * SECOND_MS, (_random, _shape, atMs) => [
+  return repeatedly(5 * SECOND_MS, (_random, _shape, atMs) => [
     { atMs, kind: "reads", node, failRate: 0.1 * fraction(random) },
     { atMs: atMs + between(random, 100, 4000), kind: "reads", node, failRate: 0 },
   ])(random, shape, durationMs);
@@ -315,7 +318,7 @@ function failingReads(random: Random, shape: Shape, durationMs: number): FaultAt
 /** Damages rows of one node only, so the other owners still have them. */
 function damage(random: Random, shape: Shape, durationMs: number): FaultAt[] {
   const node = below(random, shape.nodes);
-  return now(SECOND_MS, (_random, _shape, atMs) => [
+  return repeatedly(SECOND_MS, (_random, _shape, atMs) => [
     { atMs, kind: pick(random, ["unreadable", "flip"] as const), node, pick: random.u32() },
   ])(random, shape, durationMs);
 }

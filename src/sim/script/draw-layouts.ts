@@ -57,7 +57,7 @@ export function withLayoutChanges(random: Random, script: Script, durationMs: nu
   };
 }
 
-/** Each comes soon after another order, when that may just have taken effect. */
+/** Draws the operator's second tries. Each comes soon after another order, when that may just have taken effect. */
 function drawSecondTries(random: Random, orders: readonly Step[], durationMs: number): Step[] {
   return orders
     .map(
@@ -66,7 +66,7 @@ function drawSecondTries(random: Random, orders: readonly Step[], durationMs: nu
     .filter(({ atMs }) => atMs < durationMs);
 }
 
-/** Another number of replicas; or some of the datacenters, each with its replicas of the first layout. */
+/** Draws another number of replicas, or some of the datacenters, each with its replicas of the first layout. */
 function drawReplication(random: Random, { nodes, replication }: Shape): Replication {
   if (typeof replication === "number") return between(random, 2, Math.min(nodes, REPLICAS_MAX));
   const all = Object.entries(replication);
@@ -94,9 +94,12 @@ function areEnough(nodes: readonly number[], replication: Replication, datacente
   return Object.entries(replication).every(([name, replicas]) => countIn(name) >= replicas);
 }
 
-/** A level that is a count means something else for each replication, and the checkers know one replication only. */
+/**
+ * The step without a level that is a count. Such a level means something else for each replication, and the checkers
+ * know one replication only.
+ */
 function withoutCount(step: Step): Step {
-  const plain = <Asked extends { level: Level }>(asked: Asked) =>
+  const plain = <ClientOperation extends { level: Level }>(asked: ClientOperation) =>
     typeof asked.level === "number" ? { ...asked, level: "QUORUM" as const } : asked;
   const { deed } = step;
   if ("operation" in deed) return { ...step, deed: { operation: plain(deed.operation) } };

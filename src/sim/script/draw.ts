@@ -11,7 +11,16 @@ import { below, between, fraction, happens, pick, type Random } from "../../util
 import { cellOf, counterCellOf } from "../cells.js";
 import { SimRandom } from "../random.js";
 import { type DrawnChanges, drawChanges, FIRST_KEY, withCoalescing, withExpiry, withIds } from "./draw-changes.js";
-import { apart, DATACENTER_CUT, drawFaults, type FaultAt, nodesOf, now, SECOND_MS, stepsOf } from "./draw-faults.js";
+import {
+  DATACENTER_CUT,
+  drawFaults,
+  type FaultAt,
+  linksAround,
+  nodesOf,
+  repeatedly,
+  SECOND_MS,
+  stepsOf,
+} from "./draw-faults.js";
 import { LAYOUT_SEEDS_FROM, withLayoutChanges } from "./draw-layouts.js";
 import { drawScrubber, withRottenKeys, withScrubber } from "./draw-rot.js";
 import type { NodeTime, Operation, RangeReading, Request, Script, Shape, Step } from "./script.js";
@@ -110,7 +119,7 @@ function drawClocks(random: Random, nodes: number): NodeTime[] {
 
 const TIGHT_SYNC = { syncBlockRowsMax: 8, syncBlocksMax: 4, syncBatchRowsMax: 8, treeLeavesMax: 32, scanRowsMax: 16 };
 
-/** Small limits are reached soon. */
+/** Draws the limits of a run. Some are small, so that they are reached soon. */
 function drawLimits(random: Random): Partial<Limits> {
   const limits: { -readonly [Name in keyof Limits]?: number } = {};
   if (happens(random, 0.5)) Object.assign(limits, TIGHT_SYNC);
@@ -187,7 +196,7 @@ const LEVELS_OF_DATACENTERS: readonly (readonly Level[])[] = [
   ["LOCAL_QUORUM"],
 ];
 
-/** Mostly levels that together give a guarantee; sometimes any levels. */
+/** Draws the consistency levels: mostly ones that together give a guarantee, and sometimes any. */
 function drawLevels(random: Random, { datacenters, replication }: Shape): readonly Level[] {
   const owners = typeof replication === "number" ? replication : 5;
   if (datacenters > 1 && happens(random, 0.6)) return pick(random, LEVELS_OF_DATACENTERS);
@@ -199,7 +208,7 @@ function drawLevels(random: Random, { datacenters, replication }: Shape): readon
 
 const SPREAD_CHANCE = 0.5;
 const SPREAD_NODES_MIN = 6;
-/** One way, in milliseconds: the same town, the next country, another continent. */
+/** The one-way delays between datacenters, in milliseconds: the same town, the next country, another continent. */
 const DISTANCES_MS = [1, 5, 40, 100];
 /**
  * The limit for runs with small sync messages: there a sync takes dozens of round trips, and from afar the cluster
@@ -227,10 +236,10 @@ function withDatacenters(random: Random, shape: Shape): Shape {
 function drawDatacenterCuts(random: Random, shape: Shape, durationMs: number, chance: number): Step[] {
   const { datacenters, nodes } = shape;
   if (datacenters === 1 || !happens(random, chance)) return [];
-  const draw = now(6 * SECOND_MS, (_random, _shape, atMs): FaultAt[] => {
+  const draw = repeatedly(6 * SECOND_MS, (_random, _shape, atMs): FaultAt[] => {
     const away = below(random, datacenters);
     const side = nodesOf(nodes).filter((node) => node % datacenters === away);
-    const links = apart(side, nodes).slice(0, happens(random, 0.3) ? 1 : 2);
+    const links = linksAround(side, nodes).slice(0, happens(random, 0.3) ? 1 : 2);
     return [
       ...links.map((link): FaultAt => ({ atMs, kind: "cut", ...link })),
       { atMs: atMs + between(random, 100, 8 * SECOND_MS), kind: "heal" },
@@ -239,7 +248,7 @@ function drawDatacenterCuts(random: Random, shape: Shape, durationMs: number, ch
   return stepsOf(draw(random, shape, durationMs), DATACENTER_CUT);
 }
 
-/** An hour with a few nodes takes a second to simulate. */
+/** The chance that a script gets a night. It is small, because an hour with a few nodes takes a second to simulate. */
 const NIGHT_CHANCE = 1 / 50;
 const NIGHT_NODES_MAX = 5;
 /** Faults that end within minutes in reality: paused processes, overload, wrong clocks. */
@@ -271,7 +280,7 @@ function withNight(random: Random, script: Script): Script {
 const ROWS_CHANCE = 0.3;
 const ROWS = 2;
 const CELLS: readonly number[] = [6, 12, 24];
-/** Chance in runs with counters. */
+/** The chance that counters become cells of a row, in runs with counters. */
 const COUNTER_ROWS_CHANCE = 0.4;
 const COUNTER_CELLS = 12;
 const COUNTER_PAGES: readonly number[] = [1, 3, 8];

@@ -9,19 +9,22 @@ import type { Durability, HedgePolicy, Replication } from "../../core/config/clu
 import type { Level, Limits } from "../../core/config/limits.js";
 import type { StorageError } from "../../core/ports.js";
 import type { CopyKind, Tail } from "../disk.js";
-import type { Weather } from "../transport.js";
+import type { NetworkConditions } from "../transport.js";
 
-/** The cluster. */
+/** The cluster on which a script runs. */
 export interface Shape {
   readonly nodes: number;
-  /** In runs that change the layout: how many of the nodes, the last ones, are no members at first. */
+  /** How many of the nodes, the last ones, are not members at first, in runs that change the layout. */
   readonly spares?: number;
-  /** In such runs: whether the nodes run the real log. If not, how late they may learn a step (lagging-log.ts). */
+  /**
+   * Whether the nodes run the real cluster log, in runs that change the layout. If not, they learn each step up to
+   * `lagMsMax` late (lagging-log.ts).
+   */
   readonly hasLog?: boolean;
   readonly lagMsMax?: number;
-  /** In runs with the real log: whether its leader is struck when it removes a voter (leader-ambush.ts). */
+  /** Whether the leader of the real cluster log is struck when it removes a voter (leader-ambush.ts). */
   readonly hasAmbush?: boolean;
-  /** In runs that change the layout: whether there are clients of an agreed cell too (agreed-clients.ts). */
+  /** Whether a run that changes the layout has clients of an agreed cell too (agreed-clients.ts). */
   readonly hasAgreedCell?: boolean;
   readonly datacenters: number;
   /** The minimum delay between two datacenters. */
@@ -34,7 +37,7 @@ export interface Shape {
   readonly commitMs: number;
   /** How long increments of one counter are coalesced; undefined: each one is written alone. */
   readonly coalesceMs: number | undefined;
-  /** By node: how far its wall clock is ahead, and how fast it runs. */
+  /** For each node, how far its wall clock is ahead, and how fast it runs. */
   readonly clocks: readonly NodeTime[];
 }
 
@@ -45,7 +48,7 @@ export interface NodeTime {
 
 /** A fault, or the end of one. Nodes are numbered from 0. */
 export type Fault =
-  | { readonly kind: "weather"; readonly weather: Weather }
+  | { readonly kind: "weather"; readonly weather: NetworkConditions }
   /** Cuts the links from each node in `from` to each node in `to`. */
   | { readonly kind: "cut"; readonly from: readonly number[]; readonly to: readonly number[] }
   | { readonly kind: "heal" }
@@ -88,7 +91,7 @@ export type LayoutOrder =
 
 /** What all requests of clients have in common. */
 export interface Request {
-  /** A client sends the contexts of its own reads and writes. */
+  /** The number of the client. A client sends the contexts of its own reads and writes. */
   readonly client: number;
   /** The node that is asked first; each retry goes to the next one. */
   readonly node: number;
@@ -105,19 +108,19 @@ export interface Request {
 /** A request for a register. */
 export interface Operation extends Request {
   readonly kind: "read" | "put" | "delete";
-  /** Of a put: when the value expires. */
+  /** The time after which the value of a put expires. */
   readonly ttlMs: number | undefined;
 }
 
 /** Reads the cells of a row, page after page. `key` is the number of any cell of the row. */
 export interface RangeReading extends Request {
   readonly kind: "range";
-  /** Sort keys; undefined: no bound. */
+  /** The sort keys that bound the range; undefined where it has no bound. */
   readonly from: string | undefined;
   readonly to: string | undefined;
-  /** From the last cell on. */
+  /** Whether the range is read from its last cell backwards. */
   readonly isReverse?: true;
-  /** In one page. */
+  /** The most cells in one page. */
   readonly cellsMax: number;
 }
 
@@ -129,14 +132,14 @@ export type UpdatedType = (typeof UPDATED_TYPES)[number];
 export interface Change extends Request {
   readonly type: UpdatedType;
   readonly kind: "read" | "put" | "delete" | "add" | "edit-set" | "edit-map";
-  /** Of a put of siblings: when the value expires. */
+  /** The time after which the value of a put of siblings expires. */
   readonly ttlMs?: number;
-  /** Of a counter. */
+  /** The amount that is added to a counter. */
   readonly by?: number;
-  /** Of a set. */
+  /** The elements that are added to a set. */
   readonly add?: readonly string[];
   readonly remove?: readonly string[];
-  /** Of a map; applied all or not at all. */
+  /** The edits of a map's fields, which are applied all or not at all. */
   readonly fields?: readonly FieldEdit[];
   /** Whether the change has an id: then all its tries count once. */
   readonly isNamed?: boolean;
@@ -147,9 +150,9 @@ export interface FieldEdit {
   readonly kind: "set" | "add" | "put-in" | "take-out" | "remove";
   /** A path, with slashes for maps within the map. */
   readonly field: string;
-  /** Of a counter. */
+  /** The amount that is added to a counter. */
   readonly by?: number;
-  /** Of a set. */
+  /** The element that is added to a set, or removed from it. */
   readonly element?: string;
 }
 

@@ -15,12 +15,12 @@ import { pick, type Random } from "../../util/seeded-random.js";
 import type { Shape } from "./script.js";
 
 const CLOCK_SKEW_MS = 200;
-/** Enough for one or two retries. A later retry counts again. */
+/** The times for which ids are kept: enough for one or two retries. A later retry counts again. */
 const ID_KEPT_MS: readonly number[] = [3000, 6000];
-/** Both votes and the deletion of one slice of rows, on a network without faults. */
+/** The time for both votes and the deletion of one slice of rows, on a network without faults. */
 const EXCHANGES_MS = 10;
 
-/** The same cluster with short limits. */
+/** Returns the cluster with short limits. */
 export function withShortLimits(random: Random, shape: Shape): Shape {
   const short = {
     carrierAgeMaxMs: pick(random, [600, 2000]),
@@ -33,14 +33,14 @@ export function withShortLimits(random: Random, shape: Shape): Shape {
   return { ...shape, commitMs: Math.min(shape.commitMs, 20), limits: { ...shape.limits, ...short }, clocks };
 }
 
-/** The same cluster with this maximum age of entries, and clocks that are right within the limit. */
+/** Returns the cluster with this maximum age of entries, and clocks that are right within the limit. */
 export function forgetsWithin(shape: Shape, carrierAgeMaxMs: number): Shape {
   const { clockSkewMsMax: _, ...limits } = shape.limits;
   const clocks = shape.clocks.map(({ offsetMs }) => ({ offsetMs: offsetMs % (CLOCK_SKEW_MS / 2), driftPpm: 0 }));
   return { ...shape, limits: { ...limits, carrierAgeMaxMs }, clocks };
 }
 
-/** The same cluster, which also forgets the ids of changes within the run. */
+/** Returns the cluster with limits under which it also forgets the ids of changes within the run. */
 export function forgettingIds(random: Random, shape: Shape): Shape {
   return { ...shape, limits: { ...shape.limits, idKeptMs: pick(random, ID_KEPT_MS) } };
 }

@@ -12,7 +12,7 @@ import { DEFAULT_LIMITS, type Level } from "../../../src/core/config/limits.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
 import { type Models, modelsOf } from "../../../src/sim/checkers/all-models.js";
-import type { Asked, Attempt, Model } from "../../../src/sim/checkers/model.js";
+import type { ClientOperation, Attempt, Model } from "../../../src/sim/checkers/model.js";
 import type { Owners } from "../../../src/sim/checkers/owners.js";
 import type { Change } from "../../../src/sim/script/script.js";
 import { below, between, fraction, happens, pick, type Random } from "../../../src/util/seeded-random.js";
@@ -119,7 +119,7 @@ export class MintedLoad {
     return this.keys.map((key) => ({
       bucket: key.type,
       key: key.name,
-      begin: (name) => this.modelOf(key).read(this.readOwnersOf(name, key, SWEEPER, "ALL"), true),
+      begin: (name) => this.modelOf(key).read(this.operationOf(name, key, SWEEPER, "ALL"), true),
     }));
   }
 
@@ -132,7 +132,7 @@ export class MintedLoad {
   }
 
   private async read(client: Client, key: MintedKey): Promise<void> {
-    const asked = this.readOwnersOf(`read ${++this.number} ${key.name} at QUORUM`, key, client.number, "QUORUM");
+    const asked = this.operationOf(`read ${++this.number} ${key.name} at QUORUM`, key, client.number, "QUORUM");
     const onView = this.modelOf(key).read(asked, true);
     const wish = { bucket: key.type, key: key.name, level: "QUORUM", timeoutMs: TIMEOUT_MS };
     const answer = await this.ask(client, asked, { ...wish, kind: "read", context: EMPTY_CONTEXT });
@@ -144,7 +144,7 @@ export class MintedLoad {
     const isNamed = key.kind === "named counter";
     const level = isNamed || happens(random, QUORUM_SHARE) ? "QUORUM" : pick(random, LEVELS);
     const change = this.changeOf(client, key, level);
-    const asked = this.readOwnersOf(
+    const asked = this.operationOf(
       `${change.kind} ${++this.number} ${key.name} at ${level}`,
       key,
       client.number,
@@ -209,7 +209,7 @@ export class MintedLoad {
   }
 
   /** Retries a named addition, at any node, until it is acknowledged. */
-  private async retryUntilKnown(client: Client, { kind }: MintedKey, asked: Asked, wish: Wish): Promise<Answer> {
+  private async retryUntilKnown(client: Client, { kind }: MintedKey, asked: ClientOperation, wish: Wish): Promise<Answer> {
     for (;;) {
       const answer = await this.ask(client, asked, wish);
       if (answer.kind === "ok" || this.cluster.violations.length > 0) return answer;
@@ -221,7 +221,7 @@ export class MintedLoad {
     }
   }
 
-  private async ask({ random, doors }: Client, { name }: Asked, wish: Wish): Promise<Answer> {
+  private async ask({ random, doors }: Client, { name }: ClientOperation, wish: Wish): Promise<Answer> {
     const { cluster } = this;
     const open = doors.filter(({ node }) => node === undefined || cluster.member(node).isRunning);
     if (open.length === 0) return { kind: "refused", code: "no node is running" };
@@ -230,10 +230,10 @@ export class MintedLoad {
     return answer;
   }
 
-  private readOwnersOf(name: string, { number }: MintedKey, client: number, level: Level): Asked {
+  private operationOf(name: string, { number }: MintedKey, client: number, level: Level): ClientOperation {
     const { owners } = this;
     const parts = owners.partsOf(number, level, undefined);
-    return { name, wish: name, key: number, client, parts, firstParts: owners.partsOf(number, "QUORUM", undefined) };
+    return { name, operationId: name, key: number, client, parts, firstParts: owners.partsOf(number, "QUORUM", undefined) };
   }
 
   private modelOf({ type }: MintedKey): Model {

@@ -5,7 +5,7 @@ import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { isSoundRecord, keyOfRow } from "../../../src/core/replica/rows.js";
 import { SimDisk } from "../../../src/sim/disk.js";
-import { apart } from "../../../src/sim/invariants.js";
+import { whyDiverged } from "../../../src/sim/invariants.js";
 import { SimRandom } from "../../../src/sim/random.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
@@ -69,7 +69,7 @@ test("seven nodes that all differ do not block one another", () => {
   }
   cluster.run(DEFAULT_LIMITS.syncDeadlineMs);
   cluster.network.heal();
-  cluster.runUntil(() => apart(cluster) === undefined, 2 * DEFAULT_LIMITS.syncIntervalMs);
+  cluster.runUntil(() => whyDiverged(cluster) === undefined, 2 * DEFAULT_LIMITS.syncIntervalMs);
 });
 
 test("a peer that does not reply holds up a sync only until it counts as down", () => {

@@ -3,7 +3,7 @@ import { describe, test } from "node:test";
 import type { NodeId, Transport } from "../../../src/core/ports.js";
 import { SimClock } from "../../../src/sim/clock.js";
 import { SimRandom } from "../../../src/sim/random.js";
-import { CALM, SimNetwork, type Weather } from "../../../src/sim/transport.js";
+import { CALM, type NetworkConditions, SimNetwork } from "../../../src/sim/transport.js";
 
 interface World {
   readonly clock: SimClock;
@@ -17,7 +17,7 @@ interface World {
   heard(to: NodeId): string[];
 }
 
-function world(weather: Partial<Weather> = {}, seed: number | string = 1): World {
+function world(weather: Partial<NetworkConditions> = {}, seed: number | string = 1): World {
   const clock = new SimClock();
   const network = new SimNetwork(clock, new SimRandom(seed));
   network.weather = { ...CALM, ...weather };
