@@ -3,8 +3,8 @@
  *
  * The real log reaches a node within a round trip, so nodes at different steps seldom meet there. Here they often do.
  */
-import { highestOldBallotUs, nextCommand, type Report } from "../core/cluster-log/next-command.js";
-import type { StoreId } from "../core/cluster-log/raft-types.js";
+import { highestOldBallotUs, nextCommand, type ProgressReport } from "../core/cluster-log/next-command.js";
+import type { VoterId } from "../core/cluster-log/raft-types.js";
 import { apply, type ClusterState, type Command, positionOf } from "../core/cluster-log/state.js";
 import type { NodeId } from "../core/ports.js";
 import { firstTopology } from "../core/ring/topology.js";
@@ -24,7 +24,7 @@ export class LaggingLog {
   /** When each node that is behind learns the latest state. */
   private readonly dueMs = new Map<NodeId, number>();
 
-  /** `isAwake`: the node runs, and is not paused. */
+  /** `isAwake` tells whether a node runs and is not paused. */
   constructor(
     private readonly cluster: SimCluster,
     private readonly random: Random,
@@ -61,11 +61,17 @@ export class LaggingLog {
     if (command !== undefined) this.propose(command);
   }
 
-  /** Reports are never older than a disk here, so a node keeps the name of its store. */
-  private reports(): Map<NodeId, Report> {
+  /**
+   * The reports of the nodes that are awake. A report is never older than a disk here, so each node keeps its voter id.
+   */
+  private reports(): Map<NodeId, ProgressReport> {
     const { cluster } = this;
     const rest = { address: undefined, position: positionOf(this.state), voters: [] };
-    const reportOf = (node: NodeId) => ({ ...cluster.member(node).progress(), ...rest, store: `${node}/0` as StoreId });
+    const reportOf = (node: NodeId) => ({
+      ...cluster.member(node).progress(),
+      ...rest,
+      voterId: `${node}/0` as VoterId,
+    });
     return new Map(cluster.ids.filter(this.isAwake).map((node) => [node, reportOf(node)]));
   }
 }

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { firstState } from "../../src/core/cluster-log/founding.js";
-import type { LogApi } from "../../src/core/cluster-log/log-api.js";
-import type { Report } from "../../src/core/cluster-log/next-command.js";
+import type { ClusterLogApi } from "../../src/core/cluster-log/log-api.js";
+import type { ProgressReport } from "../../src/core/cluster-log/next-command.js";
 import { apply, type ClusterState, type Command, positionOf } from "../../src/core/cluster-log/state.js";
 import { computeLayout, type Layout } from "../../src/core/ring/layout.js";
 import { firstTopology } from "../../src/core/ring/topology.js";
@@ -15,7 +15,7 @@ import { murmur } from "./harness.js";
 const MIB = 1024 * 1024;
 const IDS = ["n1", "n2", "n3", "n4", "n5"];
 
-class InstantLog implements LogApi {
+class InstantLog implements ClusterLogApi {
   state: ClusterState;
   readonly whyNoState = "";
   readonly leader = "n1";
@@ -48,21 +48,21 @@ class InstantLog implements LogApi {
 
   facts = () => "";
   history = () => this.state.history;
-  read: LogApi["read"] = (done) => done(this.hasMajority ? this.state : undefined);
-  recover: LogApi["recover"] = (_by, done) => done({ kind: "refused", message: "most voters answer" });
+  read: ClusterLogApi["read"] = (done) => done(this.hasMajority ? this.state : undefined);
+  recover: ClusterLogApi["recover"] = (_by, done) => done({ kind: "refused", message: "most voters answer" });
 
-  propose: LogApi["propose"] = (command, after, by, done) => {
+  propose: ClusterLogApi["propose"] = (command, after, by, done) => {
     this.meanwhile?.();
     this.meanwhile = undefined;
     done({ kind: this.enter(command, after, by) ? "done" : "stale" });
   };
 
-  survey: LogApi["survey"] = (done) => {
+  collectReports: ClusterLogApi["collectReports"] = (done) => {
     const { step } = this.state.topology;
     const progress = { step, unreadyOld: 0, unreadyNew: 19, undropped: 1, highestBallotUs: 0, copiedBytes: MIB };
-    const reportOf = (id: string, facts: StoreFacts): Report => ({
+    const reportOf = (id: string, facts: StoreFacts): ProgressReport => ({
       ...progress,
-      store: `${id}/a`,
+      voterId: `${id}/a`,
       address: undefined,
       position: positionOf(this.state),
       voters: this.voters,
@@ -172,10 +172,10 @@ test("a commit gives a new node a moment to connect anew", async (context) => {
   const { log, json, run } = await start(context);
   await run("layout add n4");
   const { number } = await json("layout plan");
-  const { survey } = log;
-  log.survey = (done) => {
-    log.survey = survey;
-    survey((reports) => done(new Map([...reports].filter(([id]) => id !== "n4"))));
+  const { collectReports } = log;
+  log.collectReports = (done) => {
+    log.collectReports = collectReports;
+    collectReports((reports) => done(new Map([...reports].filter(([id]) => id !== "n4"))));
   };
   assert.match(await run(`layout commit ${number}`), /^0 committed/);
 });

@@ -1,5 +1,5 @@
 /**
- * The cluster's log on one node: its timers and messages, proposals and reads, and the work of a leader.
+ * The cluster log on one node: its timers and messages, proposals and reads, and the work of a leader.
  *
  * A proposal needs no answer. It names its revision, so it can be sent to the leader again and again; the history of
  * the next state shows whether it was this one that had an effect.
@@ -12,25 +12,33 @@ import type { Layout } from "../ring/layout.js";
 import { firstTopology, type Progress } from "../ring/topology.js";
 import type { MessageOf, Reply } from "../rpc/messages.js";
 import type { Rpc } from "../rpc/rpc.js";
-import { Driver, type Envelope } from "./driver.js";
-import { decode, encode } from "./encoding.js";
+import { RaftDriver } from "./driver.js";
+import { decode } from "./encoding.js";
 import { firstState, recoveredState } from "./founding.js";
-import type { Outcome } from "./log-api.js";
-import { highestOldBallotUs, nextCommand, nodesOf, type Report, type Reports } from "./next-command.js";
-import { type Answer, ask, type Question } from "./questions.js";
-import { nodeOfStore, type StoreId } from "./raft-types.js";
+import type { ProposalOutcome } from "./log-api.js";
+import { highestOldBallotUs, nextCommand, nodesOf, type ProgressReport, type ProgressReports } from "./next-command.js";
+import {
+  ask,
+  type ClusterLogAnswer,
+  type ClusterLogQuestion,
+  decodeTold,
+  encodeAnswer,
+  encodeTold,
+  type Told,
+} from "./questions.js";
+import { nodeOfVoter, type VoterChange, type VoterId } from "./raft-types.js";
 import type { StateRecord } from "./records.js";
 import { type ClusterState, type Command, type Decision, isLater, positionOf, refusalOf } from "./state.js";
-import { foundersOf, isMajority, voterToToggle } from "./voters.js";
+import { foundersOf, isMajority, nextVoterChange } from "./voters.js";
 
-export interface LogParts {
+export interface ClusterLogParts {
   readonly world: World;
   readonly limits: Limits;
   readonly self: NodeId;
   readonly rpc: Pick<Rpc, "call" | "tell">;
   /** The layout with which the cluster was created. */
   readonly first: Layout;
-  readonly address: Report["address"];
+  readonly address: ProgressReport["address"];
   /** The other nodes that are up, also those that wait to be added. */
   peers(): readonly NodeId[];
   progress(): Progress;
@@ -41,45 +49,48 @@ export interface LogParts {
 }
 
 /** A call that waits for a leader. `attempt` is repeated until it returns true. */
-interface Waiting {
+interface PendingCall {
   readonly untilMs: number;
   attempt(): boolean;
   giveUp(): void;
 }
 
-const TICKS_PER_BEAT = 5;
-/** The mean time of the election timer, in beats. */
-const ELECTION_BEATS = 3;
-/** The timer runs up to so many times longer after failures, and keeps this share of that each time it ends well. */
+const TICKS_PER_HEARTBEAT = 5;
+/** The mean election timeout, in heartbeats. */
+const ELECTION_HEARTBEATS = 3;
+/** Failed elections make the election timeout up to this many times longer. */
 const BACK_OFF_MAX = 8;
+/** The share of the back-off that remains after each election timeout without a failure. */
 const BACK_OFF_KEPT = 0.9;
-/** How often a leader asks for reports while nothing changes, in beats. */
-const SURVEY_BEATS = 4;
-/** How long a proposal or a read waits: for two elections, and not less on a machine that is slower than its limits. */
-const PATIENCE_TIMERS = 4;
-const PATIENCE_MS_MIN = 7000;
+/** How often a leader polls the nodes while nothing changes, in heartbeats. */
+const POLL_HEARTBEATS = 4;
+/** How many election timeouts a proposal or a read waits for a leader: enough for two elections. */
+const WAIT_ELECTION_TIMEOUTS = 4;
+/** The least time that a proposal or a read waits, for machines that are slower than their limits assume. */
+const WAIT_MS_MIN = 7000;
 
 export class ClusterLog {
-  /** What this node tells operators about its store; see `Report.facts`. */
+  /** What this node tells operators about its store; see `ProgressReport.facts`. */
   facts: () => string = () => "";
-  private readonly driver: Driver;
-  private readonly waiting = new Set<Waiting>();
-  /** The reads that wait for a majority, by their ids, which rise. */
+  private readonly driver: RaftDriver;
+  private readonly waiting = new Set<PendingCall>();
+  /** The reads that wait for a majority to confirm this leader, by their ids. Ids rise, and are never used again. */
   private readonly reads = new Map<number, { readonly untilMs: number; answer(): void }>();
-  private lastRead = 0;
+  private lastReadId = 0;
   private ticks = 0;
-  private electionMs = 0;
+  private electionDeadlineMs = 0;
+  /** The factor by which the election timeout is stretched, from 1 to `BACK_OFF_MAX`. */
   private backOff = 1;
   private lastLeader: NodeId | undefined;
-  /** The next survey of a leader, or of the node that would found a log. */
-  private surveyMs = 0;
-  private isSurveying = false;
+  /** When the leader, or the node that would found a log, polls the nodes next. */
+  private nextPollMs = 0;
+  private isPolling = false;
   private isFetching = false;
   private cancelTick: Cancel | undefined;
 
-  constructor(private readonly parts: LogParts) {
+  constructor(private readonly parts: ClusterLogParts) {
     const { world, self } = parts;
-    this.driver = new Driver(world, {
+    this.driver = new RaftDriver(world, {
       self,
       nodes: () => this.nodes(),
       send: (envelope) => this.tell(envelope.message.to, envelope),
@@ -93,16 +104,16 @@ export class ClusterLog {
     return this.driver.stored?.state;
   }
 
-  get store(): StoreId {
-    return this.driver.store;
+  get voterId(): VoterId {
+    return this.driver.voterId;
   }
 
   get leader(): NodeId | undefined {
     const { leader } = this.driver.raft;
-    return leader && nodeOfStore(leader);
+    return leader && nodeOfVoter(leader);
   }
 
-  get voters(): readonly StoreId[] {
+  get voters(): readonly VoterId[] {
     const { configuration } = this.driver.raft;
     return "voters" in configuration ? configuration.voters : [];
   }
@@ -118,32 +129,35 @@ export class ClusterLog {
   tick(): void {
     const { world, limits } = this.parts;
     const nowMs = world.clock.nowMs();
-    this.cancelTick = world.clock.after(limits.pingIntervalMs / TICKS_PER_BEAT, () => this.tick());
-    if (nowMs >= this.electionMs) this.onElectionTimer(nowMs);
+    this.cancelTick = world.clock.after(limits.pingIntervalMs / TICKS_PER_HEARTBEAT, () => this.tick());
+    if (nowMs >= this.electionDeadlineMs) this.onElectionTimer(nowMs);
     this.noteLeader();
-    if (++this.ticks % TICKS_PER_BEAT === 0) {
-      this.driver.step({ kind: "beat", to: this.nodes() });
+    if (++this.ticks % TICKS_PER_HEARTBEAT === 0) {
+      this.driver.step({ kind: "heartbeat", to: this.nodes() });
       this.noteFileBucket();
       for (const [id, { untilMs }] of this.reads) if (nowMs > untilMs) this.reads.delete(id);
     }
     this.attemptAll();
-    if (nowMs >= this.surveyMs) this.lookAround();
+    if (nowMs >= this.nextPollMs) this.pollNodes();
   }
 
-  /** On a busy machine a round trip may take longer than the timer. So it backs off, until elections succeed. */
+  /**
+   * Handles the election timeout. On a busy machine a round trip may take longer than the timeout, so the timeout backs
+   * off until elections succeed.
+   */
   private onElectionTimer(nowMs: number): void {
     const { raft } = this.driver;
     const before = raft.role;
     this.driver.step({ kind: "timeout" });
-    const up = this.voters.filter((voter) => this.nodes().includes(nodeOfStore(voter)));
+    const up = this.voters.filter((voter) => this.nodes().includes(nodeOfVoter(voter)));
     const couldWin = this.voters.length === 0 || up.length * 2 > this.voters.length;
     const hasFailed = before !== "follower" && raft.role !== "leader" && couldWin;
     this.backOff = Math.min(BACK_OFF_MAX, Math.max(1, this.backOff * (hasFailed ? 2 : BACK_OFF_KEPT)));
-    this.electionMs = nowMs + jitter(this.parts.world.random, this.electionTimeMs, 1 / ELECTION_BEATS);
+    this.electionDeadlineMs = nowMs + jitter(this.parts.world.random, this.electionTimeoutMs, 1 / ELECTION_HEARTBEATS);
   }
 
-  private get electionTimeMs(): number {
-    return this.backOff * ELECTION_BEATS * this.parts.limits.pingIntervalMs;
+  private get electionTimeoutMs(): number {
+    return this.backOff * ELECTION_HEARTBEATS * this.parts.limits.pingIntervalMs;
   }
 
   private noteLeader(): void {
@@ -153,28 +167,31 @@ export class ClusterLog {
     this.parts.world.log.info(`${leader} leads the cluster's log`, { term: this.driver.raft.currentTerm });
   }
 
-  /** A leader hands over, so that the others need not wait for its beats to be missed. */
+  /** Stops the timers. A leader transfers its leadership, so that the others need not wait for an election timeout. */
   stop(): void {
     const { self } = this.parts;
     const { raft, logId } = this.driver;
     this.cancelTick?.();
     this.driver.stop();
-    const heir = raft.role === "leader" ? this.heir() : undefined;
-    if (heir !== undefined && heir !== self) {
-      this.tell(heir, { logId, message: { kind: "timeout-now", from: this.store, to: heir, term: raft.currentTerm } });
+    const transferTarget = raft.role === "leader" ? this.transferTarget() : undefined;
+    if (transferTarget !== undefined && transferTarget !== self) {
+      this.tell(transferTarget, {
+        logId,
+        message: { kind: "timeout-now", from: this.voterId, to: transferTarget, term: raft.currentTerm },
+      });
     }
     for (const call of this.waiting) call.giveUp();
     this.waiting.clear();
   }
 
-  /** The store may have lost writes, and so votes. */
+  /** The store may have lost writes, and with them votes, so this node takes a new voter id. */
   onStoreDoubted(): void {
     this.driver.renew();
   }
 
   /** A peer knows a later step: this node fetches its state, which needs no leader. */
   fetch(from: NodeId): void {
-    if (this.isFetching || !this.canLog(from)) return;
+    if (this.isFetching || !this.runsClusterLog(from)) return;
     this.isFetching = true;
     this.askState(from, "state", () => {
       this.isFetching = false;
@@ -182,7 +199,7 @@ export class ClusterLog {
   }
 
   onTell({ body }: MessageOf<"log-tell">): void {
-    const told = decode<Envelope | Decision>(body);
+    const told = decodeTold(body);
     if ("message" in told) this.driver.receive(told);
     else if (this.driver.isIdleLeader && told.after === this.state?.revision) {
       this.driver.step({ kind: "propose", command: told });
@@ -190,11 +207,11 @@ export class ClusterLog {
   }
 
   onAsk({ body }: MessageOf<"log-ask">, reply: (reply: Reply) => void): void {
-    const question = decode<Question>(body);
-    const answer = (value: Answer) => reply({ kind: "log-answer", body: encode(value) });
+    const question = decode<ClusterLogQuestion>(body);
+    const answer = (value: ClusterLogAnswer) => reply({ kind: "log-answer", body: encodeAnswer(value) });
     if (question.kind === "report") return answer({ report: this.report(question.withFacts) });
     if (question.kind === "join") return answer({ state: this.state, first: this.parts.first });
-    const id = ++this.lastRead;
+    const id = ++this.lastReadId;
     const answerState = () => {
       this.reads.delete(id);
       answer({ state: isLater(positionOf(this.state), question.known) ? this.state : undefined });
@@ -205,9 +222,9 @@ export class ClusterLog {
     this.driver.step({ kind: "read", id });
   }
 
-  propose(command: Command, after: number, by: string, done: (outcome: Outcome) => void): void {
+  propose(command: Command, after: number, by: string, done: (outcome: ProposalOutcome) => void): void {
     if (command.kind === "cancel" && command.aboveUs === undefined) return this.cancel(after, by, done);
-    const decision: Decision = { ...command, ...this.signed(by), after, id: this.parts.world.random.u32() };
+    const decision: Decision = { ...command, ...this.attribution(by), after, id: this.parts.world.random.u32() };
     const attempt = () => {
       const outcome = this.outcomeOf(decision);
       if (outcome !== undefined) done(outcome);
@@ -240,9 +257,10 @@ export class ClusterLog {
     this.wait(attempt, () => done(undefined));
   }
 
-  survey(withFacts: boolean, done: (reports: Reports) => void): void {
+  /** Asks all nodes that are up, including this one, for their reports. Those that do not answer are left out. */
+  collectReports(withFacts: boolean, done: (reports: ProgressReports) => void): void {
     const nodes = this.nodes();
-    const reports = new Map<NodeId, Report>();
+    const reports = new Map<NodeId, ProgressReport>();
     let left = nodes.length;
     for (const node of nodes) {
       ask(this.parts.rpc, node, { kind: "report", withFacts }, this.parts.limits.peerSilenceMsMax, (answer) => {
@@ -252,9 +270,9 @@ export class ClusterLog {
     }
   }
 
-  recover(by: string, done: (outcome: Outcome) => void): void {
+  recover(by: string, done: (outcome: ProposalOutcome) => void): void {
     const refuse = (message: string) => done({ kind: "refused", message });
-    this.survey(false, (reports) => {
+    this.collectReports(false, (reports) => {
       if (hasMajority(reports)) return refuse("a majority of the log's voters answers, so it needs no recovery");
       const [node, { position }] = newestOf(reports);
       if (position.logId === "") return refuse(this.whyNoState);
@@ -270,16 +288,19 @@ export class ClusterLog {
     });
   }
 
-  /** Records that were copied must not look as if a majority had accepted them. So new ballots begin above all. */
-  private cancel(after: number, by: string, done: (outcome: Outcome) => void): void {
-    this.survey(false, (reports) => {
+  /**
+   * Proposes to cancel the running change. Paxos records that were copied must not look as if a majority had accepted
+   * them, so new ballots begin above all of them.
+   */
+  private cancel(after: number, by: string, done: (outcome: ProposalOutcome) => void): void {
+    this.collectReports(false, (reports) => {
       const aboveUs = this.state === undefined ? 0 : highestOldBallotUs(this.state.topology, reports);
       this.propose({ kind: "cancel", aboveUs }, after, by, done);
     });
   }
 
-  /** Undefined: it is still open. */
-  private outcomeOf(decision: Decision): Outcome | undefined {
+  /** What has become of a proposal; undefined while it is still open. */
+  private outcomeOf(decision: Decision): ProposalOutcome | undefined {
     const { state } = this;
     if (state === undefined || state.revision < decision.after) return undefined;
     if (state.revision > decision.after) {
@@ -290,13 +311,17 @@ export class ClusterLog {
     return message === undefined ? undefined : { kind: "refused", message };
   }
 
-  /** Until the first change a member can go back to an earlier release, which would never learn of one. */
+  /**
+   * The peers whose release has no cluster log. Until the first change a member can go back to such a release, which
+   * would never learn of a change.
+   */
   private oldReleases(): NodeId[] {
-    return this.state?.topology.step === 1 ? this.parts.peers().filter((node) => !this.canLog(node)) : [];
+    return this.state?.topology.step === 1 ? this.parts.peers().filter((node) => !this.runsClusterLog(node)) : [];
   }
 
   private wait(attempt: () => boolean, giveUp: () => void): void {
-    const untilMs = this.parts.world.clock.nowMs() + Math.max(PATIENCE_MS_MIN, PATIENCE_TIMERS * this.electionTimeMs);
+    const untilMs =
+      this.parts.world.clock.nowMs() + Math.max(WAIT_MS_MIN, WAIT_ELECTION_TIMEOUTS * this.electionTimeoutMs);
     if (!attempt()) this.waiting.add({ untilMs, attempt, giveUp });
   }
 
@@ -310,51 +335,56 @@ export class ClusterLog {
 
   private onState(record: StateRecord): void {
     this.parts.onState(record);
-    this.surveyMs = 0;
+    this.nextPollMs = 0;
     this.attemptAll();
   }
 
-  /** The leader asks for reports, and so does the first member while there is no leader and all members are up. */
-  private lookAround(): void {
+  /**
+   * Collects the nodes' reports, and acts on them. The leader does this, and so does the first member while there is no
+   * leader and all members are up.
+   */
+  private pollNodes(): void {
     const { world, limits, self, first } = this.parts;
     const { state, driver } = this;
     const topology = state?.topology ?? firstTopology(first);
     const members = nodesOf(topology);
     const mayFound = () => members[0] === self && members.every((node) => this.nodes().includes(node));
-    if (this.isSurveying || !(driver.isIdleLeader || (this.leader === undefined && mayFound()))) return;
+    if (this.isPolling || !(driver.isIdleLeader || (this.leader === undefined && mayFound()))) return;
     const isBusy = state === undefined || topology.phase !== "stable" || topology.leaving.length > 0;
-    this.surveyMs = world.clock.nowMs() + (isBusy ? 0 : SURVEY_BEATS * limits.pingIntervalMs);
-    this.isSurveying = true;
-    this.survey(false, (reports) => {
-      this.isSurveying = false;
+    this.nextPollMs = world.clock.nowMs() + (isBusy ? 0 : POLL_HEARTBEATS * limits.pingIntervalMs);
+    this.isPolling = true;
+    this.collectReports(false, (reports) => {
+      this.isPolling = false;
       const haveAllAnswered = this.state === state && members.every((node) => reports.has(node));
       if (haveAllAnswered && (!driver.isIdleLeader || hasJoinedLostLog(reports))) this.foundIfLost(reports);
       else if (driver.isIdleLeader) this.lead(this.state as ClusterState, reports);
     });
   }
 
-  private lead(state: ClusterState, reports: Reports): void {
-    const store = voterToToggle(state.topology, this.voters, reports);
-    const heir = store === this.store ? this.heir() : undefined;
-    if (heir !== undefined) return this.driver.step({ kind: "hand-over", to: heir });
-    if (store !== undefined) return this.toggleVoter(store);
+  private lead(state: ClusterState, reports: ProgressReports): void {
+    const change = nextVoterChange(state.topology, this.voters, reports);
+    const transferTarget = change?.voterId === this.voterId ? this.transferTarget() : undefined;
+    if (transferTarget !== undefined) return this.driver.step({ kind: "transfer-leadership", to: transferTarget });
+    if (change !== undefined) return this.changeVoters(change);
     const command = nextCommand(state, reports);
     if (command === undefined) return;
-    this.driver.step({ kind: "propose", command: { ...command, ...this.signed(), after: state.revision } });
+    this.driver.step({ kind: "propose", command: { ...command, ...this.attribution(), after: state.revision } });
   }
 
-  private toggleVoter(store: StoreId): void {
-    this.driver.step({ kind: "toggle-voter", store });
-    const change = this.voters.includes(store) ? "becomes a voter" : "ceases to be a voter";
-    this.parts.world.log.info(`the store ${store} ${change} of the cluster's log`);
+  private changeVoters(change: VoterChange): void {
+    const { voterId } = change;
+    this.driver.step(change);
+    const effect = this.voters.includes(voterId) ? "becomes a voter" : "ceases to be a voter";
+    this.parts.world.log.info(`the store ${voterId} ${effect} of the cluster's log`);
   }
 
   /**
-   * All members have answered. If their stores are no majority of any log, no log can go on anywhere: the cluster is
-   * new, upgraded, restored, or has lost the disks of its voters. So a new log needs no operator. A leader gets here
-   * only if a member has joined a lost log: that member refuses this one, and follows only a higher name.
+   * Founds a new log if none can go on. All members have answered. If their voter ids are no majority of any log, no
+   * log can go on anywhere: the cluster is new, upgraded, restored, or has lost the disks of its voters. So a new log
+   * needs no operator. A leader gets here only if a member has joined a lost log: that member refuses this one, and
+   * follows only a higher name.
    */
-  private foundIfLost(reports: Reports): void {
+  private foundIfLost(reports: ProgressReports): void {
     const { self, first } = this.parts;
     const { state, driver } = this;
     if (!driver.isIdleLeader && (hasMajority(reports) || this.leader !== undefined)) return;
@@ -368,41 +398,44 @@ export class ClusterLog {
     if (isFounding && !hasJoinedLostLog(reports)) return;
     if (state !== undefined) return this.foundAnew(state, self, reports);
     const topology = firstTopology(first);
-    const founded = firstState(topology, this.parts.fileBuckets(), reports, this.signed(), self);
+    const founded = firstState(topology, this.parts.fileBuckets(), reports, this.attribution(), self);
     driver.found(founded, foundersOf(topology, self, reports));
   }
 
-  private foundAnew(state: ClusterState, by: string, reports: Reports): void {
+  private foundAnew(state: ClusterState, by: string, reports: ProgressReports): void {
     const { self, world } = this.parts;
     world.log.warn("the cluster's log has lost the majority of its voters: a new log begins with its newest state");
     const logId = [state.logId, ...joinedLogIds(reports)].reduce((highest, each) => (each > highest ? each : highest));
-    const recovered = recoveredState({ ...state, logId }, this.signed(by), self);
+    const recovered = recoveredState({ ...state, logId }, this.attribution(by), self);
     this.driver.found(recovered, foundersOf(state.topology, self, reports));
   }
 
-  /** The log keeps the placement of each bucket: after a change of replication no file would tell it any more. */
+  /**
+   * Proposes one bucket of the cluster file that the state lacks. The state keeps the placement of each bucket, because
+   * after a change of replication no file would tell it any more.
+   */
   private noteFileBucket(): void {
     const { state, leader } = this;
     if (state === undefined || leader === undefined) return;
     for (const [name, { settings, placement }] of this.parts.fileBuckets()) {
       if (state.buckets.has(name)) continue;
       const command = { kind: "bucket", name, settings, placementInFile: placement } as const;
-      return this.tell(leader, { ...command, ...this.signed(), after: state.revision });
+      return this.tell(leader, { ...command, ...this.attribution(), after: state.revision });
     }
   }
 
-  /** Another voter that is up and has all entries. */
-  private heir(): NodeId | undefined {
+  /** The node to which leadership can be transferred: another voter that is up and has all entries. */
+  private transferTarget(): NodeId | undefined {
     const { raft } = this.driver;
-    const complete = this.voters.filter((voter) => raft.matchIndexOf(voter) === raft.lastIndex).map(nodeOfStore);
+    const complete = this.voters.filter((voter) => raft.matchIndexOf(voter) === raft.lastIndex).map(nodeOfVoter);
     return this.nodes().find((node) => node !== this.parts.self && complete.includes(node));
   }
 
-  private report(withFacts: boolean): Report {
-    const { store, voters } = this;
+  private report(withFacts: boolean): ProgressReport {
+    const { voterId, voters } = this;
     const facts = withFacts ? this.facts() : undefined;
     const position = positionOf(this.state);
-    const report = { ...this.parts.progress(), store, address: this.parts.address, position, voters: [], facts };
+    const report = { ...this.parts.progress(), voterId, address: this.parts.address, position, voters: [], facts };
     const { raft, logId } = this.driver;
     // A founder whose first state is still being written must not take its own log for a lost one.
     if (logId !== position.logId) return this.driver.lacksStateOfLog ? { ...report, joinedLogId: logId } : report;
@@ -410,7 +443,11 @@ export class ClusterLog {
     return { ...report, voters, last: { term: raft.entryAt(index)?.term ?? raft.snapshot.term, index } };
   }
 
-  private askState(node: NodeId, kind: "state" | "read", onAnswer: (answer: Answer | undefined) => void): void {
+  private askState(
+    node: NodeId,
+    kind: "state" | "read",
+    onAnswer: (answer: ClusterLogAnswer | undefined) => void,
+  ): void {
     const { rpc, limits } = this.parts;
     ask(rpc, node, { kind, known: positionOf(this.state) }, limits.peerSilenceMsMax, (answer) => {
       if (answer?.state !== undefined) this.driver.learn(answer.state);
@@ -418,40 +455,40 @@ export class ClusterLog {
     });
   }
 
-  private tell(to: NodeId, told: Envelope | Decision): void {
-    if (this.canLog(to)) this.parts.rpc.tell(to, { kind: "log-tell", body: encode(told) });
+  private tell(to: NodeId, told: Told): void {
+    if (this.runsClusterLog(to)) this.parts.rpc.tell(to, { kind: "log-tell", body: encodeTold(told) });
   }
 
   private nodes(): NodeId[] {
-    return [this.parts.self, ...this.parts.peers().filter((node) => this.canLog(node))];
+    return [this.parts.self, ...this.parts.peers().filter((node) => this.runsClusterLog(node))];
   }
 
-  private canLog(node: NodeId): boolean {
+  private runsClusterLog(node: NodeId): boolean {
     return node === this.parts.self || this.parts.world.transport.can?.(node, "log") === true;
   }
 
-  private signed(by = this.parts.self): { by: string; atMs: number } {
+  private attribution(by = this.parts.self): { by: string; atMs: number } {
     return { by, atMs: Math.floor(this.parts.world.clock.wallMs()) };
   }
 }
 
 /** The node with the latest state. A node always has its own report. */
-function newestOf(reports: Reports): [NodeId, Report] {
+function newestOf(reports: ProgressReports): [NodeId, ProgressReport] {
   return [...reports].reduce((best, each) => (isLater(each[1].position, best[1].position) ? each : best));
 }
 
-function joinedLogIds(reports: Reports): string[] {
+function joinedLogIds(reports: ProgressReports): string[] {
   return [...reports.values()].flatMap(({ joinedLogId }) => joinedLogId ?? []);
 }
 
 /** Whether a node has joined a log of which no node has a state: its founder has lost its disk before it sent one. */
-function hasJoinedLostLog(reports: Reports): boolean {
+function hasJoinedLostLog(reports: ProgressReports): boolean {
   const { logId } = newestOf(reports)[1].position;
   return joinedLogIds(reports).some((joined) => joined > logId);
 }
 
 /** Whether the newest log can elect a leader. The node with most of it decides: it refuses its vote to all others. */
-function hasMajority(reports: Reports): boolean {
+function hasMajority(reports: ProgressReports): boolean {
   const { logId } = newestOf(reports)[1].position;
   const logs = [...reports.values()].flatMap(({ position, last, voters }) =>
     position.logId === logId && last !== undefined ? { ...last, voters } : [],

@@ -8,7 +8,7 @@ import { u64 } from "../../util/seeded-random.js";
 import type { NodeId, World, Write } from "../ports.js";
 import { holdsRows } from "../replica/rows.js";
 import { Raft } from "./raft.js";
-import type { Entry, Input, Message, Output, Snapshot, StoreId } from "./raft-types.js";
+import type { Entry, Input, Message, Output, Snapshot, VoterId } from "./raft-types.js";
 import { putStateRecord, putVoterRecord, readStateRecord, readVoterRecord, type StateRecord } from "./records.js";
 import { apply, type ClusterState, type Decision, isLater, positionOf, recorded } from "./state.js";
 
@@ -20,52 +20,57 @@ export interface Envelope {
   readonly message: Message<Decision, ClusterState | undefined>;
 }
 
-interface DriverHost {
+interface RaftDriverHost {
   readonly self: NodeId;
-  /** The nodes that can get messages now, this one too. */
+  /** The nodes that can get messages now, including this one. */
   nodes(): readonly NodeId[];
   send(envelope: Envelope): void;
-  /** A later state is on disk. */
+  /** Called when a later state is on disk. */
   onState(record: StateRecord): void;
-  /** A majority has confirmed that this node led after the read began. */
+  /** Called when a majority has confirmed that this node still led after the read began. */
   onRead(id: number): void;
-  /** This node cannot follow the log. */
+  /** Called when this node cannot follow the cluster log, and must stop. */
   onFatal(message: string): void;
 }
 
 const NOTHING_APPLIED: Applied = { index: 0, term: 0, configuration: { voters: [] }, state: undefined };
-/** The applied entries that stay in memory, so that a follower which is a little late needs no snapshot. */
+/** How many applied entries stay in memory, so that a follower which is a little behind needs no snapshot. */
 const ENTRIES_KEPT = 16;
 
-export class Driver {
+export class RaftDriver {
   raft!: Raft<Decision, ClusterState | undefined>;
-  /** Of the log that `raft` belongs to; empty: none. */
+  /** The id of the log that `raft` belongs to; empty if this node has joined none. */
   logId = "";
-  /** What is on disk. */
+  /** The state record that is on disk. It is never ahead of `latest`. */
   stored: StateRecord | undefined;
-  /** What is on disk or on its way. Its state may be ahead of `applied`, because peers hand over committed states. */
+  /**
+   * The newest state record, on disk or on its way there. Its state may be ahead of `applied`, because peers hand over
+   * committed states.
+   */
   private latest: StateRecord | undefined;
+  /** A snapshot at the last applied entry. */
   private applied = NOTHING_APPLIED;
+  /** Snapshots at the last applied entries, the oldest first; at most `ENTRIES_KEPT`. */
   private recent: Applied[] = [];
-  private vote: { currentTerm: number; votedFor: StoreId | undefined } = { currentTerm: 0, votedFor: undefined };
+  private vote: { currentTerm: number; votedFor: VoterId | undefined } = { currentTerm: 0, votedFor: undefined };
   private isVoterUnsaved = false;
   private isStateUnsaved = false;
-  /** Counts the times that `raft` was made anew: what an earlier one has said must not leave. */
-  private openings = 0;
+  /** How often `raft` was made anew. The messages of an earlier generation must not leave. */
+  private generation = 0;
   private isStopped = false;
   private readonly hadRows: boolean;
 
   constructor(
     private readonly world: World,
-    private readonly host: DriverHost,
+    private readonly host: RaftDriverHost,
   ) {
     this.hadRows = holdsRows(world.storage);
     this.stored = readStateRecord(world.storage);
     this.openFromDisk();
   }
 
-  get store(): StoreId {
-    return this.raft.store;
+  get voterId(): VoterId {
+    return this.raft.voterId;
   }
 
   /** Whether this node has joined a log of which it has no state, not even one on its way to the disk. */
@@ -86,36 +91,36 @@ export class Driver {
     if (output.installed !== undefined) this.applied = output.installed;
     for (const entry of output.committed) this.applyEntry(entry);
     const hasApplied = output.installed !== undefined || output.committed.length > 0;
-    if (hasApplied) this.take(this.applied.state);
+    if (hasApplied) this.adopt(this.applied.state);
     this.isVoterUnsaved ||= hasApplied || output.write !== undefined;
     if (hasApplied || output.write !== undefined || output.messages.length + output.reads.length > 0) this.save(output);
-    // The leader tells the others at once what is committed: they would wait for its next beat.
-    if (hasApplied && this.raft.role === "leader") this.step({ kind: "beat", to: this.host.nodes() });
+    // The leader tells the others at once what is committed: they would wait for its next heartbeat.
+    if (hasApplied && this.raft.role === "leader") this.step({ kind: "heartbeat", to: this.host.nodes() });
   }
 
   receive({ logId, message }: Envelope): void {
-    if (logId > this.logId) this.open(logId, NOTHING_APPLIED, this.store);
+    if (logId > this.logId) this.open(logId, NOTHING_APPLIED, this.voterId);
     if (logId === this.logId) this.step({ kind: "received", message });
   }
 
   /** Takes a committed state from a peer. */
   learn(state: ClusterState): void {
-    if (this.isStopped || !this.take(state)) return;
-    if (state.logId > this.logId) this.open(state.logId, NOTHING_APPLIED, this.store);
+    if (this.isStopped || !this.adopt(state)) return;
+    if (state.logId > this.logId) this.open(state.logId, NOTHING_APPLIED, this.voterId);
     this.save({ messages: [], reads: [] });
   }
 
   /** Begins a new log with this state. Its first election needs all founders. */
   found(state: ClusterState, founders: readonly NodeId[]): void {
-    this.open(state.logId, { index: 1, term: 0, configuration: { founders }, state }, this.store);
-    this.take(state);
+    this.open(state.logId, { index: 1, term: 0, configuration: { founders }, state }, this.voterId);
+    this.adopt(state);
     this.step({ kind: "timeout" });
   }
 
-  /** The disk may have lost votes. So this node becomes another store, which is no voter. */
+  /** Takes a new voter id, which is in no configuration, because the disk may have lost votes. */
   renew(): void {
     if (this.isStopped) return;
-    this.open("", NOTHING_APPLIED, this.newStore());
+    this.open("", NOTHING_APPLIED, this.newVoterId());
     this.save({ messages: [], reads: [] });
   }
 
@@ -134,8 +139,8 @@ export class Driver {
     if (old !== undefined) this.raft.step({ kind: "compact", index: old.index, state: old.state });
   }
 
-  /** Returns whether the state is news. */
-  private take(state: ClusterState | undefined): boolean {
+  /** Makes a committed state the latest one, if it is later than that. Returns whether it was. */
+  private adopt(state: ClusterState | undefined): boolean {
     const known = this.latest?.state;
     if (state === undefined || isLater(positionOf(known), positionOf(state))) return false;
     if (known !== undefined && !isLater(positionOf(state), positionOf(known))) {
@@ -154,23 +159,26 @@ export class Driver {
 
   private save({ messages, reads }: Pick<Output<Decision, ClusterState | undefined>, "messages" | "reads">): void {
     if (this.isStopped) return;
-    const { logId, latest, openings } = this;
+    const { logId, latest, generation } = this;
     this.world.storage.commit(this.writes(), (error) => {
       if (this.isStopped) return;
       if (error === undefined && latest !== undefined && latest !== this.stored) {
         this.stored = latest;
         this.host.onState(latest);
       }
-      if (openings !== this.openings) return;
+      if (generation !== this.generation) return;
       if (error !== undefined) return this.openFromDisk();
       for (const message of messages) this.host.send({ logId, message });
       for (const { id } of reads) this.host.onRead(id);
     });
   }
 
-  /** The record of the voter is written with each state, because it may stand for that state. */
+  /**
+   * The records that are not saved yet. The voter's record is written with each state, because its snapshot may refer
+   * to that state.
+   */
   private writes(): Write[] {
-    const { raft, applied, latest, logId, store, isStateUnsaved } = this;
+    const { raft, applied, latest, logId, voterId, isStateUnsaved } = this;
     if (!isStateUnsaved && !this.isVoterUnsaved) return [];
     this.isStateUnsaved = false;
     this.isVoterUnsaved = false;
@@ -178,7 +186,7 @@ export class Driver {
     const snapshot = applied.state === latest?.state ? { ...applied, state: undefined } : applied;
     const log = raft.log.slice(applied.index - raft.snapshot.index);
     const identity = this.world.storage.identity();
-    const voter = putVoterRecord({ logId, store, identity, currentTerm, votedFor, snapshot, log });
+    const voter = putVoterRecord({ logId, voterId, identity, currentTerm, votedFor, snapshot, log });
     return isStateUnsaved && latest !== undefined ? [voter, putStateRecord(latest)] : [voter];
   }
 
@@ -186,26 +194,26 @@ export class Driver {
     const record = readVoterRecord(this.world.storage);
     this.latest = this.stored;
     this.isStateUnsaved = false;
-    if (record === undefined) return this.open("", NOTHING_APPLIED, this.newStore());
-    const { logId, store, snapshot } = record;
+    if (record === undefined) return this.open("", NOTHING_APPLIED, this.newVoterId());
+    const { logId, voterId, snapshot } = record;
     const state = snapshot.index === 0 ? undefined : (snapshot.state ?? this.stored?.state);
-    if (snapshot.index > 0 && state === undefined) return this.open("", NOTHING_APPLIED, this.newStore());
-    this.open(logId, { ...snapshot, state }, store, record);
+    if (snapshot.index > 0 && state === undefined) return this.open("", NOTHING_APPLIED, this.newVoterId());
+    this.open(logId, { ...snapshot, state }, voterId, record);
     this.isVoterUnsaved = false;
   }
 
-  private open(logId: string, snapshot: Applied, store: StoreId, rest = NO_VOTE): void {
-    const options = { store, nodes: () => this.host.nodes(), entriesMax: ENTRIES_KEPT };
-    this.raft = new Raft({ ...rest, snapshot }, options);
+  private open(logId: string, snapshot: Applied, voterId: VoterId, persistent = NO_VOTE): void {
+    const options = { voterId, nodes: () => this.host.nodes(), entriesMax: ENTRIES_KEPT };
+    this.raft = new Raft({ ...persistent, snapshot }, options);
     this.logId = logId;
     this.applied = snapshot;
     this.recent = [];
-    this.vote = rest;
+    this.vote = persistent;
     this.isVoterUnsaved = true;
-    this.openings++;
+    this.generation++;
   }
 
-  private newStore(): StoreId {
+  private newVoterId(): VoterId {
     return `${this.host.self}/${u64(this.world.random).toString(16).padStart(16, "0")}`;
   }
 
@@ -215,7 +223,7 @@ export class Driver {
   }
 }
 
-const NO_VOTE: { currentTerm: number; votedFor: StoreId | undefined; log: readonly Entry<Decision>[] } = {
+const NO_VOTE: { currentTerm: number; votedFor: VoterId | undefined; log: readonly Entry<Decision>[] } = {
   currentTerm: 0,
   votedFor: undefined,
   log: [],

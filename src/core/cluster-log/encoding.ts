@@ -1,12 +1,12 @@
 /**
- * The bytes of the log's records and messages: a checksum, then JSON. They are few and rare, and a later release can
- * add fields that an earlier one ignores.
+ * The bytes of the cluster log's records and messages: a checksum, then JSON. They are few and rare, and a later
+ * release can add fields that an earlier one ignores.
  */
 import { equalBytes, MalformedBytes, textOf, utf8 } from "../../util/bytes.js";
 import { DIGEST_BYTES, hash128 } from "../../util/hash.js";
 
 const CHECKSUM_SEED = 0x72616674;
-/** Marks the entries of a `Map`. No name of a node or a datacenter has this character. */
+/** The key under which the entries of a `Map` are written. No name of a node or a datacenter has a `$`. */
 const MAP = "$map";
 
 export function encode(value: unknown): Uint8Array {

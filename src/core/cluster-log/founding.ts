@@ -10,23 +10,23 @@
  */
 import type { NodeId } from "../ports.js";
 import type { Topology } from "../ring/topology.js";
-import type { Reports } from "./next-command.js";
-import { apply, type ClusterState, type Signature } from "./state.js";
+import type { ProgressReports } from "./next-command.js";
+import { type Attribution, apply, type ClusterState } from "./state.js";
 
 const DIGITS = 16;
 
 export function firstState(
   topology: Topology,
   buckets: ClusterState["buckets"],
-  reports: Reports,
-  signature: Signature,
+  reports: ProgressReports,
+  attribution: Attribution,
   founder: NodeId,
 ): ClusterState {
   const members = [...reports].filter(([node]) => topology.old.members.some(({ id }) => id === node));
   const state: ClusterState = {
-    logId: logIdOf(1, signature, founder),
+    logId: logIdOf(1, attribution, founder),
     revision: 0,
-    topology: { ...topology, stores: Object.fromEntries(members.map(([node, { store }]) => [node, store])) },
+    topology: { ...topology, stores: Object.fromEntries(members.map(([node, { voterId }]) => [node, voterId])) },
     staged: undefined,
     change: undefined,
     departures: {},
@@ -34,16 +34,16 @@ export function firstState(
     buckets,
     history: [],
   };
-  return apply(state, { kind: "found", topology, ...signature, after: 0 }) as ClusterState;
+  return apply(state, { kind: "found", topology, ...attribution, after: 0 }) as ClusterState;
 }
 
-export function recoveredState(state: ClusterState, signature: Signature, founder: NodeId): ClusterState {
-  const rank = Math.max(Number(state.logId.slice(0, DIGITS)) + 1, signature.atMs);
-  const renamed = { ...state, logId: logIdOf(rank, signature, founder) };
-  return apply(renamed, { kind: "recover", ...signature, after: state.revision }) as ClusterState;
+export function recoveredState(state: ClusterState, attribution: Attribution, founder: NodeId): ClusterState {
+  const rank = Math.max(Number(state.logId.slice(0, DIGITS)) + 1, attribution.atMs);
+  const renamed = { ...state, logId: logIdOf(rank, attribution, founder) };
+  return apply(renamed, { kind: "recover", ...attribution, after: state.revision }) as ClusterState;
 }
 
-function logIdOf(rank: number, { atMs }: Signature, founder: NodeId): string {
+function logIdOf(rank: number, { atMs }: Attribution, founder: NodeId): string {
   const numbers = [rank, Number.MAX_SAFE_INTEGER - Math.abs(atMs)];
   return [...numbers.map((number) => String(number).padStart(DIGITS, "0")), founder].join("-");
 }

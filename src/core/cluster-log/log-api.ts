@@ -1,39 +1,37 @@
-/**
- * The cluster's log as operators' requests see it, on any node. Callbacks come once, after the turn.
- */
+/** The cluster log as operators' requests see it, on any node. Each callback is called once, after the turn. */
 import type { NodeId } from "../ports.js";
-import type { Reports } from "./next-command.js";
-import type { StoreId } from "./raft-types.js";
+import type { ProgressReports } from "./next-command.js";
+import type { VoterId } from "./raft-types.js";
 import type { ClusterState, Command, HistoryEntry } from "./state.js";
 
 export type { HistoryEntry };
 
-export type Outcome =
-  /** This node has applied it, and obeys the new state. */
+export type ProposalOutcome =
+  /** This node has applied the command, and obeys the new state. */
   | { readonly kind: "done" }
-  /** The state has changed since `after`: nothing was done. This node has the newer one by now. */
+  /** The state has changed since the revision `after`, so nothing was done. This node has the newer state by now. */
   | { readonly kind: "stale" }
   /** No leader has answered in time. The command may still take effect. */
   | { readonly kind: "no-majority" }
   | { readonly kind: "refused"; readonly message: string };
 
-export interface LogApi {
-  /** As far as this node knows; undefined: the log is not founded yet, or has not reached this node. */
+export interface ClusterLogApi {
+  /** The latest state that this node knows; undefined if the cluster log is not founded yet, or has not reached it. */
   readonly state: ClusterState | undefined;
   /** Why there is no state, as a sentence. */
   readonly whyNoState: string;
   readonly leader: NodeId | undefined;
-  readonly voters: readonly StoreId[];
-  /** What this node adds to its report in a survey. */
+  readonly voters: readonly VoterId[];
+  /** Returns what this node adds to its report for operators: see `ProgressReport.facts`. */
   facts: () => string;
   /** The latest entries, the oldest first. */
   history(): readonly HistoryEntry[];
-  /** `after`: the revision on which the command was decided. */
-  propose(command: Command, after: number, by: string, done: (outcome: Outcome) => void): void;
-  /** The state with all that was committed before the call; undefined: no majority answers. */
+  /** Proposes a command in the name of `by`. `after` is the revision of the state on which the command was decided. */
+  propose(command: Command, after: number, by: string, done: (outcome: ProposalOutcome) => void): void;
+  /** Reads the state with all that was committed before the call; undefined if no majority answers. */
   read(done: (state: ClusterState | undefined) => void): void;
   /** Asks all nodes that are up how far they are, also those that wait to be added. It needs no majority. */
-  survey(done: (reports: Reports) => void): void;
+  collectReports(done: (reports: ProgressReports) => void): void;
   /** Makes a new log from the newest that survives. Refused while a majority of the voters answers. */
-  recover(by: string, done: (outcome: Outcome) => void): void;
+  recover(by: string, done: (outcome: ProposalOutcome) => void): void;
 }

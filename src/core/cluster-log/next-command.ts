@@ -6,25 +6,27 @@ import type { NodeAddress } from "../membership/shared-settings.js";
 import type { NodeId } from "../ports.js";
 import type { Layout, LayoutMember } from "../ring/layout.js";
 import { canBeCancelled, type Progress, type Topology } from "../ring/topology.js";
-import type { StoreId } from "./raft-types.js";
+import type { VoterId } from "./raft-types.js";
 import type { ClusterState, Command, Position } from "./state.js";
 
-export interface Report extends Progress {
-  readonly store: StoreId;
+/** What a node answers when it is polled: how far it is with the layout, and with the cluster log. */
+export interface ProgressReport extends Progress {
+  readonly voterId: VoterId;
   readonly address: NodeAddress | undefined;
-  /** Of its state, and the voters of that log as far as it knows them. */
+  /** The position of the node's state. */
   readonly position: Position;
-  readonly voters: readonly StoreId[];
-  /** Of its last entry in that log. */
+  /** The voters of the log `position.logId`, as far as the node knows; empty if its Raft runs another log. */
+  readonly voters: readonly VoterId[];
+  /** Term and index of the node's last Raft entry; undefined if its Raft runs another log than `position.logId`. */
   readonly last?: { readonly term: number; readonly index: number } | undefined;
-  /** The log whose messages it takes, if that is a later one of which it has no state yet. */
+  /** The log whose messages the node takes, if that is a later log of which it has no state yet. */
   readonly joinedLogId?: string | undefined;
-  /** What operators want to know of its store, as `LogApi.facts` gives it. The leader does not ask for it. */
+  /** What operators want to know of the node's store, from `ClusterLogApi.facts`. The leader does not ask for it. */
   readonly facts?: string | undefined;
 }
 
 /** The latest report of each node that answers. */
-export type Reports = ReadonlyMap<NodeId, Report>;
+export type ProgressReports = ReadonlyMap<NodeId, ProgressReport>;
 
 export interface Awaited {
   readonly node: NodeId;
@@ -38,13 +40,13 @@ export function nodesOf(topology: Topology): NodeId[] {
   return [...new Set([...members.map(({ id }) => id), ...topology.leaving])].sort();
 }
 
-/** The command that the leader proposes; undefined: it waits. */
-export function nextCommand(state: ClusterState, reports: Reports): Command | undefined {
+/** The command that the leader proposes next; undefined if it has to wait. */
+export function nextCommand(state: ClusterState, reports: ProgressReports): Command | undefined {
   const { topology } = state;
   // A new disk counts from its entry on. Otherwise the votes that were lost with the former one would be counted.
   for (const node of nodesOf(topology)) {
-    const { store, address } = reports.get(node) ?? {};
-    if (store !== undefined && store !== topology.stores[node]) return { kind: "disk", store };
+    const { voterId, address } = reports.get(node) ?? {};
+    if (voterId !== undefined && voterId !== topology.stores[node]) return { kind: "disk", store: voterId };
     const hasMoved = address !== undefined && JSON.stringify(address) !== JSON.stringify(state.addresses[node]);
     if (hasMoved) return { kind: "address", node, address };
   }
@@ -61,7 +63,7 @@ export function nextCommand(state: ClusterState, reports: Reports): Command | un
  * A time that no ballot exceeds which a majority of old owners has promised. It is the lowest that is sure: one node
  * whose clock is hours ahead must not lift it, because all others would refuse such ballots for those hours.
  */
-export function highestOldBallotUs(topology: Topology, reports: Reports): number {
+export function highestOldBallotUs(topology: Topology, reports: ProgressReports): number {
   const timesUs = [...reports.values()].map(({ highestBallotUs }) => highestBallotUs).sort((a, b) => a - b);
   const isSure = (timeUs: number) => {
     const isBelow = (node: NodeId) => {
@@ -74,11 +76,11 @@ export function highestOldBallotUs(topology: Topology, reports: Reports): number
   return timesUs.find(isSure) ?? timesUs.at(-1) ?? 0;
 }
 
-/** The nodes that keep the change from going on. After a change: those that have not handed over all rows. */
-export function awaited({ topology }: ClusterState, reports: Reports): Awaited[] {
+/** The nodes that keep the change from going on. After a change, these are the nodes with rows still to hand over. */
+export function awaited({ topology }: ClusterState, reports: ProgressReports): Awaited[] {
   const { phase, old, new: next, leaving, dead } = topology;
   const reportOf = (node: NodeId) => presentReport(topology, reports, node);
-  const explained = (nodes: readonly NodeId[], why: (report: Report) => string) =>
+  const explained = (nodes: readonly NodeId[], why: (report: ProgressReport) => string) =>
     nodes.map((node) => {
       const report = reportOf(node);
       if (report !== undefined) return { node, why: why(report) };
@@ -98,12 +100,16 @@ export function awaited({ topology }: ClusterState, reports: Reports): Awaited[]
   for (const node of givenUp) nodes.delete(node);
   // No majority of the old owners is left to tell its highest ballot. So all nodes that may know it have to tell theirs.
   if (phase === "pause" && givenUp.length > 0) for (const { id } of next.members) if (!isHere(id)) nodes.add(id);
-  const unready = (report: Report) => (phase === "copy" ? report.unreadyNew : report.unreadyOld);
+  const unready = (report: ProgressReport) => (phase === "copy" ? report.unreadyNew : report.unreadyOld);
   return explained([...nodes].sort(), (report) => `has ${partitionsText(unready(report))} to copy`);
 }
 
-/** Those of these nodes that the running change could not do without, if all of them were given up as dead. */
-export function indispensable({ topology }: ClusterState, reports: Reports, nodes: readonly NodeId[]): NodeId[] {
+/** The nodes among `nodes` that the running change could not do without, if all of `nodes` were given up as dead. */
+export function indispensable(
+  { topology }: ClusterState,
+  reports: ProgressReports,
+  nodes: readonly NodeId[],
+): NodeId[] {
   if (!areOldOwnersNeeded(topology, reports)) return [];
   const dead = [...(topology.dead ?? []), ...nodes];
   const needed = lacking(topology.old, (node) => !dead.includes(node), dead);
@@ -111,20 +117,20 @@ export function indispensable({ topology }: ClusterState, reports: Reports, node
 }
 
 /** Whether a change runs whose new owners do not have all rows yet. */
-function areOldOwnersNeeded(topology: Topology, reports: Reports): boolean {
+function areOldOwnersNeeded(topology: Topology, reports: ProgressReports): boolean {
   const hasCopied = ({ id }: LayoutMember) => presentReport(topology, reports, id)?.unreadyNew === 0;
   return canBeCancelled(topology) && !(topology.phase === "copy" && topology.new?.members.every(hasCopied));
 }
 
-/** A node's report, if it is of this step, and of the store that the log knows. */
-function presentReport({ step, stores }: Topology, reports: Reports, node: NodeId): Report | undefined {
+/** A node's report, if it is of the present step and has the voter id that the state knows. */
+function presentReport({ step, stores }: Topology, reports: ProgressReports, node: NodeId): ProgressReport | undefined {
   const report = reports.get(node);
-  return report !== undefined && report.step >= step && report.store === stores[node] ? report : undefined;
+  return report !== undefined && report.step >= step && report.voterId === stores[node] ? report : undefined;
 }
 
 /**
- * The owners that do not count, of the partitions in which so few count that a majority could do without them. A
- * datacenter's majority may be `dead`, but not that of all owners.
+ * The owners for which `counts` is false, in those partitions in which they are a majority by themselves. The majority
+ * of one datacenter may be `dead`, but not that of all owners.
  */
 function lacking(layout: Layout, counts: (node: NodeId) => boolean, dead: readonly NodeId[] = []): Set<NodeId> {
   const { members, placements, owners } = layout;

@@ -1,46 +1,71 @@
 /**
- * What nodes ask each other about the log, beside the messages of Raft.
+ * The bodies of the cluster log's messages: what a node tells another one, what it asks, and what it is answered.
  */
 
 import { MalformedBytes } from "../../util/bytes.js";
 import type { NodeId } from "../ports.js";
 import type { Layout } from "../ring/layout.js";
 import type { Rpc } from "../rpc/rpc.js";
+import type { Envelope } from "./driver.js";
 import { decode, encode } from "./encoding.js";
-import type { Report } from "./next-command.js";
-import type { ClusterState, Position } from "./state.js";
+import type { ProgressReport } from "./next-command.js";
+import { fromReleasedSpelling, toReleasedSpelling } from "./spelling.js";
+import type { ClusterState, Decision, Position } from "./state.js";
 
-export type Question =
+/** What a node sends without waiting for an answer: a message of Raft, or a proposal for the leader. */
+export type Told = Envelope | Decision;
+
+export type ClusterLogQuestion =
+  /** Asks for the node's `ProgressReport`. */
   | { readonly kind: "report"; readonly withFacts: boolean }
-  /** `state`: what the node has. `read`: what the leader has, after a majority has confirmed that it leads. */
+  /**
+   * Asks for a state later than `known`. For `state` the node answers with its own. For `read` the leader answers,
+   * after a majority has confirmed that it still leads.
+   */
   | { readonly kind: "state" | "read"; readonly known: Position }
-  /** From a node with an empty folder. */
+  /** A node with an empty data directory asks for the state and the first layout. */
   | { readonly kind: "join" };
 
-export interface Answer {
-  readonly report?: Report;
-  /** Left out unless it is later than the one that the asker knows. */
+export interface ClusterLogAnswer {
+  readonly report?: ProgressReport;
+  /** The state of the node that answers. It is left out unless it is later than the one that the asker knows. */
   readonly state?: ClusterState | undefined;
   /** The layout with which the cluster was created. */
   readonly first?: Layout;
 }
 
-/** `onAnswer` is called once; with undefined if no sound answer came in time. */
+/** Sends a question. `onAnswer` is called once, with undefined if no intact answer came in time. */
 export function ask(
   rpc: Pick<Rpc, "call">,
   to: NodeId,
-  question: Question,
+  question: ClusterLogQuestion,
   timeoutMs: number,
-  onAnswer: (answer: Answer | undefined) => void,
+  onAnswer: (answer: ClusterLogAnswer | undefined) => void,
 ): void {
   rpc.call(to, { kind: "log-ask", body: encode(question) }, timeoutMs, (reply) =>
-    onAnswer(reply?.kind === "log-answer" ? answerIn(reply.body) : undefined),
+    onAnswer(reply?.kind === "log-answer" ? decodeAnswer(reply.body) : undefined),
   );
 }
 
-function answerIn(body: Uint8Array): Answer | undefined {
+export function encodeTold(told: Told): Uint8Array {
+  return encode("message" in told ? { ...told, message: toReleasedSpelling(told.message) } : told);
+}
+
+/** Throws MalformedBytes if the body is damaged. */
+export function decodeTold(body: Uint8Array): Told {
+  const told = decode<Told>(body);
+  return "message" in told ? { ...told, message: fromReleasedSpelling(told.message) } : told;
+}
+
+export function encodeAnswer(answer: ClusterLogAnswer): Uint8Array {
+  return encode(answer.report === undefined ? answer : { ...answer, report: toReleasedSpelling(answer.report) });
+}
+
+/** Returns undefined if the body is damaged. */
+export function decodeAnswer(body: Uint8Array): ClusterLogAnswer | undefined {
   try {
-    return decode<Answer>(body);
+    const answer = decode<ClusterLogAnswer | undefined>(body);
+    return answer?.report ? { ...answer, report: fromReleasedSpelling(answer.report) } : answer;
   } catch (error) {
     if (error instanceof MalformedBytes) return undefined;
     throw error;

@@ -2,8 +2,9 @@
  * Raft as a pure state machine: no port, no timer, no Promise. `step` takes one input, and says what to write, to send
  * and to apply.
  *
- * Beyond the paper, from Ongaro's thesis: trial votes (9.6), a leader without a majority steps down (6.2), it can hand
- * over (3.10), one voter changes at a time (4.1), and reads ask a majority instead of trusting a clock (6.4).
+ * Beyond the paper, from Ongaro's thesis: PreVote (9.6), a leader without a majority steps down (6.2; etcd's
+ * CheckQuorum), leadership transfer (3.10), one voter changes at a time (4.1), and reads ask a majority instead of
+ * trusting a clock (6.4; etcd's ReadIndex).
  *
  * A node talks to itself by messages too. So its own vote and its own entries count only when they are on its disk.
  */
@@ -14,34 +15,40 @@ import {
   type Input,
   type Message,
   type MessageBody,
-  nodeOfStore,
+  nodeOfVoter,
   type Output,
   type PersistentState,
   type Snapshot,
-  type StoreId,
+  type VoterChange,
+  type VoterId,
 } from "./raft-types.js";
 
 export type Role = "follower" | "pre-candidate" | "candidate" | "leader";
 
 export interface RaftOptions {
-  readonly store: StoreId;
-  /** All nodes that get the log, this one too. Those that are no voters only learn. */
+  readonly voterId: VoterId;
+  /** All nodes that get the log, including this one. Those that are not voters are learners. */
   readonly nodes: () => readonly NodeId[];
-  /** Of one message. */
+  /** The most entries in one AppendEntries. */
   readonly entriesMax: number;
 }
 
-/** What only a leader knows. It ends with its term. */
-class Leadership {
-  /** By node: the next entry to send. A guess, which answers correct. */
+/** The volatile state of a leader. It is made anew after each election, and dropped when the leader steps down. */
+class LeaderState {
+  /**
+   * The index of the next entry to send to each node. It is optimistic: a rejection lowers it. It is never below 1 or
+   * above `lastIndex + 1`.
+   */
   readonly nextIndex = new Map<NodeId, number>();
-  /** By store: up to here its log is known to be the leader's. It never falls. */
-  readonly matchIndex = new Map<StoreId, number>();
-  /** By store: the last round that it has answered. */
-  readonly answeredRound = new Map<StoreId, number>();
-  /** Who has answered since the last timeout. */
-  readonly heardFrom = new Set<StoreId>();
+  /** The highest index up to which each voter's log is known to equal the leader's. It never falls. */
+  readonly matchIndex = new Map<VoterId, number>();
+  /** The highest read round that each voter has acknowledged. It never falls. */
+  readonly ackedReadRound = new Map<VoterId, number>();
+  /** The voters that have replied since the last election timeout. The leader steps down unless they are a majority. */
+  readonly recentlyActive = new Set<VoterId>();
+  /** The present read round. Each read begins a new one, and each AppendEntries carries it. */
   round = 0;
+  /** The reads that wait until a majority has acknowledged their round. `index` was the commit index at their start. */
   reads: { id: number; index: number; round: number }[] = [];
 }
 
@@ -51,17 +58,20 @@ export class Raft<Command, State> {
   role: Role = "follower";
   currentTerm: number;
   /** The leader of `currentTerm`, if this node has heard it. */
-  leader: StoreId | undefined;
+  leader: VoterId | undefined;
+  /** The highest index that is known to be committed. It never falls, and lies from `snapshot.index` to `lastIndex`. */
   commitIndex: number;
   snapshot: Snapshot<State>;
-  /** It is replaced, never changed: an `Output` may still hold the former one. */
+  /** The entries after the snapshot. The array is replaced, never changed, because an `Output` may still hold it. */
   log: readonly Entry<Command>[];
-  readonly store: StoreId;
-  private votedFor: StoreId | undefined;
-  /** Whether a leader has spoken since the last timeout. */
+  readonly voterId: VoterId;
+  private votedFor: VoterId | undefined;
+  /** Whether a leader has sent a message since the last election timeout. While that is so, PreVotes are refused. */
   private hasHeardLeader = false;
-  private votes = new Set<StoreId>();
-  private leadership: Leadership | undefined;
+  /** The nodes that have granted their vote, or their PreVote, in this node's latest campaign. */
+  private votes = new Set<VoterId>();
+  /** The leader's state, which is defined exactly while `role` is "leader". */
+  private leaderState: LeaderState | undefined;
   private messages: Message<Command, State>[] = [];
   private reads: { id: number; index: number }[] = [];
 
@@ -69,7 +79,7 @@ export class Raft<Command, State> {
     stored: PersistentState<Command, State>,
     private readonly options: RaftOptions,
   ) {
-    this.store = options.store;
+    this.voterId = options.voterId;
     this.currentTerm = stored.currentTerm;
     this.votedFor = stored.votedFor;
     this.snapshot = stored.snapshot;
@@ -80,7 +90,7 @@ export class Raft<Command, State> {
   step(input: Input<Command, State>): Output<Command, State> {
     const before = this.persistent();
     const lastApplied = this.commitIndex;
-    this.take(input);
+    this.handle(input);
     const after = this.persistent();
     const isSame = (Object.keys(after) as (keyof typeof after)[]).every((name) => after[name] === before[name]);
     const committed = [];
@@ -104,15 +114,15 @@ export class Raft<Command, State> {
     return this.log[index - this.snapshot.index - 1];
   }
 
-  /** The newest configuration counts, committed or not. */
+  /** The configuration in force: the newest one in the log, whether it is committed or not. */
   get configuration(): Configuration {
     return this.configurationAt(this.lastIndex);
   }
 
   get isVoter(): boolean {
     const { configuration } = this;
-    if ("founders" in configuration) return configuration.founders.includes(nodeOfStore(this.store));
-    return configuration.voters.includes(this.store);
+    if ("founders" in configuration) return configuration.founders.includes(nodeOfVoter(this.voterId));
+    return configuration.voters.includes(this.voterId);
   }
 
   /** Whether this node leads, and knows all that is committed: only an entry of its own term tells it that. */
@@ -120,48 +130,49 @@ export class Raft<Command, State> {
     return this.role === "leader" && this.termAt(this.commitIndex) === this.currentTerm;
   }
 
-  /** Of a leader: up to where this store is known to have its log. */
-  matchIndexOf(store: StoreId): number {
-    return this.leadership?.matchIndex.get(store) ?? 0;
+  /** The index up to which a voter is known to have this leader's log; 0 on a node that does not lead. */
+  matchIndexOf(voterId: VoterId): number {
+    return this.leaderState?.matchIndex.get(voterId) ?? 0;
   }
 
-  private take(input: Input<Command, State>): void {
+  private handle(input: Input<Command, State>): void {
     if (input.kind === "timeout") return this.onTimeout();
     if (input.kind === "received") return this.onMessage(input.message);
     if (input.kind === "compact") return this.compact(input.index, input.state);
-    const { leadership } = this;
-    if (leadership === undefined) return;
-    if (input.kind === "beat") return this.replicate(leadership, input.to);
-    if (input.kind === "propose") return this.append(leadership, { term: this.currentTerm, command: input.command });
-    if (input.kind === "toggle-voter") return this.toggleVoter(leadership, input.store);
-    if (input.kind === "read") return this.read(leadership, input.id);
-    this.send(input.to, { kind: "timeout-now" });
+    const { leaderState } = this;
+    if (leaderState === undefined) return;
+    if (input.kind === "heartbeat") return this.replicate(leaderState, input.to);
+    if (input.kind === "propose") return this.append(leaderState, { term: this.currentTerm, command: input.command });
+    if (input.kind === "read") return this.read(leaderState, input.id);
+    if (input.kind === "transfer-leadership") return this.send(input.to, { kind: "timeout-now" });
+    this.changeVoters(leaderState, input);
   }
 
   private onMessage(message: Message<Command, State>): void {
-    if (message.toStore !== undefined && message.toStore !== this.store) return;
-    const isTrial = "isTrial" in message && message.isTrial;
-    if (message.term > this.currentTerm && !isTrial) this.becomeFollower(message.term);
-    if (message.kind === "late") return;
-    // A sender that is behind is told so. Otherwise it could neither win a trial nor help others to.
-    const senderTerm = isTrial && message.kind === "request-vote" ? message.term - 1 : message.term;
-    if (senderTerm < this.currentTerm) return this.reply(message.from, { kind: "late" });
+    if (message.toVoter !== undefined && message.toVoter !== this.voterId) return;
+    const isPreVote = "isPreVote" in message && message.isPreVote;
+    if (message.term > this.currentTerm && !isPreVote) this.becomeFollower(message.term);
+    if (message.kind === "stale-term") return;
+    // A sender with a stale term is told so. Otherwise it could neither win a PreVote nor help others to.
+    const senderTerm = isPreVote && message.kind === "request-vote" ? message.term - 1 : message.term;
+    if (senderTerm < this.currentTerm) return this.reply(message.from, { kind: "stale-term" });
     if (message.kind === "request-vote") return this.onRequestVote(message);
     if (message.kind === "vote") return this.onVote(message);
     if (message.kind === "append-entries") return this.onAppendEntries(message);
     if (message.kind === "install-snapshot") return this.onInstallSnapshot(message);
-    if (message.kind === "appended") return this.onAppended(message);
+    if (message.kind === "append-entries-reply") return this.onAppendEntriesReply(message);
+    // Only TimeoutNow is left. The leader itself asks for this election, so it needs no PreVote.
     if (this.role !== "leader" && this.isVoter) this.campaign(false);
   }
 
   // Elections
 
   private onTimeout(): void {
-    if (this.leadership !== undefined) {
-      const { heardFrom } = this.leadership;
-      // The others may have another leader by now.
-      if (!this.isQuorum([this.store, ...heardFrom])) this.becomeFollower(this.currentTerm);
-      heardFrom.clear();
+    if (this.leaderState !== undefined) {
+      const { recentlyActive } = this.leaderState;
+      // CheckQuorum: without a majority this leader steps down, because the others may have another one by now.
+      if (!this.isQuorum([this.voterId, ...recentlyActive])) this.becomeFollower(this.currentTerm);
+      recentlyActive.clear();
     } else if (this.hasHeardLeader) {
       this.hasHeardLeader = false;
     } else {
@@ -172,18 +183,21 @@ export class Raft<Command, State> {
     }
   }
 
-  /** A trial comes first: a node that could not win must not raise the term, and so unseat a good leader. */
-  private campaign(isTrial: boolean): void {
+  /**
+   * Begins an election. A PreVote comes first: a node that could not win must not raise the term, and so unseat a good
+   * leader.
+   */
+  private campaign(isPreVote: boolean): void {
     const term = this.currentTerm + 1;
-    if (!isTrial) {
+    if (!isPreVote) {
       this.becomeFollower(term);
-      this.votedFor = this.store;
+      this.votedFor = this.voterId;
     }
-    this.role = isTrial ? "pre-candidate" : "candidate";
+    this.role = isPreVote ? "pre-candidate" : "candidate";
     this.votes = new Set();
     const last = { lastLogIndex: this.lastIndex, lastLogTerm: this.termAt(this.lastIndex) ?? 0 };
     // Every node answers, and the candidate counts: a new voter may not know yet that it is one.
-    for (const node of this.options.nodes()) this.send(node, { kind: "request-vote", isTrial, ...last }, term);
+    for (const node of this.options.nodes()) this.send(node, { kind: "request-vote", isPreVote, ...last }, term);
   }
 
   private becomeFollower(term: number): void {
@@ -191,61 +205,64 @@ export class Raft<Command, State> {
     this.currentTerm = term;
     this.role = "follower";
     this.leader = undefined;
-    this.leadership = undefined;
+    this.leaderState = undefined;
   }
 
   private onRequestVote(request: Received<Command, State, "request-vote">): void {
-    const { from, isTrial, term, lastLogIndex, lastLogTerm } = request;
+    const { from, isPreVote, term, lastLogIndex, lastLogTerm } = request;
     const ownTerm = this.termAt(this.lastIndex) ?? 0;
     const isUpToDate = lastLogTerm > ownTerm || (lastLogTerm === ownTerm && lastLogIndex >= this.lastIndex);
     if (!isUpToDate) return;
-    if (isTrial) {
+    if (isPreVote) {
       const hasLeader = this.hasHeardLeader || this.role === "leader";
-      if (from === this.store || !hasLeader) this.reply(from, { kind: "vote", isTrial }, term);
+      if (from === this.voterId || !hasLeader) this.reply(from, { kind: "vote", isPreVote }, term);
     } else if (this.votedFor === undefined || this.votedFor === from) {
       this.votedFor = from;
-      this.reply(from, { kind: "vote", isTrial });
+      this.reply(from, { kind: "vote", isPreVote });
     }
   }
 
-  private onVote({ from, isTrial, term }: Received<Command, State, "vote">): void {
-    if (this.role !== (isTrial ? "pre-candidate" : "candidate")) return;
-    if (term !== this.currentTerm + (isTrial ? 1 : 0)) return;
+  private onVote({ from, isPreVote, term }: Received<Command, State, "vote">): void {
+    if (this.role !== (isPreVote ? "pre-candidate" : "candidate")) return;
+    if (term !== this.currentTerm + (isPreVote ? 1 : 0)) return;
     this.votes.add(from);
     if (!this.isQuorum([...this.votes])) return;
-    if (isTrial) return this.campaign(false);
+    if (isPreVote) return this.campaign(false);
     this.role = "leader";
-    this.leader = this.store;
-    this.leadership = new Leadership();
-    this.append(this.leadership, { term, voters: this.foundingStores() });
+    this.leader = this.voterId;
+    this.leaderState = new LeaderState();
+    this.append(this.leaderState, { term, voters: this.foundingVoters() });
   }
 
-  /** The very first entry names the stores with which the founders have voted. */
-  private foundingStores(): StoreId[] | undefined {
+  /** The voter ids with which the founders have voted, for the very first entry; undefined in all later terms. */
+  private foundingVoters(): VoterId[] | undefined {
     const { configuration } = this;
     if (!("founders" in configuration)) return undefined;
-    const stores = new Map([...this.votes].map((store) => [nodeOfStore(store), store]));
-    return configuration.founders.map((node) => stores.get(node) as StoreId);
+    const voterIds = new Map([...this.votes].map((voterId) => [nodeOfVoter(voterId), voterId]));
+    return configuration.founders.map((node) => voterIds.get(node) as VoterId);
   }
 
-  /** Of the founders all are needed: one may have voted, lost its disk, and vote again. */
-  private isQuorum(stores: readonly StoreId[]): boolean {
+  /**
+   * Whether these voters are a majority. The first election needs all founders: one may have voted, lost its disk, and
+   * vote again.
+   */
+  private isQuorum(voterIds: readonly VoterId[]): boolean {
     const { configuration } = this;
     if ("founders" in configuration) {
-      const nodes = stores.map(nodeOfStore);
+      const nodes = voterIds.map(nodeOfVoter);
       return configuration.founders.every((node) => nodes.includes(node));
     }
-    return configuration.voters.filter((voter) => stores.includes(voter)).length * 2 > configuration.voters.length;
+    return configuration.voters.filter((voter) => voterIds.includes(voter)).length * 2 > configuration.voters.length;
   }
 
   // Replication
 
-  private append(leadership: Leadership, entry: Entry<Command>): void {
+  private append(leaderState: LeaderState, entry: Entry<Command>): void {
     this.log = [...this.log, entry];
-    this.replicate(leadership, this.options.nodes());
+    this.replicate(leaderState, this.options.nodes());
   }
 
-  private replicate({ nextIndex, round }: Leadership, nodes: readonly NodeId[]): void {
+  private replicate({ nextIndex, round }: LeaderState, nodes: readonly NodeId[]): void {
     for (const node of nodes) {
       const prevLogIndex = (nextIndex.get(node) ?? this.lastIndex) - 1;
       const prevLogTerm = this.termAt(prevLogIndex);
@@ -266,19 +283,19 @@ export class Raft<Command, State> {
     if (prevLogIndex >= this.snapshot.index && this.termAt(prevLogIndex) !== prevLogTerm) {
       // Halving finds the last common entry in a few rounds, however long the logs differ.
       const index = Math.ceil(Math.min(prevLogIndex, this.lastIndex + 1) / 2);
-      return this.reply(from, { kind: "appended", success: false, index, round });
+      return this.reply(from, { kind: "append-entries-reply", success: false, index, round });
     }
     // The log is cut only at an entry that differs: a late message may be shorter than what came since.
     const isNew = (entry: Entry<Command>, index: number) =>
       index > this.snapshot.index && this.termAt(index) !== entry.term;
-    const known = entries.findIndex((entry, offset) => isNew(entry, prevLogIndex + 1 + offset));
-    if (known >= 0) {
-      this.log = [...this.log.slice(0, prevLogIndex + known - this.snapshot.index), ...entries.slice(known)];
+    const firstNew = entries.findIndex((entry, offset) => isNew(entry, prevLogIndex + 1 + offset));
+    if (firstNew >= 0) {
+      this.log = [...this.log.slice(0, prevLogIndex + firstNew - this.snapshot.index), ...entries.slice(firstNew)];
     }
-    // Entries behind those of the message may be another leader's.
+    // Entries after those of the message may be another leader's.
     const index = prevLogIndex + entries.length;
     this.commitIndex = Math.max(this.commitIndex, Math.min(leaderCommit, index));
-    this.reply(from, { kind: "appended", success: true, index, round });
+    this.reply(from, { kind: "append-entries-reply", success: true, index, round });
   }
 
   private onInstallSnapshot({ from, snapshot, round }: Received<Command, State, "install-snapshot">): void {
@@ -287,60 +304,70 @@ export class Raft<Command, State> {
       this.install(snapshot);
       this.commitIndex = snapshot.index;
     }
-    this.reply(from, { kind: "appended", success: true, index: snapshot.index, round });
+    this.reply(from, { kind: "append-entries-reply", success: true, index: snapshot.index, round });
   }
 
-  private follow(leader: StoreId): void {
-    if (leader === this.store) return;
+  private follow(leader: VoterId): void {
+    if (leader === this.voterId) return;
     this.role = "follower";
     this.leader = leader;
     this.hasHeardLeader = true;
   }
 
-  private onAppended({ from, success, index, round }: Received<Command, State, "appended">): void {
-    const { leadership } = this;
-    if (leadership === undefined) return;
-    const { heardFrom, answeredRound, matchIndex, nextIndex } = leadership;
-    heardFrom.add(from);
-    answeredRound.set(from, Math.max(round, answeredRound.get(from) ?? 0));
+  private onAppendEntriesReply({
+    from,
+    success,
+    index,
+    round,
+  }: Received<Command, State, "append-entries-reply">): void {
+    const { leaderState } = this;
+    if (leaderState === undefined) return;
+    const { recentlyActive, ackedReadRound, matchIndex, nextIndex } = leaderState;
+    recentlyActive.add(from);
+    ackedReadRound.set(from, Math.max(round, ackedReadRound.get(from) ?? 0));
     if (success) matchIndex.set(from, Math.max(index, matchIndex.get(from) ?? 0));
-    nextIndex.set(nodeOfStore(from), Math.min(this.lastIndex + 1, Math.max(1, success ? index + 1 : index)));
-    this.advanceCommitIndex(leadership);
-    this.answerReads(leadership);
+    nextIndex.set(nodeOfVoter(from), Math.min(this.lastIndex + 1, Math.max(1, success ? index + 1 : index)));
+    this.advanceCommitIndex(leaderState);
+    this.answerReads(leaderState);
     if (!this.isVoter && !this.isChangingVoters) this.becomeFollower(this.currentTerm);
   }
 
-  private advanceCommitIndex({ matchIndex }: Leadership): void {
+  private advanceCommitIndex({ matchIndex }: LeaderState): void {
     for (let index = this.lastIndex; index > this.commitIndex; index--) {
       // An entry of an earlier term may still be replaced, however many have it (the paper's figure 8).
       if (this.termAt(index) !== this.currentTerm) return;
-      if (this.isQuorum(storesAtLeast(matchIndex, index))) this.commitIndex = index;
+      if (this.isQuorum(votersAtLeast(matchIndex, index))) this.commitIndex = index;
     }
   }
 
   // Reads
 
-  private read(leadership: Leadership, id: number): void {
+  private read(leaderState: LeaderState, id: number): void {
     if (!this.isSettledLeader) return;
-    leadership.reads.push({ id, index: this.commitIndex, round: ++leadership.round });
-    this.replicate(leadership, this.options.nodes());
+    leaderState.reads.push({ id, index: this.commitIndex, round: ++leaderState.round });
+    this.replicate(leaderState, this.options.nodes());
   }
 
-  private answerReads(leadership: Leadership): void {
-    const isConfirmed = ({ round }: { round: number }) => this.isQuorum(storesAtLeast(leadership.answeredRound, round));
-    this.reads.push(...leadership.reads.filter(isConfirmed));
-    leadership.reads = leadership.reads.filter((read) => !isConfirmed(read));
+  private answerReads(leaderState: LeaderState): void {
+    const isConfirmed = ({ round }: { round: number }) =>
+      this.isQuorum(votersAtLeast(leaderState.ackedReadRound, round));
+    this.reads.push(...leaderState.reads.filter(isConfirmed));
+    leaderState.reads = leaderState.reads.filter((read) => !isConfirmed(read));
   }
 
   // Changes of voters
 
-  /** Majorities of two configurations meet only if they differ by one voter, and no other change is open. */
-  private toggleVoter(leadership: Leadership, store: StoreId): void {
+  /**
+   * Appends a new configuration. Majorities of two configurations overlap only if they differ by one voter, and no
+   * other change is uncommitted.
+   */
+  private changeVoters(leaderState: LeaderState, { kind, voterId }: VoterChange): void {
     const { configuration } = this;
     if (this.isChangingVoters || !this.isSettledLeader || "founders" in configuration) return;
-    const others = configuration.voters.filter((voter) => voter !== store);
-    const voters = configuration.voters.includes(store) ? others : [...others, store];
-    if (voters.length > 0) this.append(leadership, { term: this.currentTerm, voters });
+    if (configuration.voters.includes(voterId) === (kind === "add-voter")) return;
+    const others = configuration.voters.filter((voter) => voter !== voterId);
+    const voters = kind === "remove-voter" ? others : [...others, voterId];
+    if (voters.length > 0) this.append(leaderState, { term: this.currentTerm, voters });
   }
 
   private get isChangingVoters(): boolean {
@@ -359,7 +386,7 @@ export class Raft<Command, State> {
     this.install({ index, term: this.termAt(index) as number, configuration: this.configurationAt(index), state });
   }
 
-  /** The entries behind the snapshot stay if they continue it. */
+  /** Takes a snapshot as the start of the log. The entries after it stay if they continue it. */
   private install(snapshot: Snapshot<State>): void {
     const continues = this.termAt(snapshot.index) === snapshot.term;
     this.log = continues ? this.log.slice(snapshot.index - this.snapshot.index) : [];
@@ -375,14 +402,14 @@ export class Raft<Command, State> {
   }
 
   private send(to: NodeId, body: MessageBody<Command, State>, term = this.currentTerm): void {
-    this.messages.push({ ...body, from: this.store, to, term });
+    this.messages.push({ ...body, from: this.voterId, to, term });
   }
 
-  private reply(toStore: StoreId, body: MessageBody<Command, State>, term = this.currentTerm): void {
-    this.messages.push({ ...body, from: this.store, to: nodeOfStore(toStore), toStore, term });
+  private reply(toVoter: VoterId, body: MessageBody<Command, State>, term = this.currentTerm): void {
+    this.messages.push({ ...body, from: this.voterId, to: nodeOfVoter(toVoter), toVoter, term });
   }
 }
 
-function storesAtLeast(reached: ReadonlyMap<StoreId, number>, least: number): StoreId[] {
-  return [...reached].flatMap(([store, value]) => (value >= least ? [store] : []));
+function votersAtLeast(reached: ReadonlyMap<VoterId, number>, least: number): VoterId[] {
+  return [...reached].flatMap(([voterId, value]) => (value >= least ? [voterId] : []));
 }

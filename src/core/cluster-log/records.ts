@@ -1,13 +1,14 @@
 /**
- * The two records of the log on a node's disk. The state is one of the node's own records, so backups take it. The
- * votes and open entries lie in a space of their own, which backups leave out: a restored store must not vote.
+ * The two records of the cluster log on a node's disk. The state is one of the node's own records, so backups take it.
+ * The votes and open entries lie in a space of their own, which backups leave out: a restored store must not vote.
  */
 
 import { MalformedBytes } from "../../util/bytes.js";
 import { type Storage, StorageDamage, type Write } from "../ports.js";
 import { ownKey, SPACE } from "../replica/rows.js";
 import { decode, encode } from "./encoding.js";
-import type { PersistentState, StoreId } from "./raft-types.js";
+import type { PersistentState, VoterId } from "./raft-types.js";
+import { fromReleasedSpelling, toReleasedSpelling } from "./spelling.js";
 import type { ClusterState, Decision } from "./state.js";
 
 const STATE_KEY = ownKey("cluster-state");
@@ -16,27 +17,33 @@ const VOTER_KEY = Uint8Array.of(SPACE.log);
 export interface StateRecord {
   /** The latest state that this node knows to be committed. */
   readonly state: ClusterState;
-  /** The step since which this folder may have rows. */
+  /** The step of the topology since which this data directory may have rows. */
   readonly bornStep: number;
 }
 
-/** The snapshot is of the last applied entry. It lacks its state if that is the one of the `StateRecord`. */
+/**
+ * Raft's persistent state on disk. Its snapshot is taken at the last applied entry, and lacks its state if that is the
+ * one in the `StateRecord`.
+ */
 export interface VoterRecord extends PersistentState<Decision, ClusterState | undefined> {
   readonly logId: string;
-  readonly store: StoreId;
-  /** See `Storage.identity`. */
+  readonly voterId: VoterId;
+  /** The `Storage.identity` of the store that wrote this record. It differs in a copy, which must not vote. */
   readonly identity: string;
 }
 
-/** Undefined: there is none, or it is damaged. Peers have the state too. */
+/** Reads the stored state; undefined if there is none or it is damaged. That loses nothing, since peers have it too. */
 export function readStateRecord(storage: Pick<Storage, "durable">): StateRecord | undefined {
   return read(storage, STATE_KEY);
 }
 
-/** Undefined: there is none, it is damaged, or it is a copy. In each case the node must become another store. */
+/**
+ * Reads the voter's record; undefined if there is none, it is damaged, or it is a copy. In each of these cases the node
+ * must take a new voter id.
+ */
 export function readVoterRecord(storage: Storage): VoterRecord | undefined {
   const record = read<VoterRecord>(storage, VOTER_KEY);
-  return record?.identity === storage.identity() ? record : undefined;
+  return record?.identity === storage.identity() ? fromReleasedSpelling(record) : undefined;
 }
 
 export function putStateRecord(record: StateRecord): Write {
@@ -46,7 +53,7 @@ export function putStateRecord(record: StateRecord): Write {
 }
 
 export function putVoterRecord(record: VoterRecord): Write {
-  return { key: VOTER_KEY, value: encode(record), mustSync: true };
+  return { key: VOTER_KEY, value: encode(toReleasedSpelling(record)), mustSync: true };
 }
 
 function read<Value>(storage: Pick<Storage, "durable">, key: Uint8Array): Value | undefined {

@@ -8,62 +8,66 @@ import type { NodeId } from "../ports.js";
 import type { Layout, LayoutSpec } from "../ring/layout.js";
 import { replicationText } from "../ring/ring.js";
 import { canBeCancelled, PHASES, type Phase, type Topology } from "../ring/topology.js";
-import { nodeOfStore, type StoreId } from "./raft-types.js";
+import { nodeOfVoter, type VoterId } from "./raft-types.js";
 
 const HISTORY_MAX = 1000;
 
-/** Who did something, and when in milliseconds since 1970. */
-export interface Signature {
+/** Who made a decision, and when in milliseconds since 1970. */
+export interface Attribution {
   readonly by: string;
   readonly atMs: number;
 }
 
 export interface LoggedBucket {
-  /** Its `replication` is that of the day it was made: the placement has the present one. */
+  /** The bucket's settings. Their `replication` is that of the day it was made; the placement has the present one. */
   readonly settings: BucketConfig;
-  /** The number with which the addresses of its rows begin. */
+  /** The number of the bucket's placement, with which the addresses of its rows begin. It never changes. */
   readonly placement: number;
-  /** The cluster files decide its settings, and the log only keeps its placement. */
+  /** Whether the cluster files decide the bucket's settings, so that the cluster log only keeps its placement. */
   readonly isFromFile?: boolean | undefined;
 }
 
-/** An entry that had an effect, with layouts that lack their owners. `phase`: the one to which it led. */
+/** An entry that had an effect. Its layouts lack their owners. `phase` is the phase to which the entry led. */
 export type HistoryEntry = { readonly index: number } & (
   | { readonly decision: Decision; readonly phase: Phase }
-  | { readonly voters: readonly StoreId[] }
+  | { readonly voters: readonly VoterId[] }
 );
 
 export interface ClusterState {
   /** The name of the log. Of two logs of one cluster the higher name wins: see founding.ts. */
   readonly logId: string;
-  /** The number of commands that had an effect. */
+  /** The number of commands that had an effect. It never falls within one log. */
   readonly revision: number;
   readonly topology: Topology;
   /** The layout that operators have asked for, and not committed yet. Its placements are given by their numbers. */
   readonly staged: LayoutSpec | undefined;
-  /** Who has committed the running change, and when. */
-  readonly change: Signature | undefined;
+  /** Who committed the running change of the layout, and when; undefined while none runs. */
+  readonly change: Attribution | undefined;
+  /** When each former member left the cluster. */
   readonly departures: Readonly<Record<NodeId, Departure>>;
-  /** For nodes whose cluster files lack a member. An address in a file, or from a handshake, comes first. */
+  /**
+   * The members' addresses, for nodes whose cluster files lack a member. An address in a file, or from a handshake,
+   * comes first.
+   */
   readonly addresses: Readonly<Record<NodeId, NodeAddress>>;
-  /** By name. Under "" are the settings of all buckets without a name of their own. */
+  /** The buckets by name. The name "" has the settings of all buckets that are not declared. */
   readonly buckets: ReadonlyMap<string, LoggedBucket>;
-  /** The latest entries, the oldest first. */
+  /** The latest entries that had an effect, the oldest first; at most `HISTORY_MAX`. */
   readonly history: readonly HistoryEntry[];
 }
 
 export type Command =
-  /** The beginning of a log, and of a new one after the former has lost its majority. Both are only history. */
+  /** `found` begins the first log, and `recover` a new one after a lost majority. Both only add to the history. */
   | { readonly kind: "found"; readonly topology: Topology }
   | { readonly kind: "recover" }
   | { readonly kind: "stage"; readonly wanted: LayoutSpec | undefined }
   /** Begins a change, and clears what is staged. The layout gets its version here. */
   | { readonly kind: "plan"; readonly layout: Layout; readonly dead: readonly NodeId[] }
-  /** The next phase. */
+  /** Moves the running change to its next phase. Later ballots of Paxos are above `aboveUs`. */
   | { readonly kind: "next"; readonly aboveUs: number }
   | { readonly kind: "cancel"; readonly aboveUs?: number }
-  /** A node has a new store: what its former one has said is void. */
-  | { readonly kind: "disk"; readonly store: StoreId }
+  /** A node has a new store, and so a new voter id: what it has reported under its former id is void. */
+  | { readonly kind: "disk"; readonly store: VoterId }
   | { readonly kind: "address"; readonly node: NodeId; readonly address: NodeAddress }
   /** A node has handed over all that it no longer owns. With `isDead` it is gone, and its folder is barred instead. */
   | { readonly kind: "left"; readonly node: NodeId; readonly isDead?: boolean }
@@ -76,10 +80,10 @@ export type Command =
     };
 
 /**
- * A command as the log has it. It has no effect unless `after` is the revision: two may decide on the same state, and
- * one may be sent twice. By the random `id` its proposer finds it in the history.
+ * A command as the log has it. It has no effect unless `after` is the state's revision: two nodes may decide on the
+ * same state, and a command may be sent twice. Its proposer finds it in the history by the random `id`.
  */
-export type Decision = Command & Signature & { readonly after: number; readonly id?: number };
+export type Decision = Command & Attribution & { readonly after: number; readonly id?: number };
 
 /** The state after a decision: the same object if it has no effect, undefined if only a later release knows it. */
 export function apply(state: ClusterState, decision: Decision): ClusterState | undefined {
@@ -93,7 +97,7 @@ export function apply(state: ClusterState, decision: Decision): ClusterState | u
 /** The state with one more entry in its history. */
 export function recorded(
   state: ClusterState,
-  entry: { decision: Decision; phase: Phase } | { voters: readonly StoreId[] },
+  entry: { decision: Decision; phase: Phase } | { voters: readonly VoterId[] },
 ): ClusterState {
   return { ...state, history: [...state.history.slice(1 - HISTORY_MAX), { index: indexOf(state) + 1, ...entry }] };
 }
@@ -162,7 +166,7 @@ function effectOf(state: ClusterState, decision: Decision): Partial<ClusterState
       return ended(state, "old", Math.max(topology.aboveUs, decision.aboveUs ?? 0));
     case "disk": {
       const { store } = decision;
-      return { topology: { ...topology, stores: { ...topology.stores, [nodeOfStore(store)]: store } } };
+      return { topology: { ...topology, stores: { ...topology.stores, [nodeOfVoter(store)]: store } } };
     }
     case "address":
       return { addresses: { ...state.addresses, [decision.node]: decision.address } };
@@ -185,7 +189,7 @@ export function isBeingRemoved({ old, new: next }: Topology, node: NodeId): bool
 
 const PHASE_ORDER = Object.keys(PHASES) as Phase[];
 
-/** The end of a change, after which one layout alone counts. Who had a partition in the other one is leaving. */
+/** The state at the end of a change, when one layout alone counts. Nodes that lose a partition by that are leaving. */
 function ended(state: ClusterState, kept: "old" | "new", aboveUs: number): Partial<ClusterState> {
   const { topology } = state;
   const [layout, other] = [topology[kept], topology[kept === "old" ? "new" : "old"]] as [Layout, Layout];
@@ -209,7 +213,7 @@ function ended(state: ClusterState, kept: "old" | "new", aboveUs: number): Parti
   return { ...without(state, { ...stable, leaving: [...leaving].sort() }, dead, true), change: undefined };
 }
 
-/** These nodes are not waited for any more. Those of them that are in no layout have left the cluster. */
+/** The state in which these nodes are not waited for any more. Those that are in no layout have left the cluster. */
 function without(state: ClusterState, topology: Topology, nodes: readonly NodeId[], isDead: boolean) {
   const members = [...topology.old.members, ...(topology.new?.members ?? [])].map(({ id }) => id);
   const gone = nodes.filter((node) => !members.includes(node));
@@ -235,7 +239,10 @@ function withBucket(state: ClusterState, command: BucketCommand): Partial<Cluste
   return { buckets, topology: { ...state.topology, step: state.topology.step + (isFromFile ? 0 : 2) } };
 }
 
-/** A new bucket shares the placement of the defaults if it can, because it may have rows there already. */
+/**
+ * The placement of a new bucket; -1 if none has its replication. The bucket shares the placement of the defaults if it
+ * can, because it may have rows there already.
+ */
 function placementFor({ buckets, topology }: ClusterState, { settings, placementInFile }: BucketCommand): number {
   const texts = (topology.new ?? topology.old).placements.map(({ replication }) => replicationText(replication));
   const wanted = replicationText(settings.replication);

@@ -1,63 +1,72 @@
 /**
- * Who votes in the log: one, three or five members, in as many datacenters and racks as possible.
+ * Who votes in the cluster log: one, three or five members, in as many datacenters and racks as possible.
  */
 import type { NodeId } from "../ports.js";
 import type { LayoutMember } from "../ring/layout.js";
 import { canBeCancelled, type Topology } from "../ring/topology.js";
-import type { Reports } from "./next-command.js";
-import { nodeOfStore, type StoreId } from "./raft-types.js";
+import type { ProgressReports } from "./next-command.js";
+import { nodeOfVoter, type VoterChange, type VoterId } from "./raft-types.js";
 
 /** The voters of a new log, among the members that answer. The founder is one, because only it has the log. */
-export function foundersOf(topology: Topology, founder: NodeId, reports: Reports): NodeId[] {
+export function foundersOf(topology: Topology, founder: NodeId, reports: ProgressReports): NodeId[] {
   const members = membersOf(topology).filter(({ id }) => id === founder || reports.has(id));
   const founders = [founder];
   while (founders.length < votersAmong(members.length))
-    founders.push(mostApart(members, founders, () => true) as NodeId);
+    founders.push(mostDistant(members, founders, () => true) as NodeId);
   return founders;
 }
 
 /**
- * The store that the leader adds to the voters, or removes from them; undefined: none. A member that is only down stays
- * a voter. None is removed before its successor is there, or if those who answer would be no majority afterwards.
+ * The voter that the leader adds or removes next; undefined if there is none. A member that is only down stays a voter.
+ * No voter is removed before its successor is there, or if those who answer would be no majority afterwards.
  *
- * While a change can be cancelled, the old members that answer stay a majority by themselves: a cancel is needed most
- * when the new nodes have died. To make room for a new node, a voter that is lost for good then goes first.
+ * While a change of the layout can be cancelled, the old members that answer stay a majority by themselves: a cancel is
+ * needed most when the new nodes have died. To make room for a new node, a voter that is lost for good then goes first.
  */
-export function voterToToggle(topology: Topology, voters: readonly StoreId[], reports: Reports): StoreId | undefined {
+export function nextVoterChange(
+  topology: Topology,
+  voters: readonly VoterId[],
+  reports: ProgressReports,
+): VoterChange | undefined {
   const members = membersOf(topology);
-  const storeOf = (node: NodeId) => reports.get(node)?.store;
-  const answers = (voter: StoreId) => storeOf(nodeOfStore(voter)) === voter;
-  const hasAnotherStore = (voter: StoreId) => reports.has(nodeOfStore(voter)) && !answers(voter);
-  const isFit = (voter: StoreId) => members.some(({ id }) => id === nodeOfStore(voter)) && !hasAnotherStore(voter);
+  const voterIdOf = (node: NodeId) => reports.get(node)?.voterId;
+  const answers = (voter: VoterId) => voterIdOf(nodeOfVoter(voter)) === voter;
+  const hasAnotherId = (voter: VoterId) => reports.has(nodeOfVoter(voter)) && !answers(voter);
+  const isFit = (voter: VoterId) => members.some(({ id }) => id === nodeOfVoter(voter)) && !hasAnotherId(voter);
   const dependable = dependableOf(topology, reports);
   const mayJoin = (node: NodeId) => {
-    const store = storeOf(node);
-    return store !== undefined && (dependable.has(node) || isMajority([...voters, store], dependable));
+    const voterId = voterIdOf(node);
+    return voterId !== undefined && (dependable.has(node) || isMajority([...voters, voterId], dependable));
   };
   const fit = voters.filter(isFit);
   const wanted = votersAmong(members.length);
-  const added = fit.length < wanted ? mostApart(members, fit.map(nodeOfStore), mayJoin) : undefined;
-  if (added !== undefined) return storeOf(added);
-  const isLost = (voter: StoreId) => hasAnotherStore(voter) || topology.dead?.includes(nodeOfStore(voter));
+  const added = fit.length < wanted ? mostDistant(members, fit.map(nodeOfVoter), mayJoin) : undefined;
+  if (added !== undefined) return { kind: "add-voter", voterId: voterIdOf(added) as VoterId };
+  const isLost = (voter: VoterId) => hasAnotherId(voter) || topology.dead?.includes(nodeOfVoter(voter));
   const lost = canBeCancelled(topology) ? voters.find(isLost) : undefined;
   const spare = fit.length > wanted ? (fit.find((voter) => !answers(voter)) ?? fit.at(-1)) : undefined;
   const removed = lost ?? voters.find((voter) => !isFit(voter)) ?? spare;
+  if (removed === undefined) return undefined;
   const rest = voters.filter((voter) => voter !== removed);
-  return (rest.length >= wanted || lost !== undefined) && isMajority(rest, dependable) ? removed : undefined;
+  const isSafe = (rest.length >= wanted || lost !== undefined) && isMajority(rest, dependable);
+  return isSafe ? { kind: "remove-voter", voterId: removed } : undefined;
 }
 
 /** The reports of the nodes on which the log's majority may depend. */
-function dependableOf(topology: Topology, reports: Reports): Reports {
+function dependableOf(topology: Topology, reports: ProgressReports): ProgressReports {
   if (!canBeCancelled(topology)) return reports;
   return new Map([...reports].filter(([node]) => topology.old.members.some(({ id }) => id === node)));
 }
 
-/** Whether the stores that answer are a majority of these voters. */
-export function isMajority(voters: readonly StoreId[], reports: Reports): boolean {
-  return voters.filter((voter) => reports.get(nodeOfStore(voter))?.store === voter).length * 2 > voters.length;
+/** Whether a majority of these voters has reported, each under the id with which it is a voter. */
+export function isMajority(voters: readonly VoterId[], reports: ProgressReports): boolean {
+  return voters.filter((voter) => reports.get(nodeOfVoter(voter))?.voterId === voter).length * 2 > voters.length;
 }
 
-/** Voters follow a change from its beginning, so that a dead one is replaced while the others still are a majority. */
+/**
+ * The members among which voters are chosen. During a change these are the new ones, so that a dead voter is replaced
+ * while the others still are a majority.
+ */
 function membersOf(topology: Topology): readonly LayoutMember[] {
   return (topology.new ?? topology.old).members;
 }
@@ -67,7 +76,7 @@ function votersAmong(members: number): number {
 }
 
 /** The member that shares its datacenter, and then its rack, with the fewest of those chosen. */
-function mostApart(members: readonly LayoutMember[], chosen: readonly NodeId[], may: (node: NodeId) => boolean) {
+function mostDistant(members: readonly LayoutMember[], chosen: readonly NodeId[], may: (node: NodeId) => boolean) {
   const closeness = ({ datacenter, rack }: LayoutMember) => {
     const near = members.filter((each) => chosen.includes(each.id) && each.datacenter === datacenter);
     return near.length * members.length + near.filter((each) => each.rack === rack).length;

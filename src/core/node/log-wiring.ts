@@ -2,7 +2,7 @@
  * Connects the cluster's log to the other parts of a node, and to the requests of operators.
  */
 import { ClusterLog } from "../cluster-log/cluster-log.js";
-import type { LogApi } from "../cluster-log/log-api.js";
+import type { ClusterLogApi } from "../cluster-log/log-api.js";
 import { nodesOf } from "../cluster-log/next-command.js";
 import type { StateRecord } from "../cluster-log/records.js";
 import { isBarred } from "../membership/shared-settings.js";
@@ -49,7 +49,7 @@ export function openLog({ turn, ring, live, parts, progress }: LoggedNode, optio
 }
 
 /** Each call is a turn, and its callback comes after the turn that has the result. */
-export function apiOf(log: ClusterLog, turn: Turn): LogApi {
+export function apiOf(log: ClusterLog, turn: Turn): ClusterLogApi {
   const after =
     <Result>(done: (result: Result) => void) =>
     (result: Result) =>
@@ -76,7 +76,7 @@ export function apiOf(log: ClusterLog, turn: Turn): LogApi {
     history: () => log.state?.history ?? [],
     propose: (command, revision, by, done) => turn.run(() => log.propose(command, revision, by, after(done))),
     read: (done) => turn.run(() => log.read(after(done))),
-    survey: (done) => turn.run(() => log.survey(true, after(done))),
+    collectReports: (done) => turn.run(() => log.collectReports(true, after(done))),
     recover: (by, done) => turn.run(() => log.recover(by, after(done))),
   };
 }

@@ -7,7 +7,7 @@
 
 import { unreachable } from "../../util/assert.js";
 import type { ClusterLog } from "../cluster-log/cluster-log.js";
-import type { LogApi } from "../cluster-log/log-api.js";
+import type { ClusterLogApi } from "../cluster-log/log-api.js";
 import { nodesOf } from "../cluster-log/next-command.js";
 import { readStateRecord } from "../cluster-log/records.js";
 import type { ClusterConfig } from "../config/cluster.js";
@@ -113,7 +113,7 @@ export class Node implements NodeApi {
   readonly config: ClusterConfig;
   /** The cluster file as it was read. */
   readonly file: ClusterConfig;
-  readonly clusterLog: LogApi | undefined;
+  readonly clusterLog: ClusterLogApi | undefined;
   readonly peers: PeerSurvey;
   /** Called when the state of a member changes for this node, its own included. */
   onMemberChange: (node: NodeId, change: MemberChange) => void = () => {};

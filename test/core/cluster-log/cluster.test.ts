@@ -1,12 +1,22 @@
 /** The log on simulated clusters: founding, changes of the layout, voters, buckets and recovery. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Outcome } from "../../../src/core/cluster-log/log-api.js";
+import type { ProposalOutcome } from "../../../src/core/cluster-log/log-api.js";
 import type { ClusterState } from "../../../src/core/cluster-log/state.js";
 import { whyNoLeader } from "../../../src/sim/invariants.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { putOf, readOf, write } from "../replica/tombstone-cluster.js";
-import { founded, kindsOf, logOf, planOf, propose, resultOf, settle, stateOf, votersOf } from "./logged-cluster.js";
+import {
+  clusterLogOf,
+  founded,
+  kindsOf,
+  planOf,
+  propose,
+  resultOf,
+  settle,
+  stateOf,
+  votersOf,
+} from "./logged-cluster.js";
 
 test("a cluster founds one log, and keeps it when all nodes lose their power", () => {
   const cluster = founded({ nodes: 4, durability: "os" });
@@ -15,7 +25,10 @@ test("a cluster founds one log, and keeps it when all nodes lose their power", (
   for (const id of cluster.ids) cluster.crash(id);
   for (const id of cluster.ids) cluster.losePower(id, 1000);
   cluster.startAll();
-  assert.equal(resultOf<ClusterState | undefined>(cluster, (done) => logOf(cluster, "n4").read(done))?.logId, logId);
+  assert.equal(
+    resultOf<ClusterState | undefined>(cluster, (done) => clusterLogOf(cluster, "n4").read(done))?.logId,
+    logId,
+  );
 });
 
 test("a founder whose disk is slower than its timers founds one log, and that takes commands", () => {
@@ -27,8 +40,8 @@ test("there is no log before all members run, and the node says who is missing",
   const cluster = new SimCluster({ seed: 1, hasLog: true });
   for (const id of ["n1", "n2"]) cluster.start(id);
   cluster.run(10_000);
-  assert.equal(logOf(cluster, "n1").state, undefined);
-  assert.match(logOf(cluster, "n1").whyNoState, /start or upgrade n3$/);
+  assert.equal(clusterLogOf(cluster, "n1").state, undefined);
+  assert.match(clusterLogOf(cluster, "n1").whyNoState, /start or upgrade n3$/);
 });
 
 test("nothing is changed while a member has gone back to an earlier release", () => {
@@ -77,7 +90,7 @@ test("of two operators who act at once, one is told that the state has changed",
   const outcomes: string[] = [];
   for (const [at, added] of Object.entries({ n2: "n4", n3: "n5" })) {
     const plan = planOf(cluster, at, ["n1", "n2", "n3", added]);
-    logOf(cluster, at).propose(plan, stateOf(cluster, at).revision, "ada", ({ kind }) => outcomes.push(kind));
+    clusterLogOf(cluster, at).propose(plan, stateOf(cluster, at).revision, "ada", ({ kind }) => outcomes.push(kind));
   }
   settle(cluster);
   assert.deepEqual(outcomes.sort(), ["done", "stale"]);
@@ -132,13 +145,13 @@ test("a change that waits for a dead newcomer can be cancelled", () => {
 
 test("a voter that loses its disk votes as another store", () => {
   const cluster = founded();
-  const before = logOf(cluster, "n1").voters;
+  const before = clusterLogOf(cluster, "n1").voters;
   cluster.crash("n2");
   cluster.wipe("n2");
   cluster.startAll();
   settle(cluster);
   const { stores } = stateOf(cluster, "n2").topology;
-  assert.deepEqual([...logOf(cluster, "n1").voters].sort(), Object.values(stores));
+  assert.deepEqual([...clusterLogOf(cluster, "n1").voters].sort(), Object.values(stores));
   assert.ok(!before.some((voter) => voter === stores.n2));
   assert.deepEqual(kindsOf(stateOf(cluster, "n2")), ["found", "disk"]);
 });
@@ -156,7 +169,7 @@ test("when most voters have lost their disks and all members run, a new log goes
 
 test("recovery is refused while a majority answers, and former voters join the new log", () => {
   const cluster = founded();
-  const recover = () => resultOf<Outcome>(cluster, (done) => logOf(cluster, "n3").recover("ada", done));
+  const recover = () => resultOf<ProposalOutcome>(cluster, (done) => clusterLogOf(cluster, "n3").recover("ada", done));
   assert.equal(recover().kind, "refused");
   for (const id of ["n1", "n2"]) cluster.crash(id);
   assert.deepEqual(propose(cluster, "n3", { kind: "stage", wanted: undefined }), { kind: "no-majority" });
@@ -175,7 +188,7 @@ for (const [nodes, joined] of [
   test(`all find a leader when the founder of the log loses its disk after one ${joined} has heard of it`, () => {
     const cluster = new SimCluster({ seed: 1, nodes, hasLog: true });
     cluster.startAll(0);
-    cluster.runUntil(() => logOf(cluster, "n1").state !== undefined);
+    cluster.runUntil(() => clusterLogOf(cluster, "n1").state !== undefined);
     for (const id of cluster.ids.slice(1, -1)) cluster.network.cut("n1", id);
     cluster.run(3000);
     cluster.crash("n1");

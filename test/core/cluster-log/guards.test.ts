@@ -4,9 +4,9 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Driver, type Envelope } from "../../../src/core/cluster-log/driver.js";
+import { type Envelope, RaftDriver } from "../../../src/core/cluster-log/driver.js";
 import { firstState } from "../../../src/core/cluster-log/founding.js";
-import { awaited, nextCommand, type Report } from "../../../src/core/cluster-log/next-command.js";
+import { awaited, nextCommand, type ProgressReport } from "../../../src/core/cluster-log/next-command.js";
 import { apply, type ClusterState, type Command, positionOf } from "../../../src/core/cluster-log/state.js";
 import type { NodeId, World } from "../../../src/core/ports.js";
 import { firstTopology, type Phase } from "../../../src/core/ring/topology.js";
@@ -21,7 +21,7 @@ import { putOf, readOf, write } from "../replica/tombstone-cluster.js";
 
 const OLD = ["n1", "n2", "n3"];
 const NEW = ["n4", "n5", "n6"];
-const SIGNED = { by: "", atMs: 0 };
+const ATTRIBUTION = { by: "", atMs: 0 };
 
 /** All keys move from the first three nodes to the other three. */
 class Story {
@@ -32,7 +32,7 @@ class Story {
   constructor(options: Partial<SimClusterOptions> = {}) {
     this.cluster = new SimCluster({ seed: 1, nodes: 6, spares: 3, partitions: 1, ...options });
     this.cluster.startAll();
-    this.state = firstState(firstTopology(this.cluster.layout), new Map(), new Map(), SIGNED, "n1");
+    this.state = firstState(firstTopology(this.cluster.layout), new Map(), new Map(), ATTRIBUTION, "n1");
   }
 
   get phase(): Phase {
@@ -45,7 +45,7 @@ class Story {
   }
 
   enter(command: Command, after = this.state.revision): void {
-    this.state = apply(this.state, { ...command, ...SIGNED, after }) as ClusterState;
+    this.state = apply(this.state, { ...command, ...ATTRIBUTION, after }) as ClusterState;
     this.cluster.follow(this.state.topology, this.learners);
   }
 
@@ -60,11 +60,11 @@ class Story {
   }
 
   /** Each start of a node counts as a new store. */
-  reports(): Map<NodeId, Report> {
+  reports(): Map<NodeId, ProgressReport> {
     const { cluster } = this;
     const rest = { address: undefined, position: positionOf(this.state), voters: [] };
-    const reportOf = (id: NodeId): Report => {
-      return { ...cluster.member(id).progress(), ...rest, store: `${id}/${cluster.startsOf(id)}` };
+    const reportOf = (id: NodeId): ProgressReport => {
+      return { ...cluster.member(id).progress(), ...rest, voterId: `${id}/${cluster.startsOf(id)}` };
     };
     return new Map(cluster.ids.filter((id) => cluster.runs(id)).map((id) => [id, reportOf(id)]));
   }
@@ -205,7 +205,7 @@ test("when most old owners are given up, ballots begin above those of every new 
   }
   story.cluster.run(100);
   const reports = story.reports();
-  const last = reports.get("n6") as Report;
+  const last = reports.get("n6") as ProgressReport;
   reports.delete("n6");
   assert.equal(nextCommand(story.state, reports), undefined);
   reports.set("n6", { ...last, highestBallotUs: 9 });
@@ -230,11 +230,11 @@ test("a voter that is killed as its vote leaves does not vote again in that term
   for (const candidate of ["b", "c"]) {
     const storage = new SimStorage({ clock, disk, commitMs: 1 });
     const host = { self: "a", nodes: () => ["a", "b", "c"], onState() {}, onRead() {}, onFatal() {} };
-    const driver = new Driver({ storage, random: new SimRandom(1) } as unknown as World, {
+    const driver = new RaftDriver({ storage, random: new SimRandom(1) } as unknown as World, {
       ...host,
       send: (vote) => void votes.push(vote),
     });
-    const request = { kind: "request-vote", isTrial: false, lastLogIndex: 0, lastLogTerm: 0, term: 1 } as const;
+    const request = { kind: "request-vote", isPreVote: false, lastLogIndex: 0, lastLogTerm: 0, term: 1 } as const;
     const before = votes.length;
     driver.receive({ logId: "log", message: { ...request, from: `${candidate}/1`, to: "a" } });
     storage.release();

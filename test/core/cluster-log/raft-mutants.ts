@@ -11,20 +11,20 @@ const isElection = ({ kind }: Sent) => kind !== "append-entries";
 /** The mistake of single changes that was found in 2015: b removes a before an entry of b's term is committed. */
 const changesTooEarly: Story = (RaftClass) => {
   const group = new Group(["a", "b", "c", "d", "e"], ["a", "b", "c", "d"], RaftClass);
-  const beats = (node: string, among: string[]) => {
+  const heartbeats = (node: string, among: string[]) => {
     for (let round = 0; round < 4; round++) {
-      group.step(node, { kind: "beat", to: among });
+      group.step(node, { kind: "heartbeat", to: among });
       group.settle(among);
     }
   };
   group.campaign("a");
-  beats("a", ["a", "b", "c", "d", "e"]);
-  group.step("a", { kind: "toggle-voter", store: group.at("e").raft.store });
-  beats("a", ["a", "e"]);
+  heartbeats("a", ["a", "b", "c", "d", "e"]);
+  group.step("a", { kind: "add-voter", voterId: group.at("e").raft.voterId });
+  heartbeats("a", ["a", "e"]);
   group.campaign("b");
   group.settle(["b", "c", "d"], isElection);
-  group.step("b", { kind: "toggle-voter", store: group.at("a").raft.store });
-  beats("b", ["b", "c"]);
+  group.step("b", { kind: "remove-voter", voterId: group.at("a").raft.voterId });
+  heartbeats("b", ["b", "c"]);
   group.step("a", { kind: "timeout" });
   group.step("a", { kind: "timeout" });
   for (let round = 0; round < 2; round++) {
@@ -34,7 +34,7 @@ const changesTooEarly: Story = (RaftClass) => {
   return group;
 };
 
-/** c asks for votes, and loses its disk before they come. The empty store must not count them. */
+/** c asks for votes, and loses its disk before they come. Its new voter id must not count them. */
 const countsOldVotes: Story = (RaftClass) => {
   const group = new Group(["a", "b", "c"], ["a", "b", "c"], RaftClass);
   group.campaign("a");
@@ -43,8 +43,8 @@ const countsOldVotes: Story = (RaftClass) => {
   const votes: typeof group.messages = [];
   group.settle(undefined, (message) => message.kind !== "vote" || votes.push(message) === 0);
   group.wipe("c");
-  const late = { kind: "late", from: group.at("a").raft.store, to: "c", term: 1 } as const;
-  group.step("c", { kind: "received", message: late });
+  const staleTerm = { kind: "stale-term", from: group.at("a").raft.voterId, to: "c", term: 1 } as const;
+  group.step("c", { kind: "received", message: staleTerm });
   group.campaign("c");
   group.settle(["c"]);
   for (const message of votes) group.step("c", { kind: "received", message });
@@ -81,7 +81,7 @@ const figure8: Story = (RaftClass) => {
   elect("b");
   elect("a");
   for (let round = 0; round < 2; round++) {
-    group.step("a", { kind: "beat", to: ["c"] });
+    group.step("a", { kind: "heartbeat", to: ["c"] });
     group.settle(["a", "c"]);
   }
   elect("b");
@@ -106,7 +106,7 @@ function removesInSecret(nodes: readonly string[], removed: string): Story {
     const group = new Group(nodes, nodes, RaftClass);
     group.campaign("a");
     group.settle();
-    group.step("a", { kind: "toggle-voter", store: group.at(removed).raft.store });
+    group.step("a", { kind: "remove-voter", voterId: group.at(removed).raft.voterId });
     group.settle(["a", removed]);
     if (removed === "a") group.restart("a");
     else group.wipe("a");
@@ -120,8 +120,8 @@ const REMOVED_VOTER_RESTS = { find: "this.isVoter || this.isChangingVoters", rep
 /** `killedBy` is the seed of a walk, or a story. */
 export const RAFT_MUTANTS: Record<string, { find: string; replace: string; killedBy: number | Story }> = {
   "a voter is a name": {
-    find: "stores.includes(voter))",
-    replace: "stores.map(nodeOfStore).includes(nodeOfStore(voter)))",
+    find: "voterIds.includes(voter))",
+    replace: "voterIds.map(nodeOfVoter).includes(nodeOfVoter(voter)))",
     killedBy: 19,
   },
   "a majority founds": {
@@ -131,7 +131,11 @@ export const RAFT_MUTANTS: Record<string, { find: string; replace: string; kille
   },
   "any log wins": { find: "if (!isUpToDate)", replace: "if (false)", killedBy: 1 },
   "votes are not stored": { find: "this.votedFor = stored.votedFor", replace: "", killedBy: 3674 },
-  "answers are for any store": { find: "message.toStore !== this.store", replace: "false", killedBy: countsOldVotes },
+  "replies are for any voter id": {
+    find: "message.toVoter !== this.voterId",
+    replace: "false",
+    killedBy: countsOldVotes,
+  },
   "two changes at once": { find: "if (this.isChangingVoters || ", replace: "if (", killedBy: 187 },
   "a change before the own term": { find: " || !this.isSettledLeader || ", replace: " || ", killedBy: changesTooEarly },
   "commits earlier terms": {
@@ -143,7 +147,7 @@ export const RAFT_MUTANTS: Record<string, { find: string; replace: string; kille
   "acknowledges its whole log": { find: "prevLogIndex + entries.length", replace: "this.lastIndex", killedBy: 469 },
   "installs older snapshots": { find: "if (snapshot.index > this.commitIndex)", replace: "if (true)", killedBy: 65 },
   "reads ask nobody": {
-    find: "this.isQuorum(storesAtLeast(leadership.answeredRound, round))",
+    find: "this.isQuorum(votersAtLeast(leaderState.ackedReadRound, round))",
     replace: "true",
     killedBy: readsWhenDeposed,
   },

@@ -36,9 +36,9 @@ test("a leader without a majority steps down", () => {
   assert.equal(group.at("a").raft.role, "follower");
 });
 
-test("a leader hands over", () => {
+test("a leader transfers its leadership", () => {
   const group = founded();
-  group.step("a", { kind: "hand-over", to: "b" });
+  group.step("a", { kind: "transfer-leadership", to: "b" });
   group.settle();
   assert.equal(group.at("b").raft.isSettledLeader, true);
 });

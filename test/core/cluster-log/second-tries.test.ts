@@ -1,12 +1,12 @@
 /** Changes of members that go wrong or are undone: nodes die in the middle, are given up, and are added again. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { indispensable, type Reports } from "../../../src/core/cluster-log/next-command.js";
+import { indispensable, type ProgressReports } from "../../../src/core/cluster-log/next-command.js";
 import { ALL_ROWS } from "../../../src/core/replica/rows.js";
 import type { Phase } from "../../../src/core/ring/topology.js";
 import type { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { putOf, readOf, write } from "../replica/tombstone-cluster.js";
-import { founded, logOf, planOf, propose, resultOf, settle, stateOf, votersOf } from "./logged-cluster.js";
+import { clusterLogOf, founded, planOf, propose, resultOf, settle, stateOf, votersOf } from "./logged-cluster.js";
 
 const DONE = { kind: "done" };
 const KEYS = Array.from({ length: 20 }, (_, index) => `key ${index}`);
@@ -172,7 +172,7 @@ test("leavers cannot be given up while the new owners need their rows", () => {
   const cluster = founded({ nodes: 5 });
   for (const id of ["n4", "n5"]) cluster.crash(id);
   change(cluster, ["n1", "n2", "n3"]);
-  const reports = resultOf<Reports>(cluster, (done) => logOf(cluster, "n1").survey(done));
+  const reports = resultOf<ProgressReports>(cluster, (done) => clusterLogOf(cluster, "n1").collectReports(done));
   assert.deepEqual(indispensable(stateOf(cluster, "n1"), reports, ["n4"]), []);
   assert.deepEqual(indispensable(stateOf(cluster, "n1"), reports, ["n4", "n5"]), ["n4", "n5"]);
 });

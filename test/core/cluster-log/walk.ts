@@ -4,7 +4,7 @@
  * the faults have ended, it demands a leader.
  */
 import { Raft } from "../../../src/core/cluster-log/raft.js";
-import type { Entry, Input, Message, PersistentState, StoreId } from "../../../src/core/cluster-log/raft-types.js";
+import type { Entry, Input, Message, PersistentState, VoterId } from "../../../src/core/cluster-log/raft-types.js";
 import { below, happens, pick, SeededRandom } from "../../../src/util/seeded-random.js";
 import { Deadline } from "../../eventually.js";
 
@@ -13,7 +13,7 @@ type State = Entry<number> | undefined;
 type Stored = PersistentState<number, State>;
 export type Sent = Message<number, State>;
 
-interface Member {
+interface RaftNode {
   raft: Raft<number, State>;
   disk: Stored;
   /** What waits for the disk. */
@@ -25,11 +25,11 @@ const CALM_ROUNDS = 10;
 const isSame = (a: State, b: State) => a?.term === b?.term && a?.command === b?.command;
 
 export class Group {
-  readonly members = new Map<string, Member>();
+  readonly raftNodes = new Map<string, RaftNode>();
   messages: Sent[] = [];
   /** The committed entries by index, each with the term in which that was first known. */
   readonly committed: { entry: Entry<number>; knownInTerm: number }[] = [];
-  readonly leaders = new Map<number, StoreId>();
+  readonly leaders = new Map<number, VoterId>();
   /** The highest index that a leader has told its clients. */
   acknowledged = 0;
   reads = 0;
@@ -44,8 +44,8 @@ export class Group {
     for (const node of nodes) this.wipe(node);
   }
 
-  at(node: string): Member {
-    return this.members.get(node) as Member;
+  at(node: string): RaftNode {
+    return this.raftNodes.get(node) as RaftNode;
   }
 
   wipe(node: string): void {
@@ -54,12 +54,12 @@ export class Group {
   }
 
   restart(node: string): void {
-    this.open(node, this.at(node).raft.store, this.at(node).disk);
+    this.open(node, this.at(node).raft.voterId, this.at(node).disk);
   }
 
-  private open(node: string, store: StoreId, disk: Stored): void {
-    const raft = new this.RaftClass(disk, { store, nodes: () => this.nodes, entriesMax: 2 });
-    this.members.set(node, { raft, disk, turns: [] });
+  private open(node: string, voterId: VoterId, disk: Stored): void {
+    const raft = new this.RaftClass(disk, { voterId, nodes: () => this.nodes, entriesMax: 2 });
+    this.raftNodes.set(node, { raft, disk, turns: [] });
   }
 
   step(node: string, input: Input<number, State>): void {
@@ -82,11 +82,11 @@ export class Group {
   private checkLeader(raft: Raft<number, State>): void {
     const known = this.leaders.get(raft.currentTerm);
     if (known !== undefined)
-      return known === raft.store ? undefined : this.fail(`two leaders: ${known}, ${raft.store}`);
-    this.leaders.set(raft.currentTerm, raft.store);
+      return known === raft.voterId ? undefined : this.fail(`two leaders: ${known}, ${raft.voterId}`);
+    this.leaders.set(raft.currentTerm, raft.voterId);
     this.committed.forEach(({ entry, knownInTerm }, index) => {
       const isOwed = knownInTerm < raft.currentTerm && index > raft.snapshot.index;
-      if (isOwed && !isSame(raft.entryAt(index), entry)) this.fail(`the leader ${raft.store} lacks entry ${index}`);
+      if (isOwed && !isSame(raft.entryAt(index), entry)) this.fail(`the leader ${raft.voterId} lacks entry ${index}`);
     });
   }
 
@@ -96,17 +96,17 @@ export class Group {
 
   /** The disk has finished so many turns, and their messages leave. */
   sync(node: string, count = Number.POSITIVE_INFINITY): void {
-    const member = this.at(node);
-    for (const { write, messages } of member.turns.splice(0, count)) {
-      member.disk = write ?? member.disk;
+    const raftNode = this.at(node);
+    for (const { write, messages } of raftNode.turns.splice(0, count)) {
+      raftNode.disk = write ?? raftNode.disk;
       this.messages.push(...messages);
     }
   }
 
-  /** Begins an election without a trial. */
+  /** Begins an election without a PreVote. */
   campaign(node: string): void {
-    const { store, currentTerm } = this.at(node).raft;
-    this.step(node, { kind: "received", message: { kind: "timeout-now", from: store, to: node, term: currentTerm } });
+    const { voterId, currentTerm } = this.at(node).raft;
+    this.step(node, { kind: "received", message: { kind: "timeout-now", from: voterId, to: node, term: currentTerm } });
   }
 
   /** Delivers all messages between these nodes, and loses the others. */
@@ -133,7 +133,7 @@ export class Group {
   }
 
   private passTime(node: string): void {
-    for (const each of this.nodes) this.step(each, { kind: "beat", to: this.nodes });
+    for (const each of this.nodes) this.step(each, { kind: "heartbeat", to: this.nodes });
     this.settle();
     this.step(node, { kind: "timeout" });
     this.settle();
@@ -145,13 +145,13 @@ export class Group {
     const [newest] = rafts.toSorted((a, b) => lastTermOf(b) - lastTermOf(a) || b.lastIndex - a.lastIndex);
     const { configuration } = newest as Raft<number, State>;
     if ("founders" in configuration) return true;
-    const running = configuration.voters.filter((voter) => rafts.some(({ store }) => store === voter));
+    const running = configuration.voters.filter((voter) => rafts.some(({ voterId }) => voterId === voter));
     return running.length * 2 > configuration.voters.length;
   }
 
   /** A log survives only while fewer than half of the founders are empty. */
   mayLose(node: string): boolean {
-    const isEmpty = ({ disk }: Member) => disk.snapshot.index + disk.log.length === 0;
+    const isEmpty = ({ disk }: RaftNode) => disk.snapshot.index + disk.log.length === 0;
     const empty = this.founders.filter((each) => each === node || isEmpty(this.at(each)));
     return !this.founders.includes(node) || empty.length * 2 < this.founders.length;
   }
@@ -169,18 +169,23 @@ export function walk(seed: number, RaftClass = Raft): Group {
   const nodes = ["a", "b", "c", "d", "e"].slice(0, trouble === "voters" ? 5 : any(3, 4, 5));
   const group = new Group(nodes, nodes.slice(0, trouble === "voters" ? 4 : any(1, 2, 3, 3, 4, 5)), RaftClass);
   const [loss, doubling, newestFirst] = [any(0, 0.05, 0.3), any(0, 0.1), any(0, 0.4, 0.8)];
-  const stores = () => nodes.map((node) => group.at(node).raft.store);
+  const voterIds = () => nodes.map((node) => group.at(node).raft.voterId);
   let cut = new Set<string>();
   let serial = 0;
 
-  const atLeader = (input: () => Input<number, State>) => () => {
+  const atLeader = (input: (leader: string) => Input<number, State>) => () => {
     const leaders = nodes.filter((node) => group.at(node).raft.role === "leader");
-    if (leaders.length > 0) group.step(any(...leaders), input());
+    if (leaders.length === 0) return;
+    const leader = any(...leaders);
+    group.step(leader, input(leader));
   };
-  const toggleVoter = (): Input<number, State> => {
+  const changeVoters = (leader: string): Input<number, State> => {
     const { configuration } = group.at(any(...nodes)).raft;
-    const lost = "voters" in configuration ? configuration.voters.find((each) => !stores().includes(each)) : undefined;
-    return { kind: "toggle-voter", store: lost ?? any(...stores()) };
+    const lost =
+      "voters" in configuration ? configuration.voters.find((each) => !voterIds().includes(each)) : undefined;
+    const voterId = lost ?? any(...voterIds());
+    const present = group.at(leader).raft.configuration;
+    return { kind: "voters" in present && present.voters.includes(voterId) ? "remove-voter" : "add-voter", voterId };
   };
   const compact = (node: string) => {
     const { raft } = group.at(node);
@@ -199,10 +204,10 @@ export function walk(seed: number, RaftClass = Raft): Group {
   const events: [weight: number, happen: (node: string) => void][] = [
     [any(10, 30), (node) => group.step(node, { kind: "timeout" })],
     [any(0, 5, 20), (node) => group.campaign(node)],
-    [40, atLeader(() => ({ kind: "beat", to: nodes }))],
+    [40, atLeader(() => ({ kind: "heartbeat", to: nodes }))],
     [30, atLeader(() => ({ kind: "propose", command: ++serial }))],
     [10, atLeader(() => ({ kind: "read", id: group.acknowledged }))],
-    [often("voters", 0, 20, 50), atLeader(toggleVoter)],
+    [often("voters", 0, 20, 50), atLeader(changeVoters)],
     [10, compact],
     [often("disks", 1, 5), (node) => group.restart(node)],
     [often("disks", 0, 1, 4), (node) => group.mayLose(node) && group.wipe(node)],

@@ -1,7 +1,7 @@
 /** The first agreed bucket of a cluster whose stores are copies, and so do not know what they have promised. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { LogApi } from "../../../src/core/cluster-log/log-api.js";
+import type { ClusterLogApi } from "../../../src/core/cluster-log/log-api.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 
 function restore(cluster: SimCluster, ids: readonly string[]): void {
@@ -23,7 +23,7 @@ function restoredWithNewBucket(): SimCluster {
   restore(cluster, cluster.ids);
   cluster.run(10_000);
   assert.deepEqual(reasonsOf(cluster), []);
-  const log = cluster.member("n1").clusterLog as LogApi;
+  const log = cluster.member("n1").clusterLog as ClusterLogApi;
   const settings = { ...cluster.config.defaults, isAgreed: true };
   log.propose({ kind: "bucket", name: "locks", settings }, log.state?.revision ?? 0, "ada", () => {});
   cluster.runUntil(() => cluster.ids.every((id) => isJoining(cluster, id)));

@@ -177,8 +177,8 @@ export const LAYOUT_MUTANTS: readonly LayoutMutant[] = [
     name: "enters-no-disks",
     defect: "what a node has reported counts although its disk is lost",
     edits: [
-      { file: LEADER, find: "store !== topology.stores[node]", replace: "false" },
-      { file: LEADER, find: "report.store === stores[node]", replace: "true" },
+      { file: LEADER, find: "voterId !== topology.stores[node]", replace: "false" },
+      { file: LEADER, find: "report.voterId === stores[node]", replace: "true" },
     ],
     killedBy: [GUARDS, "another disk"],
   },

@@ -1,7 +1,7 @@
 /**
  * What one node knows of the whole cluster at one moment. The plan and the status of the layout are pure functions of it.
  */
-import type { Reports } from "../../../core/cluster-log/next-command.js";
+import type { ProgressReports } from "../../../core/cluster-log/next-command.js";
 import type { ClusterState } from "../../../core/cluster-log/state.js";
 import type { BucketConfig, ClusterConfig } from "../../../core/config/cluster.js";
 import type { SettingDifference } from "../../../core/membership/shared-settings.js";
@@ -22,7 +22,7 @@ export interface ClusterView {
   /** The buckets as this node serves them, and its limits. */
   readonly config: Pick<ClusterConfig, "buckets" | "defaults" | "limits">;
   /** The reports of the nodes that are up. */
-  readonly reports: Reports;
+  readonly reports: ProgressReports;
 }
 
 /** What a node tells of itself and its store when it is polled. Nodes of 0.2.0 tell only the first three fields. */

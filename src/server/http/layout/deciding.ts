@@ -2,9 +2,9 @@
  * How a request changes the cluster: it decides on the present state, and decides again if that has changed meanwhile.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { LogApi, Outcome } from "../../../core/cluster-log/log-api.js";
-import type { Reports } from "../../../core/cluster-log/next-command.js";
-import { nodeOfStore } from "../../../core/cluster-log/raft-types.js";
+import type { ClusterLogApi, ProposalOutcome } from "../../../core/cluster-log/log-api.js";
+import type { ProgressReports } from "../../../core/cluster-log/next-command.js";
+import { nodeOfVoter } from "../../../core/cluster-log/raft-types.js";
 import { type ClusterState, type Command, refusalOf } from "../../../core/cluster-log/state.js";
 import type { NodeId } from "../../../core/ports.js";
 import { Problem } from "../problem.js";
@@ -21,7 +21,7 @@ export function conflict(detail: string): Problem {
 }
 
 /** The cluster log of this node, or a refusal while it has no state. */
-export function clusterLogOf({ edge }: RouteCall): LogApi | Problem {
+export function clusterLogOf({ edge }: RouteCall): ClusterLogApi | Problem {
   const log = edge.reports.clusterLog();
   if (log?.state !== undefined) return log;
   return new Problem("unavailable", log?.whyNoState ?? "this node keeps no log of the cluster");
@@ -33,14 +33,14 @@ export async function localViewOf(call: RouteCall): Promise<ClusterView | Proble
   if (log instanceof Problem) return log;
   const { node, config, wallMs } = call.edge;
   const askedMs = wallMs();
-  const reports = await new Promise<Reports>((resolve) => log.survey(resolve));
+  const reports = await new Promise<ProgressReports>((resolve) => log.collectReports(resolve));
   return {
     self: node.self,
     askedMs,
     nowMs: wallMs(),
     state: log.state as ClusterState,
     leader: log.leader,
-    voters: log.voters.map(nodeOfStore),
+    voters: log.voters.map(nodeOfVoter),
     known: config.nodes.map(({ id, rack, datacenter }) => ({ id, rack, datacenter, capacity: 1 })),
     config,
     reports,
@@ -83,8 +83,8 @@ export async function decide(
     if (command === undefined || command instanceof Problem) return command ?? view;
     const refusal = refusalOf(view.state, command);
     if (refusal !== undefined) return conflict(refusal);
-    const log = clusterLogOf(call) as LogApi;
-    const outcome = await new Promise<Outcome>((resolve) => {
+    const log = clusterLogOf(call) as ClusterLogApi;
+    const outcome = await new Promise<ProposalOutcome>((resolve) => {
       log.propose(command, view.state.revision, operatorOf(call), resolve);
     });
     if (outcome.kind !== "stale")
@@ -93,15 +93,15 @@ export async function decide(
   return new Problem("unavailable", "the cluster's log changes all the time, and nothing was done: try again");
 }
 
-export function problemOfOutcome(log: LogApi, outcome: Outcome): Problem | undefined {
+export function problemOfOutcome(log: ClusterLogApi, outcome: ProposalOutcome): Problem | undefined {
   if (outcome.kind === "done") return undefined;
   if (outcome.kind === "refused") return conflict(outcome.message);
   return noMajority(log, "the change may still be made, and `murmur log` will show it");
 }
 
-function noMajority({ voters }: LogApi, effect: string): Problem {
+function noMajority({ voters }: ClusterLogApi, effect: string): Problem {
   const remedy = "start them, or run `murmur log recover` if they are lost for good";
-  const ids = voters.map(nodeOfStore).join(", ");
+  const ids = voters.map(nodeOfVoter).join(", ");
   return new Problem("unavailable", `too few voters of the cluster's log (${ids}) answer; ${effect}; ${remedy}`);
 }
 

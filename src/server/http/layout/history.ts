@@ -2,7 +2,7 @@
  * The entries of the cluster's log, in words.
  */
 import type { HistoryEntry } from "../../../core/cluster-log/log-api.js";
-import { nodeOfStore } from "../../../core/cluster-log/raft-types.js";
+import { nodeOfVoter } from "../../../core/cluster-log/raft-types.js";
 import { type Decision, kindOfRows } from "../../../core/cluster-log/state.js";
 import type { LayoutSpec } from "../../../core/ring/layout.js";
 import { replicationText } from "../../../core/ring/ring.js";
@@ -18,7 +18,7 @@ export function entriesOf(history: readonly HistoryEntry[]): ClusterLogReport["e
   return history.map((entry) => {
     const { index } = entry;
     if ("voters" in entry)
-      return { index, kind: "voters", text: `voters: ${entry.voters.map(nodeOfStore).join(", ")}` };
+      return { index, kind: "voters", text: `voters: ${entry.voters.map(nodeOfVoter).join(", ")}` };
     const { decision, phase } = entry;
     const text = textOf(decision, phase, layout);
     if (decision.kind === "found") layout = decision.topology.old;
@@ -46,7 +46,7 @@ function textOf(decision: Decision, phase: string, layout: LayoutSpec | undefine
     case "cancel":
       return "the change is cancelled";
     case "disk":
-      return `${nodeOfStore(decision.store)} has a new store`;
+      return `${nodeOfVoter(decision.store)} has a new store`;
     case "left":
       return `${decision.node} ${decision.isDead ? "is given up as dead" : "has handed over what it no longer owns"}`;
     case "bucket":

@@ -1,7 +1,7 @@
 /**
  * The reports that the HTTP server asks of its process. What it asks of the node itself is in core/node/node-api.ts.
  */
-import type { LogApi } from "../../../core/cluster-log/log-api.js";
+import type { ClusterLogApi } from "../../../core/cluster-log/log-api.js";
 import type { ReadRequest } from "../../../core/coordinator/coordinator.js";
 import type * as reports from "./reports.js";
 
@@ -10,7 +10,7 @@ export interface ReportSource {
   cluster(): reports.ClusterStatus;
   ring(): reports.RingStatus;
   /** The cluster log (Raft), or undefined if this node keeps none. */
-  clusterLog(): LogApi | undefined;
+  clusterLog(): ClusterLogApi | undefined;
   owners(bucket: string, key: Uint8Array): reports.OwnersStatus;
   /** What each owner of a key holds. */
   replicas(

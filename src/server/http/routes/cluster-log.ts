@@ -2,8 +2,8 @@
  * The cluster's log: what was done, its recovery, and new buckets.
  */
 import { isDeepStrictEqual } from "node:util";
-import type { LogApi, Outcome } from "../../../core/cluster-log/log-api.js";
-import { nodeOfStore } from "../../../core/cluster-log/raft-types.js";
+import type { ClusterLogApi, ProposalOutcome } from "../../../core/cluster-log/log-api.js";
+import { nodeOfVoter } from "../../../core/cluster-log/raft-types.js";
 import { type Command, kindOfRows } from "../../../core/cluster-log/state.js";
 import type { BucketConfig } from "../../../core/config/cluster.js";
 import { replicationText } from "../../../core/ring/ring.js";
@@ -42,7 +42,7 @@ export const CLUSTER_LOG_ROUTES: readonly Route[] = [
     async handle(call) {
       const log = clusterLogOf(call);
       if (log instanceof Problem) return log;
-      const outcome = await new Promise<Outcome>((resolve) => log.recover(operatorOf(call), resolve));
+      const outcome = await new Promise<ProposalOutcome>((resolve) => log.recover(operatorOf(call), resolve));
       return problemOfOutcome(log, outcome) ?? reportOf(call.edge.node.self, log, 1);
     },
   }),
@@ -87,9 +87,9 @@ export const CLUSTER_LOG_ROUTES: readonly Route[] = [
   }),
 ];
 
-function reportOf(node: string, log: LogApi, limit: number): ClusterLogReport {
+function reportOf(node: string, log: ClusterLogApi, limit: number): ClusterLogReport {
   const entries = entriesOf(log.history()).slice(-limit);
-  return { node, leader: log.leader, voters: log.voters.map(nodeOfStore), entries };
+  return { node, leader: log.leader, voters: log.voters.map(nodeOfVoter), entries };
 }
 
 /**
