@@ -42,7 +42,8 @@ export class AgreedClients {
     cluster.clock.after(between(random, 0, 2 * this.gapMs), () => this.tick());
     const node = pick(random, cluster.ids);
     if (!this.host.serves(node)) return;
-    const [number, before] = [++this.begun, this.longest];
+    const number = ++this.begun;
+    const before = this.longest;
     cluster.member(node).read(READ, (outcome) => {
       if (!outcome.ok) return;
       this.check(`agreed read ${number} at ${node}`, historyIn(outcome.view), before);
@@ -57,7 +58,8 @@ export class AgreedClients {
   /** Why the cell cannot be read now; undefined if it can. */
   whyUnreadable(): string | undefined {
     const { cluster } = this.host;
-    const [node, before] = [cluster.members[0] as NodeId, this.longest];
+    const node = cluster.members[0] as NodeId;
+    const before = this.longest;
     const name = `last agreed read at ${node}`;
     const outcome = cluster.read(node, READ);
     if (!outcome.ok) return `${name}: ${outcome.failure.kind}: ${outcome.failure.detail}`;
@@ -70,7 +72,8 @@ export class AgreedClients {
     const version = view.contents.length === 0 ? undefined : lastStampOf(view.context);
     const condition =
       version === undefined ? { kind: "absent" as const } : { kind: "versions" as const, versions: [version] };
-    const [history, before] = [`${historyIn(view)}${number} `, this.longest];
+    const history = `${historyIn(view)}${number} `;
+    const before = this.longest;
     const op = { kind: "put", contentType: "", value: utf8(history), expiresAtMs: undefined } as const;
     this.host.cluster.member(node).write({ ...CELL, op, condition, context: EMPTY_CONTEXT }, (outcome) => {
       if (outcome.ok) this.check(`agreed change ${number} at ${node}`, history, before);

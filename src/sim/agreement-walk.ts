@@ -21,17 +21,18 @@ import { planFor, quorumOf } from "../core/coordinator/quorum.js";
 import { EMPTY_CONTEXT } from "../core/crdt/causal-context.js";
 import { type AnyLattice, latticeNamed } from "../core/crdt/registry.js";
 import type { Stamp } from "../core/crdt/stamp.js";
-import type { Cancel, NodeId, Row, Storage, StorageError, World, Write } from "../core/ports.js";
+import type { Cancel, NodeId, World } from "../core/ports.js";
 import { AgreementJoin } from "../core/repair/agreement-join.js";
 import { Acceptor, ALL_AGREEMENTS } from "../core/replica/acceptor.js";
 import { AcceptorStatus } from "../core/replica/acceptor-status.js";
 import { encodeRecord, stateOfRecord } from "../core/replica/rows.js";
 import type { Merge, Reply, Request } from "../core/rpc/messages.js";
 import { assert } from "../util/assert.js";
-import { bytesToMapKey, compareBytes, utf8 } from "../util/bytes.js";
+import { utf8 } from "../util/bytes.js";
 import { below, happens, pick, type Random, SeededRandom, shuffled } from "../util/seeded-random.js";
 import { AgreementHistory } from "./agreement-history.js";
 import { SimMeter } from "./meter.js";
+import { WalkStorage } from "./walk-storage.js";
 
 const BUCKET = "locks";
 const KEY = utf8("a");
@@ -53,66 +54,6 @@ export interface WalkOptions {
 /** Why the walk of this seed shows a violation; undefined: it does not. */
 export function walkAgreement(seed: number, options: WalkOptions): string | undefined {
   return new Walk(new SeededRandom(seed), options).run();
-}
-
-/** A store whose commits become durable when the walk says so. */
-class WalkStorage implements Storage {
-  private rows = new Map<string, Row>();
-  private pending: { readonly batch: readonly Write[]; readonly onDone: (error?: StorageError) => void }[] = [];
-
-  get isBusy(): boolean {
-    return this.pending.length > 0;
-  }
-
-  latest(key: Uint8Array): Uint8Array | undefined {
-    for (let index = this.pending.length - 1; index >= 0; index--) {
-      const write = this.pending[index]?.batch.findLast((each) => compareBytes(each.key, key) === 0);
-      if (write !== undefined) return write.value;
-    }
-    return this.durable(key);
-  }
-
-  durable(key: Uint8Array): Uint8Array | undefined {
-    return this.rows.get(bytesToMapKey(key))?.value;
-  }
-
-  scan(from: Uint8Array, to: Uint8Array, rowsMax: number): Row[] {
-    const inside = ({ key }: Row) => compareBytes(from, key) <= 0 && compareBytes(key, to) < 0;
-    return [...this.rows.values()]
-      .filter(inside)
-      .sort((a, b) => compareBytes(a.key, b.key))
-      .slice(0, rowsMax);
-  }
-
-  commit(batch: readonly Write[], onDone: (error?: StorageError) => void): void {
-    this.pending.push({ batch, onDone });
-  }
-
-  /** Makes the first `count` commits durable. */
-  flush(count: number): void {
-    const done = this.pending.splice(0, count);
-    for (const { key, value } of done.flatMap(({ batch }) => batch)) {
-      if (value === undefined) this.rows.delete(bytesToMapKey(key));
-      else this.rows.set(bytesToMapKey(key), { key, value });
-    }
-    for (const { onDone } of done) onDone();
-  }
-
-  /** The process dies: what was not durable is lost. */
-  crash(): void {
-    this.pending = [];
-  }
-
-  claimRoom(): boolean {
-    return true;
-  }
-
-  release(): void {}
-  rebuild(): void {}
-
-  identity(): string {
-    return "files";
-  }
 }
 
 /** One process of a node. */
@@ -146,28 +87,17 @@ class WalkNode {
       wallMs: () => this.wallMs,
       after: (delayMs: number, fn: () => void) => walk.after(this, delayMs, fn),
     };
-    const entryAges = {
-      nowUs: () => Math.floor(this.wallMs * 1000),
-      isClockOff: false,
-      wallMs: () => this.wallMs,
-      get passedMs() {
-        return this.wallMs() - 2 * SKEW_MS;
-      },
-    };
-    const hybridClock = {
-      nowMs: () => this.wallMs,
-      observe: (stamp: Stamp | undefined) => {
-        this.lastUs = Math.max(this.lastUs, stamp?.timeUs ?? 0);
-      },
-      latestSaneUs: () => (this.wallMs + SKEW_MS) * 1000,
-      wasAheadSince: () => false,
-      tick: (aboveUs: number, onStamp: (stamp: Stamp) => void) => onStamp(this.tick(aboveUs)),
-    };
+    const entryAges = this.newEntryAges();
+    const hybridClock = this.newHybridClock();
     const world = { clock, meter, log, storage } as unknown as World;
     this.acceptorStatus = new AcceptorStatus(world, () => actor, hasRows);
     const isReady = () => this.hasRows;
     this.acceptor = new Acceptor({
-      ...{ world, hybridClock, entryAges, latticeOf: () => AGREED, bucketRefusal: () => undefined },
+      world,
+      hybridClock,
+      entryAges,
+      latticeOf: () => AGREED,
+      bucketRefusal: () => undefined,
       replica: { isOwnAndReady: isReady, countsForWrites: isReady, hasRoomFor: YES, onDamaged: () => {} },
       isAdmitted: () => this.acceptorStatus.isAdmitted,
       isConfirmed: () => true,
@@ -175,44 +105,43 @@ class WalkNode {
     const call = (to: NodeId, request: Request, timeoutMs: number, onReply: (reply: Reply | undefined) => void) =>
       walk.send(this, to, request, timeoutMs, onReply);
     this.parts = {
-      ...{ self: id, clock, meter, limits: walk.limits, hybridClock, entryAges, call, ring: walk.ring },
-      ...{
-        latticeOf: () => AGREED,
-        isBeforeAgreement: () => false,
-        canAgree: () => true,
-        later: (step: () => void) => walk.later(step),
-      },
+      self: id,
+      clock,
+      meter,
+      limits: walk.limits,
+      hybridClock,
+      entryAges,
+      call,
+      ring: walk.ring,
+      latticeOf: () => AGREED,
+      isBeforeAgreement: () => false,
+      canAgree: () => true,
+      later: (step: () => void) => walk.later(step),
       isAlive: (node: NodeId) => node !== this.suspected,
       latencies: { onChosen: () => {}, usualMs: () => 10, isAvoided: () => happens(walk.random, 0.5) },
       budget: { earn: () => {}, spend: () => true, canSpend: true },
-      ...{
-        ...{ refusal: () => undefined, stampRefusal: () => undefined, stepOf: () => walk.ring.step },
-        lostData: { covers: () => false },
-        bucketRefusal: () => undefined,
-        clockSpreadMs: () => 0,
-      },
+      refusal: () => undefined,
+      stampRefusal: () => undefined,
+      stepOf: () => walk.ring.step,
+      lostData: { covers: () => false },
+      bucketRefusal: () => undefined,
+      clockSpreadMs: () => 0,
     } as unknown as CoordinatorParts;
     this.cells = new AgreedCells({ ...this.parts, random: walk.random });
     const joinParts = {
-      ...{
-        clock: { ...clock, after: () => () => {} },
-        limits: LIMITS,
-        log,
-        rpc: { call },
-        ring: { ...walk.ring, self: id },
-      },
-      ...{
-        storage,
-        entryAges,
-        acceptor: this.acceptor,
-        acceptorStatus: this.acceptorStatus,
-        isAlive: () => true,
-        canAgree: () => true,
-      },
-      ...{
-        isFirstStore: () => isFirstStore,
-        incarnationsWith: (peer: NodeId) => `${actor} ${walk.nodeOf(peer).actor}`,
-      },
+      clock: { ...clock, after: () => () => {} },
+      limits: LIMITS,
+      log,
+      rpc: { call },
+      ring: { ...walk.ring, self: id },
+      storage,
+      entryAges,
+      acceptor: this.acceptor,
+      acceptorStatus: this.acceptorStatus,
+      isAlive: () => true,
+      canAgree: () => true,
+      isFirstStore: () => isFirstStore,
+      incarnationsWith: (peer: NodeId) => `${actor} ${walk.nodeOf(peer).actor}`,
       antiEntropy: { run: ({ peer }: { peer: NodeId }, onEnd: (end: string) => void) => walk.sync(this, peer, onEnd) },
       readiness: {
         rebuilding: 0,
@@ -223,6 +152,31 @@ class WalkNode {
       },
     };
     this.join = new AgreementJoin(joinParts as never, others, () => actor, YES);
+  }
+
+  /** What stands in for the ages of entries, by this node's clock. */
+  private newEntryAges() {
+    return {
+      nowUs: () => Math.floor(this.wallMs * 1000),
+      isClockOff: false,
+      wallMs: () => this.wallMs,
+      get passedMs() {
+        return this.wallMs() - 2 * SKEW_MS;
+      },
+    };
+  }
+
+  /** What stands in for the hybrid clock. */
+  private newHybridClock() {
+    return {
+      nowMs: () => this.wallMs,
+      observe: (stamp: Stamp | undefined) => {
+        this.lastUs = Math.max(this.lastUs, stamp?.timeUs ?? 0);
+      },
+      latestSaneUs: () => (this.wallMs + SKEW_MS) * 1000,
+      wasAheadSince: () => false,
+      tick: (aboveUs: number, onStamp: (stamp: Stamp) => void) => onStamp(this.tick(aboveUs)),
+    };
   }
 
   private get wallMs(): number {
@@ -315,9 +269,17 @@ class Walk {
   ) {
     this.ids = Array.from({ length: options.nodes }, (_, index) => `n${index + 1}`);
     this.ring = {
-      ...{ partitions: 1, placements: 1, placementOf: () => 0, datacenterOf: () => "dc1" },
-      ...{ step: 1, topology: { aboveUs: 0 }, writeOwnerSetsOf: () => [this.ids] },
-      ...{ ownersOf: () => this.ids, readOwnersOf: () => this.ids, ownedBy: () => [0], hintCandidates: () => [] },
+      partitions: 1,
+      placements: 1,
+      placementOf: () => 0,
+      datacenterOf: () => "dc1",
+      step: 1,
+      topology: { aboveUs: 0 },
+      writeOwnerSetsOf: () => [this.ids],
+      ownersOf: () => this.ids,
+      readOwnersOf: () => this.ids,
+      ownedBy: () => [0],
+      hintCandidates: () => [],
     };
     this.history = new AgreementHistory(options.trace ?? (() => {}));
     if (happens(random, 0.2)) this.victim = this.reached = pick(random, this.ids);
@@ -445,7 +407,10 @@ class Walk {
     for (const [index, { what }] of messages.entries()) {
       const known = urgency.get(what) ?? fractionOf(random);
       urgency.set(what, known);
-      if (known > highest) [next, highest] = [index, known];
+      if (known > highest) {
+        next = index;
+        highest = known;
+      }
     }
     return next;
   }

@@ -15,8 +15,14 @@ const TICK_MS = 10;
 /** The chance that a node learns a step at once. */
 const PROMPT_CHANCE = 0.6;
 const EMPTY_STATE: Omit<ClusterState, "topology"> = {
-  ...{ logId: "", revision: 1, staged: undefined, change: undefined },
-  ...{ departures: {}, addresses: {}, buckets: new Map(), history: [] },
+  logId: "",
+  revision: 1,
+  staged: undefined,
+  change: undefined,
+  departures: {},
+  addresses: {},
+  buckets: new Map(),
+  history: [],
 };
 
 export class LaggingLog {

@@ -371,7 +371,8 @@ function clusterOf({ seed, shape, steps }: Script, onLogLine: (node: NodeId, sen
 
 /** Runs a script twice. If the traces differ, the run depends on more than its seed, which is a failure. */
 export function replayTwice(script: Script): RunResult {
-  const [first, second] = [simulate(script), simulate(script)];
+  const first = simulate(script);
+  const second = simulate(script);
   if (first.traceHash === second.traceHash) return first;
   const failure = `two runs of one seed differ: trace ${first.traceHash} and ${second.traceHash}`;
   return { ...first, ok: false, failure: first.failure ?? failure };

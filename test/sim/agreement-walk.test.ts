@@ -12,8 +12,9 @@ for (const nodes of [3, 5]) {
 }
 
 test("the same seed takes the same walk", () => {
-  const [first, second]: string[][] = [[], []];
-  for (const lines of [first, second]) walkAgreement(2, { nodes: 3, trace: (line) => lines?.push(line) });
-  assert.ok((first?.length ?? 0) > 30);
+  const first: string[] = [];
+  const second: string[] = [];
+  for (const lines of [first, second]) walkAgreement(2, { nodes: 3, trace: (line) => lines.push(line) });
+  assert.ok(first.length > 30);
   assert.deepEqual(first, second);
 });

@@ -63,7 +63,8 @@ test("a value that has expired by one clock does not come back in a later read b
   const ticket = checker.begin(KEY, "put", "QUORUM");
   checker.onAttempt(KEY, "written", 0);
   checker.onWritten(ticket, "written", context, EMPTY_CONTEXT);
-  const [overlapping, gone] = [checker.begin(KEY, "range", "QUORUM"), checker.begin(KEY, "read", "QUORUM")];
+  const overlapping = checker.begin(KEY, "range", "QUORUM");
+  const gone = checker.begin(KEY, "read", "QUORUM");
   checker.onRead(gone, { contents: [], context }, true, "n1");
   checker.onRead(overlapping, { contents, context }, true, "n1");
   checker.onRead(checker.begin(KEY, "read", "QUORUM"), { contents, context }, true, "n2");

@@ -67,7 +67,8 @@ test("no disk is wiped while another one is an old copy that its node trusts", (
   cluster.run(2000);
   write(cluster, first, "new");
   restoreUnnoticed(opened);
-  const [at, lost] = [cluster.ids.indexOf(first), cluster.ids.indexOf(second)];
+  const at = cluster.ids.indexOf(first);
+  const lost = cluster.ids.indexOf(second);
   const wipe: Fault = { kind: "wipe", node: lost };
   assert.ok(!inject(wipe), "it has the last copy");
   assert.ok(!inject({ kind: "cut", from: [lost], to: [at] }), "no peer could tell the node");

@@ -41,8 +41,13 @@ class Clients {
     private readonly owners = new Owners(3, false),
   ) {
     this.models = modelsOf({
-      ...{ owners, violations: this.violations, noted: this.noted },
-      ...{ nowMs: () => this.nowMs, clocksOffMs: 10, idKeptMs: 3000, carrierAgeMaxMs: 1000 },
+      owners,
+      violations: this.violations,
+      noted: this.noted,
+      nowMs: () => this.nowMs,
+      clocksOffMs: 10,
+      idKeptMs: 3000,
+      carrierAgeMaxMs: 1000,
     });
   }
 

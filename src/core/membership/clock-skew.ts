@@ -152,7 +152,8 @@ export class ClockSkew {
    */
   private offBy(offsetsMs: number[]): number {
     const sorted = offsetsMs.sort((a, b) => a - b);
-    const [lower, upper] = [sorted[(sorted.length - 1) >> 1] as number, sorted[sorted.length >> 1] as number];
+    const lower = sorted[(sorted.length - 1) >> 1] as number;
+    const upper = sorted[sorted.length >> 1] as number;
     const { lastClear, aheadMs } = this;
     if (offsetsMs.length === 1 || upper - lower > this.limits.clockSkewMsMax) {
       return lastClear === undefined ? (lower + upper) / 2 : lastClear.offMs + lastClear.aheadMs - aheadMs;

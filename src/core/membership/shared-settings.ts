@@ -159,7 +159,9 @@ export function parseSettings(text: string): SharedSettings {
     address: address === undefined ? undefined : addressIn(objectIn(address)),
     ...(standing === undefined ? {} : { standing: standingIn(objectIn(standing)) }),
     ...(Array.isArray(commonAbilities) ? { commonAbilities: commonAbilities.map(safe) } : {}),
-    ...{ node: fieldsIn(node), defaults: fieldsIn(defaults), buckets: new Map(named) },
+    node: fieldsIn(node),
+    defaults: fieldsIn(defaults),
+    buckets: new Map(named),
   };
 }
 
@@ -219,7 +221,8 @@ export function conflictOf(ours: SharedSettings, theirs: SharedSettings): Settin
 
 /** The bucket whose replication only one of the nodes has, so that their layouts differ. */
 export function newReplicationIn(ours: SharedSettings, theirs: SharedSettings): SettingDifference | undefined {
-  const [here, there] = [soleReplication(ours, theirs), soleReplication(theirs, ours)];
+  const here = soleReplication(ours, theirs);
+  const there = soleReplication(theirs, ours);
   if (here !== undefined) return { ...here, theirs: "of no bucket" };
   return there === undefined ? undefined : { field: there.field, ours: "of no bucket", theirs: there.ours };
 }
@@ -252,7 +255,8 @@ function bucketDifferences(
   defaults: readonly SettingDifference[],
 ): SettingDifference[] {
   const field = `buckets.${name}`;
-  const [isUnknownHere, isUnknownThere] = [isUnknownTo(ours, name, theirs), isUnknownTo(theirs, name, ours)];
+  const isUnknownHere = isUnknownTo(ours, name, theirs);
+  const isUnknownThere = isUnknownTo(theirs, name, ours);
   const [here, there] = [ours, theirs].map((each) => each.buckets.get(name) ?? each.defaults) as [Fields, Fields];
   if (isUnknownHere) return [{ field, ours: UNKNOWN, theirs: there.get("type") ?? NONE }];
   if (isUnknownThere) return [{ field, ours: here.get("type") ?? NONE, theirs: UNKNOWN }];
@@ -287,7 +291,8 @@ function fieldDifferences(
 ): SettingDifference[] {
   const differences: SettingDifference[] = [];
   for (const name of names) {
-    const [here, there] = [ours.get(name) ?? NONE, theirs.get(name) ?? NONE];
+    const here = ours.get(name) ?? NONE;
+    const there = theirs.get(name) ?? NONE;
     if (here !== there) differences.push({ field: `${path}.${name}`, ours: here, theirs: there });
   }
   return differences;

@@ -147,7 +147,8 @@ export class CounterModel implements Model {
     expected: ReadonlySet<Addition>,
     turn: number,
   ): { readonly least: number; readonly most: number } {
-    let [least, most] = [0, 0];
+    let least = 0;
+    let most = 0;
     for (const addition of model.additions) {
       const { by, taken } = addition;
       const isOpen = [...model.openDeletes].some(({ seenTurn }) => addition.turn < seenTurn);

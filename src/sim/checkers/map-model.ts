@@ -45,7 +45,9 @@ function isWithin(place: string, field: string): boolean {
 /** The edit as a client sends it. Registers are set to `value`. */
 function editMapOf(edits: readonly FieldEdit[], value: string): EditMap {
   const within = new Map<string, FieldEdit[]>();
-  const [set, counters, remove] = [[] as [string, string][], [] as [string, Add][], [] as string[]];
+  const set = [] as [string, string][];
+  const counters = [] as [string, Add][];
+  const remove = [] as string[];
   const sets = new Map<string, EditSet>();
   for (const edit of edits) {
     const [head, ...rest] = edit.field.split("/") as [string, ...string[]];

@@ -71,7 +71,8 @@ export class SiblingsModel implements Model {
   read(asked: ClientOperation, isRepaired: boolean): (view: View) => void {
     const { owners } = this.world;
     const model = this.modelOf(asked.key);
-    const [turn, atMs] = [this.turns.next(), this.world.nowMs()];
+    const turn = this.turns.next();
+    const atMs = this.world.nowMs();
     const expected = [...model.live].filter(({ held }) => held && owners.mustMeet(asked.key, held, asked.parts));
     return (view) => {
       const shown = this.shownTo(asked, model, view, turn);
@@ -112,7 +113,8 @@ export class SiblingsModel implements Model {
       context,
       onAcknowledged: (answered) => {
         model.blindDeletes.delete(replaces);
-        const [turn, { parts }] = [this.turns.next(), asked];
+        const turn = this.turns.next();
+        const { parts } = asked;
         // Which values the owner of a blind delete stored is known to that owner only. Of a write that was tried
         // before, an earlier try may be the one that happened.
         const isKnown = !isBlindDelete && (value === undefined || value.tries === 1);
@@ -182,8 +184,14 @@ export class SiblingsModel implements Model {
 
   private newValue(model: KeyModel, text: string, isNamed: boolean): Value {
     const value: Value = {
-      ...{ text, isNamed, sinceMs: this.world.nowMs(), tries: 0 },
-      ...{ expiry: NEVER, held: undefined, successors: 0, replaced: [] },
+      text,
+      isNamed,
+      sinceMs: this.world.nowMs(),
+      tries: 0,
+      expiry: NEVER,
+      held: undefined,
+      successors: 0,
+      replaced: [],
     };
     model.values.set(text, value);
     model.live.add(value);

@@ -12,7 +12,7 @@ import { DEFAULT_LIMITS, type Level } from "../../../src/core/config/limits.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
 import { type Models, modelsOf } from "../../../src/sim/checkers/all-models.js";
-import type { ClientOperation, Attempt, Model } from "../../../src/sim/checkers/model.js";
+import type { Attempt, ClientOperation, Model } from "../../../src/sim/checkers/model.js";
 import type { Owners } from "../../../src/sim/checkers/owners.js";
 import type { Change } from "../../../src/sim/script/script.js";
 import { below, between, fraction, happens, pick, type Random } from "../../../src/util/seeded-random.js";
@@ -209,7 +209,12 @@ export class MintedLoad {
   }
 
   /** Retries a named addition, at any node, until it is acknowledged. */
-  private async retryUntilKnown(client: Client, { kind }: MintedKey, asked: ClientOperation, wish: Wish): Promise<Answer> {
+  private async retryUntilKnown(
+    client: Client,
+    { kind }: MintedKey,
+    asked: ClientOperation,
+    wish: Wish,
+  ): Promise<Answer> {
     for (;;) {
       const answer = await this.ask(client, asked, wish);
       if (answer.kind === "ok" || this.cluster.violations.length > 0) return answer;
@@ -233,7 +238,14 @@ export class MintedLoad {
   private operationOf(name: string, { number }: MintedKey, client: number, level: Level): ClientOperation {
     const { owners } = this;
     const parts = owners.partsOf(number, level, undefined);
-    return { name, operationId: name, key: number, client, parts, firstParts: owners.partsOf(number, "QUORUM", undefined) };
+    return {
+      name,
+      operationId: name,
+      key: number,
+      client,
+      parts,
+      firstParts: owners.partsOf(number, "QUORUM", undefined),
+    };
   }
 
   private modelOf({ type }: MintedKey): Model {

@@ -225,7 +225,8 @@ test("old owners that die when all rows are copied can be given up in that phase
 });
 
 test("a voter that is killed as its vote leaves does not vote again in that term", () => {
-  const [clock, disk] = [new SimClock(), new SimDisk()];
+  const clock = new SimClock();
+  const disk = new SimDisk();
   const votes: Envelope[] = [];
   for (const candidate of ["b", "c"]) {
     const storage = new SimStorage({ clock, disk, commitMs: 1 });

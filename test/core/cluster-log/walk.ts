@@ -168,7 +168,9 @@ export function walk(seed: number, RaftClass = Raft): Group {
     trouble === "all" ? any(...weights) : trouble === kind ? Math.max(...weights) : 0;
   const nodes = ["a", "b", "c", "d", "e"].slice(0, trouble === "voters" ? 5 : any(3, 4, 5));
   const group = new Group(nodes, nodes.slice(0, trouble === "voters" ? 4 : any(1, 2, 3, 3, 4, 5)), RaftClass);
-  const [loss, doubling, newestFirst] = [any(0, 0.05, 0.3), any(0, 0.1), any(0, 0.4, 0.8)];
+  const loss = any(0, 0.05, 0.3);
+  const doubling = any(0, 0.1);
+  const newestFirst = any(0, 0.4, 0.8);
   const voterIds = () => nodes.map((node) => group.at(node).raft.voterId);
   let cut = new Set<string>();
   let serial = 0;
