@@ -31,11 +31,11 @@ export class LeaderAmbush {
    */
   onLogLine(node: NodeId): void {
     const { cluster } = this;
-    const log = cluster.runs(node) ? cluster.member(node).clusterLog : undefined;
-    if (log === undefined) return;
-    const removed = this.voters.get(node)?.find((voter) => !log.voters.includes(voter));
-    this.voters.set(node, log.voters);
-    if (removed === undefined || log.leader !== node) return;
+    const clusterLog = cluster.runs(node) ? cluster.member(node).clusterLog : undefined;
+    if (clusterLog === undefined) return;
+    const removed = this.voters.get(node)?.find((voter) => !clusterLog.voters.includes(voter));
+    this.voters.set(node, clusterLog.voters);
+    if (removed === undefined || clusterLog.leader !== node) return;
     const leader = cluster.ids.indexOf(node);
     const others = cluster.ids.flatMap((id, index) => (id === nodeOfVoter(removed) ? [] : index));
     if (this.inject({ kind: "cut", from: [leader], to: others }, "one-way cut")) this.wipeSoon(leader, TRIES_MAX);

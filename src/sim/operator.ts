@@ -46,10 +46,10 @@ export class Operator {
     }
     const awake = cluster.members.filter((node) => this.faults.isAwake(node));
     const node = awake.length === 0 ? undefined : pick(this.random, awake);
-    const log = node === undefined ? undefined : cluster.member(node).clusterLog;
-    if (log?.state === undefined) return;
-    const command = this.commandOf(order, log.state, node);
-    if (command !== undefined) log.propose(command, log.state.revision, "operator", () => {});
+    const clusterLog = node === undefined ? undefined : cluster.member(node).clusterLog;
+    if (clusterLog?.state === undefined) return;
+    const command = this.commandOf(order, clusterLog.state, node);
+    if (command !== undefined) clusterLog.propose(command, clusterLog.state.revision, "operator", () => {});
   }
 
   /** Why the last change is not over; undefined if it is, and all who left have handed over their rows. */

@@ -5,7 +5,7 @@
  * scrubber runs every second here, and not once a week. Some runs with other damage have it too.
  */
 import { below, happens, type Random } from "../../util/seeded-random.js";
-import { LOSING_KINDS, repeatedly, ROTTEN_KEYS, SECOND_MS, stepsOf } from "./draw-faults.js";
+import { LOSING_KINDS, ROTTEN_KEYS, repeatedly, SECOND_MS, stepsOf } from "./draw-faults.js";
 import type { Shape, Step } from "./script.js";
 
 /** The chance of rotten keys, in runs where they are possible. */
@@ -31,7 +31,9 @@ export function withRottenKeys(
   const isAlone = hasChanges && shape.datacenters > 1;
   if (!isPossible || isAlone || !happens(random, KEYS_CHANCE)) return drawn;
   const node = below(random, shape.nodes);
-  const draw = repeatedly(2 * SECOND_MS, (_random, _shape, atMs) => [{ atMs, kind: "flip-key", node, pick: random.u32() }]);
+  const draw = repeatedly(2 * SECOND_MS, (_random, _shape, atMs) => [
+    { atMs, kind: "flip-key", node, pick: random.u32() },
+  ]);
   const faults = stepsOf(draw(random, shape, durationMs), ROTTEN_KEYS);
   // An owner that lost a counter continues with what the other owners have, so none of them may be away: no other
   // faults.
