@@ -273,7 +273,8 @@ export class ClusterLog {
   recover(by: string, done: (outcome: ProposalOutcome) => void): void {
     const refuse = (message: string) => done({ kind: "refused", message });
     this.collectReports(false, (reports) => {
-      if (hasMajority(reports)) return refuse("a majority of the log's voters answers, so it needs no recovery");
+      if (hasMajority(reports))
+        return refuse("a majority of the cluster log's voters answers, so it needs no recovery");
       const [node, { position }] = newestOf(reports);
       if (position.logId === "") return refuse(this.whyNoState);
       this.askState(node, "state", () => {

@@ -139,7 +139,7 @@ export function refusalOf(state: ClusterState, command: Command): string | undef
   if (command.kind !== "next" && command.kind !== "cancel") return undefined;
   if (phase === "stable") return "no change of the layout is running";
   if (command.kind === "next" || canBeCancelled(state.topology)) return undefined;
-  return "the new owners answer reads already: let the change end, and then change the layout back";
+  return "the new replicas already answer reads: let the change end, and then change the layout back";
 }
 
 function effectOf(state: ClusterState, decision: Decision): Partial<ClusterState> | undefined {
