@@ -1,4 +1,6 @@
-/** The cluster log as operators' requests see it, on any node. Each callback is called once, after the turn. */
+/**
+ * The cluster log as operators' requests see it, on any node. Each callback is called once, after the turn.
+ */
 import type { NodeId } from "../ports.js";
 import type { ProgressReports } from "./next-command.js";
 import type { VoterId } from "./raft-types.js";
