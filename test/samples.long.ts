@@ -31,6 +31,8 @@ before(async () => {
   cluster = await startCluster({ buckets: Object.fromEntries(typed) });
   mkdirSync(folder, { recursive: true });
   writeFileSync(join(folder, "murmur"), `#!/bin/sh\nexec "${process.execPath}" "${MAIN}" "$@"\n`, { mode: 0o755 });
+  // For `npx murmur`, the real npx would first link this checkout into its cache.
+  writeFileSync(join(folder, "npx"), '#!/bin/sh\nexec "$@"\n', { mode: 0o755 });
 });
 after(async () => {
   await cluster.stop();
