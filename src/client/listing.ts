@@ -6,7 +6,7 @@ import { partitionPath } from "../util/network.js";
 import { checkKey, checkText, levelOf } from "./arguments.js";
 import { askAny, countdown, learnNow } from "./cluster-call.js";
 import { badRequest, errorOf, MurmurError, SiblingsError } from "./errors.js";
-import { checkOptions } from "./option-checks.js";
+import { checkOptions, warnOnce } from "./option-checks.js";
 import type {
   Abort,
   Cell,
@@ -45,9 +45,18 @@ export async function* eachKey(
   let after: string | undefined;
   do {
     const page = await listKeys(shared, bucket, after === undefined ? options : withPosition(options, { after }));
+    if (page.keys64 !== undefined && page.keys64.length > 0) warnOfBinaryKeys(bucket);
     yield* untilAborted(page.keys, options.signal);
     after = page.next;
   } while (after !== undefined);
+}
+
+/** No string can stand for a key that is not text: a caller who reads or deletes that string would reach another key. */
+function warnOfBinaryKeys(bucket: string): void {
+  warnOnce(
+    `eachKey: leaves out the keys of the bucket ${bucket} that are not text, or are in Redis' databases 1 to 15; `,
+    () => "to get them too, call keys(), whose pages have them in keys64, or run `murmur keys --json`",
+  );
 }
 
 type ListingOptions = KeysOptions & RangeOptions;

@@ -184,12 +184,15 @@ export interface Bucket {
   elements(key: string, options?: GetOptions): Promise<ReadResult<string[]>>;
   /** Reads the fields of a map. */
   fields(key: string, options?: GetOptions): Promise<ReadResult<MapFields>>;
-  /** Lists one page of the keys, in the order of their hashes. */
+  /** Lists one page of the keys, in the order of their hashes. Keys that are not text are in `keys64` of the page. */
   keys(options?: KeysOptions): Promise<KeyPage>;
   /**
    * Lists all keys, page after page. A key that is written or deleted during the loop may be listed or not.
    *
    *     for await (const key of users.eachKey()) console.log(key)
+   *
+   * Redis' clients can write keys that are not text. This call leaves those out, and emits a warning of the process when
+   * it meets one. `keys` returns them in `keys64`.
    */
   eachKey(options?: KeysOptions): AsyncGenerator<string, void, undefined>;
   /**

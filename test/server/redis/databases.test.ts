@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
 import { MurmurClient } from "../../../src/client/client.js";
+import { forgetWarnings } from "../../../src/client/option-checks.js";
 import { writeTokens } from "../../../src/testing/tokens.js";
 import { murmur } from "../../cli/harness.js";
 import { Deadline, eventually } from "../../eventually.js";
@@ -61,6 +62,19 @@ test("databases and keys of any bytes are apart, and listings, export and import
     const listed = await murmur(["keys", "redis", "--node", url]);
     assert.deepEqual([listed.stdout, /not shown: (\d+) keys/.exec(listed.stderr)?.[1]], ["k\n", `${count - 1}`]);
     assert.equal((await murmur(["keys", "redis", "--json", "--node", url])).stdout.trim().split("\n").length, count);
+  });
+
+  await context.test("eachKey warns once that it leaves out the keys that are not text", async (context) => {
+    const db = new MurmurClient({ nodes: [url] });
+    context.after(() => db.close());
+    forgetWarnings();
+    const emitWarning = context.mock.method(process, "emitWarning", () => {});
+    const keys: string[] = [];
+    for await (const key of db.bucket("redis").eachKey({ limit: 2 })) keys.push(key);
+    assert.deepEqual(keys, ["k"]);
+    const warnings = emitWarning.mock.calls.map((call) => String(call.arguments[0]));
+    assert.equal(warnings.length, 1);
+    assert.match(String(warnings[0]), /^eachKey: .* bucket redis .* not text.*keys\(\).*keys64/);
   });
 
   for (const format of ["ndjson", "csv"]) {
