@@ -78,7 +78,7 @@ export function versionOf({ version, ifVersion }: Versioned): string | undefined
   throw badRequest("version and ifVersion are two names of one condition, and they differ: give one of them");
 }
 
-export const ID_CHARACTERS_MAX = 255;
+export const IDEMPOTENCY_KEY_LENGTH_MAX = 255;
 const RANDOM_ID_WORDS = 4;
 
 /**
@@ -87,20 +87,20 @@ const RANDOM_ID_WORDS = 4;
  * A change with this key is repeated when its outcome is unknown (retry.ts), and counts once. It is not the default,
  * because such a change reads a quorum first, and its key stores about 45 bytes for each change of the last day.
  */
-export function idKeyOf(option: string | true | undefined, random: Random): string | undefined {
+export function idempotencyKeyOf(option: string | true | undefined, random: Random): string | undefined {
   if (option === undefined) return undefined;
   if (option === true) {
     return Array.from({ length: RANDOM_ID_WORDS }, () => random.u32().toString(16).padStart(8, "0")).join("");
   }
-  if (typeof option === "string" && option.length <= ID_CHARACTERS_MAX && /^[\x21-\x7e]+$/.test(option)) return option;
-  throw badRequest(`idempotencyKey: expected true, or 1 to ${ID_CHARACTERS_MAX} visible ASCII characters`);
+  if (typeof option === "string" && option.length <= IDEMPOTENCY_KEY_LENGTH_MAX && /^[\x21-\x7e]+$/.test(option)) return option;
+  throw badRequest(`idempotencyKey: expected true, or 1 to ${IDEMPOTENCY_KEY_LENGTH_MAX} visible ASCII characters`);
 }
 
 /**
  * The option `idempotencyKey` of a write. In agreed buckets every write has a key. Otherwise a repeated one could replace
  * what another client has written since: clocks do not tell exactly enough which came first.
  */
-export function idOptionOf(
+export function idempotencyOptionOf(
   type: string | undefined,
   { idempotencyKey, stamp }: Pick<DeleteOptions, "idempotencyKey" | "stamp">,
 ): string | true | undefined {

@@ -9,17 +9,17 @@ import {
   checkKey,
   hasNoVersion,
   hedgeOf,
-  idKeyOf,
-  idOptionOf,
+  idempotencyKeyOf,
+  idempotencyOptionOf,
   levelsOf,
   versionOf,
 } from "./arguments.js";
 import type { AnyWrite } from "./batch-checks.js";
 import type { BatchOptions, BatchRead, BatchReadResult, BatchResult, BatchWriteResult } from "./batch-types.js";
-import { type Answered, askAny, countdown, type JsonCall, learnBuckets, learnNow } from "./cluster-call.js";
+import { type JsonAnswer, askAny, countdown, type JsonCall, learnBuckets, learnNow } from "./cluster-call.js";
 import { type ErrorFacts, errorOf, MurmurError, SiblingsError } from "./errors.js";
 import { jsonOf } from "./json.js";
-import type { Patience } from "./operation.js";
+import type { CallBounds } from "./operation.js";
 import type { BatchFailed } from "./options.js";
 import { mayHaveBeenApplied } from "./retry.js";
 import type { ClientParts } from "./shared.js";
@@ -44,21 +44,21 @@ export interface BinaryKey {
 type Write = AnyWrite & BatchRead & BinaryKey;
 
 export async function runBatch(shared: ClientParts, options: BatchOptions): Promise<BatchResult> {
-  const { fleet, learner } = shared;
+  const { knownNodes, learner } = shared;
   const { signal, writes = [] } = options;
   const leftMs = countdown(shared, options.timeoutMs);
   let batch = batchOf(shared, options);
-  let patience: Patience = options;
-  if (!fleet.isLearned && writes.some(needsNoValue)) {
+  let bounds: CallBounds = options;
+  if (!knownNodes.isLearned && writes.some(needsNoValue)) {
     const kept = writes.map(snapshotOf);
     await learnBuckets(shared, options);
     batch = batchOf(shared, options, kept);
-    patience = { timeoutMs: leftMs(), signal };
+    bounds = { timeoutMs: leftMs(), signal };
   }
-  const answered = await askAny(shared, batch.call, patience);
+  const answered = await askAny(shared, batch.call, bounds);
   // Nodes before release 0.2.0 do not say which reads have versions, and those before 0.3.0 not which are counters, sets
   // or maps. The first batch may be faster than the learner.
-  if (!fleet.isLearned && learner.isLearning && mayLackVersions(answered, options)) {
+  if (!knownNodes.isLearned && learner.isLearning && mayLackVersions(answered, options)) {
     await learnNow(shared, { timeoutMs: leftMs(), signal }).catch(() => {});
   }
   return batch.resultOf(answered);
@@ -77,7 +77,7 @@ function snapshotOf(write: Write): Write {
   return { ...write, value: encoded.bytes, contentType: encoded.contentType };
 }
 
-function mayLackVersions({ json }: Answered, { reads = [] }: BatchOptions): boolean {
+function mayLackVersions({ json }: JsonAnswer, { reads = [] }: BatchOptions): boolean {
   const { results } = json as { results?: readonly Item[] };
   return reads.some((_, index) => results?.[index]?.status === 200 && results[index].fence === undefined);
 }
@@ -85,7 +85,7 @@ function mayLackVersions({ json }: Answered, { reads = [] }: BatchOptions): bool
 /** What to send for a batch, and how to read its answer. */
 export interface Batch {
   readonly call: JsonCall & Required<Pick<JsonCall, "body">>;
-  resultOf(answered: Answered): BatchResult;
+  resultOf(answered: JsonAnswer): BatchResult;
 }
 
 /** Checks and encodes the items. */
@@ -95,7 +95,7 @@ export function batchOf(
   given: readonly Write[] = options.writes ?? [],
 ): Batch {
   const { reads = [], hedge, merge, partial } = options;
-  const writes = given.map((write) => withId(shared, write));
+  const writes = given.map((write) => withIdempotencyKey(shared, write));
   const addresses = [...reads, ...writes];
   checkItems(addresses);
   const levels = levelsOf(options, shared.levels);
@@ -119,17 +119,17 @@ export function batchOf(
   // The object stays open for the fields of each attempt.
   const head = `${jsonOf(settings, "").slice(0, -1)},"writes":${writesJson(items)}`;
   const [first] = addresses;
-  const mayBeRepeated = (write: Write) => countsOnce(write) || isRegister(shared, write);
+  const mayBeRepeated = (write: Write) => isIdempotent(write) || isRegister(shared, write);
   const call: Batch["call"] = {
     method: "POST",
     path: () => "/v1/batch",
     body: (timeoutMs, repeatedMs) =>
       `${head},"timeoutMs":${timeoutMs}${repeatedMs === undefined ? "" : `,"repeated":"${repeatedMs}ms"`}}`,
     headers: takesLatest && writes.some(isDelete) ? ["Murmur-Delete", "latest"] : [],
-    clock: writes.every(mayBeRepeated) && !writes.every(countsOnce) ? shared.clock : undefined,
+    clock: writes.every(mayBeRepeated) && !writes.every(isIdempotent) ? shared.clock : undefined,
     isWrite: writes.length > 0,
-    countsOnce: writes.every(countsOnce),
-    owners: first === undefined ? [] : shared.fleet.ownersOf(first.bucket, first.key),
+    isIdempotent: writes.every(isIdempotent),
+    owners: first === undefined ? [] : shared.knownNodes.ownersOf(first.bucket, first.key),
   };
   return { call, resultOf: (answered) => resultOf(shared, addresses, options, answered) };
 }
@@ -152,7 +152,7 @@ function resultOf(
   shared: ClientParts,
   addresses: readonly BatchRead[],
   options: BatchOptions,
-  answered: Answered,
+  answered: JsonAnswer,
 ): BatchResult {
   const reads = options.reads?.length ?? 0;
   const { json, from, isUnknown } = answered;
@@ -171,7 +171,7 @@ function resultOf(
     if (context !== undefined && status !== 412) shared.contexts.onSeen(addresses[index] as BatchRead, context);
   }
   const readOf = (item: Item, index: number): BatchReadResult => {
-    const result = readResult(item, node, item.type ?? shared.fleet.typeOf((addresses[index] as BatchRead).bucket));
+    const result = readResult(item, node, item.type ?? shared.knownNodes.typeOf((addresses[index] as BatchRead).bucket));
     if (!result.ok || options.single !== true || result.siblings.length < 2) return result;
     return { ok: false, error: new SiblingsError(result.siblings, result.context, node) };
   };
@@ -191,19 +191,19 @@ function checkItems(items: readonly (BatchRead & BinaryKey)[]): void {
   }
 }
 
-function withId({ fleet }: ClientParts, write: Write): Write {
-  const idempotencyKey = idOptionOf(fleet.typeOf(write.bucket), write);
+function withIdempotencyKey({ knownNodes }: ClientParts, write: Write): Write {
+  const idempotencyKey = idempotencyOptionOf(knownNodes.typeOf(write.bucket), write);
   return idempotencyKey === undefined ? write : { ...write, idempotencyKey };
 }
 
 /** Whether this write may be repeated, because a repetition changes nothing. */
-function countsOnce({ idempotencyKey, op, stamp }: AnyWrite): boolean {
+function isIdempotent({ idempotencyKey, op, stamp }: AnyWrite): boolean {
   return idempotencyKey !== undefined || (isNothing(op) && stamp !== undefined);
 }
 
 /** A put or delete of a register counts once if the batch says when it began. */
-function isRegister({ fleet }: ClientParts, { bucket, op }: Write): boolean {
-  return isNothing(op) && fleet.typeOf(bucket) === "register";
+function isRegister({ knownNodes }: ClientParts, { bucket, op }: Write): boolean {
+  return isNothing(op) && knownNodes.typeOf(bucket) === "register";
 }
 
 function isNothing(op: unknown): boolean {
@@ -221,10 +221,10 @@ function isDelete(write: AnyWrite): boolean {
 function writeItem(shared: ClientParts, write: Write, takesLatest: boolean, place: string): object {
   const { bucket, key, sort, op } = write;
   const stamp = !isNothing(op) || write.stamp === undefined ? undefined : checkedStamp(write.stamp);
-  const idempotencyKey = idKeyOf(write.idempotencyKey, shared.world.random);
+  const idempotencyKey = idempotencyKeyOf(write.idempotencyKey, shared.world.random);
   const isAlone = stamp !== undefined || (isDelete(write) && !takesLatest);
   const context = shared.contexts.forWrite(write, write.context, isAlone);
-  const ifAbsent = (needsNoValue(write) && shared.fleet.mayBeAgreed(bucket)) || write.ifAbsent;
+  const ifAbsent = (needsNoValue(write) && shared.knownNodes.mayBeAgreed(bucket)) || write.ifAbsent;
   const ifVersion = versionOf(write);
   const { fence } = write;
   if (isDelete(write))

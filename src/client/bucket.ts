@@ -8,8 +8,8 @@ import {
   checkKey,
   hasNoVersion,
   hedgeOf,
-  idKeyOf,
-  idOptionOf,
+  idempotencyKeyOf,
+  idempotencyOptionOf,
   levelOf,
   NO_LEVELS,
   versionOf,
@@ -21,7 +21,7 @@ import { timeUsOf } from "./contexts.js";
 import { badRequest, MurmurError, promised, SiblingsError } from "./errors.js";
 import { countCells, deleteAllCells, deleteCells, eachCell, eachKey, listKeys, rangeOf } from "./listing.js";
 import type { LockKeys, Written } from "./locks.js";
-import { begin, type Call, type Patience } from "./operation.js";
+import { begin, type Call, type CallBounds } from "./operation.js";
 import { CONCERNS, checkOptions, concernsOfEdit } from "./option-checks.js";
 import type {
   Abort,
@@ -71,7 +71,7 @@ import {
   readOf,
   resultOf,
 } from "./values.js";
-import { patiently, pause } from "./waiting.js";
+import { withRetries, pause } from "./waiting.js";
 
 type Reject = (reason: unknown) => void;
 
@@ -114,7 +114,7 @@ export class ClientBucket implements Bucket {
 
   async create(key: string, value: unknown, options: CreateOptions = NO_OPTIONS): Promise<boolean> {
     checkOptions("create", options);
-    return (await this.swap(key, value, { ...named(options), version: undefined })) !== undefined;
+    return (await this.putIfVersion(key, value, { ...withIdempotencyKey(options), version: undefined })) !== undefined;
   }
 
   async compareAndSet<Value = unknown>(
@@ -125,7 +125,7 @@ export class ClientBucket implements Bucket {
     // Without a version it writes only a key that has no value, as `create` does.
     const needsVersion = versionOf(options ?? NO_OPTIONS) !== undefined;
     checkOptions("compareAndSet", options, { concerns: needsVersion ? CONCERNS.compareAndSet : CONCERNS.create });
-    const written = await this.swap(key, value, named(options));
+    const written = await this.putIfVersion(key, value, withIdempotencyKey(options));
     if (written !== undefined) return { ok: true, version: written.context, fence: written.fence };
     const present = await this.get<Value>(key, readingOf(options));
     return { ok: false, version: present.version, value: present.value };
@@ -140,15 +140,15 @@ export class ClientBucket implements Bucket {
     const { limits, world } = this.shared;
     const { signal } = options;
     for (let tries = 1; ; tries++) {
-      const read = await patiently(world, signal, () => this.get<Value>(key, readingOf(options)));
+      const read = await withRetries(world, signal, () => this.get<Value>(key, readingOf(options)));
       const next = await change(read.value);
       if (next === undefined) return undefined;
       const { bytes, contentType } =
         options.contentType === undefined ? encodeSuccessor(next, read) : encodeValue(next, options.contentType);
       // All tries of this write have the same idempotency key.
-      const idempotencyKey = idKeyOf(named<CreateOptions>(options).idempotencyKey, world.random);
+      const idempotencyKey = idempotencyKeyOf(withIdempotencyKey<CreateOptions>(options).idempotencyKey, world.random);
       const writing = { ...options, contentType, idempotencyKey, ...conditionOf(read.version) };
-      const written = patiently(world, signal, () => this.putValue(key, bytes, writing));
+      const written = withRetries(world, signal, () => this.putValue(key, bytes, writing));
       if ((await ifMet(written, read.version !== undefined)) !== undefined) return next;
       // Others are changing the key too: a random wait lets one after the other do it.
       await pause(world, backoffMs(tries, limits, world.random), signal);
@@ -169,18 +169,18 @@ export class ClientBucket implements Bucket {
 
   /** The bucket as locks use it. Reads are at QUORUM, because an old value may name a former holder. */
   private get lockKeys(): LockKeys {
-    const shared = { ...this.shared, ...this.shared.ofLocks, levels: NO_LEVELS };
+    const shared = { ...this.shared, ...this.shared.lockAdmission, levels: NO_LEVELS };
     const bucket = new ClientBucket(shared, this.name, 0);
     return {
       read: (key, signal) => bucket.get(key, { consistency: "QUORUM", signal }),
-      write: (key, holding, version) => bucket.swap(key, holding, { version }),
+      write: (key, lease, version) => bucket.putIfVersion(key, lease, { version }),
       remove: (key, version) => ifMet(bucket.delete(key, { version }), true),
       ageMs: (version, signal) => ageMsOf(shared, version, signal),
     };
   }
 
   /** Writes a key only if it has this version, or none. Otherwise the result is undefined. */
-  private swap(key: string, value: unknown, options: CompareOptions): Promise<Written | undefined> {
+  private putIfVersion(key: string, value: unknown, options: CompareOptions): Promise<Written | undefined> {
     const version = versionOf(options);
     return ifMet(this.putValue(key, value, { ...options, ...conditionOf(version) }), version !== undefined);
   }
@@ -302,21 +302,21 @@ export class ClientBucket implements Bucket {
     options: PutOptions,
     reject: Reject,
     onWritten: (answer: HttpAnswer, node: string) => void,
-    afterLearning?: Patience,
+    afterLearning?: CallBounds,
   ): void {
     const { fence, signal } = options;
     const version = versionOf(options);
-    const { fleet } = this.shared;
+    const { knownNodes } = this.shared;
     if (method === "PUT" && options.ifAbsent === true) headers.push(...IF_ABSENT);
     else if (method !== "POST" && hasNoVersion(options)) {
       // What an undefined version means depends on the bucket, so a client's first call waits until that is known.
-      if (!fleet.isLearned && afterLearning === undefined) {
+      if (!knownNodes.isLearned && afterLearning === undefined) {
         const leftMs = countdown(this.shared, options.timeoutMs);
         const goOn = () =>
           this.write(method, key, query, headers, body, options, reject, onWritten, { timeoutMs: leftMs(), signal });
         return void learnBuckets(this.shared, options).then(goOn).catch(reject);
       }
-      if (fleet.mayBeAgreed(this.name)) headers.push(...IF_ABSENT);
+      if (knownNodes.mayBeAgreed(this.name)) headers.push(...IF_ABSENT);
     }
     if (version !== undefined && !/^[A-Za-z0-9_-]*$/.test(version))
       throw badRequest("version is not valid: pass it on exactly as an earlier answer gave it");
@@ -329,11 +329,11 @@ export class ClientBucket implements Bucket {
     if (context !== undefined) headers.push("Murmur-Context", context);
     // A remembered context only raises the stamp of the delete. One from the caller limits what is deleted.
     if (isDelete && !isAlone && context !== undefined) headers.push("Murmur-Delete", "latest");
-    const type = fleet.typeOf(this.name);
-    const idKey = idKeyOf(idOptionOf(type, options), this.shared.world.random);
-    if (idKey !== undefined) headers.push("Idempotency-Key", idKey);
+    const type = knownNodes.typeOf(this.name);
+    const idempotencyKey = idempotencyKeyOf(idempotencyOptionOf(type, options), this.shared.world.random);
+    if (idempotencyKey !== undefined) headers.push("Idempotency-Key", idempotencyKey);
     const stamp = options.stamp === undefined ? "" : parameter("stamp", String(checkedStamp(options.stamp)));
-    const isPlain = method !== "POST" && idKey === undefined && !isStamped;
+    const isPlain = method !== "POST" && idempotencyKey === undefined && !isStamped;
     const clock = isPlain && type === "register" ? this.shared.clock : undefined;
     const onAnswer = (answer: HttpAnswer, node: string) => {
       this.remember(key, options, contextOf(answer));
@@ -353,7 +353,7 @@ export class ClientBucket implements Bucket {
     reject: Reject,
     onAnswer: (answer: HttpAnswer, node: string) => void,
     clock?: Call["clock"],
-    patience: Patience = options,
+    bounds: CallBounds = options,
   ): void {
     const { shared } = this;
     const { hedge, sort } = options;
@@ -363,9 +363,9 @@ export class ClientBucket implements Bucket {
     const call: Call = {
       kind: "key",
       isWrite: method !== "GET",
-      owners: shared.fleet.ownersOf(this.name, key),
+      owners: shared.knownNodes.ownersOf(this.name, key),
       mayHedge: method === "GET" && shared.mayHedge && hedge !== "never",
-      countsOnce: options.stamp !== undefined || headers.includes("Idempotency-Key"),
+      isIdempotent: options.stamp !== undefined || headers.includes("Idempotency-Key"),
       clock,
       request(timeoutMs, repeatedMs) {
         const repeated = repeatedMs === undefined ? "" : `repeated=${repeatedMs}ms&`;
@@ -378,7 +378,7 @@ export class ClientBucket implements Bucket {
       },
       onFailed: reject,
     };
-    begin(shared, call, patience);
+    begin(shared, call, bounds);
   }
 
   /** The start of the query, ready for more parameters. Each attempt adds its own timeout at the end. */
@@ -411,7 +411,7 @@ async function ageMsOf(shared: ClientParts, version: string, signal: Abort): Pro
 }
 
 /** The options of a conditional write, with an idempotency key: so it can be repeated. */
-function named<Options extends CreateOptions>(options: Options): Options {
+function withIdempotencyKey<Options extends CreateOptions>(options: Options): Options {
   return { ...options, idempotencyKey: options?.idempotencyKey ?? true };
 }
 

@@ -48,7 +48,7 @@ import { checkOptions } from "./option-checks.js";
 import type { Bucket, BucketOptions, CallOptions, ClientStats, MurmurClientOptions } from "./options.js";
 import { RingLearner } from "./ring-learner.js";
 import type { BucketDescription } from "./ring-view.js";
-import type { Admission, ClientParts, Closing } from "./shared.js";
+import type { Admission, ClientParts, Closable } from "./shared.js";
 import { type ClientWorld, REAL_WORLD } from "./world.js";
 
 export type {
@@ -153,25 +153,25 @@ export class MurmurClient {
     this.coalesceMs = checkedWindow(options.coalesceMs);
     const authorize = withHeaders(authorizeWith(options, urls), headersFor);
     const ca = checkedCa(options.ca, urls);
-    const fleet = new KnownNodes(urls, world, limits, options.datacenter, authorize, ca, options.onlyGivenNodes);
+    const knownNodes = new KnownNodes(urls, world, limits, options.datacenter, authorize, ca, options.onlyGivenNodes);
     const clock = new ClusterClock(world);
     this.shared = {
-      fleet,
+      knownNodes,
       clock,
       limits,
       world,
       nodeLimits: new NodeLimits(limits, world),
-      learner: new RingLearner(fleet, limits, world, clock),
+      learner: new RingLearner(knownNodes, limits, world, clock),
       retries: new TokenBucket(limits.retryTokensMax),
       hedges: new TokenBucket(limits.hedgeTokensMax),
       stats: { hedgesSent: 0, hedgesWon: 0, retries: 0 },
-      contexts: new Contexts(limits.contextsMax, (bucket) => fleet.typeOf(bucket)),
+      contexts: new Contexts(limits.contextsMax, (bucket) => knownNodes.typeOf(bucket)),
       timeoutMs: checkedTimeout(options.timeoutMs ?? limits.timeoutMs),
       levels: levelsOf(options, NO_LEVELS),
       mayHedge: options.hedge !== "never",
       ...this.admission(() => this.isClosed),
       locks: new Locks(world),
-      ofLocks: this.admission(() => this.isDisconnected),
+      lockAdmission: this.admission(() => this.isDisconnected),
     };
     this.subscriptions = new Subscriptions(this.shared);
   }
@@ -261,19 +261,19 @@ export class MurmurClient {
 
   private disconnect(): void {
     this.isDisconnected = true;
-    for (const operation of [...this.shared.ofLocks.underWay]) operation.close();
+    for (const operation of [...this.shared.lockAdmission.underWay]) operation.close();
     this.shared.learner.close();
-    this.shared.fleet.destroy();
+    this.shared.knownNodes.destroy();
   }
 
   private admission(isClosed: () => boolean): Admission {
-    const underWay = new TransientSet<Closing>();
+    const underWay = new TransientSet<Closable>();
     return { underWay, admit: () => this.admit(isClosed(), underWay) };
   }
 
   private admit(isClosed: boolean, underWay: Admission["underWay"]): void {
     if (isClosed) throw closedError();
-    const { limits, world, learner, fleet } = this.shared;
+    const { limits, world, learner, knownNodes } = this.shared;
     if (underWay.size >= limits.requestsPendingMax) {
       const detail = `${underWay.size} calls of this client are under way, which is its limit (requestsPendingMax)`;
       throw new OverloadedError({ code: "overloaded", detail });
@@ -282,9 +282,9 @@ export class MurmurClient {
     if (nowMs >= this.nextCheckMs) {
       this.nextCheckMs = nowMs + CHECK_INTERVAL_MS;
       learner.tick(nowMs);
-      fleet.probe(nowMs);
+      knownNodes.probe(nowMs);
     }
-    if (fleet.misfit !== undefined) throw badRequest(fleet.misfit);
+    if (knownNodes.datacenterProblem !== undefined) throw badRequest(knownNodes.datacenterProblem);
   }
 }
 

@@ -6,12 +6,12 @@ import { checkedTimeout } from "./arguments.js";
 import type { Endpoint } from "./connection/endpoint.js";
 import type { HttpRequest } from "./connection/messages.js";
 import { MurmurError, promised } from "./errors.js";
-import { begin, type Call, type Patience } from "./operation.js";
-import { isPassing, type Told } from "./retry.js";
+import { begin, type Call, type CallBounds } from "./operation.js";
+import { isTransient, type AttemptFailure } from "./retry.js";
 import type { ClusterFacts } from "./ring-view.js";
 import type { ClientParts } from "./shared.js";
 
-export interface JsonCall extends Partial<Pick<Call, "countsOnce" | "clock" | "owners">> {
+export interface JsonCall extends Partial<Pick<Call, "isIdempotent" | "clock" | "owners">> {
   readonly method: HttpRequest["method"];
   /** With the timeout for the node. */
   path(timeoutMs: number): string;
@@ -23,10 +23,10 @@ export interface JsonCall extends Partial<Pick<Call, "countsOnce" | "clock" | "o
   /** Whether the query has a parameter that came with release 0.3.0. A node that refuses it is passed over. */
   readonly hasNewParameter?: boolean;
   /** Why a part of the request is to be sent again; undefined: the answer is final. Default: each answer of 200 is. */
-  refusalIn?(answered: Answered): Told | undefined;
+  refusalIn?(answered: JsonAnswer): AttemptFailure | undefined;
 }
 
-export interface Answered {
+export interface JsonAnswer {
   readonly json: unknown;
   readonly from: Endpoint;
   /** Another attempt may have been applied, whatever this answer says. */
@@ -34,8 +34,8 @@ export interface Answered {
 }
 
 /** Tries one node after the other until one answers. Rejects with a MurmurError, or with the signal's reason. */
-export function askAny(shared: ClientParts, call: JsonCall, patience: Patience): Promise<Answered> {
-  const { method, headers = [], isWrite, countsOnce = false, clock, owners = [] } = call;
+export function askAny(shared: ClientParts, call: JsonCall, bounds: CallBounds): Promise<JsonAnswer> {
+  const { method, headers = [], isWrite, isIdempotent = false, clock, owners = [] } = call;
   return promised((resolve, onFailed) => {
     const request: Call["request"] = (timeoutMs, repeatedMs) => {
       const body = call.body && utf8(call.body(timeoutMs, repeatedMs));
@@ -50,13 +50,13 @@ export function askAny(shared: ClientParts, call: JsonCall, patience: Patience):
       if (refusal === undefined) resolve({ json, from, isUnknown });
       return refusal ?? true;
     };
-    const what = { kind: "bulk", isWrite, owners, mayHedge: false, countsOnce, clock } as const;
-    begin(shared, { ...what, request, take, onFailed }, patience);
+    const what = { kind: "bulk", isWrite, owners, mayHedge: false, isIdempotent, clock } as const;
+    begin(shared, { ...what, request, take, onFailed }, bounds);
   });
 }
 
 /** During a rolling upgrade another node may know the parameter already. */
-function refusalOfOldNode(body: Uint8Array, { url: node }: Endpoint): Told | undefined {
+function refusalOfOldNode(body: Uint8Array, { url: node }: Endpoint): AttemptFailure | undefined {
   const { detail: said } = (parsedAnswer(body) ?? {}) as { detail?: unknown };
   const parameter = /^unknown parameter ("\w+")/.exec(String(said))?.[1];
   if (parameter === undefined) return undefined;
@@ -65,7 +65,7 @@ function refusalOfOldNode(body: Uint8Array, { url: node }: Endpoint): Told | und
 }
 
 /** Learns the cluster for a call that cannot go on without it. Other calls leave that to the background. */
-export function learnNow(shared: ClientParts, { timeoutMs, signal }: Patience): Promise<ClusterFacts> {
+export function learnNow(shared: ClientParts, { timeoutMs, signal }: CallBounds): Promise<ClusterFacts> {
   const leftMs = countdown(shared, timeoutMs);
   return shared.learner.learn(async (path) => {
     const call = { method: "GET", path: () => path, isWrite: false } as const;
@@ -77,11 +77,11 @@ export function learnNow(shared: ClientParts, { timeoutMs, signal }: Patience): 
  * Learns which buckets are agreed, for a write that cannot be sent without knowing it. Where the cluster does not say it,
  * as through a proxy that passes keys alone, they stay unknown.
  */
-export async function learnBuckets(shared: ClientParts, patience: Patience): Promise<void> {
+export async function learnBuckets(shared: ClientParts, bounds: CallBounds): Promise<void> {
   try {
-    await learnNow(shared, patience);
+    await learnNow(shared, bounds);
   } catch (error) {
-    if (!(error instanceof MurmurError) || error.code === "closed" || isPassing(error)) throw error;
+    if (!(error instanceof MurmurError) || error.code === "closed" || isTransient(error)) throw error;
   }
 }
 

@@ -6,14 +6,14 @@
  * sums as batches (`SumRequests`).
  */
 
-import { checkedTimeout, checkKey, ID_CHARACTERS_MAX, idKeyOf, levelOf, listenForAbort } from "./arguments.js";
+import { checkedTimeout, checkKey, IDEMPOTENCY_KEY_LENGTH_MAX, idempotencyKeyOf, levelOf, listenForAbort } from "./arguments.js";
 import { batchOf } from "./batch.js";
 import type { BatchChange, BatchRead, BatchWriteResult } from "./batch-types.js";
-import { type Answered, askAny } from "./cluster-call.js";
+import { type JsonAnswer, askAny } from "./cluster-call.js";
 import { badRequest, ClosedError, MurmurError, nameCaller, OverloadedError, TimeoutError } from "./errors.js";
 import type { Abort, AddManyOptions, AddResult, ChangeOptions, ChangeResult, Consistency } from "./options.js";
-import { retryRuleFor, type Told } from "./retry.js";
-import type { ClientParts, Closing } from "./shared.js";
+import { retryRuleFor, type AttemptFailure } from "./retry.js";
+import type { ClientParts, Closable } from "./shared.js";
 import { checkedAmount } from "./values.js";
 
 /** The sum of some increments of one counter. */
@@ -56,7 +56,7 @@ const UNREADABLE = {
 };
 
 /** The options that all sums of one request share. */
-interface Terms {
+interface SendOptions {
   readonly consistency: Consistency | undefined;
   readonly signal?: Abort | undefined;
   /** The time for the whole call. */
@@ -74,19 +74,19 @@ const LEAST_MS = 1;
  * `take` removes as many as fit into one request. The others fail when their time is over, when the caller's signal
  * aborts, or when the client is closed.
  */
-class IncrementBatch implements Closing {
+class IncrementBatch implements Closable {
   private readonly cancelLate: () => void;
 
   /** `onSealed`: no more sums may be added, because some were taken or all have failed. */
   constructor(
     private readonly shared: ClientParts,
-    readonly terms: Terms,
+    readonly sendOptions: SendOptions,
     private readonly sums: Sum[],
     private readonly onSealed: () => void = nothing,
   ) {
     const { underWay, world } = shared;
-    this.cancelLate = world.after(Math.max(0, terms.untilMs - world.nowMs()), () => this.onLate());
-    listenForAbort(terms.signal, this.onAbort);
+    this.cancelLate = world.after(Math.max(0, sendOptions.untilMs - world.nowMs()), () => this.onLate());
+    listenForAbort(sendOptions.signal, this.onAbort);
     underWay.add(this);
   }
 
@@ -102,7 +102,7 @@ class IncrementBatch implements Closing {
   /** Removes at most `itemsMax` sums, to send them. None if their time is over. */
   take(itemsMax: number): readonly Sum[] {
     this.onSealed();
-    if (this.terms.untilMs - this.shared.world.nowMs() < LEAST_MS) this.onLate();
+    if (this.sendOptions.untilMs - this.shared.world.nowMs() < LEAST_MS) this.onLate();
     const taken = this.sums.splice(0, itemsMax);
     if (this.isEmpty) this.end();
     return taken;
@@ -113,11 +113,11 @@ class IncrementBatch implements Closing {
   }
 
   private onLate(): void {
-    const { timeoutMs } = this.terms;
+    const { timeoutMs } = this.sendOptions;
     this.fail(new TimeoutError({ code: "timeout", detail: unsentWithin(timeoutMs) }));
   }
 
-  private readonly onAbort = (): void => this.fail(this.terms.signal?.reason);
+  private readonly onAbort = (): void => this.fail(this.sendOptions.signal?.reason);
 
   private fail(reason: unknown): void {
     this.end();
@@ -126,7 +126,7 @@ class IncrementBatch implements Closing {
 
   private end(): void {
     this.cancelLate();
-    this.terms.signal?.removeEventListener("abort", this.onAbort);
+    this.sendOptions.signal?.removeEventListener("abort", this.onAbort);
     this.shared.underWay.delete(this);
     this.onSealed();
   }
@@ -165,19 +165,19 @@ class SumRequests {
       if (batch === undefined) return;
       const sums = batch.take(nodeLimits.batchItems);
       if (batch.isEmpty) this.queue.shift();
-      if (sums.length > 0) void this.send(batch.terms, sums);
+      if (sums.length > 0) void this.send(batch.sendOptions, sums);
     }
   }
 
-  private async send(terms: Terms, sums: readonly Sum[]): Promise<void> {
+  private async send(sendOptions: SendOptions, sums: readonly Sum[]): Promise<void> {
     const { shared } = this;
-    const { consistency, signal, untilMs } = terms;
+    const { consistency, signal, untilMs } = sendOptions;
     const batchFor = (part: readonly Sum[]) => batchOf(shared, { writes: part.map(({ write }) => write), consistency });
     let left = sums;
     this.requests++;
     try {
       let batch = batchFor(left);
-      const refusalIn = (answered: Answered): Told | undefined => {
+      const refusalIn = (answered: JsonAnswer): AttemptFailure | undefined => {
         const refused = settle(left, batch.resultOf(answered).writes);
         left = [...refused.keys()];
         if (left.length > 0) batch = batchFor(left);
@@ -188,7 +188,7 @@ class SumRequests {
       await askAny(shared, { ...batch.call, body, refusalIn }, { timeoutMs, signal });
     } catch (reason) {
       const isSplit = isTooMany(reason, left.length, shared.nodeLimits.batchItems);
-      if (isSplit) this.queue.unshift(new IncrementBatch(shared, terms, [...left]));
+      if (isSplit) this.queue.unshift(new IncrementBatch(shared, sendOptions, [...left]));
       else for (const sum of left) sum.onFailed(reason);
     }
     this.requests--;
@@ -200,8 +200,8 @@ class SumRequests {
  * Gives each sum its result. Returns those to send again, with the reason: they were certainly not applied. So no sum is
  * sent again while another attempt with it is under way.
  */
-function settle(sums: readonly Sum[], results: readonly BatchWriteResult[]): Map<Sum, Told> {
-  const refused = new Map<Sum, Told>();
+function settle(sums: readonly Sum[], results: readonly BatchWriteResult[]): Map<Sum, AttemptFailure> {
+  const refused = new Map<Sum, AttemptFailure>();
   for (const [index, sum] of sums.entries()) {
     const result = results[index] as BatchWriteResult;
     const failure = result.ok ? undefined : { ...result.error, retryAfterMs: undefined };
@@ -288,7 +288,7 @@ export class IncrementCoalescer {
     const known = this.open.get(name);
     const nowMs = world.nowMs();
     const leastMs = timeoutMs * (1 - WAIT_SHARE);
-    if (known !== undefined && known.batch.terms.untilMs - nowMs >= leastMs) return known;
+    if (known !== undefined && known.batch.sendOptions.untilMs - nowMs >= leastMs) return known;
     this.shared.admit();
     const cancel = world.after(Math.min(this.windowMs, timeoutMs * WAIT_SHARE), () => this.requests.push(batch));
     const onSealed = () => {
@@ -360,7 +360,7 @@ export async function addMany(
 ): Promise<AddResult[]> {
   const { signal } = options;
   const consistency = levelOf("w", options, shared.levels);
-  const sumsByKey = new SumsByKey(bucket, idKeyOf(options.idempotencyKey, shared.world.random));
+  const sumsByKey = new SumsByKey(bucket, idempotencyKeyOf(options.idempotencyKey, shared.world.random));
   for (const [key, by] of increments) sumsByKey.add(key, by);
   const { sums, sumOfEach } = sumsByKey;
   const timeoutMs = checkedTimeout(options.timeoutMs ?? shared.timeoutMs);
@@ -415,7 +415,7 @@ class SumsByKey {
     // An idempotency key stands for one change of a key, so each further sum of it needs another: the same at each
     // repetition.
     const idempotencyKey = previous === undefined ? this.idempotencyKey : previous.nextIdempotencyKey;
-    if (idempotencyKey !== undefined && idempotencyKey.length > ID_CHARACTERS_MAX) {
+    if (idempotencyKey !== undefined && idempotencyKey.length > IDEMPOTENCY_KEY_LENGTH_MAX) {
       throw badRequest(tooLong(this.idempotencyKey, key));
     }
     const sum = new KeySum({ bucket: this.bucket, key }, idempotencyKey);
@@ -459,4 +459,4 @@ class KeySum extends Sum {
 }
 
 const tooLong = (idempotencyKey = "", key: string) =>
-  `idempotencyKey has ${idempotencyKey.length} characters. The increments of ${JSON.stringify(key)} need several sums, and each further sum a longer idempotency key: use ${ID_CHARACTERS_MAX - 1} at most`;
+  `idempotencyKey has ${idempotencyKey.length} characters. The increments of ${JSON.stringify(key)} need several sums, and each further sum a longer idempotency key: use ${IDEMPOTENCY_KEY_LENGTH_MAX - 1} at most`;

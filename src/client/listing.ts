@@ -90,7 +90,7 @@ export async function rangeOf<Value>(
   options: RangeOptions,
 ): Promise<CellPage<Value>> {
   checkOptions("range", options);
-  const { fleet, learner, contexts } = shared;
+  const { knownNodes, learner, contexts } = shared;
   const leftMs = countdown(shared, options.timeoutMs);
   const page = { limit: options.limit, reverse: options.reverse || undefined };
   const { json, from } = await askForCells(shared, "GET", bucket, key, options, page);
@@ -102,10 +102,10 @@ export async function rangeOf<Value>(
   if (several !== undefined) throw new SiblingsError(several.siblings, several.context, from.url);
   // Nodes before release 0.3.0 do not say the type of the cells. The first range may be faster than the learner.
   const mayLackType = answer.type === undefined && innerValue(cells[0]?.value) !== undefined;
-  if (mayLackType && !fleet.isLearned && learner.isLearning) {
+  if (mayLackType && !knownNodes.isLearned && learner.isLearning) {
     await learnNow(shared, { timeoutMs: leftMs(), signal: options.signal }).catch(() => {});
   }
-  const type = answer.type ?? fleet.typeOf(bucket);
+  const type = answer.type ?? knownNodes.typeOf(bucket);
   for (const cell of cells) Object.assign(cell, plainOf(type, cell.value));
   return { cells, next: answer.next ?? undefined };
 }
@@ -164,7 +164,7 @@ export async function deleteAllCells(
   options: CellSelection,
 ): Promise<Pick<DeletedCells, "deleted">> {
   checkRemoval("deleteAllCells", options);
-  if (shared.fleet.mayBeAgreed(bucket)) await pause(shared.world, AGREED_DELAY_MS, options.signal);
+  if (shared.knownNodes.mayBeAgreed(bucket)) await pause(shared.world, AGREED_DELAY_MS, options.signal);
   let deleted = 0;
   let conflicts = 0;
   for (let rest = options; ; ) {
@@ -233,7 +233,7 @@ function askForCells(
   const level = levelOf(levelName, options, shared.levels);
   const query = queryOf({ from, to, prefix: prefix || undefined, ...page, [levelName]: level });
   const path = (timeoutMs: number) => `${partitionPath(bucket, key)}?${query}&timeout=${timeoutMs}ms`;
-  const owners = shared.fleet.ownersOf(bucket, key);
+  const owners = shared.knownNodes.ownersOf(bucket, key);
   const hasNewParameter = Boolean(prefix || page.reverse || page.count);
   return askAny(shared, { method, path, isWrite, owners, hasNewParameter }, options);
 }

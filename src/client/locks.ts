@@ -17,12 +17,12 @@ import { listenForAbort } from "./arguments.js";
 import { badRequest, ClosedError, closedError, MurmurError } from "./errors.js";
 import { checkOptions } from "./option-checks.js";
 import type { Abort, GetResult, Leader, Lock, LockOptions } from "./options.js";
-import { isPassing } from "./retry.js";
+import { isTransient } from "./retry.js";
 import { atMost, outageMs, pause } from "./waiting.js";
 import type { ClientWorld } from "./world.js";
 
 /** What is stored under the key of a lock. */
-export interface Holding {
+export interface Lease {
   /** The machine and the process, for people, and a random part. */
   readonly holder: string;
   readonly ttlMs: number;
@@ -36,9 +36,9 @@ export interface Written {
 
 /** The keys of a bucket, as locks use them. A result is undefined if the key has another version. */
 export interface LockKeys {
-  read(key: string, signal?: Abort): Promise<GetResult<Holding>>;
+  read(key: string, signal?: Abort): Promise<GetResult<Lease>>;
   /** `version` undefined: writes only if the key has no value. */
-  write(key: string, holding: Holding, version: string | undefined): Promise<Written | undefined>;
+  write(key: string, lease: Lease, version: string | undefined): Promise<Written | undefined>;
   remove(key: string, version: string): Promise<object | undefined>;
   /** For how long this version has certainly been there, by the cluster's clock; 0 if that cannot be told. */
   ageMs(version: string, signal: Abort): Promise<number>;
@@ -47,8 +47,8 @@ export interface LockKeys {
 /** The share of the ttl after which the signal fires. The rest is for the last steps of the holder. */
 const SIGNAL_SHARE = 0.9;
 /** How often the holder is looked at, in each ttl. */
-const LOOKS = 5;
-const LOOK_MS_MAX = 250;
+const POLLS_PER_TTL = 5;
+const POLL_MS_MAX = 250;
 const TTL_MS_MIN = 100;
 /** How often a change without an answer is tried. Each try has the whole time of a call. */
 const TRIES_MAX = 3;
@@ -66,14 +66,14 @@ export class Locks {
   async lock(keys: LockKeys, key: string, options: LockOptions): Promise<Lock> {
     checkOptions("lock", options);
     const { world } = this;
-    const holding = { holder: newHolder(world), ttlMs: ttlOf(options) };
+    const lease = { holder: newHolder(world), ttlMs: ttlOf(options) };
     const { signal, waitMs = Number.POSITIVE_INFINITY } = options;
     if (typeof waitMs !== "number" || !(waitMs >= 0)) {
       throw badRequest(`waitMs is a number of milliseconds, not ${JSON.stringify(waitMs)}`);
     }
     if (signal?.aborted) throw signal.reason;
     if (this.isClosed) throw closedError();
-    const held = new HeldLock(keys, world, key, holding);
+    const held = new HeldLock(keys, world, key, lease);
     const { waiting } = held;
     const onAbort = () => waiting.abort(signal?.reason);
     listenForAbort(signal, onAbort);
@@ -161,7 +161,7 @@ interface Watched {
 /** After a write whose outcome is unknown, the next look tells who has the lock. */
 function isWorthWaiting(error: unknown): error is MurmurError {
   if (!(error instanceof MurmurError)) return false;
-  return isPassing(error) || (error.mayHaveApplied && error.code === "precondition-failed");
+  return isTransient(error) || (error.mayHaveApplied && error.code === "precondition-failed");
 }
 
 class HeldLock implements Lock {
@@ -186,7 +186,7 @@ class HeldLock implements Lock {
     private readonly keys: LockKeys,
     private readonly world: ClientWorld,
     private readonly key: string,
-    private readonly holding: Holding,
+    private readonly lease: Lease,
   ) {}
 
   get signal(): AbortSignal {
@@ -195,29 +195,29 @@ class HeldLock implements Lock {
 
   /** Looks at the lock until it is free, and takes it. An outage is waited out like a holder. */
   async waitAndTake(waitMs: number): Promise<void> {
-    const { keys, world, key, holding } = this;
+    const { keys, world, key, lease } = this;
     const { signal } = this.waiting;
     const giveUpMs = world.nowMs() + waitMs;
     let watched: Watched | undefined;
     for (let failures = 0; ; ) {
-      let obstacle: MurmurError | Holding | undefined;
+      let obstacle: MurmurError | Lease | undefined;
       let pauseMs: number;
       try {
         const present = await keys.read(key, signal);
-        obstacle = holdingIn(key, present);
+        obstacle = leaseIn(key, present);
         watched = await this.watch(watched, present.version, obstacle);
         const leftMs = Math.max(0, watched.freeMs - world.nowMs());
         signal.throwIfAborted();
         if (leftMs === 0 && (await this.take(present.version))) return;
-        [failures, pauseMs] = [0, Math.min(leftMs, holding.ttlMs / LOOKS, LOOK_MS_MAX)];
+        [failures, pauseMs] = [0, Math.min(leftMs, lease.ttlMs / POLLS_PER_TTL, POLL_MS_MAX)];
       } catch (error) {
         if (signal.aborted || !isWorthWaiting(error)) throw error;
         // The holder could not renew either: the watch begins anew after the outage.
         [watched, obstacle, pauseMs] = [undefined, error, outageMs(failures++, world)];
       }
-      const patienceMs = giveUpMs - world.nowMs();
-      if (patienceMs <= 0) throw obstacle instanceof MurmurError ? obstacle : lockedError(key, waitMs, obstacle);
-      await pause(world, Math.min(pauseMs, patienceMs), signal);
+      const waitLeftMs = giveUpMs - world.nowMs();
+      if (waitLeftMs <= 0) throw obstacle instanceof MurmurError ? obstacle : lockedError(key, waitMs, obstacle);
+      await pause(world, Math.min(pauseMs, waitLeftMs), signal);
     }
   }
 
@@ -225,10 +225,10 @@ class HeldLock implements Lock {
   private async watch(
     last: Watched | undefined,
     version: string | undefined,
-    other: Holding | undefined,
+    other: Lease | undefined,
   ): Promise<Watched> {
     // The name of this holder is there if the answer to an earlier try was lost.
-    const isFree = other === undefined || other.holder === this.holding.holder;
+    const isFree = other === undefined || other.holder === this.lease.holder;
     if (isFree) return { version, freeMs: Number.NEGATIVE_INFINITY };
     if (last !== undefined && last.version === version) return last;
     const seenMs = this.world.nowMs();
@@ -283,11 +283,11 @@ class HeldLock implements Lock {
     let askedMs = 0;
     const written = await this.untilSure((version) => {
       askedMs = this.world.nowMs();
-      return this.keys.write(this.key, this.holding, version);
+      return this.keys.write(this.key, this.lease, version);
     });
     if (written === undefined) return undefined;
     this.version = written.context;
-    this.signalAt(askedMs + this.holding.ttlMs * SIGNAL_SHARE);
+    this.signalAt(askedMs + this.lease.ttlMs * SIGNAL_SHARE);
     return written.fence;
   }
 
@@ -303,7 +303,7 @@ class HeldLock implements Lock {
         if (!(error instanceof MurmurError && error.mayHaveApplied && tries < TRIES_MAX)) throw error;
       }
       const { value, version } = await this.keys.read(this.key);
-      if (value?.holder !== this.holding.holder) return undefined;
+      if (value?.holder !== this.lease.holder) return undefined;
       this.version = version;
     }
   }
@@ -331,14 +331,14 @@ function newHolder({ random }: ClientWorld): string {
 }
 
 /** Refuses a key with another value: a client that takes it for a lock would overwrite it after the ttl. */
-function holdingIn(key: string, { found, value }: GetResult<Holding>): Holding | undefined {
+function leaseIn(key: string, { found, value }: GetResult<Lease>): Lease | undefined {
   if (!found || (typeof value?.holder === "string" && typeof value.ttlMs === "number")) return value;
   throw badRequest(
     `the key ${JSON.stringify(key)} has a value that is no lock; use another key, or a bucket for locks`,
   );
 }
 
-function lockedError(key: string, waitMs: number, other: Holding | undefined): MurmurError {
+function lockedError(key: string, waitMs: number, other: Lease | undefined): MurmurError {
   const holder = other === undefined ? "others were faster" : `its holder is ${other.holder}`;
   return new MurmurError({
     code: "locked",

@@ -8,7 +8,7 @@
 import { authority } from "../util/network.js";
 import { type Authorize, NO_TOKEN } from "./arguments.js";
 import { Endpoint, HEALTH, type Health } from "./connection/endpoint.js";
-import type { Authorities } from "./connection/pool.js";
+import type { CaCertificates } from "./connection/pool.js";
 import type { ClientLimits } from "./limits.js";
 import { type ClusterFacts, type NodeFacts, type RingFacts, RingView } from "./ring-view.js";
 import type { ClientWorld } from "./world.js";
@@ -62,11 +62,11 @@ export class KnownNodes {
   private byUrl = new Map<string, Endpoint>();
   private readonly given: readonly Endpoint[];
   /** Given addresses that the cluster has named too. When it names them no more, their nodes have left. */
-  private readonly ofMembers = new Set<Endpoint>();
+  private readonly givenMembers = new Set<Endpoint>();
   private all: readonly Endpoint[];
   private ring: RingView<Endpoint> | undefined;
   /** Why this client cannot use any node: its datacenter has none. */
-  misfit: string | undefined;
+  datacenterProblem: string | undefined;
   /** Called when the answers of a node begin to name another step of the cluster. */
   onStep: ((step: number, from: Endpoint) => void) | undefined;
   /** That of the given addresses: a client that was given https:// uses nothing else. */
@@ -82,7 +82,7 @@ export class KnownNodes {
     /** Once the ring is learned, nodes of other datacenters get no requests. */
     private readonly datacenter?: string,
     private readonly authorize: Authorize = NO_TOKEN,
-    private readonly ca?: Authorities,
+    private readonly ca?: CaCertificates,
     /** The ring then only says which of the given nodes own a key. */
     private readonly onlyGiven = false,
   ) {
@@ -96,7 +96,7 @@ export class KnownNodes {
     const nowMs = this.world.nowMs();
     const start = this.turn++;
     const rotated = this.all.map((_, step) => this.all[(start + step) % this.all.length] as Endpoint);
-    const left = [...this.ofMembers].filter((endpoint) => !this.all.includes(endpoint));
+    const left = [...this.givenMembers].filter((endpoint) => !this.all.includes(endpoint));
     return [...rotated.sort((a, b) => a.health(nowMs) - b.health(nowMs)), ...left];
   }
 
@@ -110,9 +110,9 @@ export class KnownNodes {
     const learned = new Map(usable.map(({ node, host, http }) => [node, this.endpointAt(urlOf(host, http), byUrl)]));
     this.ring = new RingView(cluster, ring, (id) => learned.get(id));
     this.byUrl = byUrl;
-    this.misfit = near.length === 0 ? misfitOf(this.datacenter, cluster.nodes) : undefined;
-    for (const endpoint of this.given) if ([...learned.values()].includes(endpoint)) this.ofMembers.add(endpoint);
-    const fit = this.given.filter((endpoint) => !far.has(endpoint.url) && !this.ofMembers.has(endpoint));
+    this.datacenterProblem = near.length === 0 ? datacenterProblemOf(this.datacenter, cluster.nodes) : undefined;
+    for (const endpoint of this.given) if ([...learned.values()].includes(endpoint)) this.givenMembers.add(endpoint);
+    const fit = this.given.filter((endpoint) => !far.has(endpoint.url) && !this.givenMembers.has(endpoint));
     // Without a node in the datacenter, the given ones are kept, to learn when that changes.
     const all = [...new Set([...learned.values(), ...fit])];
     this.all = near.length === 0 || all.length === 0 ? this.given : all;
@@ -154,7 +154,7 @@ export class KnownNodes {
   }
 
   /** A healthy node that was not tried yet; undefined when there is none. */
-  spare(owners: readonly Endpoint[], tried: readonly Endpoint[]): Endpoint | undefined {
+  untriedNode(owners: readonly Endpoint[], tried: readonly Endpoint[]): Endpoint | undefined {
     const nowMs = this.world.nowMs();
     const found = choose(owners, this.all, this.turn, tried, nowMs);
     return found?.health(nowMs) === HEALTH.ready ? found : undefined;
@@ -169,9 +169,9 @@ export class KnownNodes {
   }
 
   /** How long a read waits for this node before it is sent to a second one. */
-  patienceMs(endpoint: Endpoint, nowMs: number): number {
+  hedgeDelayMs(endpoint: Endpoint, nowMs: number): number {
     if (nowMs >= this.medianUntilMs) {
-      const ordinary = this.all.flatMap((each) => each.ordinaryMs ?? []).sort((a, b) => a - b);
+      const ordinary = this.all.flatMap((each) => each.p90Ms ?? []).sort((a, b) => a - b);
       this.medianMs = ordinary[(ordinary.length - 1) >> 1] ?? Number.POSITIVE_INFINITY;
       this.medianUntilMs = nowMs + MEDIAN_LIFE_MS;
     }
@@ -202,7 +202,7 @@ export class KnownNodes {
   }
 }
 
-function misfitOf(datacenter: string | undefined, nodes: readonly NodeFacts[]): string {
+function datacenterProblemOf(datacenter: string | undefined, nodes: readonly NodeFacts[]): string {
   const names = [...new Set(nodes.flatMap((node) => node.datacenter ?? []))];
   return `no node is in datacenter ${datacenter}; there are ${names.join(", ")}`;
 }

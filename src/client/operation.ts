@@ -4,11 +4,11 @@
  */
 import { checkedTimeout, listenForAbort } from "./arguments.js";
 import { Attempts, type ClusterClock } from "./cluster-clock.js";
-import type { Endpoint, Flight } from "./connection/endpoint.js";
+import type { Endpoint, InFlightRequest } from "./connection/endpoint.js";
 import type { HttpAnswer, HttpOutcome, HttpRequest } from "./connection/messages.js";
 import { ClosedError, errorOf, type MurmurError, TimeoutError } from "./errors.js";
 import type { Abort, CallOptions } from "./options.js";
-import { backoffMs, failureOf, isTelling, LOST_SHARE, restMsAfter, retryRuleFor, type Told } from "./retry.js";
+import { backoffMs, failureOf, isSilenceConclusive, LOST_SHARE, restMsAfter, retryRuleFor, type AttemptFailure } from "./retry.js";
 import type { ClientParts } from "./shared.js";
 
 export interface Call {
@@ -20,7 +20,7 @@ export interface Call {
   /** Whether the request is sent to a second node as soon as the first is slower than usual. */
   readonly mayHedge: boolean;
   /** It may be repeated when its outcome is unknown: each of its writes has an idempotency key or a stamp. */
-  readonly countsOnce: boolean;
+  readonly isIdempotent: boolean;
   /** For puts and deletes of registers: each attempt then says when the first one was sent, and may be repeated. */
   readonly clock: ClusterClock | undefined;
   /** The request of one attempt. `repeatedMs`: how long after an attempt that may have been applied. */
@@ -29,15 +29,15 @@ export interface Call {
    * Gets each answer until the call has ended. True: it was the result. False: it is an error. A failure: a part of the
    * request was refused, and `request` now has only that part. `isUnknown`: another attempt may have been applied.
    */
-  take(answer: HttpAnswer, from: Endpoint, isUnknown: boolean): boolean | Told;
+  take(answer: HttpAnswer, from: Endpoint, isUnknown: boolean): boolean | AttemptFailure;
   /** Gets the error, unless an answer was the result: a MurmurError, or the reason of the signal. */
   onFailed(reason: unknown): void;
 }
 
-export type Patience = Pick<CallOptions, "timeoutMs" | "signal">;
+export type CallBounds = Pick<CallOptions, "timeoutMs" | "signal">;
 
 /** Begins a call. Throws if it is aborted already, if its timeout is not valid, or if the client takes no more calls. */
-export function begin(parts: ClientParts, call: Call, { timeoutMs, signal }: Patience): void {
+export function begin(parts: ClientParts, call: Call, { timeoutMs, signal }: CallBounds): void {
   const checkedMs = checkedTimeout(timeoutMs ?? parts.timeoutMs);
   if (signal?.aborted) throw signal.reason;
   parts.admit();
@@ -53,7 +53,7 @@ export function begin(parts: ClientParts, call: Call, { timeoutMs, signal }: Pat
 class Operation {
   private readonly deadlineMs: number;
   private readonly tried: Endpoint[] = [];
-  private readonly underWay = new Set<Flight>();
+  private readonly underWay = new Set<InFlightRequest>();
   private retries = 0;
   /** How often the newest request was found late. Each time, the next wait is doubled. */
   private silences = 0;
@@ -100,12 +100,12 @@ class Operation {
   /** The nodes to prefer when others have failed: after a network partition, the owners on one side may be enough. */
   private get owners(): readonly Endpoint[] {
     const { kind, owners } = this.call;
-    return kind === "bulk" && owners.length === 0 ? this.parts.fleet.nodes : owners;
+    return kind === "bulk" && owners.length === 0 ? this.parts.knownNodes.nodes : owners;
   }
 
   private attempt(): void {
-    const { fleet, world } = this.parts;
-    const endpoint = fleet.choose(this.call.kind === "key" ? this.owners : [], this.tried);
+    const { knownNodes, world } = this.parts;
+    const endpoint = knownNodes.choose(this.call.kind === "key" ? this.owners : [], this.tried);
     const restMs = endpoint.restMs(world.nowMs());
     if (restMs > 0 && this.tried.includes(endpoint)) return this.retryAfter(restMs);
     this.ask(endpoint);
@@ -126,10 +126,10 @@ class Operation {
     if (isHedge) stats.hedgesSent++;
     else if (this.tried.length > 0) stats.retries++;
     this.tried.push(endpoint);
-    let flight: Flight;
+    let flight: InFlightRequest;
     const done = (outcome: HttpOutcome) => this.onOutcome(flight, outcome, isHedge);
     try {
-      const request = dated(this.call.request(this.sentTimeoutMs, repeatedMs), this.attempts.beganUs);
+      const request = withBeganHeader(this.call.request(this.sentTimeoutMs, repeatedMs), this.attempts.beganUs);
       flight = this.call.kind === "key" ? endpoint.send(request, done) : endpoint.sendBulk(request, done);
       this.underWay.add(flight);
     } catch (error) {
@@ -149,7 +149,7 @@ class Operation {
     if (this.isOver) return;
     const { world } = this.parts;
     const askedMs = world.nowMs();
-    const silenceMs = Math.max(1, this.patienceMs(endpoint, askedMs)) * 2 ** this.silences++;
+    const silenceMs = Math.max(1, this.hedgeDelayMs(endpoint, askedMs)) * 2 ** this.silences++;
     if (askedMs + silenceMs >= this.deadlineMs) return;
     this.cancelHedge = world.after(silenceMs, () => {
       // This process itself was late. The answer may have arrived: read it first.
@@ -158,34 +158,34 @@ class Operation {
     });
   }
 
-  private get countsOnce(): boolean {
-    return this.call.countsOnce || this.attempts.beganUs !== undefined;
+  private get isIdempotent(): boolean {
+    return this.call.isIdempotent || this.attempts.beganUs !== undefined;
   }
 
   /** How long to wait for this node. Only hedged reads go by its usual time: a second write or batch costs more. */
-  private patienceMs(endpoint: Endpoint, nowMs: number): number {
+  private hedgeDelayMs(endpoint: Endpoint, nowMs: number): number {
     const { kind, mayHedge, isWrite } = this.call;
-    if (mayHedge) return this.parts.fleet.patienceMs(endpoint, nowMs);
+    if (mayHedge) return this.parts.knownNodes.hedgeDelayMs(endpoint, nowMs);
     if (kind === "bulk") return (this.deadlineMs - nowMs) * LOST_SHARE;
     return isWrite ? Math.max(this.timeoutMs * LOST_SHARE, REPEAT_MS_MIN) : Number.POSITIVE_INFINITY;
   }
 
   private hedge(silent: Endpoint): void {
     if (this.isOver || this.underWay.size === 0) return;
-    const { fleet, hedges, limits, retries } = this.parts;
+    const { knownNodes, hedges, limits, retries } = this.parts;
     const { mayHedge, isWrite } = this.call;
     // A write that would count twice goes to another node only while it still waits for its connection, and is taken back.
-    const isOnce = isWrite && !this.countsOnce;
-    if (isOnce && [...this.underWay].some(({ wasSent }) => wasSent)) return;
-    for (const flight of this.underWay) flight.callLate();
-    const spare = this.tried.length < limits.attemptsMax ? fleet.spare(this.owners, this.tried) : undefined;
+    const wouldCountTwice = isWrite && !this.isIdempotent;
+    if (wouldCountTwice && [...this.underWay].some(({ wasSent }) => wasSent)) return;
+    for (const flight of this.underWay) flight.markLate();
+    const spare = this.tried.length < limits.attemptsMax ? knownNodes.untriedNode(this.owners, this.tried) : undefined;
     const isPaid = spare !== undefined && (mayHedge ? hedges : retries).spend();
-    if (isPaid && isOnce) this.dropFlights();
+    if (isPaid && wouldCountTwice) this.dropFlights();
     if (isPaid) this.send(spare, mayHedge);
     this.awaitSilence(isPaid ? spare : silent);
   }
 
-  private onOutcome(flight: Flight, outcome: HttpOutcome, isHedge: boolean): void {
+  private onOutcome(flight: InFlightRequest, outcome: HttpOutcome, isHedge: boolean): void {
     this.underWay.delete(flight);
     if (this.isOver) {
       if (this.underWay.size === 0) this.cancelDeadline();
@@ -193,7 +193,7 @@ class Operation {
     }
     const { call } = this;
     const { endpoint } = flight;
-    let taken: boolean | Told;
+    let taken: boolean | AttemptFailure;
     try {
       const isUnknown = this.isUnknown || (call.isWrite && this.underWay.size > 0);
       taken = outcome.kind === "answer" && call.take(outcome, endpoint, isUnknown);
@@ -206,26 +206,26 @@ class Operation {
     this.end();
   }
 
-  private onFailure(endpoint: Endpoint, failure: Told, outcome: HttpOutcome): void {
-    const { fleet, learner, limits, nodeLimits, world, retries } = this.parts;
+  private onFailure(endpoint: Endpoint, failure: AttemptFailure, outcome: HttpOutcome): void {
+    const { knownNodes, learner, limits, nodeLimits, world, retries } = this.parts;
     this.isUnknown ||= failure.mayHaveApplied;
     // Nodes of earlier releases refuse a repeated write. The caller then gets the error of the attempt before.
     const isTooOld = this.wasMarked && failure.status === 400;
     if (!isTooOld) this.lastError = errorOf({ ...failure, mayHaveApplied: this.isUnknown });
     endpoint.rest(world.nowMs(), restMsAfter(failure, limits));
-    learner.hurry();
+    learner.refreshSoon();
     if (failure.limits !== undefined) nodeLimits.observe(failure.limits);
     // Another request is under way and may still succeed.
     if (this.underWay.size > 0) return;
     this.cancelHedge?.();
-    const verdict = retryRuleFor(failure, outcome.kind === "broken" && !outcome.wasSent, this.countsOnce);
+    const retryRule = retryRuleFor(failure, outcome.kind === "broken" && !outcome.wasSent, this.isIdempotent);
     if (this.tried.length >= limits.attemptsMax) return this.fail(this.lastError);
     if (failure.limits !== undefined && nodeLimits.isTooLong(this.sentTimeoutMs)) return this.attempt();
-    if (verdict === "never" && !isTooOld) return this.fail(this.lastError);
-    if ((verdict === "free" || isTooOld) && fleet.spare(this.owners, this.tried) !== undefined) return this.attempt();
-    const owner = verdict === "owners" ? fleet.otherOwner(this.owners, this.tried) : undefined;
+    if (retryRule === "never" && !isTooOld) return this.fail(this.lastError);
+    if ((retryRule === "free" || isTooOld) && knownNodes.untriedNode(this.owners, this.tried) !== undefined) return this.attempt();
+    const owner = retryRule === "owners" ? knownNodes.otherOwner(this.owners, this.tried) : undefined;
     if (owner !== undefined) return this.ask(owner);
-    if (verdict !== "free" && !retries.spend()) return this.fail(this.lastError);
+    if (retryRule !== "free" && !retries.spend()) return this.fail(this.lastError);
     this.retryAfter(backoffMs(this.retries++, limits, world.random));
   }
 
@@ -246,7 +246,7 @@ class Operation {
     this.parts.world.soon(() => {
       let wasSent = false;
       for (const flight of this.underWay) {
-        const hadTime = isTelling(this.parts.world.nowMs() - flight.startedMs, this.timeoutMs);
+        const hadTime = isSilenceConclusive(this.parts.world.nowMs() - flight.startedMs, this.timeoutMs);
         wasSent = (hadTime ? flight.expire() : flight.drop()) || wasSent;
       }
       this.underWay.clear();
@@ -298,7 +298,7 @@ function nothing(): void {}
  */
 const REPEAT_MS_MIN = 250;
 
-function dated(request: HttpRequest, beganUs: number | undefined): HttpRequest {
+function withBeganHeader(request: HttpRequest, beganUs: number | undefined): HttpRequest {
   if (beganUs === undefined) return request;
   const { method, path, headers, body } = request;
   return { method, path, headers: [...headers, "Murmur-Began", String(beganUs)], body };

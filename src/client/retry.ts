@@ -31,7 +31,7 @@ interface Failure {
  * partition the owners on one side may be enough. Then go on as for `budget`.
  * never: the caller gets the error.
  */
-type Verdict = "free" | "owners" | "budget" | "never";
+type RetryRule = "free" | "owners" | "budget" | "never";
 
 /** The node refused before any work. Another node may accept the request. */
 const REFUSED_HERE = new Set(["clock-skew", "overloaded"]);
@@ -40,15 +40,15 @@ const SERVES_NOBODY = new Set(["unavailable", "clock-skew", "draining"]);
 /** Safe to repeat for reads, and for writes that were certainly not applied. */
 const REPEATABLE = new Set(["failed", "timeout", "disk-full", "internal", "connection"]);
 
-export function retryRuleFor(failure: Failure, wasUnsent: boolean, countsOnce = false): Verdict {
+export function retryRuleFor(failure: Failure, wasUnsent: boolean, isIdempotent = false): RetryRule {
   if (wasUnsent || failure.code === "draining") return "free";
-  if (failure.mayHaveApplied && !countsOnce) return "never";
+  if (failure.mayHaveApplied && !isIdempotent) return "never";
   if (failure.code === "unavailable") return "owners";
   return REFUSED_HERE.has(failure.code) || REPEATABLE.has(failure.code) ? "budget" : "never";
 }
 
 /** Whether the same call may succeed later: the error comes from an outage or an overload, also behind a proxy. */
-export function isPassing({ code }: ErrorFacts): boolean {
+export function isTransient({ code }: ErrorFacts): boolean {
   const failure = { code, mayHaveApplied: false, retryAfterMs: undefined };
   return retryRuleFor(failure, false) !== "never" || /^status-(429|50[234])$/.test(code);
 }
@@ -62,14 +62,14 @@ export function restMsAfter(failure: Failure, limits: Pick<ClientLimits, "unavai
 }
 
 /** A node that was silent for at least this share of a call is taken to be down. With less time, it may be healthy. */
-const TELLING_SHARE = 0.5;
+const CONCLUSIVE_SHARE = 0.5;
 
 /** A request is sent to a second node after the first was silent for this share of the call. */
 export const LOST_SHARE = 0.25;
 
 /** Whether a silence until the end of a call says that the node is down. */
-export function isTelling(silenceMs: number, timeoutMs: number): boolean {
-  return silenceMs >= TELLING_SHARE * timeoutMs;
+export function isSilenceConclusive(silenceMs: number, timeoutMs: number): boolean {
+  return silenceMs >= CONCLUSIVE_SHARE * timeoutMs;
 }
 
 /** After so many doublings a millisecond is longer than any timer. */
@@ -99,10 +99,10 @@ const TRUSTED = new Set([
 /** The limits of a node that a request exceeded, by name. */
 export type ServerLimits = Readonly<Record<string, unknown>>;
 
-export type Told = Failure & ErrorFacts & { readonly limits?: ServerLimits | undefined };
+export type AttemptFailure = Failure & ErrorFacts & { readonly limits?: ServerLimits | undefined };
 
 /** The failure behind an answer that is an error, or behind a missing answer. `node` is the address of the node. */
-export function failureOf(outcome: HttpOutcome, isWrite: boolean, node: string): Told {
+export function failureOf(outcome: HttpOutcome, isWrite: boolean, node: string): AttemptFailure {
   if (outcome.kind === "broken") {
     const { wasSent, reason } = outcome;
     const detail = `no answer from ${node}: ${reason}`;
@@ -117,7 +117,7 @@ export function refusalOf(
   body: Uint8Array,
   isWrite: boolean,
   node: string,
-): Told {
+): AttemptFailure {
   const { code = `status-${status}`, detail = `${node} answered ${status}`, ...problem } = parsedProblem(body);
   return {
     code,

@@ -35,12 +35,12 @@ export class RingLearner {
   private news: { readonly step: number; readonly from: Endpoint } | undefined;
 
   constructor(
-    private readonly fleet: KnownNodes,
+    private readonly knownNodes: KnownNodes,
     private readonly limits: ClientLimits,
     private readonly world: ClientWorld,
     private readonly clock: ClusterClock,
   ) {
-    fleet.onStep = (step, from) => {
+    knownNodes.onStep = (step, from) => {
       if (step > (this.news?.step ?? 0)) this.news = { step, from };
       this.followNews();
     };
@@ -48,7 +48,7 @@ export class RingLearner {
 
   /** Starts to learn if it is time. Called with each request. */
   tick(nowMs: number): void {
-    if (nowMs >= this.dueMs && !this.isLearning) this.begin(nowMs, this.fleet.toAsk());
+    if (nowMs >= this.dueMs && !this.isLearning) this.begin(nowMs, this.knownNodes.toAsk());
   }
 
   /** It does not wait for the next request: by then all nodes that the client knows may be gone. */
@@ -57,7 +57,7 @@ export class RingLearner {
     if (news === undefined || this.isLearning) return;
     this.news = undefined;
     // The other nodes may not know this step yet.
-    if (news.step > this.step) this.begin(this.world.nowMs(), new Set([news.from, ...this.fleet.toAsk()]));
+    if (news.step > this.step) this.begin(this.world.nowMs(), new Set([news.from, ...this.knownNodes.toAsk()]));
   }
 
   private begin(nowMs: number, endpoints: Iterable<Endpoint>): void {
@@ -66,7 +66,7 @@ export class RingLearner {
     this.dueMs = nowMs + jitter(this.world.random, this.limits.refreshMs, SPREAD);
     void this.learnFromAny(endpoints).then((isLearned) => {
       this.isLearning = false;
-      if (!isLearned || !this.isTimed) this.hurry();
+      if (!isLearned || !this.isTimed) this.refreshSoon();
       this.followNews();
     });
   }
@@ -76,7 +76,7 @@ export class RingLearner {
   }
 
   /** Something went wrong: learns again as soon as `refreshMsMin` allows. */
-  hurry(): void {
+  refreshSoon(): void {
     const soonestMs = this.lastMs + jitter(this.world.random, this.limits.refreshMsMin, SPREAD);
     this.dueMs = Math.min(this.dueMs, Math.max(soonestMs, this.world.nowMs()));
   }
@@ -91,7 +91,7 @@ export class RingLearner {
     // A node that has left, or has not joined yet, may know an old ring.
     const isOutside = cluster.self !== undefined && !cluster.nodes.some(({ node }) => node === cluster.self);
     if (isOutside && this.known !== undefined && step <= this.step) return cluster;
-    if (known !== this.known) this.fleet.learn(cluster, checkedRing(await get("/v1/ring")));
+    if (known !== this.known) this.knownNodes.learn(cluster, checkedRing(await get("/v1/ring")));
     this.known = known;
     this.step = step;
     return cluster;

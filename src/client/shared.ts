@@ -16,7 +16,7 @@ import type { RingLearner } from "./ring-learner.js";
 import type { ClientWorld } from "./world.js";
 
 /** A call under way that ends when the client is closed. */
-export interface Closing {
+export interface Closable {
   close(): void;
 }
 
@@ -24,11 +24,11 @@ export interface Closing {
 export interface Admission {
   /** Throws when the client is closed or has too many calls under way. */
   admit(): void;
-  readonly underWay: TransientSet<Closing>;
+  readonly underWay: TransientSet<Closable>;
 }
 
 export interface ClientParts extends Admission {
-  readonly fleet: KnownNodes;
+  readonly knownNodes: KnownNodes;
   readonly learner: RingLearner;
   readonly limits: ClientLimits;
   readonly nodeLimits: NodeLimits;
@@ -45,5 +45,5 @@ export interface ClientParts extends Admission {
   readonly mayHedge: boolean;
   readonly locks: Locks;
   /** For the requests of locks: other calls do not crowd out a renewal, and a client that closes can give locks back. */
-  readonly ofLocks: Admission;
+  readonly lockAdmission: Admission;
 }

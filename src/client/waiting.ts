@@ -4,7 +4,7 @@
 import { listenForAbort } from "./arguments.js";
 import { errorOf, MurmurError } from "./errors.js";
 import type { Abort } from "./options.js";
-import { backoffMs, isPassing } from "./retry.js";
+import { backoffMs, isTransient } from "./retry.js";
 import type { ClientWorld } from "./world.js";
 
 /** Rejects with the reason of the signal when that aborts. */
@@ -48,7 +48,7 @@ const TRIES_MAX = 3;
 const TRYING_MS_MAX = 10_000;
 
 /** Makes a request again if it fails for a passing reason. It must be a read, or a write that counts once. */
-export async function patiently<Result>(
+export async function withRetries<Result>(
   world: ClientWorld,
   signal: Abort | undefined,
   request: () => Promise<Result>,
@@ -61,7 +61,7 @@ export async function patiently<Result>(
     } catch (error) {
       if (!(error instanceof MurmurError) || error === signal?.reason) throw error;
       mayHaveApplied ||= error.mayHaveApplied;
-      if (!isPassing(error) || tries === TRIES_MAX || world.nowMs() >= untilMs) {
+      if (!isTransient(error) || tries === TRIES_MAX || world.nowMs() >= untilMs) {
         throw mayHaveApplied === error.mayHaveApplied ? error : errorOf({ ...error, mayHaveApplied });
       }
     }

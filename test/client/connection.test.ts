@@ -71,7 +71,7 @@ test("a node is found to be back while its connection with frames is open", asyn
   const endpoint = new Endpoint(`http://127.0.0.1:${edge.server.port}`, REAL_WORLD, limits, () => []);
   for (let round = 0; round < 5; round++) await new Promise((resolve) => endpoint.send(GET, resolve));
   const health = () => endpoint.health(REAL_WORLD.nowMs());
-  endpoint.judge({ kind: "broken", wasSent: false });
+  endpoint.recordEnding({ kind: "broken", wasSent: false });
   assert.equal(health(), HEALTH.out);
   await eventually(() => {
     endpoint.probe(REAL_WORLD.nowMs());

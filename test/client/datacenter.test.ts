@@ -57,7 +57,7 @@ test("an unknown datacenter is an error that names the known ones", async () => 
 });
 
 test("if the answers about cluster and ring do not fit together, the client keeps its nodes", () => {
-  const fleet = new KnownNodes(["http://h:1"], REAL_WORLD, CLIENT_LIMITS, "dc1");
+  const knownNodes = new KnownNodes(["http://h:1"], REAL_WORLD, CLIENT_LIMITS, "dc1");
   const facts = (datacenter: string, http: number) => ({
     layout: { digest: "d" },
     nodes: [{ node: "n1", host: "h", http, datacenter }],
@@ -67,32 +67,32 @@ test("if the answers about cluster and ring do not fit together, the client keep
   const ring = (replication: number) => {
     return { partitions: 1, layout: { digest: "d" }, placements: [{ replication, owners: [["n1"]] }] };
   };
-  fleet.learn(facts("dc1", 2), ring(1));
+  knownNodes.learn(facts("dc1", 2), ring(1));
   const before = [
-    fleet.misfit,
-    fleet
+    knownNodes.datacenterProblem,
+    knownNodes
       .toAsk()
       .map(({ url }) => url)
       .sort(),
-    fleet.ownersOf("b", "k").map(({ url }) => url),
+    knownNodes.ownersOf("b", "k").map(({ url }) => url),
   ];
   assert.deepEqual(before, [undefined, ["http://h:1", "http://h:2"], ["http://h:2"]]);
   for (const [datacenter, http] of [
     ["dc2", 2],
     ["dc1", 3],
   ] as const) {
-    assert.throws(() => fleet.learn(facts(datacenter, http), ring(3)), /a bucket has no placement/);
+    assert.throws(() => knownNodes.learn(facts(datacenter, http), ring(3)), /a bucket has no placement/);
     assert.deepEqual(
       [
-        fleet.misfit,
-        fleet
+        knownNodes.datacenterProblem,
+        knownNodes
           .toAsk()
           .map(({ url }) => url)
           .sort(),
-        fleet.ownersOf("b", "k").map(({ url }) => url),
+        knownNodes.ownersOf("b", "k").map(({ url }) => url),
       ],
       before,
     );
   }
-  fleet.destroy();
+  knownNodes.destroy();
 });

@@ -1,7 +1,7 @@
 /** The decisions of the client, as tables: the choice of a node, retries, waits and circuit breakers. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Breaker, HEALTH, type Health } from "../../src/client/connection/endpoint.js";
+import { CircuitBreaker, HEALTH, type Health } from "../../src/client/connection/endpoint.js";
 import { choose } from "../../src/client/nodes.js";
 import { backoffMs, refusalOf, restMsAfter, retryRuleFor } from "../../src/client/retry.js";
 
@@ -70,7 +70,7 @@ test("waits before retries are random, and their bound doubles up to a limit", (
 
 test("a circuit breaker opens after three broken connections in a row, or at once if the node is certainly down", () => {
   const limits = { failuresMax: 3, probeMs: 100, probeMsMax: 400 };
-  const breaker = new Breaker(limits, LOWEST);
+  const breaker = new CircuitBreaker(limits, LOWEST);
   breaker.onBroken(0);
   breaker.onBroken(1);
   breaker.onAnswered();
@@ -79,13 +79,13 @@ test("a circuit breaker opens after three broken connections in a row, or at onc
   assert.equal(breaker.state, "closed");
   breaker.onBroken(4);
   assert.equal(breaker.state, "open");
-  const sure = new Breaker(limits, LOWEST);
+  const sure = new CircuitBreaker(limits, LOWEST);
   sure.open(0);
   assert.equal(sure.state, "open");
 });
 
 test("an open circuit breaker sends one probe at a time, less and less often, and closes after an answer", () => {
-  const breaker = new Breaker({ failuresMax: 3, probeMs: 100, probeMsMax: 400 }, LOWEST);
+  const breaker = new CircuitBreaker({ failuresMax: 3, probeMs: 100, probeMsMax: 400 }, LOWEST);
   breaker.open(0);
   const probes: number[] = [];
   for (let nowMs = 0; nowMs < 2000; nowMs++) {

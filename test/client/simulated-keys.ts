@@ -4,7 +4,7 @@
  */
 import { setImmediate } from "node:timers/promises";
 import { MurmurError, TimeoutError } from "../../src/client/errors.js";
-import { type Holding, type LockKeys, Locks, type Written } from "../../src/client/locks.js";
+import { type Lease, type LockKeys, Locks, type Written } from "../../src/client/locks.js";
 import type { Abort, GetResult, Leader, Lock, LockOptions } from "../../src/client/options.js";
 import type { ClientWorld } from "../../src/client/world.js";
 import { DEFAULT_HEDGE } from "../../src/core/config/cluster.js";
@@ -93,7 +93,7 @@ export class SimClient implements LockKeys {
     return this.locks.lead(this, name, options, task);
   }
 
-  read(key: string, _signal?: Abort): Promise<GetResult<Holding>> {
+  read(key: string, _signal?: Abort): Promise<GetResult<Lease>> {
     return new Promise((resolve, reject) => {
       if (this.isCutOff) return reject(new MurmurError({ code: "connection", detail: "cut off" }));
       const request = { ...PLACE, key: utf8(key), hedge: DEFAULT_HEDGE, readRepair: true };
@@ -116,7 +116,7 @@ export class SimClient implements LockKeys {
     });
   }
 
-  write(key: string, holding: Holding, version: string | undefined): Promise<Written | undefined> {
+  write(key: string, holding: Lease, version: string | undefined): Promise<Written | undefined> {
     const value = utf8(JSON.stringify(holding));
     return this.change(key, { kind: "put", contentType: "", value, expiresAtMs: undefined }, version);
   }

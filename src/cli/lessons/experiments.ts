@@ -7,7 +7,7 @@ import { isDone, pathOf, type Send } from "./requests.js";
 import type { Freshness, FreshPicture, Level, TailPicture } from "./shown.js";
 
 /** Where an experiment runs. */
-export interface Ground {
+export interface Target {
   readonly send: Send;
   /** The nodes that get requests. */
   readonly urls: readonly string[];
@@ -35,10 +35,10 @@ const RACE_KEYS = 16;
 const HEDGE = "5ms";
 
 /** The levels take turns, so that none of them alone meets nodes that have just started and are still slow. */
-export async function measureFreshness(ground: Ground): Promise<FreshPicture> {
+export async function measureFreshness(target: Target): Promise<FreshPicture> {
   const pairs: Pair[] = [];
   await inLanes(PAIRS * LEVELS.length, EXPERIMENT_MS_MAX, async (turn) => {
-    pairs.push(await writeAndRead(ground, LEVELS[turn % LEVELS.length] as Level, Math.floor(turn / LEVELS.length)));
+    pairs.push(await writeAndRead(target, LEVELS[turn % LEVELS.length] as Level, Math.floor(turn / LEVELS.length)));
   });
   const levels = LEVELS.map((level): Freshness => {
     const own = pairs.filter((pair) => pair.level === level);
@@ -50,7 +50,7 @@ export async function measureFreshness(ground: Ground): Promise<FreshPicture> {
   return { kind: "fresh", levels };
 }
 
-async function writeAndRead({ send, urls, bucket }: Ground, level: Level, turn: number): Promise<Pair> {
+async function writeAndRead({ send, urls, bucket }: Target, level: Level, turn: number): Promise<Pair> {
   const [key, value] = [`${bucket}/${level}-${turn}`, randomUUID()];
   const path = pathOf(key, `w=${level}&${EXPIRING}`);
   const written = await send(urlAt(urls, turn), { method: "PUT", path, body: value });
@@ -62,7 +62,7 @@ async function writeAndRead({ send, urls, bucket }: Ground, level: Level, turn: 
 }
 
 /** Makes `reads` reads with hedging off and as many with it on. They take turns, so both meet the same faults. */
-export async function raceHedging({ send, urls, bucket }: Ground, reads: number): Promise<TailPicture> {
+export async function raceHedging({ send, urls, bucket }: Target, reads: number): Promise<TailPicture> {
   const keyOf = (turn: number) => `${bucket}/race-${turn % RACE_KEYS}`;
   await inLanes(RACE_KEYS, EXPERIMENT_MS_MAX, async (turn) => {
     await send(urlAt(urls, turn), { method: "PUT", path: pathOf(keyOf(turn), `w=QUORUM&${EXPIRING}`), body: turn });

@@ -9,8 +9,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { ClusterStatus, HintsReport } from "../../server/http/reports/reports.js";
 import type { Slowness } from "../../testing/fault-transport.js";
 import { startCluster, type TestCluster } from "../../testing/start-cluster.js";
-import type { Ground } from "./experiments.js";
-import { type Answer, isDone, pathOf, problemOf, type Request, type Send, senderWith } from "./requests.js";
+import type { Target } from "./experiments.js";
+import { type NodeResponse, isDone, pathOf, problemOf, type Request, type Send, senderWith } from "./requests.js";
 import type { Exchange, Mark, NodeShown } from "./shown.js";
 
 /** A node that is silent for so long counts as down. */
@@ -36,7 +36,7 @@ const WAIT_MS_MAX = 30_000;
 const REPEAT_MS = 20;
 
 /** A key, its three owners and the two other nodes. */
-export interface Cast {
+export interface KeyPlacement {
   readonly key: string;
   readonly owners: readonly [string, string, string];
   readonly others: readonly [string, string];
@@ -84,7 +84,7 @@ export class Lab {
     });
   }
 
-  get ground(): Ground {
+  get target(): Target {
     return { send: this.send, urls: this.cluster.urls, bucket: "trials" };
   }
 
@@ -96,22 +96,22 @@ export class Lab {
   }
 
   /** An unused key like this one, such as `users/ada`, with its owners. */
-  async cast(like: string): Promise<Cast> {
+  async placeKey(like: string): Promise<KeyPlacement> {
     const key = this.unused(like);
-    const report = await this.look<{ owners: { node: string }[] }>("n1", `/v1/owners/${key}`);
+    const report = await this.getJson<{ owners: { node: string }[] }>("n1", `/v1/owners/${key}`);
     const owners = report.owners.map(({ node }) => node).sort();
-    return { key, owners, others: this.besides(...owners) } as unknown as Cast;
+    return { key, owners, others: this.besides(...owners) } as unknown as KeyPlacement;
   }
 
   besides(...ids: readonly string[]): string[] {
     return this.ids.filter((id) => !ids.includes(id));
   }
 
-  get<Body>(at: string, key: string, query: string, options?: RequestOptions): Promise<Answer<Body>> {
+  get<Body>(at: string, key: string, query: string, options?: RequestOptions): Promise<NodeResponse<Body>> {
     return this.ask(at, { method: "GET", path: pathOf(key, query) }, options);
   }
 
-  put(at: string, key: string, query: string, body: unknown, options?: RequestOptions): Promise<Answer> {
+  put(at: string, key: string, query: string, body: unknown, options?: RequestOptions): Promise<NodeResponse> {
     return this.ask(at, { method: "PUT", path: pathOf(key, query), body }, options);
   }
 
@@ -120,16 +120,16 @@ export class Lab {
     at: string,
     request: Request,
     { headers = {}, expected }: RequestOptions = {},
-  ): Promise<Answer<Body>> {
-    const answer = await this.insist<Body>(at, { ...request, headers }, expected);
+  ): Promise<NodeResponse<Body>> {
+    const answer = await this.retryUntil<Body>(at, { ...request, headers }, expected);
     this.show(at, { ...request, headers }, answer);
     return answer;
   }
 
   /** Sends a request until it has the expected status. Nodes of a busy machine may miss each other for a moment. */
-  insist<Body>(at: string, request: Request, expected?: RequestOptions["expected"]): Promise<Answer<Body>> {
+  retryUntil<Body>(at: string, request: Request, expected?: RequestOptions["expected"]): Promise<NodeResponse<Body>> {
     return this.until(`${at} answers ${request.method} ${request.path}`, async () => {
-      const answer = await this.once<Body>(at, request);
+      const answer = await this.sendOnce<Body>(at, request);
       if (expected === undefined ? isDone(answer) : [expected].flat().includes(answer.status)) return answer;
       if (answer.status === 0 || answer.status >= 500) return undefined;
       const { detail } = problemOf(answer);
@@ -137,16 +137,16 @@ export class Lab {
     });
   }
 
-  once<Body>(at: string, request: Request): Promise<Answer<Body>> {
+  sendOnce<Body>(at: string, request: Request): Promise<NodeResponse<Body>> {
     return this.send(this.cluster.node(at).url, request);
   }
 
   /** Reads something without showing the request. */
-  async look<Body>(at: string, path: string): Promise<Body> {
-    return (await this.insist<Body>(at, { method: "GET", path })).body;
+  async getJson<Body>(at: string, path: string): Promise<Body> {
+    return (await this.retryUntil<Body>(at, { method: "GET", path })).body;
   }
 
-  show(at: string, { method, path, body, headers = {} }: Request, answer: Answer): void {
+  show(at: string, { method, path, body, headers = {} }: Request, answer: NodeResponse): void {
     const named = Object.entries(headers).map(([name, value]) => `${name}: ${name === "Murmur-Context" ? "…" : value}`);
     const request = [`${method} ${path}`, ...named, ...(body === undefined ? [] : [JSON.stringify(body)])].join("\n");
     const said = answer.status >= 400 ? problemOf(answer).code : briefly(answer.body);
@@ -156,7 +156,7 @@ export class Lab {
   /** What an owner has on its own disk. */
   async copyAt(owner: string, key: string): Promise<unknown> {
     const path = pathOf(key, "r=ONE&hedge=never&readRepair=never");
-    const answer = await this.insist(owner, { method: "GET", path }, [200, 404]);
+    const answer = await this.retryUntil(owner, { method: "GET", path }, [200, 404]);
     return answer.status === 200 ? answer.body : undefined;
   }
 
@@ -180,14 +180,14 @@ export class Lab {
 
   /** How many hints the other nodes keep for this one. */
   async hintsFor(owner: string): Promise<number> {
-    const reports = await Promise.all(this.besides(owner).map((id) => this.look<HintsReport>(id, "/v1/hints")));
+    const reports = await Promise.all(this.besides(owner).map((id) => this.getJson<HintsReport>(id, "/v1/hints")));
     const targets = reports.flatMap((report) => report.targets).filter(({ node }) => node === owner);
     return targets.reduce((sum, { hints }) => sum + hints, 0);
   }
 
   /** What one node thinks of another. */
   async opinion(by: string, of: string): Promise<"up" | "down"> {
-    const { nodes } = await this.look<ClusterStatus>(by, "/v1/cluster");
+    const { nodes } = await this.getJson<ClusterStatus>(by, "/v1/cluster");
     return nodes.find(({ node }) => node === of)?.state ?? "down";
   }
 

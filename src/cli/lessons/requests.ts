@@ -4,7 +4,7 @@
  */
 import { type Agent, request } from "node:http";
 import { text } from "node:stream/consumers";
-import type { Level, WayPicture } from "./shown.js";
+import type { Level, TracePicture } from "./shown.js";
 
 export interface Request {
   readonly method: "GET" | "PUT" | "POST";
@@ -14,7 +14,7 @@ export interface Request {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-export interface Answer<Body = unknown> {
+export interface NodeResponse<Body = unknown> {
   /** 0: the node did not answer. */
   readonly status: number;
   /** Undefined unless it is JSON. */
@@ -25,13 +25,13 @@ export interface Answer<Body = unknown> {
 }
 
 /** Sends a request to the node with this address. Never rejects. */
-export type Send = <Body>(url: string, request: Request, patienceMs?: number) => Promise<Answer<Body>>;
+export type Send = <Body>(url: string, request: Request, timeoutMs?: number) => Promise<NodeResponse<Body>>;
 
-const PATIENCE_MS = 15_000;
+const TIMEOUT_MS = 15_000;
 
 export function senderWith(agent: Agent): Send {
-  return <Body>(url: string, { method, path, body, headers }: Request, patienceMs = PATIENCE_MS) =>
-    new Promise<Answer<Body>>((resolve) => {
+  return <Body>(url: string, { method, path, body, headers }: Request, timeoutMs = TIMEOUT_MS) =>
+    new Promise<NodeResponse<Body>>((resolve) => {
       const startedMs = performance.now();
       const end = (status: number, json: unknown, context = "", timing = "") =>
         resolve({ status, body: json as Body, context, timing, elapsedMs: performance.now() - startedMs });
@@ -40,19 +40,19 @@ export function senderWith(agent: Agent): Send {
       const options = {
         method,
         agent,
-        timeout: patienceMs,
+        timeout: timeoutMs,
         headers: { Accept: "application/json", ...type, ...headers },
       };
       const sent = request(`${url}${path}`, options, (response) => {
         const { "murmur-context": context = "", "server-timing": timing = "" } = response.headers;
-        text(response).then((got) => end(response.statusCode ?? 0, parsed(got), `${context}`, `${timing}`), fail);
+        text(response).then((got) => end(response.statusCode ?? 0, jsonOrUndefined(got), `${context}`, `${timing}`), fail);
       });
       sent.on("timeout", () => sent.destroy()).on("error", fail);
       sent.end(body === undefined ? undefined : JSON.stringify(body));
     });
 }
 
-function parsed(got: string): unknown {
+function jsonOrUndefined(got: string): unknown {
   try {
     return JSON.parse(got);
   } catch {
@@ -65,22 +65,22 @@ export function pathOf(key: string, query = ""): string {
   return `/v1/buckets/${key.replace("/", "/keys/")}${query && `?${query}`}`;
 }
 
-export function isDone({ status }: Answer): boolean {
+export function isDone({ status }: NodeResponse): boolean {
   return status >= 200 && status <= 300;
 }
 
 /** The code and the sentence of an error. */
-export function problemOf({ status, body }: Answer): { readonly code: string; readonly detail: string } {
+export function problemOf({ status, body }: NodeResponse): { readonly code: string; readonly detail: string } {
   if (status === 0) return { code: "no answer", detail: "the node did not answer" };
   const { code = "", detail = "" } = (body ?? {}) as { code?: string; detail?: string };
   return { code, detail };
 }
 
-export function wayOf(
-  { timing, elapsedMs }: Answer,
-  { asked, verb, owners, down = [] }: Pick<WayPicture, "asked" | "verb" | "owners"> & Partial<Pick<WayPicture, "down">>,
+export function tracePictureOf(
+  { timing, elapsedMs }: NodeResponse,
+  { asked, verb, owners, down = [] }: Pick<TracePicture, "asked" | "verb" | "owners"> & Partial<Pick<TracePicture, "down">>,
   level: Level,
-): WayPicture {
+): TracePicture {
   const need = { ONE: 1, QUORUM: Math.floor(owners.length / 2) + 1, ALL: owners.length }[level];
   return { kind: "way", asked, verb, level, need, owners, timing, elapsedMs, down };
 }

@@ -17,7 +17,7 @@ export interface NodeShown {
 }
 
 /** The way of one request to its replicas. */
-export interface WayPicture {
+export interface TracePicture {
   readonly kind: "way";
   /** The node that got the request. */
   readonly asked: string;
@@ -67,7 +67,7 @@ export interface ForkPicture {
   readonly joined?: string;
 }
 
-export type Picture = WayPicture | FreshPicture | TailPicture | ForkPicture;
+export type Picture = TracePicture | FreshPicture | TailPicture | ForkPicture;
 
 /** What a node has or says. `full`: it is there. `hollow`: it is not. `lit`: this node stands out. */
 export interface Mark {

@@ -1,7 +1,7 @@
 /**
  * What the playground's server answers to its page.
  */
-import type { LessonNamed, LessonShown, NodeShown, WayPicture } from "../lessons/shown.js";
+import type { LessonNamed, LessonShown, NodeShown, TracePicture } from "../lessons/shown.js";
 
 export type Action = "stop" | "pause" | "slow" | "cut" | "heal";
 
@@ -39,7 +39,7 @@ export interface About {
 export interface Outcome {
   readonly words: string;
   readonly isWrong: boolean;
-  readonly picture: WayPicture;
+  readonly picture: TracePicture;
 }
 
 /** One walk through a lesson. A later one, also in another tab, ends it. */

@@ -3,9 +3,9 @@
  */
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { Slowness } from "../../testing/fault-transport.js";
-import { EXPIRING, type Ground, measureFreshness, raceHedging, TTL_MS } from "../lessons/experiments.js";
-import { type Answer, isDone, pathOf, problemOf, type Send, wayOf } from "../lessons/requests.js";
-import type { FreshPicture, Level, TailPicture, WayPicture } from "../lessons/shown.js";
+import { EXPIRING, type Target, measureFreshness, raceHedging, TTL_MS } from "../lessons/experiments.js";
+import { type NodeResponse, isDone, pathOf, problemOf, type Send, tracePictureOf } from "../lessons/requests.js";
+import type { FreshPicture, Level, TailPicture, TracePicture } from "../lessons/shown.js";
 import type { Outcome, PlayScene } from "./api.js";
 import { Refusal } from "./refusal.js";
 import type { Stage } from "./stage.js";
@@ -51,7 +51,7 @@ export class Play {
     const written = { value: ++this.lastSent, expiresMs: Date.now() + TTL_MS };
     const { value } = written;
     const answer = await this.send(url, { method: "PUT", path: pathOf(KEY, `w=${level}&${EXPIRING}`), body: value });
-    const picture = this.wayOf(answer, asked, "write", level);
+    const picture = this.tracePictureOf(answer, asked, "write", level);
     if (!isDone(answer)) return { words: failureText(answer), isWrong: true, picture };
     if (value > this.acknowledged.value) this.acknowledged = written;
     return { words: `You have written \`${value}\`.`, isWrong: false, picture };
@@ -61,7 +61,7 @@ export class Play {
     const url = await this.urlOf(asked);
     const { value: newest, expiresMs } = this.acknowledged;
     const answer = await this.send<number>(url, { method: "GET", path: pathOf(KEY, `r=${level}`) });
-    const picture = this.wayOf(answer, asked, "read", level);
+    const picture = this.tracePictureOf(answer, asked, "read", level);
     const isAbsent = answer.status === 404;
     if (!isAbsent && !isDone(answer)) return { words: failureText(answer), isWrong: true, picture };
     // A value that was never sent is from an earlier `murmur up`.
@@ -76,7 +76,7 @@ export class Play {
   }
 
   race(): Promise<TailPicture> {
-    return this.experiment(HICCUPS, (ground) => raceHedging(ground, RACE_READS));
+    return this.experiment(HICCUPS, (target) => raceHedging(target, RACE_READS));
   }
 
   close(): void {
@@ -85,7 +85,7 @@ export class Play {
 
   private async experiment<Result>(
     networkSlowness: Slowness,
-    run: (ground: Ground) => Promise<Result>,
+    run: (target: Target) => Promise<Result>,
   ): Promise<Result> {
     const urls = this.stage.running.map(({ url }) => url);
     if (this.trouble !== undefined) throw new Refusal(409, this.trouble);
@@ -99,9 +99,9 @@ export class Play {
     }
   }
 
-  private wayOf(answer: Answer, asked: string, verb: WayPicture["verb"], level: Level): WayPicture {
+  private tracePictureOf(answer: NodeResponse, asked: string, verb: TracePicture["verb"], level: Level): TracePicture {
     const down = this.stage.nodes.filter(({ state }) => state === "down").map(({ id }) => id);
-    return wayOf(answer, { asked, verb, owners: this.owners, down }, level);
+    return tracePictureOf(answer, { asked, verb, owners: this.owners, down }, level);
   }
 
   private async urlOf(id: string): Promise<string> {
@@ -121,7 +121,7 @@ export class Play {
   }
 }
 
-function failureText(answer: Answer): string {
+function failureText(answer: NodeResponse): string {
   const { code, detail } = problemOf(answer);
   return answer.status === 0 ? "The node has not answered." : `\`${answer.status} ${code}\`: ${detail}.`;
 }

@@ -9,7 +9,7 @@ import { TransientSet } from "../../util/transient-map.js";
 import type { ClientLimits } from "../limits.js";
 import type { ClientWorld } from "../world.js";
 import type { HttpOutcome, HttpRequest, Sent } from "./messages.js";
-import { type Authorities, Pool } from "./pool.js";
+import { type CaCertificates, Pool } from "./pool.js";
 
 type Timing = Pick<ClientLimits, "failuresMax" | "probeMs" | "probeMsMax">;
 
@@ -22,7 +22,7 @@ const PROBE_SPREAD = 0.2;
  * Closed: it gets requests. Open: it gets none. Half-open: a probe in the background finds out whether it is ready, so
  * that no request of a caller is risked.
  */
-export class Breaker {
+export class CircuitBreaker {
   state: "closed" | "open" | "half-open" = "closed";
   private failures = 0;
   private probesFailed = 0;
@@ -81,13 +81,13 @@ export const HEALTH = { ready: 0, overdue: 1, resting: 2, out: 3 } as const;
 export type Health = (typeof HEALTH)[keyof typeof HEALTH];
 
 /** An unanswered request to a node. */
-export interface Flight {
+export interface InFlightRequest {
   readonly endpoint: Endpoint;
   readonly startedMs: number;
   /** Whether the node may have got any of it. */
   readonly wasSent: boolean;
   /** Marks it as late. Its node is overdue until it ends. */
-  callLate(): void;
+  markLate(): void;
   /** Gives it up after its time, which counts against the node. Returns whether the node may have got any of it. */
   expire(): boolean;
   /** Gives it up because its result is not needed any more. Returns whether the node may have got any of it. */
@@ -114,13 +114,13 @@ export class Endpoint {
   /** Called when an answer names another step of the cluster than the answers before it. */
   onStep: ((step: number) => void) | undefined;
   private lastStep: unknown;
-  private readonly breaker: Breaker;
+  private readonly breaker: CircuitBreaker;
   private readonly pool: Pool;
   private readonly latency: Quantiles;
   /** In the order in which they were sent: the first is the oldest. */
-  private readonly flights = new TransientSet<Flight>();
+  private readonly flights = new TransientSet<InFlightRequest>();
   /** Those of `flights` that are marked as late. */
-  private readonly late = new Set<Flight>();
+  private readonly late = new Set<InFlightRequest>();
   /** Each ends a request of `fetch`. */
   private readonly fetching = new Set<() => void>();
   private usualMs: number | undefined;
@@ -132,9 +132,9 @@ export class Endpoint {
     private readonly world: ClientWorld,
     private readonly limits: ClientLimits,
     authorization: () => readonly string[],
-    ca?: Authorities,
+    ca?: CaCertificates,
   ) {
-    this.breaker = new Breaker(limits, world.random);
+    this.breaker = new CircuitBreaker(limits, world.random);
     this.latency = new Quantiles(limits.latencyHalfLifeMs);
     this.pool = new Pool(url, limits, () => this.breaker.open(world.nowMs()), authorization, ca);
   }
@@ -156,7 +156,7 @@ export class Endpoint {
   }
 
   /** The 99th percentile of its latencies; undefined while there are too few. */
-  private usual(nowMs: number): number | undefined {
+  private p99Ms(nowMs: number): number | undefined {
     if (nowMs >= this.usualUntilMs) {
       this.usualMs = this.latency.quantile(LATE_SHARE);
       this.usualUntilMs = nowMs + ESTIMATE_LIFE_MS;
@@ -165,17 +165,17 @@ export class Endpoint {
   }
 
   /** The time within which nine of ten answers come. Unlike `usual`, stalls and pauses of the machine do not move it. */
-  get ordinaryMs(): number | undefined {
+  get p90Ms(): number | undefined {
     return this.latency.quantile(ORDINARY_SHARE);
   }
 
   /** A request that is unanswered for longer than this is late. */
   lateAfterMs(nowMs: number): number {
     const { hedgeMsMin, hedgeMsMax, hedgeUnmeasuredMs } = this.limits;
-    return Math.min(hedgeMsMax, Math.max(hedgeMsMin, this.usual(nowMs) ?? hedgeUnmeasuredMs));
+    return Math.min(hedgeMsMax, Math.max(hedgeMsMin, this.p99Ms(nowMs) ?? hedgeUnmeasuredMs));
   }
 
-  send(question: HttpRequest, done: (outcome: HttpOutcome) => void): Flight {
+  send(question: HttpRequest, done: (outcome: HttpOutcome) => void): InFlightRequest {
     const onLate = () => this.flights.has(flight) && this.late.add(flight);
     const flight = new PendingFlight(this, this.world.nowMs(), onLate, (ending) => this.onEnded(flight, ending));
     flight.sent = this.pool.send(question, (outcome) => {
@@ -187,14 +187,14 @@ export class Endpoint {
   }
 
   /** Sends a batch or asks for a page. How long that takes depends on its size, and says nothing of the node. */
-  sendBulk(question: HttpRequest, done: (outcome: HttpOutcome) => void): Flight {
+  sendBulk(question: HttpRequest, done: (outcome: HttpOutcome) => void): InFlightRequest {
     let isPending = true;
     const end = (ending: Ending | undefined) => {
       if (!isPending) return;
       isPending = false;
       this.callsPending--;
       if (ending === undefined) return;
-      this.judge(ending);
+      this.recordEnding(ending);
       if (ending.kind !== "answer") this.rest(this.world.nowMs(), this.limits.unavailableRestMs);
     };
     const startedMs = this.world.nowMs();
@@ -237,7 +237,7 @@ export class Endpoint {
   }
 
   /** Updates the circuit breaker after a request, and notes the step that an answer names. */
-  judge(ending: Ending): void {
+  recordEnding(ending: Ending): void {
     const nowMs = this.world.nowMs();
     if (ending.kind === "answer") {
       if (isLeaving(ending)) this.breaker.open(nowMs);
@@ -274,25 +274,25 @@ export class Endpoint {
     if (Number.isSafeInteger(Number(step))) this.onStep?.(Number(step));
   }
 
-  private onOutcome(flight: Flight, outcome: HttpOutcome): void {
+  private onOutcome(flight: InFlightRequest, outcome: HttpOutcome): void {
     const nowMs = this.world.nowMs();
     const ageMs = nowMs - flight.startedMs;
     this.forget(flight);
     if (outcome.kind === "broken") this.latency.recordCensored(ageMs, nowMs);
     else this.latency.record(ageMs, nowMs);
-    this.judge(outcome);
+    this.recordEnding(outcome);
   }
 
-  private onEnded(flight: Flight, ending: "expired" | "dropped"): void {
+  private onEnded(flight: InFlightRequest, ending: "expired" | "dropped"): void {
     if (!this.forget(flight)) return;
     const nowMs = this.world.nowMs();
     const ageMs = nowMs - flight.startedMs;
     this.latency.recordCensored(ageMs, nowMs);
-    if (ending === "expired") this.judge({ kind: "silent", ageMs });
+    if (ending === "expired") this.recordEnding({ kind: "silent", ageMs });
   }
 
   /** Returns whether the request was still unanswered. */
-  private forget(flight: Flight): boolean {
+  private forget(flight: InFlightRequest): boolean {
     this.late.delete(flight);
     return this.flights.delete(flight);
   }
@@ -319,13 +319,13 @@ function isLeaving({ status, headers }: AnswerHead): boolean {
   return headers.connection === "close" && (status < 400 || status === 404 || status === 503);
 }
 
-class PendingFlight implements Flight {
+class PendingFlight implements InFlightRequest {
   sent: Sent | undefined;
 
   constructor(
     readonly endpoint: Endpoint,
     readonly startedMs: number,
-    readonly callLate: () => void,
+    readonly markLate: () => void,
     private readonly onEnded: (ending: "expired" | "dropped") => void,
   ) {}
 

@@ -23,7 +23,7 @@ import { type HttpOutcome, type HttpRequest, isStale, type Sent, tooLong } from 
 import { isFromBeforePause, watchForPauses } from "./pauses.js";
 
 /** The authorities that sign the certificates of nodes, as PEM; undefined: those of the system. */
-export type Authorities = string | Uint8Array | undefined;
+export type CaCertificates = string | Uint8Array | undefined;
 
 type PoolLimits = Pick<ClientLimits, "socketsMax" | "idleSocketMs" | "answerBytesMax" | "framesAfter">;
 
@@ -48,7 +48,7 @@ export class Pool {
     private readonly limits: PoolLimits,
     onUnexpectedData: () => void,
     private readonly authorization: () => readonly string[],
-    ca?: Authorities,
+    ca?: CaCertificates,
   ) {
     const { protocol, hostname, port, host } = new URL(url);
     const isSecure = protocol === "https:";
@@ -181,7 +181,7 @@ function hasLeft({ socket }: ClientRequest): boolean {
 }
 
 /** An agent of node:http for addresses like `url`, with or without TLS. */
-export function agentFor(url: string, ca: Authorities, settings: AgentOptions = {}): Agent {
+export function agentFor(url: string, ca: CaCertificates, settings: AgentOptions = {}): Agent {
   return url.startsWith("https:")
     ? new TlsAgent({ ...settings, ca: asCa(ca), checkServerIdentity })
     : new Agent(settings);
@@ -194,12 +194,12 @@ function checkServerIdentity(host: string, certificate: PeerCertificate): Error 
 }
 
 /** Made once for many connections, because it parses the certificates. */
-function contextFor(ca: Authorities): SecureContext {
+function contextFor(ca: CaCertificates): SecureContext {
   return createSecureContext({ ca: asCa(ca) });
 }
 
 /** In the type that node:tls takes. */
-function asCa(ca: Authorities): string | Buffer | undefined {
+function asCa(ca: CaCertificates): string | Buffer | undefined {
   return ca === undefined || typeof ca === "string" ? ca : Buffer.from(ca);
 }
 

@@ -18,7 +18,7 @@ import { checkClient } from "./buckets.js";
 import { channelOf } from "./channels.js";
 import { Presence } from "./hocuspocus-presence.js";
 import { warnIfUntested } from "./peers.js";
-import { patiently, warner } from "./retry.js";
+import { retryInOutage, warner } from "./retry.js";
 import { type Binding, YjsStore, type YjsStoreOptions } from "./yjs.js";
 
 export interface MurmurOptions extends YjsStoreOptions {
@@ -89,7 +89,7 @@ export class Murmur implements Extension {
       return true;
     };
     const options = { origin, initial: initial && ((doc: Y.Doc) => initial(doc, name)) };
-    const binding = await patiently(() => this.store.open(name, document, options), goesOn);
+    const binding = await retryInOutage(() => this.store.open(name, document, options), goesOn);
     const channel = channelOf(buckets?.recent ?? "recent", "presence", name);
     const presence = new Presence({
       client,
@@ -99,7 +99,7 @@ export class Murmur implements Extension {
       onError,
       onFiltered: () => this.warnOfFilter(),
     });
-    await patiently(() => presence.start(), goesOn);
+    await retryInOutage(() => presence.start(), goesOn);
     this.open.set(document, { binding, presence });
   }
 

@@ -4,7 +4,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { OnceAMinute } from "../../util/once-a-minute.js";
 import type { MurmurError } from "../errors.js";
-import { isPassing } from "../retry.js";
+import { isTransient } from "../retry.js";
 
 /** Reads meet writes only at QUORUM, whatever the default level of a bucket is. */
 export const CALL = { consistency: "QUORUM", timeoutMs: 5000 } as const;
@@ -14,7 +14,7 @@ const WAIT_MS_MAX = 1000;
 
 /** By its code, because the client may come from another copy of this package, such as that for CommonJS. */
 export function isOutage(error: unknown): boolean {
-  return isPassing(error as MurmurError);
+  return isTransient(error as MurmurError);
 }
 
 /** Waits before the next attempt: at random, and the longer the more have failed. */
@@ -23,7 +23,7 @@ export function backOff(failures: number): Promise<void> {
 }
 
 /** Repeats a call that fails by an outage, as long as `goesOn` says so. */
-export async function patiently<Result>(
+export async function retryInOutage<Result>(
   call: () => Promise<Result>,
   goesOn: (error: Error) => boolean,
 ): Promise<Result> {

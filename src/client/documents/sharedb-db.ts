@@ -12,7 +12,7 @@ import type { Bucket, MurmurClient, RangeOptions } from "../client.js";
 import { MurmurError } from "../errors.js";
 import { bucketCheck, checkClient } from "./buckets.js";
 import { warnIfUntested } from "./peers.js";
-import { CALL, patiently, warner } from "./retry.js";
+import { CALL, retryInOutage, warner } from "./retry.js";
 
 export interface MurmurShareDBOptions {
   readonly client: MurmurClient;
@@ -183,12 +183,12 @@ export class MurmurShareDB extends ShareDB.DB {
     // A copy, as JSON has it: the caller may change its objects meanwhile.
     const next: Head = JSON.parse(JSON.stringify({ snapshot, last: { commit, op: { ...op, v } } }));
     if (last !== undefined) {
-      await this.patiently(key, () =>
+      await this.retryInOutage(key, () =>
         this.ops.put(this.keyOf(collection, id, v - 1), last, { ...CALL, sort: sortOf(v - 1) }),
       );
     }
     let attempts = 0;
-    const { ok } = await this.patiently(key, () => {
+    const { ok } = await this.retryInOutage(key, () => {
       attempts++;
       return this.heads.compareAndSet(key, next, { ...CALL, version });
     });
@@ -200,7 +200,7 @@ export class MurmurShareDB extends ShareDB.DB {
 
   private async readHead(collection: string, id: string): Promise<{ head: Head | undefined; base: Base }> {
     const key = this.keyOf(collection, id);
-    const { value: head, version } = await this.patiently(key, async () => {
+    const { value: head, version } = await this.retryInOutage(key, async () => {
       await this.checkBuckets();
       return this.heads.get<Head>(key, CALL);
     });
@@ -219,7 +219,7 @@ export class MurmurShareDB extends ShareDB.DB {
       const key = this.keyOf(collection, id, at);
       for (let next: string | undefined = sortOf(at); next !== undefined; ) {
         const range: RangeOptions = { ...CALL, from: next, to: sortOf(copiedEnd), limit: PAGE_CELLS };
-        const page = await this.patiently(key, () => this.ops.range<Entry>(key, range));
+        const page = await this.retryInOutage(key, () => this.ops.range<Entry>(key, range));
         for (const { sort, value } of page.cells)
           if (sort === sortOf(first + entries.length)) entries.push(value as Entry);
         next = page.next;
@@ -240,8 +240,8 @@ export class MurmurShareDB extends ShareDB.DB {
   }
 
   /** Sits out outages: at an error ShareDB's client would undo what its user has typed. */
-  private patiently<Result>(key: string, call: () => Promise<Result>): Promise<Result> {
-    return patiently(call, (error) => {
+  private retryInOutage<Result>(key: string, call: () => Promise<Result>): Promise<Result> {
+    return retryInOutage(call, (error) => {
       this.onError(error, key);
       return !this.isClosed;
     });

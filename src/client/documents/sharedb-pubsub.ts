@@ -10,7 +10,7 @@ import ShareDB from "sharedb";
 import type { Subscription } from "../client.js";
 import { badRequest, type MurmurError } from "../errors.js";
 import { channelOf, oneAtATime, Poller, type PollTimes, pollTimesOf } from "./channels.js";
-import { CALL, isOutage, patiently } from "./retry.js";
+import { CALL, isOutage, retryInOutage } from "./retry.js";
 import { answer, MurmurShareDB, type Op } from "./sharedb-db.js";
 
 export interface MurmurPubSubOptions {
@@ -88,7 +88,7 @@ export class MurmurPubSub extends ShareDB.PubSub {
     const onMessage = (message: Uint8Array) => this.onMessage(channel, String(message));
     const attempt = () =>
       this.db.client.subscribe(this.nameOf(channel), onMessage, { onGap: poll, timeoutMs: CALL.timeoutMs });
-    const subscription = await patiently(attempt, () => !this.isClosed);
+    const subscription = await retryInOutage(attempt, () => !this.isClosed);
     if (this.isClosed) return subscription.unsubscribe();
     this.channels.set(channel, { subscription, poller: new Poller(this.pollTimes, poll), documents: new Map() });
   }

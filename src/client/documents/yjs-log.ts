@@ -14,7 +14,7 @@ import * as Y from "yjs";
 import { asBuffer } from "../../util/bytes.js";
 import type { Bucket } from "../client.js";
 import { MurmurError } from "../errors.js";
-import { backOff, CALL, patiently } from "./retry.js";
+import { backOff, CALL, retryInOutage } from "./retry.js";
 import { deleteHead, deletePieces, foreignValue, type Head, readHead, writeHead } from "./yjs-head.js";
 import { deleteHistoryNote, hasDeletedContent, isHistoryNoted, noteHistory } from "./yjs-history.js";
 import { applyAll, merged, NOTHING, withoutFaults } from "./yjs-updates.js";
@@ -145,7 +145,7 @@ export class UpdateLog {
       await this.noteHistory();
       await (update.length > FOLD_BYTES_MIN ? this.writeLarge(update) : this.writeSmall(update));
     };
-    await patiently(attempt, hasTime);
+    await retryInOutage(attempt, hasTime);
     this.parts.onStored();
     if (++this.siblings >= JOINED_SIBLINGS_MIN) this.compact().catch(this.parts.onError);
   }

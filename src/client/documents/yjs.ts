@@ -15,7 +15,7 @@ import { badRequest, type MurmurError } from "../errors.js";
 import { bucketCheck, checkClient } from "./buckets.js";
 import { channelOf, oneAtATime, type PollTimes, pollTimesOf } from "./channels.js";
 import { warnIfUntested } from "./peers.js";
-import { CALL, patiently, warner } from "./retry.js";
+import { CALL, retryInOutage, warner } from "./retry.js";
 import { type Binding, DocBinding } from "./yjs-binding.js";
 import { keepsHistory } from "./yjs-history.js";
 import { type Read, UpdateLog } from "./yjs-log.js";
@@ -156,7 +156,7 @@ export class YjsStore {
     const publish = () => options.client.publish(channel, sender);
     const onStored = oneAtATime(() => {
       let attempts = 0;
-      return patiently(publish, () => ++attempts < MESSAGE_ATTEMPTS_MAX).catch(() => {});
+      return retryInOutage(publish, () => ++attempts < MESSAGE_ATTEMPTS_MAX).catch(() => {});
     });
     const onError = (error: Error) => {
       if ((error as { code?: string }).code !== "closed") this.onError(error, name);

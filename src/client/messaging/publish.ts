@@ -7,7 +7,7 @@ import { parsedAnswer } from "../cluster-call.js";
 import { badRequest, promised } from "../errors.js";
 import { begin, type Call } from "../operation.js";
 import { checkOptions } from "../option-checks.js";
-import type { Told } from "../retry.js";
+import type { AttemptFailure } from "../retry.js";
 import type { ClientParts } from "../shared.js";
 import type { PublishOptions, PublishResult } from "./types.js";
 
@@ -15,7 +15,7 @@ import type { PublishOptions, PublishResult } from "./types.js";
 const CUT_OFF_REST_MS = 1000;
 
 /** The failure at a node that has no such routes. Another node may have been upgraded already. */
-export function tooOld(node: string): Told {
+export function tooOld(node: string): AttemptFailure {
   const detail = `${node} does not know publish and subscribe: it needs release 0.2.0 or later`;
   return { code: "unavailable", detail, mayHaveApplied: false, retryAfterMs: undefined, node };
 }
@@ -44,7 +44,7 @@ export function publish(
       resolve({ receivers, unreached });
       return true;
     };
-    const what = { kind: "bulk", isWrite: true, owners: [], mayHedge: false, countsOnce: false } as const;
+    const what = { kind: "bulk", isWrite: true, owners: [], mayHedge: false, isIdempotent: false } as const;
     const request: Call["request"] = () => ({ method: "POST", path, headers, body });
     begin(parts, { ...what, clock: undefined, request, take, onFailed }, options);
   });

@@ -170,18 +170,18 @@ export class Subscriptions {
 
   /** Asks again for all that is wanted and not effective, after a wait that grows with the failures. */
   private tryLater(): void {
-    const { fleet, limits, world, learner } = this.parts;
+    const { knownNodes, limits, world, learner } = this.parts;
     this.cancelWait ??= world.after(backoffMs(this.failures++, limits, world.random), () => {
       this.cancelWait = undefined;
       // A client that only listens makes no calls, which would look for nodes that are new or back.
       learner.tick(world.nowMs());
-      fleet.probe(world.nowMs());
+      knownNodes.probe(world.nowMs());
       for (const query of this.wanted.keys()) this.due.add(query);
       this.advance();
     });
   }
 
-  private open(endpoint = this.parts.fleet.choose([], this.tried)): void {
+  private open(endpoint = this.parts.knownNodes.choose([], this.tried)): void {
     try {
       this.stream = new Stream(this.parts, endpoint, {
         onOpen: () => this.advance(),
@@ -211,7 +211,7 @@ export class Subscriptions {
     this.leave();
     this.lastError = error;
     this.tried = endpoint === undefined || this.tried.includes(endpoint) ? [] : [...this.tried, endpoint];
-    this.parts.learner.hurry();
+    this.parts.learner.refreshSoon();
     this.tryLater();
     const isLasting = error.code === "unauthorized" || error.code === "bad-request";
     for (const { settle, options } of this.all()) {
@@ -223,7 +223,7 @@ export class Subscriptions {
   /** Leaves a node that is cut off, but only for one that is not: it still brings the messages of its own clients. */
   private async moveToServing(): Promise<void> {
     const { stream, parts } = this;
-    const other = parts.fleet.choose([], stream === undefined ? [] : [stream.endpoint]);
+    const other = parts.knownNodes.choose([], stream === undefined ? [] : [stream.endpoint]);
     const isServing = (await other.fetch("/health/serving", parts.timeoutMs).catch(() => {})) !== undefined;
     if (!isServing || stream !== this.stream || other === stream?.endpoint) return;
     this.leave();

@@ -6,7 +6,7 @@ import { remembered } from "../parts/shell.js";
 
 const TOKEN = "murmur-token";
 /** Above the longest time that a node lets a request of this page take. */
-const PATIENCE_MS = 15_000;
+const TIMEOUT_MS = 15_000;
 const LASTING_MS = 60_000;
 let token = remembered("sessionStorage", TOKEN) ?? "";
 
@@ -33,7 +33,7 @@ export class Refusal extends Error {
 /** Any answer. `path` is relative, such as `v1/ring`, so that a proxy may put the node below a path. */
 export async function send(path: string, options: RequestInit = {}): Promise<Response> {
   const headers = { accept: "application/json", ...(hasToken() && { authorization: `Bearer ${token}` }) };
-  const signal = options.signal ?? AbortSignal.timeout(PATIENCE_MS);
+  const signal = options.signal ?? AbortSignal.timeout(TIMEOUT_MS);
   try {
     return await fetch(path, { ...options, headers: { ...headers, ...options.headers }, signal, cache: "no-store" });
   } catch {

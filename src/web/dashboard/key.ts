@@ -8,7 +8,7 @@ import { type ComponentChildren, h, html, useState, type VNode } from "../lib/pr
 import { Choice, Command } from "../parts/controls.js";
 import { Section } from "../parts/shell.js";
 import { type Call, callsOf, needOf } from "../parts/trace.js";
-import { Way } from "../parts/way.js";
+import { TraceTimeline } from "../parts/way.js";
 import { count, list, shellWord } from "../parts/words.js";
 import { ask, type Loaded, queryOf, refusalOf, send, useLoaded } from "./api.js";
 import { settingsOf } from "./buckets.js";
@@ -19,7 +19,7 @@ import { key64Of, Value } from "./values.js";
 
 type Replica = ReplicasReport["replicas"][number];
 
-interface Look {
+interface Inspection {
   readonly level: string;
   readonly replicas: Loaded<readonly Replica[]>;
   /** Undefined: the read has failed. */
@@ -45,14 +45,14 @@ export function Key({ overview, name }: { readonly overview: Overview; readonly 
   const [round, setRound] = useState(0);
   const [repairFailure, setRepairFailure] = useState<Error | undefined>(undefined);
   const again = () => setRound((last) => last + 1);
-  const look = useLoaded("", () => lookAt(name, level), { round: `${level} ${round}` });
-  if (look.value === undefined) return html`${whenLoaded(look, () => null)}`;
-  const { replicas, stored, failure, calls, takenMs } = look.value;
+  const inspection = useLoaded("", () => inspect(name, level), { round: `${level} ${round}` });
+  if (inspection.value === undefined) return html`${whenLoaded(inspection, () => null)}`;
+  const { replicas, stored, failure, calls, takenMs } = inspection.value;
   const owners = replicas.value ?? [];
   const reached = owners.filter(({ state }) => state === "same" || state === "behind");
   const repair = async () => {
     const answer = await read(name, String(reached.length), undefined).catch((error: Error) => error);
-    setRepairFailure(answer instanceof Error ? answer : isAnswer(answer) ? undefined : await refusalOf(answer));
+    setRepairFailure(answer instanceof Error ? answer : hasEnvelope(answer) ? undefined : await refusalOf(answer));
     again();
   };
   const onChanged = (outcome: Outcome) => {
@@ -67,19 +67,19 @@ export function Key({ overview, name }: { readonly overview: Overview; readonly 
   const trace = {
     asked: cluster.self,
     verb: "read",
-    need: needOf(look.value.level, copies),
+    need: needOf(inspection.value.level, copies),
     copies,
     calls,
     down,
   } as const;
   return html`
-    <p class="lead" role="status">${sentenceOf(look.value)}</p>
+    <p class="lead" role="status">${sentenceOf(inspection.value)}</p>
     <div class="key-parts">
       <div class="two">
         ${
           stored === undefined
             ? h(Section, { title: "Value" }, h(Failure, { what: "The read has failed", error: failure as Error }))
-            : h(KeyValue, { name, settings, stored, level: look.value.level, nowMs: at, onChanged })
+            : h(KeyValue, { name, settings, stored, level: inspection.value.level, nowMs: at, onChanged })
         }
         ${h(
           Section,
@@ -100,7 +100,7 @@ export function Key({ overview, name }: { readonly overview: Overview; readonly 
           actions: html`${h(Choice, { name: "How many must answer", of: ["ONE", "QUORUM", "ALL"], value: level, onPick: setLevel })}
             <button type="button" onClick=${again}>Read again</button>`,
         },
-        calls.length === 0 ? html`<p class="quiet">No owner was asked.</p>` : h(Way, { key: takenMs, trace }),
+        calls.length === 0 ? html`<p class="quiet">No owner was asked.</p>` : h(TraceTimeline, { key: takenMs, trace }),
       )}
       ${h(Command, { text: commandOf(name), why: "draws the same in a terminal" })}
     </div>
@@ -122,7 +122,7 @@ function commandOf({ bucket, key, sort }: KeyName): string {
   return `murmur get ${hasDash ? `${options} -- ${names}` : `${names} ${options}`}`;
 }
 
-function sentenceOf({ replicas: { value: owners = [] }, stored }: Look): ComponentChildren {
+function sentenceOf({ replicas: { value: owners = [] }, stored }: Inspection): ComponentChildren {
   const idsOf = (fits: (replica: Replica) => boolean) => owners.filter(fits).map(({ node }) => node);
   const behind = idsOf(({ state }) => state === "behind");
   const unknown = idsOf(({ state }) => state !== "behind" && state !== "same");
@@ -170,17 +170,17 @@ function read({ bucket, key, sort }: KeyName, level: string, readRepair: "never"
 }
 
 /** A key without a value, or with several, has an envelope too. */
-const isAnswer = (answer: Response) => answer.headers.get("content-type")?.startsWith(ENVELOPE) === true;
+const hasEnvelope = (answer: Response) => answer.headers.get("content-type")?.startsWith(ENVELOPE) === true;
 
-async function lookAt(name: KeyName, level: string): Promise<Look> {
+async function inspect(name: KeyName, level: string): Promise<Inspection> {
   const path = `v1/replicas64/${encodeURIComponent(name.bucket)}/${key64Of(name.key)}${queryOf({ sort: name.sort })}`;
-  const replicas: Look["replicas"] = await ask<ReplicasReport>(path).then(
+  const replicas: Inspection["replicas"] = await ask<ReplicasReport>(path).then(
     (report) => ({ value: report.replicas }),
     (error: Error) => ({ error }),
   );
   const answer = await read(name, level, "never");
   const about = { level, replicas, calls: callsOf(answer.headers.get("server-timing")), takenMs: performance.now() };
-  if (!isAnswer(answer)) {
+  if (!hasEnvelope(answer)) {
     const failure = await refusalOf(answer);
     // A wrong name or a missing role is no state of the key.
     if (failure.status < 500) throw failure;

@@ -8,7 +8,7 @@ import { Head, linkTo } from "../parts/shell.js";
 import { queryOf, useReport } from "./api.js";
 import { bucketNames, settingsOf } from "./buckets.js";
 import { type Column, table } from "./table.js";
-import { ago, KeyLink, Lacking, whenLoaded } from "./texts.js";
+import { ago, KeyLink, MissingNodes, whenLoaded } from "./texts.js";
 
 type Conflict = ClusterConflicts["conflicts"][number];
 
@@ -38,7 +38,7 @@ export function LostUpdates({
   ];
   const draw = ({ conflicts, missing }: ClusterConflicts) => html`
     ${conflicts.length === 0 ? html`<p>None since the nodes have started.</p>` : table("Lost updates", conflicts, columns)}
-    ${h(Lacking, { missing })}
+    ${h(MissingNodes, { missing })}
   `;
   const registers = bucketNames(cluster).filter((name) => {
     const { type, cells = type, writes } = settingsOf(cluster, name);

@@ -8,7 +8,7 @@ import { count, duration, list, number } from "../parts/words.js";
 import type { Live } from "./live.js";
 import type { NodeView } from "./node-views.js";
 import { type Column, table } from "./table.js";
-import { bytesText, Lacking, withCode } from "./texts.js";
+import { bytesText, MissingNodes, withCode } from "./texts.js";
 
 const shown = <Value>(value: Value | undefined, text: (value: Value) => string) =>
   value === undefined ? undefined : text(value);
@@ -58,7 +58,7 @@ export function Nodes({
   const notes = nodes.flatMap(notesOf);
   return html`
     ${h(Head, { title: `${up} of ${count(nodes.length, "node")} ${up === 1 ? "is" : "are"} up.` }, lead)}
-    <div>${table("Nodes", nodes, COLUMNS)}${h(Lacking, { missing: overview.missing })}</div>
+    <div>${table("Nodes", nodes, COLUMNS)}${h(MissingNodes, { missing: overview.missing })}</div>
     ${notes.length > 0 && h(Section, { title: "What they wait for" }, html`<ul class="findings">${notes}</ul>`)}
   `;
 }

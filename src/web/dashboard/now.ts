@@ -11,7 +11,7 @@ import { Copies } from "./copies.js";
 import type { Headline } from "./headline.js";
 import type { Live } from "./live.js";
 import { type NodeView, sumOf } from "./node-views.js";
-import { KeyLink, Lacking, whenLoaded, withCode } from "./texts.js";
+import { KeyLink, MissingNodes, whenLoaded, withCode } from "./texts.js";
 import { Times } from "./times.js";
 import { Waves } from "./waves.js";
 
@@ -45,7 +45,7 @@ export function Now({ live: { overview, limit }, nodes, headline, isStale }: Now
         </ul>`
       }
     </header>
-    <section aria-label="Nodes">${h(Waves, { nodes, picked, onPick: setPicked })}${h(Lacking, { missing: lacking })}</section>
+    <section aria-label="Nodes">${h(Waves, { nodes, picked, onPick: setPicked })}${h(MissingNodes, { missing: lacking })}</section>
     <div class="two">
       ${h(Copies, { cluster: overview.cluster, picked })}
       ${hasFigures && h(Section, { title: "Time to answer" }, h(Times, { nodes }))}
@@ -67,7 +67,7 @@ function HotKeys(): VNode {
       )}
     </ol>`;
   };
-  return h(Section, { title: "Hot keys" }, whenLoaded(top, draw), h(Lacking, { missing: top.value?.missing ?? [] }));
+  return h(Section, { title: "Hot keys" }, whenLoaded(top, draw), h(MissingNodes, { missing: top.value?.missing ?? [] }));
 }
 
 function Healed({ nodes }: { readonly nodes: readonly NodeView[] }): VNode {
@@ -105,6 +105,6 @@ function Lost(): VNode {
     Section,
     { title: "Lost updates" },
     whenLoaded(report, draw),
-    h(Lacking, { missing: report.value?.missing ?? [] }),
+    h(MissingNodes, { missing: report.value?.missing ?? [] }),
   );
 }

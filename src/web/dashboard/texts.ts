@@ -56,7 +56,7 @@ const WHY_MISSING: Readonly<Record<Missing["why"], string>> = {
 };
 
 /** Names the nodes that a report lacks. */
-export function Lacking({ missing }: { readonly missing: readonly Missing[] }): VNode | null {
+export function MissingNodes({ missing }: { readonly missing: readonly Missing[] }): VNode | null {
   const groups = Object.entries(WHY_MISSING).flatMap(([why, words]) => {
     const ids = missing.filter((each) => each.why === why).map(({ node }) => node);
     return ids.length === 0 ? [] : `${list(ids, 6)} (${words})`;

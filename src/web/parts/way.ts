@@ -11,7 +11,7 @@ const endOf = ({ askedMs, tookMs }: Call) => askedMs + (tookMs ?? Number.POSITIV
 const isHint = ({ role, hintFor }: Call) => role === "hint" || hintFor !== undefined;
 
 /** It is uncovered from left to right when it is first drawn: give it a new `key` for each request. */
-export function Way({ trace }: { readonly trace: Trace }): VNode {
+export function TraceTimeline({ trace }: { readonly trace: Trace }): VNode {
   const { asked, need, copies } = trace;
   const calls = trace.calls.toSorted((one, other) => endOf(one) - endOf(other) || 0);
   const counted = calls.filter((call) => call.tookMs !== undefined && !isHint(call) && call.state !== "failed");

@@ -7,7 +7,7 @@ const LOOK_MS = 500;
 export const GONE = "The playground does not answer. Is `murmur up` still running?";
 
 /** Rejects with a sentence for the user. */
-export async function post<Answer>(name: string, body: object = {}): Promise<Answer> {
+export async function post<Result>(name: string, body: object = {}): Promise<Result> {
   // `keepalive` lets the request out also while the page is being closed.
   const options = {
     method: "POST",
@@ -22,7 +22,7 @@ export async function post<Answer>(name: string, body: object = {}): Promise<Ans
   return answer;
 }
 
-interface Looked<Scene> {
+interface Polled<Scene> {
   readonly scene: Scene | undefined;
   readonly isGone: boolean;
   /** Asks at once. */
@@ -30,7 +30,7 @@ interface Looked<Scene> {
 }
 
 /** Asks again and again while the page is visible. */
-export function useLook<Scene>(name: string, body: object = {}): Looked<Scene> {
+export function usePolled<Scene>(name: string, body: object = {}): Polled<Scene> {
   const [scene, setScene] = useState<Scene | undefined>(undefined);
   const [isGone, setGone] = useState(false);
   const { current } = useRef({ body, asked: 0, shown: 0 }) as {

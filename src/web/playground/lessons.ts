@@ -18,7 +18,7 @@ import { useMedia } from "../parts/hooks.js";
 import { Icon } from "../parts/marks.js";
 import { Head, linkTo, remembered } from "../parts/shell.js";
 import { count, list } from "../parts/words.js";
-import { post, useLook, useWork } from "./api.js";
+import { post, usePolled, useWork } from "./api.js";
 import { Drawn, Failure, Name, Notes, prose } from "./pictures.js";
 import { Sign } from "./signs.js";
 
@@ -51,7 +51,7 @@ export function Lesson(props: LessonProps): ComponentChildren {
 function Attempt({ named, next, again }: LessonProps & { again(): void }): VNode {
   const [walk, setWalk] = useState<Walk | undefined>(undefined);
   const { isBusy, failure, run } = useWork();
-  const { scene, refresh } = useLook<Scene>("lesson/look");
+  const { scene, refresh } = usePolled<Scene>("lesson/look");
   useEffect(() => {
     const begun = post<Walk>("lesson/begin", { name: named.name });
     const leave = () => void begun.then(({ id }) => post("lesson/leave", { id })).catch(() => {});
@@ -103,7 +103,7 @@ function Steps({ lesson, next, scene, isBusy, trouble, act }: StepsProps): VNode
   const isOver = done === lesson.steps.length;
   const inSight = recalled ?? Math.max(0, done - 1);
   const isLive = !isOver && inSight >= done - 1;
-  const sight = h(Sight, { key: done > 0 && inSight, lesson, index: inSight, scene: isLive ? scene : undefined });
+  const sight = h(StepResult, { key: done > 0 && inSight, lesson, index: inSight, scene: isLive ? scene : undefined });
   const item = (step: StepShown, index: number) => {
     if (index > done) return html`<li class="later"><h2>${step.title}</h2></li>`;
     const run = (guess?: number) => {
@@ -162,7 +162,7 @@ function Found({ step: { options, seen } }: { step: StepShown }): VNode {
 }
 
 /** What a step has shown. With a `scene` the nodes are shown as they are now, else as they were then. */
-function Sight({ lesson, index, scene }: { lesson: LessonShown; index: number; scene: Scene | undefined }): VNode {
+function StepResult({ lesson, index, scene }: { lesson: LessonShown; index: number; scene: Scene | undefined }): VNode {
   const { exchanges = [], picture, nodes = [], marks = lesson.marks } = lesson.steps[index]?.seen ?? {};
   const shown = scene?.nodes ?? nodes;
   const exchange = ({ at, request, answer, isRefused }: Exchange) => html`<li>

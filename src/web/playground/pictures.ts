@@ -1,14 +1,14 @@
 /**
  * The pictures that playground and lessons share.
  */
-import type { ForkPicture, Freshness, NodeShown, Picture, TailPicture, WayPicture } from "#built/cli/lessons/shown.js";
+import type { ForkPicture, Freshness, NodeShown, Picture, TailPicture, TracePicture } from "#built/cli/lessons/shown.js";
 import { type ComponentChildren, h, html, type VNode } from "../lib/preact.js";
 import { asTyped } from "../parts/command-name.js";
 import { useWidth } from "../parts/hooks.js";
 import { State } from "../parts/marks.js";
 import { pointsOf, Tail } from "../parts/tail.js";
 import { callsOf } from "../parts/trace.js";
-import { Way } from "../parts/way.js";
+import { TraceTimeline } from "../parts/way.js";
 import { count, ms, number } from "../parts/words.js";
 
 export const LEVELS = ["ONE", "QUORUM", "ALL"] as const;
@@ -38,16 +38,16 @@ export function Notes({ hints, most, words }: { hints: number; most: number; wor
 }
 
 export function Drawn({ picture }: { readonly picture: Picture }): ComponentChildren {
-  if (picture.kind === "way") return h(RequestWay, { picture });
+  if (picture.kind === "way") return h(RequestTrace, { picture });
   if (picture.kind === "fresh") return h(Fresh, { levels: picture.levels });
   return picture.kind === "tail" ? h(Race, { picture }) : h(Fork, { picture });
 }
 
-export function RequestWay({ picture }: { readonly picture: WayPicture }): ComponentChildren {
+export function RequestTrace({ picture }: { readonly picture: TracePicture }): ComponentChildren {
   const { asked, verb, need, owners, timing, down } = picture;
   const calls = callsOf(timing);
   if (calls.length === 0) return html`<p class="empty">${asked} has called no replica.</p>`;
-  return h(Way, { trace: { asked, verb, need, copies: owners.length, calls, down } });
+  return h(TraceTimeline, { trace: { asked, verb, need, copies: owners.length, calls, down } });
 }
 
 /** A dot for each read right after a write. The places of reads that were not made stay faint. */

@@ -12,8 +12,8 @@ import { Head, Section } from "../parts/shell.js";
 import { needOf } from "../parts/trace.js";
 import { type Beat, mostOf, type Rates, Wave } from "../parts/wave.js";
 import { count, list } from "../parts/words.js";
-import { GONE, post, useLook, useWork } from "./api.js";
-import { Failure, Fresh, LEVELS, Name, Notes, prose, Race, RequestWay } from "./pictures.js";
+import { GONE, post, usePolled, useWork } from "./api.js";
+import { Failure, Fresh, LEVELS, Name, Notes, prose, Race, RequestTrace } from "./pictures.js";
 
 type Offer = readonly [action: Action, icon: IconName, word: string];
 
@@ -30,7 +30,7 @@ const isRunning = ({ state }: NodeShown) => state === "up" || state === "slow" |
 
 export function Play(): VNode {
   const [traffic, setTraffic] = useState(true);
-  const { scene, isGone, refresh } = useLook<PlayScene>("look", { traffic });
+  const { scene, isGone, refresh } = usePolled<PlayScene>("look", { traffic });
   const lead =
     "These are the real nodes of your cluster. Stop one, slow it down or cut it off, and watch what becomes of your requests.";
   const toggle = html`<label class="check">
@@ -143,7 +143,7 @@ function Requests({ scene: { nodes, key, owners } }: { readonly scene: PlayScene
       ${
         outcome === undefined
           ? html`<p class="empty"><span>Write or read <code>${key}</code>, and its way to the replicas is drawn here.</span></p>`
-          : h(RequestWay, { key: number, picture: outcome.picture })
+          : h(RequestTrace, { key: number, picture: outcome.picture })
       }`,
   );
 }

@@ -18,7 +18,7 @@ export const AGREEMENT: Lesson = {
   },
   async prepare(lab) {
     const plain = lab.unused("guests/12a");
-    const { key, owners } = await lab.cast("seats/12a");
+    const { key, owners } = await lab.placeKey("seats/12a");
     const [near, , far] = owners;
     const guests = lab.ids.map((at, index) => ({ at, guest: GUESTS[index] as string }));
     const marksOf = (winners: readonly string[]): Record<string, Mark> =>
@@ -38,7 +38,7 @@ export const AGREEMENT: Lesson = {
           answer: 2,
           action: "Book five times",
           async run() {
-            await Promise.all(guests.map(({ at }) => lab.insist(at, { method: "GET", path: pathOf(plain) }, 404)));
+            await Promise.all(guests.map(({ at }) => lab.retryUntil(at, { method: "GET", path: pathOf(plain) }, 404)));
             await Promise.all(guests.map(({ at, guest }) => lab.put(at, plain, "", guest)));
             const { body } = await lab.get(near, plain, "");
             return {

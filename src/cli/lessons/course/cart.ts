@@ -2,7 +2,7 @@
  * The lesson about siblings, with the shopping cart of the Dynamo paper.
  */
 import { expect, type Lesson } from "../lesson.js";
-import { wayOf } from "../requests.js";
+import { tracePictureOf } from "../requests.js";
 
 type Cart = readonly string[];
 
@@ -28,7 +28,7 @@ export const CART: Lesson = {
     code: "const carts = db.bucket('carts')\nconst { values, context } = await carts.get('home')\nconst merged = [...new Set(values.flat())]\nawait carts.put('home', merged, { context })",
   },
   async prepare(lab) {
-    const { key, owners } = await lab.cast("carts/home");
+    const { key, owners } = await lab.placeKey("carts/home");
     const [left, , right] = owners;
     const fork = { kind: "fork", from: named(FIRST), values: [named(OF_ADA), named(OF_BEN)] } as const;
     let context = "";
@@ -55,7 +55,7 @@ export const CART: Lesson = {
             return {
               words:
                 "Neither: the cart is always writable. Each write has brought the context of its read, which says “I replace the cart with milk, and nothing else”.",
-              picture: wayOf(answer, { asked: right, verb: "write", owners }, "ONE"),
+              picture: tracePictureOf(answer, { asked: right, verb: "write", owners }, "ONE"),
               marks,
             };
           },

@@ -17,7 +17,7 @@ export const CLOCKS: Lesson = {
     code: "murmur conflicts   # the writes that were lost\nmurmur status      # warns of a clock that is off",
   },
   async prepare(lab) {
-    const { key, owners } = await lab.cast("prices/tea");
+    const { key, owners } = await lab.placeKey("prices/tea");
     const [one, other] = owners;
     /** Writes 3 from the clock that is ahead, and then 4. Both are sent again if the clock is caught up in between. */
     const writeTwice = (second: () => string) =>
@@ -59,7 +59,7 @@ export const CLOCKS: Lesson = {
             const path = "/v1/conflicts?bucket=prices";
             const { by, kind } = await lab.until("a node lists the lost write", async () => {
               for (const by of owners) {
-                const { conflicts } = await lab.look<ConflictsReport>(by, path);
+                const { conflicts } = await lab.getJson<ConflictsReport>(by, path);
                 const lost = conflicts.find((each) => `prices/${each.key}` === key && each.kind === "beaten");
                 if (lost !== undefined) return { by, kind: lost.kind };
               }

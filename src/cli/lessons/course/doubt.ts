@@ -4,7 +4,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Lab, SILENCE_MS } from "../lab.js";
 import type { Lesson, Step } from "../lesson.js";
-import { wayOf } from "../requests.js";
+import { tracePictureOf } from "../requests.js";
 import type { Mark } from "../shown.js";
 import { list, ms } from "../words.js";
 
@@ -20,7 +20,7 @@ export const DOUBT: Lesson = {
     code: "# cluster.yaml; this is the default\nlimits: { peerSilenceMsMax: 1600 }",
   },
   async prepare(lab) {
-    const { key, owners } = await lab.cast("users/noa");
+    const { key, owners } = await lab.placeKey("users/noa");
     const [judge, , doubted] = owners;
     return {
       steps: [
@@ -40,7 +40,7 @@ export const DOUBT: Lesson = {
             const answer = await lab.put(judge, key, "", "Oslo");
             return {
               words: `After ${ms(tookMs)} all call it down, and they are wrong. No waiting can tell a dead node from a slow one. So they go on without it, and keep a hint.`,
-              picture: wayOf(answer, { asked: judge, verb: "write", owners }, "QUORUM"),
+              picture: tracePictureOf(answer, { asked: judge, verb: "write", owners }, "QUORUM"),
               marks: await opinions(lab, doubted),
             };
           },

@@ -5,7 +5,7 @@ import type { ClusterLogReport } from "../../../server/http/reports/layout-repor
 import type { ClusterStatus } from "../../../server/http/reports/reports.js";
 import type { Lab } from "../lab.js";
 import type { Lesson, Step } from "../lesson.js";
-import { wayOf } from "../requests.js";
+import { tracePictureOf } from "../requests.js";
 import type { Mark } from "../shown.js";
 import { list, ms } from "../words.js";
 
@@ -19,7 +19,7 @@ export const ELECTION: Lesson = {
     code: "murmur log             # what was done, and when\nmurmur layout status   # members, voters, leader",
   },
   async prepare(lab) {
-    const { key, owners } = await lab.cast("users/leo");
+    const { key, owners } = await lab.placeKey("users/leo");
     const [orders, reviews] = [lab.unused("orders"), lab.unused("reviews")];
     const creating = (name: string) => ({ method: "POST", path: `/v1/buckets?name=${name}` }) as const;
     let first = "";
@@ -59,7 +59,7 @@ export const ELECTION: Lesson = {
             const second = await leaderAmong(lab, rest);
             return {
               words: `It took ${ms(answer.elapsedMs)}: keys never pass through the log. Meanwhile the others missed the heartbeat of ${first}. ${second} asked for votes, and led after ${ms(performance.now() - startedMs)}.`,
-              picture: wayOf(answer, { asked, verb: "write", owners, down: [first] }, "QUORUM"),
+              picture: tracePictureOf(answer, { asked, verb: "write", owners, down: [first] }, "QUORUM"),
               marks: marksOf(rest, second),
             };
           },
@@ -75,7 +75,7 @@ export const ELECTION: Lesson = {
             await lab.ask(lab.besides(first)[0] as string, creating(reviews));
             await lab.heal();
             await lab.until(`${first} knows the new bucket`, async () => {
-              const { buckets } = await lab.look<ClusterStatus>(first, "/v1/cluster");
+              const { buckets } = await lab.getJson<ClusterStatus>(first, "/v1/cluster");
               return buckets.some(({ bucket }) => bucket === reviews);
             });
             const leader = await leaderAmong(lab, lab.ids);
@@ -117,7 +117,7 @@ function split(lab: Lab): Step {
 
 /** Whom each of these nodes takes for the leader. */
 function leadersAt(lab: Lab, ids: readonly string[]): Promise<(string | undefined)[]> {
-  return Promise.all(ids.map(async (id) => (await lab.look<ClusterLogReport>(id, "/v1/log?limit=1")).leader));
+  return Promise.all(ids.map(async (id) => (await lab.getJson<ClusterLogReport>(id, "/v1/log?limit=1")).leader));
 }
 
 /** Waits until these nodes follow one of them. */

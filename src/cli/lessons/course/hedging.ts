@@ -4,7 +4,7 @@
 import { parseServerTiming } from "../../../client/values.js";
 import { quantile, raceHedging } from "../experiments.js";
 import type { Lesson } from "../lesson.js";
-import { type Answer, isDone, pathOf, wayOf } from "../requests.js";
+import { type NodeResponse, isDone, pathOf, tracePictureOf } from "../requests.js";
 import { list, ms } from "../words.js";
 
 const STALL_MS = 200;
@@ -21,23 +21,23 @@ export const HEDGING: Lesson = {
     code: '# cluster.yaml\nhedge: { after: "max(p95,2ms)", budgetPercent: 10 }',
   },
   async prepare(lab) {
-    const { key, owners, others } = await lab.cast("users/eve");
+    const { key, owners, others } = await lab.placeKey("users/eve");
     const [asked] = others;
 
     /** Nodes learn who is slow and ask others first. So this slows one that was just asked, until a read meets it. */
-    const readPastStall = (hedge: string, isShown: (answer: Answer, slow: string) => boolean) =>
+    const readPastStall = (hedge: string, isShown: (answer: NodeResponse, slow: string) => boolean) =>
       lab.until("a read meets the slow owner", async () => {
         await lab.heal();
-        const usual = await lab.insist(asked, { method: "GET", path: pathOf(key, "hedge=never") });
+        const usual = await lab.retryUntil(asked, { method: "GET", path: pathOf(key, "hedge=never") });
         const slow = parseServerTiming(usual.timing)[0]?.node as string;
         await lab.slow(slow, { percent: 100, delayMs: STALL_MS });
         const request = { method: "GET", path: pathOf(key, `r=QUORUM&hedge=${hedge}`) } as const;
-        const answer = await lab.once(asked, request);
+        const answer = await lab.sendOnce(asked, request);
         if (!isDone(answer) || !isShown(answer, slow)) return undefined;
         lab.show(asked, request, answer);
-        return { answer, slow, picture: wayOf(answer, { asked, verb: "read", owners }, "QUORUM") };
+        return { answer, slow, picture: tracePictureOf(answer, { asked, verb: "read", owners }, "QUORUM") };
       });
-    const roleOf = ({ timing }: Answer, id: string) => parseServerTiming(timing).find(({ node }) => node === id)?.role;
+    const roleOf = ({ timing }: NodeResponse, id: string) => parseServerTiming(timing).find(({ node }) => node === id)?.role;
 
     return {
       owners,
@@ -50,7 +50,7 @@ export const HEDGING: Lesson = {
           answer: 2,
           action: "Read without hedging",
           async run() {
-            await lab.insist(asked, { method: "PUT", path: pathOf(key, "w=ALL"), body: "Lisbon" });
+            await lab.retryUntil(asked, { method: "PUT", path: pathOf(key, "w=ALL"), body: "Lisbon" });
             const { answer, slow, picture } = await readPastStall("never", (got, id) => roleOf(got, id) === "first");
             return {
               words: `${ms(answer.elapsedMs)}. A read is as slow as the slowest owner that it has asked, here ${slow}. The third one had the value, and was idle.`,
@@ -83,7 +83,7 @@ export const HEDGING: Lesson = {
           async run() {
             await lab.heal();
             for (const id of lab.ids) await lab.slow(id, LATE);
-            const picture = await raceHedging(lab.ground, READS);
+            const picture = await raceHedging(lab.target, READS);
             const [off = 0, on = 0] = [picture.off, picture.on].map(
               (all) => all.filter((t) => t >= LATE.delayMs).length,
             );

@@ -3,7 +3,7 @@
  */
 import type { Lab } from "../lab.js";
 import { expect, type Lesson, type Step } from "../lesson.js";
-import { pathOf, wayOf } from "../requests.js";
+import { pathOf, tracePictureOf } from "../requests.js";
 import { list } from "../words.js";
 
 const GUESTS = 40;
@@ -18,7 +18,7 @@ export const HINTS: Lesson = {
     code: "murmur hints          # who keeps how many, and for whom\nmurmur hints --wait   # returns when all are delivered",
   },
   async prepare(lab) {
-    const { key, owners } = await lab.cast("users/ben");
+    const { key, owners } = await lab.placeKey("users/ben");
     const [asked, second, gone] = owners;
     const guest = lab.unused("guests/party");
     const stale = { [gone]: { fill: "hollow", text: 'had `"Lisbon"` when it died' } } as const;
@@ -41,7 +41,7 @@ export const HINTS: Lesson = {
             await lab.until(`there is a hint for ${gone}`, async () => (await lab.hintsFor(gone)) > 0);
             return {
               words: `Two of three owners are left, and two are enough. Another node keeps a note of the write for ${gone}: a hint.`,
-              picture: wayOf(answer, { asked, verb: "write", owners, down: [gone] }, "QUORUM"),
+              picture: tracePictureOf(answer, { asked, verb: "write", owners, down: [gone] }, "QUORUM"),
               marks: await marksWhileAway(),
             };
           },
@@ -56,7 +56,7 @@ export const HINTS: Lesson = {
           async run() {
             const keys = Array.from({ length: GUESTS }, (_, index) => `${guest}-${index + 1}`);
             await lab.put(asked, keys[0] as string, "", "coming");
-            const write = (each: string) => lab.insist(asked, { method: "PUT", path: pathOf(each), body: "coming" });
+            const write = (each: string) => lab.retryUntil(asked, { method: "PUT", path: pathOf(each), body: "coming" });
             await Promise.all(keys.slice(1).map(write));
             lab.exchanges.push({
               at: asked,
@@ -64,7 +64,7 @@ export const HINTS: Lesson = {
               answer: "204",
               isRefused: false,
             });
-            const reports = keys.map((each) => lab.look<{ owners: { node: string }[] }>(asked, `/v1/owners/${each}`));
+            const reports = keys.map((each) => lab.getJson<{ owners: { node: string }[] }>(asked, `/v1/owners/${each}`));
             const owned = (await Promise.all(reports)).filter((each) => each.owners.some(({ node }) => node === gone));
             await lab.until("all hints are kept", async () => (await lab.hintsFor(gone)) > owned.length);
             return {
@@ -109,7 +109,7 @@ function askReturned(lab: Lab, key: string, owners: readonly string[], gone: str
       expect(answer.body === "Oslo", `${gone} has the new value`);
       return {
         words: `Oslo. ${gone} was dead for a while, and none of your requests has failed.`,
-        picture: wayOf(answer, { asked: gone, verb: "read", owners }, "ONE"),
+        picture: tracePictureOf(answer, { asked: gone, verb: "read", owners }, "ONE"),
         marks: await lab.copies(owners, key, "Oslo"),
       };
     },

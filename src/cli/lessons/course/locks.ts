@@ -17,7 +17,7 @@ export const LOCKS: Lesson = {
     code: "const locks = db.bucket('locks')\nawait locks.lead('planner', { ttl: '10s' }, ({ token }) =>\n  plans.put('monday', plan, { fence: token }))",
   },
   async prepare(lab) {
-    const { key, owners } = await lab.cast("plans/monday");
+    const { key, owners } = await lab.placeKey("plans/monday");
     const [ofAda, ofBen] = owners;
     const name = lab.unused("planner");
     let tokens = { ada: 0, ben: 0 };
@@ -32,7 +32,7 @@ export const LOCKS: Lesson = {
           answer: 1,
           action: "Take the lock twice",
           async run() {
-            const db = new MurmurClient({ nodes: lab.ground.urls, timeoutMs: 10_000 });
+            const db = new MurmurClient({ nodes: lab.target.urls, timeoutMs: 10_000 });
             const take = async (at: string) => {
               const { token } = await db.bucket("locks").lock(name, { ttl: TTL, waitMs: 30_000 });
               const request = `locks.lock('${name}', { ttl: '${TTL}' })`;

@@ -2,7 +2,7 @@
  * The lesson about timeouts, and changes that count once.
  */
 import { expect, type Lesson } from "../lesson.js";
-import { pathOf, wayOf } from "../requests.js";
+import { pathOf, tracePictureOf } from "../requests.js";
 
 interface Count {
   readonly value: number;
@@ -20,12 +20,12 @@ export const ONCE: Lesson = {
     code: "await db.bucket('visits').add('home', 1, {\n  idempotencyKey: 'visit-4711',\n})",
   },
   async prepare(lab) {
-    const { key, owners } = await lab.cast("visits/home");
+    const { key, owners } = await lab.placeKey("visits/home");
     const [asked, , late] = owners;
     const adding = (query: string) => ({ method: "POST", path: pathOf(key, query), body: { add: 1 } }) as const;
     const named = { "Idempotency-Key": "visit-4711" };
     const count = async () => {
-      const answer = await lab.insist<Count>(asked, { method: "GET", path: pathOf(key, "r=ALL") }, [200, 404]);
+      const answer = await lab.retryUntil<Count>(asked, { method: "GET", path: pathOf(key, "r=ALL") }, [200, 404]);
       return answer.status === 200 ? answer.body.value : 0;
     };
     const marksOf = (value: number) =>
@@ -36,11 +36,11 @@ export const ONCE: Lesson = {
       lab.until("an increment is made, but times out", async () => {
         const request = { ...adding(`w=ALL&timeout=${timeoutMs}ms`), headers };
         await lab.slow(late, { percent: 100, delayMs: LATE_MS });
-        const answer = await lab.once(asked, request);
+        const answer = await lab.sendOnce(asked, request);
         await lab.heal();
         if ((await count()) < total) return undefined;
         lab.show(asked, request, answer);
-        return wayOf(answer, { asked, verb: "write", owners }, "ALL");
+        return tracePictureOf(answer, { asked, verb: "write", owners }, "ALL");
       });
 
     return {
@@ -76,7 +76,7 @@ export const ONCE: Lesson = {
             expect(answer.body.value === 2, "the visit counts twice");
             return {
               words: "2, for one visit. To the cluster a repeated request looks exactly like a second visitor.",
-              picture: wayOf(answer, { asked, verb: "write", owners }, "ALL"),
+              picture: tracePictureOf(answer, { asked, verb: "write", owners }, "ALL"),
               marks: marksOf(2),
             };
           },

@@ -4,7 +4,7 @@
 import { measureFreshness } from "../experiments.js";
 import type { Lab } from "../lab.js";
 import { expect, type Lesson, type Step } from "../lesson.js";
-import { wayOf } from "../requests.js";
+import { tracePictureOf } from "../requests.js";
 import { list, ms } from "../words.js";
 
 export const QUORUMS: Lesson = {
@@ -17,7 +17,7 @@ export const QUORUMS: Lesson = {
     code: "const users = db.bucket('users')\nawait users.put('ada', 'Lisbon')\nawait users.get('ada', { consistency: 'ONE' })",
   },
   async prepare(lab) {
-    const { key, owners, others } = await lab.cast("users/ada");
+    const { key, owners, others } = await lab.placeKey("users/ada");
     const [[near, , far], [asked]] = [owners, others];
     return {
       owners,
@@ -33,7 +33,7 @@ export const QUORUMS: Lesson = {
             const answer = await lab.put(asked, key, "w=QUORUM", "Lisbon");
             return {
               words: `It went to all three, and you had your answer after ${ms(answer.elapsedMs)}, when two had stored it. The level says how many to wait for, not how many get it.`,
-              picture: wayOf(answer, { asked, verb: "write", owners }, "QUORUM"),
+              picture: tracePictureOf(answer, { asked, verb: "write", owners }, "QUORUM"),
               marks: await lab.settled(owners, key, "Lisbon"),
             };
           },
@@ -53,7 +53,7 @@ export const QUORUMS: Lesson = {
             return {
               words:
                 "Lisbon, quickly and without a warning. Two copies were written and one was read: 2 + 1 is not more than 3, so the read can miss the write.",
-              picture: wayOf(answer, { asked: far, verb: "read", owners }, "ONE"),
+              picture: tracePictureOf(answer, { asked: far, verb: "read", owners }, "ONE"),
               marks: await lab.copies(owners, key, "Oslo"),
             };
           },
@@ -71,7 +71,7 @@ export const QUORUMS: Lesson = {
             expect(answer.body === "Oslo", "a quorum has the new value");
             return {
               words: `${far} finds no second owner, and refuses. Any two owners include one of the two that were written: you get the last write, or an error.`,
-              picture: wayOf(answer, { asked, verb: "read", owners }, "QUORUM"),
+              picture: tracePictureOf(answer, { asked, verb: "read", owners }, "QUORUM"),
               marks: await lab.copies(owners, key, "Oslo"),
             };
           },
@@ -109,7 +109,7 @@ function countStaleReads(lab: Lab): Step {
     async run() {
       await lab.heal();
       for (const id of lab.ids) await lab.slow(id, { percent: 100, delayMs: 5 });
-      const picture = await measureFreshness(lab.ground);
+      const picture = await measureFreshness(lab.target);
       const [one = 0, ...higher] = picture.levels.map(({ stale }) => stale);
       expect(
         higher.every((stale) => stale === 0),

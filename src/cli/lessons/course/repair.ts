@@ -2,7 +2,7 @@
  * The lesson about read repair.
  */
 import { expect, type Lesson } from "../lesson.js";
-import { wayOf } from "../requests.js";
+import { tracePictureOf } from "../requests.js";
 import { list } from "../words.js";
 
 export const REPAIR: Lesson = {
@@ -15,7 +15,7 @@ export const REPAIR: Lesson = {
     code: "murmur get users ada --replicas   # each owner's copy\nmurmur repair --check             # count what differs",
   },
   async prepare(lab) {
-    const { key, owners, others } = await lab.cast("users/mia");
+    const { key, owners, others } = await lab.placeKey("users/mia");
     const [[writer, , behind], [reader]] = [owners, others];
     return {
       owners,
@@ -36,7 +36,7 @@ export const REPAIR: Lesson = {
             expect(marks[behind]?.fill === "hollow", `${behind} misses the write`);
             return {
               words: `Two. ${behind} still says Lisbon, and no node that has the new value can reach it.`,
-              picture: wayOf(answer, { asked: writer, verb: "write", owners }, "QUORUM"),
+              picture: tracePictureOf(answer, { asked: writer, verb: "write", owners }, "QUORUM"),
               marks,
             };
           },
@@ -53,7 +53,7 @@ export const REPAIR: Lesson = {
             expect(answer.body === "Oslo", "the newer value wins");
             return {
               words: `Oslo. It is no vote: each copy has a stamp, and the higher one wins. ${reader} has seen that ${behind} was behind.`,
-              picture: wayOf(answer, { asked: reader, verb: "read", owners }, "QUORUM"),
+              picture: tracePictureOf(answer, { asked: reader, verb: "read", owners }, "QUORUM"),
               marks: { [behind]: { fill: "hollow", text: "has answered with the older value" } },
             };
           },
@@ -70,7 +70,7 @@ export const REPAIR: Lesson = {
             expect(answer.body === "Oslo", `the read has repaired ${behind}`);
             return {
               words: `Oslo. Your last read has written it to ${behind}, before it answered you. So once a read at \`QUORUM\` has shown a value, no later one goes back to an older one.`,
-              picture: wayOf(answer, { asked: behind, verb: "read", owners }, "ONE"),
+              picture: tracePictureOf(answer, { asked: behind, verb: "read", owners }, "ONE"),
               marks: await lab.copies(owners, key, "Oslo"),
             };
           },
