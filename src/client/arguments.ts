@@ -92,7 +92,8 @@ export function idempotencyKeyOf(option: string | true | undefined, random: Rand
   if (option === true) {
     return Array.from({ length: RANDOM_ID_WORDS }, () => random.u32().toString(16).padStart(8, "0")).join("");
   }
-  if (typeof option === "string" && option.length <= IDEMPOTENCY_KEY_LENGTH_MAX && /^[\x21-\x7e]+$/.test(option)) return option;
+  if (typeof option === "string" && option.length <= IDEMPOTENCY_KEY_LENGTH_MAX && /^[\x21-\x7e]+$/.test(option))
+    return option;
   throw badRequest(`idempotencyKey: expected true, or 1 to ${IDEMPOTENCY_KEY_LENGTH_MAX} visible ASCII characters`);
 }
 

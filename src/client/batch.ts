@@ -16,7 +16,7 @@ import {
 } from "./arguments.js";
 import type { AnyWrite } from "./batch-checks.js";
 import type { BatchOptions, BatchRead, BatchReadResult, BatchResult, BatchWriteResult } from "./batch-types.js";
-import { type JsonAnswer, askAny, countdown, type JsonCall, learnBuckets, learnNow } from "./cluster-call.js";
+import { askAny, countdown, type JsonAnswer, type JsonCall, learnBuckets, learnNow } from "./cluster-call.js";
 import { type ErrorFacts, errorOf, MurmurError, SiblingsError } from "./errors.js";
 import { jsonOf } from "./json.js";
 import type { CallBounds } from "./operation.js";
@@ -171,7 +171,11 @@ function resultOf(
     if (context !== undefined && status !== 412) shared.contexts.onSeen(addresses[index] as BatchRead, context);
   }
   const readOf = (item: Item, index: number): BatchReadResult => {
-    const result = readResult(item, node, item.type ?? shared.knownNodes.typeOf((addresses[index] as BatchRead).bucket));
+    const result = readResult(
+      item,
+      node,
+      item.type ?? shared.knownNodes.typeOf((addresses[index] as BatchRead).bucket),
+    );
     if (!result.ok || options.single !== true || result.siblings.length < 2) return result;
     return { ok: false, error: new SiblingsError(result.siblings, result.context, node) };
   };

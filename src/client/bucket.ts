@@ -71,7 +71,7 @@ import {
   readOf,
   resultOf,
 } from "./values.js";
-import { withRetries, pause } from "./waiting.js";
+import { pause, withRetries } from "./waiting.js";
 
 type Reject = (reason: unknown) => void;
 

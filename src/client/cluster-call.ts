@@ -7,7 +7,7 @@ import type { Endpoint } from "./connection/endpoint.js";
 import type { HttpRequest } from "./connection/messages.js";
 import { MurmurError, promised } from "./errors.js";
 import { begin, type Call, type CallBounds } from "./operation.js";
-import { isTransient, type AttemptFailure } from "./retry.js";
+import { type AttemptFailure, isTransient } from "./retry.js";
 import type { ClusterFacts } from "./ring-view.js";
 import type { ClientParts } from "./shared.js";
 

@@ -79,7 +79,8 @@ export class Attempts {
    */
   next(nowMs: number, mayBeApplied: boolean): number | undefined {
     if (mayBeApplied && this.beganUs !== undefined) return Math.floor(nowMs - this.beganMs);
-    [this.beganUs, this.beganMs] = [this.clock?.nowUs(), nowMs];
+    this.beganUs = this.clock?.nowUs();
+    this.beganMs = nowMs;
     return undefined;
   }
 }

@@ -6,13 +6,20 @@
  * sums as batches (`SumRequests`).
  */
 
-import { checkedTimeout, checkKey, IDEMPOTENCY_KEY_LENGTH_MAX, idempotencyKeyOf, levelOf, listenForAbort } from "./arguments.js";
+import {
+  checkedTimeout,
+  checkKey,
+  IDEMPOTENCY_KEY_LENGTH_MAX,
+  idempotencyKeyOf,
+  levelOf,
+  listenForAbort,
+} from "./arguments.js";
 import { batchOf } from "./batch.js";
 import type { BatchChange, BatchRead, BatchWriteResult } from "./batch-types.js";
-import { type JsonAnswer, askAny } from "./cluster-call.js";
+import { askAny, type JsonAnswer } from "./cluster-call.js";
 import { badRequest, ClosedError, MurmurError, nameCaller, OverloadedError, TimeoutError } from "./errors.js";
 import type { Abort, AddManyOptions, AddResult, ChangeOptions, ChangeResult, Consistency } from "./options.js";
-import { retryRuleFor, type AttemptFailure } from "./retry.js";
+import { type AttemptFailure, retryRuleFor } from "./retry.js";
 import type { ClientParts, Closable } from "./shared.js";
 import { checkedAmount } from "./values.js";
 

@@ -209,11 +209,14 @@ class HeldLock implements Lock {
         const leftMs = Math.max(0, watched.freeMs - world.nowMs());
         signal.throwIfAborted();
         if (leftMs === 0 && (await this.take(present.version))) return;
-        [failures, pauseMs] = [0, Math.min(leftMs, lease.ttlMs / POLLS_PER_TTL, POLL_MS_MAX)];
+        failures = 0;
+        pauseMs = Math.min(leftMs, lease.ttlMs / POLLS_PER_TTL, POLL_MS_MAX);
       } catch (error) {
         if (signal.aborted || !isWorthWaiting(error)) throw error;
         // The holder could not renew either: the watch begins anew after the outage.
-        [watched, obstacle, pauseMs] = [undefined, error, outageMs(failures++, world)];
+        watched = undefined;
+        obstacle = error;
+        pauseMs = outageMs(failures++, world);
       }
       const waitLeftMs = giveUpMs - world.nowMs();
       if (waitLeftMs <= 0) throw obstacle instanceof MurmurError ? obstacle : lockedError(key, waitMs, obstacle);
@@ -238,9 +241,11 @@ class HeldLock implements Lock {
 
   /** Takes the lock if it still has this version. */
   private async take(version: string | undefined): Promise<boolean> {
-    [this.version, this.mayHold] = [version, true];
+    this.version = version;
+    this.mayHold = true;
     const fence = await this.hold();
-    [this.token, this.mayHold] = [fence ?? 0, fence !== undefined];
+    this.token = fence ?? 0;
+    this.mayHold = fence !== undefined;
     return this.mayHold;
   }
 

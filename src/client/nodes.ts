@@ -38,14 +38,20 @@ export function choose<Node extends Candidate>(
   for (const node of owners) {
     const cost = tried.includes(node) ? Number.POSITIVE_INFINITY : 2 * node.health(nowMs);
     if (cost === 0) return node;
-    if (cost < bestCost) [best, bestCost] = [node, cost];
+    if (cost < bestCost) {
+      best = node;
+      bestCost = cost;
+    }
   }
   for (let step = 0; step < others.length; step++) {
     const node = others[(start + step) % others.length] as Node;
     if (tried.includes(node) || owners.includes(node)) continue;
     const { callsPending } = node;
     const cost = 2 * node.health(nowMs) + 1 + callsPending / (callsPending + 1);
-    if (cost < bestCost) [best, bestCost] = [node, cost];
+    if (cost < bestCost) {
+      best = node;
+      bestCost = cost;
+    }
     if (bestCost === 1) break;
   }
   return best;

@@ -8,7 +8,15 @@ import type { Endpoint, InFlightRequest } from "./connection/endpoint.js";
 import type { HttpAnswer, HttpOutcome, HttpRequest } from "./connection/messages.js";
 import { ClosedError, errorOf, type MurmurError, TimeoutError } from "./errors.js";
 import type { Abort, CallOptions } from "./options.js";
-import { backoffMs, failureOf, isSilenceConclusive, LOST_SHARE, restMsAfter, retryRuleFor, type AttemptFailure } from "./retry.js";
+import {
+  type AttemptFailure,
+  backoffMs,
+  failureOf,
+  isSilenceConclusive,
+  LOST_SHARE,
+  restMsAfter,
+  retryRuleFor,
+} from "./retry.js";
 import type { ClientParts } from "./shared.js";
 
 export interface Call {
@@ -222,7 +230,8 @@ class Operation {
     if (this.tried.length >= limits.attemptsMax) return this.fail(this.lastError);
     if (failure.limits !== undefined && nodeLimits.isTooLong(this.sentTimeoutMs)) return this.attempt();
     if (retryRule === "never" && !isTooOld) return this.fail(this.lastError);
-    if ((retryRule === "free" || isTooOld) && knownNodes.untriedNode(this.owners, this.tried) !== undefined) return this.attempt();
+    if ((retryRule === "free" || isTooOld) && knownNodes.untriedNode(this.owners, this.tried) !== undefined)
+      return this.attempt();
     const owner = retryRule === "owners" ? knownNodes.otherOwner(this.owners, this.tried) : undefined;
     if (owner !== undefined) return this.ask(owner);
     if (retryRule !== "free" && !retries.spend()) return this.fail(this.lastError);

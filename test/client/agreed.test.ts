@@ -20,7 +20,10 @@ let made: Set<unknown>;
 
 beforeEach(async () => {
   cluster = await FakeCluster.start(1);
-  [version, value, onWrite, made] = [0, undefined, () => true, new Set()];
+  version = 0;
+  value = undefined;
+  onWrite = () => true;
+  made = new Set();
   for (const node of cluster.nodes) {
     node.instead = (asked, response) => {
       const isAnswered = asked.method === "GET" || onWrite(asked);
@@ -60,7 +63,9 @@ test("a key is created once, and changed only by a client that has read its pres
   const late = await jobs.compareAndSet("daily", 4, { version: read });
   assert.deepEqual(late, { ok: false, version: "v2", value: 3 });
   assert.deepEqual(await jobs.compareAndSet("daily", 4, { version: late.version }), {
-    ...{ ok: true, version: "v3", fence: 3 },
+    ok: true,
+    version: "v3",
+    fence: 3,
   });
 });
 
@@ -72,7 +77,9 @@ test("the version of a key without a value is undefined, and compareAndSet then 
   assert.equal((await jobs.compareAndSet("daily", 1, { version: read })).ok, true);
   value = undefined;
   assert.deepEqual(await jobs.compareAndSet("daily", 2, { version: "v7" }), {
-    ...{ ok: false, version: undefined, value: undefined },
+    ok: false,
+    version: undefined,
+    value: undefined,
   });
 });
 
@@ -99,7 +106,10 @@ test("update begins again when another client was faster, and writes nothing for
   const read: unknown[] = [];
   const count = (n: number | undefined) => {
     read.push(n);
-    if (read.length < 3) [version, value] = [version + 1, String(10 * read.length)];
+    if (read.length < 3) {
+      version = version + 1;
+      value = String(10 * read.length);
+    }
     return (n ?? 0) + 1;
   };
   assert.equal(await jobs.update("visits", count, { fence: 5, contentType: "application/json" }), 21);
@@ -133,7 +143,8 @@ test("a change that was lost on its way, and came too late when it was sent agai
       const { instead } = node;
       node.instead = (asked, response) => {
         if (asked.method === "GET" || requests++ > 0) return instead(asked, response);
-        [version, value] = [version + 1, '"of another client"'];
+        version = version + 1;
+        value = '"of another client"';
         return response.destroy() !== undefined;
       };
     }
@@ -210,11 +221,9 @@ test("a first batch has versions in its reads, and conditions for undefined ones
   cluster.answer = () => {
     cluster.answer = answer;
   };
-  const [plan, user, other] = [
-    { bucket: "jobs", key: "plan" },
-    { bucket: "users", key: "ada" },
-    { bucket: "jobs", key: "b" },
-  ];
+  const plan = { bucket: "jobs", key: "plan" };
+  const user = { bucket: "users", key: "ada" };
+  const other = { bucket: "jobs", key: "b" };
   const { reads } = await db.batch({ reads: [plan, user, other] });
   assert.deepEqual(
     reads.map((read) => read.ok && read.version),
@@ -252,7 +261,8 @@ test("update outlasts a read and a write that fail, writes once, and says at las
   onWrite = () => answers++ > 0;
   const count = (n = 0) => n + 1;
   assert.deepEqual([await db.bucket("jobs").update("runs", count), version, value], [1, 1, "1"]);
-  [answers, deeds] = [0, [instead, instead, refuses, refuses]];
+  answers = 0;
+  deeds = [instead, instead, refuses, refuses];
   await assert.rejects(db.bucket("jobs").update("runs", count), { name: "TimeoutError", mayHaveApplied: true });
   deeds = [refuses, refuses, refuses];
   await assert.rejects(db.bucket("jobs").update("runs", count), { name: "TimeoutError", mayHaveApplied: false });
@@ -316,7 +326,8 @@ test("a new client takes a lock at its first try if the cluster's clock says tha
     [900_000, { refusing: "its clock is off" }, "locked"],
   ] as const) {
     await fresh();
-    [cluster.clockMs, cluster.facts] = [writtenMs + ageMs, facts];
+    cluster.clockMs = writtenMs + ageMs;
+    cluster.facts = facts;
     const tried = db.bucket("jobs").lead("nightly", { ttl: "1s", waitMs: 0 }, () => "taken");
     assert.equal(await tried.catch(({ code }) => code), outcome, `${ageMs}`);
   }

@@ -292,7 +292,8 @@ test("requests that are not valid are refused before they are sent, and answers 
   await assert.rejects(db.bucket("b").keys({ limit: 0 }), { name: "BadRequestError", message: /limit/ });
   assert.equal(cluster.asked.length, 0);
   answerAll((_asked, response) => reply(response, 200, {}));
-  const [read, write] = [{ bucket: "b", key: "k" }, { bucket: "b", key: "k", delete: true } as const];
+  const read = { bucket: "b", key: "k" };
+  const write = { bucket: "b", key: "k", delete: true } as const;
   await assert.rejects(db.batch({ reads: [read] }), { code: "bad-answer", mayHaveApplied: false });
   await assert.rejects(db.batch({ writes: [write] }), { code: "bad-answer", mayHaveApplied: true });
   answerAll((_asked, response) =>

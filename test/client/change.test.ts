@@ -60,7 +60,9 @@ test("each change is a POST of JSON, and its result has the new value", async ()
 });
 
 test("counters, sets and maps are read with their types; if the key does not exist, the value is 0, [] or {}", async () => {
-  const [visits, tags, profiles] = [db.bucket("visits"), db.bucket("tags"), db.bucket("profiles")];
+  const visits = db.bucket("visits");
+  const tags = db.bucket("tags");
+  const profiles = db.bucket("profiles");
   value = 42;
   const { replicas: _replicas, ...count } = await visits.count("home", { consistency: "ONE" });
   assert.deepEqual(count, { found: true, value: 42, context: CONTEXT });

@@ -10,7 +10,8 @@ const NEVER_MS = 3_600_000;
 /** A client that knows n1 alone, and would not ask for the members again by itself. */
 async function clientOfOne(context: TestContext) {
   const cluster = await FakeCluster.start(2);
-  const [first, second] = [cluster.node("n1"), cluster.node("n2")];
+  const first = cluster.node("n1");
+  const second = cluster.node("n2");
   const only = ({ id, port }: typeof first) => [{ node: id, host: "127.0.0.1", http: port }];
   cluster.facts = { self: "n1", step: 1, nodes: only(first) };
   const db = new MurmurClient({

@@ -487,7 +487,8 @@ test("a write with a stamp is sent without a remembered context, and repeated wh
   await users.delete("k", { stamp: stamp + 1 });
   const writes = cluster.asked.filter(({ method }) => method !== "GET");
   const told = writes.map(({ method, query, headers }) => [method, query.get("stamp"), headers["murmur-context"]]);
-  const [put, gone] = [`${stamp}`, `${stamp + 1}`];
+  const put = `${stamp}`;
+  const gone = `${stamp + 1}`;
   assert.deepEqual(told.toSorted(), [
     ["DELETE", gone, undefined],
     ["DELETE", gone, undefined],

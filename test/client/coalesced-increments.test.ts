@@ -25,7 +25,9 @@ let totals: Map<string, number>;
 let held: (() => void)[] | undefined;
 
 beforeEach(async () => {
-  [batches, totals, held] = [[], new Map(), undefined];
+  batches = [];
+  totals = new Map();
+  held = undefined;
   cluster = await FakeCluster.start(2);
   cluster.buckets = [{ bucket: "hits", type: "counter", replication: 3 }];
   for (const node of cluster.nodes) {

@@ -125,7 +125,8 @@ test("owners are preferred to other nodes, and healthy nodes to all others", () 
       health: () => health,
       callsPending: 0,
     });
-    const [first, rest] = [owners.map(named("o")), others.map(named("x"))];
+    const first = owners.map(named("o"));
+    const rest = others.map(named("x"));
     const left = [...first, ...rest].filter(({ name }) => tried.split(" ").includes(name));
     assert.equal(
       choose(first, [...first, ...rest], first.length + 1, left, 0)?.name,
@@ -138,7 +139,8 @@ test("owners are preferred to other nodes, and healthy nodes to all others", () 
 test("among healthy nodes, the one with the fewest pending calls is chosen", () => {
   const { ready, overdue } = HEALTH;
   const named = (name: string, health: Health, callsPending: number) => ({
-    ...{ name, callsPending },
+    name,
+    callsPending,
     health: () => health,
   });
   const all = [named("a", ready, 4000), named("b", ready, 3999), named("c", overdue, 0), named("d", ready, 4000)];

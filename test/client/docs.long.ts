@@ -22,8 +22,14 @@ const root = fileURLToPath(new URL("../../../", import.meta.url));
 
 /** Without the types of Node.js or of a browser, because the client must not need them. */
 const COMPILER_OPTIONS = {
-  ...{ strict: true, skipLibCheck: false, exactOptionalPropertyTypes: true, noUncheckedIndexedAccess: true },
-  ...{ module: "nodenext", target: "es2022", lib: ["es2023"], types: [] },
+  strict: true,
+  skipLibCheck: false,
+  exactOptionalPropertyTypes: true,
+  noUncheckedIndexedAccess: true,
+  module: "nodenext",
+  target: "es2022",
+  lib: ["es2023"],
+  types: [],
 };
 
 test("the code samples of docs/client.md type-check without other types, and run", async () => {

@@ -17,9 +17,22 @@ const NUMBERS = [
 const DURATIONS = [...NUMBERS, "0ms", "1ms", "596h", "600h", "999999999999999ms", "max(p999,600h)"];
 const TEXTS = ["", "A", "A".repeat(255), "A".repeat(20_000), undefined];
 const EXTREMES: Readonly<Record<string, readonly unknown[]>> = {
-  ...{ timeoutMs: NUMBERS, consistency: NUMBERS, stamp: NUMBERS, fence: NUMBERS, limit: NUMBERS, waitMs: NUMBERS },
-  ...{ ttl: DURATIONS, hedge: DURATIONS, context: TEXTS, version: TEXTS, idempotencyKey: TEXTS, contentType: TEXTS },
-  ...{ sort: TEXTS, from: TEXTS, to: TEXTS, after: TEXTS },
+  timeoutMs: NUMBERS,
+  consistency: NUMBERS,
+  stamp: NUMBERS,
+  fence: NUMBERS,
+  limit: NUMBERS,
+  waitMs: NUMBERS,
+  ttl: DURATIONS,
+  hedge: DURATIONS,
+  context: TEXTS,
+  version: TEXTS,
+  idempotencyKey: TEXTS,
+  contentType: TEXTS,
+  sort: TEXTS,
+  from: TEXTS,
+  to: TEXTS,
+  after: TEXTS,
 };
 
 const AGREED = { "Murmur-Context": CONTEXT, "Murmur-Fence": 1 };

@@ -149,7 +149,10 @@ export class FakeCluster {
     const defaults = { type: "register", replication: 3 };
     if (path === "/v1/cluster") {
       const nodes = this.nodes.map(({ id, port }) => ({
-        ...{ node: id, host: "127.0.0.1", http: port, datacenter: this.datacenterOf(id) },
+        node: id,
+        host: "127.0.0.1",
+        http: port,
+        datacenter: this.datacenterOf(id),
       }));
       reply(response, 200, { layout, nodes, buckets: this.buckets, defaults, clockMs: this.clockMs, ...this.facts });
     } else {

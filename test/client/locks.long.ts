@@ -31,7 +31,8 @@ after(async () => {
 
 test("the late write of a holder that was stopped for longer than its ttl is refused by its token", async () => {
   const holder = new Forked(HOLDER, ["1s", cluster.url("n2")]);
-  const [locks, jobs] = [db.bucket("locks"), db.bucket("jobs")];
+  const locks = db.bucket("locks");
+  const jobs = db.bucket("jobs");
   try {
     const first = await holder.firstMessage<HolderReport>();
     assert.ok(first !== undefined, holder.lastLines);
@@ -124,10 +125,8 @@ test("an outbox loses no event, and an inbox applies each once, at whatever step
 });
 
 test("a first batch reads versions, and writes on them or on none", async (context) => {
-  const [plan, missing] = [
-    { bucket: "jobs", key: "plan" },
-    { bucket: "jobs", key: "missing" },
-  ];
+  const plan = { bucket: "jobs", key: "plan" };
+  const missing = { bucket: "jobs", key: "missing" };
   await db.bucket("jobs").put("plan", 1);
   const first = () => {
     const client = new MurmurClient({ nodes: [cluster.url("n2")], timeoutMs: PATIENCE_MS });

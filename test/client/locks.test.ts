@@ -37,7 +37,8 @@ test("without a renewal the signal fires before another client has the lock, als
 });
 
 test("a renewed lock stays, and after its release the next one is taken at once, with a higher token", async () => {
-  const [ada, bob] = [locks.client(), locks.client()];
+  const ada = locks.client();
+  const bob = locks.client();
   let { token } = { token: 0 };
   for (let round = 0; round < 2; round++) {
     const held = await locks.until(ada.lock("renewed", OPTIONS));
@@ -61,7 +62,8 @@ test("a renewed lock stays, and after its release the next one is taken at once,
 });
 
 test("a lost answer loses no lock: neither when it is taken, nor renewed, nor released", async () => {
-  const [ada, bob] = [locks.client(), locks.client()];
+  const ada = locks.client();
+  const bob = locks.client();
   ada.lostAnswers = 1;
   const held = await locks.until(ada.lock("answers", OPTIONS));
   await assertHeld(bob);
@@ -89,7 +91,8 @@ test("a release that meets a renewal lets the next client in at once", async () 
 });
 
 test("a lock that somebody deletes is lost at the next renewal, and the signal fires then", async () => {
-  const [ada, bob] = [locks.client(), locks.client()];
+  const ada = locks.client();
+  const bob = locks.client();
   const held = await locks.until(ada.lock("deleted", OPTIONS));
   const { version = "" } = await locks.until(bob.read("deleted"));
   await locks.until(bob.remove("deleted", version));
@@ -136,7 +139,8 @@ test("an abort ends the waiting at once, and a lock that was just taken is given
 });
 
 test("a leader renews its lock while its task runs, and gives it up when the task ends or throws", async () => {
-  const [ada, bob] = [locks.client(), locks.client()];
+  const ada = locks.client();
+  const bob = locks.client();
   const later = (ms: number) => new Promise<void>((resolve) => void ada.world.after(ms, resolve));
   const failure = new Error("the task failed");
   for (const end of ["done", failure]) {
@@ -164,7 +168,8 @@ test("a leader renews its lock while its task runs, and gives it up when the tas
 });
 
 test("a leader stays when a node dies, and hears of a pause that was too long", async () => {
-  const [ada, bob] = [locks.client(), locks.client()];
+  const ada = locks.client();
+  const bob = locks.client();
   const options = { ttl: "5s" };
   let abortedMs = 0;
   const leading = ada.lead("pause", options, async ({ signal }) => {
@@ -218,12 +223,14 @@ test("a candidate sits out an outage, and has its error if its time ends before"
   client.isCutOff = true;
   await assert.rejects(locks.until(client.lock("outage", { ...OPTIONS, waitMs: 5000 })), { code: "connection" });
   await locks.until(held.release());
-  [client.isCutOff, client.lostAnswers] = [false, 3];
+  client.isCutOff = false;
+  client.lostAnswers = 3;
   assert.ok((await locks.until(candidate)).token > held.token);
 });
 
 test("closing fires the signals, waits a second at most, and takes no lock from a holder at work", async () => {
-  const [ada, bob] = [locks.client(), locks.client()];
+  const ada = locks.client();
+  const bob = locks.client();
   const options = { ttl: "1h", waitMs: 0 };
   const [busy, quick] = await locks.until(Promise.all([ada.lock("busy", options), ada.lock("quick", options)]));
   quick.signal.addEventListener("abort", () => quick.release());

@@ -18,7 +18,8 @@ let batches: Item[][];
 let totals: Map<string, number>;
 
 beforeEach(async () => {
-  [batches, totals] = [[], new Map()];
+  batches = [];
+  totals = new Map();
   cluster = await FakeCluster.start(2);
   cluster.buckets = [{ bucket: "hits", type: "counter", replication: 3 }];
   for (const node of cluster.nodes) {

@@ -103,7 +103,8 @@ test("publish and subscribe", async (context) => {
   await context.test("subscriptions leave a node that is cut off, stalls or dies, and each is told", async () => {
     const mover = clientOf();
     const channels = Array.from({ length: Number(process.env.MURMUR_CHANNELS ?? 50) }, (_, index) => `c${index}`);
-    const [heard, gaps] = [new Set<string>(), new Set<string>()];
+    const heard = new Set<string>();
+    const gaps = new Set<string>();
     await Promise.all(
       channels.map((name) => mover.subscribe(name, () => heard.add(name), { onGap: () => gaps.add(name) })),
     );

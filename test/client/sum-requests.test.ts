@@ -36,7 +36,11 @@ const clockSkew = { status: 503, code: "clock-skew", detail: "as told", mayHaveA
 const unavailable = { ...clockSkew, code: "unavailable" };
 
 beforeEach(async () => {
-  [batches, totals, itemsMax, isHeld, refusalOf] = [[], new Map(), 1000, false, () => undefined];
+  batches = [];
+  totals = new Map();
+  itemsMax = 1000;
+  isHeld = false;
+  refusalOf = () => undefined;
   cluster = await FakeCluster.start(2);
   cluster.buckets = [{ bucket: "hits", type: "counter", replication: 3 }];
   for (const node of cluster.nodes) {
@@ -102,7 +106,9 @@ const errorsOf = (results: readonly AddResult[]) =>
 for (const [name, way] of Object.entries(WAYS)) {
   test(`${name}: exactly sumRequestsMax requests are under way, also after a batch was refused as too large`, async () => {
     for (const most of [1000, 3]) {
-      [itemsMax, isHeld, batches] = [most, true, []];
+      itemsMax = most;
+      isHeld = true;
+      batches = [];
       const parts = most === 1000 ? 3 : 5;
       const all = way(keysTo(most * parts));
       for (let answered = 0; answered < parts; answered++) {

@@ -31,7 +31,8 @@ test("an increment is not sent again when its open connection breaks with an unr
 });
 
 test("an error is one of connecting by its system call, also for several addresses and inside another error", () => {
-  const [early, late] = [errorOf("connect", "ENETUNREACH"), errorOf("read", "ENETUNREACH")];
+  const early = errorOf("connect", "ENETUNREACH");
+  const late = errorOf("read", "ENETUNREACH");
   const forms = (error: Error) => [error, new AggregateError([early, error]), new Error("wrapped", { cause: error })];
   assert.deepEqual(forms(early).map(isConnectError), [true, true, true]);
   assert.deepEqual(forms(late).map(isConnectError), [false, false, false]);

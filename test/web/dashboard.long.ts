@@ -338,7 +338,8 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     const headers = { authorization: `Bearer ${cluster.tokens.admin}` };
     const put = (body: string, context?: string | null) =>
       fetch(`${cluster.urls[2]}/v1/buckets/users/keys/ben?w=ALL`, {
-        ...{ method: "PUT", body },
+        method: "PUT",
+        body,
         headers: { ...headers, ...(context && { "murmur-context": context }) },
       });
     const context = (await put("first")).headers.get("murmur-context");
@@ -464,7 +465,9 @@ function hundredLike(overview: Overview): Overview {
   const ids = Array.from({ length: 100 }, (_, index) => `n${index + 1}`);
   const nodes = ids.map((node, index) => ({
     ...(cluster.nodes[0] as (typeof cluster.nodes)[number]),
-    ...{ node, datacenter: `dc${(index % 3) + 1}`, rebuilding: node === "n77" ? 9 : 0 },
+    node,
+    datacenter: `dc${(index % 3) + 1}`,
+    rebuilding: node === "n77" ? 9 : 0,
   }));
   const secondsOf = (index: number) =>
     Array.from({ length: 180 }, (_, before) => {

@@ -8,7 +8,9 @@ import { startCluster } from "../../src/testing/start-cluster.js";
 import { openTab, startBrowser } from "./browser.js";
 
 /** From the start of the nodes. The page shows two minutes until a node has run for longer. */
-const [KILL_MS, END_MS, TICK_MS] = [86_000, 117_000, 50];
+const KILL_MS = 86_000;
+const END_MS = 117_000;
+const TICK_MS = 50;
 const USERS = 2000;
 const VIEWPORT = { width: 1200, height: 720 };
 

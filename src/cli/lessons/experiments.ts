@@ -51,7 +51,8 @@ export async function measureFreshness(target: Target): Promise<FreshPicture> {
 }
 
 async function writeAndRead({ send, urls, bucket }: Target, level: Level, turn: number): Promise<Pair> {
-  const [key, value] = [`${bucket}/${level}-${turn}`, randomUUID()];
+  const key = `${bucket}/${level}-${turn}`;
+  const value = randomUUID();
   const path = pathOf(key, `w=${level}&${EXPIRING}`);
   const written = await send(urlAt(urls, turn), { method: "PUT", path, body: value });
   if (!isDone(written)) return { level, outcome: "failed", tookMs: written.elapsedMs };
@@ -67,7 +68,8 @@ export async function raceHedging({ send, urls, bucket }: Target, reads: number)
   await inLanes(RACE_KEYS, EXPERIMENT_MS_MAX, async (turn) => {
     await send(urlAt(urls, turn), { method: "PUT", path: pathOf(keyOf(turn), `w=QUORUM&${EXPIRING}`), body: turn });
   });
-  const [off, on]: [number[], number[]] = [[], []];
+  const off: number[] = [];
+  const on: number[] = [];
   let failed = 0;
   await inLanes(reads, EXPERIMENT_MS_MAX, async (turn) => {
     const sides = [[off, "never"] as const, [on, HEDGE] as const];

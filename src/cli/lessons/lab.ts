@@ -10,7 +10,7 @@ import type { ClusterStatus, HintsReport } from "../../server/http/reports/repor
 import type { Slowness } from "../../testing/fault-transport.js";
 import { startCluster, type TestCluster } from "../../testing/start-cluster.js";
 import type { Target } from "./experiments.js";
-import { type NodeResponse, isDone, pathOf, problemOf, type Request, type Send, senderWith } from "./requests.js";
+import { isDone, type NodeResponse, pathOf, problemOf, type Request, type Send, senderWith } from "./requests.js";
 import type { Exchange, Mark, NodeShown } from "./shown.js";
 
 /** A node that is silent for so long counts as down. */

@@ -45,7 +45,10 @@ export function senderWith(agent: Agent): Send {
       };
       const sent = request(`${url}${path}`, options, (response) => {
         const { "murmur-context": context = "", "server-timing": timing = "" } = response.headers;
-        text(response).then((got) => end(response.statusCode ?? 0, jsonOrUndefined(got), `${context}`, `${timing}`), fail);
+        text(response).then(
+          (got) => end(response.statusCode ?? 0, jsonOrUndefined(got), `${context}`, `${timing}`),
+          fail,
+        );
       });
       sent.on("timeout", () => sent.destroy()).on("error", fail);
       sent.end(body === undefined ? undefined : JSON.stringify(body));
@@ -78,7 +81,12 @@ export function problemOf({ status, body }: NodeResponse): { readonly code: stri
 
 export function tracePictureOf(
   { timing, elapsedMs }: NodeResponse,
-  { asked, verb, owners, down = [] }: Pick<TracePicture, "asked" | "verb" | "owners"> & Partial<Pick<TracePicture, "down">>,
+  {
+    asked,
+    verb,
+    owners,
+    down = [],
+  }: Pick<TracePicture, "asked" | "verb" | "owners"> & Partial<Pick<TracePicture, "down">>,
   level: Level,
 ): TracePicture {
   const need = { ONE: 1, QUORUM: Math.floor(owners.length / 2) + 1, ALL: owners.length }[level];

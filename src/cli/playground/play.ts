@@ -3,8 +3,8 @@
  */
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { Slowness } from "../../testing/fault-transport.js";
-import { EXPIRING, type Target, measureFreshness, raceHedging, TTL_MS } from "../lessons/experiments.js";
-import { type NodeResponse, isDone, pathOf, problemOf, type Send, tracePictureOf } from "../lessons/requests.js";
+import { EXPIRING, measureFreshness, raceHedging, type Target, TTL_MS } from "../lessons/experiments.js";
+import { isDone, type NodeResponse, pathOf, problemOf, type Send, tracePictureOf } from "../lessons/requests.js";
 import type { FreshPicture, Level, TailPicture, TracePicture } from "../lessons/shown.js";
 import type { Outcome, PlayScene } from "./api.js";
 import { Refusal } from "./refusal.js";

@@ -12,7 +12,8 @@ export function channelOf(bucket: string, topic: string, name: string): string {
 
 /** Returns a function that runs a task: at once, or one more time after the run that is under way. The task must not reject. */
 export function oneAtATime(task: () => Promise<unknown>): () => void {
-  let [isRunning, isDue] = [false, false];
+  let isRunning = false;
+  let isDue = false;
   const run = async () => {
     for (isRunning = true; isDue; ) {
       isDue = false;

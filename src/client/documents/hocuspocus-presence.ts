@@ -138,7 +138,8 @@ export class Presence {
   private onMessage(message: Buffer): void {
     const sender = message.subarray(0, ID_BYTES);
     if (this.id.equals(sender)) return;
-    const [kind, content] = [message[ID_BYTES], message.subarray(ID_BYTES + 1)];
+    const kind = message[ID_BYTES];
+    const content = message.subarray(ID_BYTES + 1);
     try {
       if (kind === KINDS.hello) this.onHello(sender, content);
       else if (kind === KINDS.readsBatches && this.id.equals(content)) this.batchReaders.add(sender.toString("hex"));

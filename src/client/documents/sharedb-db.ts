@@ -212,7 +212,8 @@ export class MurmurShareDB extends ShareDB.DB {
   /** Only the head says which operations exist. After a restore `ops` may have later ones, until they are replaced. */
   private async entries(collection: string, id: string, from: number, to: number): Promise<Entry[]> {
     const { v, last } = (await this.readHead(collection, id)).base;
-    const [first, end] = [Math.max(0, from), Math.min(to, v)];
+    const first = Math.max(0, from);
+    const end = Math.min(to, v);
     const copiedEnd = Math.min(end, v - 1);
     const entries: Entry[] = [];
     for (let at = first; at < copiedEnd; at = first + entries.length) {

@@ -133,7 +133,10 @@ export class Subscriptions {
   }
 
   private forgetFailures(): void {
-    [this.tried, this.failures, this.refusals, this.lastError] = [[], 0, 0, undefined];
+    this.tried = [];
+    this.failures = 0;
+    this.refusals = 0;
+    this.lastError = undefined;
   }
 
   private onChanged(queries: readonly string[], isAdded: boolean, error: MurmurError | undefined): void {
@@ -198,7 +201,8 @@ export class Subscriptions {
   private leave(): void {
     this.stream?.close();
     this.cancelWait?.();
-    [this.stream, this.cancelWait] = [undefined, undefined];
+    this.stream = undefined;
+    this.cancelWait = undefined;
     for (const set of [this.effective, this.changing, this.due, this.suspected]) set.clear();
     this.changesUnderWay = 0;
     for (const query of this.wanted.keys()) this.due.add(query);

@@ -22,7 +22,9 @@ interface Cell {
   readonly isPicked: boolean;
 }
 
-const [STEP_X, STEP_Y, GAP_Y] = [9, 5, 4];
+const STEP_X = 9;
+const STEP_Y = 5;
+const GAP_Y = 4;
 const RETRY_MS = 60_000;
 
 export function Copies({

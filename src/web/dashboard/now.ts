@@ -67,7 +67,12 @@ function HotKeys(): VNode {
       )}
     </ol>`;
   };
-  return h(Section, { title: "Hot keys" }, whenLoaded(top, draw), h(MissingNodes, { missing: top.value?.missing ?? [] }));
+  return h(
+    Section,
+    { title: "Hot keys" },
+    whenLoaded(top, draw),
+    h(MissingNodes, { missing: top.value?.missing ?? [] }),
+  );
 }
 
 function Healed({ nodes }: { readonly nodes: readonly NodeView[] }): VNode {

@@ -27,7 +27,10 @@ interface TailProps {
   readonly heightPx: number;
 }
 
-const [LEFT_PX, RIGHT_PX, TOP_PX, BOTTOM_PX] = [84, 28, 10, 28];
+const LEFT_PX = 84;
+const RIGHT_PX = 28;
+const TOP_PX = 10;
+const BOTTOM_PX = 28;
 
 /** The curve of single times, in any order. */
 export function pointsOf(timesMs: readonly number[]): CurvePoint[] {
@@ -40,7 +43,8 @@ export function Tail({ curves, widthPx, heightPx }: TailProps): VNode {
   const points = curves.flatMap((curve) => shown(curve));
   const times = powersAround([1, 10, ...points.map(([time]) => time)]);
   const shares = powersAround([1, 0.01, ...points.map(([, share]) => share)]);
-  const [right, bottom] = [widthPx - RIGHT_PX, heightPx - BOTTOM_PX];
+  const right = widthPx - RIGHT_PX;
+  const bottom = heightPx - BOTTOM_PX;
   const x = (time: number) => (LEFT_PX + placeOf(time, times) * (right - LEFT_PX)).toFixed(1);
   const y = (share: number) => (bottom - placeOf(share, shares) * (bottom - TOP_PX)).toFixed(1);
   const line = (of: readonly CurvePoint[]) => `M${of.map(([time, share]) => `${x(time)} ${y(share)}`).join("L")}`;

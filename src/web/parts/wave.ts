@@ -22,7 +22,10 @@ interface WaveProps {
   readonly isSmall?: boolean;
 }
 
-const [HEIGHT, ZERO, READS, WRITES] = [50, 32, 29, 15];
+const HEIGHT = 50;
+const ZERO = 32;
+const READS = 29;
+const WRITES = 15;
 /** Words fit into a silence that has this share of the width. */
 const WORDS_SHARE = 0.3;
 

@@ -1,7 +1,14 @@
 /**
  * The pictures that playground and lessons share.
  */
-import type { ForkPicture, Freshness, NodeShown, Picture, TailPicture, TracePicture } from "#built/cli/lessons/shown.js";
+import type {
+  ForkPicture,
+  Freshness,
+  NodeShown,
+  Picture,
+  TailPicture,
+  TracePicture,
+} from "#built/cli/lessons/shown.js";
 import { type ComponentChildren, h, html, type VNode } from "../lib/preact.js";
 import { asTyped } from "../parts/command-name.js";
 import { useWidth } from "../parts/hooks.js";

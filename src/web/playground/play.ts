@@ -152,7 +152,8 @@ function Requests({ scene: { nodes, key, owners } }: { readonly scene: PlayScene
 function Overlap({ written, read, copies }: { written: number; read: number; copies: number }): VNode {
   const isSure = written + read > copies;
   const column = (_: unknown, index: number) => {
-    const [isWritten, isRead] = [index >= copies - written, index < read];
+    const isWritten = index >= copies - written;
+    const isRead = index < read;
     return html`<span class=${isWritten && isRead ? "both" : ""}>
       <i class=${isWritten ? "written" : ""} /><i class=${isRead ? "read" : ""} />
     </span>`;

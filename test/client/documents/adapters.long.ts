@@ -222,7 +222,8 @@ describe("Hocuspocus", () => {
           .join();
       return { server, provider, users, leave };
     };
-    const [ada, eve] = [await provide("ada"), await provide("eve")];
+    const ada = await provide("ada");
+    const eve = await provide("eve");
     ada.provider.document.getText("text").insert(0, "a ");
     await eventually(() => textOf(eve.provider.document) === "a shared");
     await eventually(() => ada.users() === "ada,eve" && eve.users() === "ada,eve");
@@ -240,7 +241,8 @@ describe("Hocuspocus", () => {
     await store.append("later", updatesOf("l")[0] as Uint8Array);
     const typist = await typistAt(url, "outage");
     const { acks } = typist;
-    const [put, get] = [mock.method(cutOff.bucket("recent"), "put"), mock.method(cutOff.bucket("recent"), "get")];
+    const put = mock.method(cutOff.bucket("recent"), "put");
+    const get = mock.method(cutOff.bucket("recent"), "get");
     for (const each of [put, get])
       each.mock.mockImplementation(() => Promise.reject(new TimeoutError({ code: "timeout", detail: "" })));
     typist.text.insert(0, "x");
@@ -307,7 +309,8 @@ describe("ShareDB", () => {
   for (const fate of ["applied", "lost", "beaten"]) {
     test(`a commit with an unknown outcome counts once, if it was ${fate}`, async () => {
       const { db, open } = serve();
-      const [writer, watcher] = [await open(fate, true), await serve().open(fate)];
+      const writer = await open(fate, true);
+      const watcher = await serve().open(fate);
       const compareAndSet = db.heads.compareAndSet.bind(db.heads);
       mock.method(db.heads, "compareAndSet").mock.mockImplementationOnce(async (...words) => {
         if (fate === "applied") await compareAndSet(...words);
@@ -323,7 +326,8 @@ describe("ShareDB", () => {
   test("operations whose messages are lost reach subscribers all the same", async () => {
     const silent = serve();
     mock.method(silent.db.client, "publish", async () => {});
-    const [writer, watcher] = [await silent.open("silent", true), await serve(50).open("silent")];
+    const writer = await silent.open("silent", true);
+    const watcher = await serve(50).open("silent");
     for (const letter of "abc") await type(writer, letter);
     await eventually(() => watcher.data.text === "cba");
   });

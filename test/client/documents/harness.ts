@@ -57,7 +57,10 @@ export class Typist {
 
   connect(url: string): this {
     const socket = new WebSocket(url);
-    [this.socket, this.url, this.state, this.sent] = [socket, url, "connecting", []];
+    this.socket = socket;
+    this.url = url;
+    this.state = "connecting";
+    this.sent = [];
     socket.on("open", () => {
       this.send(MESSAGE.auth, 0, new Uint8Array());
       this.send(MESSAGE.sync, STEP.one, Y.encodeStateVector(this.doc));
@@ -82,11 +85,15 @@ export class Typist {
   private onMessage(message: Uint8Array): void {
     const decoder = decoding.createDecoder(message);
     decoding.readVarString(decoder);
-    const [kind, step] = [decoding.readVarUint(decoder), decoding.readVarUint(decoder)];
+    const kind = decoding.readVarUint(decoder);
+    const step = decoding.readVarUint(decoder);
     if (kind === MESSAGE.close || (kind === MESSAGE.auth && step === 1)) this.state = "refused";
     if (kind === MESSAGE.status) {
       const clock = this.sent.shift() as number;
-      if (step === 1) [this.acknowledged, this.acks] = [clock, this.acks + 1];
+      if (step === 1) {
+        this.acknowledged = clock;
+        this.acks = this.acks + 1;
+      }
     }
     if (kind !== MESSAGE.sync) return;
     const bytes = decoding.readVarUint8Array(decoder);

@@ -171,7 +171,8 @@ describe("Hocuspocus", () => {
   }
 
   test("text and cursors that come from the extension for Redis are stored and shared", async (context) => {
-    const [near, far] = [await opened(context, "redis"), await opened(context, "redis")];
+    const near = await opened(context, "redis");
+    const far = await opened(context, "redis");
     Y.applyUpdate(near.document, updateOf("a"), REDIS_ORIGIN);
     await eventually(() => textOf(far.document) === "a");
     const awareness = new Awareness(new Y.Doc());
@@ -184,7 +185,8 @@ describe("Hocuspocus", () => {
   test("broadcasts keep their order, a filtered one stays at its server, and a failure is told", async (context) => {
     const warned = context.mock.method(process, "emitWarning", () => {});
     const own = newClient();
-    const [near, far] = [await opened(context, "stateless", own), await opened(context, "stateless")];
+    const near = await opened(context, "stateless", own);
+    const far = await opened(context, "stateless");
     const words = Array.from({ length: 50 }, (_, index) => String(index));
     near.document.broadcastStateless("for owners", () => false);
     for (const word of words) near.document.broadcastStateless(word);
@@ -199,7 +201,8 @@ describe("Hocuspocus", () => {
   test("broadcasts share messages, unless a server of release 0.2.0 listens, which would drop those", async (context) => {
     const words = Array.from({ length: 20 }, (_, index) => String(index));
     const own = newClient();
-    const [near, far] = [await opened(context, "batches", own), await opened(context, "batches")];
+    const near = await opened(context, "batches", own);
+    const far = await opened(context, "batches");
     const publish = context.mock.method(own, "publish");
     await eventually(async () => {
       publish.mock.resetCalls();
@@ -249,7 +252,8 @@ describe("ShareDB", () => {
   }
 
   test("calls of _subscribe at once, as versions 5 and 6 make them, share one subscription", async (context) => {
-    const [one, other] = [serve(), serve()];
+    const one = serve();
+    const other = serve();
     const emit = context.mock.method(PubSub.prototype, "_emit", function (this: unknown, _: string, data: unknown) {
       return this === other.pubsub ? data : [];
     });

@@ -11,7 +11,7 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import * as Y from "yjs";
 import { MurmurClient } from "../../../src/client/client.js";
-import { patiently } from "../../../src/client/documents/retry.js";
+import { retryInOutage } from "../../../src/client/documents/retry.js";
 import { YjsStore } from "../../../src/client/documents/yjs.js";
 import { SimRandom } from "../../../src/sim/random.js";
 import { murmur, temporaryFolder } from "../../cli/harness.js";
@@ -102,7 +102,7 @@ async function typeOn(keystrokes = 30): Promise<void> {
 async function assertStored(clocks: readonly number[], when: string): Promise<void> {
   const doc = new Y.Doc();
   const endMs = performance.now() + 120_000;
-  await patiently(
+  await retryInOutage(
     () => store.load(NAME, doc),
     () => performance.now() < endMs,
   );

@@ -20,7 +20,8 @@ export const ELECTION: Lesson = {
   },
   async prepare(lab) {
     const { key, owners } = await lab.placeKey("users/leo");
-    const [orders, reviews] = [lab.unused("orders"), lab.unused("reviews")];
+    const orders = lab.unused("orders");
+    const reviews = lab.unused("reviews");
     const creating = (name: string) => ({ method: "POST", path: `/v1/buckets?name=${name}` }) as const;
     let first = "";
     return {

@@ -4,7 +4,7 @@
 import { parseServerTiming } from "../../../client/values.js";
 import { quantile, raceHedging } from "../experiments.js";
 import type { Lesson } from "../lesson.js";
-import { type NodeResponse, isDone, pathOf, tracePictureOf } from "../requests.js";
+import { isDone, type NodeResponse, pathOf, tracePictureOf } from "../requests.js";
 import { list, ms } from "../words.js";
 
 const STALL_MS = 200;
@@ -37,7 +37,8 @@ export const HEDGING: Lesson = {
         lab.show(asked, request, answer);
         return { answer, slow, picture: tracePictureOf(answer, { asked, verb: "read", owners }, "QUORUM") };
       });
-    const roleOf = ({ timing }: NodeResponse, id: string) => parseServerTiming(timing).find(({ node }) => node === id)?.role;
+    const roleOf = ({ timing }: NodeResponse, id: string) =>
+      parseServerTiming(timing).find(({ node }) => node === id)?.role;
 
     return {
       owners,

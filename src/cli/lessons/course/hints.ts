@@ -56,7 +56,8 @@ export const HINTS: Lesson = {
           async run() {
             const keys = Array.from({ length: GUESTS }, (_, index) => `${guest}-${index + 1}`);
             await lab.put(asked, keys[0] as string, "", "coming");
-            const write = (each: string) => lab.retryUntil(asked, { method: "PUT", path: pathOf(each), body: "coming" });
+            const write = (each: string) =>
+              lab.retryUntil(asked, { method: "PUT", path: pathOf(each), body: "coming" });
             await Promise.all(keys.slice(1).map(write));
             lab.exchanges.push({
               at: asked,

@@ -18,7 +18,8 @@ export const QUORUMS: Lesson = {
   },
   async prepare(lab) {
     const { key, owners, others } = await lab.placeKey("users/ada");
-    const [[near, , far], [asked]] = [owners, others];
+    const [near, , far] = owners;
+    const [asked] = others;
     return {
       owners,
       steps: [

@@ -16,7 +16,8 @@ export const REPAIR: Lesson = {
   },
   async prepare(lab) {
     const { key, owners, others } = await lab.placeKey("users/mia");
-    const [[writer, , behind], [reader]] = [owners, others];
+    const [writer, , behind] = owners;
+    const [reader] = others;
     return {
       owners,
       steps: [
