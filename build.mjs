@@ -33,6 +33,16 @@ const FORWARDERS = {
   'testing/warden-process.js': ['testing/cleanup-process.js'],
 }
 
+/**
+ * Files of util/ that the pages use too, by the paths at which the pages load them. They are copied over the compiled
+ * stubs at these paths, because a node serves only web/, and a running node of 0.2.0 only the paths that it had.
+ */
+const COPIES_FOR_PAGES = {
+  'web/parts/words.js': 'util/words.js',
+  'web/parts/trace.js': 'util/trace.js',
+  'web/parts/events.js': 'util/event-parser.js',
+}
+
 process.exitCode = build()
 
 function build() {
@@ -48,6 +58,7 @@ function build() {
   const status = compile('tsconfig.json') || compile('tsconfig.web.json')
   if (status !== 0) return status
   cpSync(join(root, 'src/web'), join(root, 'dist/src/web'), { recursive: true, filter: (file) => !file.endsWith('.ts') })
+  for (const [page, util] of Object.entries(COPIES_FOR_PAGES)) cpSync(join(root, 'dist/src', util), join(root, 'dist/src', page))
   chmodSync(command, 0o755)
   writeForwarders()
   // Only other projects need the client in CommonJS.

@@ -11,10 +11,16 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   server: ["core", "util"],
   client: ["core/crdt", "core/ring", "util"],
   testing: ["server", "client", "core", "util"],
-  // A browser loads only the files of web/. The pages take types, and nothing else, from `#built/`.
+  // A browser loads only the files of web/. The pages take types from `#built/`, and the files of COPIES_FOR_PAGES.
   web: [],
   cli: ["testing", "web", "sim", "server", "client", "core", "util"],
   "index.ts": ["server", "core"],
+};
+/** The stubs in web/ that build.mjs replaces with a copy of a file of util/. Such a file may import nothing. */
+const COPIES_FOR_PAGES: Record<string, string> = {
+  "web/parts/words.ts": "util/words",
+  "web/parts/trace.ts": "util/trace",
+  "web/parts/events.ts": "util/event-parser",
 };
 /** A part of the core may import the parts in the rows above its own. */
 const CORE_ROWS = [
@@ -41,6 +47,8 @@ function faultsOf(file: string, text: string): string[] {
   const allowed = MAY_IMPORT[top];
   if (allowed === undefined || (top === "core" && rowOf(file) < 0)) return [`${file} is in no layer`];
   const mayImport = (target: string, statement: string): boolean => {
+    if (Object.values(COPIES_FOR_PAGES).includes(file.replace(/\.ts$/, ""))) return false;
+    if (target === `../../${COPIES_FOR_PAGES[file]}.js`) return true;
     if (target.startsWith("#built/")) return top === "web" && statement.startsWith("import type ");
     if (!target.startsWith(".")) {
       return PURE.includes(top) ? PURE_PACKAGES.includes(target) : top !== "web" || !target.startsWith("node:");
@@ -65,6 +73,12 @@ test("every source file imports only what its layer may, and pure folders use on
   );
 });
 
+test("the build gives the pages each shared file of util/ in place of its stub", () => {
+  const built = (path: string) => readFileSync(new URL(`../src/${path}.js`, import.meta.url), "utf8");
+  for (const [stub, util] of Object.entries(COPIES_FOR_PAGES))
+    assert.equal(built(stub.replace(/\.ts$/, "")), built(util));
+});
+
 test("the rule finds imports that go up or sideways, unknown folders, and the world in the core", () => {
   const offenders: [file: string, text: string][] = [
     ["util/a.ts", 'import { Raft } from "../core/cluster-log/raft.js";'],
@@ -74,6 +88,8 @@ test("the rule finds imports that go up or sideways, unknown folders, and the wo
     ["client/a.ts", 'const { Node } = await import("../core/node/node.js");'],
     ["core/ring/a.ts", 'import { readFileSync } from "node:fs";'],
     ["web/a.ts", 'import { start } from "#built/server/start.js";'],
+    ["web/parts/a.ts", 'import { list } from "../../util/words.js";'],
+    ["util/words.ts", 'import { utf8 } from "./bytes.js";'],
     ["core/cluster-log/a.ts", "const now = Date.now();"],
     ["core/node/a.ts", "setTimeout(tick, 10);"],
     ["core/unlisted/a.ts", ""],

@@ -264,7 +264,7 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await go("keys", "users", "..");
     await sees("00 ff 10 (bytes)");
     await go("keys", "users", "it's\x1b[201~\n");
-    await sees(String.raw`murmur get users $'it\047s\033[201~\012'`);
+    await sees(String.raw`murmur get users $'it\047s\033[201~\n'`);
     assertQuiet(status(404));
   },
 
@@ -432,7 +432,7 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await go();
     const streamed =
       "fetch('v1/cluster/events', { headers: { authorization: 'Bearer ' + sessionStorage['murmur-token'] } })";
-    const overview = await page.evaluate<Overview>(`Promise.all([import('./web/parts/events.js'), ${streamed}]).then(
+    const overview = await page.evaluate<Overview>(`Promise.all([import('./web/dashboard/live.js'), ${streamed}]).then(
       ([{ readEvents }, answer]) => new Promise((done) => readEvents(answer, (name, data) => name === 'overview' && done(data)).catch(() => {})))`);
     const body = `event: overview\ndata: ${JSON.stringify(hundredLike(overview))}\n\n`;
     await page.route("**/v1/cluster/events", (route) => route.fulfill({ body, contentType: "text/event-stream" }));

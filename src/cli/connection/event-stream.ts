@@ -1,55 +1,13 @@
 /**
- * Follows the events of a node: a parser of Server-Sent Events, and a connection
- * that is opened again when it breaks.
+ * Follows the events of a node, on a connection that is opened again when it breaks.
  */
+
 import { type ClientRequest, type IncomingMessage, request } from "node:http";
+import { EventParser } from "../../util/event-parser.js";
 import type { Target } from "./cluster.js";
 import { EXPECTATION_FAILED, OtherCluster } from "./expected-cluster.js";
 import { nodeAgent, reasonOf } from "./tls.js";
 import { tokenHeaders } from "./token.js";
-
-/**
- * Parses Server-Sent Events from the text of a stream as it arrives (WHATWG HTML
- * 9.2.6). An event is the lines before an empty line. Only names and data are used: ids,
- * retry times and comments, which keep the connection alive, are ignored.
- */
-export class EventParser {
-  private rest = "";
-  private name = "";
-  private data: string[] = [];
-
-  constructor(private readonly onEvent: (name: string, data: string) => void) {}
-
-  /** Characters of an event that has not ended yet. The caller bounds them. */
-  get pending(): number {
-    return this.data.reduce((sum, line) => sum + line.length, this.rest.length);
-  }
-
-  push(text: string): void {
-    const lines = (this.rest + text).split(LINE_END);
-    this.rest = lines.pop() as string;
-    for (const line of lines) this.takeLine(line);
-  }
-
-  private takeLine(line: string): void {
-    if (line === "") return this.dispatch();
-    const colon = line.indexOf(":");
-    const field = colon < 0 ? line : line.slice(0, colon);
-    const value = colon < 0 ? "" : line.slice(line[colon + 1] === " " ? colon + 2 : colon + 1);
-    if (field === "event") this.name = value;
-    else if (field === "data") this.data.push(value);
-  }
-
-  private dispatch(): void {
-    const { name, data } = this;
-    this.name = "";
-    this.data = [];
-    if (data.length > 0) this.onEvent(name || "message", data.join("\n"));
-  }
-}
-
-/** A carriage return at the end of the text may be the first half of a line end, and waits for more text. */
-const LINE_END = /\r\n|\n|\r(?!$)/;
 
 /** Why a stream broke, or could not be opened. */
 export interface Loss {

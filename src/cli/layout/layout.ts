@@ -4,7 +4,8 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { LayoutReport, PlanReport } from "../../server/http/reports/layout-reports.js";
-import { bytesText, parseDurationMs } from "../../util/text.js";
+import { parseDurationMs } from "../../util/text.js";
+import { bytesText } from "../../util/words.js";
 import { type AskClusterLog, openClusterLog } from "../cluster-log/requests.js";
 import { type ClusterOptions, configPath, loadConfig, Unanswered } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";

@@ -4,6 +4,7 @@
  */
 import { type Agent, request } from "node:http";
 import { text } from "node:stream/consumers";
+import { needOf } from "../../util/trace.js";
 import type { Level, TracePicture } from "./shown.js";
 
 export interface Request {
@@ -89,6 +90,6 @@ export function tracePictureOf(
   }: Pick<TracePicture, "asked" | "verb" | "owners"> & Partial<Pick<TracePicture, "down">>,
   level: Level,
 ): TracePicture {
-  const need = { ONE: 1, QUORUM: Math.floor(owners.length / 2) + 1, ALL: owners.length }[level];
+  const need = needOf(level, owners.length);
   return { kind: "way", asked, verb, level, need, owners, timing, elapsedMs, down };
 }

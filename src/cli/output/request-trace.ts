@@ -3,7 +3,7 @@
  * shows which replica the request waited for, and which was behind.
  */
 
-import { parseServerTiming } from "../../client/values.js";
+import { callsOf } from "../../util/trace.js";
 import { invocation } from "../invocation.js";
 import { bar, paint, say, shown } from "./terminal.js";
 
@@ -67,10 +67,8 @@ function milliseconds(durationMs: number): string {
 
 /** The replicas in the Server-Timing header of an answer. */
 export function serverTimingLines(header: string): TraceLine[] {
-  const entries = header.split(", ");
-  return parseServerTiming(header).map(({ node, askedMs, ms, role, state }, index) => {
-    const endMs = ms === undefined ? undefined : askedMs + ms;
-    const owner = /;for=([^;]+)/.exec(entries[index] ?? "")?.[1];
+  return callsOf(header).map(({ node, askedMs, tookMs, role, state, hintFor: owner }) => {
+    const endMs = tookMs === undefined ? undefined : askedMs + tookMs;
     const note = role === "hint" || owner !== undefined ? hintText(state, owner) : roleAndStateText(role, state);
     return { node, startMs: askedMs, endMs, isHedge: role === "hedge", note };
   });

@@ -6,9 +6,12 @@
  */
 
 import { styleText } from "node:util";
+import { counted, grouped, shellWord } from "../../util/words.js";
 import { invocation, type OutputStream } from "../invocation.js";
 import { jsonLine, visible } from "./one-line.js";
 import { blocksOf, GAP, width, widthsOf } from "./width.js";
+
+export { counted, grouped, shellWord };
 
 type Format = Parameters<typeof styleText>[0];
 
@@ -65,20 +68,10 @@ export function bar(share: number, cells: number): string {
   return "█".repeat(Math.floor(eighths / 8)) + (EIGHTHS[eighths % 8] ?? "");
 }
 
-/** `1,234,567`, the same in every locale. */
-export function grouped(count: number): string {
-  return String(Math.round(count)).replace(/\B(?=(\d{3})+$)/g, ",");
-}
-
 /** A measured value with three digits: `0.42`, `12.3`, `1,234`; `-` when nothing was measured. */
 export function figure(value: number | undefined): string {
   if (value === undefined || !Number.isFinite(value)) return "-";
   return value < 100 ? value.toFixed(value < 10 ? 2 : 1) : grouped(value);
-}
-
-/** `1 row`, `1,234 rows`. */
-export function counted(count: number, thing: string): string {
-  return `${grouped(count)} ${thing}${count === 1 ? "" : "s"}`;
 }
 
 /** `4 s`, `3 m 20 s`, `5 h 2 m`, `8 d 3 h`: the two largest units. */
@@ -153,32 +146,6 @@ function ownName(): string {
 /** Our own advice, with the commands in it as the reader has to type them. They begin a line, or are in backticks. */
 export function asTyped(advice: string): string {
   return advice.replace(/(?<=^|`)murmur(?= )/gm, ownName());
-}
-
-/** Words that need no quotes. An equals sign at the beginning has a meaning in zsh, so it needs them. */
-const PLAIN = /^[\p{L}\p{N}_@%+:,./-][\p{L}\p{N}_@%+:,./=-]*$/u;
-const VISIBLE = /^[\p{L}\p{N}\p{P}\p{S}\p{M} ]*$/u;
-const ESCAPES: Readonly<Record<string, string>> = { "\t": "\\t", "\n": "\\n", "\r": "\\r", "\\": "\\\\" };
-
-/**
- * Quotes a word so that a shell reads exactly that word, when a user copies a printed command. Keys may come from
- * strangers and contain shell code. The word must not contain a zero byte: no argument of a command can.
- */
-export function shellWord(word: string): string {
-  if (PLAIN.test(word)) return word;
-  if (VISIBLE.test(word)) return `'${word.replaceAll("'", "'\\''")}'`;
-  return `$'${Array.from(word, escaped).join("")}'`;
-}
-
-/**
- * Escapes quotes and `!` by number, because not all shells accept a backslash there. Shells expand `!` from their
- * history.
- */
-function escaped(character: string): string {
-  const known = ESCAPES[character];
-  if (known !== undefined) return known;
-  if (VISIBLE.test(character) && character !== "'" && character !== "!") return character;
-  return Array.from(Buffer.from(character), (byte) => `\\${byte.toString(8).padStart(3, "0")}`).join("");
 }
 
 /** Undefined and false: the option is left out. True: an option without a value. */

@@ -3,6 +3,7 @@
  */
 import { createInterface } from "node:readline";
 import { nearestName } from "../../util/text.js";
+import { ms } from "../../util/words.js";
 import { EXIT, type ExitCode, usage } from "../exit.js";
 import { invocation } from "../invocation.js";
 import { LESSONS } from "../lessons/course/all.js";
@@ -10,7 +11,6 @@ import { quantile } from "../lessons/experiments.js";
 import { Lab } from "../lessons/lab.js";
 import { type Lesson, LessonRun } from "../lessons/lesson.js";
 import type { Picture, Seen, StepShown } from "../lessons/shown.js";
-import { ms } from "../lessons/words.js";
 import { drawTrace, serverTimingLines } from "../output/request-trace.js";
 import { asTyped, commandLine, paint, print, printJson, say, table } from "../output/terminal.js";
 import { wrapped } from "../output/width.js";

@@ -1,7 +1,9 @@
 /**
  * One stream of published messages from one node: `GET /v1/subscribe`, and the requests that change its channels.
  */
+
 import type { ClientRequest, IncomingMessage } from "node:http";
+import { EventParser } from "../../util/event-parser.js";
 import type { Endpoint } from "../connection/endpoint.js";
 import type { HttpOutcome } from "../connection/messages.js";
 import { errorOf, type MurmurError } from "../errors.js";
@@ -37,9 +39,7 @@ export class Stream {
   id: string | undefined;
   private readonly request: ClientRequest;
   private isOver = false;
-  /** The beginning of a line whose end has not come yet. */
-  private rest = "";
-  private event = "";
+  private readonly parser = new EventParser((event, json) => this.onEvent(event, json));
   private hasHeard = false;
   private cancelWatch = () => {};
 
@@ -97,24 +97,19 @@ export class Stream {
 
   private onText(text: string): void {
     this.hasHeard = true;
-    const lines = text.split("\n");
-    lines[0] = this.rest + lines[0];
-    this.rest = lines.pop() as string;
-    for (const line of lines) {
-      if (line.startsWith("event: ")) this.event = line.slice("event: ".length);
-      else if (line.startsWith("data: ") && !this.isOver) this.onData(line.slice("data: ".length));
-    }
-    if (this.rest.length > this.parts.limits.answerBytesMax) this.onBroken("a message is too long (answerBytesMax)");
+    this.parser.push(text);
+    if (this.parser.pending > this.parts.limits.answerBytesMax) this.onBroken("a message is too long (answerBytesMax)");
   }
 
-  private onData(json: string): void {
+  private onEvent(event: string, json: string): void {
+    if (this.isOver) return;
     let data: Received & { stream: string; heartbeatMs: number; cutOff: boolean; code: string; detail: string };
     try {
       data = { ...JSON.parse(json) };
     } catch {
       return this.onBroken("an event is not JSON");
     }
-    const { event, listener } = this;
+    const { listener } = this;
     if (event === "message") listener.onMessage(data);
     else if (event === "gap") listener.onGap();
     else if (event === "heartbeat" && data.cutOff) listener.onCutOff();

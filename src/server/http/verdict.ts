@@ -2,8 +2,10 @@
  * The verdict: one sentence that says whether all is well and, if not, what is wrong at which node and which command
  * helps. It is a pure function of the nodes' reports, so that `murmur status` and a web page can say the same.
  */
+
 import { DEFAULT_LIMITS } from "../../core/config/limits.js";
 import { type MissingCopies, missingCopiesText } from "../../core/ring/missing-copies.js";
+import { counted, grouped, list } from "../../util/words.js";
 import type { ClusterStatus, RingStatus } from "./reports/reports.js";
 
 type Troubles =
@@ -300,7 +302,7 @@ function idsOf(reports: Reports, fits: (report: NodeReport) => boolean): string[
 /** `n1`, `n1, n2 and n3` */
 function named(ids: readonly string[]): string {
   const words = ids.length > NAMED_MAX ? [...ids.slice(0, NAMED_MAX - 1), `${ids.length - NAMED_MAX + 1} more`] : ids;
-  return words.length === 1 ? String(words[0]) : `${words.slice(0, -1).join(", ")} and ${words.at(-1)}`;
+  return list(words);
 }
 
 function subject(ids: readonly string[]): string {
@@ -309,12 +311,4 @@ function subject(ids: readonly string[]): string {
 
 function writes(count: number): string {
   return `${counted(count, "write")} ${count === 1 ? "waits" : "wait"}`;
-}
-
-function counted(count: number, thing: string): string {
-  return `${grouped(count)} ${thing}${count === 1 ? "" : "s"}`;
-}
-
-function grouped(count: number): string {
-  return count.toLocaleString("en");
 }

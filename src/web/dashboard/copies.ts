@@ -9,7 +9,7 @@ import { Choice } from "../parts/controls.js";
 import { useNarrow } from "../parts/hooks.js";
 import { Section } from "../parts/shell.js";
 import { needOf } from "../parts/trace.js";
-import { count, number } from "../parts/words.js";
+import { counted, grouped } from "../parts/words.js";
 import { ask, useLoaded } from "./api.js";
 import { replicationText, whenLoaded } from "./texts.js";
 
@@ -41,7 +41,7 @@ export function Copies({
   const names = ring.value?.placements.map(({ replication }) => replicationText(replication)) ?? [];
   const index = names.includes(chosen ?? "") ? names.indexOf(chosen ?? "") : (cluster.defaults.placement ?? 0);
   const down = cluster.nodes.flatMap(({ node, state }) => (state === "down" ? node : []));
-  const note = `${count(cluster.partitions, "partition")}${names.length === 1 ? `, replication ${names[0]}` : ""}`;
+  const note = `${counted(cluster.partitions, "partition")}${names.length === 1 ? `, replication ${names[0]}` : ""}`;
   const actions =
     names.length > 1 && h(Choice, { name: "Replication", of: names, value: names[index] ?? "", onPick: setChosen });
   const draw = ({ placements }: RingStatus) => h(Grid, { owners: placements[index]?.owners ?? [], down, picked });
@@ -73,11 +73,11 @@ function Grid({ owners, down, picked }: GridProps): VNode {
       (kind) =>
         [
           kind,
-          `${count(cells.filter(({ gone }) => gone === kind.gone).length, "partition")} ${wordsOf(kind)}`,
+          `${counted(cells.filter(({ gone }) => gone === kind.gone).length, "partition")} ${wordsOf(kind)}`,
         ] as const,
     );
     const mine = cells.filter(({ isPicked }) => isPicked);
-    if (mine[0] !== undefined) legend.push([mine[0], `${number(mine.length)} owned by ${picked}`]);
+    if (mine[0] !== undefined) legend.push([mine[0], `${grouped(mine.length)} owned by ${picked}`]);
     const isWhole = cells.every(({ gone }) => gone === 0);
     return html`<p class="quiet small copies-about">
         ${isWhole ? "Every copy of every partition answers. " : ""}Each stack is a partition, and each bar one of its copies.
@@ -91,7 +91,7 @@ const hasQuorum = ({ copies, gone }: Cell) => copies - gone >= needOf("QUORUM", 
 
 function wordsOf(cell: Cell): string {
   if (cell.gone === 0) return "with all copies";
-  return `with ${count(cell.gone, "copy", "copies")} down${hasQuorum(cell) ? "" : ": no QUORUM"}`;
+  return `with ${counted(cell.gone, "copy", "copies")} down${hasQuorum(cell) ? "" : ": no QUORUM"}`;
 }
 
 function picture(cells: readonly Cell[], across: number): VNode {

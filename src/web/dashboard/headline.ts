@@ -3,7 +3,7 @@
  * a title that can be read from across a room.
  */
 import type { Overview } from "#built/server/http/reports/survey-reports.js";
-import { count, duration, list, ms } from "../parts/words.js";
+import { counted, duration, list, ms } from "../parts/words.js";
 import type { Live } from "./live.js";
 import { type NodeView, sumOf, typicalMs } from "./node-views.js";
 
@@ -52,7 +52,7 @@ function down({ level, nodes: ids, sentence, command }: Finding, nodes: readonly
   const them = ids.length === 1 ? "it" : "them";
   const sentences = [
     silentMs >= 1000 && `Silent for ${duration(silentMs / 1000)}.`,
-    level === "warning" && hints > 0 && `${count(hints, "write waits", "writes wait")} for ${them}.`,
+    level === "warning" && hints > 0 && `${counted(hints, "write waits", "writes wait")} for ${them}.`,
     level === "error" ? effectOf(sentence) : "Only levels above QUORUM may fail.",
     2 * ids.length > nodes.length && `Perhaps ${self} is the one that is cut off.`,
   ];
@@ -73,7 +73,7 @@ function allIsWell({ cluster, missing }: Overview, nodes: readonly NodeView[]): 
   const traffic =
     rate === 0
       ? "No requests at the moment."
-      : `${count(rate, "request")} a second, typically answered in ${ms(typicalMs(now))}.`;
+      : `${counted(rate, "request")} a second, typically answered in ${ms(typicalMs(now))}.`;
   if (missing.length > 0) return { level: "ok", title: `All is well, as far as ${cluster.self} knows.`, text: up };
   return {
     level: "ok",

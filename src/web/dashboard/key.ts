@@ -9,7 +9,7 @@ import { Choice, Command } from "../parts/controls.js";
 import { Section } from "../parts/shell.js";
 import { type Call, callsOf, needOf } from "../parts/trace.js";
 import { TraceTimeline } from "../parts/way.js";
-import { count, list, shellWord } from "../parts/words.js";
+import { counted, list, shellWord } from "../parts/words.js";
 import { ask, type Loaded, queryOf, refusalOf, send, useLoaded } from "./api.js";
 import { settingsOf } from "./buckets.js";
 import { type Outcome, readStored, type Stored } from "./key-change.js";
@@ -142,7 +142,7 @@ function sentenceOf({ replicas: { value: owners = [] }, stored }: Inspection): C
   }
   if (values === 0) return say("There is no such key.", "");
   if (owners.length === 0) return say("This key has one value.", "");
-  return say("The copies agree.", `${count(owners.length, "node owns", "nodes own")} this key.`);
+  return say("The copies agree.", `${counted(owners.length, "node owns", "nodes own")} this key.`);
 }
 
 function holderOf({ node, state, values, written, rebuilding }: Replica, nowMs: number): VNode {

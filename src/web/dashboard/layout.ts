@@ -7,10 +7,10 @@ import { type ComponentChildren, h, html, type VNode } from "../lib/preact.js";
 import { Command } from "../parts/controls.js";
 import { State } from "../parts/marks.js";
 import { Head, Section } from "../parts/shell.js";
-import { count, duration, list, number } from "../parts/words.js";
+import { bytesText, counted, duration, grouped, list } from "../parts/words.js";
 import { useReport } from "./api.js";
 import { type Column, table } from "./table.js";
-import { ago, bytesText, whenLoaded, withCode } from "./texts.js";
+import { ago, whenLoaded, withCode } from "./texts.js";
 
 type Change = NonNullable<LayoutReport["change"]>;
 
@@ -32,7 +32,7 @@ const MEMBER_COLUMNS: readonly Column<LayoutReport["members"][number]>[] = [
   { title: "Datacenter, rack", cell: ({ datacenter, rack }) => `${datacenter}, ${rack}` },
   { title: "In the log", cell: ({ log }) => log },
   { title: "Weight", isNumber: true, cell: ({ weight }) => weight },
-  { title: "Partitions", isNumber: true, cell: ({ partitions }) => number(partitions) },
+  { title: "Partitions", isNumber: true, cell: ({ partitions }) => grouped(partitions) },
 ];
 
 export function Layout({ nowMs }: { readonly nowMs: number }): VNode {
@@ -67,7 +67,7 @@ function headOf({ change, settled, staged, version, members }: LayoutReport): VN
   if (!settled) return h(Head, { title: "The last data are handed over." }, `Keep ${needed} running.`);
   if (staged.length > 0) return h(Head, { title: "A change is staged." }, sentenceOf(staged));
   const [waiting] = idsOf("waiting");
-  const lead = `Version ${version}, with ${count(idsOf("member").length, "member")}. No data are moving.`;
+  const lead = `Version ${version}, with ${counted(idsOf("member").length, "member")}. No data are moving.`;
   return html`<div class="stack">
     ${h(Head, { title: "The layout is settled." }, lead)}
     ${waiting && h(Command, { text: `murmur layout add ${waiting}`, why: "stages the node that waits" })}
@@ -99,7 +99,7 @@ function Progress({ change, nowMs }: { readonly change: Change; readonly nowMs: 
 function Plan(): VNode {
   const plan = useReport<PlanReport>("v1/layout/plan", 2 * EVERY_MS);
   const share = ({ partitions, bytes }: PlanReport["moved"]) =>
-    partitions === 0 ? undefined : `${number(partitions)} · ${bytesText(bytes)}`;
+    partitions === 0 ? undefined : `${grouped(partitions)} · ${bytesText(bytes)}`;
   const columns: Column<PlanReport["nodes"][number]>[] = [
     { title: "Node", cell: ({ node }) => html`<b class="mono">${node}</b>` },
     { title: "Has partitions", isNumber: true, cell: ({ has }) => share(has) },

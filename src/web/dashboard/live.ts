@@ -4,7 +4,7 @@
 import type { ClusterStatus } from "#built/server/http/reports/reports.js";
 import type { Overview, Second } from "#built/server/http/reports/survey-reports.js";
 import { useEffect, useState } from "../lib/preact.js";
-import { readEvents } from "../parts/events.js";
+import { EventParser } from "../parts/events.js";
 import { ask, Refusal, refusalOf, send } from "./api.js";
 
 export const SECONDS_SHOWN = 180;
@@ -103,4 +103,14 @@ function merged(known: Live["seconds"] | undefined, { at, cluster, vitals }: Ove
   return new Map(
     [...ids].map((id) => [id, new Map(secondsOf(id).flatMap((each) => (each.at > oldest ? [[each.at, each]] : [])))]),
   );
+}
+
+/**
+ * Calls `onEvent` with the name and the JSON of each event of an answer, and rejects if the stream breaks. The browser's
+ * own `EventSource` cannot send a token.
+ */
+export async function readEvents(answer: Response, onEvent: (name: string, data: unknown) => void): Promise<void> {
+  const parser = new EventParser((name, data) => onEvent(name, JSON.parse(data)));
+  const reader = answer.body?.pipeThrough(new TextDecoderStream()).getReader();
+  for (let chunk = await reader?.read(); chunk?.done === false; chunk = await reader?.read()) parser.push(chunk.value);
 }

@@ -6,7 +6,7 @@ import { h, html, type VNode } from "../lib/preact.js";
 import { Command } from "../parts/controls.js";
 import { useHistoryState } from "../parts/hooks.js";
 import { Head, Section } from "../parts/shell.js";
-import { count, duration } from "../parts/words.js";
+import { counted, duration } from "../parts/words.js";
 import { batch, listKeys, useLoaded } from "./api.js";
 import { bucketNames, settingsOf } from "./buckets.js";
 import { type Column, table } from "./table.js";
@@ -67,11 +67,11 @@ function LocksOf({ bucket, nowMs }: { readonly bucket: string; readonly nowMs: n
   ];
   const draw = ({ locks, keys, unread, next }: Found) => html`<div class="stack">
     ${locks.length === 0 ? html`<p class="quiet">No lock is held.</p>` : table(`Locks of ${bucket}`, locks, columns)}
-    ${unread > 0 && html`<p class="wrong">${count(unread, "key")} could not be read.</p>`}
+    ${unread > 0 && html`<p class="wrong">${counted(unread, "key")} could not be read.</p>`}
     ${
       (next !== null || after !== undefined) &&
       html`<div class="actions">
-        <span class="quiet">These are of ${count(keys, "key")}; the bucket has more.</span>
+        <span class="quiet">These are of ${counted(keys, "key")}; the bucket has more.</span>
         <button type="button" onClick=${() => setAfter(next ?? undefined)}>${next === null ? "From the start" : "Next keys"}</button>
       </div>`
     }

@@ -4,11 +4,11 @@
 import { h, html, type VNode } from "../lib/preact.js";
 import { State } from "../parts/marks.js";
 import { Head, Section } from "../parts/shell.js";
-import { count, duration, list, number } from "../parts/words.js";
+import { bytesText, counted, duration, grouped, list } from "../parts/words.js";
 import type { Live } from "./live.js";
 import type { NodeView } from "./node-views.js";
 import { type Column, table } from "./table.js";
-import { bytesText, MissingNodes, withCode } from "./texts.js";
+import { MissingNodes, withCode } from "./texts.js";
 
 const shown = <Value>(value: Value | undefined, text: (value: Value) => string) =>
   value === undefined ? undefined : text(value);
@@ -23,8 +23,8 @@ const COLUMNS: readonly Column<NodeView>[] = [
   { title: "Datacenter, rack", cell: ({ member }) => `${member.datacenter}, ${member.rack}` },
   { title: "Version", cell: ({ vitals }) => vitals?.version },
   { title: "Up for", isNumber: true, cell: ({ vitals }) => shown(vitals?.uptimeMs, (ms) => duration(ms / 1000)) },
-  { title: "Partitions", isNumber: true, cell: ({ member }) => number(member.partitions) },
-  { title: "Rows", isNumber: true, cell: ({ vitals }) => shown(vitals?.rows, number) },
+  { title: "Partitions", isNumber: true, cell: ({ member }) => grouped(member.partitions) },
+  { title: "Rows", isNumber: true, cell: ({ vitals }) => shown(vitals?.rows, grouped) },
   {
     title: "Free disk",
     isNumber: true,
@@ -34,12 +34,12 @@ const COLUMNS: readonly Column<NodeView>[] = [
     },
   },
   { title: "Memory", isNumber: true, cell: ({ vitals }) => shown(vitals?.process?.memoryBytes, bytesText) },
-  { title: "Connections", isNumber: true, cell: ({ vitals }) => shown(vitals?.process?.connections, number) },
+  { title: "Connections", isNumber: true, cell: ({ vitals }) => shown(vitals?.process?.connections, grouped) },
   {
     title: "Clock",
     isNumber: true,
     cell: ({ member }) =>
-      shown(member.clockOffsetMs, (ms) => `${Math.round(ms) < 0 ? "−" : "+"}${number(Math.abs(ms))} ms`),
+      shown(member.clockOffsetMs, (ms) => `${Math.round(ms) < 0 ? "−" : "+"}${grouped(Math.abs(ms))} ms`),
   },
 ];
 
@@ -57,7 +57,7 @@ export function Nodes({
       : withCode(`Most figures cannot be shown here: ${limit}.`);
   const notes = nodes.flatMap(notesOf);
   return html`
-    ${h(Head, { title: `${up} of ${count(nodes.length, "node")} ${up === 1 ? "is" : "are"} up.` }, lead)}
+    ${h(Head, { title: `${up} of ${counted(nodes.length, "node")} ${up === 1 ? "is" : "are"} up.` }, lead)}
     <div>${table("Nodes", nodes, COLUMNS)}${h(MissingNodes, { missing: overview.missing })}</div>
     ${notes.length > 0 && h(Section, { title: "What they wait for" }, html`<ul class="findings">${notes}</ul>`)}
   `;
@@ -72,7 +72,7 @@ function notesOf({ id, vitals }: NodeView): VNode[] {
       ? vitals.waitsFor && `is not ready: ${vitals.waitsFor}`
       : `refuses requests: ${vitals.refusing}`,
     unreached.length > 0 && `does not reach ${list(unreached, 6)}`,
-    ...hints.map((kept) => `keeps ${count(kept.hints, "write")} (${bytesText(kept.bytes)}) for ${kept.node}`),
+    ...hints.map((kept) => `keeps ${counted(kept.hints, "write")} (${bytesText(kept.bytes)}) for ${kept.node}`),
   ].filter((note) => typeof note === "string");
   return notes.length === 0 ? [] : [html`<li><b class="mono">${id}</b> ${withCode(notes.join("; "))}.</li>`];
 }

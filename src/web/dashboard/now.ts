@@ -5,7 +5,7 @@ import type { ClusterConflicts, ClusterTop } from "#built/server/http/reports/su
 import { h, html, useState, type VNode } from "../lib/preact.js";
 import { Command } from "../parts/controls.js";
 import { linkTo, Section } from "../parts/shell.js";
-import { count, number } from "../parts/words.js";
+import { counted, grouped } from "../parts/words.js";
 import { useReport } from "./api.js";
 import { Copies } from "./copies.js";
 import type { Headline } from "./headline.js";
@@ -62,7 +62,7 @@ function HotKeys(): VNode {
     return html`<ol class="hot">
       ${hot.map(
         (name) => html`<li>
-          ${h(KeyLink, { name })}<span class="num quiet">${number(name.readsPerSecond + name.writesPerSecond)}/s</span>
+          ${h(KeyLink, { name })}<span class="num quiet">${grouped(name.readsPerSecond + name.writesPerSecond)}/s</span>
         </li>`,
       )}
     </ol>`;
@@ -86,7 +86,7 @@ function Healed({ nodes }: { readonly nodes: readonly NodeView[] }): VNode {
     ["The spare was quicker", total("hedgesWon")],
   ] as const;
   const rows = figures.map(
-    ([name, value]) => html`<li><span class="quiet">${name}</span><b class="num">${number(value)}</b></li>`,
+    ([name, value]) => html`<li><span class="quiet">${name}</span><b class="num">${grouped(value)}</b></li>`,
   );
   return h(Section, { title: "In the last 3 minutes" }, html`<ul class="hot">${rows}</ul>`);
 }
@@ -101,8 +101,8 @@ function Lost(): VNode {
       return html`<p class="quiet">None. No write has replaced a value that it had not read.</p>`;
     const sentences = [
       conflicts.length === CONFLICTS_MAX && `Of the last ${CONFLICTS_MAX}:`,
-      lost > 0 && `${count(lost, "write was", "writes were")} lost to another at the same time.`,
-      blind > 0 && `${count(blind, "value was", "values were")} overwritten without a read.`,
+      lost > 0 && `${counted(lost, "write was", "writes were")} lost to another at the same time.`,
+      blind > 0 && `${counted(blind, "value was", "values were")} overwritten without a read.`,
     ];
     return html`<p class="quiet">${sentences.filter(Boolean).join(" ")} <a href=${linkTo("lost")}>Which ones?</a></p>`;
   };

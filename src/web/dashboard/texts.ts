@@ -69,12 +69,6 @@ export function ago(time: string, nowMs: number): VNode {
   return html`<time datetime=${time} title=${time}>${duration((nowMs - Date.parse(time)) / 1000)} ago</time>`;
 }
 
-export function bytesText(bytes: number): string {
-  const units = ["B", "KiB", "MiB", "GiB", "TiB"];
-  const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
-  return `${(bytes / 1024 ** power).toFixed(power === 0 ? 0 : 1)} ${units[power]}`;
-}
-
 /** `3`, or `dc1: 3, dc2: 2`. */
 export function replicationText(replication: unknown): string {
   if (typeof replication !== "object" || replication === null) return String(replication);

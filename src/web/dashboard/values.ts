@@ -2,7 +2,7 @@
  * Users' values on the page. Whatever their content type says, they are shown as text or as bytes, and never run.
  */
 import { html, useMemo, type VNode } from "../lib/preact.js";
-import { bytesText } from "./texts.js";
+import { bytesText } from "../parts/words.js";
 
 /** A value as the API has it in JSON. */
 export interface Content {

@@ -5,7 +5,7 @@ import { h, html, type VNode } from "../lib/preact.js";
 import { useNarrow } from "../parts/hooks.js";
 import { State } from "../parts/marks.js";
 import { mostOf, type Rates, Wave } from "../parts/wave.js";
-import { count, ms, number } from "../parts/words.js";
+import { counted, grouped, ms } from "../parts/words.js";
 
 import type { NodeView } from "./node-views.js";
 
@@ -57,9 +57,9 @@ function Rows(props: WavesProps & { readonly most: Rates }): VNode {
   const rowOf = ({ id, state, beats, now, hints }: NodeView) => html`<tr key=${id} class=${state}>
     <th scope="row">${pickButton(id, props, id)}<div class="small">${h(State, { of: state })}</div></th>
     <td>${h(Wave, { beats, seconds, most })}</td>
-    <td class="right">${now === undefined ? "–" : number(now.reads + now.writes)}</td>
+    <td class="right">${now === undefined ? "–" : grouped(now.reads + now.writes)}</td>
     <td class="right wide-only">${ms(now?.p99Ms)}</td>
-    <td class="right wide-only">${hints === 0 ? html`<span class="quiet">–</span>` : count(hints, "write")}</td>
+    <td class="right wide-only">${hints === 0 ? html`<span class="quiet">–</span>` : counted(hints, "write")}</td>
   </tr>`;
   return html`<table class="table waves ${nodes.length > 6 ? "dense" : ""}" aria-label="Requests of each node">
     <thead><tr>
@@ -72,7 +72,7 @@ function Rows(props: WavesProps & { readonly most: Rates }): VNode {
     <tbody>${nodes.map(rowOf)}</tbody>
     <tfoot aria-hidden="true"><tr>
       <td />
-      <td><div class="axis"><span>${seconds < 60 ? `${seconds} s` : count(seconds / 60, "minute")} ago</span><span>now</span></div></td>
+      <td><div class="axis"><span>${seconds < 60 ? `${seconds} s` : counted(seconds / 60, "minute")} ago</span><span>now</span></div></td>
       <td /><td class="wide-only" colspan="2" />
     </tr></tfoot>
   </table>`;

@@ -2,10 +2,10 @@
  * The tail of times: the share of requests that took longer than a time. Further left is better.
  *
  * Both axes are logarithmic. On a linear axis all beyond the 99th percentile would be the last hundredth of the height,
- * and that is the interesting part. It needs no browser, so `murmur bench` draws with it too.
+ * and that is the interesting part. `murmur bench` draws the same curves as a file of their own (cli/bench/svg.ts).
  */
 import { html, type VNode } from "../lib/preact.js";
-import { number } from "./words.js";
+import { grouped } from "./words.js";
 
 /** This share took longer than this time. */
 export type CurvePoint = readonly [ms: number, shareAbove: number];
@@ -63,11 +63,11 @@ export function Tail({ curves, widthPx, heightPx }: TailProps): VNode {
       ${gain}
       ${shares.map(
         (share) => html`<path class="grid" d="M${LEFT_PX} ${y(share)}H${right}" />
-          <text x="0" y=${y(share)} dy="4">${share === 1 ? "all" : `1 in ${number(1 / share)}`}</text>`,
+          <text x="0" y=${y(share)} dy="4">${share === 1 ? "all" : `1 in ${grouped(1 / share)}`}</text>`,
       )}
       ${times.map(
         (time) => html`<path class="grid" d="M${x(time)} ${TOP_PX}V${bottom}" />
-          <text x=${x(time)} y=${bottom + 20} text-anchor="middle">${time < 1 ? time : number(time)} ms</text>`,
+          <text x=${x(time)} y=${bottom + 20} text-anchor="middle">${time < 1 ? time : grouped(time)} ms</text>`,
       )}
       ${curves.map((curve) => shown(curve).length > 0 && html`<path class="curve ${curve.kind}" d=${line(shown(curve))} />`)}
     </svg>

@@ -17,7 +17,7 @@ import { asTyped } from "../parts/command-name.js";
 import { useMedia } from "../parts/hooks.js";
 import { Icon } from "../parts/marks.js";
 import { Head, linkTo, remembered } from "../parts/shell.js";
-import { count, list } from "../parts/words.js";
+import { counted, list } from "../parts/words.js";
 import { post, usePolled, useWork } from "./api.js";
 import { Drawn, Failure, Name, Notes, prose } from "./pictures.js";
 import { Sign } from "./signs.js";
@@ -177,7 +177,7 @@ function StepResult({ lesson, index, scene }: { lesson: LessonShown; index: numb
       ${h(Name, { node })}
       <div class="node-facts">
         ${mark && html`<span class="mark ${mark.fill}"><span>${prose(mark.text)}</span></span>`}
-        ${kept.map(({ owner, hints }) => h(Notes, { hints, most: 16, words: `keeps ${count(hints, "hint")} for ${owner}` }))}
+        ${kept.map(({ owner, hints }) => h(Notes, { hints, most: 16, words: `keeps ${counted(hints, "hint")} for ${owner}` }))}
         ${node.state !== "cut" && apart.length > 0 && html`<span class="wrong">cannot reach ${list(apart)}</span>`}
       </div>
     </li>`;

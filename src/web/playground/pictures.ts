@@ -16,7 +16,7 @@ import { State } from "../parts/marks.js";
 import { pointsOf, Tail } from "../parts/tail.js";
 import { callsOf } from "../parts/trace.js";
 import { TraceTimeline } from "../parts/way.js";
-import { count, ms, number } from "../parts/words.js";
+import { counted, grouped, ms } from "../parts/words.js";
 
 export const LEVELS = ["ONE", "QUORUM", "ALL"] as const;
 const DOTS = 100;
@@ -94,10 +94,10 @@ export function Race({ picture }: { readonly picture?: TailPicture | undefined }
     ${widthPx > 0 && h(Tail, { curves, widthPx, heightPx: TAIL_HEIGHT_PX })}
     ${
       unmade > 0 &&
-      html`<p class="small wrong cut-short">The time ran out after ${count(off.length + on.length + failed, "read")}, and ${number(unmade)} were
+      html`<p class="small wrong cut-short">The time ran out after ${counted(off.length + on.length + failed, "read")}, and ${grouped(unmade)} were
         not made. The machine is too busy, or the cluster too slow, for this run to tell what hedging gains.</p>`
     }
-    ${failed > 0 && html`<p class="small wrong">${count(failed, "read")} failed, and are not drawn.</p>`}
+    ${failed > 0 && html`<p class="small wrong">${counted(failed, "read")} failed, and are not drawn.</p>`}
   </div>`;
 }
 

@@ -11,7 +11,7 @@ import { Icon, type IconName } from "../parts/marks.js";
 import { Head, Section } from "../parts/shell.js";
 import { needOf } from "../parts/trace.js";
 import { type Beat, mostOf, type Rates, Wave } from "../parts/wave.js";
-import { count, list } from "../parts/words.js";
+import { counted, list } from "../parts/words.js";
 import { GONE, post, usePolled, useWork } from "./api.js";
 import { Failure, Fresh, LEVELS, Name, Notes, prose, Race, RequestTrace } from "./pictures.js";
 
@@ -97,7 +97,7 @@ function NodeRow({ node, hints, beats, most, refresh }: NodeRowProps): VNode {
       ${h(Icon, { of: icon })}<span>${word}</span>
     </button>`;
   };
-  const words = `${count(hints, "write waits", "writes wait")}${isNarrow ? "" : " for it"}`;
+  const words = `${counted(hints, "write waits", "writes wait")}${isNarrow ? "" : " for it"}`;
   return html`<li class="actor">
     ${h(Name, { node })}
     ${hints > 0 ? h(Notes, { hints, most: 48, words }) : h(Wave, { beats, seconds, most, isSmall: true })}

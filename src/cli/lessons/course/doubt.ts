@@ -2,11 +2,11 @@
  * The lesson about failure detection.
  */
 import { setTimeout as sleep } from "node:timers/promises";
+import { list, ms } from "../../../util/words.js";
 import { type Lab, SILENCE_MS } from "../lab.js";
 import type { Lesson, Step } from "../lesson.js";
 import { tracePictureOf } from "../requests.js";
 import type { Mark } from "../shown.js";
-import { list, ms } from "../words.js";
 
 const NAP_MS = 300;
 

@@ -3,11 +3,11 @@
  */
 import type { ClusterLogReport } from "../../../server/http/reports/layout-reports.js";
 import type { ClusterStatus } from "../../../server/http/reports/reports.js";
+import { list, ms } from "../../../util/words.js";
 import type { Lab } from "../lab.js";
 import type { Lesson, Step } from "../lesson.js";
 import { tracePictureOf } from "../requests.js";
 import type { Mark } from "../shown.js";
-import { list, ms } from "../words.js";
 
 export const ELECTION: Lesson = {
   name: "election",

@@ -1,11 +1,11 @@
 /**
  * The lesson about hedged reads.
  */
-import { parseServerTiming } from "../../../client/values.js";
+import { callsOf } from "../../../util/trace.js";
+import { list, ms } from "../../../util/words.js";
 import { quantile, raceHedging } from "../experiments.js";
 import type { Lesson } from "../lesson.js";
 import { isDone, type NodeResponse, pathOf, tracePictureOf } from "../requests.js";
-import { list, ms } from "../words.js";
 
 const STALL_MS = 200;
 const LATE = { percent: 2, delayMs: 60 };
@@ -29,7 +29,7 @@ export const HEDGING: Lesson = {
       lab.until("a read meets the slow owner", async () => {
         await lab.heal();
         const usual = await lab.retryUntil(asked, { method: "GET", path: pathOf(key, "hedge=never") });
-        const slow = parseServerTiming(usual.timing)[0]?.node as string;
+        const slow = callsOf(usual.timing)[0]?.node as string;
         await lab.slow(slow, { percent: 100, delayMs: STALL_MS });
         const request = { method: "GET", path: pathOf(key, `r=QUORUM&hedge=${hedge}`) } as const;
         const answer = await lab.sendOnce(asked, request);
@@ -37,8 +37,7 @@ export const HEDGING: Lesson = {
         lab.show(asked, request, answer);
         return { answer, slow, picture: tracePictureOf(answer, { asked, verb: "read", owners }, "QUORUM") };
       });
-    const roleOf = ({ timing }: NodeResponse, id: string) =>
-      parseServerTiming(timing).find(({ node }) => node === id)?.role;
+    const roleOf = ({ timing }: NodeResponse, id: string) => callsOf(timing).find(({ node }) => node === id)?.role;
 
     return {
       owners,

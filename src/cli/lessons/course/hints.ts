@@ -1,10 +1,11 @@
 /**
  * The lesson about hinted handoff.
  */
+
+import { list } from "../../../util/words.js";
 import type { Lab } from "../lab.js";
 import { expect, type Lesson, type Step } from "../lesson.js";
 import { pathOf, tracePictureOf } from "../requests.js";
-import { list } from "../words.js";
 
 const GUESTS = 40;
 

@@ -2,8 +2,8 @@
  * The lesson about locks and fencing tokens.
  */
 import { MurmurClient } from "../../../client/client.js";
+import { ms } from "../../../util/words.js";
 import { expect, type Lesson } from "../lesson.js";
-import { ms } from "../words.js";
 
 const TTL = "1s";
 

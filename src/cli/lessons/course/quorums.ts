@@ -1,11 +1,12 @@
 /**
  * The lesson about consistency levels.
  */
+
+import { list, ms } from "../../../util/words.js";
 import { measureFreshness } from "../experiments.js";
 import type { Lab } from "../lab.js";
 import { expect, type Lesson, type Step } from "../lesson.js";
 import { tracePictureOf } from "../requests.js";
-import { list, ms } from "../words.js";
 
 export const QUORUMS: Lesson = {
   name: "quorums",

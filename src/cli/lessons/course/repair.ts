@@ -1,9 +1,10 @@
 /**
  * The lesson about read repair.
  */
+
+import { list } from "../../../util/words.js";
 import { expect, type Lesson } from "../lesson.js";
 import { tracePictureOf } from "../requests.js";
-import { list } from "../words.js";
 
 export const REPAIR: Lesson = {
   name: "repair",

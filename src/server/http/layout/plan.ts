@@ -10,7 +10,7 @@ import { replicationText } from "../../../core/ring/ring.js";
 import { type DataAmount, differencesOf, movesOf, stagedLayout } from "../../../core/ring/staging.js";
 import { utf8 } from "../../../util/bytes.js";
 import { tokenOf } from "../../../util/hash.js";
-import { bytesText } from "../../../util/text.js";
+import { bytesText } from "../../../util/words.js";
 import type { PlanReport } from "../reports/layout-reports.js";
 import { bucketName, bucketsOf, type ClusterView, factsOf, partitionBytesOf, settingsOf } from "./cluster-view.js";
 import { lackingBuckets, otherSettings, wrongClocks } from "./troubles.js";
