@@ -14,7 +14,7 @@ import type { Abort, Consistency, DeleteOptions, LevelOptions, MurmurClientOptio
 
 const NAME = /^(?!\.+$)[A-Za-z0-9_.-]{1,64}$/;
 const KEY_BYTES_MAX = 1024;
-/** Half a character. It has no UTF-8 form, so two different keys would become one. */
+/** Matches half a character. That has no UTF-8 form, so two different keys would become one. */
 const LONE_SURROGATE = /\p{Surrogate}/u;
 
 export function checkBucket(name: string): void {
@@ -52,7 +52,7 @@ export function checkedTimer(name: string, delayMs: number): number {
   throw badRequest(`${name} is at most ${TIMER_MS_MAX}, the longest that a timer can wait, not ${delayMs}`);
 }
 
-/** No request lasts as long. */
+/** The longest delay of a hedge that is sent to a node. No request lasts as long. */
 const HEDGE_MS_MAX = 24 * 3_600_000;
 
 /**
@@ -133,7 +133,7 @@ export function levelOf(name: "r" | "w", options: LevelOptions, defaults: Levels
   throw badRequest(`consistency is ${consistency}, and ${name} is ${own}: give one of them, or r and w`);
 }
 
-/** Both levels. One under another name is refused: the calls would be weaker than they were meant. */
+/** The levels of reads and writes. A misnamed one is refused, because the calls would be weaker than they were meant. */
 export function levelsOf(options: Pick<BatchOptions, keyof LevelOptions>, defaults: Levels): Levels {
   const { consistency, r, w } = options;
   const isPair = typeof consistency === "object" && consistency !== null;

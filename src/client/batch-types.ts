@@ -13,8 +13,11 @@ import type {
   WriteResult,
 } from "./options.js";
 
+/** A `get` in a batch: the key, or the cell, to read. */
 export interface BatchRead {
+  /** The name of the bucket. */
   readonly bucket: string;
+  /** The key in that bucket. */
   readonly key: string;
   /** The sort key of a cell, in a bucket of type `row`. */
   readonly sort?: string | undefined;
@@ -22,29 +25,43 @@ export interface BatchRead {
 
 /** A `put` in a batch, with its options. */
 export interface BatchPut extends BatchRead {
+  /** A string is stored as text, a Uint8Array as bytes, anything else as JSON. */
   readonly value: unknown;
+  /** The content type to store. */
   readonly contentType?: string | undefined;
+  /** The value expires after this time: `60s`, `12h`, or a number of milliseconds. */
   readonly ttl?: string | number | undefined;
+  /** The `context` of an earlier answer: this write replaces or removes what that answer has seen. */
   readonly context?: string | undefined;
+  /** Makes this write idempotent, as for `put`: it counts once, however often it is sent. */
   readonly idempotencyKey?: string | true | undefined;
+  /** The timestamp of this write in microseconds since 1970, in a bucket with `clientStamps`. */
   readonly stamp?: number | undefined;
-  /** Only if the key has no value, as `create`. Otherwise its result has the error `precondition-failed`. */
+  /** Write only if the key has no value, as `create` does. Otherwise the result has the error `precondition-failed`. */
   readonly ifAbsent?: boolean | undefined;
-  /** As for `put`: in an agreed bucket, undefined means that the key has no value. */
+  /** Write only if the key still has this version, as for `put`. In an agreed bucket, undefined means that it has no value. */
   readonly version?: string | undefined;
-  /** As for `put`. */
+  /** The name of `version` over HTTP. It means the same, except that undefined is no condition. */
   readonly ifVersion?: string | undefined;
+  /** The `token` of a lock. The write fails with the code `fenced` if the key has seen a higher one. */
   readonly fence?: number | undefined;
 }
 
 /** A `delete` in a batch, with its options. */
 export interface BatchDelete extends BatchRead {
+  /** Marks this item as a delete. */
   readonly delete: true;
+  /** The `context` of an earlier answer: this write replaces or removes what that answer has seen. */
   readonly context?: string | undefined;
+  /** Makes this write idempotent, as for `put`: it counts once, however often it is sent. */
   readonly idempotencyKey?: string | true | undefined;
+  /** The timestamp of this write in microseconds since 1970, in a bucket with `clientStamps`. */
   readonly stamp?: number | undefined;
+  /** Delete only if the key still has this version, as for `delete`. */
   readonly version?: string | undefined;
+  /** The name of `version` over HTTP. It means the same, except that undefined is no condition. */
   readonly ifVersion?: string | undefined;
+  /** The `token` of a lock. The write fails with the code `fenced` if the key has seen a higher one. */
   readonly fence?: number | undefined;
 }
 
@@ -52,41 +69,46 @@ export interface BatchDelete extends BatchRead {
 export interface BatchChange extends BatchRead {
   /** What `add`, `editSet` or `editMap` take: `{ add: 1 }`, `{ add: ['red'] }`, `{ set: { name: 'Ada' } }`. */
   readonly op: { readonly add: number } | SetEdit | MapEdit;
+  /** The `context` of an earlier answer: this write replaces or removes what that answer has seen. */
   readonly context?: string | undefined;
+  /** Makes this write idempotent, as for `put`: it counts once, however often it is sent. */
   readonly idempotencyKey?: string | true | undefined;
 }
 
-/** The levels of a batch whose reads and writes need different ones. */
+/** The consistency levels of a batch whose reads and writes need different ones. */
 export interface BatchLevels {
+  /** The consistency level of the reads. */
   readonly read?: Consistency | undefined;
+  /** The consistency level of the writes. */
   readonly write?: Consistency | undefined;
 }
 
 /** The items of a batch. The other options may stand beside them, or in a second argument. */
 export interface BatchOptions extends Pick<LevelOptions, "r" | "w"> {
+  /** The keys and cells to read. */
   readonly reads?: readonly BatchRead[] | undefined;
-  /** A key or cell may come only once, because writes of a batch have no order. Increments may come more often. */
+  /** The writes. A key or cell may come only once, because the writes of a batch have no order. Increments may come more often. */
   readonly writes?: readonly (BatchPut | BatchDelete | BatchChange)[] | undefined;
-  /** One level for all items, or `{ read: 'ONE', write: 'QUORUM' }`. */
+  /** One consistency level for all items, or `{ read: 'ONE', write: 'QUORUM' }`. */
   readonly consistency?: Consistency | BatchLevels | undefined;
   /** Milliseconds for the whole batch, retries included. Default: the `timeoutMs` of the client. */
   readonly timeoutMs?: number | undefined;
-  /** As for `get`. */
+  /** When the node sends a read to one more replica, as for `get`: `p95`, `10ms`, `tied` or `never`. */
   readonly hedge?: string | undefined;
-  /** `never`: do not repair replicas that are behind. */
+  /** With `never`, the reads do not repair replicas that are behind. */
   readonly readRepair?: "never" | undefined;
-  /** @deprecated The same as `readRepair`, by its name in release 0.1.0. */
+  /** @deprecated Use `readRepair`. This is its name in release 0.1.0. */
   readonly mend?: "never" | undefined;
-  /** `never`: return the siblings, even if a bucket has a merge function. */
+  /** With `never`, the reads return the siblings, even if a bucket has a merge function. */
   readonly merge?: "never" | undefined;
   /** A read of a key with more than one value fails with a SiblingsError. */
   readonly single?: boolean | undefined;
   /**
-   * False: reject when any item fails. The other writes stay, because a batch is never atomic. Default: each item has its
+   * With false, the call rejects when any item fails. The other writes stay, because a batch is never atomic. Default: each item has its
    * own result.
    */
   readonly partial?: boolean | undefined;
-  /** `minimal`: the results of writes have no values and no contexts. */
+  /** With `minimal`, the results of writes have no values and no contexts. */
   readonly return?: "minimal" | "representation" | undefined;
   /** An AbortSignal that ends the call. Its writes may have been applied. */
   readonly signal?: Abort | undefined;
@@ -95,17 +117,22 @@ export interface BatchOptions extends Pick<LevelOptions, "r" | "w"> {
 /** The most items that a node takes in one batch, by default. */
 export const BATCH_ITEMS_MAX = 1000;
 
+/** The result of one read of a batch. Check `ok` first. */
 export type BatchReadResult<Value = unknown> =
   | ({ readonly ok: true } & Omit<GetResult<Value>, "replicas"> & Plain)
   | BatchFailed;
 /**
- * `value` is what an `op` has left: undefined for puts and deletes, with `return: "minimal"`, and when the answer had
+ * The result of one write of a batch. Check `ok` first.
+ *
+ * `value` is the counter, set or map after an `op`. It is undefined for puts and deletes, with `return: "minimal"`, and when the answer had
  * no more room. `context` is empty with `return: "minimal"`.
  */
 export type BatchWriteResult = ({ readonly ok: true; readonly value?: unknown } & WriteResult) | BatchFailed;
 
 /** The results of a batch, in the order of its items. */
 export interface BatchResult<Value = unknown> {
+  /** One result for each of `reads`. */
   readonly reads: readonly BatchReadResult<Value>[];
+  /** One result for each of `writes`. */
   readonly writes: readonly BatchWriteResult[];
 }

@@ -147,7 +147,7 @@ function writesJson(items: readonly { readonly op?: unknown }[]): string {
   return `[${texts.join(",")}]`;
 }
 
-/** `addresses`: those of the reads, then those of the writes. */
+/** Reads the answer to a batch. `addresses` has those of the reads, then those of the writes. */
 function resultOf(
   shared: ClientParts,
   addresses: readonly BatchRead[],
@@ -247,9 +247,9 @@ interface Item extends Partial<Omit<ErrorFacts, "status">> {
   readonly contentType?: string;
   readonly context?: string;
   readonly siblings?: readonly Base64Value[];
-  /** Of a value in an agreed bucket. */
+  /** The fencing token of a value in an agreed bucket. */
   readonly fence?: number;
-  /** Of a read of a counter, a set or a map. Nodes before release 0.3.0 do not say it. */
+  /** The type of a counter, a set or a map that was read. Nodes before release 0.3.0 do not say it. */
   readonly type?: string;
 }
 

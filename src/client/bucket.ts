@@ -399,7 +399,7 @@ function conditionOf(version: string | undefined): PutOptions {
   return { version, ifAbsent: version === undefined };
 }
 
-/** The default of the nodes. Those before release 0.2.0 do not say what theirs is. */
+/** The default `clockSkewMsMax` of the nodes. Those before release 0.2.0 do not say what theirs is. */
 const CLOCK_SKEW_MS_MAX = 10_000;
 
 /** For how long a version has certainly been there. The clock is asked anew: one that was read earlier may have been set. */
@@ -422,7 +422,7 @@ function readingOf(options: UpdateOptions): GetOptions {
 }
 
 /**
- * Undefined: the condition did not hold, so nothing was written.
+ * The result of a conditional write; undefined if the condition did not hold, so that nothing was written.
  *
  * An earlier attempt may still be on its way. No version comes back, so it cannot be made any more if it needs one. But a
  * key may be deleted, and then created by that attempt.

@@ -6,7 +6,7 @@
  *     const { value } = await db.bucket('users').get('ada')
  *     await db.close()
  *
- * The client learns the ring from the nodes that it is given, and sends each request directly to an owner of its key.
+ * The client learns the ring from the nodes that it is given, and sends each request directly to a replica of its key.
  * It retries what is safe to retry, sends a slow read to a second node, and avoids nodes that do not answer.
  */
 
@@ -141,7 +141,7 @@ export class MurmurClient {
   private isDisconnected = false;
   private nextCheckMs = 0;
 
-  /** Throws a BadRequestError for options that are not valid. `world` is for tests: clock and random numbers. */
+  /** Throws a BadRequestError for options that are not valid. Leave out `world`: tests replace the clock with it. */
   constructor(options: MurmurClientOptions, world: ClientWorld = REAL_WORLD) {
     checkOptions("MurmurClient", options);
     const { headersFor } = options;
@@ -177,7 +177,7 @@ export class MurmurClient {
   }
 
   /**
-   * The bucket of this name. Throws a BadRequestError for a name that is not valid.
+   * Returns the bucket of this name, and sends no request. Throws a BadRequestError for a name that is not valid.
    *
    *     const users = db.bucket('users')
    */
@@ -193,7 +193,7 @@ export class MurmurClient {
     return bucket;
   }
 
-  /** Asks the cluster what a bucket stores. One that it does not name has the defaults. */
+  /** Asks the cluster what a bucket stores. A bucket that is not declared has the default settings. */
   async describeBucket(
     name: string,
     options: Pick<CallOptions, "timeoutMs" | "signal"> = {},
@@ -230,7 +230,7 @@ export class MurmurClient {
   }
 
   /**
-   * Calls `listener` with each message of a channel. Resolves when that is effective. The subscription moves to another
+   * Calls `listener` with each message of a channel. Resolves when the subscription is effective. The subscription moves to another
    * node by itself, and keeps the process alive until it ends.
    *
    *     const subscription = await db.subscribe('orders:new', (message) => console.log(String(message)))
@@ -239,7 +239,7 @@ export class MurmurClient {
     return this.subscriptions.add(channel, listener, options);
   }
 
-  /** How many hedges and retries this client has sent so far. */
+  /** Returns how many hedged reads and retries this client has sent so far. */
   stats(): ClientStats {
     return { ...this.shared.stats };
   }
@@ -247,7 +247,7 @@ export class MurmurClient {
   /**
    * Closes all connections. Calls under way, and all later ones, reject with a ClosedError.
    *
-   * The signals of this client's locks fire at once. Each lock is given back when the task of `lead` has ended, or at its
+   * The signals of this client's locks fire at once. Each lock is released when the task of `lead` has ended, or at its
    * `release`. This call waits for that for a second at most; a lock whose task goes on ends by its ttl.
    */
   async close(): Promise<void> {

@@ -13,11 +13,11 @@ import type { ClientParts } from "./shared.js";
 
 export interface JsonCall extends Partial<Pick<Call, "isIdempotent" | "clock" | "owners">> {
   readonly method: HttpRequest["method"];
-  /** With the timeout for the node. */
+  /** Returns the path and query of an attempt, with the timeout for the node. */
   path(timeoutMs: number): string;
-  /** As JSON. */
+  /** Returns the body of an attempt, as JSON. */
   body?(timeoutMs: number, repeatedMs: number | undefined): string;
-  /** Names and values in turn. */
+  /** Further headers, as names and values in turn. */
   readonly headers?: readonly string[];
   readonly isWrite: boolean;
   /** Whether the query has a parameter that came with release 0.3.0. A node that refuses it is passed over. */

@@ -17,7 +17,7 @@ const SLEEP_MS = 1000;
 const US_PER_MS = 1000;
 
 interface Times {
-  /** By the monotonic clock of this machine. */
+  /** The time by the monotonic clock of this machine. */
   readonly ms: number;
   readonly wallMs: number;
 }
@@ -26,7 +26,7 @@ interface Reading {
   /** The cluster's clock at `at`. */
   readonly clockMs: number;
   readonly at: Times;
-  /** By how much it may be wrong. */
+  /** By how much `clockMs` may be wrong. */
   readonly errorMs: number;
 }
 
@@ -52,7 +52,7 @@ export class ClusterClock {
     return this.reading !== undefined;
   }
 
-  /** Microseconds since 1970. Undefined until a node has answered in time, and after this machine has slept. */
+  /** The cluster's time in microseconds since 1970. Undefined until a node has answered in time, and after this machine has slept. */
   nowUs(): number | undefined {
     if (this.reading === undefined) return undefined;
     const { clockMs, at } = this.reading;
@@ -74,7 +74,7 @@ export class Attempts {
   constructor(private readonly clock: ClusterClock | undefined) {}
 
   /**
-   * An attempt is sent. Returns how long after the first one; undefined for a first one. As long as no attempt can have
+   * Notes that an attempt is sent. Returns how long after the first one; undefined for a first one. As long as no attempt can have
    * been applied, the next one is the first.
    */
   next(nowMs: number, mayBeApplied: boolean): number | undefined {

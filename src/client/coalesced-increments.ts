@@ -76,7 +76,7 @@ interface SendOptions {
 const LEAST_MS = 1;
 
 /**
- * Sums with the same terms that wait to be sent.
+ * Sums with the same options that wait to be sent.
  *
  * `take` removes as many as fit into one request. The others fail when their time is over, when the caller's signal
  * aborts, or when the client is closed.
@@ -101,7 +101,7 @@ class IncrementBatch implements Closable {
     return this.sums.length === 0;
   }
 
-  /** Allowed until `onSealed`. */
+  /** Adds a sum. This is allowed until `onSealed` is called. */
   add(sum: Sum): void {
     this.sums.push(sum);
   }
@@ -155,7 +155,7 @@ const unsentWithin = (timeoutMs: number) =>
  */
 class SumRequests {
   private readonly queue: IncrementBatch[] = [];
-  /** How many are under way. */
+  /** How many requests are under way. */
   private requests = 0;
 
   constructor(private readonly shared: ClientParts) {}
@@ -233,7 +233,7 @@ interface Caller {
 interface Window {
   readonly batch: IncrementBatch;
   readonly idempotencyKey: true | undefined;
-  /** By counter: its newest sum, to which the next increment is added. */
+  /** The newest sum of each counter, to which the next increment is added. */
   readonly sums: Map<string, AwaitedSum>;
 }
 

@@ -60,7 +60,7 @@ export class Contexts {
   }
 }
 
-/** Unambiguous: bucket names have no slash, and in a bucket either all keys have cells or none. */
+/** The id of an address. It is unambiguous: bucket names have no slash, and in a bucket either all keys have cells or none. */
 function idOf({ bucket, key, sort }: Address): string {
   return sort === undefined ? `${bucket}/${key}` : `${bucket}/${key.length}/${key}${sort}`;
 }

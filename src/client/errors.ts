@@ -20,21 +20,21 @@ export interface ErrorFacts {
 export class MurmurError extends Error {
   // Each class says its name, because bundlers shorten the names of classes.
   override name = "MurmurError";
-  /** A word for programs, such as `unavailable` or `timeout`. */
+  /** The kind of error as a word for programs to compare, such as `unavailable` or `timeout`. */
   readonly code: string;
-  /** A sentence for people. */
+  /** A sentence that explains the error to people. Its words may change between releases. */
   readonly detail: string;
   /** The HTTP status, if a node answered. */
   readonly status: number | undefined;
   /** The consistency level that was not met. */
   readonly level: string | number | undefined;
-  /** How many owners of the key the level needs. */
+  /** How many replicas of the key the consistency level needs. */
   readonly required: number | undefined;
-  /** How many of them answered. */
+  /** How many replicas answered. */
   readonly received: number | undefined;
-  /** How many of them the node believes to be alive. */
+  /** How many replicas the node believes to be alive. */
   readonly alive: number | undefined;
-  /** False: the write was not applied, and will not be. True: it is unknown. Always false for reads. */
+  /** True if the outcome of a write is unknown. False if it was not applied and will not be, and always for reads. */
   readonly mayHaveApplied: boolean;
   /** The address of the node that got the last request. */
   readonly node: string | undefined;
@@ -53,12 +53,12 @@ export class MurmurError extends Error {
   }
 }
 
-/** Too few owners of the key are reachable, or no node serves requests now. */
+/** Too few replicas of the key are reachable, or no node serves requests now. */
 export class UnavailableError extends MurmurError {
   override name = "UnavailableError";
 }
 
-/** Too few owners answered in time. A write may have been applied: see `mayHaveApplied`. */
+/** Too few replicas answered in time. A write may have been applied: see `mayHaveApplied`. */
 export class TimeoutError extends MurmurError {
   override name = "TimeoutError";
 }
@@ -68,7 +68,7 @@ export class OverloadedError extends MurmurError {
   override name = "OverloadedError";
 }
 
-/** Too many owners failed (full disks, damaged rows) to meet the level. */
+/** So many replicas failed (full disks, damaged records) that the consistency level was not met. */
 export class FailedError extends MurmurError {
   override name = "FailedError";
 }
@@ -90,7 +90,9 @@ export class ClosedError extends MurmurError {
 
 /** One of several values that were written concurrently. */
 export interface Sibling<Value = unknown> {
+  /** Parsed JSON, a string for `text/*`, else a Uint8Array. */
   readonly value: Value;
+  /** The content type with which this value was written. */
   readonly contentType: string;
 }
 
@@ -127,7 +129,7 @@ const CLASS_OF: Readonly<Record<string, new (facts: ErrorFacts) => MurmurError>>
   closed: ClosedError,
 };
 
-/** The error of the class that belongs to the code. */
+/** Makes an error of the class that belongs to its code. */
 export function errorOf(facts: ErrorFacts): MurmurError {
   const known = Object.hasOwn(CLASS_OF, facts.code) ? CLASS_OF[facts.code] : undefined;
   if (known !== undefined) return new known(facts);
@@ -160,7 +162,7 @@ export async function promised<Result>(
   }
 }
 
-/** Called by the async function `callee`, after an `await`. */
+/** Gives an error the stack of the caller of `callee`. The async function `callee` calls this after an `await`. */
 export function nameCaller(error: MurmurError, callee: (...words: never[]) => unknown): void {
   const { stack = "" } = error;
   Error.captureStackTrace(error, callee);

@@ -13,9 +13,9 @@ export const CLIENT_LIMITS = {
   answerMarginMs: 20,
   /** The longest timeout that is sent to a node. Nodes refuse more than their `requestDeadlineMsMax`. */
   serverTimeoutMsMax: 30 * SECOND_MS,
-  /** Calls under way at the same time. One more rejects with an OverloadedError. */
+  /** The most calls under way at the same time. One more rejects with an OverloadedError. */
   requestsPendingMax: 4096,
-  /** Connections to one node. Further requests wait for a free one. */
+  /** The most connections to one node. Further requests wait for a free one. */
   socketsMax: 64,
   /** An idle connection is closed after this time: before the node closes it, or a request could be lost. */
   idleSocketMs: 30 * SECOND_MS,
@@ -27,7 +27,7 @@ export const CLIENT_LIMITS = {
   /** The largest answer. It has room for the largest value of a node. */
   answerBytesMax: 64 * MIB,
 
-  /** Requests that are sent for one call. */
+  /** The most requests that are sent for one call. */
   attemptsMax: 8,
   /** The first wait before a retry is a random part of this. The bound doubles with each retry. */
   backoffMs: 10,
@@ -35,7 +35,7 @@ export const CLIENT_LIMITS = {
   backoffMsMax: 500,
   /** After a node has answered "unavailable", other nodes are preferred for this time. It may have just started. */
   unavailableRestMs: 100,
-  /** Retries in percent of all calls, so that they never multiply an overload. */
+  /** The budget of retries in percent of all calls, so that they never multiply an overload. */
   retryPercent: 20,
   /** How many unused retries are saved for later. */
   retryTokensMax: 50,
@@ -46,7 +46,7 @@ export const CLIENT_LIMITS = {
   hedgeMsMax: 250,
   /** A slow read is sent to a second node after this time as long as the usual time of the first is unknown. */
   hedgeUnmeasuredMs: 50,
-  /** Second requests (hedges) in percent of all reads. */
+  /** The budget of hedged reads in percent of all reads. */
   hedgePercent: 10,
   /** How many unused hedges are saved for later. */
   hedgeTokensMax: 50,
@@ -64,18 +64,19 @@ export const CLIENT_LIMITS = {
 
   /** The time after which the client asks again which nodes and buckets the cluster has. */
   refreshMs: 30 * SECOND_MS,
-  /** After errors it asks earlier, but not within this time of the last request. */
+  /** After errors the client refreshes its view of the cluster earlier, but not more often than this. */
   refreshMsMin: SECOND_MS,
-  /** The time for the answer to this request. */
+  /** The timeout of a request that refreshes the client's view of the cluster. */
   refreshTimeoutMs: 5 * SECOND_MS,
-  /** Coalesced increments of a bucket without a result so far. Each takes about 300 bytes; one more is refused. */
+  /** The most coalesced increments of a bucket that wait for a result. Each takes about 300 bytes; one more is refused. */
   sumCallsMax: 262_144,
-  /** Requests with sums at the same time, for a bucket or one `addMany`. Further increments wait and are added up. */
+  /** The most requests with sums at a time, for a bucket or one `addMany`. Further increments wait and are added up. */
   sumRequestsMax: 4,
-  /** Keys whose last context is remembered. Above it, the least recently used key is dropped. */
+  /** The most keys whose last context is remembered. Above it, the least recently used key is dropped. */
   contextsMax: 10_000,
 } as const;
 
+/** The limits of a client by name. The option `limits` of `MurmurClient` sets any of them. */
 export type ClientLimits = { readonly [Name in keyof typeof CLIENT_LIMITS]: number };
 
 /** Limits that must not be 0, because the client could then send nothing. */

@@ -23,7 +23,7 @@ import type { ClientWorld } from "./world.js";
 
 /** What is stored under the key of a lock. */
 export interface Lease {
-  /** The machine and the process, for people, and a random part. */
+  /** The name of the holder: its machine and process, for people, and a random part. */
   readonly holder: string;
   readonly ttlMs: number;
 }
@@ -37,7 +37,7 @@ export interface Written {
 /** The keys of a bucket, as locks use them. A result is undefined if the key has another version. */
 export interface LockKeys {
   read(key: string, signal?: Abort): Promise<GetResult<Lease>>;
-  /** `version` undefined: writes only if the key has no value. */
+  /** Writes the lease if the key has this version. With undefined, it writes only if the key has no value. */
   write(key: string, lease: Lease, version: string | undefined): Promise<Written | undefined>;
   remove(key: string, version: string): Promise<object | undefined>;
   /** For how long this version has certainly been there, by the cluster's clock; 0 if that cannot be told. */

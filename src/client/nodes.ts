@@ -75,7 +75,7 @@ export class KnownNodes {
   datacenterProblem: string | undefined;
   /** Called when the answers of a node begin to name another step of the cluster. */
   onStep: ((step: number, from: Endpoint) => void) | undefined;
-  /** That of the given addresses: a client that was given https:// uses nothing else. */
+  /** The scheme of the given addresses: a client that was given https:// uses nothing else. */
   private readonly scheme: string;
   private turn = 0;
   private medianMs = Number.POSITIVE_INFINITY;
@@ -89,7 +89,7 @@ export class KnownNodes {
     private readonly datacenter?: string,
     private readonly authorize: Authorize = NO_TOKEN,
     private readonly ca?: CaCertificates,
-    /** The ring then only says which of the given nodes own a key. */
+    /** If true, only the given nodes get requests, and the ring only says which of them own a key. */
     private readonly onlyGiven = false,
   ) {
     this.scheme = new URL(urls[0] as string).protocol;

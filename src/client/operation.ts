@@ -27,9 +27,9 @@ export interface Call {
   readonly owners: readonly Endpoint[];
   /** Whether the request is sent to a second node as soon as the first is slower than usual. */
   readonly mayHedge: boolean;
-  /** It may be repeated when its outcome is unknown: each of its writes has an idempotency key or a stamp. */
+  /** Whether the call may be repeated after an unknown outcome: each of its writes has an idempotency key or a stamp. */
   readonly isIdempotent: boolean;
-  /** For puts and deletes of registers: each attempt then says when the first one was sent, and may be repeated. */
+  /** The cluster's clock, for writes of registers. Each attempt then says when the first was sent, and may be repeated. */
   readonly clock: ClusterClock | undefined;
   /** The request of one attempt. `repeatedMs`: how long after an attempt that may have been applied. */
   request(timeoutMs: number, repeatedMs: number | undefined): HttpRequest;
@@ -273,7 +273,7 @@ class Operation {
     this.fail(this.signal?.reason);
   };
 
-  /** Returns whether any of the requests may have reached a node. */
+  /** Gives up the requests under way. Returns whether any of them may have reached a node. */
   private dropFlights(): boolean {
     let wasSent = false;
     for (const flight of this.underWay) wasSent = flight.drop() || wasSent;
@@ -291,7 +291,7 @@ class Operation {
     if (this.underWay.size > 0) this.follow();
   }
 
-  /** The other requests go on until the deadline, but do not keep the process alive. */
+  /** Lets the other requests go on until the deadline, without keeping the process alive. */
   private follow(): void {
     const { world } = this.parts;
     for (const flight of this.underWay) flight.unref();

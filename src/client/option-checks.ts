@@ -175,9 +175,9 @@ export const CONCERNS = {
 
 /** What is special about one use of a call. */
 export interface Circumstances {
-  /** In place of those of the call. */
+  /** The concerns to use in place of those of the call. */
   readonly concerns?: Concerns;
-  /** Begins the error message. Default: the name of the call. */
+  /** The words that begin the error message. Default: the name of the call. */
   readonly place?: string;
   /** Whether the call does what this option asks for anyway, because it is also given in the right place. */
   readonly isMet?: (name: string, value: unknown, meaning: Meaning) => boolean;
@@ -264,7 +264,7 @@ const WITHOUT_OPTION: Readonly<Partial<Record<Meaning, string>>> = {
   setting: "the settings of a bucket are made in cluster.yaml, or with `murmur bucket create`",
 };
 
-/** Where ours differs in a way that the name does not tell. */
+/** Notes on our options that differ from other libraries' in a way that the name does not tell. */
 const NOTES: Readonly<Record<string, string>> = {
   ttl: " It takes a duration such as '60s', or milliseconds.",
   stamp: " It takes microseconds since 1970.",
@@ -301,7 +301,7 @@ const warned = new Set<string>();
 /** Option names may come from data: the set must not grow with it. */
 const WARNED_MAX = 100;
 
-/** `remedy` is added to the warning. It is a function, because it is needed only the first time. */
+/** Emits a warning of the process, once for each text. `remedy` is added to it, and is a function because it is needed only the first time. */
 export function warnOnce(text: string, remedy: () => string): void {
   if (warned.has(text) || warned.size >= WARNED_MAX) return;
   warned.add(text);

@@ -8,7 +8,7 @@ import type { ClientLimits } from "./limits.js";
 
 /**
  * How many replicas must answer: `ONE`, `TWO`, `THREE`, `QUORUM`, `ALL`, `LOCAL_ONE`, `LOCAL_QUORUM`, `EACH_QUORUM`,
- * for writes also `ANY`, in any case; or a number. Default: the level of the bucket.
+ * for writes also `ANY`, in upper or lower case; or a number. Default: the consistency level of the bucket.
  */
 export type Consistency = LevelName | (string & {}) | number;
 
@@ -19,29 +19,30 @@ type LevelName = "ANY" | "ONE" | "TWO" | "THREE" | "QUORUM" | "ALL" | "LOCAL_ONE
 export interface LevelOptions {
   /** How many replicas must answer, such as `QUORUM`. Default: the level of the bucket. */
   readonly consistency?: Consistency | undefined;
-  /** The same for reads alone, as over HTTP. Writes ignore it. */
+  /** The consistency level of reads alone, as over HTTP. Writes ignore it. */
   readonly r?: Consistency | undefined;
-  /** The same for writes alone, as over HTTP. Reads ignore it. */
+  /** The consistency level of writes alone, as over HTTP. Reads ignore it. */
   readonly w?: Consistency | undefined;
 }
 
+/** The options of `new MurmurClient()`. Only `nodes` is required. */
 export interface MurmurClientOptions extends LevelOptions {
   /**
    * Addresses of one or more nodes, such as `http://127.0.0.1:8101`. The client learns the other nodes from them, and
    * speaks with all of them as with these: with `https://` addresses always over TLS.
    */
   readonly nodes: readonly string[];
-  /** For `https://`: the content of the cluster's `ca.crt` (PEM). Default: the authorities of the system. */
+  /** The content of the cluster's `ca.crt` (PEM), for `https://`. Default: the certificate authorities of the system. */
   readonly ca?: string | Uint8Array | undefined;
   /** Send requests only to nodes of this datacenter, so that `LOCAL_QUORUM` always means the same one. Default: all. */
   readonly datacenter?: string | undefined;
-  /** The access token, or a function that returns the present one. It is called for each request. */
+  /** The access token, or a function that returns the current one. The function is called for each request. */
   readonly token?: string | (() => string | undefined) | undefined;
   /** Send the token over `http://` to other machines too, where anybody on the way can read it. Default: false. */
   readonly allowPlainToken?: boolean | undefined;
   /** Milliseconds for a whole call, retries included. Default: 2000. */
   readonly timeoutMs?: number | undefined;
-  /** `never`: when a node is slow to answer a read, do not send the read to a second node. */
+  /** With `never`, the client sends no hedged reads: it does not ask a second node when the first is slow. */
   readonly hedge?: "never" | undefined;
   /**
    * Collect increments of a counter for this many milliseconds, and send only their sum. Default: 0, send each at once.
@@ -59,14 +60,15 @@ export interface MurmurClientOptions extends LevelOptions {
 export interface ClientStats {
   /** Reads that the client sent to a further node, because the first was slow. Hedges of nodes are in `replicas`. */
   readonly hedgesSent: number;
-  /** Those of them whose answer became the result. */
+  /** How many of these hedged reads gave the result. */
   readonly hedgesWon: number;
-  /** Requests that it sent again: after a failure, or because a node seemed lost. */
+  /** Requests that the client sent again: after a failure, or because a node seemed lost. */
   readonly retries: number;
 }
 
+/** The options of `client.bucket()`. They are the defaults of the calls on the bucket that it returns. */
 export interface BucketOptions extends LevelOptions {
-  /** As in the options of the client, for this bucket only. */
+  /** Collect increments of a counter for this many milliseconds, and send only their sum. Default: that of the client. */
   readonly coalesceMs?: number | undefined;
 }
 
@@ -74,6 +76,7 @@ export interface BucketOptions extends LevelOptions {
  * The keys of one bucket and their values. Every promise rejects with a MurmurError, or with the reason of the signal.
  */
 export interface Bucket {
+  /** The name of the bucket. */
   readonly name: string;
   /**
    * Reads a key. If the key does not exist, `found` is false; that is no error.
@@ -94,15 +97,14 @@ export interface Bucket {
    */
   delete(key: string, options?: DeleteOptions): Promise<WriteResult>;
   /**
-   * Writes a key only if it has no value. Returns false if it had one. This and the next four calls need a bucket with
-   * `writes: agreed`.
+   * Writes a key only if it has no value. Returns false if it had one. It needs a bucket with `writes: agreed`.
    *
    *     if (await jobs.create('daily', { state: 'new' })) console.log('this client was the first')
    */
   create(key: string, value: unknown, options?: CreateOptions): Promise<boolean>;
   /**
-   * Writes a key only if it still has the version that the caller has read. If not, the result has the present value and
-   * version.
+   * Writes a key only if it still has the version that the caller has read. If not, the result has the current value and
+   * version. It needs a bucket with `writes: agreed`.
    *
    *     const { value, version } = await jobs.get('daily')
    *     const { ok } = await jobs.compareAndSet('daily', next(value), { version })
@@ -110,11 +112,11 @@ export interface Bucket {
   compareAndSet<Value = unknown>(key: string, value: Value, options: CompareOptions): Promise<CompareResult<Value>>;
   /**
    * Reads a key, changes its value, and writes it if nobody else has changed it. Otherwise it begins again, so `change` may
-   * be called several times. It gets undefined if there is no value. If it returns undefined, nothing is written.
+   * be called several times. `change` gets undefined if there is no value. If it returns undefined, nothing is written.
    *
    *     await visits.update<number>('ada', (count = 0) => count + 1)
    *
-   * Returns what `change` has returned.
+   * Returns what `change` has returned. It needs a bucket with `writes: agreed`.
    */
   update<Value = unknown>(
     key: string,
@@ -122,7 +124,8 @@ export interface Bucket {
     options?: UpdateOptions,
   ): Promise<Value | undefined>;
   /**
-   * Waits for a lock and takes it. It stays for its `ttl`, or longer if it is renewed.
+   * Waits for a lock and takes it. The lock lasts for its `ttl`, unless it is renewed. It needs a bucket with
+   * `writes: agreed`.
    *
    *     const lock = await locks.lock('daily', { ttl: '10s' })
    *     await results.put('daily', result, { fence: lock.token })
@@ -134,6 +137,7 @@ export interface Bucket {
   lock(key: string, options: LockOptions): Promise<Lock>;
   /**
    * Waits for a lock, runs `task`, and renews the lock until the task has ended. Returns what the task returns.
+   * It needs a bucket with `writes: agreed`.
    *
    *     await locks.lead('scheduler', { ttl: '10s' }, async ({ token, signal }) => {
    *       while (!signal.aborted) await scheduleNext(token)
@@ -178,7 +182,7 @@ export interface Bucket {
    *     await profiles.editMap('ada', { set: { name: 'Ada' }, counters: { logins: 1 }, remove: ['draft'] })
    */
   editMap(key: string, edit: MapEdit, options?: ChangeOptions): Promise<ChangeResult<MapFields>>;
-  /** Reads a counter. */
+  /** Reads a counter. A key that does not exist counts as 0. */
   count(key: string, options?: GetOptions): Promise<ReadResult<number>>;
   /** Reads the elements of a set, in the order of their UTF-8 bytes. */
   elements(key: string, options?: GetOptions): Promise<ReadResult<string[]>>;
@@ -203,7 +207,7 @@ export interface Bucket {
   range<Value = unknown>(key: string, options?: RangeOptions): Promise<CellPage<Value>>;
   /** Reads all cells from `from` up to `to`, page after page. A cell that exists during the whole loop comes once. */
   eachCell<Value = unknown>(key: string, options?: RangeOptions): AsyncGenerator<Cell<Value>, void, undefined>;
-  /** Counts the cells of a key, or those that `from`, `to` and `prefix` select. The nodes read all of them for it. */
+  /** Counts the cells of a key, or those that `from`, `to` and `prefix` select. The nodes read all these cells to count them. */
   countCells(key: string, options?: CellSelection): Promise<number>;
   /**
    * Deletes one page of the cells of a key: at most `limit` (100). Call it again with the answered `next` as `from`, until
@@ -227,6 +231,7 @@ export interface Abort {
   removeEventListener(type: "abort", listener: () => void): void;
 }
 
+/** The options that all reads and writes of a bucket take. */
 export interface CallOptions extends LevelOptions {
   /** Milliseconds for the whole call, retries included. Default: the `timeoutMs` of the client. */
   readonly timeoutMs?: number | undefined;
@@ -234,39 +239,42 @@ export interface CallOptions extends LevelOptions {
   readonly signal?: Abort | undefined;
 }
 
+/** The options of a call about one key, or about one cell of a key. */
 export interface CellOptions extends CallOptions {
   /** The sort key of a cell, in a bucket of type `row`. */
   readonly sort?: string | undefined;
 }
 
+/** Options of `get`, `count`, `elements` and `fields`. */
 export interface GetOptions extends CellOptions {
   /**
    * When the node sends the read to one more replica, because the first ones are slow: `p95`, `10ms`, `tied` or
    * `never`. With `never`, the client does not send it to a second node either.
    */
   readonly hedge?: string | undefined;
-  /** `never`: do not repair replicas that are behind. */
+  /** With `never`, this read does not repair replicas that are behind. */
   readonly readRepair?: "never" | undefined;
-  /** @deprecated The same as `readRepair`, by its name in release 0.1.0. */
+  /** @deprecated Use `readRepair`. This is its name in release 0.1.0. */
   readonly mend?: "never" | undefined;
-  /** `never`: return the siblings, even if the bucket has a merge function. */
+  /** With `never`, the read returns the siblings, even if the bucket has a merge function. */
   readonly merge?: "never" | undefined;
   /** Reject with a SiblingsError when the key has more than one value. */
   readonly single?: boolean | undefined;
 }
 
+/** Options of `delete`. */
 export interface DeleteOptions extends CellOptions {
   /** The `context` of an earlier answer: this write replaces what that answer has seen. */
   readonly context?: string | undefined;
   /**
-   * A name for this change of the key, or `true` for a random one. The change then counts once, however often it is
-   * sent, and the client repeats it when its outcome is unknown. It first reads a quorum, and the key is about 45 bytes
-   * larger for a day.
+   * Makes this write idempotent: give a text that identifies it, or `true` for a random one. The write then counts once,
+   * however often it is sent, and the client repeats it when its outcome is unknown. Such a write first reads a quorum,
+   * and makes the stored record about 45 bytes larger for a day.
    */
   readonly idempotencyKey?: string | true | undefined;
   /**
-   * The time of this write in microseconds since 1970, such as `Date.now() * 1000`, in a bucket with `clientStamps`.
-   * The write with the latest stamp wins, in whatever order they arrive. The client repeats such a write when its
+   * The timestamp of this write in microseconds since 1970, such as `Date.now() * 1000`, in a bucket with `clientStamps`.
+   * The write with the latest timestamp wins, in whatever order they arrive. The client repeats such a write when its
    * outcome is unknown.
    */
   readonly stamp?: number | undefined;
@@ -274,11 +282,11 @@ export interface DeleteOptions extends CellOptions {
    * Write only if the key still has this version: the `version` of a `get`, or the `context` of a write. Otherwise the call
    * rejects with the code `precondition-failed`. Needs a bucket with `writes: agreed`.
    *
-   * There `version: undefined` is the version of a key without a value: the write is made only if it still has none. To
+   * In such a bucket, `version: undefined` is the version of a key without a value: the write is made only if it still has none. To
    * write without a condition, leave `version` out.
    */
   readonly version?: string | undefined;
-  /** The same as `version`, by its name over HTTP, except that undefined is no condition. */
+  /** The name of `version` over HTTP. It means the same, except that undefined is no condition. */
   readonly ifVersion?: string | undefined;
   /**
    * The `token` of a lock. The call rejects with the code `fenced` if the key has seen a higher one. Needs a bucket with
@@ -287,9 +295,9 @@ export interface DeleteOptions extends CellOptions {
   readonly fence?: number | undefined;
 }
 
-/** Options of `update`. `timeoutMs` is for each of its requests; one that fails for a passing reason gets three tries. */
+/** Options of `update`. `timeoutMs` is for each of its requests; one that fails for a transient reason gets three tries. */
 export interface UpdateOptions extends CellOptions {
-  /** As for `put`. Without it, `update` keeps the content type that it has read. */
+  /** The content type to store, as for `put`. Without it, `update` keeps the content type that it has read. */
   readonly contentType?: string | undefined;
   /** The `token` of a lock. The call rejects with the code `fenced` if the key has seen a higher one. */
   readonly fence?: number | undefined;
@@ -297,7 +305,7 @@ export interface UpdateOptions extends CellOptions {
 
 /** Options of `create`. */
 export interface CreateOptions extends UpdateOptions {
-  /** A name for this change, as for `put`. Default: a random one, so that the client can repeat it. */
+  /** The idempotency key of this write, as for `put`. Default: a random one, so that the client can repeat the write. */
   readonly idempotencyKey?: string | true | undefined;
 }
 
@@ -307,7 +315,7 @@ export interface CompareOptions extends CreateOptions {
   readonly version: string | undefined;
 }
 
-/** `ok`: whether the value was written. */
+/** The result of `compareAndSet`. `ok` says whether the value was written. */
 export type CompareResult<Value = unknown> =
   | {
       readonly ok: true;
@@ -318,9 +326,9 @@ export type CompareResult<Value = unknown> =
     }
   | {
       readonly ok: false;
-      /** The present version; undefined if the key has no value. */
+      /** The current version; undefined if the key has no value. */
       readonly version: string | undefined;
-      /** The present value. */
+      /** The current value. */
       readonly value: Value | undefined;
     };
 
@@ -330,14 +338,14 @@ export interface LockOptions {
   readonly ttl: string | number;
   /**
    * How many milliseconds to wait while another client has it; then the call rejects with the code `locked`. 0: try once.
-   * Default: wait for ever. While the cluster is away, the call waits too; if the time ends then, it has that error.
+   * Default: wait for ever. The call also waits through an outage; if the time ends during one, it rejects with that error.
    */
   readonly waitMs?: number | undefined;
   /** An AbortSignal that ends the waiting. */
   readonly signal?: Abort | undefined;
 }
 
-/** A lock that this client has. */
+/** A lock that this client holds. */
 export interface Lock {
   /** The fencing token. Each later holder has a higher one. */
   readonly token: number;
@@ -352,9 +360,10 @@ export interface Lock {
 /** An AbortSignal, where the program has its type. */
 type FullSignal = typeof globalThis extends { AbortSignal: { prototype: infer Signal } } ? Signal : Abort;
 
-/** What the task of `lead` gets. */
+/** The argument of the task of `lead`: the fencing token of the lock, and the signal that aborts when it is lost. */
 export type Leader = Pick<Lock, "token" | "signal">;
 
+/** Options of `put`. */
 export interface PutOptions extends DeleteOptions {
   /** The content type to store. A string and bytes are stored as they are, anything else as JSON. */
   readonly contentType?: string | undefined;
@@ -364,6 +373,7 @@ export interface PutOptions extends DeleteOptions {
   readonly ifAbsent?: boolean | undefined;
 }
 
+/** The result of a write that has succeeded. */
 export interface WriteResult {
   /** Opaque text. Give it to a later write that should replace this one. */
   readonly context: string;
@@ -376,25 +386,28 @@ export interface ChangeOptions extends CellOptions {
    * ignore the context.
    */
   readonly context?: string | undefined;
-  /** As for `put`. */
+  /** Makes this change idempotent, as for `put`: it counts once, however often it is sent. */
   readonly idempotencyKey?: string | true | undefined;
 }
 
+/** The result of a change of a counter, a set or a map. */
 export interface ChangeResult<Value> extends WriteResult {
   /** The value after the change, at the replica that made it. */
   readonly value: Value;
 }
 
+/** Options of `addMany`. */
 export interface AddManyOptions extends CallOptions {
-  /** A name for the whole call, or `true` for a random one. The same increments under the same name count once. */
+  /** The idempotency key of the whole call, or `true` for a random one. The same increments with the same key count once. */
   readonly idempotencyKey?: string | true | undefined;
 }
 
 /** The result of an item that failed. The other items have their own results. */
 export interface BatchFailed {
   readonly ok: false;
+  /** Why the item failed. */
   readonly error: MurmurError;
-  /** Of a write whose `version`, `ifAbsent` or `fence` did not hold: what it has met. Read the key before the next try. */
+  /** The version that a write met, if its `version`, `ifAbsent` or `fence` did not hold. Read the key before the next try. */
   readonly version?: string;
 }
 
@@ -403,7 +416,9 @@ export type AddResult = ({ readonly ok: true } & ChangeResult<number>) | BatchFa
 
 /** A change of a set. No element may be in both lists. */
 export interface SetEdit {
+  /** The elements to add. */
   readonly add?: readonly string[] | undefined;
+  /** The elements to remove. */
   readonly remove?: readonly string[] | undefined;
 }
 
@@ -424,7 +439,7 @@ export interface MapEdit {
 /** The fields of a map by name: a counter is a number, a set an array of strings, a map an object. */
 export type MapFields = Readonly<Record<string, unknown>>;
 
-/** What `count`, `elements` and `fields` read. */
+/** The result of `count`, `elements` and `fields`. */
 export interface ReadResult<Value> {
   /** False when the key does not exist. */
   readonly found: boolean;
@@ -432,15 +447,17 @@ export interface ReadResult<Value> {
   readonly value: Value;
   /** Opaque text. Give it to a later change that should remove only what was read here. */
   readonly context: string;
+  /** The replicas that the node asked for this read, and how they answered. */
   readonly replicas: readonly Replica[];
 }
 
+/** Options of `keys` and `eachKey`. */
 export interface KeysOptions extends CallOptions {
   /** The most keys of one page. The node has its own limit, 1000 by default. */
   readonly limit?: number | undefined;
   /** The `next` of the previous page. */
   readonly after?: string | undefined;
-  /** Only keys that begin with this text. The nodes still go through all keys of the bucket. */
+  /** List only keys that begin with this text. The nodes still go through all keys of the bucket. */
   readonly prefix?: string | undefined;
 }
 
@@ -450,15 +467,17 @@ export interface CellSelection extends CallOptions {
   readonly from?: string | undefined;
   /** The end: cells with this sort key or a later one are left out. */
   readonly to?: string | undefined;
-  /** Only cells whose sort keys begin with this text. */
+  /** Select only cells whose sort keys begin with this text. */
   readonly prefix?: string | undefined;
 }
 
+/** Options of `deleteCells`. */
 export interface DeleteCellsOptions extends CellSelection {
   /** The most cells of one page. The node has its own limit, 1000 by default. */
   readonly limit?: number | undefined;
 }
 
+/** Options of `range` and `eachCell`. */
 export interface RangeOptions extends DeleteCellsOptions {
   /** Begin with the last cell. `from` stays the lower bound and `to` the upper one, so `next` is the next `to`. */
   readonly reverse?: boolean | undefined;
@@ -468,17 +487,19 @@ export interface RangeOptions extends DeleteCellsOptions {
 
 /** What one replica did for an answer. */
 export interface Replica {
+  /** The id of the replica's node, such as `n1`. */
   readonly node: string;
   /** When the replica was called, in milliseconds since the start of the request. */
   readonly askedMs: number;
-  /** How long it took to answer. Undefined: it had not answered yet. */
+  /** How many milliseconds the replica took to answer. Undefined if it had not answered yet. */
   readonly ms: number | undefined;
-  /** `first`, `hedge`, `self` or `late`. */
+  /** The part that the replica had in the request: `first`, `hedge`, `self` or `late`. */
   readonly role: string;
-  /** `same`, `behind` (and repaired), `failed` or `pending`. */
+  /** What the replica's answer showed: `same`, `behind` (and repaired), `failed` or `pending`. */
   readonly state: string;
 }
 
+/** The result of `get`. */
 export interface GetResult<Value = unknown> {
   /** False when the key does not exist. */
   readonly found: boolean;
@@ -488,45 +509,53 @@ export interface GetResult<Value = unknown> {
   readonly values: readonly Value[];
   /** The values with their content types when there are several. Empty when there is one: see `values`. */
   readonly siblings: readonly Sibling<Value>[];
+  /** The content type of `value`. Undefined when the key does not exist or has siblings. */
   readonly contentType: string | undefined;
   /** Opaque text. Give it to a later write that should replace what was read here. */
   readonly context: string;
-  /** For `compareAndSet`, in buckets with `writes: agreed`. Undefined when the key does not exist. */
+  /** The version to give to `compareAndSet`, in buckets with `writes: agreed`. Undefined when the key does not exist. */
   readonly version?: string;
+  /** The replicas that the node asked for this read, and how they answered. */
   readonly replicas: readonly Replica[];
 }
 
+/** One page of the keys of a bucket. A page may be empty although more follow: see `next`. */
 export interface KeyPage {
+  /** The keys of this page that are text. */
   readonly keys: readonly string[];
   /** The keys of this page that are not text, in base64url, if it has any. Only Redis' clients write such keys. */
   readonly keys64?: readonly string[];
-  /** Give it as `after` to read the next page. Undefined after the last page. */
+  /** Give this as `after` to read the next page. Undefined after the last page. */
   readonly next: string | undefined;
 }
 
+/** The value of a counter, a set or a map, as ranges and batches return it. */
 export interface Plain {
   /**
-   * Only of counters, sets and maps: the number, the elements or the fields, as `count`, `elements` and `fields` return
-   * them. `value` has the same within an object, as `{ value: 5 }`.
+   * The number of a counter, the elements of a set or the fields of a map, as `count`, `elements` and `fields` return
+   * them. Other types lack this field. `value` has the same within an object, as `{ value: 5 }`.
    */
   readonly plain?: number | string[] | MapFields;
 }
 
 /** One cell of a key in a bucket of type `row`. */
 export interface Cell<Value = unknown> extends Omit<GetResult<Value>, "found" | "version" | "replicas">, Plain {
+  /** The sort key of the cell. */
   readonly sort: string;
 }
 
+/** One page of the cells of a key. */
 export interface CellPage<Value = unknown> {
-  /** Ordered by the UTF-8 bytes of their sort keys. There may be fewer than `limit` before the last page. */
+  /** The cells, ordered by the UTF-8 bytes of their sort keys. There may be fewer than `limit` before the last page. */
   readonly cells: readonly Cell<Value>[];
-  /** Give it as `from` to read the next page; with `reverse`, as `to`. Undefined after the last page. */
+  /** Give this as `from` to read the next page; with `reverse`, as `to`. Undefined after the last page. */
   readonly next: string | undefined;
 }
 
+/** The result of `deleteCells`. */
 export interface DeletedCells {
   /** How many cells were deleted. Even after 0 there may be more: see `next`. */
   readonly deleted: number;
-  /** Give it as `from` to delete more. Undefined when no cell is left. */
+  /** Give this as `from` to delete more. Undefined when no cell is left. */
   readonly next: string | undefined;
 }

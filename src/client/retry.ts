@@ -33,11 +33,11 @@ interface Failure {
  */
 type RetryRule = "free" | "owners" | "budget" | "never";
 
-/** The node refused before any work. Another node may accept the request. */
+/** The codes with which a node refuses before any work. Another node may accept the request. */
 const REFUSED_HERE = new Set(["clock-skew", "overloaded"]);
-/** The node serves no requests at all now. */
+/** The codes of a node that serves no requests at all now. */
 const SERVES_NOBODY = new Set(["unavailable", "clock-skew", "draining"]);
-/** Safe to repeat for reads, and for writes that were certainly not applied. */
+/** The codes after which it is safe to repeat a read, or a write that was certainly not applied. */
 const REPEATABLE = new Set(["failed", "timeout", "disk-full", "internal", "connection"]);
 
 export function retryRuleFor(failure: Failure, wasUnsent: boolean, isIdempotent = false): RetryRule {
@@ -99,6 +99,7 @@ const TRUSTED = new Set([
 /** The limits of a node that a request exceeded, by name. */
 export type ServerLimits = Readonly<Record<string, unknown>>;
 
+/** Why one attempt has failed, as the node has told it or as the connection shows. */
 export type AttemptFailure = Failure & ErrorFacts & { readonly limits?: ServerLimits | undefined };
 
 /** The failure behind an answer that is an error, or behind a missing answer. `node` is the address of the node. */

@@ -29,7 +29,7 @@ export class RingLearner {
   private isTimed = false;
   /** The fingerprint of the cluster whose ring is in use. */
   private known: string | undefined;
-  /** The step of that cluster. */
+  /** The step of the cluster whose ring is in use. */
   private step = 0;
   /** The latest step that an answer has named, and that was not asked about yet. */
   private news: { readonly step: number; readonly from: Endpoint } | undefined;
@@ -51,7 +51,7 @@ export class RingLearner {
     if (nowMs >= this.dueMs && !this.isLearning) this.begin(nowMs, this.knownNodes.toAsk());
   }
 
-  /** It does not wait for the next request: by then all nodes that the client knows may be gone. */
+  /** Learns a later step at once. By the next request, all nodes that the client knows may be gone. */
   private followNews(): void {
     const { news } = this;
     if (news === undefined || this.isLearning) return;
@@ -130,7 +130,7 @@ function checkedCluster(found: unknown): ClusterFacts {
   return cluster;
 }
 
-/** Equal as long as nothing has changed that the client uses. */
+/** A text that stays equal as long as nothing has changed that the client uses. */
 function fingerprint({ layout, nodes, buckets, defaults }: ClusterFacts): string {
   return JSON.stringify([layout.digest, nodes.map(({ node, host, http }) => [node, host, http]), buckets, defaults]);
 }

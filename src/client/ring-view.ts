@@ -11,7 +11,7 @@ export interface ClusterFacts {
   /** The node that answers. */
   readonly self?: string;
   readonly layout: LayoutName;
-  /** It rises with each change of members. Nodes before release 0.2.0 do not say it. */
+  /** A number that rises with each change of members. Nodes before release 0.2.0 do not say it. */
   readonly step?: number;
   readonly nodes: readonly NodeFacts[];
   readonly buckets: readonly BucketFacts[];
@@ -33,20 +33,20 @@ export interface NodeFacts {
 
 /** What a bucket stores. */
 export interface BucketDescription {
-  /** As in cluster.yaml, such as `register`, `siblings` or `row`. */
+  /** The type of the bucket as in cluster.yaml, such as `register`, `siblings` or `row`. */
   readonly type: string;
   /** The type of the cells, in a bucket of type `row`. */
   readonly cells?: string | undefined;
-  /** `agreed`, or undefined. */
+  /** `agreed` if the bucket has `writes: agreed`, which makes it linearizable. Otherwise undefined. */
   readonly writes?: string | undefined;
-  /** How long its values live. Nodes before release 0.2.0 do not say it. */
+  /** How many milliseconds the bucket's values live. Nodes before release 0.2.0 do not say it. */
   readonly ttlMs?: number | undefined;
 }
 
 interface BucketFacts extends BucketDescription {
   readonly bucket: string;
   readonly replication: unknown;
-  /** Its index in the ring. Nodes before release 0.2.0 do not say it: there the replication decides. */
+  /** The index of the bucket's placement in the ring. Nodes before release 0.2.0 do not say it: there the replication decides. */
   readonly placement?: number;
 }
 
@@ -66,7 +66,7 @@ export interface RingFacts {
 
 interface Bucket<Node> {
   readonly type: string;
-  /** By partition, in preference order. */
+  /** The owners of each partition, in preference order. */
   readonly owners: readonly (readonly Node[])[];
 }
 

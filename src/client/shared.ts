@@ -44,6 +44,6 @@ export interface ClientParts extends Admission {
   readonly levels: Levels;
   readonly mayHedge: boolean;
   readonly locks: Locks;
-  /** For the requests of locks: other calls do not crowd out a renewal, and a client that closes can give locks back. */
+  /** Locks have an admission of their own, so other calls do not crowd out a renewal, and a client that closes can give locks back. */
   readonly lockAdmission: Admission;
 }

@@ -26,7 +26,7 @@ export function encodeValue(value: unknown, contentType?: string, place = "value
   return encodeInPlace(isBytes(value) ? new Uint8Array(value) : value, contentType, place);
 }
 
-/** The same for a caller that uses the bytes at once: they may be those of `value`. */
+/** Encodes as `encodeValue` does, for a caller that uses the bytes at once: they may be those of `value`. */
 export function encodeInPlace(value: unknown, contentType: string | undefined, place: string): Encoded {
   if (contentType !== undefined && !/^[\x20-\x7e]+$/.test(contentType)) {
     throw badRequest(`contentType takes printable ASCII, not ${JSON.stringify(contentType)}`);

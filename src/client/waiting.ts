@@ -7,7 +7,7 @@ import type { Abort } from "./options.js";
 import { backoffMs, isTransient } from "./retry.js";
 import type { ClientWorld } from "./world.js";
 
-/** Rejects with the reason of the signal when that aborts. */
+/** Waits for `delayMs`. Rejects with the reason of the signal when that aborts. */
 export function pause(world: ClientWorld, delayMs: number, signal?: Abort): Promise<void> {
   return new Promise((resolve, reject) => {
     if (signal?.aborted) return reject(signal.reason);
@@ -47,7 +47,7 @@ const TRIES_MAX = 3;
 /** A busy key of an agreed bucket remembers idempotency keys for 30 s. No try begins later than this after the first. */
 const TRYING_MS_MAX = 10_000;
 
-/** Makes a request again if it fails for a passing reason. It must be a read, or a write that counts once. */
+/** Makes a request again if it fails for a transient reason. It must be a read, or a write that counts once. */
 export async function withRetries<Result>(
   world: ClientWorld,
   signal: Abort | undefined,

@@ -12,7 +12,7 @@ export interface ClientWorld {
   wallMs(): number;
   /** Calls `fn` once after `delayMs`, and keeps the process alive until then. Returns a function that cancels it. */
   after(delayMs: number, fn: () => void): () => void;
-  /** As `after`, but it does not keep the process alive. */
+  /** Calls `fn` once after `delayMs`, as `after` does, but does not keep the process alive. */
   afterIdle(delayMs: number, fn: () => void): () => void;
   /** Calls `fn` after all data that has already arrived over the network has been read. */
   soon(fn: () => void): void;

@@ -170,7 +170,7 @@ export class Lab {
     return Object.fromEntries(await Promise.all(marks)) as Record<string, Mark>;
   }
 
-  /** As `copies`, once all of them are `newest`. */
+  /** Waits until all owners have `newest`, and marks them as `copies` does. */
   settled(owners: readonly string[], key: string, newest: unknown): Promise<Record<string, Mark>> {
     return this.until(`${owners.join(", ")} have the newest value`, async () => {
       const marks = await this.copies(owners, key, newest);

@@ -28,7 +28,7 @@ export interface Finding {
   readonly words: string;
   readonly picture?: Picture;
   readonly marks?: Readonly<Record<string, Mark>>;
-  /** In place of the step's, where the outcome depends on the machine. */
+  /** The option that came true, in place of the step's `answer`, where the outcome depends on the machine. */
   readonly answer?: number;
 }
 
@@ -57,12 +57,12 @@ export class LessonRun {
     return this.seen.length;
   }
 
-  /** Undefined after the last step. */
+  /** The step to run next; undefined after the last step. */
   get next(): Step | undefined {
     return this.script.steps[this.done];
   }
 
-  /** Has the answers of the steps that were run, and no others. */
+  /** The lesson as the learner sees it. It has the answers of the steps that were run, and no others. */
   get shown(): LessonShown {
     const { name, title, about, lead, moral } = this.lesson;
     const steps = this.script.steps.map(({ answer: _answer, run: _run, ...words }, index) => {

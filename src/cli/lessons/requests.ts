@@ -10,15 +10,15 @@ import type { Level, TracePicture } from "./shown.js";
 export interface Request {
   readonly method: "GET" | "PUT" | "POST";
   readonly path: string;
-  /** Sent as JSON. */
+  /** The body, which is sent as JSON. */
   readonly body?: unknown;
   readonly headers?: Readonly<Record<string, string>>;
 }
 
 export interface NodeResponse<Body = unknown> {
-  /** 0: the node did not answer. */
+  /** The HTTP status; 0 if the node did not answer. */
   readonly status: number;
-  /** Undefined unless it is JSON. */
+  /** The parsed body; undefined unless it is JSON. */
   readonly body: Body;
   readonly context: string;
   readonly timing: string;

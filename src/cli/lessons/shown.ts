@@ -10,13 +10,13 @@ export interface NodeShown {
   readonly id: string;
   readonly url: string;
   readonly state: "up" | "starting" | "slow" | "cut" | "paused" | "down";
-  /** The nodes from which it is cut off. */
+  /** The nodes that this node cannot reach. */
   readonly apart: readonly string[];
-  /** It runs in a process that the playground has not started, and so cannot disturb. */
+  /** The node runs in a process that the playground has not started, and so cannot disturb. */
   readonly isOutside?: boolean;
 }
 
-/** The way of one request to its replicas. */
+/** The trace of one request to its replicas. */
 export interface TracePicture {
   readonly kind: "way";
   /** The node that got the request. */
@@ -40,7 +40,7 @@ export interface Freshness {
   readonly stale: number;
   /** The write or the read got no answer, or an error. */
   readonly failed: number;
-  /** Of a write and its read together. Undefined if all have failed. */
+  /** The median time of a write and its read together. Undefined if all have failed. */
   readonly medianMs: number | undefined;
 }
 

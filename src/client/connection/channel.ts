@@ -28,7 +28,7 @@ import { isFromBeforePause } from "./pauses.js";
 
 /** A node that does not know frames is asked again after this time: it may have been updated. */
 const ASK_AGAIN_MS = 30_000;
-/** After an error it is asked earlier, but not by each request: a proxy may end all connections that ask for frames. */
+/** After an error the node is asked earlier, but not by each request: a proxy may end all connections that ask for frames. */
 const ASK_AFTER_ERROR_MS = 1_000;
 /**
  * After this time without an answer, further requests take another connection: this one may lead to a machine that is
@@ -43,7 +43,7 @@ interface ChannelParts {
   readonly agent: Agent;
   readonly address: { readonly host: string; readonly port: number };
   readonly host: string;
-  /** The header with the token, as name and value. It may change. */
+  /** Returns the header with the token, as name and value. The token may change. */
   readonly authorization: () => readonly string[];
   readonly limits: Pick<ClientLimits, "answerBytesMax" | "idleSocketMs" | "framesAfter">;
 }
@@ -53,7 +53,7 @@ export class Channel {
   private isAsking = false;
   private askAgainMs = Number.NEGATIVE_INFINITY;
   private isRetired = false;
-  /** Requests over HTTP since the last connection. */
+  /** How many requests have gone over HTTP since the last connection. */
   private overHttp = 0;
 
   constructor(private readonly parts: ChannelParts) {}
@@ -120,10 +120,10 @@ class Connection {
   isLeaving = false;
   private readonly parser: FrameParser;
   private readonly pending = new TransientMap<number, PendingFrame>();
-  /** Those of `pending` that are not sent yet, and some that were cancelled. */
+  /** The requests of `pending` that are not sent yet, and some that were cancelled. */
   private readonly waiting: PendingFrame[] = [];
   private underWay = 0;
-  /** Requests whose callers wait: they keep the process alive. */
+  /** The number of requests whose callers wait: they keep the process alive. */
   private awaited = 0;
   private lastId = 0;
   private ready: Uint8Array[] = [];
@@ -166,7 +166,7 @@ class Connection {
     return pending;
   }
 
-  /** Returns whether the request may have been sent. */
+  /** Gives a request up. Returns whether it may have been sent. */
   cancel(pending: PendingFrame): boolean {
     if (!this.pending.delete(pending.id)) return true;
     this.unref(pending);

@@ -84,15 +84,15 @@ export type Health = (typeof HEALTH)[keyof typeof HEALTH];
 export interface InFlightRequest {
   readonly endpoint: Endpoint;
   readonly startedMs: number;
-  /** Whether the node may have got any of it. */
+  /** Whether the node may have got any of the request. */
   readonly wasSent: boolean;
-  /** Marks it as late. Its node is overdue until it ends. */
+  /** Marks the request as late. Its node is overdue until the request ends. */
   markLate(): void;
-  /** Gives it up after its time, which counts against the node. Returns whether the node may have got any of it. */
+  /** Gives the request up after its time, which counts against the node. Returns whether the node may have got any of it. */
   expire(): boolean;
-  /** Gives it up because its result is not needed any more. Returns whether the node may have got any of it. */
+  /** Gives the request up because its result is not needed any more. Returns whether the node may have got any of it. */
   drop(): boolean;
-  /** Its caller has an answer: it is followed, but does not keep the process alive. */
+  /** Its caller has an answer: the request is still followed, but does not keep the process alive. */
   unref(): void;
 }
 
@@ -117,11 +117,11 @@ export class Endpoint {
   private readonly breaker: CircuitBreaker;
   private readonly pool: Pool;
   private readonly latency: Quantiles;
-  /** In the order in which they were sent: the first is the oldest. */
+  /** The unanswered requests in the order in which they were sent: the first is the oldest. */
   private readonly flights = new TransientSet<InFlightRequest>();
-  /** Those of `flights` that are marked as late. */
+  /** The requests of `flights` that are marked as late. */
   private readonly late = new Set<InFlightRequest>();
-  /** Each ends a request of `fetch`. */
+  /** A function for each request of `fetch` that gives it up. */
   private readonly fetching = new Set<() => void>();
   private usualMs: number | undefined;
   private usualUntilMs = 0;
@@ -155,7 +155,7 @@ export class Endpoint {
     this.restUntilMs = Math.max(this.restUntilMs, nowMs + forMs);
   }
 
-  /** The 99th percentile of its latencies; undefined while there are too few. */
+  /** The 99th percentile of the node's latencies; undefined while there are too few. */
   private p99Ms(nowMs: number): number | undefined {
     if (nowMs >= this.usualUntilMs) {
       this.usualMs = this.latency.quantile(LATE_SHARE);
@@ -164,7 +164,7 @@ export class Endpoint {
     return this.usualMs;
   }
 
-  /** The time within which nine of ten answers come. Unlike `usual`, stalls and pauses of the machine do not move it. */
+  /** The time within which nine of ten answers come. Unlike `p99Ms`, stalls and pauses of the machine do not move it. */
   get p90Ms(): number | undefined {
     return this.latency.quantile(ORDINARY_SHARE);
   }
@@ -291,7 +291,7 @@ export class Endpoint {
     if (ending === "expired") this.recordEnding({ kind: "silent", ageMs });
   }
 
-  /** Returns whether the request was still unanswered. */
+  /** Stops following a request. Returns whether it was still unanswered. */
   private forget(flight: InFlightRequest): boolean {
     this.late.delete(flight);
     return this.flights.delete(flight);

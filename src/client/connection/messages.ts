@@ -5,9 +5,9 @@ import type { IncomingHttpHeaders } from "node:http";
 
 export interface HttpRequest {
   readonly method: "GET" | "PUT" | "DELETE" | "POST";
-  /** With its query. */
+  /** The path with its query. */
   readonly path: string;
-  /** Names and values in turn. `Host` is added. */
+  /** The headers, as names and values in turn. `Host` is added. */
   readonly headers: readonly string[];
   readonly body: Uint8Array | undefined;
 }
@@ -31,11 +31,11 @@ export type HttpOutcome = HttpAnswer | Broken;
 
 /** A request under way. */
 export interface Sent {
-  /** Whether any of it may have reached the node. */
+  /** Whether any of the request may have reached the node. */
   readonly wasSent: boolean;
-  /** Gives it up; no outcome follows. Returns whether any of it may have reached the node. */
+  /** Gives the request up; no outcome follows. Returns whether any of it may have reached the node. */
   destroy(): boolean;
-  /** From now on it does not keep the process alive, because no caller waits for it. */
+  /** From now on the request does not keep the process alive, because no caller waits for it. */
   unref(): void;
 }
 

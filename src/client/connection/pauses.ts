@@ -14,11 +14,11 @@ const GAP_MS_MAX = 1000;
 /** The number of pauses before each open connection was made. */
 const pausesBefore = new Map<Duplex, number>();
 let pauses = 0;
-/** By the wall clock, which goes on while the machine sleeps. */
+/** The time of the last beat by the wall clock, which goes on while the machine sleeps. */
 let lastBeatMs = 0;
 let timer: NodeJS.Timeout | undefined;
 
-/** To be called with each new connection. */
+/** Notes a new connection, so that `isFromBeforePause` can tell of it later. */
 export function watchForPauses(socket: Duplex): void {
   if (timer === undefined) {
     lastBeatMs = Date.now();

@@ -22,7 +22,7 @@ import { Channel } from "./channel.js";
 import { type HttpOutcome, type HttpRequest, isStale, type Sent, tooLong } from "./messages.js";
 import { isFromBeforePause, watchForPauses } from "./pauses.js";
 
-/** The authorities that sign the certificates of nodes, as PEM; undefined: those of the system. */
+/** The certificate authorities that sign the certificates of nodes, as PEM; undefined: those of the system. */
 export type CaCertificates = string | Uint8Array | undefined;
 
 type PoolLimits = Pick<ClientLimits, "socketsMax" | "idleSocketMs" | "answerBytesMax" | "framesAfter">;
@@ -33,7 +33,7 @@ export class Pool {
   private readonly agent: WatchfulAgent;
   /** Batches and lists have connections of their own, so that a large batch does not delay a small read. */
   private readonly bulkAgent: WatchfulAgent;
-  /** Streams have their own too, because they never give them back. */
+  /** Streams have connections of their own too, because they never give them back. */
   private readonly streamAgent: WatchfulAgent;
   private readonly channel: Channel;
   private readonly address: { readonly host: string; readonly port: number };
@@ -193,12 +193,12 @@ function checkServerIdentity(host: string, certificate: PeerCertificate): Error 
   return isForAddress ? undefined : tls.checkServerIdentity(host, certificate);
 }
 
-/** Made once for many connections, because it parses the certificates. */
+/** Makes the TLS context. Many connections share one, because making it parses the certificates. */
 function contextFor(ca: CaCertificates): SecureContext {
   return createSecureContext({ ca: asCa(ca) });
 }
 
-/** In the type that node:tls takes. */
+/** The certificates in the type that node:tls takes. */
 function asCa(ca: CaCertificates): string | Buffer | undefined {
   return ca === undefined || typeof ca === "string" ? ca : Buffer.from(ca);
 }
@@ -218,7 +218,7 @@ class WatchfulAgent extends Agent {
   constructor(
     { socketsMax, idleSocketMs }: PoolLimits,
     private readonly onUnexpectedData: () => void,
-    /** Undefined: connections without TLS. */
+    /** The TLS context; undefined for connections without TLS. */
     private readonly secureContext: SecureContext | undefined,
   ) {
     super({ keepAlive: true, maxSockets: socketsMax, maxFreeSockets: socketsMax, timeout: idleSocketMs });

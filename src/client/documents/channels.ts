@@ -5,7 +5,7 @@ import { createHash } from "node:crypto";
 import { TIMER_MS_MAX } from "../../util/text.js";
 import { badRequest } from "../errors.js";
 
-/** It begins with the bucket, so that a token for that bucket may use it. The hash lets a name have any length. */
+/** The channel of a document. It begins with the bucket, so that a token for that bucket may use it. The hash lets a name have any length. */
 export function channelOf(bucket: string, topic: string, name: string): string {
   return `${bucket}:${topic}:${createHash("sha256").update(name).digest("base64url")}`;
 }

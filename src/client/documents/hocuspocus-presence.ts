@@ -20,7 +20,7 @@ import { CALL } from "./retry.js";
 /** A message has the id of its sender, one of these kinds, and its content. */
 const KINDS = { hello: 0, cursors: 1, stateless: 2, readsBatches: 3, batch: 4 } as const;
 const HELLO = Uint8Array.of(1);
-/** In characters. So a batch fits into one message, even if JSON escapes each of them. */
+/** The most characters of a batch. It then fits into one message, even if JSON escapes each of them. */
 const BATCH_LENGTH_MAX = 100_000;
 const ID_BYTES = 8;
 /** A stateless message that has waited so long for those before it is given up, so that an outage builds no endless queue. */
@@ -32,7 +32,7 @@ interface PresenceParts {
   readonly client: MurmurClient;
   readonly channel: string;
   readonly document: Document;
-  /** Of the changes that come from other servers. */
+  /** The Yjs origin of the changes that come from other servers. */
   readonly origin: unknown;
   onError(error: Error): void;
   /** A broadcast has a filter, so it stays at this server. */
@@ -59,7 +59,7 @@ export class Presence {
 
   constructor(private readonly parts: PresenceParts) {}
 
-  /** Shares until the document is destroyed. */
+  /** Shares cursors and stateless messages with other servers until the document is destroyed. */
   async start(): Promise<void> {
     const { client, channel, document, origin } = this.parts;
     const onGap = () => {

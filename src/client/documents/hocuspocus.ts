@@ -22,7 +22,7 @@ import { retryInOutage, warner } from "./retry.js";
 import { type Binding, YjsStore, type YjsStoreOptions } from "./yjs.js";
 
 export interface MurmurOptions extends YjsStoreOptions {
-  /** Fills the empty document that it is given, if nothing is stored yet. Of several servers, one's content is taken. */
+  /** Fills the empty document that it is given, if nothing is stored yet. If several servers do so at once, one of them wins. */
   readonly initial?: ((doc: Y.Doc, name: string) => void | Promise<void>) | undefined;
 }
 
@@ -31,9 +31,9 @@ const UNSTORED_BYTES_MAX = 16 * 1024 * 1024;
 /** The code of WebSocket for "try again later". */
 const TRY_AGAIN = 1013;
 
-/** Of Hocuspocus' messages: sync, and the reply to one. */
+/** The kinds of Hocuspocus' messages that are a sync, or the reply to one. */
 const SYNC_MESSAGES = [0, 4];
-/** Of the messages of a sync: step 2, and an update. */
+/** The messages of a sync that carry an update: step 2, and an update itself. */
 const WITH_UPDATE = [1, 2];
 
 /** The origins for which Hocuspocus does not call `onStoreDocument`: the server that took an update has done that. */
@@ -44,9 +44,9 @@ const DIRECT = "server";
 
 export class Murmur implements Extension {
   readonly extensionName = "Murmur";
-  /** For reading, writing and deleting documents beside the server. */
+  /** The store, for reading, writing and deleting documents beside the server. */
   readonly store: YjsStore;
-  /** Not by name: a name may be loaded again while it is still being unloaded. */
+  /** The open documents. They are not kept by name, because a name may be loaded again while it is still being unloaded. */
   private readonly open = new WeakMap<Document, { readonly binding: Binding; readonly presence: Presence }>();
   private readonly onError: (error: Error, name: string) => void;
   private isVersion3 = true;

@@ -13,7 +13,7 @@ const TESTED = {
 
 const warned = new Set<string>();
 
-/** Warns once for each version. */
+/** Warns if this version of a peer dependency was not tested, once for each version. */
 export function warnIfUntested(name: keyof typeof TESTED, version: string | undefined = peerVersion(name)): void {
   if (version === undefined || TESTED[name].some((tested) => version.startsWith(`${tested}.`))) return;
   const message =

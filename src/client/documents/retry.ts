@@ -12,7 +12,7 @@ export const CALL = { consistency: "QUORUM", timeoutMs: 5000 } as const;
 const WAIT_MS_MIN = 20;
 const WAIT_MS_MAX = 1000;
 
-/** By its code, because the client may come from another copy of this package, such as that for CommonJS. */
+/** Whether an error is an outage. Its code decides, because the client may come from another copy of this package, such as that for CommonJS. */
 export function isOutage(error: unknown): boolean {
   return isTransient(error as MurmurError);
 }

@@ -18,7 +18,7 @@ export interface MurmurShareDBOptions {
   readonly client: MurmurClient;
   /** The names of an agreed bucket of registers, and of a bucket of rows. Default: `heads` and `ops`. */
   readonly buckets?: { readonly heads?: string | undefined; readonly ops?: string | undefined } | undefined;
-  /** Begins all keys and channels, so that several applications can share the buckets. */
+  /** A text that begins all keys and channels, so that several applications can share the buckets. */
   readonly prefix?: string | undefined;
   /** Called with errors that no caller gets, such as those of an outage. Default: a warning of the process. */
   readonly onError?: ((error: Error, key: string) => void) | undefined;
@@ -41,7 +41,7 @@ type Callback<Result> = (error: Error | null, result?: Result) => void;
 type ReadOptions = { readonly metadata?: boolean } | null | undefined;
 
 interface Entry {
-  /** Random. By it a server finds out whether its own commit has won. */
+  /** A random id of the commit. By it a server finds out whether its own commit has won. */
   readonly commit: string;
   readonly op: Op;
 }

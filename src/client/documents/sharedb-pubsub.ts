@@ -19,14 +19,14 @@ export interface MurmurPubSubOptions {
   readonly pollMs?: number | undefined;
 }
 
-/** It gets an error or null. Only `never` fits both ours and those of @types/sharedb, whose codes are numbers. */
+/** A callback that gets an error or null. Only `never` fits both ours and those of @types/sharedb, whose codes are numbers. */
 type Callback = (error: never) => void;
 
 /** A channel of ShareDB with subscribers in this process. */
 interface Subscribed {
   readonly subscription: Subscription;
   readonly poller: Poller;
-  /** By collection. The names `a.b` `c` and `a` `b.c` share a channel. */
+  /** The channel's document in each collection. The names `a.b` `c` and `a` `b.c` share a channel. */
   readonly documents: Map<string, { readonly id: string; v: number }>;
 }
 
@@ -38,7 +38,7 @@ interface Waiting {
 }
 
 const POLL_TIMES: PollTimes = { firstMs: 5000, idleMs: 30_000 };
-/** What fits into one message. More is dropped, and subscribers get it from the store. */
+/** The bytes that fit into one message. More is dropped, and subscribers get it from the store. */
 const WAITING_BYTES_MAX = 1_000_000;
 
 export class MurmurPubSub extends ShareDB.PubSub {

@@ -26,7 +26,7 @@ export interface Binding {
 interface BindingParts {
   readonly doc: Y.Doc;
   readonly log: UpdateLog;
-  /** Of the transactions that apply what was read. */
+  /** The Yjs origin of the transactions that apply what was read. */
   readonly origin: unknown;
   readonly pollTimes: PollTimes;
   onError(error: Error): void;
@@ -115,7 +115,7 @@ export class DocBinding implements Binding {
     this.parts.onClosed();
   };
 
-  /** No error ends it but a closed client: later changes build on this one, and would be of no use without it. */
+  /** Stores an update, and gives up only if the client is closed: later changes build on this one, and would be of no use without it. */
   private async keepTrying(update: Uint8Array): Promise<void> {
     this.unstoredBytes += update.length;
     for (let failures = 0; ; failures++) {

@@ -12,7 +12,7 @@ import type { Bucket } from "../client.js";
 import { MurmurError } from "../errors.js";
 import { CALL } from "./retry.js";
 
-/** Leaves room for the first line of a head within the default `valueBytesMax`. */
+/** The size of a piece. It leaves room for the first line of a head within the default `valueBytesMax`. */
 const PIECE_BYTES = 1_000_000;
 const HEAD = { ...CALL, sort: "head" } as const;
 const FORMAT = 1;
@@ -23,15 +23,15 @@ interface Label {
   readonly format: number;
   readonly generation: number;
   readonly id: string;
-  /** Beside the one in the head. */
+  /** The number of pieces beside the one in the head. */
   readonly pieces: number;
 }
 
 export interface Head {
-  /** 0: there is no head yet. */
+  /** The generation of the head; 0 if there is none yet. */
   readonly generation: number;
   readonly version: string | undefined;
-  /** Undefined: there is no head, or it has lost pieces. */
+  /** The content of the head; undefined if there is no head, or it has lost pieces. */
   readonly update: Uint8Array | undefined;
 }
 

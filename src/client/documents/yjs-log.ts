@@ -19,7 +19,7 @@ import { deleteHead, deletePieces, foreignValue, type Head, readHead, writeHead 
 import { deleteHistoryNote, hasDeletedContent, isHistoryNoted, noteHistory } from "./yjs-history.js";
 import { applyAll, merged, NOTHING, withoutFaults } from "./yjs-updates.js";
 
-/** Well below `siblingsWarn`, also while several servers write. */
+/** Siblings are joined from this number on. It stays well below `siblingsWarn`, also while several servers write. */
 const JOINED_SIBLINGS_MIN = 12;
 /** Each put moves all siblings between their owners, and each fold the whole document: larger ones fold later. */
 const FOLD_BYTES_MIN = 16 * 1024;
@@ -62,7 +62,7 @@ export class UpdateLog {
   /** Updates that wait for the running put, and the promise of the put that they will share. */
   private waiting: { readonly updates: Uint8Array[]; readonly stored: Promise<void> } | undefined;
   private lastWrite: Promise<unknown> = Promise.resolve();
-  /** Those of the last read, and the puts since. At first unknown: some servers never write twice. */
+  /** The siblings of the last read, and the puts since. At first they are unknown: some servers never write twice. */
   private siblings = Number.POSITIVE_INFINITY;
   private foldBytes = FOLD_BYTES_MIN;
   private compacting: Promise<void> | undefined;
@@ -188,7 +188,7 @@ export class UpdateLog {
     return this.compacting;
   }
 
-  /** False: somebody else was faster. */
+  /** Folds the siblings into the head. Returns false if somebody else was faster. */
   private async fold(recent: Recent, head: Head, large: Uint8Array = NOTHING): Promise<boolean> {
     const { folded, keepsHistory, onError } = this.parts;
     // The note is read after the updates, so it is seen if one of them comes from a writer that keeps the history.

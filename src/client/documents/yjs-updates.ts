@@ -79,7 +79,7 @@ function leftOut(why: string): MurmurError {
   return new MurmurError({ code: "faulty-update", detail: `a damaged change of this document is left out: ${why}` });
 }
 
-/** Undefined also if bytes are left over. Yjs ignores those, and so it reads most updates in the encoding V2 as empty. */
+/** Decodes an update; undefined also if bytes are left over. Yjs ignores those, and so it reads most updates in the encoding V2 as empty. */
 function decodedWhole(update: Uint8Array): Decoded | undefined {
   let position: { readonly pos: number } | undefined;
   class WatchedDecoder extends Y.UpdateDecoderV1 {

@@ -30,7 +30,7 @@ export interface YjsStoreOptions {
   /** How often an open document is read, in case a message was lost. Default: after a second, and every 15 s while it is idle. */
   readonly pollMs?: number | undefined;
   /**
-   * False: the documents that this store writes keep their deleted content for good, as snapshots of Yjs need it. Without this
+   * With false, the documents that this store writes keep their deleted content for good, as snapshots of Yjs need it. Without this
    * option a document does so once it was opened with a `Y.Doc` that has `gc: false` or a `gcFilter`.
    */
   readonly gc?: boolean | undefined;
@@ -39,7 +39,7 @@ export interface YjsStoreOptions {
 }
 
 export interface OpenOptions {
-  /** Fills the empty document that it is given, if nothing is stored yet. Of several servers, one's content is taken. */
+  /** Fills the empty document that it is given, if nothing is stored yet. If several servers do so at once, one of them wins. */
   readonly initial?: ((doc: Y.Doc) => void | Promise<void>) | undefined;
   /** The origin of the transactions that apply stored updates, for your observers. It does not decide what is stored. */
   readonly origin?: unknown;

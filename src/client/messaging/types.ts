@@ -4,29 +4,33 @@
 import type { MurmurError } from "../errors.js";
 import type { CallOptions } from "../options.js";
 
+/** Options of `publish`. */
 export type PublishOptions = Pick<CallOptions, "timeoutMs" | "signal">;
 
+/** The result of `publish`. */
 export interface PublishResult {
-  /** How many got the message. A client counts once for each of its channels and patterns that match. */
+  /** How many subscribers got the message. A client counts once for each of its channels and patterns that match. */
   readonly receivers: number;
   /** Nodes that are down, late or of an earlier release. Their subscribers may have missed the message. */
   readonly unreached: readonly string[];
 }
 
-/** Gets each message, as a Buffer. */
+/** The function that gets each message of a subscription, as a Buffer, and the name of its channel. */
 export type MessageListener = (message: Uint8Array, channel: string) => void;
 
+/** Options of `subscribe`. */
 export interface SubscribeOptions {
-  /** The name is a glob pattern, such as `orders:*`. */
+  /** With true, the channel's name is a glob pattern, such as `orders:*`. */
   readonly pattern?: boolean | undefined;
   /** Called when messages may have been missed, as after a move to another node: read what they are about again. */
   readonly onGap?: (() => void) | undefined;
   /** Called at each failed attempt to move to another node. The client goes on trying. */
   readonly onError?: ((error: MurmurError) => void) | undefined;
-  /** Milliseconds until the subscription is effective. Default: the `timeoutMs` of the client. */
+  /** How many milliseconds to wait until the subscription is effective. Default: the `timeoutMs` of the client. */
   readonly timeoutMs?: number | undefined;
 }
 
+/** A subscription to a channel or a pattern. It keeps the process alive until it ends. */
 export interface Subscription {
   /** Ends the subscription: its listener is not called any more. */
   unsubscribe(): void;

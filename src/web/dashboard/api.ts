@@ -5,14 +5,14 @@ import { useEffect, useState } from "../lib/preact.js";
 import { remembered } from "../parts/shell.js";
 
 const TOKEN = "murmur-token";
-/** Above the longest time that a node lets a request of this page take. */
+/** The timeout of requests. It is above the longest time that a node lets a request of this page take. */
 const TIMEOUT_MS = 15_000;
 const LASTING_MS = 60_000;
 let token = remembered("sessionStorage", TOKEN) ?? "";
 
 export const hasToken = (): boolean => token !== "";
 
-/** The token stays in this tab, until it is closed. "": none. */
+/** The token stays in this tab, until it is closed. "" removes it. */
 export function setToken(text: string): void {
   token = remembered("sessionStorage", TOKEN, text) ?? text;
 }
@@ -23,14 +23,14 @@ export class Refusal extends Error {
   constructor(
     readonly status: number,
     detail: string,
-    /** If the request was a write. */
+    /** Whether the request may have been applied, if it was a write. */
     readonly mayHaveApplied = status === 0,
   ) {
     super(detail);
   }
 }
 
-/** Any answer. `path` is relative, such as `v1/ring`, so that a proxy may put the node below a path. */
+/** Sends a request, and returns any answer. `path` is relative, such as `v1/ring`, so that a proxy may put the node below a path. */
 export async function send(path: string, options: RequestInit = {}): Promise<Response> {
   const headers = { accept: "application/json", ...(hasToken() && { authorization: `Bearer ${token}` }) };
   const signal = options.signal ?? AbortSignal.timeout(TIMEOUT_MS);
@@ -41,7 +41,7 @@ export async function send(path: string, options: RequestInit = {}): Promise<Res
   }
 }
 
-/** Only for routes that every node of this release has: their 404 means an earlier release. */
+/** The error of an answer. It is only for routes that every node of this release has: their 404 means an earlier release. */
 export async function refusalOf(answer: Response): Promise<Refusal> {
   const { status } = answer;
   if (status === 404) return new Refusal(status, "this node runs an earlier release, which cannot tell this");
@@ -100,13 +100,13 @@ export function queryOf(parameters: Readonly<Record<string, string | undefined>>
 }
 
 export interface Loaded<Value> {
-  /** Both are undefined until the first answer. */
+  /** The loaded value. It and `error` are undefined until the first answer. */
   readonly value?: Value;
   readonly error?: Error;
 }
 
 /**
- * What `load` gives. It is called anew when `name` changes, and every `everyMs` while the tab is seen. A new `round`
+ * Returns what `load` gives. `load` is called anew when `name` changes, and every `everyMs` while the tab is seen. A new `round`
  * calls it again too, and keeps the last value meanwhile.
  */
 export function useLoaded<Value>(

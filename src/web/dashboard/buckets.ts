@@ -8,7 +8,7 @@ import { Head, linkTo } from "../parts/shell.js";
 import { type Column, table } from "./table.js";
 import { replicationText } from "./texts.js";
 
-/** Without a name: all buckets that have no settings of their own. */
+/** The settings of a bucket. Without a name it stands for all buckets that have no settings of their own. */
 type Bucket = ClusterStatus["defaults"] & { readonly bucket?: string };
 
 const TWO_WRITES: Readonly<Record<string, string>> = {

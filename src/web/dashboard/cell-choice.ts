@@ -8,7 +8,7 @@ import { ask, queryOf, useLoaded } from "./api.js";
 export type CellQuery = Readonly<Partial<Record<"prefix" | "reverse" | "from" | "to", string | undefined>>>;
 
 interface CellChoiceProps {
-  /** Of the row's range. */
+  /** The path of the row's range. */
   readonly path: string;
   readonly query: CellQuery;
   readonly onChoice: (query: CellQuery) => void;
@@ -38,7 +38,7 @@ export function CellChoice({ path, query: { prefix, reverse }, onChoice }: CellC
   </form>`;
 }
 
-/** One request alone, so that a click does not read a row of millions. */
+/** Counts cells with a single request, so that a click does not read a row of millions. */
 async function countText(path: string, prefix: string | undefined): Promise<string> {
   const { count, next } = await ask<{ count: number; next: string | null }>(path + queryOf({ prefix, count: "true" }));
   const cells = `${count.toLocaleString("en-US")} ${count === 1 ? "cell" : "cells"}`;

@@ -12,7 +12,7 @@ type Finding = Overview["findings"][number];
 export interface Headline {
   readonly level: "ok" | Finding["level"];
   readonly title: string;
-  /** Commands are in backticks. */
+  /** The sentences below the title. Commands are in backticks. */
   readonly text: string;
   readonly command?: string;
   readonly why?: string;

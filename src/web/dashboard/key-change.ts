@@ -12,7 +12,7 @@ import type { Content } from "./values.js";
 export type Expiring = Content & { readonly expiresAt?: string | undefined };
 
 export interface Stored {
-  /** None, one, or siblings. */
+  /** The values of the key: none, one, or several siblings. */
   readonly contents: readonly Expiring[];
   readonly context: string;
 }
@@ -29,9 +29,9 @@ export interface Shown {
 export interface Change {
   /** The fields of a write in a batch. */
   readonly fields: { readonly delete?: true } & Partial<Content> & { readonly ttl?: string | undefined };
-  /** It is JSON, and is sent as it was typed, so that its numbers keep their digits. */
+  /** The operation on a counter, a set or a map, as JSON. It is sent as it was typed, so that its numbers keep their digits. */
   readonly operation?: string;
-  /** The user wants it whatever the key holds by now. */
+  /** The user wants the change whatever the key holds by now. */
   readonly isForced?: boolean;
 }
 
@@ -46,7 +46,7 @@ export async function readStored(name: KeyName, level: string): Promise<Stored> 
   return { contents: result.status === 200 ? [result] : (result.siblings ?? []), context: result.context };
 }
 
-/** Throws why the change has failed. */
+/** Makes a change, unless the value is outdated. Throws why the change has failed. */
 export async function makeChange(shown: Shown, change: Change): Promise<Outcome> {
   const isAgreed = shown.settings.writes === "agreed";
   const base = isAgreed && !change.isForced ? shown.stored : await readAgain(shown);

@@ -125,7 +125,7 @@ function lastExpiry(contents: readonly Expiring[]): string | undefined {
     .at(-1);
 }
 
-/** Undefined: a text field would not give it back as it is. It changes the ends of lines, for one. */
+/** The text to edit; undefined if a text field would not give it back as it is. A field changes line ends, for one. */
 function editable({ value }: Content): string | undefined {
   const text = value.length > EDITED_MAX ? undefined : textOf(value);
   return text?.includes("\r") ? undefined : text;
@@ -133,7 +133,7 @@ function editable({ value }: Content): string | undefined {
 
 interface EditorProps {
   readonly text: string;
-  /** Undefined: the text is an operation. */
+  /** The content type of the value; undefined if the text is an operation. */
   readonly contentType: string | undefined;
   readonly isBusy: boolean;
   /** Offers to save whatever the key holds by now. */

@@ -22,7 +22,7 @@ type Replica = ReplicasReport["replicas"][number];
 interface Inspection {
   readonly level: string;
   readonly replicas: Loaded<readonly Replica[]>;
-  /** Undefined: the read has failed. */
+  /** What the key holds; undefined if the read has failed. */
   readonly stored: Stored | undefined;
   readonly failure: Error | undefined;
   readonly calls: readonly Call[];

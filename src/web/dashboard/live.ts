@@ -14,14 +14,14 @@ const SILENCE_MS = 6000;
 
 export interface Live {
   readonly overview: Overview;
-  /** By node, and by the time of each second. The page keeps those of a node that has gone down. */
+  /** The figures of each node, by the time of each second. The page keeps those of a node that has gone down. */
   readonly seconds: ReadonlyMap<string, ReadonlyMap<number, Second>>;
   /** Why the stream is not to be had. The overview then has only what `/v1/cluster` says. */
   readonly limit?: string;
 }
 
 export interface Connection {
-  /** The last that is known. */
+  /** The last known state of the cluster. */
   readonly live?: Live | undefined;
   /** Why nothing newer is known. */
   readonly trouble?: Refusal;

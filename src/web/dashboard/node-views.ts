@@ -10,18 +10,18 @@ import { type Live, SECONDS_SHOWN } from "./live.js";
 export interface NodeView {
   readonly id: string;
   readonly state: NodeState;
-  /** As the asked node sees it. */
+  /** The node as the asked node sees it. */
   readonly member: NodeStatus;
-  /** What it tells of itself, or why it does not. */
+  /** What the node tells of itself, or why it does not. */
   readonly vitals: Vitals | undefined;
   readonly missing: Missing | undefined;
-  /** One for each second that is shown, the newest last. */
+  /** The node's figures for each second that is shown, the newest last. */
   readonly seconds: readonly (Second | undefined)[];
   readonly beats: readonly Beat[];
   readonly now: Second | undefined;
-  /** Writes that others keep for it. */
+  /** The number of hints that other nodes keep for this one. */
   readonly hints: number;
-  /** It is not simply up, or an error is about it. */
+  /** The node is not simply up, or an error is about it. */
   readonly needsLook: boolean;
 }
 

@@ -7,7 +7,7 @@ import { Head } from "../parts/shell.js";
 import { Failure } from "./texts.js";
 
 interface TokenFormProps {
-  /** Of the last token. */
+  /** Why the node has refused the last token. */
   readonly refusal: Error | undefined;
   onToken(token: string): void;
 }

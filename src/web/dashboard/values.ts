@@ -7,7 +7,7 @@ import { bytesText } from "../parts/words.js";
 /** A value as the API has it in JSON. */
 export interface Content {
   readonly contentType: string;
-  /** In base64. */
+  /** The bytes of the value, in base64. */
   readonly value: string;
 }
 
@@ -20,12 +20,12 @@ export function base64Of(text: string): string {
   return btoa(Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join(""));
 }
 
-/** For the paths that end in 64. A browser would rewrite keys such as `..` in the others. */
+/** A key in base64url, for the paths that end in 64. A browser would rewrite keys such as `..` in the others. */
 export function key64Of(key: string): string {
   return base64Of(key).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
 }
 
-/** Undefined: the bytes are no text. */
+/** Decodes a value as UTF-8; undefined if the bytes are no text. */
 export function textOf(base64: string): string | undefined {
   const bytes = Uint8Array.from(atob(base64), (character) => character.charCodeAt(0));
   try {
@@ -57,7 +57,7 @@ function hexOf(bytes: string): string {
   return Array.from(bytes, (byte) => byte.charCodeAt(0).toString(16).padStart(2, "0")).join(" ");
 }
 
-/** Only the white space changes. `JSON.stringify` would round long numbers, and drop fields of the same name. */
+/** Indents JSON, and changes only its white space. `JSON.stringify` would round long numbers, and drop fields of the same name. */
 function indented(json: string): string {
   try {
     JSON.parse(json);

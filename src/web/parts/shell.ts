@@ -16,10 +16,10 @@ import {
 import { Icon, Logo } from "./marks.js";
 
 export interface Screen {
-  /** The first part of its address. The first screen has "", and is also shown for unknown addresses. */
+  /** The first part of the screen's address. The first screen has "", and is also shown for unknown addresses. */
   readonly path: string;
   readonly name: string;
-  /** `rest`: the further parts of the address, decoded. */
+  /** Draws the screen. `rest` has the further parts of the address, decoded. */
   draw(rest: readonly string[]): ComponentChildren;
 }
 
@@ -28,9 +28,9 @@ interface ShellProps {
   readonly screens: readonly Screen[];
   /** Links to other pages, after those of the screens. */
   readonly links?: readonly { readonly name: string; readonly href: string }[];
-  /** At the right end of the bar. */
+  /** What is shown at the right end of the bar. */
   readonly end?: ComponentChildren;
-  /** Below the bar, on all screens. */
+  /** A notice that is shown below the bar, on all screens. */
   readonly notice?: ComponentChildren;
 }
 

@@ -7,7 +7,7 @@
 import { html, type VNode } from "../lib/preact.js";
 import { grouped } from "./words.js";
 
-/** This share took longer than this time. */
+/** A point of a curve: this share of the requests took longer than this time. */
 export type CurvePoint = readonly [ms: number, shareAbove: number];
 
 export interface Curve {
@@ -22,7 +22,7 @@ export interface Curve {
 
 interface TailProps {
   readonly curves: readonly Curve[];
-  /** The size in which it is shown (`useWidth`), so that its letters have their usual size. */
+  /** The size in which the chart is shown (`useWidth`), so that its letters have their usual size. */
   readonly widthPx: number;
   readonly heightPx: number;
 }

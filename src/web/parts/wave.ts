@@ -13,12 +13,12 @@ export interface Rates {
 export type Beat = Rates | "away" | undefined;
 
 interface WaveProps {
-  /** The newest last. Those before the last `seconds` are left out. */
+  /** The seconds of the node, the newest last. Those before the last `seconds` are left out. */
   readonly beats: readonly Beat[];
   readonly seconds: number;
   /** The rates that get the longest bars: `mostOf` all nodes, so that their waves can be compared. */
   readonly most: Rates;
-  /** No words in the picture. */
+  /** A small picture has no words in it. */
   readonly isSmall?: boolean;
 }
 

@@ -1,5 +1,5 @@
 /**
- * The way of one request as a timeline. The asked node is the upper line. Each replica hangs from it, from the question
+ * The trace of one request as a timeline. The asked node is the upper line. Each replica hangs from it, from the question
  * to its answer. The answers that were needed are yellow. Only times that the node has measured are drawn.
  */
 import { html, type VNode } from "../lib/preact.js";
@@ -10,7 +10,7 @@ const SWEEP_SECONDS = 1.6;
 const endOf = ({ askedMs, tookMs }: Call) => askedMs + (tookMs ?? Number.POSITIVE_INFINITY);
 const isHint = ({ role, hintFor }: Call) => role === "hint" || hintFor !== undefined;
 
-/** It is uncovered from left to right when it is first drawn: give it a new `key` for each request. */
+/** The timeline is uncovered from left to right when it is first drawn: give it a new `key` for each request. */
 export function TraceTimeline({ trace }: { readonly trace: Trace }): VNode {
   const { asked, need, copies } = trace;
   const calls = trace.calls.toSorted((one, other) => endOf(one) - endOf(other) || 0);

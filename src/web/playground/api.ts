@@ -6,7 +6,7 @@ import { useEffect, useRef, useState } from "../lib/preact.js";
 const LOOK_MS = 500;
 export const GONE = "The playground does not answer. Is `murmur up` still running?";
 
-/** Rejects with a sentence for the user. */
+/** Calls the playground's server. Rejects with a sentence for the user. */
 export async function post<Result>(name: string, body: object = {}): Promise<Result> {
   // `keepalive` lets the request out also while the page is being closed.
   const options = {
@@ -25,11 +25,11 @@ export async function post<Result>(name: string, body: object = {}): Promise<Res
 interface Polled<Scene> {
   readonly scene: Scene | undefined;
   readonly isGone: boolean;
-  /** Asks at once. */
+  /** Asks the server at once. */
   refresh(): Promise<void>;
 }
 
-/** Asks again and again while the page is visible. */
+/** Polls the server while the page is visible. */
 export function usePolled<Scene>(name: string, body: object = {}): Polled<Scene> {
   const [scene, setScene] = useState<Scene | undefined>(undefined);
   const [isGone, setGone] = useState(false);
@@ -65,7 +65,7 @@ export function usePolled<Scene>(name: string, body: object = {}): Polled<Scene>
 interface Work {
   readonly isBusy: boolean;
   readonly failure: string | undefined;
-  /** Does nothing while earlier work is running. */
+  /** Runs `work`, unless earlier work is still running. */
   run(work: () => Promise<unknown>): Promise<void>;
 }
 

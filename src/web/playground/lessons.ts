@@ -90,14 +90,14 @@ interface StepsProps {
   readonly next: LessonNamed | undefined;
   readonly scene: Scene | undefined;
   readonly isBusy: boolean;
-  /** In place of the next guess, after a failure. */
+  /** What is shown in place of the next guess, after a failure. */
   readonly trouble: VNode | undefined;
   act(index: number, guess: number | undefined): void;
 }
 
 function Steps({ lesson, next, scene, isBusy, trouble, act }: StepsProps): VNode {
   const isNarrow = useMedia("(max-width: 1000px)");
-  /** An earlier step whose sight the learner has asked for. */
+  /** An earlier step whose result the learner has asked for. */
   const [recalled, recall] = useState<number | undefined>(undefined);
   const done = lesson.steps.filter(({ seen }) => seen !== undefined).length;
   const isOver = done === lesson.steps.length;

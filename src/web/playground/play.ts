@@ -72,7 +72,7 @@ function Nodes({
 
 interface NodeRowProps {
   readonly node: NodeShown;
-  /** Writes that wait for it at other nodes. */
+  /** The number of hints that other nodes keep for this one. */
   readonly hints: number;
   readonly beats: readonly Beat[];
   readonly most: Rates;
