@@ -91,7 +91,7 @@ function checkDelete(write: AnyWrite, place: string): void {
 /** The options of puts that an `op` cannot follow. */
 const NOT_OF_OPS = [
   { name: "ttl", meaning: "expiry", reason: "counters, sets and maps do not expire" },
-  { name: "stamp", meaning: "stamp", reason: "only nodes stamp the changes of sets and maps" },
+  { name: "stamp", meaning: "stamp", reason: "only nodes give timestamps to the changes of sets and maps" },
   { name: "contentType", meaning: "contentType", reason: "counters, sets and maps are JSON" },
 ] as const;
 

@@ -119,7 +119,7 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
         await Promise.all([...cluster.urls.map(readAt), db.bucket("visits").add("about", 1)]);
     };
     await Promise.all([seen, load()]);
-    await sees("64 partitions with all copies");
+    await sees("64 partitions with all replicas");
     await press("n2");
     await sees("64 owned by n2");
     await look("now");
@@ -146,7 +146,7 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     const { page, db, sees, press, look, assertQuiet } = scene;
     await page.getByRole("link", { name: "users" }).click();
     await page.getByRole("link", { name: "ada" }).click();
-    await sees(/The copies agree.*"city": "Lisbon".*2 of 3 after/s);
+    await sees(/The replicas are in sync.*"city": "Lisbon".*2 of 3 after/s);
     await page.getByLabel("ALL", { exact: true }).check();
     await sees("3 of 3 after");
     await press("Read again");
@@ -167,7 +167,7 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await page.getByLabel("Bucket and key").fill("visits/home");
     await press("Look up");
     await save(scene, "Change", '{"add": 5}');
-    await sees(/The copies agree|is behind/);
+    await sees(/The replicas are in sync|is behind/);
     assert.equal((await db.bucket("visits").count("home")).value, 5);
     await scene.go("keys", "no such bucket", "key");
     await sees("a bucket's name is 1 to 64");
@@ -373,7 +373,7 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await cluster.kill("n3");
     await sees(/n3 is down\. Every key still answers\..*murmur node n3/);
     await db.bucket("users").put("eve", "missed by n3");
-    await sees(/waits? for it.*64 partitions with 1 copy down/);
+    await sees(/waits? for it.*64 partitions with 1 replica down/);
     await look("one-down");
     await go("keys", "users", "eve");
     await sees("Nothing is known of n3.");
@@ -402,7 +402,7 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     const repairing = page.waitForRequest(/keys64.*\?r=3&merge=never$/);
     await press("Repair");
     await repairing;
-    await sees("The copies agree.");
+    await sees("The replicas are in sync.");
     assertQuiet();
   },
 

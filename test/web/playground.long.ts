@@ -16,7 +16,7 @@ import { openTab, skip, startBrowser, type Tab } from "./browser.js";
 
 /** What comes true in each step, as a learner would pick it. */
 const ANSWERS: Readonly<Record<string, readonly RegExp[]>> = {
-  quorums: [/all three owners/, /^Lisbon/, /refuses/, /is refused/, /^QUORUM/],
+  quorums: [/all three replicas/, /^Lisbon/, /refuses/, /is refused/, /^QUORUM/],
   hints: [/succeeds/, /one for each/, /deliver their hints/, /^Oslo/],
   cart: [/neither/, /^both/, /^one/],
   hedging: [/^200 ms/, /a little more/, /slowest few/],

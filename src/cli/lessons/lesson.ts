@@ -68,7 +68,7 @@ export class LessonRun {
     const steps = this.script.steps.map(({ answer: _answer, run: _run, ...words }, index) => {
       return { ...words, seen: this.seen[index] };
     });
-    const owning: Mark = { fill: "hollow", text: "owns the key" };
+    const owning: Mark = { fill: "hollow", text: "stores the key" };
     const marks = Object.fromEntries((this.script.owners ?? []).map((id) => [id, owning]));
     return { name, title, about, lead, steps, moral, marks };
   }

@@ -30,7 +30,7 @@ export function bucketNames({ buckets, storedBuckets = [] }: ClusterStatus): str
 }
 
 function twoWrites({ type, cells, writes }: Bucket): string | undefined {
-  if (writes === "agreed") return "the owners agree on their order";
+  if (writes === "agreed") return "the replicas agree on their order";
   return type === "row" ? `in each cell, ${TWO_WRITES[cells ?? "register"]}` : TWO_WRITES[type];
 }
 
@@ -47,7 +47,7 @@ const COLUMNS: readonly Column<Bucket>[] = [
     title: "Type",
     cell: ({ type, cells, writes }) => [type, cells && `of ${cells}`, writes && `(${writes})`].join(" "),
   },
-  { title: "Copies", cell: ({ replication }) => replicationText(replication) },
+  { title: "Replicas", cell: ({ replication }) => replicationText(replication) },
   { title: "Reads", cell: ({ consistency }) => consistency?.read },
   { title: "Writes", cell: ({ consistency }) => consistency?.write },
   { title: "Hedging", cell: ({ hedge }) => hedge },

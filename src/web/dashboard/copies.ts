@@ -1,5 +1,5 @@
 /**
- * How many copies of each partition answer: a cell is a partition, a tick is a copy, and a hollow tick is missing.
+ * How many replicas of each partition answer: a cell is a partition, a tick is a replica, and a hollow tick is missing.
  *
  * Keys are spread by their hash, so the place of a partition says nothing. The worst come first: their share is an area.
  */
@@ -45,7 +45,7 @@ export function Copies({
   const actions =
     names.length > 1 && h(Choice, { name: "Replication", of: names, value: names[index] ?? "", onPick: setChosen });
   const draw = ({ placements }: RingStatus) => h(Grid, { owners: placements[index]?.owners ?? [], down, picked });
-  return h(Section, { title: "Copies", note, actions }, whenLoaded(ring, draw));
+  return h(Section, { title: "Replicas", note, actions }, whenLoaded(ring, draw));
 }
 
 interface GridProps {
@@ -80,7 +80,7 @@ function Grid({ owners, down, picked }: GridProps): VNode {
     if (mine[0] !== undefined) legend.push([mine[0], `${grouped(mine.length)} owned by ${picked}`]);
     const isWhole = cells.every(({ gone }) => gone === 0);
     return html`<p class="quiet small copies-about">
-        ${isWhole ? "Every copy of every partition answers. " : ""}Each stack is a partition, and each bar one of its copies.
+        ${isWhole ? "Every replica of every partition answers. " : ""}Each stack is a partition, and each bar one of its replicas.
       </p>
       <div class="copies">${picture(shown, across)}</div>
       <div class="legend copies">${legend.map(([cell, words]) => html`<span>${picture([cell], 1)}${words}</span>`)}</div>`;
@@ -90,8 +90,8 @@ function Grid({ owners, down, picked }: GridProps): VNode {
 const hasQuorum = ({ copies, gone }: Cell) => copies - gone >= needOf("QUORUM", copies);
 
 function wordsOf(cell: Cell): string {
-  if (cell.gone === 0) return "with all copies";
-  return `with ${counted(cell.gone, "copy", "copies")} down${hasQuorum(cell) ? "" : ": no QUORUM"}`;
+  if (cell.gone === 0) return "with all replicas";
+  return `with ${counted(cell.gone, "replica")} down${hasQuorum(cell) ? "" : ": no QUORUM"}`;
 }
 
 function picture(cells: readonly Cell[], across: number): VNode {

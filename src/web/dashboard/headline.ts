@@ -23,12 +23,12 @@ const are = (ids: readonly string[]) => `${list(ids, NAMED_MAX)} ${ids.length ==
 
 const TITLES: Readonly<Record<string, (finding: Finding) => string>> = {
   "data-loss": () => "Writes may be lost.",
-  copies: () => "There are fewer copies than the file says.",
+  copies: () => "There are fewer replicas than the cluster file asks for.",
   "cut-off": ({ nodes }) => `${are(nodes)} cut off.`,
   clock: ({ nodes }) => `The time is wrong at ${list(nodes, NAMED_MAX)}.`,
   disk: ({ nodes, level }) => `${are(nodes)} ${level === "error" ? "out of" : "running out of"} disk.`,
-  certificate: ({ level }) => (level === "error" ? "A certificate has expired." : "A certificate ends soon."),
-  authority: ({ level }) => (level === "error" ? "The authority has expired." : "The authority ends soon."),
+  certificate: ({ level }) => (level === "error" ? "A certificate has expired." : "A certificate expires soon."),
+  authority: ({ level }) => (level === "error" ? "The certificate authority has expired." : "The certificate authority expires soon."),
   "not-ready": ({ nodes }) => `${are(nodes)} not ready yet.`,
   change: () => "The layout is changing.",
   settings: () => "The nodes have different settings.",
@@ -53,7 +53,7 @@ function down({ level, nodes: ids, sentence, command }: Finding, nodes: readonly
   const sentences = [
     silentMs >= 1000 && `Silent for ${duration(silentMs / 1000)}.`,
     level === "warning" && hints > 0 && `${counted(hints, "write waits", "writes wait")} for ${them}.`,
-    level === "error" ? effectOf(sentence) : "Only levels above QUORUM may fail.",
+    level === "error" ? effectOf(sentence) : "Only consistency levels above QUORUM may fail.",
     2 * ids.length > nodes.length && `Perhaps ${self} is the one that is cut off.`,
   ];
   const title = `${are(ids)} down. ${level === "error" ? "Some keys may not answer." : "Every key still answers."}`;

@@ -36,7 +36,7 @@ const HOLDS: Readonly<Record<Replica["state"], string>> = {
   down: "is down",
   silent: "does not answer",
   refused: "has refused",
-  damaged: "has a damaged row",
+  damaged: "has a damaged record",
 };
 
 export function Key({ overview, name }: { readonly overview: Overview; readonly name: KeyName }): VNode {
@@ -84,8 +84,8 @@ export function Key({ overview, name }: { readonly overview: Overview; readonly 
         ${h(
           Section,
           {
-            title: "Copies",
-            note: "what each owner holds",
+            title: "Replicas",
+            note: "what each one holds",
             actions: isBehind && html`<button type="button" onClick=${repair}>Repair</button>`,
           },
           whenLoaded(replicas, (all) => html`<ul class="holders">${all.map((replica) => holderOf(replica, at))}</ul>`),
@@ -100,7 +100,7 @@ export function Key({ overview, name }: { readonly overview: Overview; readonly 
           actions: html`${h(Choice, { name: "How many must answer", of: ["ONE", "QUORUM", "ALL"], value: level, onPick: setLevel })}
             <button type="button" onClick=${again}>Read again</button>`,
         },
-        calls.length === 0 ? html`<p class="quiet">No owner was asked.</p>` : h(TraceTimeline, { key: takenMs, trace }),
+        calls.length === 0 ? html`<p class="quiet">No replica was asked.</p>` : h(TraceTimeline, { key: takenMs, trace }),
       )}
       ${h(Command, { text: commandOf(name), why: "draws the same in a terminal" })}
     </div>
@@ -129,7 +129,7 @@ function sentenceOf({ replicas: { value: owners = [] }, stored }: Inspection): C
   const rest = unknown.length > 0 ? `Nothing is known of ${list(unknown)}.` : "";
   const say = (title: string, text: string) => html`<b>${title}</b> ${text} ${rest}`;
   const values = stored?.contents.length;
-  if (values === undefined) return say("This key does not answer at this level.", "");
+  if (values === undefined) return say("This key does not answer at this consistency level.", "");
   if (values > 1) {
     const text = "No writer had read the others. Keep one, or write a value that joins them.";
     return say(values === 2 ? "Two values, and both may be right." : `${values} values, and all may be right.`, text);
@@ -137,12 +137,12 @@ function sentenceOf({ replicas: { value: owners = [] }, stored }: Inspection): C
   if (behind.length > 0) {
     return say(
       `${list(behind)} ${behind.length === 1 ? "is" : "are"} behind.`,
-      "A read or the next sync will repair that.",
+      "Read repair or anti-entropy will repair that.",
     );
   }
   if (values === 0) return say("There is no such key.", "");
   if (owners.length === 0) return say("This key has one value.", "");
-  return say("The copies agree.", `${counted(owners.length, "node owns", "nodes own")} this key.`);
+  return say("The replicas are in sync.", `${counted(owners.length, "node stores", "nodes store")} this key.`);
 }
 
 function holderOf({ node, state, values, written, rebuilding }: Replica, nowMs: number): VNode {

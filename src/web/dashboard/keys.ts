@@ -31,7 +31,7 @@ export function Keys({
     if (bucket === "") {
       const links = bucketNames(cluster).map((name) => html`<a href=${linkTo("keys", name)}>${name}</a>`);
       return html`<div class="stack">
-        <p class="lead">Look up a key to see what each of its owners holds, and how a read finds it.</p>
+        <p class="lead">Look up a key to see what each of its replicas holds, and how a read finds it.</p>
         <nav class="chips" aria-label="Buckets">${links}</nav>
       </div>`;
     }

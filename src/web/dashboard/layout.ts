@@ -16,13 +16,13 @@ type Change = NonNullable<LayoutReport["change"]>;
 
 const EVERY_MS = 1500;
 const ABOUT_LEADER =
-  "The leader only orders changes of members and buckets, in the cluster's Raft log. Reads and writes need no leader.";
+  "The leader only orders changes of members and buckets, in the cluster log (Raft). Reads and writes need no leader.";
 const PHASES: Readonly<Record<string, string>> = {
-  "write-both": "Writes go to old and new owners",
-  copy: "New owners fetch their data",
-  "read-new": "Reads go to the new owners",
+  "write-both": "Writes go to old and new replicas",
+  copy: "New replicas fetch their data",
+  "read-new": "Reads go to the new replicas",
   pause: "Agreed buckets move",
-  "write-new": "Writes go to the new owners alone",
+  "write-new": "Writes go to the new replicas alone",
 };
 
 const MEMBER_COLUMNS: readonly Column<LayoutReport["members"][number]>[] = [
@@ -30,7 +30,7 @@ const MEMBER_COLUMNS: readonly Column<LayoutReport["members"][number]>[] = [
   { title: "State", cell: ({ state }) => h(State, { of: state }) },
   { title: "Role", cell: ({ role }) => (role === "member" ? role : html`<b>${role}</b>`) },
   { title: "Datacenter, rack", cell: ({ datacenter, rack }) => `${datacenter}, ${rack}` },
-  { title: "In the log", cell: ({ log }) => log },
+  { title: "In the cluster log", cell: ({ log }) => log },
   { title: "Weight", isNumber: true, cell: ({ weight }) => weight },
   { title: "Partitions", isNumber: true, cell: ({ partitions }) => grouped(partitions) },
 ];

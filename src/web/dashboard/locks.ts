@@ -38,8 +38,8 @@ export function Locks({ overview: { cluster, at } }: { readonly overview: Overvi
     return writes === "agreed" && type === "register";
   });
   const lead =
-    "A lock is a key in a bucket whose owners agree on each write. Its holder renews it; otherwise it runs out.";
-  const none = html`<p>No bucket agrees on its writes, so there are no locks.</p>
+    "A lock is a key in an agreed bucket, whose replicas reach consensus on each write. Its holder renews it; otherwise it expires.";
+  const none = html`<p>There is no agreed bucket, so there are no locks.</p>
     ${h(Command, { text: "murmur bucket create locks --writes agreed", why: "adds one" })}`;
   return html`
     ${h(Head, { title: "Locks" }, lead)}

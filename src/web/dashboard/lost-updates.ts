@@ -16,8 +16,8 @@ const EVERY_MS = 3000;
 const HOW: Readonly<Record<Conflict["kind"], string>> = {
   stale: "replaced by a client that had read an older value",
   blind: "replaced without a read",
-  beaten: "beaten by a write with a later stamp",
-  apart: "replaced from the other side of a network cut",
+  beaten: "beaten by a write with a later timestamp",
+  apart: "replaced from the other side of a network partition",
 };
 
 export function LostUpdates({

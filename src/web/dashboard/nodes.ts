@@ -24,7 +24,7 @@ const COLUMNS: readonly Column<NodeView>[] = [
   { title: "Version", cell: ({ vitals }) => vitals?.version },
   { title: "Up for", isNumber: true, cell: ({ vitals }) => shown(vitals?.uptimeMs, (ms) => duration(ms / 1000)) },
   { title: "Partitions", isNumber: true, cell: ({ member }) => grouped(member.partitions) },
-  { title: "Rows", isNumber: true, cell: ({ vitals }) => shown(vitals?.rows, grouped) },
+  { title: "Records", isNumber: true, cell: ({ vitals }) => shown(vitals?.rows, grouped) },
   {
     title: "Free disk",
     isNumber: true,

@@ -81,9 +81,9 @@ function Healed({ nodes }: { readonly nodes: readonly NodeView[] }): VNode {
     Math.round(sumOf(seconds, (second) => second[figure]));
   const figures = [
     ["Requests that failed", total("failed")],
-    ["Copies that reads have repaired", total("readRepairs")],
-    ["Reads that asked a spare copy", total("hedges")],
-    ["The spare was quicker", total("hedgesWon")],
+    ["Read repairs", total("readRepairs")],
+    ["Hedged reads", total("hedges")],
+    ["The hedge was quicker", total("hedgesWon")],
   ] as const;
   const rows = figures.map(
     ([name, value]) => html`<li><span class="quiet">${name}</span><b class="num">${grouped(value)}</b></li>`,

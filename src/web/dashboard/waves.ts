@@ -46,7 +46,7 @@ export function Waves(props: WavesProps): VNode {
 
 function pickButton(id: string, { picked, onPick }: WavesProps, label: VNode | string): VNode {
   const pick = () => onPick(picked === id ? undefined : id);
-  return html`<button type="button" class="name" aria-pressed=${picked === id} onClick=${pick} title="Mark the copies of ${id}">
+  return html`<button type="button" class="name" aria-pressed=${picked === id} onClick=${pick} title="Mark the replicas on ${id}">
     ${label}
   </button>`;
 }

@@ -50,12 +50,12 @@ export function TraceTimeline({ trace }: { readonly trace: Trace }): VNode {
 }
 
 function wordsOf(call: Call, { asked, down = [] }: Trace): string {
-  const { node, role, state, tookMs, hintFor = "an owner that is away" } = call;
+  const { node, role, state, tookMs, hintFor = "a replica that is away" } = call;
   if (isHint(call)) return `${state === "failed" ? "could not keep" : "keeps"} a hint for ${hintFor}`;
   if (down.includes(node) && (tookMs === undefined || state === "failed")) return "is down";
   if (state === "failed") return tookMs === undefined ? "failed" : `failed after ${ms(tookMs)}`;
   if (tookMs === undefined) return "had not answered yet";
-  const notes = [node === asked && "its own copy", role === "hedge" && "a spare", state === "behind" && "older value"];
+  const notes = [node === asked && "its own replica", role === "hedge" && "a hedged read", state === "behind" && "older value"];
   return [ms(tookMs), ...notes].filter(Boolean).join(", ");
 }
 

@@ -142,7 +142,7 @@ function Requests({ scene: { nodes, key, owners } }: { readonly scene: PlayScene
       ${h(Failure, { text: failure })}
       ${
         outcome === undefined
-          ? html`<p class="empty"><span>Write or read <code>${key}</code>, and its way to the replicas is drawn here.</span></p>`
+          ? html`<p class="empty"><span>Write or read <code>${key}</code>, and its trace is drawn here.</span></p>`
           : h(RequestTrace, { key: number, picture: outcome.picture })
       }`,
   );

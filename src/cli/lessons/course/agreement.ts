@@ -10,7 +10,7 @@ const GUESTS = ["Ada", "Ben", "Eve", "Mia", "Noa"];
 export const AGREEMENT: Lesson = {
   name: "agreement",
   title: "All say the same",
-  about: "Agreement on one key",
+  about: "Consensus on one key",
   lead: "Five people want the last seat, at the same moment. Only one may get it, and the others must know.",
   moral: {
     text: "Use a bucket with `writes: agreed` for what must be unique, and ordinary ones for what must always be writable.",
@@ -51,7 +51,7 @@ export const AGREEMENT: Lesson = {
           title: "Write only if it is free",
           text: "In an agreed bucket. All five write at once, each with `If-None-Match: *`.",
           question: "How many get it?",
-          options: ["none: they block each other", "exactly one", "one for each owner"],
+          options: ["none: they block each other", "exactly one", "one for each replica"],
           answer: 1,
           action: "Book five times",
           async run() {
@@ -60,24 +60,24 @@ export const AGREEMENT: Lesson = {
             const winners = GUESTS.filter((_, index) => answers[index]?.status === 204);
             expect(winners.length === 1, "one of them wins");
             return {
-              words: `Only ${winners[0]}; the others have got 412. A majority of the owners has agreed on each change before the next, by Paxos.`,
+              words: `Only ${winners[0]}; the others have got 412. A majority of the replicas has agreed on each change before the next, by Paxos.`,
               marks: marksOf(winners),
             };
           },
         },
         {
           title: "What it costs",
-          text: `${far} owns the seat’s key, and is cut off from the others. You try to change the name through ${far}, and then through ${near}.`,
+          text: `${far} is a replica of the seat’s key, and is cut off from the others. You try to change the name through ${far}, and then through ${near}.`,
           question: "Which of them takes the write?",
           options: ["both", `only ${near}`, "neither"],
           answer: 1,
-          action: "Cut, and write twice",
+          action: "Partition, and write twice",
           async run() {
             await lab.cut([[far], lab.besides(far)]);
             await lab.put(far, key, "", "Leo", { expected: 503 });
             await lab.put(near, key, "", "Zoe");
             return {
-              words: `Only ${near}, which has a majority on its side. A cart would have taken both writes. That is the price of agreement: the smaller side must say no.`,
+              words: `Only ${near}, which has a majority on its side. A cart would have taken both writes. That is the price of consensus: the smaller side must say no.`,
               marks: { [far]: { fill: "hollow", text: "refuses" }, [near]: { fill: "lit", text: "takes the write" } },
             };
           },

@@ -36,12 +36,12 @@ export const CART: Lesson = {
       owners,
       steps: [
         {
-          title: "Both add something, while the network is cut",
+          title: "Both add something, during a network partition",
           text: `The cart has milk, and both phones have read it. Then ${right} is cut off. Ada adds tea through ${left}, and Ben adds eggs through ${right}, both at \`ONE\`.`,
           question: "Which write is refused?",
           options: ["the second one", `the one through ${right}`, "neither"],
           answer: 2,
-          action: "Cut, and write twice",
+          action: "Partition, and write twice",
           async run() {
             await lab.put(left, key, "w=ALL", FIRST);
             ({ context } = await lab.get(left, key, "r=ALL"));
@@ -62,9 +62,9 @@ export const CART: Lesson = {
         },
         {
           title: "Heal the network, and read",
-          text: "The owners meet again, with two different carts. Ben has written last.",
+          text: "The replicas meet again, with two different carts. Ben has written last.",
           question: "Which cart does a read get?",
-          options: ["Ben’s, the last one", "Ada’s, which two owners have", "both"],
+          options: ["Ben’s, the last one", "Ada’s, which two replicas have", "both"],
           answer: 2,
           action: "Heal and read",
           async run() {

@@ -13,7 +13,7 @@ export const CLOCKS: Lesson = {
   about: "Clock skew",
   lead: "A register keeps the write with the highest timestamp. But no two clocks agree.",
   moral: {
-    text: "Leave the stamps to the nodes. Where no write may be lost, use `siblings`, a counter, a set or an agreed bucket.",
+    text: "Leave the timestamps to the nodes. Where no write may be lost, use `siblings`, a counter, a set or an agreed bucket.",
     code: "murmur conflicts   # the writes that were lost\nmurmur status      # warns of a clock that is off",
   },
   async prepare(lab) {
@@ -33,17 +33,17 @@ export const CLOCKS: Lesson = {
       steps: [
         {
           title: "Two tills set a price",
-          text: `Each till stamps its write with its own clock, and the first one’s is ${AHEAD_SECONDS} seconds ahead. It writes 3. When that is done, the second till writes 4.`,
+          text: `Each till takes the timestamp of its write from its own clock, and the first one’s is ${AHEAD_SECONDS} seconds ahead. It writes 3. When that is done, the second till writes 4.`,
           question: "What does the tea cost then?",
           options: ["3", "4", "the second write is refused"],
           answer: 0,
           action: "Write 3, then 4",
           async run() {
             await writeTwice(() => stampAt(0));
-            expect((await lab.get(other, key, "")).body === 3, "the higher stamp wins");
+            expect((await lab.get(other, key, "")).body === 3, "the higher timestamp wins");
             return {
               words:
-                "3. The second write came later and was acknowledged, but its stamp is lower. It is gone, and its till was not told.",
+                "3. The second write came later and was acknowledged, but its timestamp is lower. It is gone, and its till was not told.",
               marks: await lab.settled(owners, key, 3),
             };
           },
@@ -67,14 +67,14 @@ export const CLOCKS: Lesson = {
             });
             await lab.ask(by, { method: "GET", path });
             return {
-              words: `${by} lists it as \`${kind}\`, with both stamps. That does not bring the 4 back, but you can see how often it happens.`,
+              words: `${by} lists it as \`${kind}\`, with both timestamps. That does not bring the 4 back, but you can see how often it happens.`,
               marks: { [by]: { fill: "lit", text: `lists a lost update: \`${kind}\`` } },
             };
           },
         },
         {
-          title: "Leave the stamp to the node",
-          text: "The first till writes 3 again, with its wrong clock. The second one writes 4 without a stamp. The clock of its node is right, and so it is behind.",
+          title: "Leave the timestamp to the node",
+          text: "The first till writes 3 again, with its wrong clock. The second one writes 4 without a timestamp. The clock of its node is right, and so it is behind.",
           question: "What does the tea cost now?",
           options: ["3", "4", `3 for ${AHEAD_SECONDS} seconds, then 4`],
           answer: 1,
@@ -84,7 +84,7 @@ export const CLOCKS: Lesson = {
             expect((await lab.get(one, key, "")).body === 4, "the later write wins");
             return {
               words:
-                "4. A node stamps a write above all stamps that it has seen, whatever its wall clock says: a hybrid logical clock. And if an owner has a higher one, the write is stamped again.",
+                "4. A node gives a write a timestamp above all that it has seen, whatever its wall clock says: a hybrid logical clock. And if a replica has a higher one, the write gets a new timestamp.",
               marks: await lab.settled(owners, key, 4),
             };
           },

@@ -12,7 +12,7 @@ import type { Mark } from "../shown.js";
 export const ELECTION: Lesson = {
   name: "election",
   title: "Who leads a cluster without a leader?",
-  about: "Raft, and the cluster’s log",
+  about: "Raft, and the cluster log",
   lead: "Your data need no leader. But all nodes must agree on who is a member, and which buckets there are.",
   moral: {
     text: "Elections need nothing from you. Without a majority, changes of the cluster wait, and requests go on.",
@@ -28,7 +28,7 @@ export const ELECTION: Lesson = {
       steps: [
         {
           title: "Create a bucket",
-          text: "That is a change of the cluster, and not of a key. It is written into a log of which each node has a copy.",
+          text: "That is a change of the cluster, and not of a key. It is written into the cluster log, of which each node has a copy.",
           question: "Who decides the order of such changes?",
           options: ["the node that you ask", "one elected node", "the clocks"],
           answer: 1,
@@ -38,7 +38,7 @@ export const ELECTION: Lesson = {
             await lab.ask(asked, creating(orders));
             first = await leaderAmong(lab, lab.ids);
             return {
-              words: `${first} leads the log. ${asked} has passed your wish on, and it counted when three of the five had stored it.`,
+              words: `${first} leads the cluster log. ${asked} has passed your wish on, and it counted when three of the five had stored it.`,
               marks: marksOf(lab.ids, first),
             };
           },
@@ -59,7 +59,7 @@ export const ELECTION: Lesson = {
             const answer = await lab.put(asked, key, "", "Oslo");
             const second = await leaderAmong(lab, rest);
             return {
-              words: `It took ${ms(answer.elapsedMs)}: keys never pass through the log. Meanwhile the others missed the heartbeat of ${first}. ${second} asked for votes, and led after ${ms(performance.now() - startedMs)}.`,
+              words: `It took ${ms(answer.elapsedMs)}: keys never pass through the cluster log. Meanwhile the others missed the heartbeat of ${first}. ${second} asked for votes, and led after ${ms(performance.now() - startedMs)}.`,
               picture: tracePictureOf(answer, { asked, verb: "write", owners, down: [first] }, "QUORUM"),
               marks: marksOf(rest, second),
             };

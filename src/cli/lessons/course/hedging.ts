@@ -17,7 +17,7 @@ export const HEDGING: Lesson = {
   about: "Hedged reads",
   lead: "Each node is slow now and then: a pause of its garbage collector, a busy disk. Your slowest requests are made of these moments.",
   moral: {
-    text: "Hedging is on by default. A budget bounds the spare questions, because they would make it worse when all nodes are slow.",
+    text: "Hedging is on by default. A budget bounds the hedged reads, because they would make it worse when all nodes are slow.",
     code: '# cluster.yaml\nhedge: { after: "max(p95,2ms)", budgetPercent: 10 }',
   },
   async prepare(lab) {
@@ -26,7 +26,7 @@ export const HEDGING: Lesson = {
 
     /** Nodes learn who is slow and ask others first. So this slows one that was just asked, until a read meets it. */
     const readPastStall = (hedge: string, isShown: (answer: NodeResponse, slow: string) => boolean) =>
-      lab.until("a read meets the slow owner", async () => {
+      lab.until("a read meets the slow replica", async () => {
         await lab.heal();
         const usual = await lab.retryUntil(asked, { method: "GET", path: pathOf(key, "hedge=never") });
         const slow = callsOf(usual.timing)[0]?.node as string;
@@ -43,24 +43,24 @@ export const HEDGING: Lesson = {
       owners,
       steps: [
         {
-          title: "Read while an owner stalls",
+          title: "Read while a replica stalls",
           text: `\`${key}\` belongs to ${list(owners)}. A read at \`QUORUM\` asks two of them, and one of these two now answers ${STALL_MS} ms late. Hedging is off.`,
           question: "How long does the read take?",
-          options: ["a few milliseconds: two owners are quick", `${STALL_MS / 2} ms, the mean`, `${STALL_MS} ms`],
+          options: ["a few milliseconds: two replicas are quick", `${STALL_MS / 2} ms, the mean`, `${STALL_MS} ms`],
           answer: 2,
           action: "Read without hedging",
           async run() {
             await lab.retryUntil(asked, { method: "PUT", path: pathOf(key, "w=ALL"), body: "Lisbon" });
             const { answer, slow, picture } = await readPastStall("never", (got, id) => roleOf(got, id) === "first");
             return {
-              words: `${ms(answer.elapsedMs)}. A read is as slow as the slowest owner that it has asked, here ${slow}. The third one had the value, and was idle.`,
+              words: `${ms(answer.elapsedMs)}. A read is as slow as the slowest replica that it has asked, here ${slow}. The third one had the value, and was idle.`,
               picture,
             };
           },
         },
         {
-          title: "Ask a spare",
-          text: "The same again, but now the third owner is asked too if an answer is missing after 10 ms.",
+          title: "Ask a spare replica",
+          text: "The same again, but now the third replica is asked too if an answer is missing after 10 ms.",
           question: "How long does it take now?",
           options: ["a little more than 10 ms", `still ${STALL_MS} ms`, `${STALL_MS + 10} ms`],
           answer: 0,
@@ -68,7 +68,7 @@ export const HEDGING: Lesson = {
           async run() {
             const { answer, slow, picture } = await readPastStall("10ms", (got, id) => roleOf(got, id) === "late");
             return {
-              words: `${ms(answer.elapsedMs)}. The spare has answered first, and the question to ${slow} was cancelled. That is a hedged read.`,
+              words: `${ms(answer.elapsedMs)}. The spare replica has answered first, and the question to ${slow} was cancelled. That is a hedged read.`,
               picture,
             };
           },

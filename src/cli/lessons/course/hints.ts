@@ -41,7 +41,7 @@ export const HINTS: Lesson = {
             const answer = await lab.put(asked, key, "w=QUORUM", "Oslo");
             await lab.until(`there is a hint for ${gone}`, async () => (await lab.hintsFor(gone)) > 0);
             return {
-              words: `Two of three owners are left, and two are enough. Another node keeps a note of the write for ${gone}: a hint.`,
+              words: `Two of three replicas are left, and two are enough. Another node keeps a note of the write for ${gone}: a hint.`,
               picture: tracePictureOf(answer, { asked, verb: "write", owners, down: [gone] }, "QUORUM"),
               marks: await marksWhileAway(),
             };
@@ -49,7 +49,7 @@ export const HINTS: Lesson = {
         },
         {
           title: "Write forty more",
-          text: `They are different keys, with different owners. ${gone} is still down.`,
+          text: `They are different keys, with different replicas. ${gone} is still down.`,
           question: "How many new hints will there be?",
           options: ["one, for the last write", `one for each of these keys that ${gone} owns`, "forty"],
           answer: 1,

@@ -16,7 +16,7 @@ export const ONCE: Lesson = {
   about: "Two generals, and counting once",
   lead: "Your request got no answer in time. Was the request lost, or only the answer? You cannot know.",
   moral: {
-    text: "Give a name to each change that must be exact. Then it can be sent again, through any node.",
+    text: "Give an idempotency key to each change that must be exact. Then it can be sent again, through any node.",
     code: "await db.bucket('visits').add('home', 1, {\n  idempotencyKey: 'visit-4711',\n})",
   },
   async prepare(lab) {
@@ -58,7 +58,7 @@ export const ONCE: Lesson = {
             expect((await lab.get<Count>(asked, key, "")).body.value === 1, "the visit counts");
             return {
               words:
-                "1. The owners had stored it, and only an answer was missing. Nothing is rolled back. A timeout does not mean “no”, it means “I do not know”.",
+                "1. The replicas had stored it, and only an answer was missing. Nothing is rolled back. A timeout does not mean “no”, it means “I do not know”.",
               picture,
               marks: marksOf(1),
             };
@@ -82,19 +82,19 @@ export const ONCE: Lesson = {
           },
         },
         {
-          title: "Give the change a name",
+          title: "Give the change an idempotency key",
           text: "The next visit meets a timeout too, and is sent again. But both requests have the same `Idempotency-Key`.",
           question: "The counter was 2. What is it then?",
           options: ["2", "3", "4"],
           answer: 1,
           action: "Add 1, twice",
           async run() {
-            // A named change reads first, so the time must be enough for one late answer, and not for two.
+            // An idempotent write reads first, so the time must be enough for one late answer, and not for two.
             const picture = await addIntoTimeout(3, 1.8 * LATE_MS, named);
             const answer = await lab.ask<Count>(late, adding("w=ALL"), { headers: named });
-            expect(answer.body.value === 3, "the named visit counts once");
+            expect(answer.body.value === 3, "the visit with an idempotency key counts once");
             return {
-              words: `3. The name is stored with the counter, so even ${late} knew the second request, and has only answered it.`,
+              words: `3. The idempotency key is stored with the counter, so even ${late} knew the second request, and has only answered it.`,
               picture,
               marks: marksOf(3),
             };

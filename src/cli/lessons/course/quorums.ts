@@ -12,7 +12,7 @@ export const QUORUMS: Lesson = {
   name: "quorums",
   title: "How many must answer?",
   about: "Quorums, and why R + W > N",
-  lead: "Each key has three copies. Wait for all, and one dead node stops you. Wait for one, and you may read the past.",
+  lead: "Each key has three replicas. Wait for all, and one dead node stops you. Wait for one, and you may read the past.",
   moral: {
     text: "`QUORUM` for both is the default. Choose `ONE` for a request where an old value does no harm.",
     code: "const users = db.bucket('users')\nawait users.put('ada', 'Lisbon')\nawait users.get('ada', { consistency: 'ONE' })",
@@ -26,9 +26,9 @@ export const QUORUMS: Lesson = {
       steps: [
         {
           title: "Write a key",
-          text: `\`${key}\` belongs to ${list(owners)}. You ask ${asked}, which does not own it, to write Lisbon at \`QUORUM\`.`,
+          text: `\`${key}\` belongs to ${list(owners)}. You ask ${asked}, which is not one of its replicas, to write Lisbon at \`QUORUM\`.`,
           question: "To how many nodes does the write go?",
-          options: ["to two, since two are a quorum", "to all three owners", "to all five nodes"],
+          options: ["to two, since two are a quorum", "to all three replicas", "to all five nodes"],
           answer: 1,
           action: "Write it",
           async run() {
@@ -46,7 +46,7 @@ export const QUORUMS: Lesson = {
           question: `What does ${far} say?`,
           options: ["Oslo", "Lisbon", "that it does not know"],
           answer: 1,
-          action: "Cut, write and read",
+          action: "Partition, write and read",
           async run() {
             await lab.cut([[far], lab.besides(far)]);
             await lab.put(near, key, "w=QUORUM", "Oslo");
@@ -54,7 +54,7 @@ export const QUORUMS: Lesson = {
             expect(answer.body === "Lisbon", `${far} has the old value`);
             return {
               words:
-                "Lisbon, quickly and without a warning. Two copies were written and one was read: 2 + 1 is not more than 3, so the read can miss the write.",
+                "Lisbon, quickly and without a warning. Two replicas were written and one was read: 2 + 1 is not more than 3, so the read can miss the write.",
               picture: tracePictureOf(answer, { asked: far, verb: "read", owners }, "ONE"),
               marks: await lab.copies(owners, key, "Oslo"),
             };
@@ -62,7 +62,7 @@ export const QUORUMS: Lesson = {
         },
         {
           title: "Read at QUORUM",
-          text: `The network is still cut. You ask ${far} again, and then ${asked}, both at \`QUORUM\`.`,
+          text: `The network is still partitioned. You ask ${far} again, and then ${asked}, both at \`QUORUM\`.`,
           question: "What do they say?",
           options: ["both say Oslo", `${far} says Lisbon, ${asked} says Oslo`, `${far} refuses, ${asked} says Oslo`],
           answer: 2,
@@ -72,7 +72,7 @@ export const QUORUMS: Lesson = {
             const answer = await lab.get(asked, key, "r=QUORUM");
             expect(answer.body === "Oslo", "a quorum has the new value");
             return {
-              words: `${far} finds no second owner, and refuses. Any two owners include one of the two that were written: you get the last write, or an error.`,
+              words: `${far} finds no second replica, and refuses. Any two replicas include one of the two that were written: you get the last write, or an error.`,
               picture: tracePictureOf(answer, { asked, verb: "read", owners }, "QUORUM"),
               marks: await lab.copies(owners, key, "Oslo"),
             };
@@ -89,7 +89,7 @@ export const QUORUMS: Lesson = {
             await lab.put(near, key, "w=ALL", "Rome", { expected: 503 });
             return {
               words:
-                "Refused at once, and nothing was written. At `ALL` one missing owner stops all writes of its keys.",
+                "Refused at once, and nothing was written. At `ALL` one missing replica stops all writes of its keys.",
               marks: await lab.copies(owners, key, "Oslo"),
             };
           },
@@ -103,7 +103,7 @@ export const QUORUMS: Lesson = {
 function countStaleReads(lab: Lab): Step {
   return {
     title: "Count the stale reads",
-    text: "The cut is healed, and each message between nodes now takes 5 ms. At each level you write a hundred keys, and read each at once through another node.",
+    text: "The network partition is healed, and each message between nodes now takes 5 ms. At each consistency level you write a hundred keys, and read each at once through another node.",
     question: "Which is the quickest level without a stale read?",
     options: ["ONE", "QUORUM", "ALL"],
     answer: 1,
@@ -119,7 +119,7 @@ function countStaleReads(lab: Lab): Step {
       );
       const atOne =
         one === 0 ? "At `ONE` you were lucky this time." : `At \`ONE\`, ${one} of the reads overtook their write.`;
-      return { words: `${atOne} At \`QUORUM\` none can, and it still works when an owner is away.`, picture };
+      return { words: `${atOne} At \`QUORUM\` none can, and it still works when a replica is away.`, picture };
     },
   };
 }

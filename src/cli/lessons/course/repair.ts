@@ -10,10 +10,10 @@ export const REPAIR: Lesson = {
   name: "repair",
   title: "A read that heals",
   about: "Read repair",
-  lead: "A copy has missed a write, and no hint can reach it. Who notices?",
+  lead: "A replica has missed a write, and no hint can reach it. Who notices?",
   moral: {
     text: "Reads repair the keys that are read. All other keys are compared in the background, every two seconds.",
-    code: "murmur get users ada --replicas   # each owner's copy\nmurmur repair --check             # count what differs",
+    code: "murmur get users ada --replicas   # each replica's value\nmurmur repair --check             # count what differs",
   },
   async prepare(lab) {
     const { key, owners, others } = await lab.placeKey("users/mia");
@@ -25,13 +25,13 @@ export const REPAIR: Lesson = {
         {
           title: `Let ${behind} miss a write`,
           text: `\`${key}\` belongs to ${list(owners)}, and says Lisbon. Then the network breaks in an odd way: ${behind} reaches only ${reader}, and ${reader} loses ${writer}. You write Oslo through ${writer}.`,
-          question: "How many copies say Oslo then?",
+          question: "How many replicas say Oslo then?",
           options: ["one", "two", "three"],
           answer: 1,
-          action: "Cut and write",
+          action: "Partition and write",
           async run() {
             await lab.put(writer, key, "w=ALL", "Lisbon");
-            // Neither a hint nor a sync may reach the owner that is behind, however long the learner thinks.
+            // Neither a hint nor anti-entropy may reach the owner that is behind, however long the learner thinks.
             await lab.cut([[behind], lab.besides(behind, reader)], [[reader], [writer]]);
             const answer = await lab.put(writer, key, "w=QUORUM", "Oslo");
             const marks = await lab.copies(owners, key, "Oslo");
@@ -45,7 +45,7 @@ export const REPAIR: Lesson = {
         },
         {
           title: `Read through ${reader}`,
-          text: `${reader} reaches two owners. One of them says Oslo, and ${behind} says Lisbon.`,
+          text: `${reader} reaches two replicas. One of them says Oslo, and ${behind} says Lisbon.`,
           question: "What does a read at QUORUM get?",
           options: ["whichever comes first", "Oslo", "an error, since they differ"],
           answer: 1,
@@ -54,7 +54,7 @@ export const REPAIR: Lesson = {
             const answer = await lab.get(reader, key, "r=QUORUM");
             expect(answer.body === "Oslo", "the newer value wins");
             return {
-              words: `Oslo. It is no vote: each copy has a stamp, and the higher one wins. ${reader} has seen that ${behind} was behind.`,
+              words: `Oslo. It is no vote: each value has a timestamp, and the higher one wins. ${reader} has seen that ${behind} was behind.`,
               picture: tracePictureOf(answer, { asked: reader, verb: "read", owners }, "QUORUM"),
               marks: { [behind]: { fill: "hollow", text: "has answered with the older value" } },
             };
