@@ -28,7 +28,8 @@ const TITLES: Readonly<Record<string, (finding: Finding) => string>> = {
   clock: ({ nodes }) => `The time is wrong at ${list(nodes, NAMED_MAX)}.`,
   disk: ({ nodes, level }) => `${are(nodes)} ${level === "error" ? "out of" : "running out of"} disk.`,
   certificate: ({ level }) => (level === "error" ? "A certificate has expired." : "A certificate expires soon."),
-  authority: ({ level }) => (level === "error" ? "The certificate authority has expired." : "The certificate authority expires soon."),
+  authority: ({ level }) =>
+    level === "error" ? "The certificate authority has expired." : "The certificate authority expires soon.",
   "not-ready": ({ nodes }) => `${are(nodes)} not ready yet.`,
   change: () => "The layout is changing.",
   settings: () => "The nodes have different settings.",

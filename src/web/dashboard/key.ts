@@ -100,7 +100,9 @@ export function Key({ overview, name }: { readonly overview: Overview; readonly 
           actions: html`${h(Choice, { name: "How many must answer", of: ["ONE", "QUORUM", "ALL"], value: level, onPick: setLevel })}
             <button type="button" onClick=${again}>Read again</button>`,
         },
-        calls.length === 0 ? html`<p class="quiet">No replica was asked.</p>` : h(TraceTimeline, { key: takenMs, trace }),
+        calls.length === 0
+          ? html`<p class="quiet">No replica was asked.</p>`
+          : h(TraceTimeline, { key: takenMs, trace }),
       )}
       ${h(Command, { text: commandOf(name), why: "draws the same in a terminal" })}
     </div>

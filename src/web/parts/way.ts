@@ -55,7 +55,11 @@ function wordsOf(call: Call, { asked, down = [] }: Trace): string {
   if (down.includes(node) && (tookMs === undefined || state === "failed")) return "is down";
   if (state === "failed") return tookMs === undefined ? "failed" : `failed after ${ms(tookMs)}`;
   if (tookMs === undefined) return "had not answered yet";
-  const notes = [node === asked && "its own replica", role === "hedge" && "a hedged read", state === "behind" && "older value"];
+  const notes = [
+    node === asked && "its own replica",
+    role === "hedge" && "a hedged read",
+    state === "behind" && "older value",
+  ];
   return [ms(tookMs), ...notes].filter(Boolean).join(", ");
 }
 

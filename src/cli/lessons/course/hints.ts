@@ -66,7 +66,9 @@ export const HINTS: Lesson = {
               answer: "204",
               isRefused: false,
             });
-            const reports = keys.map((each) => lab.getJson<{ owners: { node: string }[] }>(asked, `/v1/owners/${each}`));
+            const reports = keys.map((each) =>
+              lab.getJson<{ owners: { node: string }[] }>(asked, `/v1/owners/${each}`),
+            );
             const owned = (await Promise.all(reports)).filter((each) => each.owners.some(({ node }) => node === gone));
             await lab.until("all hints are kept", async () => (await lab.hintsFor(gone)) > owned.length);
             return {
