@@ -87,7 +87,10 @@ export interface BatchLevels {
 export interface BatchOptions extends Pick<LevelOptions, "r" | "w"> {
   /** The keys and cells to read. */
   readonly reads?: readonly BatchRead[] | undefined;
-  /** The writes. A key or cell may come only once, because the writes of a batch have no order. Increments may come more often. */
+  /**
+   * The puts, deletes and changes. A key or cell may come only once, because the writes of a batch have no order.
+   * Increments may come more often.
+   */
   readonly writes?: readonly (BatchPut | BatchDelete | BatchChange)[] | undefined;
   /** One consistency level for all items, or `{ read: 'ONE', write: 'QUORUM' }`. */
   readonly consistency?: Consistency | BatchLevels | undefined;
@@ -104,8 +107,8 @@ export interface BatchOptions extends Pick<LevelOptions, "r" | "w"> {
   /** A read of a key with more than one value fails with a SiblingsError. */
   readonly single?: boolean | undefined;
   /**
-   * With false, the call rejects when any item fails. The other writes stay, because a batch is never atomic. Default: each item has its
-   * own result.
+   * With false, the call rejects when any item fails. The other writes stay, because a batch is never atomic.
+   * Default: each item has its own result.
    */
   readonly partial?: boolean | undefined;
   /** With `minimal`, the results of writes have no values and no contexts. */
@@ -124,8 +127,8 @@ export type BatchReadResult<Value = unknown> =
 /**
  * The result of one write of a batch. Check `ok` first.
  *
- * `value` is the counter, set or map after an `op`. It is undefined for puts and deletes, with `return: "minimal"`, and when the answer had
- * no more room. `context` is empty with `return: "minimal"`.
+ * `value` is the counter, set or map after an `op`. It is undefined for puts and deletes, with `return: "minimal"`,
+ * and when the answer had no more room. `context` is empty with `return: "minimal"`.
  */
 export type BatchWriteResult = ({ readonly ok: true; readonly value?: unknown } & WriteResult) | BatchFailed;
 

@@ -282,8 +282,8 @@ export interface DeleteOptions extends CellOptions {
    * Write only if the key still has this version: the `version` of a `get`, or the `context` of a write. Otherwise the call
    * rejects with the code `precondition-failed`. Needs a bucket with `writes: agreed`.
    *
-   * In such a bucket, `version: undefined` is the version of a key without a value: the write is made only if it still has none. To
-   * write without a condition, leave `version` out.
+   * In such a bucket, `version: undefined` is the version of a key without a value: the write is made only if it still
+   * has none. To write without a condition, leave `version` out.
    */
   readonly version?: string | undefined;
   /** The name of `version` over HTTP. It means the same, except that undefined is no condition. */

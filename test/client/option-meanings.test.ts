@@ -209,7 +209,7 @@ test("the tables have each option and each call of the client", () => {
     [],
   );
   const methods = Object.getOwnPropertyNames(Object.getPrototypeOf(db.bucket("b")));
-  const inner = "constructor lockKeys swap putValue change write start queryOf remember".split(" ");
+  const inner = "constructor lockKeys putIfVersion putValue change write start queryOf remember".split(" ");
   assert.deepEqual(
     methods.filter((name) => !(name in CALLS) && !inner.includes(name)),
     [],
