@@ -3,7 +3,12 @@
  *
  * The real log reaches a node within a round trip, so nodes at different steps seldom meet there. Here they often do.
  */
-import { highestOldBallotUs, nextCommand, type ProgressReport } from "../core/cluster-log/next-command.js";
+import {
+  highestOldBallotUs,
+  nextCommand,
+  type ProgressReport,
+  whyCancelWaits,
+} from "../core/cluster-log/next-command.js";
 import type { VoterId } from "../core/cluster-log/raft-types.js";
 import { apply, type ClusterState, type Command, positionOf } from "../core/cluster-log/state.js";
 import type { NodeId } from "../core/ports.js";
@@ -43,7 +48,10 @@ export class LaggingLog {
 
   propose(command: Command): void {
     const { cluster, random, state } = this;
-    const aboveUs = highestOldBallotUs(state.topology, this.reports());
+    const reports = this.reports();
+    const nowUs = cluster.clock.wallMs() * 1000;
+    if (command.kind === "cancel" && whyCancelWaits(state.topology, reports, nowUs, cluster.config.limits)) return;
+    const aboveUs = highestOldBallotUs(state.topology, reports);
     const completed = command.kind === "cancel" ? { ...command, aboveUs } : command;
     this.state = apply(state, { ...completed, after: state.revision, by: "", atMs: cluster.clock.wallMs() }) ?? state;
     if (this.state === state) return;

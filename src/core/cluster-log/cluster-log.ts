@@ -16,7 +16,14 @@ import { RaftDriver } from "./driver.js";
 import { decode } from "./encoding.js";
 import { firstState, recoveredState } from "./founding.js";
 import type { ProposalOutcome } from "./log-api.js";
-import { highestOldBallotUs, nextCommand, nodesOf, type ProgressReport, type ProgressReports } from "./next-command.js";
+import {
+  highestOldBallotUs,
+  nextCommand,
+  nodesOf,
+  type ProgressReport,
+  type ProgressReports,
+  whyCancelWaits,
+} from "./next-command.js";
 import {
   ask,
   type ClusterLogAnswer,
@@ -42,6 +49,8 @@ export interface ClusterLogParts {
   /** The other nodes that are up, also those that wait to be added. */
   peers(): readonly NodeId[];
   progress(): Progress;
+  /** The time in microseconds since 1970, corrected if this node knows that its clock is off. */
+  nowUs(): number;
   /** The buckets of this node's cluster file, with their placements. */
   fileBuckets(): ClusterState["buckets"];
   onState(record: StateRecord): void;
@@ -295,7 +304,10 @@ export class ClusterLog {
    */
   private cancel(after: number, by: string, done: (outcome: ProposalOutcome) => void): void {
     this.collectReports(false, (reports) => {
-      const aboveUs = this.state === undefined ? 0 : highestOldBallotUs(this.state.topology, reports);
+      const topology = this.state?.topology;
+      const message = topology && whyCancelWaits(topology, reports, this.parts.nowUs(), this.parts.limits);
+      if (message !== undefined) return done({ kind: "refused", message });
+      const aboveUs = topology === undefined ? 0 : highestOldBallotUs(topology, reports);
       this.propose({ kind: "cancel", aboveUs }, after, by, done);
     });
   }

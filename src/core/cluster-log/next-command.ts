@@ -2,6 +2,7 @@
  * What the leader does next, decided from the state and from what the nodes report.
  */
 import type { Replication } from "../config/cluster.js";
+import type { Limits } from "../config/limits.js";
 import type { NodeAddress } from "../membership/shared-settings.js";
 import type { NodeId } from "../ports.js";
 import type { Layout, LayoutMember } from "../ring/layout.js";
@@ -74,6 +75,30 @@ export function highestOldBallotUs(topology: Topology, reports: ProgressReports)
     return lacking(topology.old, isBelow, nodesOf(topology)).size === 0;
   };
   return timesUs.find(isSure) ?? timesUs.at(-1) ?? 0;
+}
+
+/**
+ * Why the change must not be cancelled yet; undefined if it may be. Acceptors refuse ballots that are far ahead of their
+ * clocks. So if a wrong clock would lift new ballots into the future, agreed buckets would fail until that time, and it
+ * is better to wait for the old owners whose reports may show that a lower bound is enough.
+ */
+export function whyCancelWaits(
+  topology: Topology,
+  reports: ProgressReports,
+  nowUs: number,
+  { clockSkewMsMax }: Pick<Limits, "clockSkewMsMax">,
+): string | undefined {
+  // Two trusted clocks differ by up to twice the limit, and an acceptor takes ballots that are ahead by the limit.
+  const latestSaneUs = nowUs + 3 * clockSkewMsMax * 1000;
+  if (!canBeCancelled(topology) || highestOldBallotUs(topology, reports) <= latestSaneUs) return undefined;
+  const missing = topology.old.members
+    .map(({ id }) => id)
+    .filter((node) => !topology.dead?.includes(node) && presentReport(topology, reports, node)?.unreadyOld !== 0);
+  if (missing.length === 0) return undefined;
+  return (
+    "a node's clock is or was far ahead, and a cancel would now make agreed buckets fail until that time; " +
+    `cancel when these nodes answer and are ready: ${missing.join(", ")}`
+  );
 }
 
 /** The nodes that keep the change from going on. After a change, these are the nodes with rows still to hand over. */

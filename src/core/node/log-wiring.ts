@@ -44,6 +44,7 @@ export function openLog({ turn, ring, live, parts, progress }: LoggedNode, optio
     ...{ world, limits: config.limits, self, rpc, first: options.layout, progress, onState, onFatal },
     address: peerSettings?.own.address,
     peers: () => [...peers.others.filter((node) => peers.isAlive(node)), ...known().filter(isWaiting)],
+    nowUs: () => parts.local.entryAges.nowUs(),
     fileBuckets: () => live.fileBuckets,
   });
 }

@@ -82,6 +82,7 @@ class RecordedRun {
       address: undefined,
       peers: () => ids.filter((node) => node !== self),
       progress: () => PROGRESS,
+      nowUs: () => 0,
       fileBuckets: () => new Map(),
       onState() {},
       onFatal() {},

@@ -196,3 +196,27 @@ test("a dead node is removed though another owner is killed, and misses a row be
   assert.ok(cluster.meter("n2").sum("murmur_scrub_found_total") > 0);
   assertKeys(cluster, "kept");
 });
+
+test("a cancel waits for a missing replica if a wrong clock would otherwise stop the agreed buckets", () => {
+  const cluster = founded({ nodes: 4, spares: 1, bucket: { isAgreed: true } });
+  writeKeys(cluster, "before");
+  // Alone, n2 cannot tell that its clock is an hour ahead, and raises the floor of its ballots.
+  cluster.network.partition([["n2"], ["n1", "n3", "n4"]]);
+  cluster.run(15_000);
+  cluster.nodeClock("n2").jump(3_600_000);
+  cluster.run(15_000);
+  cluster.nodeClock("n2").jump(-3_600_000);
+  cluster.network.heal();
+  cluster.run(10_000);
+  cluster.crash("n3", "kept");
+  change(cluster, cluster.ids);
+  cluster.run(5000);
+  const refusal = propose(cluster, "n1", { kind: "cancel" });
+  assert.match(refusal.kind === "refused" ? refusal.message : refusal.kind, /far ahead.*: n3$/);
+  cluster.crash("n4", "kept");
+  cluster.start("n3");
+  cluster.run(10_000);
+  assert.deepEqual(propose(cluster, "n1", { kind: "cancel" }), DONE);
+  cluster.run(1000);
+  writeKeys(cluster, "after");
+});
