@@ -87,6 +87,8 @@ export class Flock {
           readyPartitions: this.readyPartitionsOf(id),
         }),
         onUp: () => {},
+        onDown: () => {},
+        onClockCompared: () => {},
         onChanged: () => {},
         onRemembered: () => {},
         onKnownAs: () => {},

@@ -14,7 +14,7 @@
  */
 
 import { DEFAULT_LIMITS } from "../core/config/limits.js";
-import { latticesOf } from "../core/node/wiring.js";
+import { latticesOf } from "../core/node/buckets.js";
 import type { NodeId } from "../core/ports.js";
 import { ALL_ROWS, bucketOfRow } from "../core/replica/rows.js";
 import { unreachable } from "../util/assert.js";

@@ -3,7 +3,7 @@
  * that all replicas are equal (`whyDiverged`) within the time that the script allows (`convergeMsMax`).
  */
 
-import { latticesOf } from "../core/node/wiring.js";
+import { latticesOf } from "../core/node/buckets.js";
 import { type NodeId, type Row, StorageDamage } from "../core/ports.js";
 import { ALL_ROWS, partitionOfRow, placementOfRow } from "../core/replica/rows.js";
 import { type Layout, ownersIn } from "../core/ring/layout.js";

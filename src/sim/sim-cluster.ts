@@ -145,6 +145,7 @@ export class SimCluster {
       newCluster,
       peerSettings,
       hasLog,
+      onState() {},
       onFatal,
     });
     node.running = { member, clock, storage };

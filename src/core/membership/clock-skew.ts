@@ -15,6 +15,12 @@ import type { Meter, NodeId } from "../ports.js";
 /** For how many ping intervals a reading counts. In a small cluster each clock is read in every interval. */
 const READING_INTERVALS = 10;
 
+interface ClockSkewHost {
+  readonly isAlive: (node: NodeId) => boolean;
+  /** Called once, when this node has compared its clock with those of its peers. A node without peers never calls it. */
+  readonly onCompared: () => void;
+}
+
 export class ClockSkew {
   /** Each peer's clock minus this node's. */
   private readonly offsetsMs = new Map<NodeId, number>();
@@ -31,8 +37,6 @@ export class ClockSkew {
   private lastClear: { readonly offMs: number; readonly aheadMs: number } | undefined;
   /** Whether this node has compared its clock with its peers' since the start. */
   isCompared: boolean;
-  /** Called once, when it has. */
-  onCompared: () => void = () => {};
 
   constructor(
     private readonly limits: Limits,
@@ -40,7 +44,7 @@ export class ClockSkew {
     private readonly others: readonly NodeId[],
     private readonly startedMs: number,
     private readonly meter: Meter,
-    private readonly isAlive: (node: NodeId) => boolean,
+    private readonly host: ClockSkewHost,
   ) {
     this.isCompared = others.length === 0;
   }
@@ -97,7 +101,7 @@ export class ClockSkew {
     const isFirst = !this.isCompared && this.hasCompared(nowMs);
     this.isCompared ||= isFirst;
     this.compare(nowMs, wallMs);
-    if (isFirst) this.onCompared();
+    if (isFirst) this.host.onCompared();
   }
 
   private compare(nowMs: number, wallMs: number): void {
@@ -107,7 +111,7 @@ export class ClockSkew {
       this.readings.delete(node);
     }
     // A node that was found to be off stays so while it reaches no peer.
-    if (this.agreesWithAll() && (this.refusing === undefined || [...this.readings.keys()].some(this.isAlive))) {
+    if (this.agreesWithAll() && (this.refusing === undefined || [...this.readings.keys()].some(this.host.isAlive))) {
       this.refusing = undefined;
       if (this.readings.size > 1) this.lastClear = { offMs: 0, aheadMs: this.aheadMs };
       return;
@@ -115,7 +119,7 @@ export class ClockSkew {
     // This node's own clock counts too: one wrong clock of three must not make the other two nodes refuse.
     const offsetsMs = [0];
     for (const node of this.readings.keys()) {
-      const offsetMs = this.isAlive(node) ? this.offsetsMs.get(node) : undefined;
+      const offsetMs = this.host.isAlive(node) ? this.offsetsMs.get(node) : undefined;
       if (offsetMs !== undefined) offsetsMs.push(offsetMs);
     }
     const offMs = this.offBy(offsetsMs);
@@ -128,7 +132,7 @@ export class ClockSkew {
   }
 
   private hasCompared(nowMs: number): boolean {
-    const alive = this.others.filter(this.isAlive);
+    const alive = this.others.filter(this.host.isAlive);
     const read = alive.filter((node) => this.everRead.has(node)).length;
     if (nowMs - this.startedMs < this.limits.startSettleMs) return 2 * read > alive.length;
     return read > 0 || alive.length === 0;
@@ -141,7 +145,7 @@ export class ClockSkew {
   /** Whether no clock is too far off. Then the median is not either, and need not be computed. */
   private agreesWithAll(): boolean {
     for (const node of this.readings.keys()) {
-      if (Math.abs(this.offsetsMs.get(node) ?? 0) > this.limits.clockSkewMsMax && this.isAlive(node)) return false;
+      if (Math.abs(this.offsetsMs.get(node) ?? 0) > this.limits.clockSkewMsMax && this.host.isAlive(node)) return false;
     }
     return true;
   }

@@ -11,7 +11,7 @@
  */
 import type { Limits } from "../config/limits.js";
 import type { Actor } from "../crdt/stamp.js";
-import type { Cancel, NodeId, World } from "../ports.js";
+import type { Ability, Cancel, NodeId, World } from "../ports.js";
 import type { Ping, PingRequest, PingRequestReply, Pong, PushPull, PushPullReply } from "../rpc/messages.js";
 import type { Rpc } from "../rpc/rpc.js";
 import { ClockSkew } from "./clock-skew.js";
@@ -58,6 +58,9 @@ export interface PeersHost {
   };
   /** A peer is up that was down, or had never answered. */
   onUp(node: NodeId): void;
+  onDown(node: NodeId): void;
+  /** This node has compared its clock with those of its peers for the first time. */
+  onClockCompared(): void;
   /** Called for the events that users watch; nothing else depends on it. */
   onChanged(node: NodeId, change: MemberChange): void;
   /** The others know this actor of the store, which may be that of an earlier incarnation. */
@@ -97,6 +100,8 @@ export class Peers {
    */
   private wasAlone: boolean;
   private readonly incarnations: PeerIncarnations;
+  /** For each ability, the nodes that `hasHad` has seen with it. */
+  private readonly seenWith = new Map<Ability, Set<NodeId>>();
   private readonly tickMs: number;
   private lastTickMs: number;
   private cancelTick: Cancel | undefined;
@@ -121,7 +126,10 @@ export class Peers {
       onUp: (node) => this.onUp(node),
       onDown: (node, silentMs) => this.onDown(node, silentMs),
     });
-    this.skew = new ClockSkew(limits, self, others, this.lastTickMs, world.meter, isAlive);
+    this.skew = new ClockSkew(limits, self, others, this.lastTickMs, world.meter, {
+      isAlive,
+      onCompared: () => host.onClockCompared(),
+    });
     this.members = new Gossip(world, limits, self, others, {
       present: () => this.ownReport(),
       isAlive,
@@ -195,6 +203,33 @@ export class Peers {
   /** Whether a node is up for this one, so that requests to it make sense. */
   isAlive(node: NodeId): boolean {
     return node === this.self || this.reach.isUp(node);
+  }
+
+  /** Whether a node is this one, or is connected and has named this ability. */
+  can(node: NodeId, ability: Ability): boolean {
+    return node === this.self || this.world.transport.can?.(node, ability) === true;
+  }
+
+  /**
+   * Whether a node has this ability, or had it at an earlier call of this method. A node that is not connected names no
+   * abilities, and only this memory tells it from one of an earlier release.
+   */
+  hasHad(node: NodeId, ability: Ability): boolean {
+    const seen = this.seenWith.get(ability) ?? new Set<NodeId>();
+    if (seen.has(node)) return true;
+    if (!this.can(node, ability)) return false;
+    this.seenWith.set(ability, seen.add(node));
+    return true;
+  }
+
+  /** Makes `hasHad` false until the node is seen with the ability again. */
+  forgetAbility(node: NodeId, ability: Ability): void {
+    this.seenWith.get(ability)?.delete(node);
+  }
+
+  /** The member, this node included, whose store has this actor at present; undefined if there is none. */
+  nodeOf(actor: Actor): NodeId | undefined {
+    return actor === this.host.present().actor ? this.self : this.others.find((peer) => this.actorOf(peer) === actor);
   }
 
   /**
@@ -370,11 +405,15 @@ export class Peers {
   private onDown(node: NodeId, silentMs: number): void {
     const fromMs = this.world.clock.wallMs() - silentMs;
     (this.peers.get(node) as Peer).cutOff = { fromMs, untilMs: Number.POSITIVE_INFINITY };
+    this.host.onDown(node);
     this.host.onChanged(node, "down");
   }
 
   private onUp(node: NodeId): void {
     (this.peers.get(node) as Peer).cutOff.untilMs = this.world.clock.wallMs();
+    // A peer that has just died counts as up for a moment, without its abilities, and an agreed write must not take it
+    // for an old release. So this ability is noted now, and not only when a write asks.
+    this.hasHad(node, "agreement");
     this.host.onUp(node);
     this.host.onChanged(node, "up");
     this.reportRebuilding(node);

@@ -5,7 +5,7 @@
  *   redis             rows of the type `redis`, which earlier releases cannot read
  *   redis-databases   keys that are not UTF-8, which earlier releases would list and export as other keys
  */
-import type { Ability, NodeId, Transport } from "../ports.js";
+import type { Ability, NodeId } from "../ports.js";
 
 /** Keeps the knowledge that all members have had an ability, for restarts and for nodes that have not met them all. */
 export interface CommonAbilities {
@@ -15,7 +15,10 @@ export interface CommonAbilities {
 }
 
 interface RedisPeersParts {
-  readonly transport: Pick<Transport, "can">;
+  /** See `Peers.can`. */
+  readonly can: (peer: NodeId, ability: Ability) => boolean;
+  /** See `Peers.hasHad`. */
+  readonly hasHad: (peer: NodeId, ability: Ability) => boolean;
   readonly others: readonly NodeId[];
   /** Undefined: nothing outlasts this process. */
   readonly common: CommonAbilities | undefined;
@@ -27,8 +30,6 @@ interface RedisPeersParts {
 export type RedisPeersApi = Pick<RedisPeers, "keysRefusal" | "knowLookingEdits">;
 
 export class RedisPeers {
-  /** The peers that have named each ability. They are remembered for the time when they are down. */
-  private readonly able = { redis: new Set<NodeId>(), "redis-databases": new Set<NodeId>() };
   /** Once true it stays so: keys that were written must not become unreadable. */
   private haveDatabases = false;
 
@@ -62,16 +63,14 @@ export class RedisPeers {
 
   /** Whether any owner can make the edits that look at the value. A member may have gone back to an earlier release. */
   knowLookingEdits(): boolean {
-    const { transport, others } = this.parts;
-    const isEarlier = (peer: NodeId) => transport.can?.(peer, "redis") && !transport.can(peer, "redis-databases");
+    const { can, others } = this.parts;
+    const isEarlier = (peer: NodeId) => can(peer, "redis") && !can(peer, "redis-databases");
     return this.keysRefusal() === undefined && !others.some(isEarlier);
   }
 
   /** The members that have never been seen with this ability. */
-  private unknown(ability: keyof RedisPeers["able"]): NodeId[] {
-    const { transport, others } = this.parts;
-    const able = this.able[ability];
-    for (const peer of others) if (!able.has(peer) && transport.can?.(peer, ability) === true) able.add(peer);
-    return others.filter((peer) => !able.has(peer));
+  private unknown(ability: Ability): NodeId[] {
+    const { hasHad, others } = this.parts;
+    return others.filter((peer) => !hasHad(peer, ability));
   }
 }

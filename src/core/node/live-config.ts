@@ -11,7 +11,7 @@ import type { BucketConfig, ClusterConfig, NodeConfig, Replication } from "../co
 import type { PeerSettings } from "../membership/peer-settings.js";
 import type { NodeId, PeerAddress } from "../ports.js";
 import type { Layout } from "../ring/layout.js";
-import { replicationText } from "../ring/ring.js";
+import { type Ring, replicationText } from "../ring/ring.js";
 import { PHASES, type Topology } from "../ring/topology.js";
 
 type Buckets = Pick<ClusterConfig, "buckets" | "defaults">;
@@ -85,6 +85,12 @@ export function asAtFirst(file: ClusterConfig, first: Layout, state: ClusterStat
 export function asAnnounced(file: ClusterConfig, first: Layout, state: ClusterState | undefined): ClusterConfig {
   const config = asAtFirst(file, first, state);
   return { ...config, buckets: new Map([...config.buckets].filter(([name]) => !isMade(state?.buckets.get(name)))) };
+}
+
+/** The other members when a node starts. Without a cluster log the nodes of the cluster file count too. */
+export function othersAtStart(config: ClusterConfig, ring: Ring, hasLog: boolean): NodeId[] {
+  const ids = hasLog ? nodesOf(ring.topology) : [...ring.members, ...config.nodes].map(({ id }) => id);
+  return [...new Set(ids)].filter((id) => id !== ring.self);
 }
 
 /** The nodes to dial: the members, at the addresses of the file, or else at those that they have reported. */

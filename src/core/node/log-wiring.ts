@@ -25,7 +25,7 @@ export function openLog({ turn, ring, live, parts, progress }: LoggedNode, optio
   const { self, config, peerSettings } = options;
   const { world } = turn;
   const { rpc, peers } = parts.network;
-  const onFatal = (message: string) => turn.answer(() => options.onFatal?.(message));
+  const onFatal = (message: string) => turn.answer(() => options.onFatal(message));
   const onState = (record: StateRecord) => {
     const { state, bornStep } = record;
     const { step, phase } = state.topology;
@@ -34,7 +34,7 @@ export function openLog({ turn, ring, live, parts, progress }: LoggedNode, optio
       return onFatal(`${self} was removed from the cluster as dead: ${remedy}`);
     }
     if (step !== ring.step) world.log.info(`the layout is in the phase ${phase}`, { step });
-    options.onState?.(record);
+    options.onState(record);
     peers.setOthers(nodesOf(state.topology).filter((node) => node !== self));
     ring.follow(live.follow(state));
   };

@@ -24,7 +24,7 @@ export interface SharedTokens {
   /** False: the table is full. `done` gets the nodes that have not stored the change yet. */
   add(line: string, done: (missing: readonly NodeId[]) => void): boolean;
   revoke(id: string, done: (missing: readonly NodeId[]) => void): void;
-  /** Sets the one listener for changes. */
+  /** Adds a listener for changes of the table. */
   follow(onChanged: () => void): void;
 }
 

@@ -40,6 +40,7 @@ import type { Reply, Request } from "../rpc/messages.js";
 import { Turn } from "../turn.js";
 import { drain, RunningRequests } from "./drain.js";
 import { EarlyRequests, type Timed } from "./early-requests.js";
+import { Lifecycle } from "./lifecycle.js";
 import { LiveConfig } from "./live-config.js";
 import { apiOf, openLog } from "./log-wiring.js";
 import type { NodeApi, SharedTokens } from "./node-api.js";
@@ -123,7 +124,8 @@ export class Node implements NodeApi {
   private readonly clusterLogPart: ClusterLog | undefined;
   private readonly early: EarlyRequests;
   private readonly requests = new RunningRequests();
-  private isStopped = false;
+  private readonly lifecycle: Lifecycle;
+  private readonly tokenListeners: (() => void)[] = [];
 
   /** Opens the node's state. Nothing is sent before `start`. */
   constructor(
@@ -150,43 +152,26 @@ export class Node implements NodeApi {
           onLaterStep: (from) => this.clusterLogPart?.fetch(from),
           onDoubted: () => this.clusterLogPart?.onStoreDoubted(),
           onRequest: (from, request, reply) => this.onRequest(from, request, reply),
+          onClockCompared: () => this.early.beginAll(),
+          onTokensChanged: () => {
+            for (const listener of this.tokenListeners) this.turn.answer(listener);
+          },
           isServing: () => !this.requests.isEmpty,
           isAwaitedBy: (peer) => this.requests.isAwaitedBy(peer),
           onChanged: (node, change) => this.turn.answer(() => this.onMemberChange(node, change)),
         },
       ),
     );
-    this.parts.network.peers.skew.onCompared = () => this.early.beginAll();
     const { turn, ring, parts } = this;
     this.peers = new PeerSurvey(turn, ring, parts.network);
     this.clusterLogPart = live && openLog({ turn, ring, live, parts, progress: () => this.progress() }, options);
     this.clusterLog = this.clusterLogPart && apiOf(this.clusterLogPart, turn);
+    this.lifecycle = new Lifecycle(parts, this.clusterLogPart);
   }
 
   /** Joins the cluster. `onBuilt` comes when the hash trees cover all stored rows. */
   start(onBuilt: () => void): void {
-    const { network, local, background, tokens } = this.parts;
-    this.turn.run(() => {
-      network.lag.start();
-      network.peers.tick();
-      local.hints.load();
-      tokens.exchange.tick();
-      this.clusterLogPart?.tick();
-      local.merkle.build(
-        () => {
-          // A build may end while the node stops. Its background work would then go on for ever.
-          if (this.isStopped) return;
-          background.antiEntropy.tick();
-          background.scrub.start();
-          background.tombstoneCollection.tick();
-          background.agreementJoin.tick();
-          background.agreementUpkeep.start();
-          background.moves.start();
-          this.turn.answer(onBuilt);
-        },
-        (from, slice) => background.scrub.onReadAtStart(from, slice),
-      );
-    });
+    this.turn.run(() => this.lifecycle.start(() => this.turn.answer(onBuilt)));
   }
 
   /** Obeys a later topology from now on. */
@@ -271,9 +256,7 @@ export class Node implements NodeApi {
       isBehind: () => exchange.isBehind,
       add: (line, done) => this.turn.run(() => table.add(line, spread(done))),
       revoke: (id, done) => this.turn.run(() => table.revoke(id, spread(done))),
-      follow: (onChanged) => {
-        table.onChanged = () => this.turn.answer(onChanged);
-      },
+      follow: (onChanged) => void this.tokenListeners.push(onChanged),
     };
   }
 
@@ -295,34 +278,7 @@ export class Node implements NodeApi {
 
   /** Stops all work, and records on disk that the node stopped cleanly. The ports may be closed after it. */
   stop(onStopped: () => void): void {
-    const { incarnation, local, network, background, coordinators, tokens } = this.parts;
-    this.isStopped = true;
-    this.turn.run(() => {
-      this.clusterLogPart?.stop();
-      network.lag.stop();
-      network.peers.stop();
-      background.antiEntropy.stop();
-      background.scrub.stop();
-      background.rowRepair.stop();
-      background.storeRebuild.stop();
-      background.repair.stop();
-      background.tombstoneCollection.stop();
-      background.agreementJoin.stop();
-      background.agreementUpkeep.stop();
-      background.moves.stop();
-      tokens.exchange.stop();
-      this.parts.pubsub.stop();
-      background.hintDelivery.stop();
-      background.flushes.stop();
-      coordinators.increments.stop();
-      coordinators.agreedCells.stop();
-      background.throttle.stop();
-      incarnation.bootstrap.stop();
-      incarnation.readiness.stop();
-      network.rpc.close();
-      // The record of a clean stop must be the last write.
-      local.merkle.stop(() => incarnation.hybridClock.stop(() => this.turn.answer(onStopped)));
-    });
+    this.turn.run(() => this.lifecycle.stop(() => this.turn.answer(onStopped)));
   }
 
   /** The first error in the hash trees: a sum that differs from the stored rows. For tests and the simulator. */

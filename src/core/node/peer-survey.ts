@@ -12,8 +12,6 @@ import type { PeerAnswer, PeerQuestion, PeersApi } from "./node-api.js";
 
 export class PeerSurvey implements PeersApi {
   answer: PeersApi["answer"] = () => "";
-  /** A peer that has just ended counts as up for a moment, without its abilities. It must not pass for an old release. */
-  private readonly able = new Set<NodeId>();
 
   constructor(
     private readonly turn: Turn,
@@ -27,13 +25,15 @@ export class PeerSurvey implements PeersApi {
 
   ask(node: NodeId, question: PeerQuestion, timeoutMs: number, done: (answer: PeerAnswer) => void): void {
     const { turn, network } = this;
-    if (!network.peers.isAlive(node)) {
-      this.able.delete(node);
+    const { peers } = network;
+    if (!peers.isAlive(node)) {
+      // The peer may come back with an earlier release.
+      peers.forgetAbility(node, "survey");
       return done({ missing: "down" });
     }
-    if (turn.world.transport.can?.(node, "survey") !== true)
-      return done({ missing: this.able.has(node) ? "silent" : "unable" });
-    this.able.add(node);
+    if (!peers.hasHad(node, "survey")) return done({ missing: "unable" });
+    // A peer that has just ended counts as up for a moment, without its abilities. It must not pass for an old release.
+    if (!peers.can(node, "survey")) return done({ missing: "silent" });
     turn.run(() =>
       network.rpc.call(node, { kind: "survey", ...question }, timeoutMs, (reply) =>
         turn.answer(() => done(reply?.kind === "survey-reply" ? { json: reply.json } : { missing: "silent" })),

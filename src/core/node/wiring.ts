@@ -2,14 +2,13 @@
  * The wiring of a node: creates its parts and connects them.
  *
  * Modules of one layer do not import one another. Each declares the small interfaces that it needs, and gets the other
- * parts here.
+ * parts here. Nothing is decided in this file: a rule belongs to the part that it is about. lifecycle.ts starts and stops
+ * the parts.
  */
 
-import { assert } from "../../util/assert.js";
 import { TokenBucket } from "../../util/token-bucket.js";
-import { nodesOf } from "../cluster-log/next-command.js";
 import type { StateRecord } from "../cluster-log/records.js";
-import { type ClusterConfig, latticeNameOf } from "../config/cluster.js";
+import type { ClusterConfig } from "../config/cluster.js";
 import type { Limits } from "../config/limits.js";
 import { AgreedCells } from "../coordinator/agreed-cells.js";
 import { settle } from "../coordinator/agreement.js";
@@ -24,11 +23,10 @@ import { LostUpdates } from "../coordinator/lost-updates.js";
 import { withLateMerges } from "../coordinator/message-batching.js";
 import { type OwnAnswer, read } from "../coordinator/read.js";
 import { Latencies, withLatencyTracking } from "../coordinator/replica-latency.js";
-import { type AnyLattice, latticeNamed } from "../crdt/registry.js";
 import type { Actor } from "../crdt/stamp.js";
 import type { IncarnationStore } from "../membership/peer-incarnations.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
-import { type MemberChange, Peers, type PeersHost } from "../membership/peers.js";
+import { type MemberChange, Peers } from "../membership/peers.js";
 import { type CommonAbilities, RedisPeers } from "../membership/redis-peers.js";
 import type { NodeId, Storage, World } from "../ports.js";
 import { PubSub } from "../pubsub/pubsub.js";
@@ -47,28 +45,27 @@ import { Throttle } from "../repair/throttle.js";
 import { TokenExchange } from "../repair/token-exchange.js";
 import { TombstoneCollection } from "../repair/tombstone-collection.js";
 import { Acceptor } from "../replica/acceptor.js";
-import { AcceptorStatus } from "../replica/acceptor-status.js";
 import { UpdateApplier } from "../replica/apply-update.js";
 import { CollectedRows } from "../replica/collected-rows.js";
-import { EmptyDisk } from "../replica/empty-disk.js";
 import { EntryAges } from "../replica/entry-age.js";
-import { HintStore } from "../replica/hints.js";
-import { HybridClock } from "../replica/hybrid-clock.js";
-import { LostData } from "../replica/lost-data.js";
+import { type HintListener, HintStore } from "../replica/hints.js";
+import { Incarnation } from "../replica/incarnation.js";
 import { Merkle } from "../replica/merkle/tree.js";
 import { DiskQueue } from "../replica/read-ahead.js";
-import { Bootstrap, Readiness } from "../replica/readiness.js";
-import { Replica } from "../replica/replica.js";
+import { Replica, type ReplicaListener } from "../replica/replica.js";
 import { ownKey, ownRecord, readOwnRecord } from "../replica/rows.js";
 import { KeyScanner, RangeReader } from "../replica/scan.js";
 import { TokenTable } from "../replica/token-table.js";
 import { Tombstones } from "../replica/tombstones.js";
 import type { Layout } from "../ring/layout.js";
 import type { Ring } from "../ring/ring.js";
-import type { Topology } from "../ring/topology.js";
+import { hasClusterLog, type Topology } from "../ring/topology.js";
 import { EventLoopLag, LoadShedder } from "../rpc/load-shedding.js";
 import { Rpc, type RpcHost } from "../rpc/rpc.js";
 import type { Turn } from "../turn.js";
+import { type Buckets, bucketsOf } from "./buckets.js";
+import { othersAtStart } from "./live-config.js";
+import { replicaViewOf } from "./replica-view.js";
 
 const INCARNATIONS_KEY = ownKey("lives");
 
@@ -76,21 +73,21 @@ export interface NodeOptions {
   readonly config: ClusterConfig;
   /** The layout with which the cluster was created. */
   readonly layout: Layout;
-  /** The latest that this node has stored; undefined: the layout has never changed. */
+  /** The latest topology that this node has stored; undefined if the layout has never changed. */
   readonly topology?: Topology | undefined;
   readonly self: NodeId;
   /** `--new-cluster`: the cluster has never stored data, so its nodes need not sync before they are ready. */
   readonly newCluster: boolean;
-  /** The settings that peers have reported; undefined: all nodes have the same. */
+  /** The settings that peers have reported; undefined if all nodes have the same ones. */
   readonly peerSettings?: PeerSettings | undefined;
-  /** Where the node keeps the abilities that all members have had; undefined: only in memory. */
+  /** Where the node keeps the abilities that all members have had; undefined if it keeps them only in memory. */
   readonly common?: CommonAbilities | undefined;
-  /** The node runs the cluster's log, and has its topology from there. Without it `Node.follow` hands one over. */
+  /** The node runs the cluster log, and has its topology from there. Without a log `Node.follow` hands one over. */
   readonly hasLog?: boolean | undefined;
-  /** Called within a turn for each new state of the log, before the node obeys it. */
-  readonly onState?: (record: StateRecord) => void;
-  /** The node cannot follow the log, and must be stopped. */
-  readonly onFatal?: (message: string) => void;
+  /** Called within a turn for each new state of the cluster log, before the node obeys it. */
+  readonly onState: (record: StateRecord) => void;
+  /** Called when the node cannot follow the cluster log, and must be stopped. */
+  readonly onFatal: (message: string) => void;
 }
 
 /** What the parts need from their `Node`. */
@@ -98,14 +95,17 @@ interface NodeHost extends Pick<Required<RpcHost>, "onRequest" | "onLaterStep"> 
   /** The store may have lost acknowledged writes. */
   onDoubted(): void;
   onChanged(node: NodeId, change: MemberChange): void;
+  /** This node has compared its clock with those of its peers for the first time. */
+  onClockCompared(): void;
+  onTokensChanged(): void;
   /** Whether clients' requests are running. */
   isServing(): boolean;
   /** Whether a peer that stops waits for the end of such requests. */
   isAwaitedBy(peer: NodeId): boolean;
 }
 
-/** What all subsystems use. The connections to peers are created later than some parts that ask for them. */
-interface NodeBase {
+/** What all subsystems use. */
+interface NodeBase extends Buckets {
   readonly turn: Turn;
   readonly world: World;
   readonly config: ClusterConfig;
@@ -115,17 +115,14 @@ interface NodeBase {
   /** The other members. The list changes with them: see `Peers.setOthers`. */
   readonly others: NodeId[];
   readonly host: NodeHost;
-  readonly peers: () => Peers;
   readonly isAlive: (node: NodeId) => boolean;
-  readonly latticeOf: (bucket: string) => AnyLattice;
-  readonly bucketRefusal: (bucket: string) => string | undefined;
-  /** Brings an agreed cell to a decided state. */
-  readonly settle: (row: Uint8Array) => void;
+  /** All parts, for callbacks into a subsystem that is created later. No constructor may call this. */
+  readonly all: () => NodeParts;
 }
 
 /** All parts of a node, by subsystem. */
 export interface NodeParts {
-  readonly incarnation: ReturnType<typeof openIncarnation>;
+  readonly incarnation: Incarnation;
   readonly local: ReturnType<typeof openLocal>;
   readonly network: ReturnType<typeof openNetwork>;
   readonly background: ReturnType<typeof openRepair>;
@@ -135,131 +132,89 @@ export interface NodeParts {
   readonly redisPeers: RedisPeers;
 }
 
-/** A subsystem is created from those above it. What it tells or asks a later one goes through a function. */
+/** A subsystem is created from those before it. What it tells or asks a later one goes through `NodeBase.all`. */
 export function openParts(turn: Turn, ring: Ring, options: NodeOptions, host: NodeHost): NodeParts {
-  const { config, self, newCluster, peerSettings } = options;
+  const { config, self, newCluster, peerSettings, common } = options;
+  const { world } = turn;
+  const others = othersAtStart(config, ring, options.hasLog === true);
   const isAlive = (peer: NodeId) => network.peers.isAlive(peer);
-  const ids = options.hasLog ? nodesOf(ring.topology) : [...ring.members, ...config.nodes].map(({ id }) => id);
-  const others = [...new Set(ids)].filter((id) => id !== self);
-  const latticeOf = latticesOf(config);
-  const hasLog = () => Object.keys(ring.topology.stores).length > 0;
-  const redisPeers = new RedisPeers({ transport: turn.world.transport, others, common: options.common, hasLog });
-  const node: NodeBase = {
-    turn,
-    world: turn.world,
-    config,
-    limits: config.limits,
-    ring,
-    self,
+  const redisPeers = new RedisPeers({
     others,
-    host,
-    peers: () => network.peers,
-    isAlive,
-    latticeOf,
-    bucketRefusal: (bucket) =>
-      peerSettings?.refusalOf(bucket, isAlive) ??
-      (latticeOf(bucket).name === "redis" ? redisPeers.refusal(bucket) : undefined),
-    settle: (row) => settle(coordinators.agreedCells, row, config.limits.requestDeadlineMs),
-  };
-  const incarnation = openIncarnation({
-    node,
-    storedRows: () => local.merkle.rows,
-    onRenewed: () => background.moves.wake(),
+    common,
+    can: (peer, ability) => network.peers.can(peer, ability),
+    hasHad: (peer, ability) => network.peers.hasHad(peer, ability),
+    hasLog: () => hasClusterLog(ring.topology),
   });
+  const buckets = bucketsOf({ config, peerSettings, redisPeers, isAlive });
+  const { limits } = config;
+  const node: NodeBase = { ...buckets, turn, world, config, limits, ring, self, others, host, isAlive, all: () => all };
+  const incarnation = openIncarnation(node);
   const local = openLocal({ node, incarnation });
-  const agreeing = agreeingPeersOf(node);
-  const onUp = (peer: NodeId) => {
-    redisPeers.onUp();
-    agreeing.onUp(peer);
-    background.antiEntropy.wake(peer);
-    tokens.exchange.compare(peer);
-    pubsub.remind(peer);
-    background.hintDelivery.onUp(peer);
-    coordinators.breaker.onUp(peer, turn.world.clock.nowMs());
-  };
-  const network = openNetwork({ node, incarnation, onUp, onDown: () => pubsub.onGap() });
+  const network = openNetwork({ node, incarnation });
   const background = openRepair({ node, incarnation, local, network });
-  const coordinators = openCoordinators({ node, incarnation, local, network }, agreeing);
+  const coordinators = openCoordinators({ node, incarnation, local, network });
   const tokens = openTokens({ node, network });
-  const pubsub: PubSub = new PubSub({ ...node, rpc: network.rpc });
+  const pubsub = new PubSub({ turn, limits, others, isAlive, rpc: network.rpc });
+  const all: NodeParts = { incarnation, local, network, background, coordinators, tokens, pubsub, redisPeers };
   ring.onTopology((previous) => {
-    local.merkle.addPlacements();
-    incarnation.readiness.follow(previous);
-    background.antiEntropy.onTopology();
-    if (previous.step === ring.step) return;
-    background.tombstoneCollection.startOver();
-    background.agreementJoin.startOver();
-    background.moves.wake();
+    onTopology(all, previous);
+    if (previous.step !== ring.step) onStep(all);
   });
-  if (newCluster && ring.step === 1) incarnation.bootstrap.begin();
-  return { incarnation, local, network, background, coordinators, tokens, pubsub, redisPeers };
+  if (newCluster) incarnation.onNewClusterFlag();
+  return all;
+}
+
+/** Tells the parts that a peer is up that was down, or had never answered. */
+function onPeerUp(
+  { background, coordinators, tokens, pubsub, redisPeers }: NodeParts,
+  peer: NodeId,
+  nowMs: number,
+): void {
+  redisPeers.onUp();
+  background.antiEntropy.wake(peer);
+  tokens.exchange.compare(peer);
+  pubsub.remind(peer);
+  background.hintDelivery.onUp(peer);
+  coordinators.breaker.onUp(peer, nowMs);
+}
+
+/** Tells the parts that the ring has another topology. Its step may be the same, for example after a new bucket. */
+function onTopology({ incarnation, local, background }: NodeParts, previous: Topology): void {
+  local.merkle.addPlacements();
+  incarnation.readiness.follow(previous);
+  background.antiEntropy.onTopology();
+}
+
+/** Tells the parts that the topology has gone on to a later step. */
+function onStep({ background }: NodeParts): void {
+  background.tombstoneCollection.startOver();
+  background.agreementJoin.startOver();
+  background.moves.wake();
 }
 
 /** What a subsystem is created from. */
-interface Opened extends Omit<NodeParts, "background" | "coordinators" | "tokens" | "pubsub" | "redisPeers"> {
+interface Opened extends Pick<NodeParts, "incarnation" | "local" | "network"> {
   readonly node: NodeBase;
 }
 
-/** The present incarnation of the store, and the partitions in which it is ready. */
-function openIncarnation({
-  node,
-  storedRows,
-  onRenewed,
-}: {
-  node: NodeBase;
-  storedRows: () => number;
-  onRenewed: () => void;
-}) {
-  const { world, limits, ring, config, self, others, host, peers } = node;
-  const hybridClock = new HybridClock(world, limits, config.durability);
-  const { placements, partitions } = ring;
-  const { actor } = hybridClock;
-  const nowUs = Math.floor(world.clock.wallMs() * 1000);
-  const emptyDisk = new EmptyDisk(world.storage, { self, placements, partitions, others, actor, nowUs });
-  const readiness = new Readiness(world, limits, ring, () => hybridClock.actor, emptyDisk);
-  const logRebuilding = () =>
-    world.log.info(
-      `${readiness.rebuilding} partitions are not complete yet: this node gets their rows from the others`,
-    );
-  if (readiness.rebuilding > 0) logRebuilding();
-  readiness.onChanged = (isRebuilding) => {
-    if (isRebuilding) logRebuilding();
-    else world.log.info("all partitions of this node are complete", { rows: storedRows() });
-    host.onChanged(self, isRebuilding ? "rebuilding" : "rebuilt");
-  };
-  const acceptorStatus = new AcceptorStatus(
-    world,
-    () => hybridClock.actor,
-    readiness.rebuilding === 0 && !emptyDisk.isEmpty,
-  );
-  let isFirstStore = emptyDisk.isFirstStore(actor);
-  hybridClock.recordsOfIncarnation = () => [readiness.record(), ...emptyDisk.record(), ...acceptorStatus.record()];
-  hybridClock.onRenewed = (keepsReadiness) => {
-    emptyDisk.onRenewed(hybridClock.actor);
-    // Until a peer has confirmed this store, it may be an old copy. In a new incarnation no peer could recognise it as
-    // one, so it must not stay ready.
-    const hasAll = keepsReadiness && peers().isConfirmed;
-    if (hasAll) readiness.carryOver();
-    else readiness.reset();
-    acceptorStatus.onRenewed(hasAll);
-    isFirstStore &&= hasAll;
-    if (!keepsReadiness) host.onDoubted();
-    onRenewed();
-  };
-  const lostData = new LostData(world, partitions);
-  const bootstrap = new Bootstrap({ world, limits, hybridClock, readiness, emptyDisk });
-  emptyDisk.onLoss = (loss) => lostData.add(loss);
-  emptyDisk.onReplaced = () => {
-    isFirstStore = false;
-    bootstrap.onObjected();
-  };
-  return { hybridClock, readiness, bootstrap, emptyDisk, lostData, acceptorStatus, isFirstStore: () => isFirstStore };
+function openIncarnation(node: NodeBase): Incarnation {
+  const { self, host, all } = node;
+  return new Incarnation(node, {
+    storedRows: () => all().local.merkle.rows,
+    isConfirmed: () => all().network.peers.isConfirmed,
+    haveAllAnswered: () => all().network.diskNews.haveAllAnswered(),
+    onReadinessChanged: (isRebuilding) => host.onChanged(self, isRebuilding ? "rebuilding" : "rebuilt"),
+    onDoubted: () => host.onDoubted(),
+    onRenewed: () => all().background.moves.wake(),
+  });
 }
 
-/** The rows of this node, their hash trees, and the hints that it keeps for others. */
+/** The rows of this node, their Merkle trees, and the hints that it keeps for others. */
 function openLocal({ node, incarnation }: Pick<Opened, "node" | "incarnation">) {
-  const { world, limits, ring, latticeOf, bucketRefusal, isAlive, peers } = node;
+  const { world, limits, ring, latticeOf, bucketRefusal, isAlive, all } = node;
   const { hybridClock, readiness, acceptorStatus } = incarnation;
+  const peers = (): Peers => all().network.peers;
+  const isConfirmed = () => peers().isConfirmed;
   const merkle = new Merkle(world, limits, ring);
   const collectedRows = new CollectedRows(world.clock, limits);
   const entryAges = new EntryAges({
@@ -285,40 +240,49 @@ function openLocal({ node, incarnation }: Pick<Opened, "node" | "incarnation">) 
     restoredRows,
     isAlive,
   };
-  const replica = new Replica(shared);
-  const updateApplier = new UpdateApplier({
-    world,
-    limits,
-    latticeOf,
-    bucketRefusal,
-    hybridClock,
-    entryAges,
-    replica,
-    stampRefusal: () => peers().skew.stampRefusal,
-    isConfirmed: () => peers().isConfirmed,
-  });
+  const replica = new Replica(shared, replicaListenerIn(node));
+  const stampRefusal = () => peers().skew.stampRefusal;
+  const updateApplier = new UpdateApplier({ ...shared, replica, stampRefusal, isConfirmed });
   const pages = new KeyScanner(shared, (row) => replica.onDamaged(row));
   const ranges = new RangeReader(shared, (row) => replica.onDamaged(row));
-  const acceptor = new Acceptor({
-    ...{ world, latticeOf, bucketRefusal, replica, hybridClock, entryAges },
-    isAdmitted: () => acceptorStatus.isAdmitted,
-    isConfirmed: () => peers().isConfirmed,
-  });
+  const acceptor = new Acceptor({ ...shared, replica, isAdmitted: () => acceptorStatus.isAdmitted, isConfirmed });
   const tombstones = new Tombstones(shared, acceptor);
-  const hints = new HintStore(shared);
-  const rows = { replica, updateApplier, acceptor, pages, ranges, tombstones, hints };
-  return { merkle, entryAges, collectedRows, restoredRows, ...rows };
+  const hints = new HintStore(shared, hintListenerIn(node));
+  return {
+    merkle,
+    entryAges,
+    collectedRows,
+    restoredRows,
+    replica,
+    updateApplier,
+    acceptor,
+    pages,
+    ranges,
+    tombstones,
+    hints,
+  };
+}
+
+function replicaListenerIn({ all }: NodeBase): ReplicaListener {
+  return {
+    onDamaged: (row) => all().background.rowRepair.onDamaged(row),
+    onSound: (row) => all().background.rowRepair.onSound(row),
+    onReplaced: (row, lost, kept) => all().coordinators.lostUpdates.onReplaced(row, lost, kept),
+  };
+}
+
+function hintListenerIn({ all }: NodeBase): HintListener {
+  return {
+    onLoaded: () => all().background.flushes.onHintsLoaded(),
+    onKept: (target) => all().background.hintDelivery.onKept(target),
+    onRemoved: (first, next) => all().background.flushes.onSettled(first, next),
+  };
 }
 
 /** The connections to other nodes, and which of them are up. */
-function openNetwork({
-  node,
-  incarnation,
-  onUp,
-  onDown,
-}: Pick<Opened, "node" | "incarnation"> & Record<"onUp" | "onDown", PeersHost["onUp"]>) {
-  const { turn, world, limits, ring, self, others, host } = node;
-  const { hybridClock, readiness, bootstrap, emptyDisk, lostData } = incarnation;
+function openNetwork({ node, incarnation }: Pick<Opened, "node" | "incarnation">) {
+  const { turn, world, limits, ring, self, others, host, isAlive, all } = node;
+  const { hybridClock, bootstrap, emptyDisk, lostData } = incarnation;
   const lag = new EventLoopLag(world.clock);
   const shedder = new LoadShedder(lag, limits, world.meter);
   const diskQueue = new DiskQueue(world.storage, limits);
@@ -333,27 +297,26 @@ function openNetwork({
   const peers: Peers = new Peers(world, limits, self, others, {
     rpc,
     incarnationStore: incarnationStoreIn(world.storage),
-    present: () => presentOf(hybridClock, readiness),
-    onUp,
-    onChanged(peer, change) {
-      if (change === "down") onDown(peer);
-      host.onChanged(peer, change);
-    },
+    present: () => incarnation.report(),
+    onUp: (peer) => onPeerUp(all(), peer, world.clock.nowMs()),
+    onDown: () => all().pubsub.onGap(),
+    onChanged: (peer, change) => host.onChanged(peer, change),
+    onClockCompared: () => host.onClockCompared(),
     onRemembered: (boundUs, isFirst) => hybridClock.observeRemembered(boundUs, isFirst),
     onKnownAs: (actor) => bootstrap.onKnownAs(actor),
   });
+  const { transport } = world;
   const earliestOf = (peer: NodeId) => peers.earliestOf(peer);
-  const diskNews = new DiskNewsExchange({ transport: world.transport, emptyDisk, lostData, earliestOf });
-  bootstrap.haveAllAnswered = () => others.every((peer) => !peers.isAlive(peer) || diskNews.hasHeard(peer));
+  const diskNews = new DiskNewsExchange({ transport, emptyDisk, lostData, others, isAlive, earliestOf });
   return { lag, rpc, peers, diskNews };
 }
 
 /** The access tokens, which all nodes share. */
 function openTokens({ node, network }: Pick<Opened, "node" | "network">) {
-  const { world, limits, config, isAlive } = node;
-  const table = new TokenTable(world);
+  const { world, limits, config, host, isAlive } = node;
+  const { clock, random, transport, storage, log } = world;
+  const table = new TokenTable({ storage, log, onChanged: () => host.onTokensChanged() });
   const isNeeded = config.security.tokensFile !== undefined;
-  const { clock, random, transport } = world;
   const { rpc } = network;
   const parts = { clock, random, transport, rpc, limits, tokens: table, isNeeded, isAlive };
   const exchange = new TokenExchange(parts, node.others);
@@ -367,17 +330,15 @@ function incarnationStoreIn(storage: Storage): IncarnationStore {
   };
 }
 
-/** Background repair: everything that makes replicas complete and equal again. */
-function openRepair({ node, incarnation, local, network }: Opened) {
-  const { world, limits, ring, others, host, isAlive, latticeOf } = node;
+/** What the parts of background repair share, and what they tell one another. */
+function sharedByRepair({ node, incarnation, local, network }: Opened) {
+  const { world, limits, ring, host, isAlive, latticeOf, all } = node;
   const { clock, random, meter, log, storage } = world;
   const { hybridClock, readiness } = incarnation;
-  const { replica, merkle, entryAges, restoredRows, tombstones, hints } = local;
+  const { replica, merkle, entryAges, restoredRows, tombstones, hints, acceptor } = local;
   const { peers, rpc, diskNews } = network;
-  const throttle = new Throttle({ clock, limits, isBusy: () => host.isServing() });
-  const onDisorder = () => storeRebuild.begin();
-  /** What the parts of background repair share, and what they tell one another. */
-  const shared = {
+  const onDisorder = (): void => all().background.storeRebuild.begin();
+  return {
     clock,
     random,
     meter,
@@ -391,94 +352,79 @@ function openRepair({ node, incarnation, local, network }: Opened) {
     hybridClock,
     readiness,
     replica,
+    acceptor,
     merkle,
     entryAges,
     tombstones,
     hints,
-    throttle,
     latticeOf,
     restoredRows,
+    throttle: new Throttle({ clock, limits, isBusy: () => host.isServing() }),
     incarnationsWith: (peer: NodeId) => `${hybridClock.actor} ${peers.actorOf(peer)}`,
-    canFetch: (peer: NodeId) => world.transport.can?.(peer, "fetch") === true,
+    canFetch: (peer: NodeId) => peers.can(peer, "fetch"),
+    canAgree: (peer: NodeId) => peers.can(peer, "agreement"),
+    isConfirmed: () => peers.isConfirmed,
+    isClockCompared: () => peers.skew.isCompared,
     onDisorder,
     onBroken: onDisorder,
-    onRebuilt: () => scrub.start(),
-    onDamaged: (row: Uint8Array) => rowRepair.onDamaged(row),
-    onMissing: () => antiEntropy.wakeAll(),
+    onRebuilt: (): void => all().background.scrub.start(),
+    onDamaged: (row: Uint8Array): void => all().background.rowRepair.onDamaged(row),
+    onMissing: (): void => all().background.antiEntropy.wakeAll(),
   };
-  const antiEntropy: AntiEntropy = new AntiEntropy(shared, others);
+}
+
+/** Background repair: everything that makes replicas complete and equal again. */
+function openRepair(opened: Opened) {
+  const { node, incarnation } = opened;
+  const { config, others, hasAgreedBuckets, all } = node;
+  const { hybridClock, acceptorStatus } = incarnation;
+  const shared = sharedByRepair(opened);
+  const antiEntropy = new AntiEntropy(shared, others);
   const tombstoneCollection = new TombstoneCollection(shared);
-  const storeRebuild: StoreRebuild = new StoreRebuild(shared);
-  const rowRepair: RowRepair = new RowRepair(shared);
-  const awaitsPeer = () => !peers.isConfirmed && (!peers.skew.isCompared || ring.topology.new !== undefined);
-  const scrub: Scrub = new Scrub({ ...shared, awaitsPeer });
-  const repair = new Repair({ clock, random, limits, merkle, antiEntropy, scrub, rowRepair }, others);
-  const canAgree = canAgreeIn(node);
-  const isFirstStore = () =>
-    incarnation.isFirstStore() && others.every((peer) => !isAlive(peer) || diskNews.hasHeard(peer));
-  const isNeeded = () => [node.config.defaults, ...node.config.buckets.values()].some(({ isAgreed }) => isAgreed);
+  const storeRebuild = new StoreRebuild(shared);
+  const rowRepair = new RowRepair(shared);
+  const scrub = new Scrub(shared);
+  const repair = new Repair({ ...shared, antiEntropy, scrub, rowRepair }, others);
   const agreementJoin = new AgreementJoin(
-    {
-      ...shared,
-      acceptor: local.acceptor,
-      acceptorStatus: incarnation.acceptorStatus,
-      antiEntropy,
-      canAgree,
-      isFirstStore,
-    },
+    { ...shared, acceptorStatus, antiEntropy, isFirstStore: () => incarnation.isFirstStore },
     others,
     () => hybridClock.actor,
-    isNeeded,
+    hasAgreedBuckets,
   );
-  const agreementUpkeep = new AgreementUpkeep({ ...shared, acceptor: local.acceptor, settle: node.settle }, isNeeded);
-  const agreements = { agreementJoin, agreementUpkeep };
-  const moves = new Moves({
-    ...{ ...shared, antiEntropy, acceptor: local.acceptor, hasAgreements: isNeeded },
-    missesPromises: () => agreementJoin.isPending,
-    isConfirmed: () => peers.isConfirmed,
-  });
+  const settleCell = (row: Uint8Array): void =>
+    settle(all().coordinators.agreedCells, row, config.limits.requestDeadlineMs);
+  const agreementUpkeep = new AgreementUpkeep({ ...shared, settle: settleCell }, hasAgreedBuckets);
+  const missesPromises = () => agreementJoin.isPending;
+  const moves = new Moves({ ...shared, antiEntropy, hasAgreements: hasAgreedBuckets, missesPromises });
   const hintDelivery = new HintDelivery(shared);
   const flushes = new Flushes(shared);
-  replica.onDamaged = shared.onDamaged;
-  replica.onSound = (row) => rowRepair.onSound(row);
-  hints.onKept = (target) => hintDelivery.onKept(target);
-  const checks = { storeRebuild, rowRepair, scrub, repair };
-  return { throttle, antiEntropy, tombstoneCollection, hintDelivery, flushes, moves, ...checks, ...agreements };
-}
-
-function canAgreeIn({ self, world }: Pick<NodeBase, "self" | "world">): (peer: NodeId) => boolean {
-  return (peer) => peer === self || world.transport.can?.(peer, "agreement") === true;
-}
-
-/**
- * Remembers which peers know agreed buckets. A peer that has just died counts as up for a moment, without its abilities,
- * and must not pass for an old release. So its ability is noted when it comes up, and not only when a write asks.
- */
-function agreeingPeersOf(node: NodeBase) {
-  const canAgree = canAgreeIn(node);
-  const ableOnce = new Set<NodeId>();
-  const onUp = (peer: NodeId) => {
-    if (canAgree(peer)) ableOnce.add(peer);
+  return {
+    throttle: shared.throttle,
+    antiEntropy,
+    tombstoneCollection,
+    storeRebuild,
+    rowRepair,
+    scrub,
+    repair,
+    agreementJoin,
+    agreementUpkeep,
+    moves,
+    hintDelivery,
+    flushes,
   };
-  const isBeforeAgreement = (peer: NodeId) => {
-    onUp(peer);
-    return !ableOnce.has(peer);
-  };
-  return { canAgree, isBeforeAgreement, onUp };
 }
 
 /**
  * The coordinators for clients' requests. Single rows, batches and listings have separate latency statistics, because
  * their messages take different times.
  */
-function openCoordinators({ node, incarnation, local, network }: Opened, agreeing: ReturnType<typeof agreeingPeersOf>) {
-  const { turn, world, limits, ring, self, others, config, isAlive, latticeOf, bucketRefusal } = node;
+function openCoordinators({ node, incarnation, local, network }: Opened) {
+  const { turn, world, limits, ring, self, host, isAlive, latticeOf, bucketRefusal } = node;
   const { clock, meter, random } = world;
   const { hybridClock, lostData } = incarnation;
   const { entryAges, replica } = local;
   const { peers, rpc } = network;
-  const nodeOf = (actor: Actor) =>
-    actor === hybridClock.actor ? self : others.find((peer) => peers.actorOf(peer) === actor);
+  const nodeOf = (actor: Actor) => peers.nodeOf(actor);
   const lostUpdates = new LostUpdates({
     self,
     meter,
@@ -488,14 +434,13 @@ function openCoordinators({ node, incarnation, local, network }: Opened, agreein
     nodeOf,
     wasCutOff: (peer, fromMs, untilMs) => peers.wasCutOff(peer, fromMs, untilMs),
   });
-  replica.onReplaced = (row, lost, kept) => lostUpdates.onReplaced(row, lost, kept);
-
   const later = (step: () => void) => turn.later(step);
   const budget = new TokenBucket(limits.hedgeTokensMax);
   const pendingHintBytes = new PendingHintBytes(meter, limits);
   const breaker = new CircuitBreaker(limits, random);
-  /** For the layers around a call to a replica: see `call` below, where the first is the outermost. */
+  /** What the layers around a call to a replica share: see `call` below, where the first layer is the outermost. */
   const around = { self, clock, meter, random, limits, ring, isAlive, later };
+  const replicaView = replicaViewOf({ self, clock, peers, breaker, isAwaitedBy: (peer) => host.isAwaitedBy(peer) });
   const partsWith = (latencies: Latencies): CoordinatorParts => ({
     self,
     clock,
@@ -513,17 +458,11 @@ function openCoordinators({ node, incarnation, local, network }: Opened, agreein
     lostUpdates,
     lostData,
     latticeOf,
-    isAlive: (peer) => isAlive(peer) && !breaker.isOpen(peer, clock.nowMs()),
+    bucketRefusal,
     refusal: () => peers.skew.refusal,
     stampRefusal: () => peers.skew.stampRefusal,
     clockSpreadMs: () => peers.skew.spreadMs,
-    canCheckClock: (peer) => peer !== self && world.transport.can?.(peer, "clock-check") === true,
-    bucketRefusal,
-    canAgree: agreeing.canAgree,
-    isBeforeAgreement: agreeing.isBeforeAgreement,
-    isDraining: (peer) => node.host.isAwaitedBy(peer) && world.transport.can?.(peer, "stopping") === true,
-    canReadReverse: (peer) => peer === self || world.transport.can?.(peer, "reverse-range") === true,
-    canEditRedis: (peer) => peer === self || world.transport.can?.(peer, "redis") === true,
+    ...replicaView,
   });
   const datacenterOf = (peer: NodeId) => ring.datacenterOf(peer);
   const latencies = new Latencies(limits, datacenterOf);
@@ -532,28 +471,10 @@ function openCoordinators({ node, incarnation, local, network }: Opened, agreein
   const lists = partsWith(new Latencies(limits, datacenterOf, latencies));
 
   const hotKeys = new HotKeys(clock);
-  const ownAnswer: OwnAnswer = (row) =>
-    replica.isOwnAndReady(row) && !world.storage.isSlow?.(row) ? replica.read([row])[0] : undefined;
+  const ownAnswer: OwnAnswer = (row) => replica.readWithoutWaiting(row);
   const readOwners: CoalescedReadsHost["read"] = (request, done) => read(single, request, done, ownAnswer);
   const coalescedReads = new CoalescedReads({ clock, meter, limits, hotKeys, read: readOwners });
-  const windowMsOf = (bucket: string) => (config.buckets.get(bucket) ?? config.defaults).coalesceMs;
-  const increments = new CoalescedIncrements({ parts: many, windowMsOf });
+  const increments = new CoalescedIncrements({ parts: many, windowMsOf: node.coalesceMsOf });
   const agreedCells = new AgreedCells({ ...single, call: withLateMerges(single), random });
   return { single, many, lists, breaker, hotKeys, coalescedReads, increments, lostUpdates, agreedCells, nodeOf };
-}
-
-/** What a ping reports of this node. The fields are copied one by one: spreading an object with getters is slow. */
-function presentOf(
-  { actor, boundUs, foundBoundUs }: HybridClock,
-  readiness: Readiness,
-): ReturnType<PeersHost["present"]> {
-  return { actor, boundUs, foundBoundUs, readyPartitions: readiness.bitmaps() };
-}
-
-export function latticesOf(config: ClusterConfig): (bucket: string) => AnyLattice {
-  return (bucket) => {
-    const lattice = latticeNamed(latticeNameOf(config.buckets.get(bucket) ?? config.defaults));
-    assert(lattice !== undefined, "the cluster file was checked for unknown types");
-    return lattice;
-  };
 }

@@ -143,7 +143,13 @@ export class Copying {
   /** A sync of no partitions tells it. Records that a source sent before this phase could lack later states. */
   private isAtStep(source: NodeId, onKnown: (isAtStep: boolean) => void): void {
     const { antiEntropy, ring } = this.parts;
-    const move: Move = { kind: "copy", step: this.step, partitions: partitionsWhere(ring, () => false), onSynced() {} };
+    const move: Move = {
+      kind: "copy",
+      step: this.step,
+      partitions: partitionsWhere(ring, () => false),
+      onSynced() {},
+      onPulled() {},
+    };
     antiEntropy.run({ peer: source, isCheck: false, bucket: undefined, move }, (end) => onKnown(end === "complete"));
   }
 

@@ -72,7 +72,7 @@ export class HandOver {
     );
     const synced: Partition[] = [];
     const onSynced = (placement: number, partition: number) => void synced.push([placement, partition]);
-    const move: Move = { kind: "hand-over", step: this.step, partitions, onSynced };
+    const move: Move = { kind: "hand-over", step: this.step, partitions, onSynced, onPulled() {} };
     antiEntropy.run({ peer, isCheck: false, bucket: undefined, move }, () => {
       const before = this.partitionsLeft;
       this.dropAll(synced, () => onDone(this.partitionsLeft < before));

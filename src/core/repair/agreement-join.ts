@@ -98,6 +98,11 @@ export class AgreementJoin {
     if (!this.isStopped && this.cancelTick !== undefined && !this.parts.acceptorStatus.isAdmitted) this.step();
   }
 
+  /** Tries to get this acceptor admitted, now and whenever a new incarnation needs it. */
+  start(): void {
+    this.tick();
+  }
+
   tick(): void {
     const { clock, acceptorStatus, readiness } = this.parts;
     if (!acceptorStatus.isAdmitted) this.step();

@@ -60,7 +60,11 @@ export class AntiEntropy {
   ) {}
 
   /** Syncs with all peers, now and at intervals. */
-  tick(): void {
+  start(): void {
+    this.tick();
+  }
+
+  private tick(): void {
     this.wakeAll();
     const { syncIntervalMs, syncRetryMs } = this.parts.limits;
     const { rebuilding } = this.parts.readiness;

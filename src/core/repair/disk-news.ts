@@ -15,6 +15,9 @@ interface DisksParts {
   readonly transport: Transport;
   readonly emptyDisk: EmptyDisk;
   readonly lostData: LostData;
+  /** The other members. The list changes with them. */
+  readonly others: readonly NodeId[];
+  readonly isAlive: (peer: NodeId) => boolean;
   /** The earliest incarnation of a peer that this node remembers; 0n: none. */
   readonly earliestOf: (peer: NodeId) => Actor;
 }
@@ -29,10 +32,11 @@ export class DiskNewsExchange {
     return { isEmpty: emptyDisk.isEmpty, earliest: earliestOf(peer), lost: lostData.encoded };
   }
 
-  /** Whether a peer has said what it remembers of this node, or is of a version that never does. */
-  hasHeard(peer: NodeId): boolean {
-    const { transport, emptyDisk } = this.parts;
-    return emptyDisk.hasAnswered(peer) || transport.can?.(peer, "disk-news") !== true;
+  /** Whether each peer that is up has said what it remembers of this node, or is of a version that never does. */
+  haveAllAnswered(): boolean {
+    const { transport, emptyDisk, others, isAlive } = this.parts;
+    const hasAnswered = (peer: NodeId) => emptyDisk.hasAnswered(peer) || transport.can?.(peer, "disk-news") !== true;
+    return others.every((peer) => !isAlive(peer) || hasAnswered(peer));
   }
 
   hear(peer: NodeId, news: DiskNews | undefined): void {

@@ -73,7 +73,8 @@ export interface Move {
   readonly partitions: PartitionSet;
   /** Called for each partition that is in sync. */
   onSynced(placement: number, partition: number, isPeerReady: boolean): void;
-  onPulled?(bytes: number): void;
+  /** Called with the size of the rows that have come from the peer. */
+  onPulled(bytes: number): void;
 }
 
 /** The progress of a session. */

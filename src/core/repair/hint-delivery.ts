@@ -202,13 +202,13 @@ export class Flushes {
   /** Flushes that were requested before the hints on disk were loaded; undefined: they are loaded. */
   private early: Array<() => void> | undefined = [];
 
-  constructor(private readonly parts: FlushParts) {
-    parts.hints.onRemoved = (first, next) => this.onSettled(first, next);
-    parts.hints.onLoaded = () => {
-      const { early = [] } = this;
-      this.early = undefined;
-      for (const begin of early) begin();
-    };
+  constructor(private readonly parts: FlushParts) {}
+
+  /** The hints of earlier processes were found, so the flushes that came before can begin. */
+  onHintsLoaded(): void {
+    const { early = [] } = this;
+    this.early = undefined;
+    for (const begin of early) begin();
   }
 
   /** Waits for at most `timeoutMs`. False: too many flushes wait already, and `done` is not called. */
@@ -217,6 +217,15 @@ export class Flushes {
     if (this.early === undefined) this.wait(timeoutMs, done);
     else this.early.push(() => this.wait(timeoutMs, done));
     return true;
+  }
+
+  /** The writes `first` to `next` - 1 of a hint were delivered or dropped. */
+  onSettled(first: number, next: number): void {
+    for (const waiter of this.waiters) {
+      if (first > waiter.lastWrite || next <= waiter.lastWrite) continue;
+      waiter.left--;
+      if (waiter.left === 0) this.end(waiter);
+    }
   }
 
   /** Ends all flushes: the node stops, and delivers nothing any more. */
@@ -230,14 +239,6 @@ export class Flushes {
     const waiter = { lastWrite, hints, left: hints, cancel, done };
     this.waiters.add(waiter);
     if (hints === 0) this.end(waiter);
-  }
-
-  private onSettled(first: number, next: number): void {
-    for (const waiter of this.waiters) {
-      if (first > waiter.lastWrite || next <= waiter.lastWrite) continue;
-      waiter.left--;
-      if (waiter.left === 0) this.end(waiter);
-    }
   }
 
   private end(waiter: Waiter): void {

@@ -45,12 +45,10 @@ type ScrubParts = Pick<
   readonly onDamaged: (row: Uint8Array) => void;
   /** Rows are missing here: sync with the peers at once. */
   readonly onMissing: () => void;
-  /**
-   * Whether to wait for a peer to confirm that this store is no old copy. If a row is missed before that, the store
-   * loses its readiness in all partitions. That is not worth the first moments after a start. And while the layout
-   * changes, the owners that it would need to become ready again may have been given up as dead.
-   */
-  readonly awaitsPeer: () => boolean;
+  /** Whether a peer has said since the start what it remembers of this store, so that the store is no old copy. */
+  readonly isConfirmed: () => boolean;
+  /** Whether this node has compared its clock with those of its peers, which ends the first moments after a start. */
+  readonly isClockCompared: () => boolean;
 };
 
 /**
@@ -116,11 +114,21 @@ export class Scrub {
 
   /** Begins the slow walk, unless another one is running. */
   start(): void {
-    const { clock, limits, awaitsPeer } = this.parts;
+    const { clock, limits } = this.parts;
     if (this.pass.onEnd !== undefined) return;
-    if (!awaitsPeer()) return this.resume();
+    if (!this.awaitsPeer()) return this.resume();
     this.cancel?.();
     this.cancel = clock.after(limits.syncRetryMs, () => this.start());
+  }
+
+  /**
+   * Whether to wait for a peer to confirm that this store is no old copy. If a row is missed before that, the store
+   * loses its readiness in all partitions. That is not worth the first moments after a start. And while the layout
+   * changes, the owners that it would need to become ready again may have been given up as dead.
+   */
+  private awaitsPeer(): boolean {
+    const { ring, isConfirmed, isClockCompared } = this.parts;
+    return !isConfirmed() && (!isClockCompared() || ring.topology.new !== undefined);
   }
 
   /**

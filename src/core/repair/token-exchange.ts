@@ -49,7 +49,12 @@ export class TokenExchange {
     return isNew && !this.others.every((node) => this.compared.has(node));
   }
 
-  tick(): void {
+  /** Compares the table with all peers, now and at intervals. */
+  start(): void {
+    this.tick();
+  }
+
+  private tick(): void {
     const { clock, random, limits } = this.parts;
     for (const node of this.others) this.compare(node);
     this.cancelTick = clock.after(jitter(random, limits.syncIntervalMs, INTERVAL_SPREAD), () => this.tick());

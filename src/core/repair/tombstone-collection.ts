@@ -180,8 +180,13 @@ export class TombstoneCollection {
     return this.firstRound.size;
   }
 
+  /** Begins the walk over all rows, which goes on until `stop`. */
+  start(): void {
+    this.tick();
+  }
+
   /** Handles one slice, and schedules the next. */
-  tick(): void {
+  private tick(): void {
     this.firstRound.sweep();
     [this.ledRows, this.agreedRows] = [0, 0];
     const { scanRowsMax, scanBytesMax } = this.parts.limits;

@@ -125,7 +125,7 @@ export class Transfer {
 
   private onPulled(entries: readonly Entry[]): void {
     this.count("pulled", entries.length);
-    this.host.move?.onPulled?.(entries.reduce((sum, { row, state }) => sum + row.length + state.length, 0));
+    this.host.move?.onPulled(entries.reduce((sum, { row, state }) => sum + row.length + state.length, 0));
   }
 
   private pullSome(onMoved: () => void): void {

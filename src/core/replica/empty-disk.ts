@@ -33,7 +33,7 @@ interface Note {
   /** All partitions were ready once, so the disk is not empty any more. */
   wasReady: boolean;
   isReplaced: boolean;
-  /** It is ready only because the operator said that the cluster is new; see `Bootstrap` in readiness.ts. */
+  /** It is ready only because the operator said that the cluster is new; see bootstrap.ts. */
   isConfirmedNew: boolean;
   /** The partitions in which writes may be lost, if the disk was replaced: see `Loss`. */
   readonly majority: Uint8Array[];
@@ -49,13 +49,13 @@ export interface EmptyDiskOptions {
   /** The present incarnation. */
   readonly actor: Actor;
   readonly nowUs: number;
+  /** Called when the disk turns out to be a replaced one, and when more is known about its losses. */
+  readonly onLoss: (loss: Loss) => void;
+  /** Called when the first peer says that it remembers an earlier store of this node. */
+  readonly onReplaced: () => void;
 }
 
 export class EmptyDisk {
-  /** Called when the disk turns out to be a replaced one, and when more is known about its losses. */
-  onLoss: (loss: Loss) => void = () => {};
-  /** Called when the first peer says that it remembers an earlier store of this node. */
-  onReplaced: () => void = () => {};
   private note: Note | undefined;
   private readonly answered = new Set<NodeId>();
   /** Partitions were noted that `onLoss` has not reported yet. */
@@ -156,7 +156,7 @@ export class EmptyDisk {
     this.answered.add(peer);
     if (earliest !== 0n && !note.actors.includes(earliest) && !note.isReplaced) {
       note.isReplaced = true;
-      this.onReplaced();
+      this.options.onReplaced();
       this.save();
       this.report(note);
     }
@@ -179,7 +179,7 @@ export class EmptyDisk {
     this.hasUnreported = false;
     const copy = (bitmaps: readonly Uint8Array[]) => bitmaps.map((bits) => bits.slice());
     if (majority.some((bits) => bits.some((byte) => byte !== 0))) {
-      this.onLoss({ node: this.options.self, beganUs, majority: copy(majority), all: copy(all) });
+      this.options.onLoss({ node: this.options.self, beganUs, majority: copy(majority), all: copy(all) });
     }
   }
 

@@ -47,20 +47,27 @@ type Refusal = "age" | "bytes" | "count" | "busy" | "disk" | "malformed";
 /** How many hints may expire in one turn. */
 const EXPIRED_PER_TURN = 1024;
 
-export class HintStore {
+/** What the hint store tells hint delivery and flushes. */
+export interface HintListener {
   /** Called when the hints of earlier processes were found. */
-  onLoaded: () => void = () => {};
+  onLoaded(): void;
   /** Called when there is a durable hint for this owner. */
-  onKept: (target: NodeId) => void = () => {};
+  onKept(target: NodeId): void;
   /** Called when the writes `first` to `next` - 1 of a hint were delivered or dropped. */
-  onRemoved: (first: number, next: number) => void = () => {};
+  onRemoved(first: number, next: number): void;
+}
+
+export class HintStore {
   private readonly indexes = new Map<NodeId, HintIndex>();
   private writes = 0;
   private pendingBytes = 0;
   /** Hints that were removed during the search, which may have found them before; undefined once it has ended. */
   private removedWhileLoading: Set<string> | undefined = new Set();
 
-  constructor(private readonly parts: HintParts) {}
+  constructor(
+    private readonly parts: HintParts,
+    private readonly listener: HintListener,
+  ) {}
 
   /** Finds the hints of earlier processes. */
   load(): void {
@@ -71,10 +78,10 @@ export class HintStore {
         );
         this.gauge(target);
         this.expire(target);
-        this.onKept(target);
+        this.listener.onKept(target);
       }
       this.removedWhileLoading = undefined;
-      this.onLoaded();
+      this.listener.onLoaded();
     });
   }
 
@@ -147,7 +154,7 @@ export class HintStore {
     if (latest === undefined || equalBytes(latest, record)) this.remove(target, present);
     else if (isNewest && present.first <= hint.last) {
       index.set({ ...present, first: hint.last + 1 });
-      this.onRemoved(present.first, hint.last + 1);
+      this.listener.onRemoved(present.first, hint.last + 1);
     }
   }
 
@@ -222,7 +229,7 @@ export class HintStore {
     this.pendingBytes += record.length;
     this.parts.world.storage.commit([{ key, value: record }], (error) => {
       this.pendingBytes -= record.length;
-      if (error === undefined) this.onKept(target);
+      if (error === undefined) this.listener.onKept(target);
       else this.restore(target, mapKey);
       onDone(error === undefined ? undefined : "disk");
     });
@@ -241,7 +248,7 @@ export class HintStore {
     const onLeft = this.indexOf(target).leave(hint);
     this.removedWhileLoading?.add(`${target} ${hint.mapKey}`);
     this.gauge(target);
-    this.onRemoved(hint.first, this.writes + 1);
+    this.listener.onRemoved(hint.first, this.writes + 1);
     this.parts.world.storage.commit([{ key: hintKey(target, rowOfHint(hint)), value: undefined }], (error) => {
       onLeft();
       if (error !== undefined) this.restore(target, hint.mapKey);
@@ -256,12 +263,12 @@ export class HintStore {
     const stored = this.stored(key);
     if (stored === undefined) {
       index.delete(mapKey);
-      if (before !== undefined) this.onRemoved(before.first, this.writes + 1);
+      if (before !== undefined) this.listener.onRemoved(before.first, this.writes + 1);
     } else {
       const first = before?.first ?? ++this.writes;
       const { length: bytes } = encodeHint(key, stored);
       index.set({ mapKey, createdAtUs: stored.createdAtUs, bytes, first, last: before?.last ?? first });
-      this.onKept(target);
+      this.listener.onKept(target);
     }
     this.gauge(target);
   }

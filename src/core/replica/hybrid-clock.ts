@@ -92,6 +92,14 @@ export const CLOCKS_DIFFER_MS = 100;
 
 type OnStamp = (stamp: Stamp | undefined) => void;
 
+/** What the clock tells and asks about incarnations. Its constructor calls neither of these. */
+export interface HybridClockHost {
+  /** Called for each new incarnation. `keepsReadiness` is true if nothing acknowledged was lost. */
+  onRenewed(keepsReadiness: boolean): void;
+  /** The records that are valid for the present incarnation only. They are written together with its actor. */
+  recordsOfIncarnation(): readonly Write[];
+}
+
 export class HybridClock {
   private present: Actor;
   private lastUs: number;
@@ -116,10 +124,6 @@ export class HybridClock {
   private aheadActor: Actor;
   /** The highest stamp that was ahead of the wall clock when it was made or received; see `wasAheadSince`. */
   private futureUs: number;
-  /** Called for each new incarnation. `keepsReadiness`: nothing acknowledged was lost, and partitions stay ready. */
-  onRenewed: (keepsReadiness: boolean) => void = () => {};
-  /** Records that are valid for this incarnation only. They are written together with its actor. */
-  recordsOfIncarnation: () => readonly Write[] = () => [];
   /**
    * Stamps that wait for a higher bound. Each keeps the time at which it was requested, so that it is within the new
    * bound however long the disk takes.
@@ -130,6 +134,7 @@ export class HybridClock {
     private readonly world: World,
     private readonly limits: Limits,
     private readonly durability: Durability,
+    private readonly host: HybridClockHost,
   ) {
     const record = readClockRecord(world.storage);
     const wasKilled = record !== undefined && !record.isStopped;
@@ -159,8 +164,9 @@ export class HybridClock {
       // A new store has lost nothing.
       if (record !== undefined) world.meter.count("murmur_incarnations_total");
     }
-    // Before any other commit the disk must say that this process has not stopped in order.
-    this.persistActor();
+    // Before any other commit the disk must say that this process has not stopped in order. No records go with this
+    // commit, because the parts that have them are created after the clock.
+    this.commitBound(this.boundToKeepUs(), []);
   }
 
   /** All further stamps of this actor are above this one. */
@@ -284,7 +290,7 @@ export class HybridClock {
   stop(onStopped: () => void): void {
     this.isStopped = true;
     this.cancelRetry?.();
-    this.world.storage.commit(this.writes(this.pendingBoundUs, true), onStopped);
+    this.world.storage.commit([this.record(this.pendingBoundUs, true), ...this.recordsWithActor()], onStopped);
   }
 
   /** The wall clock was wrong and is right again. A new actor may go back in time, because it repeats no stamp. */
@@ -303,7 +309,7 @@ export class HybridClock {
     this.foundUs = Number.POSITIVE_INFINITY;
     this.world.log.warn(`the store begins a new incarnation: ${reason}`, { former, actor: this.actorName() });
     this.world.meter.count("murmur_incarnations_total");
-    this.onRenewed(keepsReadiness);
+    this.host.onRenewed(keepsReadiness);
     this.persistActor();
   }
 
@@ -335,18 +341,22 @@ export class HybridClock {
     if (this.pendingBoundUs < dueUs) this.commitBound(this.nextBoundUs(usedUs));
   }
 
-  /** Stores the actor. Keeps a bound that is there, so that many restarts do not drive the clock ahead. */
+  /** The bound to store with the actor. One that is there is kept, so that many restarts do not drive the clock ahead. */
+  private boundToKeepUs(): number {
+    return this.pendingBoundUs || this.nextBoundUs(0);
+  }
+
   private persistActor(): void {
     this.cancelRetry?.();
     this.cancelRetry = undefined;
-    if (!this.isActorDurable) this.commitBound(this.pendingBoundUs || this.nextBoundUs(0));
+    if (!this.isActorDurable) this.commitBound(this.boundToKeepUs());
   }
 
-  private commitBound(boundUs: number): void {
+  private commitBound(boundUs: number, records = this.recordsWithActor()): void {
     const actor = this.present;
     assert(Number.isSafeInteger(boundUs), "a stamp's time is a safe integer");
     this.pendingBoundUs = boundUs;
-    this.world.storage.commit(this.writes(boundUs, false), (error) => {
+    this.world.storage.commit([this.record(boundUs, false), ...records], (error) => {
       if (actor !== this.present) return;
       if (error === undefined) {
         this.durableBoundUs = Math.max(this.durableBoundUs, boundUs);
@@ -372,8 +382,9 @@ export class HybridClock {
     }
   }
 
-  private writes(boundUs: number, isStopped: boolean): readonly Write[] {
-    return [this.record(boundUs, isStopped), ...(this.isActorDurable ? [] : this.recordsOfIncarnation())];
+  /** The records that go with each commit of the actor, until one of these commits is durable. */
+  private recordsWithActor(): readonly Write[] {
+    return this.isActorDurable ? [] : this.host.recordsOfIncarnation();
   }
 
   private record(boundUs: number, isStopped: boolean): Write {

@@ -15,7 +15,7 @@
  * the new owners need not meet. An owner that has left stays ready until it has handed its rows over
  * (core/rebalance/hand-over.ts), which tells that they are not those of an old disk.
  *
- * `Bootstrap` makes a node ready at once when its operator says that the cluster is new.
+ * bootstrap.ts makes a node ready at once when its operator says that the cluster is new.
  */
 
 import { clearBit, copyOf, hasBit, MalformedBytes, NO_BYTES, Reader, setBit, Writer } from "../../util/bytes.js";
@@ -26,9 +26,8 @@ import { ownersIn } from "../ring/layout.js";
 import type { Ring } from "../ring/ring.js";
 import { layoutForReads, PHASES, type Topology } from "../ring/topology.js";
 import { type EmptyDisk, READINESS_KEY } from "./empty-disk.js";
-import type { HybridClock } from "./hybrid-clock.js";
 import { readBitmaps, writeBitmaps } from "./lost-data.js";
-import { holdsRows, ownRecord, partitionOfRow, placementOfRow, readOwnRecord } from "./rows.js";
+import { ownRecord, partitionOfRow, placementOfRow, readOwnRecord } from "./rows.js";
 
 const RECORD_FORMAT = 1;
 const NO_BITMAPS: readonly Uint8Array[] = [];
@@ -79,9 +78,14 @@ interface Change {
 
 type Disk = Pick<EmptyDisk, "isEmpty" | "onReady" | "onConfirmedNew" | "onReadyDurably" | "record">;
 
+interface ReadinessHost {
+  /** The actor of the store's present incarnation. */
+  actor(): Actor;
+  /** Called when this node starts to rebuild, or is ready in all its partitions again. The constructor does not call it. */
+  onChanged(isRebuilding: boolean): void;
+}
+
 export class Readiness {
-  /** Called when this node starts to rebuild, or is ready in all its partitions again. */
-  onChanged: (isRebuilding: boolean) => void = () => {};
   /** Per placement, one bit per partition: ready, and stored as ready. */
   private readonly granted: Uint8Array[];
   private durable: Uint8Array[];
@@ -99,11 +103,11 @@ export class Readiness {
     private readonly world: World,
     private readonly limits: Limits,
     private readonly owners: ChangingOwners,
-    private readonly actor: () => Actor,
+    private readonly host: ReadinessHost,
     private readonly disk: Disk,
   ) {
     this.notReadySinceMs = world.clock.nowMs();
-    const stored = readRecord(readOwnRecord(world.storage, READINESS_KEY), actor());
+    const stored = readRecord(readOwnRecord(world.storage, READINESS_KEY), host.actor());
     this.progress = [];
     this.granted = stored?.granted ?? [];
     this.durable = copyOfAll(this.granted);
@@ -229,7 +233,7 @@ export class Readiness {
 
   /** All ready partitions, with the actor of the present incarnation. */
   record(): Write {
-    const writer = new Writer().u8(RECORD_FORMAT).u64(this.actor()).u8(this.granted.length);
+    const writer = new Writer().u8(RECORD_FORMAT).u64(this.host.actor()).u8(this.granted.length);
     for (const bits of this.granted) writer.long(bits);
     const { version, isEmptied, copied } = this.change;
     if (version > 0) writeBitmaps(writer.u32(version).u8(isEmptied ? 1 : 0), copied);
@@ -346,11 +350,11 @@ export class Readiness {
 
   private persist(): void {
     this.cancelPersist = undefined;
-    const actor = this.actor();
+    const actor = this.host.actor();
     const { change } = this;
     const [bits, copied] = [copyOfAll(this.granted), copyOfAll(change.copied)];
     this.world.storage.commit([this.record(), ...this.disk.record()], (error) => {
-      if (actor !== this.actor()) return;
+      if (actor !== this.host.actor()) return;
       // A partition is ready only once that is durable. A full disk may have room later.
       if (error !== undefined) return this.schedulePersist(this.limits.syncRetryMs);
       this.durable = intersection(this.granted, bits);
@@ -363,7 +367,7 @@ export class Readiness {
     const wasRebuilding = this.missing > 0;
     this.missing = this.countMissing();
     this.disk.onReadyDurably(this.missing === 0);
-    if (this.missing > 0 !== wasRebuilding) this.onChanged(!wasRebuilding);
+    if (this.missing > 0 !== wasRebuilding) this.host.onChanged(!wasRebuilding);
   }
 
   private countMissing(): number {
@@ -418,76 +422,6 @@ function readRecord(
   if (reader.remaining === 0) return { granted, change: changeTo(0) };
   const [version, isEmptied, copied] = [reader.u32(), reader.u8() === 1, copyOfAll(readBitmaps(reader))];
   return { granted, change: { version, isEmptied, copied, durable: copyOfAll(copied) } };
-}
-
-interface BootstrapParts {
-  readonly world: Pick<World, "storage" | "clock" | "log">;
-  readonly limits: Limits;
-  readonly hybridClock: Pick<HybridClock, "actor" | "renew">;
-  readonly readiness: Pick<Readiness, "makeAllReady">;
-  readonly emptyDisk: Pick<EmptyDisk, "isReplaced" | "withdraw">;
-}
-
-/**
- * The bootstrap of a new cluster (`--new-cluster`): the operator says that it has never stored anything, so a node is
- * ready though others are not up.
- *
- * The flag often stays in the command that starts a node. After a disk was replaced, an empty node would then be ready,
- * and answer "absent" for acknowledged writes. So it takes effect only after the peers that are up have had
- * `startSettleMs` to object. It has no effect if this node has rows, or a peer remembers an earlier incarnation of it.
- */
-export class Bootstrap {
-  /** Whether each peer that is up has said what it remembers of this node. */
-  haveAllAnswered: () => boolean = () => true;
-  /** The incarnation in which the flag was accepted. */
-  private believedAs: Actor | undefined;
-  /** Whether this node is ready because of the flag. */
-  private isGranted = false;
-  private cancelGrant: Cancel | undefined;
-
-  constructor(private readonly parts: BootstrapParts) {}
-
-  /** The node was started with `--new-cluster`. */
-  begin(): void {
-    const { world, hybridClock, emptyDisk } = this.parts;
-    if (emptyDisk.isReplaced || holdsRows(world.storage)) {
-      const cause = emptyDisk.isReplaced ? "its peers remember an earlier store of it" : "it has stored data";
-      world.log.info(`--new-cluster is ignored, because this node is not new: ${cause}`);
-      return;
-    }
-    this.believedAs = hybridClock.actor;
-    this.grantLater();
-  }
-
-  /** A peer knows this node by this incarnation. */
-  onKnownAs(actor: Actor): void {
-    const present = this.parts.hybridClock.actor;
-    if (actor !== present && this.believedAs === present) this.onObjected();
-  }
-
-  /** A peer remembers an earlier store of this node. An earlier process may have accepted the flag. */
-  onObjected(): void {
-    const { hybridClock, emptyDisk } = this.parts;
-    const isGranted = this.isGranted && this.believedAs === hybridClock.actor;
-    this.believedAs = undefined;
-    this.cancelGrant?.();
-    if (emptyDisk.withdraw() || isGranted)
-      hybridClock.renew("the node was started with --new-cluster, but its peers remember an earlier store of it");
-  }
-
-  stop(): void {
-    this.cancelGrant?.();
-  }
-
-  private grantLater(): void {
-    const { world, limits, hybridClock, readiness } = this.parts;
-    this.cancelGrant = world.clock.after(limits.startSettleMs, () => {
-      if (this.believedAs !== hybridClock.actor) return;
-      if (!this.haveAllAnswered()) return this.grantLater();
-      this.isGranted = true;
-      readiness.makeAllReady();
-    });
-  }
 }
 
 interface RebuildingParts {

@@ -67,18 +67,24 @@ export interface StoredRow {
 
 type OnResult = (status: MergeStatus, stamp?: Stamp) => void;
 
+/** What the replica tells the other parts of its node. */
+export interface ReplicaListener {
+  /** Called for each damaged row that is found; see core/repair/row-repair.ts. */
+  onDamaged(row: Uint8Array): void;
+  /** Called for each lost update of a register that a sync, a hint or another replica's message brings. */
+  onReplaced(row: Uint8Array, lost: Stamp, kept: Stamp): void;
+  /** Called for each row that is read or committed without error, so that no repair replaces it by an older state. */
+  onSound(row: Uint8Array): void;
+}
+
 export class Replica {
   private pendingBytes = 0;
   private readonly buckets: StoredBuckets;
 
-  /** Called for each damaged row that is found; see core/repair/row-repair.ts. */
-  onDamaged: (row: Uint8Array) => void = () => {};
-  /** Called for each lost update of a register that a sync, a hint or another replica's message brings. */
-  onReplaced: (row: Uint8Array, lost: Stamp, kept: Stamp) => void = () => {};
-  /** Called for each row that is read or committed without error, so that no repair replaces it by an older state. */
-  onSound: (row: Uint8Array) => void = () => {};
-
-  constructor(private readonly parts: ReplicaParts) {
+  constructor(
+    private readonly parts: ReplicaParts,
+    private readonly listener: ReplicaListener,
+  ) {
     this.buckets = new StoredBuckets(parts.world.storage, parts.latticeOf);
   }
 
@@ -105,6 +111,16 @@ export class Replica {
       answers.push(answer);
     }
     return answers;
+  }
+
+  /** The answer for a row if it counts toward a quorum and the disk has it at once; otherwise undefined. */
+  readWithoutWaiting(row: Uint8Array): RowAnswer | undefined {
+    return this.isOwnAndReady(row) && !this.parts.world.storage.isSlow?.(row) ? this.read([row])[0] : undefined;
+  }
+
+  /** Another reader of this replica's rows has found a damaged one. */
+  onDamaged(row: Uint8Array): void {
+    this.listener.onDamaged(row);
   }
 
   /** Merges each entry. `onDone` is called when the last one is durable or refused. */
@@ -137,7 +153,7 @@ export class Replica {
       const record = this.parts.world.storage.latest(row);
       return { record, state: record === undefined ? undefined : stateOfRecord(row, record) };
     } catch (error) {
-      this.onDamage(row, error);
+      this.reportDamage(row, error);
       return undefined;
     }
   }
@@ -153,7 +169,7 @@ export class Replica {
     onCommitted: (error?: StorageError) => void,
   ): void {
     const onDone = (error?: StorageError) => {
-      if (error === undefined) this.onSound(row);
+      if (error === undefined) this.listener.onSound(row);
       onCommitted(error);
     };
     if (state === undefined) return this.parts.world.storage.commit([], onDone);
@@ -214,10 +230,10 @@ export class Replica {
     try {
       const record = this.parts.world.storage.durable(row);
       const state = record === undefined ? undefined : stateOfRecord(row, record);
-      this.onSound(row);
+      this.listener.onSound(row);
       return { status: state === undefined ? "absent" : "found", isReady, state };
     } catch (error) {
-      this.onDamage(row, error);
+      this.reportDamage(row, error);
       return { status: "damaged", isReady, state: undefined };
     }
   }
@@ -233,7 +249,7 @@ export class Replica {
       this.join(cause, entry, before, onResult);
     } catch (error) {
       if (error instanceof MalformedBytes) return onResult("refused");
-      this.onDamage(entry.row, error);
+      this.reportDamage(entry.row, error);
       onResult("damaged");
     }
   }
@@ -267,7 +283,7 @@ export class Replica {
       if (error !== undefined) return onResult(statusOf(error));
       if (superseded) return onResult("superseded", lattice.lastStamp(present));
       if (isFromClient || lost === undefined) return onResult("ok", lost);
-      this.onReplaced(entry.row, lost, lattice.lastStamp(incoming) as Stamp);
+      this.listener.onReplaced(entry.row, lost, lattice.lastStamp(incoming) as Stamp);
       onResult("ok");
     };
     if (merged === present) this.commit(entry.row, stored, undefined, onCommitted);
@@ -308,9 +324,9 @@ export class Replica {
   }
 
   /** Reports damage. An unreadable row is an error, never "absent". */
-  private onDamage(row: Uint8Array, error: unknown): void {
+  private reportDamage(row: Uint8Array, error: unknown): void {
     if (!(error instanceof StorageDamage) && !(error instanceof MalformedBytes)) throw error;
-    this.onDamaged(row);
+    this.listener.onDamaged(row);
     this.parts.world.meter.count("murmur_damaged_rows_total");
   }
 }

@@ -22,6 +22,8 @@ type OnStored = (isStored: boolean) => void;
 interface TokenTableParts {
   readonly storage: Storage;
   readonly log: Log;
+  /** Called when a token was added or revoked, before that is durable. */
+  readonly onChanged: () => void;
 }
 
 export class TokenTable {
@@ -31,7 +33,6 @@ export class TokenTable {
   /** The table as it is sent and stored; no bytes while it is empty. Equal tables have equal bytes. */
   encoded: Uint8Array = NO_BYTES;
   private isStored = true;
-  onChanged: () => void = () => {};
 
   constructor(private readonly parts: TokenTableParts) {
     const record = readOwnRecord(parts.storage, RECORD_KEY);
@@ -85,7 +86,7 @@ export class TokenTable {
       if (error !== undefined) this.parts.log.warn("the tokens could not be stored", { error: error.detail });
       onDone(this.isStored);
     });
-    if (isNew) this.onChanged();
+    if (isNew) this.parts.onChanged();
   }
 
   private encode(): Uint8Array {

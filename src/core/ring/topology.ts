@@ -85,3 +85,8 @@ export interface Progress {
   /** The bytes that this node has fetched in the present change. */
   readonly copiedBytes: number;
 }
+
+/** Whether the cluster has its cluster log. Only that log records which store each member has. */
+export function hasClusterLog({ stores }: Topology): boolean {
+  return Object.keys(stores).length > 0;
+}

@@ -14,7 +14,7 @@ const log = { info() {}, warn() {} };
 const nothing = () => {};
 
 function tableOn(disk: SimDisk, clock = new SimClock()): TokenTable {
-  return new TokenTable({ storage: new SimStorage({ clock, disk, commitMs: 1 }), log });
+  return new TokenTable({ storage: new SimStorage({ clock, disk, commitMs: 1 }), log, onChanged: nothing });
 }
 
 /** Adds `a` with different hashes, or revokes it. */
@@ -52,7 +52,7 @@ test("tables are equal in whatever order they are merged, and a revoked token ne
 test("a table survives a restart, ignores a later format, and takes nothing of one that breaks off", () => {
   const [clock, disk] = [new SimClock(), new SimDisk()];
   const storage = new SimStorage({ clock, disk, commitMs: 1 });
-  const table = new TokenTable({ storage, log });
+  const table = new TokenTable({ storage, log, onChanged: nothing });
   const other = tableOf([["b", "1"]]);
   assert.throws(() => table.merge(other.encoded.subarray(0, -1), nothing), MalformedBytes);
   table.merge(Uint8Array.of(9, 1), nothing);
@@ -67,7 +67,7 @@ test("a table survives a restart, ignores a later format, and takes nothing of o
 test("a change that could not be stored says so, and is stored when it is repeated", () => {
   const [clock, disk] = [new SimClock(), new SimDisk()];
   const storage = new SimStorage({ clock, disk, commitMs: 1 });
-  const table = new TokenTable({ storage, log });
+  const table = new TokenTable({ storage, log, onChanged: nothing });
   const stored: boolean[] = [];
   disk.fail(1, "full");
   for (let time = 0; time < 2; time++) {

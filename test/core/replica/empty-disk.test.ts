@@ -21,9 +21,8 @@ function starts(): () => {
   return () => {
     const storage = new SimStorage({ clock, disk, commitMs: 1 });
     const options = { self: "n1", placements: 1, partitions: PARTITIONS, others: ["n2", "n3"], actor: 8n, nowUs: 1 };
-    const emptyDisk = new EmptyDisk(storage, options);
     const reported: Loss[] = [];
-    emptyDisk.onLoss = (loss) => reported.push(loss);
+    const emptyDisk = new EmptyDisk(storage, { ...options, onLoss: (loss) => reported.push(loss), onReplaced() {} });
     const kill = () => {
       storage.release();
       clock.runUntil(clock.nowMs() + 10);

@@ -37,6 +37,7 @@ class Desk {
   readonly disk = new SimDisk();
   readonly meter = new SimMeter();
   book!: HintStore;
+  readonly settled: [first: number, next: number][] = [];
   private turn!: Turn;
   private storage: SimStorage | undefined;
 
@@ -62,12 +63,15 @@ class Desk {
     const hybridClock = { observe() {} };
     const parts = { world: this.turn.world, limits, owners: OWNERS, entryAges, hybridClock };
     this.book = this.turn.run(() => {
-      const book = new HintStore({
-        ...parts,
-        latticeOf: () => lattice,
-        bucketRefusal: () => undefined,
-        isAlive: () => false,
-      });
+      const book = new HintStore(
+        {
+          ...parts,
+          latticeOf: () => lattice,
+          bucketRefusal: () => undefined,
+          isAlive: () => false,
+        },
+        { onLoaded() {}, onKept() {}, onRemoved: (first, next) => this.settled.push([first, next]) },
+      );
       book.load();
       return book;
     });
@@ -186,8 +190,7 @@ test("the newest state of a row is kept, and the order of age survives a restart
 
 test("a delivered hint is removed, unless a write was added since it was sent", () => {
   const desk = new Desk();
-  const settled: [first: number, next: number][] = [];
-  desk.book.onRemoved = (first, next) => settled.push([first, next]);
+  const { settled } = desk;
   desk.keep("ada", "sent");
   const [sent] = desk.oldest() as [SentHint];
   desk.pass(5);

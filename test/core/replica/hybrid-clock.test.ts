@@ -20,6 +20,8 @@ import { Deadline } from "../../eventually.js";
 class ClockBench {
   readonly clock = new SimClock();
   readonly disk = new SimDisk();
+  /** For each new incarnation after a start, whether it has kept its readiness. */
+  readonly renewals: boolean[] = [];
   bootId = 1;
   private starts = 0;
   private storage: SimStorage | undefined;
@@ -40,7 +42,8 @@ class ClockBench {
       bootId: `boot ${this.bootId}`,
     };
     this.turn = new Turn(world);
-    this.hybridClock = this.turn.run(() => new HybridClock(this.turn.world, DEFAULT_LIMITS, this.durability));
+    const host = { onRenewed: (keeps: boolean) => this.renewals.push(keeps), recordsOfIncarnation: () => [] };
+    this.hybridClock = this.turn.run(() => new HybridClock(this.turn.world, DEFAULT_LIMITS, this.durability, host));
     return this;
   }
 
@@ -115,8 +118,7 @@ test("stamps always go up while the wall clock jumps within sane bounds, and go 
 
 test("after a wall clock was wrong and is right again, stamps are not ahead, and the store stays ready", () => {
   const bench = new ClockBench().start().settle();
-  const renewals: boolean[] = [];
-  bench.hybridClock.onRenewed = (keepsReadiness) => renewals.push(keepsReadiness);
+  const { renewals } = bench;
   bench.nodeClock.jump(3_600_000);
   bench.stamp();
   bench.nodeClock.jump(-3_600_000);
@@ -230,13 +232,11 @@ for (const [name, durability, end, renewed] of RENEWALS) {
 test("a store begins a new incarnation if a peer remembers more of it than it does itself", () => {
   const bench = new ClockBench().start().settle();
   const { actor, boundUs } = bench.hybridClock;
-  let lapses = 0;
-  bench.hybridClock.onRenewed = () => lapses++;
   bench.run(() => bench.hybridClock.observeRemembered(boundUs, false));
   assert.equal(bench.hybridClock.actor, actor);
   bench.run(() => bench.hybridClock.observeRemembered(boundUs + 1, false));
   assert.notEqual(bench.hybridClock.actor, actor);
-  assert.equal(lapses, 1);
+  assert.equal(bench.renewals.length, 1);
   assert.equal(bench.stamp()?.actor, bench.hybridClock.actor);
 });
 

@@ -87,7 +87,12 @@ class Bench {
     const random = new SimRandom(this.starts);
     this.turn = new Turn({ clock, storage: this.storage, meter: this.meter, log, transport, random, bootId: "1" });
     this.merkle = new Merkle(this.turn.world, this.limits, this.owners);
-    this.turn.run(() => this.merkle.build(() => this.built.push("start")));
+    this.turn.run(() =>
+      this.merkle.build(
+        () => this.built.push("start"),
+        () => {},
+      ),
+    );
   }
 
   pass(forMs: number): void {

@@ -70,7 +70,14 @@ class Bench {
       datacenterOf: (node) => node[0] as string,
     };
     this.readiness = this.turn.run(
-      () => new Readiness(this.turn.world, DEFAULT_LIMITS, owners, () => this.actor, this.emptyDisk),
+      () =>
+        new Readiness(
+          this.turn.world,
+          DEFAULT_LIMITS,
+          owners,
+          { actor: () => this.actor, onChanged() {} },
+          this.emptyDisk,
+        ),
     );
   }
 

@@ -224,7 +224,7 @@ export const LAYOUT_MUTANTS: readonly LayoutMutant[] = [
   {
     name: "scrubs-before-it-is-confirmed",
     defect: "a store that misses a row loses its readiness, though a peer would soon have confirmed it",
-    edits: [{ file: "core/repair/scrub.js", find: "if (!awaitsPeer())", replace: "if (true)" }],
+    edits: [{ file: "core/repair/scrub.js", find: "if (!this.awaitsPeer())", replace: "if (true)" }],
     killedBy: [SECOND_TRIES, "misses a row"],
   },
   {

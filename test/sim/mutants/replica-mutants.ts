@@ -57,7 +57,7 @@ export const MERGE_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: REPLICA,
-        find: 'this.onDamage(entry.row, error);\n            onResult("damaged");',
+        find: 'this.reportDamage(entry.row, error);\n            onResult("damaged");',
         replace: 'this.commit(entry.row, undefined, entry.state, () => onResult("ok"));',
       },
     ],

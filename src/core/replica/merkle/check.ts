@@ -6,7 +6,7 @@ import { Writer } from "../../../util/bytes.js";
 import type { Row, Storage } from "../../ports.js";
 import type { Owners } from "../readiness.js";
 import { ALL_ROWS, placementOfRow, SPACE, TOKEN_BITS, TOKEN_OFFSET } from "../rows.js";
-import { addRecord, addSum, areSame, Leaves, newSum, type Stretch, type Sum } from "./leaves.js";
+import { addRecord, addSum, areSame, EVERY_PARTITION, Leaves, newSum, type Stretch, type Sum } from "./leaves.js";
 import type { Merkle } from "./tree.js";
 
 const TOKEN_END = TOKEN_OFFSET + TOKEN_BITS / 8;
@@ -77,7 +77,7 @@ export class LeafCheck {
     // If both totals are the same too, all leaves without rows are empty.
     const [read, kept] = [newSum(), newSum()];
     for (const sum of sums.values()) addSum(read, sum);
-    for (const stretch of this.stretches(first, end)) addSum(kept, this.merkle.leaves.sumOf(stretch));
+    for (const stretch of this.stretches(first, end)) addSum(kept, this.merkle.leaves.sumOf(stretch, EVERY_PARTITION));
     return areSame(read, kept) && [...sums].every(([leaf, sum]) => areSame(sum, this.sumOf(leaf)));
   }
 
@@ -111,7 +111,10 @@ export class LeafCheck {
 
   private sumOf(leaf: number): Sum {
     const first = leaf % this.perPlacement;
-    return this.merkle.leaves.sumOf({ placement: Math.floor(leaf / this.perPlacement), first, end: first + 1 });
+    return this.merkle.leaves.sumOf(
+      { placement: Math.floor(leaf / this.perPlacement), first, end: first + 1 },
+      EVERY_PARTITION,
+    );
   }
 
   private stretches(first: number, end: number): Stretch[] {

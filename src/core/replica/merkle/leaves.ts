@@ -24,6 +24,9 @@ export const SUM_WORDS = 5;
 const DIGEST_WORDS = 4;
 const COUNT = DIGEST_WORDS;
 
+/** The filter of `Leaves.sumOf` that leaves out no partition. */
+export const EVERY_PARTITION = (): boolean => true;
+
 export function newSum(): Sum {
   return new Uint32Array(SUM_WORDS);
 }
@@ -184,7 +187,7 @@ export class Leaves {
   }
 
   /** The sum of a stretch in the partitions that `counts` accepts. */
-  sumOf(stretch: Stretch, counts: (partition: number) => boolean = () => true): Sum {
+  sumOf(stretch: Stretch, counts: (partition: number) => boolean): Sum {
     const sum = newSum();
     this.forEachPartition(stretch, (partition, first, end) => {
       if (!counts(partition)) return;

@@ -44,7 +44,8 @@ export class TreeRebuild {
    */
   private unreadable: Stretch[] = [];
   private cancel: Cancel | undefined;
-  private onIdle: () => void = () => {};
+  /** The callback of `run`, until it has been called. */
+  private onIdle: (() => void) | undefined;
 
   constructor(
     private readonly world: World,
@@ -108,7 +109,7 @@ export class TreeRebuild {
   }
 
   /** Whether the sums count all rows of a stretch in the partitions that `counts` accepts. */
-  isKnown(stretch: Stretch, counts: (partition: number) => boolean = () => true): boolean {
+  isKnown(stretch: Stretch, counts: (partition: number) => boolean): boolean {
     const { perPartition } = this.leaves;
     const isUnknown = (each: Stretch) => {
       if (!overlap(each, stretch)) return false;
@@ -146,8 +147,8 @@ export class TreeRebuild {
     if (!this.isIdle) this.cancel = this.nextTurn();
     else {
       const { onIdle } = this;
-      this.onIdle = () => {};
-      onIdle();
+      this.onIdle = undefined;
+      onIdle?.();
     }
   }
 

@@ -29,6 +29,7 @@ import {
   addSum,
   countOf,
   digestOfSum,
+  EVERY_PARTITION,
   Leaves,
   leavesPerPartition,
   newSum,
@@ -176,7 +177,7 @@ export class Merkle {
   }
 
   /** Loads the stored leaves, computes the missing ones from the rows, and stores all of them from time to time. */
-  build(onBuilt: () => void, onRead?: OnRead): void {
+  build(onBuilt: () => void, onRead: OnRead): void {
     this.treeRebuild.onRead = onRead;
     this.waiting.push(onBuilt);
     this.load(ALL_TREES.from);
@@ -411,7 +412,8 @@ export class Merkle {
       for (const [partition, { isValid, pendingRows }] of partitions.entries()) {
         const first = partition * perPartition;
         if (isValid || pendingRows > 0) continue;
-        if (this.treeRebuild.isKnown({ placement, first, end: first + perPartition })) yield { placement, partition };
+        if (this.treeRebuild.isKnown({ placement, first, end: first + perPartition }, EVERY_PARTITION))
+          yield { placement, partition };
       }
     }
   }

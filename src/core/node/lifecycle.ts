@@ -1,0 +1,87 @@
+/**
+ * Starts and stops the parts of a node, from one list.
+ */
+
+import type { ClusterLog } from "../cluster-log/cluster-log.js";
+import type { NodeParts } from "./wiring.js";
+
+/** A part with timers or unfinished work. One that only acts when it is asked has no `start`. */
+interface Service {
+  start?(): void;
+  stop(): void;
+  /** The service reads the Merkle trees or depends on one that does, so it starts when they cover all stored rows. */
+  readonly needsTrees?: true;
+}
+
+/**
+ * The services start in this order, and stop in the reverse one. So the cluster log transfers its leadership before peers
+ * hear of the stop, and all parts can send messages until they have stopped.
+ */
+function servicesOf(parts: NodeParts, clusterLog: ClusterLog | undefined): readonly Service[] {
+  const { incarnation, local, network, background, coordinators, tokens, pubsub } = parts;
+  return [
+    { stop: () => network.rpc.close() },
+    incarnation,
+    background.throttle,
+    coordinators.agreedCells,
+    coordinators.increments,
+    background.flushes,
+    background.hintDelivery,
+    pubsub,
+    background.repair,
+    background.storeRebuild,
+    background.rowRepair,
+    network.lag,
+    { start: () => network.peers.tick(), stop: () => network.peers.stop() },
+    // The search for stored hints ends by itself.
+    { start: () => local.hints.load(), stop() {} },
+    tokens.exchange,
+    { start: () => clusterLog?.tick(), stop: () => clusterLog?.stop() },
+    afterTrees(background.antiEntropy),
+    afterTrees(background.scrub),
+    afterTrees(background.tombstoneCollection),
+    afterTrees(background.agreementJoin),
+    afterTrees(background.agreementUpkeep),
+    afterTrees(background.moves),
+  ];
+}
+
+function afterTrees(service: Required<Pick<Service, "start" | "stop">>): Service {
+  return { start: () => service.start(), stop: () => service.stop(), needsTrees: true };
+}
+
+export class Lifecycle {
+  private readonly services: readonly Service[];
+  private isStopped = false;
+
+  constructor(
+    private readonly parts: NodeParts,
+    clusterLog: ClusterLog | undefined,
+  ) {
+    this.services = servicesOf(parts, clusterLog);
+  }
+
+  /** `onStarted` is called when the Merkle trees are built and all services run. */
+  start(onStarted: () => void): void {
+    const { local, background } = this.parts;
+    for (const service of this.services) if (!service.needsTrees) service.start?.();
+    local.merkle.build(
+      () => {
+        // A build may end while the node stops. Its background work would then go on for ever.
+        if (this.isStopped) return;
+        for (const service of this.services) if (service.needsTrees) service.start?.();
+        onStarted();
+      },
+      (from, slice) => background.scrub.onReadAtStart(from, slice),
+    );
+  }
+
+  /** `onStopped` is called when the disk has the record of a clean stop. */
+  stop(onStopped: () => void): void {
+    const { local, incarnation } = this.parts;
+    this.isStopped = true;
+    for (const service of [...this.services].reverse()) service.stop();
+    // The record of a clean stop must be the last write.
+    local.merkle.stop(() => incarnation.hybridClock.stop(onStopped));
+  }
+}
