@@ -73,6 +73,11 @@ test("every limit has a unit, a reason, a default within its range, and code tha
   }
 });
 
+test("no callback in the core has a default, which would hide that its wiring was forgotten", () => {
+  const core = sources.filter((file) => file.startsWith("src/core/"));
+  assert.deepEqual(offendersOf(core, /\) => [\w[\] ]+ = \([\w, ]*\) =>|\bon[A-Z]\w*\?[(:]/), []);
+});
+
 test("nothing is left for later, and nothing is switched off", () => {
   assert.deepEqual(offendersOf(everything, /TODO|FIXME|XXX|@ts-ignore|@ts-expect-error|biome-ignore/), []);
   assert.deepEqual(offendersOf(everything, /\b(test|it|describe)\.(only|todo)\(/), []);

@@ -43,7 +43,7 @@ import { Mergers } from "./merge-function/runner.js";
 import { redisProtocol } from "./redis/redis.js";
 import { MUST_REJOIN, startRejoining } from "./rejoining.js";
 import { knownRemoval, noteRemoval, removalText } from "./removal.js";
-import { type Host, reportsOf } from "./status.js";
+import { type Host, type NodeReports, reportsOf } from "./status.js";
 import { StorageOpenError } from "./storage/errors.js";
 import { abortWarning } from "./storage/sqlite-library.js";
 import { openStorage, type SqliteStorage } from "./storage/storage.js";
@@ -142,6 +142,8 @@ class Starting {
   private config: ClusterConfig;
   private storage: SqliteStorage | undefined;
   private transport: TcpTransport | undefined;
+  /** The node, from the moment when it listens for clients. */
+  private serving: Node | undefined;
   private certificate: Certificate | undefined;
   private readonly mergers: Mergers;
   private access: OpenAccess | undefined;
@@ -269,7 +271,7 @@ class Starting {
     const wish = record && wishOf(config, layout, record.state);
     if (wish !== undefined) log.warn(wish);
     const announced = asAnnounced(config, layout, record?.state);
-    const peerSettings = new PeerSettings(node.id, sharedSettingsOf(announced, node), log);
+    const peerSettings = new PeerSettings(node.id, sharedSettingsOf(announced, node), log, () => this.onOtherLayout());
     const isAsking = mayAsk && record === undefined;
     this.announce(peerSettings, node, record, isAsking);
     const common = openCommonAbilities(storage, peerSettings);
@@ -335,7 +337,7 @@ class Starting {
       const mayStay = (peer: NodeId) => !departures[peer]?.isDead || !peerSettings.isBarred(peer);
       tcp.setPeers(peersOf(this.config, record.state), mayStay);
     };
-    const localNode = new Node(this.worldWith(wrapTransport?.(tcp, clock, random) ?? tcp), {
+    const localNode: Node = new Node(this.worldWith(wrapTransport?.(tcp, clock, random) ?? tcp), {
       config: this.config,
       layout,
       self: node.id,
@@ -345,8 +347,12 @@ class Starting {
       hasLog: true,
       onState,
       onFatal: (message: string) => this.onFatal(message),
+      storeFacts: () => reports.storeFacts(),
+      answerSurvey: (question) => http.answerSurvey(question),
     });
     const { config } = localNode;
+    const host = this.host(localNode, peerSettings, () => http.connections);
+    const reports: NodeReports = reportsOf(localNode, config, host);
     const connectionsMax = connectionsWithin(limits.connectionsMax);
     try {
       this.access = openAccess(config.security, localNode.tokens(), { clock, meter, log });
@@ -356,11 +362,7 @@ class Starting {
     for (const error of loadWebFiles()) log.warn("a file of the dashboard cannot be read", { error });
     const http: HttpServer = createHttpServer({
       node: localNode,
-      reports: reportsOf(
-        localNode,
-        config,
-        this.host(localNode, peerSettings, () => http.connections),
-      ),
+      reports,
       config,
       nodeConfig: node,
       meter,
@@ -377,14 +379,18 @@ class Starting {
       if (error !== undefined) return this.fail(error.message);
       this.stopServing = runOnce((onDrained) => http.drain(onDrained));
       this.leave = (onLeft) => this.stopInOrder(localNode, onLeft);
-      peerSettings.onOtherLayout = () => {
-        const isEmpty = localNode.clusterLog?.state === undefined && !holdsRows(this.storage as SqliteStorage);
-        if (this.mayRejoin && isEmpty) clock.after(0, () => this.onFatal(MUST_REJOIN));
-      };
+      this.serving = localNode;
       // With --new-cluster the node is not ready before its peers have had `startSettleMs` to object: see `Bootstrap`.
       const patienceMs = (newCluster ? 2 : 1) * limits.startSettleMs;
       localNode.start(() => this.awaitReadiness(localNode, http, node, clock.nowMs() + patienceMs));
     });
+  }
+
+  /** A peer that has the cluster log was refused for its layout. A node that has stored nothing can join anew. */
+  private onOtherLayout(): void {
+    if (this.serving === undefined) return;
+    const isEmpty = this.serving.clusterLog?.state === undefined && !holdsRows(this.storage as SqliteStorage);
+    if (this.mayRejoin && isEmpty) this.clock.after(0, () => this.onFatal(MUST_REJOIN));
   }
 
   /**

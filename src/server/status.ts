@@ -55,13 +55,17 @@ export interface Host {
   stopper: ReportSource["stopper"];
 }
 
-export function reportsOf(localNode: Node, config: ClusterConfig, host: Host): ReportSource {
+export interface NodeReports extends ReportSource {
+  /** See `NodeOptions.storeFacts`. */
+  storeFacts(): string;
+}
+
+export function reportsOf(localNode: Node, config: ClusterConfig, host: Host): NodeReports {
   const { self } = localNode;
   const startedMs = performance.now();
   const missingCopies = watchCopies(localNode, host);
-  if (localNode.clusterLog !== undefined)
-    localNode.clusterLog.facts = () => JSON.stringify(storeFacts(localNode, host, missingCopies()));
   return {
+    storeFacts: () => JSON.stringify(storeFacts(localNode, host, missingCopies())),
     cluster: () => clusterStatus(localNode, config, self, host, performance.now() - startedMs, missingCopies()),
     clusterLog: () => localNode.clusterLog,
     ring: () => ringStatus(localNode),

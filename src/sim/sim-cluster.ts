@@ -147,6 +147,8 @@ export class SimCluster {
       hasLog,
       onState() {},
       onFatal,
+      storeFacts: () => "",
+      answerSurvey: () => "",
     });
     node.running = { member, clock, storage };
     member.start(() => {});

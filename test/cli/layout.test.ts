@@ -46,7 +46,6 @@ class InstantLog implements ClusterLogApi {
     for (const node of this.state.topology.leaving) this.enter({ kind: "left", node });
   }
 
-  facts = () => "";
   history = () => this.state.history;
   read: ClusterLogApi["read"] = (done) => done(this.hasMajority ? this.state : undefined);
   recover: ClusterLogApi["recover"] = (_by, done) => done({ kind: "refused", message: "most voters answer" });

@@ -50,6 +50,8 @@ function join({ answers, isStillDialling, cancelledFromRequest = Number.POSITIVE
     if (isStillDialling) network.lacking.set(member, ["log"]);
     new Rpc(member, new Turn(worldOf(member)), STATE.topology, {
       refusal: () => undefined,
+      waitForDisk: () => false,
+      onLaterStep() {},
       onRequest(_from, _request, reply) {
         asked.push(member);
         if (answers(member, asked.length)) reply({ kind: "log-answer", body: encode({ state: STATE, first: LAYOUT }) });

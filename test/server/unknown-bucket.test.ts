@@ -25,7 +25,7 @@ test("rows of a bucket that a node does not know wait at the others", () => {
     peerSettings: (node) => (node === "n3" ? known : undefined),
   });
   const all = sharedSettingsOf(cluster.config);
-  known = new PeerSettings("n3", { ...all, buckets: new Map() }, log);
+  known = new PeerSettings("n3", { ...all, buckets: new Map() }, log, () => {});
   known.learn("n1", all);
   cluster.startAll();
   // As if n1 had not heard yet that n3 lacks the bucket.

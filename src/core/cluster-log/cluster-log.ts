@@ -53,6 +53,8 @@ export interface ClusterLogParts {
   nowUs(): number;
   /** The buckets of this node's cluster file, with their placements. */
   fileBuckets(): ClusterState["buckets"];
+  /** What this node tells operators about its store; see `ProgressReport.facts`. */
+  facts(): string;
   onState(record: StateRecord): void;
   onFatal(message: string): void;
 }
@@ -79,8 +81,6 @@ const WAIT_ELECTION_TIMEOUTS = 4;
 const WAIT_MS_MIN = 7000;
 
 export class ClusterLog {
-  /** What this node tells operators about its store; see `ProgressReport.facts`. */
-  facts: () => string = () => "";
   private readonly driver: RaftDriver;
   private readonly waiting = new Set<PendingCall>();
   /** The reads that wait for a majority to confirm this leader, by their ids. Ids rise, and are never used again. */
@@ -446,7 +446,7 @@ export class ClusterLog {
 
   private report(withFacts: boolean): ProgressReport {
     const { voterId, voters } = this;
-    const facts = withFacts ? this.facts() : undefined;
+    const facts = withFacts ? this.parts.facts() : undefined;
     const position = positionOf(this.state);
     const report = { ...this.parts.progress(), voterId, address: this.parts.address, position, voters: [], facts };
     const { raft, logId } = this.driver;

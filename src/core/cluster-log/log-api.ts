@@ -24,8 +24,6 @@ export interface ClusterLogApi {
   readonly whyNoState: string;
   readonly leader: NodeId | undefined;
   readonly voters: readonly VoterId[];
-  /** Returns what this node adds to its report for operators: see `ProgressReport.facts`. */
-  facts: () => string;
   /** The latest entries, the oldest first. */
   history(): readonly HistoryEntry[];
   /** Proposes a command in the name of `by`. `after` is the revision of the state on which the command was decided. */

@@ -125,10 +125,11 @@ export interface BatchingParts extends CoordinatorParts {
   readonly messages: MessageBatcher;
 }
 
-export function withSharedMessages(parts: CoordinatorParts): BatchingParts {
+/** For `onFull` see `MessageBatcherHost`. */
+export function withSharedMessages(parts: CoordinatorParts, onFull: () => void): BatchingParts {
   const clock = new GroupingClock(parts.clock, parts.later);
   const { call, limits, later } = parts;
-  const messages = new MessageBatcher({ call, clock, limits, later });
+  const messages = new MessageBatcher({ call, clock, limits, later, onFull });
   return { ...parts, clock, messages, call: messages.call };
 }
 
@@ -140,10 +141,11 @@ export function batch(
   increments?: IncrementCoalescer,
 ): void {
   if (request.reads.length + request.writes.length === 0) done({ reads: [], writes: [] });
-  else new BatchRun(withSharedMessages(parts), increments, request, done).startSlice(0);
+  else new BatchRun(parts, increments, request, done).startSlice(0);
 }
 
 class BatchRun {
+  private readonly parts: BatchingParts;
   private readonly startedMs: number;
   private readonly reads: (ReadOutcome | undefined)[];
   private readonly writes: (WriteOutcome | undefined)[];
@@ -152,17 +154,17 @@ class BatchRun {
   private valueBytes = 0;
 
   constructor(
-    private readonly parts: BatchingParts,
+    alone: CoordinatorParts,
     private readonly increments: IncrementCoalescer | undefined,
     private readonly request: BatchRequest,
     private readonly done: (outcome: BatchOutcome) => void,
   ) {
-    this.startedMs = parts.clock.nowMs();
+    this.parts = withSharedMessages(alone, () => this.refuseReads());
+    this.startedMs = this.parts.clock.nowMs();
     this.reads = new Array(request.reads.length);
     this.writes = new Array(request.writes.length);
     this.uniqueWrites = batchWrites(request.writes);
     this.left = this.reads.length + this.writes.length;
-    parts.messages.onFull = () => this.refuseReads();
   }
 
   /** Begins some items from `first` on, reads before writes, and the others in later turns. */

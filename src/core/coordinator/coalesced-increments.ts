@@ -164,7 +164,7 @@ export class CoalescedIncrements {
   private writeSlice(sums: readonly Sum[], first: number): void {
     const { parts } = this.host;
     const end = Math.min(first + parts.limits.batchTurnItemsMax, sums.length);
-    const shared = withSharedMessages(parts);
+    const shared = withSharedMessages(parts, () => {});
     for (const sum of sums.slice(first, end)) this.writeSum(shared, sum);
     if (end < sums.length) parts.clock.after(0, () => this.writeSlice(sums, end));
   }
@@ -193,7 +193,7 @@ export class CoalescedIncrements {
 
   private writeEach(increments: readonly Increment[]): void {
     const { parts } = this.host;
-    const shared = withSharedMessages(parts);
+    const shared = withSharedMessages(parts, () => {});
     for (const increment of increments) {
       if (increment.done === undefined) continue;
       const deadlineMs = timeLeftMs(increment.untilMs, parts.clock.nowMs());

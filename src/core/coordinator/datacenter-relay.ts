@@ -67,7 +67,7 @@ class RelayedWrite {
   private readonly time: RequestTime;
   private readonly deliveries: readonly Delivery[];
   private unanswered: number;
-  private cancelPatience: Cancel = () => {};
+  private cancelPatience: Cancel | undefined;
   private isRelayLate = false;
 
   constructor(
@@ -121,7 +121,7 @@ class RelayedWrite {
    */
   private askOthers(reason: "late" | "refused", isFree: boolean): void {
     const { budget, meter, rpc } = this.host;
-    this.cancelPatience();
+    this.cancelPatience?.();
     const missing = this.deliveries.filter(
       ({ call, isAnswered }) => !isAnswered && call.to !== this.relay && (isFree || budget.spend()),
     );
@@ -148,7 +148,7 @@ class RelayedWrite {
     if (delivery.isAnswered || (reply === undefined && delivery.openPaths > 0)) return;
     delivery.isAnswered = true;
     this.unanswered--;
-    if (this.unanswered === 0) this.cancelPatience();
+    if (this.unanswered === 0) this.cancelPatience?.();
     delivery.call.onReply(reply);
   }
 

@@ -197,7 +197,7 @@ class ListPath {
     private readonly done: (outcome: ListOutcome) => void,
   ) {
     const { bucket, after } = request;
-    const parts = withSharedMessages(alone);
+    const parts = withSharedMessages(alone, () => {});
     this.parts = parts;
     this.placement = parts.ring.placementOf(bucket);
     this.time = new RequestTime(parts.clock, request.deadlineMs);

@@ -95,6 +95,8 @@ interface MessageBatcherHost {
   readonly limits: Pick<Limits, "gatherItemsMax" | "gatherBytesMax" | "batchAnswerBytesMax">;
   /** Runs a step later in this turn; see turn.ts. */
   readonly later: (step: () => void) => void;
+  /** Called when a node had more to send than there is room for, and no call is open any more. */
+  readonly onFull: () => void;
 }
 
 const LEAST_TIMEOUT_MS = 1;
@@ -109,8 +111,6 @@ const RECEIVED_FACTOR = 2;
  * while the others are late. Every caller gets exactly one reply, as from `Rpc` itself.
  */
 export class MessageBatcher {
-  /** Called when a node had more to send than there is room for, and no call is open any more. */
-  onFull: () => void = () => {};
   private queues: Queue[] = [];
   private isStopped = false;
   private isFull = false;
@@ -210,7 +210,7 @@ export class MessageBatcher {
     // They are asked for in a later turn: this node answers its own calls at once, and other requests must be served in
     // between.
     if (left.length > 0) this.host.clock.after(0, () => this.queueFor(to, queue.like).calls.push(...left));
-    if (this.isFull && this.wanted === 0) this.onFull();
+    if (this.isFull && this.wanted === 0) this.host.onFull();
   }
 
   private mayAskAgain({ to, like }: Queue, { isWanted, untilMs }: ItemCall): boolean {
@@ -322,7 +322,7 @@ export interface LateMergesParts {
  * sent. A merge that is replaced gets no reply.
  */
 export function withLateMerges(parts: LateMergesParts): Call {
-  const batcher = new MessageBatcher(parts);
+  const batcher = new MessageBatcher({ ...parts, onFull() {} });
   /** The functions that send the waiting merges, one for each owner and row. */
   const waiting = new Map<string, () => void>();
   const release = () => {

@@ -167,7 +167,7 @@ export class Proposer {
     const { row } = this;
     const ask = (node: NodeId, onReply: OnReply) =>
       this.parts.call(node, { kind: "prepare", rows: [{ row, ballot }] }, this.remainingMs, onReply);
-    this.askAll([this.acceptors.prepareSet], ask, onMajority);
+    this.askAll([this.acceptors.prepareSet], ask, onMajority, () => {});
   }
 
   /** Goes on after a majority has promised the ballot, and told what it has. */
@@ -241,7 +241,7 @@ export class Proposer {
     sets: Acceptors["acceptSets"],
     ask: (node: NodeId, onReply: OnReply) => void,
     onMajority: OnMajority,
-    onOutbidByAll: () => void = () => {},
+    onOutbidByAll: () => void,
   ): void {
     const { ring, stepOf, canAgree } = this.parts;
     const { step } = this.acceptors;

@@ -77,7 +77,7 @@ export function joinItems<Item extends Stamp>(
   a: readonly Item[],
   b: readonly Item[],
   { ours: seenByA, theirs: seenByB }: JoinContexts,
-  pick: (ours: Item, theirs: Item) => Item = (ours) => ours,
+  pick: (ours: Item, theirs: Item) => Item,
 ): readonly Item[] {
   if (b.length === 0) return unseenItems(a, seenByB);
   if (a.length === 0) return b.every((one) => covers(seenByA, one)) ? a : unseenItems(b, seenByA);

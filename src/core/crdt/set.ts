@@ -59,7 +59,10 @@ export type Elements = Entries<Dots>;
 /** About the bytes that each dot of an element takes, with the lengths before them. */
 const DOT_BYTES = 10;
 
-const joinDots = (_name: string, a: Dots, b: Dots, contexts: JoinContexts) => joinItems(a, b, contexts);
+/** The dots of a set carry nothing else, so two items with the same dot are equal. */
+const keepOurs = <Item>(ours: Item): Item => ours;
+
+const joinDots = (_name: string, a: Dots, b: Dots, contexts: JoinContexts) => joinItems(a, b, contexts, keepOurs);
 
 export function joinElements(a: Elements, b: Elements, contexts: JoinContexts): Elements {
   return joinEntries(a, b, contexts, joinDots);

@@ -25,8 +25,6 @@ function hasState(settings: SharedSettings | undefined): boolean {
 export class PeerSettings {
   /** When each former member left, as the cluster log has it. */
   departures: Readonly<Record<NodeId, Departure>> = {};
-  /** Called when a peer that has the cluster's log is refused for its layout. */
-  onOtherLayout: () => void = () => {};
   /**
    * The settings that each peer reported when it last connected. Peers of older releases report none, so no difference
    * is shown for them.
@@ -43,6 +41,8 @@ export class PeerSettings {
     readonly self: NodeId,
     public own: SharedSettings,
     private readonly log: Log,
+    /** Called when a peer that has the cluster's log is refused for its layout. */
+    readonly onOtherLayout: () => void,
   ) {}
 
   /** The nodes that have told their settings, members or not. */

@@ -45,6 +45,7 @@ export function openLog({ turn, ring, live, parts, progress }: LoggedNode, optio
     address: peerSettings?.own.address,
     peers: () => [...peers.others.filter((node) => peers.isAlive(node)), ...known().filter(isWaiting)],
     nowUs: () => parts.local.entryAges.nowUs(),
+    facts: options.storeFacts,
     fileBuckets: () => live.fileBuckets,
   });
 }
@@ -67,12 +68,6 @@ export function apiOf(log: ClusterLog, turn: Turn): ClusterLogApi {
     },
     get voters() {
       return log.voters;
-    },
-    get facts() {
-      return log.facts;
-    },
-    set facts(facts) {
-      log.facts = facts;
     },
     history: () => log.state?.history ?? [],
     propose: (command, revision, by, done) => turn.run(() => log.propose(command, revision, by, after(done))),

@@ -41,9 +41,9 @@ export interface PeersApi {
   /** This node too, if it is a member. */
   members(): readonly { readonly node: NodeId; readonly isUp: boolean }[];
   ask(node: NodeId, question: PeerQuestion, timeoutMs: number, done: (answer: PeerAnswer) => void): void;
-  /** Set by the one who answers the questions of peers. It returns JSON. */
-  answer: (question: PeerQuestion) => string;
 }
+
+export type MemberListener = (node: NodeId, change: MemberChange) => void;
 
 /** What the HTTP server asks of the node itself: see `Node` in core/node/node.ts. */
 export interface NodeApi {
@@ -73,8 +73,8 @@ export interface NodeApi {
   readonly peers: PeersApi;
   readonly redisPeers: RedisPeersApi;
   describe(): Condition;
-  /** The one listener for changes of members. */
-  onMemberChange: (node: NodeId, change: MemberChange) => void;
+  /** Adds a listener for changes of members as this node sees them, its own included. */
+  followMembers(listener: MemberListener): void;
 }
 
 /** The part of a node's state that costs nothing to read. */

@@ -24,7 +24,6 @@ import type { LatencyStatus } from "../coordinator/replica-latency.js";
 import { write } from "../coordinator/write.js";
 import type { MemberStatus } from "../membership/member-table.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
-import type { MemberChange } from "../membership/peers.js";
 import type { NodeAddress } from "../membership/shared-settings.js";
 import type { NodeId, World } from "../ports.js";
 import type { PubSubApi } from "../pubsub/pubsub.js";
@@ -43,7 +42,7 @@ import { EarlyRequests, type Timed } from "./early-requests.js";
 import { Lifecycle } from "./lifecycle.js";
 import { LiveConfig } from "./live-config.js";
 import { apiOf, openLog } from "./log-wiring.js";
-import type { NodeApi, SharedTokens } from "./node-api.js";
+import type { MemberListener, NodeApi, SharedTokens } from "./node-api.js";
 import { PeerSurvey } from "./peer-survey.js";
 import { type ReplicaCopy, type ReplicasRequest, readReplicas } from "./replicas.js";
 import { type NodeOptions, type NodeParts, openParts } from "./wiring.js";
@@ -116,8 +115,6 @@ export class Node implements NodeApi {
   readonly file: ClusterConfig;
   readonly clusterLog: ClusterLogApi | undefined;
   readonly peers: PeerSurvey;
-  /** Called when the state of a member changes for this node, its own included. */
-  onMemberChange: (node: NodeId, change: MemberChange) => void = () => {};
   private readonly turn: Turn;
   private readonly world: World;
   private readonly parts: NodeParts;
@@ -125,6 +122,7 @@ export class Node implements NodeApi {
   private readonly early: EarlyRequests;
   private readonly requests = new RunningRequests();
   private readonly lifecycle: Lifecycle;
+  private readonly memberListeners: MemberListener[] = [];
   private readonly tokenListeners: (() => void)[] = [];
 
   /** Opens the node's state. Nothing is sent before `start`. */
@@ -158,12 +156,14 @@ export class Node implements NodeApi {
           },
           isServing: () => !this.requests.isEmpty,
           isAwaitedBy: (peer) => this.requests.isAwaitedBy(peer),
-          onChanged: (node, change) => this.turn.answer(() => this.onMemberChange(node, change)),
+          onChanged: (node, change) => {
+for (const listener of this.memberListeners) this.turn.answer(() => listener(node, change));
+},
         },
       ),
     );
     const { turn, ring, parts } = this;
-    this.peers = new PeerSurvey(turn, ring, parts.network);
+    this.peers = new PeerSurvey(turn, ring, parts.network, options.answerSurvey);
     this.clusterLogPart = live && openLog({ turn, ring, live, parts, progress: () => this.progress() }, options);
     this.clusterLog = this.clusterLogPart && apiOf(this.clusterLogPart, turn);
     this.lifecycle = new Lifecycle(parts, this.clusterLogPart);
@@ -172,6 +172,10 @@ export class Node implements NodeApi {
   /** Joins the cluster. `onBuilt` comes when the hash trees cover all stored rows. */
   start(onBuilt: () => void): void {
     this.turn.run(() => this.lifecycle.start(() => this.turn.answer(onBuilt)));
+  }
+
+  followMembers(listener: MemberListener): void {
+    this.memberListeners.push(listener);
   }
 
   /** Obeys a later topology from now on. */

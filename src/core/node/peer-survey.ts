@@ -11,12 +11,11 @@ import type { Turn } from "../turn.js";
 import type { PeerAnswer, PeerQuestion, PeersApi } from "./node-api.js";
 
 export class PeerSurvey implements PeersApi {
-  answer: PeersApi["answer"] = () => "";
-
   constructor(
     private readonly turn: Turn,
     private readonly ring: Ring,
     private readonly network: { readonly rpc: Rpc; readonly peers: Peers },
+    private readonly answer: (question: PeerQuestion) => string,
   ) {}
 
   members(): { node: NodeId; isUp: boolean }[] {

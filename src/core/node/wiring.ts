@@ -65,6 +65,7 @@ import { Rpc, type RpcHost } from "../rpc/rpc.js";
 import type { Turn } from "../turn.js";
 import { type Buckets, bucketsOf } from "./buckets.js";
 import { othersAtStart } from "./live-config.js";
+import type { PeerQuestion } from "./node-api.js";
 import { replicaViewOf } from "./replica-view.js";
 
 const INCARNATIONS_KEY = ownKey("lives");
@@ -88,10 +89,14 @@ export interface NodeOptions {
   readonly onState: (record: StateRecord) => void;
   /** Called when the node cannot follow the cluster log, and must be stopped. */
   readonly onFatal: (message: string) => void;
+  /** Returns what this node tells operators about its store, as JSON for its reports to the cluster log. */
+  readonly storeFacts: () => string;
+  /** Returns the answer, as JSON, to a question that the dashboard has asked through a peer. */
+  readonly answerSurvey: (question: PeerQuestion) => string;
 }
 
 /** What the parts need from their `Node`. */
-interface NodeHost extends Pick<Required<RpcHost>, "onRequest" | "onLaterStep"> {
+interface NodeHost extends Pick<RpcHost, "onRequest" | "onLaterStep"> {
   /** The store may have lost acknowledged writes. */
   onDoubted(): void;
   onChanged(node: NodeId, change: MemberChange): void;

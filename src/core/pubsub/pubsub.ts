@@ -28,7 +28,7 @@ export interface Topic {
 export interface Subscriber {
   onMessage(message: PublishedMessage): void;
   /** Called when messages of any channel may have been missed. */
-  onGap?(): void;
+  onGap(): void;
 }
 
 export interface PublishOutcome {
@@ -164,7 +164,7 @@ export class PubSub {
     turn.world.meter.count("murmur_subscription_gaps_total", { cause: "peer" });
     turn.answer(() => {
       const sets = Object.values(this.subscribers).flatMap((byName) => [...byName.values()]);
-      for (const all of sets) for (const subscriber of all) subscriber.onGap?.();
+      for (const all of sets) for (const subscriber of all) subscriber.onGap();
     });
   }
 

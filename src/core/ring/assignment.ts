@@ -163,7 +163,7 @@ export function rebalance(slots: SlotAssignment, shares: readonly number[], befo
   rebalancing.fill();
   for (const member of shares.keys()) rebalancing.handOver(member, (slot, taker) => rebalancing.isFree(slot, taker));
   for (const member of shares.keys()) {
-    rebalancing.handOver(member);
+    rebalancing.handOver(member, () => true);
     rebalancing.handOverByPaths(member);
   }
 }
@@ -201,7 +201,7 @@ class Rebalancing {
 
   fill(): void {
     for (const slot of this.empty) {
-      const taker = this.takerFor(slot) ?? this.slotsByMember.findIndex((_, member) => this.slots.fits(slot, member));
+      const taker = this.takerFor(slot, () => true) ?? this.slotsByMember.findIndex((_, member) => this.slots.fits(slot, member));
       assert(taker >= 0, "a partition has no more replicas than there are members");
       this.give(slot, taker);
     }
@@ -214,7 +214,7 @@ class Rebalancing {
   }
 
   /** Hands over the slots that a member has above its share, directly to members below theirs. */
-  handOver(member: number, may: (slot: number, taker: number) => boolean = () => true): void {
+  handOver(member: number, may: (slot: number, taker: number) => boolean): void {
     if (this.excess(member) <= 0) return;
     for (const slot of this.newestFirst(member)) {
       if (this.excess(member) === 0) return;
@@ -312,7 +312,7 @@ class Rebalancing {
   /**
    * Chooses among the next few members below their share that fit the slot: the one in the rack that is furthest below.
    */
-  private takerFor(slot: number, may: (member: number) => boolean = () => true): number | undefined {
+  private takerFor(slot: number, may: (member: number) => boolean): number | undefined {
     let best: number | undefined;
     let choices = 0;
     for (let tried = this.underloaded.length; tried > 0 && choices < CHOICES; tried--) {

@@ -45,7 +45,7 @@ export interface RpcHost {
    * Lets a request wait until its rows are cached, or refuses it. Returns false if it need not wait: then `onDone` is
    * not called.
    */
-  waitForDisk?(request: Request, onDone: (refusal?: Refused["reason"]) => void): boolean;
+  waitForDisk(request: Request, onDone: (refusal?: Refused["reason"]) => void): boolean;
   /** Executes a request, and replies at most once, now or later. */
   onRequest(from: NodeId, request: Request, reply: (reply: Reply) => void): void;
   /** A peer has replied: it is alive, and the path works in both directions. */
@@ -53,7 +53,7 @@ export interface RpcHost {
   /** A peer has not replied before the deadline. */
   onUnanswered(to: NodeId): void;
   /** A frame has shown that the topology is further than this node knows. Requests wait until it has learnt that. */
-  onLaterStep?(from: NodeId, step: number): void;
+  onLaterStep(from: NodeId, step: number): void;
 }
 
 interface PendingCall {
@@ -232,7 +232,7 @@ export class Rpc {
       const remainingMs = reader.u32();
       const message = this.atMostOnce.open(from, readMessage(reader));
       reader.end();
-      if (step > this.topology.step) this.host.onLaterStep?.(from, step);
+      if (step > this.topology.step) this.host.onLaterStep(from, step);
       if (message === undefined || message.kind === "cancel") return;
       if (message.kind === "forwarded") this.onForwarded(id, step, remainingMs, message);
       else if (message.kind === "relay") this.onRelay(from, id, step, remainingMs, message);
@@ -290,7 +290,7 @@ export class Rpc {
    * delayed: its step is checked again.
    */
   private execute(from: NodeId, step: number, request: Request, reply: (reply: Reply) => void): void {
-    const isWaiting = this.host.waitForDisk?.(request, (refusal) => {
+    const isWaiting = this.host.waitForDisk(request, (refusal) => {
       if (this.isClosed) return;
       const reason = refusal ?? this.stepRefusal(step, request);
       if (reason === undefined) this.host.onRequest(from, request, reply);

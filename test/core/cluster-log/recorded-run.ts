@@ -86,6 +86,7 @@ class RecordedRun {
       fileBuckets: () => new Map(),
       onState() {},
       onFatal() {},
+      facts: () => "",
     });
     this.storages.set(self, storage);
     this.clusterLogs.set(self, clusterLog);

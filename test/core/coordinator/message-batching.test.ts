@@ -25,8 +25,9 @@ beforeEach(() => {
 
 const LIMITS = { gatherItemsMax: 3, gatherBytesMax: 1000, batchAnswerBytesMax: 1000 };
 
-function batcherOf(limits: Partial<typeof LIMITS> = {}): MessageBatcher {
+function batcherOf(limits: Partial<typeof LIMITS> = {}, onFull = () => {}): MessageBatcher {
   return new MessageBatcher({
+ onFull,
     call(to, request, timeoutMs, onReply) {
       const message: Sent = { to, request, timeoutMs, onReply: onReply as Sent["onReply"], recalled: 0 };
       sent.push(message);
@@ -197,10 +198,9 @@ test("items that were cancelled, or have no time left, are not asked for again",
 });
 
 test("no more is read from one node than there is room for, and `onFull` comes when all calls have ended", () => {
-  const batcher = batcherOf({ batchAnswerBytesMax: 1 });
-  const answers = [] as unknown[];
   let fullCalls = 0;
-  batcher.onFull = () => fullCalls++;
+  const batcher = batcherOf({ batchAnswerBytesMax: 1 }, () => void fullCalls++);
+  const answers = [] as unknown[];
   for (const row of [1, 2, 3]) for (const to of ["n1", "n2"]) ask(batcher, to, row, answers);
   endTurn();
   const [first, second] = sent as [Sent, Sent];

@@ -6,7 +6,7 @@ import { SimCluster } from "../../../src/sim/sim-cluster.js";
 
 function follow(cluster: SimCluster, at: string): string[] {
   const seen: string[] = [];
-  cluster.member(at).onMemberChange = (node: string, change: MemberChange) => seen.push(`${node} ${change}`);
+  cluster.member(at).followMembers((node: string, change: MemberChange) => seen.push(`${node} ${change}`));
   return seen;
 }
 

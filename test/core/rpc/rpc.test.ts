@@ -39,6 +39,7 @@ function nodesOf(refusal?: Refused["reason"]) {
         reply({ kind: "read-reply", answers: [] });
       },
       onAnswered() {},
+      onLaterStep() {},
       onUnanswered: (to) => assert.fail(`${self} has waited for ${to}`),
     });
     return { turn, rpc };

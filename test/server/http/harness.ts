@@ -22,7 +22,7 @@ import type {
 import type { ListOutcome, ListRequest } from "../../../src/core/coordinator/list.js";
 import type { RangeOutcome, RangeRequest } from "../../../src/core/coordinator/range.js";
 import { type AnyLattice, latticeNamed } from "../../../src/core/crdt/registry.js";
-import type { Condition, NodeApi, SharedTokens } from "../../../src/core/node/node-api.js";
+import type { Condition, MemberListener, NodeApi, SharedTokens } from "../../../src/core/node/node-api.js";
 import type { Log } from "../../../src/core/ports.js";
 import type { RepairOrder, RepairStatus } from "../../../src/core/repair/repair.js";
 import type { LossSummary } from "../../../src/core/replica/lost-data.js";
@@ -73,7 +73,12 @@ export class FakeStore implements NodeApi, ReportSource {
   /** While set, reads and writes have these outcomes. */
   readOutcome: ReadOutcome | undefined;
   writeOutcome: WriteOutcome | undefined;
-  onMemberChange: NodeApi["onMemberChange"] = () => {};
+  private readonly memberListeners: MemberListener[] = [];
+  readonly followMembers = (listener: MemberListener) => void this.memberListeners.push(listener);
+  /** Reports a change of a member to all listeners. */
+  readonly onMemberChange: MemberListener = (node, change) => {
+    for (const listener of this.memberListeners) listener(node, change);
+  };
   /** Why the node is not ready, and why it reaches no quorums. */
   waitsFor: string | undefined;
   cutOffBy: string | undefined;
@@ -138,7 +143,7 @@ export class FakeStore implements NodeApi, ReportSource {
 
   clusterLog: ReportSource["clusterLog"] = () => undefined;
   roomBytes: ReportSource["roomBytes"] = () => undefined;
-  readonly peers: NodeApi["peers"] = { members: () => [], ask: () => {}, answer: () => "" };
+  readonly peers: NodeApi["peers"] = { members: () => [], ask: () => {} };
 
   readiness(): ReturnType<ReportSource["readiness"]> {
     return { sees: ["n1"], waitsFor: this.waitsFor };

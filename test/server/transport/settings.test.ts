@@ -162,7 +162,7 @@ describe("what a node knows of its peers' settings", () => {
       ["n1", CARTS],
       ["n3", ""],
     ] as const) {
-      const known = new PeerSettings(self, settingsIn(lines), log);
+      const known = new PeerSettings(self, settingsIn(lines), log, () => {});
       known.learn(self === "n1" ? "n3" : "n1", settingsIn(self === "n1" ? "" : CARTS));
       known.learn("n2", settingsIn(CARTS));
       const refusal = "n3 does not know the bucket carts yet: give it the same cluster.yaml and restart it";
@@ -179,7 +179,7 @@ describe("what a node knows of its peers' settings", () => {
 
   test("a difference is logged once, not with every connection", () => {
     warnings.length = 0;
-    const known = new PeerSettings("n1", settingsIn(""), log);
+    const known = new PeerSettings("n1", settingsIn(""), log, () => {});
     for (const lines of ["durability: os\n", "durability: os\n", "", "durability: os\n"]) {
       known.learn("n2", settingsIn(lines));
     }

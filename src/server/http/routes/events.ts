@@ -127,9 +127,9 @@ export class Events {
     private readonly meter: ReadableMeter,
     private readonly survey: Survey,
   ) {
-    edge.node.onMemberChange = (node, change) => {
+    edge.node.followMembers((node, change) => {
       if (this.listeners.size > 0) this.broadcast("member", { at: edge.wallMs(), by: edge.node.self, node, change });
-    };
+    });
   }
 
   /** Answers a GET with a stream of events, and a HEAD with its headers. Returns why it does not. */

@@ -169,7 +169,8 @@ class Stream {
       this.response.write(head);
       this.response.write(fieldsOf(message));
     };
-    return this.edge.node.pubsub.subscribe(topic, { onMessage });
+    // The subscription of the stream's inbox reports each gap, once for all topics.
+    return this.edge.node.pubsub.subscribe(topic, { onMessage, onGap() {} });
   }
 
   private hasRoom(): boolean {

@@ -7,6 +7,7 @@
  * Every wait and every amount has a limit: connections, header bytes, the time a request may take to arrive, and the
  * time that a stopping node waits.
  */
+import type { PeerQuestion } from "../../../core/node/node-api.js";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { ClusterConfig, NodeConfig } from "../../../core/config/cluster.js";
@@ -74,6 +75,8 @@ export interface HttpServer {
   readonly adminPort: number | undefined;
   /** How many connections of clients are open. */
   readonly connections: number;
+  /** This node's answer, as JSON, to a question that the dashboard has asked through a peer. */
+  answerSurvey(question: PeerQuestion): string;
   /** Takes no new requests, finishes those under way, and ends those that take longer than drainMsMax. */
   drain(onDrained: () => void): void;
 }
@@ -142,9 +145,7 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
       targetRefusal(request.url as string, limits.targetBytesMax) ??
       adminPort?.refusal(request);
     if (refusal !== undefined) return refuse(edge, request, response, refusal);
-    if (HANDLERS.some((handle) => handle(edge, request, response))) return;
-    if (request instanceof FramedRequest) refuse(edge, request, response, NOT_IN_FRAMES);
-    else serveRest(request as IncomingMessage, response as ServerResponse);
+    dispatch(edge, request, response, serveRest);
   }
 
   return {
@@ -162,6 +163,7 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
     get connections() {
       return connections.open;
     },
+    answerSurvey: (question) => survey.answerPeer(question),
     drain(onDrained) {
       edge.draining = true;
       admissionControl.close();
@@ -172,6 +174,18 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
       connections.drain((which) => tls?.close(which), onDrained);
     },
   };
+}
+
+/** Gives a request to the handler of its kind of data, or else to `serveRest`, which has all other routes. */
+function dispatch(
+  edge: Edge,
+  request: HttpRequest,
+  response: HttpResponse,
+  serveRest: (request: IncomingMessage, response: ServerResponse) => void,
+): void {
+  if (HANDLERS.some((handle) => handle(edge, request, response))) return;
+  if (request instanceof FramedRequest) refuse(edge, request, response, NOT_IN_FRAMES);
+  else serveRest(request as IncomingMessage, response as ServerResponse);
 }
 
 function edgeOf(options: HttpServerOptions): Edge {

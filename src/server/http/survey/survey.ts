@@ -35,7 +35,11 @@ export class Survey {
     meter: ReadableMeter,
   ) {
     this.history = new History(edge, meter);
-    edge.node.peers.answer = (question) => JSON.stringify(this.own(question)) ?? "";
+  }
+
+  /** This node's answer to the question of a peer, as JSON. */
+  answerPeer(question: PeerQuestion): string {
+    return JSON.stringify(this.own(question)) ?? "";
   }
 
   /** All that the first screen of the dashboard shows, with so many seconds of each node. */
