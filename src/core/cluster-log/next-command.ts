@@ -22,7 +22,7 @@ export interface ProgressReport extends Progress {
   readonly last?: { readonly term: number; readonly index: number } | undefined;
   /** The log whose messages the node takes, if that is a later log of which it has no state yet. */
   readonly joinedLogId?: string | undefined;
-  /** What operators want to know of the node's store, from `ClusterLogApi.facts`. The leader does not ask for it. */
+  /** What operators want to know of the node's store, from `NodeOptions.storeFacts`. The leader does not ask for it. */
   readonly facts?: string | undefined;
 }
 

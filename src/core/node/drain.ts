@@ -29,7 +29,7 @@ interface DrainParts {
 
 const CHECK_MS = 5;
 
-/** The side of the node that stops. `onDrained` comes once, after `timeoutMs` at the latest. */
+/** Drains this node, which is about to stop. `onDrained` comes once, after `timeoutMs` at the latest. */
 export function drain(parts: DrainParts, timeoutMs: number, onDrained: () => void): void {
   const { world, limits, rpc, peers, agreedCells } = parts;
   const time = new RequestTime(world.clock, timeoutMs);
@@ -65,7 +65,7 @@ interface StoppingPeer {
   reply(): void;
 }
 
-/** The side of the other nodes: counts the running requests of clients, and tells stopping peers when theirs have ended. */
+/** Counts the running requests of clients, and tells stopping peers when the requests that they wait for have ended. */
 export class RunningRequests {
   private running = 0;
   private last = 0;

@@ -32,7 +32,7 @@ export class EarlyRequests {
     this.waiting.add(start);
   }
 
-  /** The node can serve them now. */
+  /** Begins all waiting requests, because the node can serve them now. */
   beginAll(): void {
     for (const start of this.waiting) start();
   }

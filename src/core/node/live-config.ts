@@ -17,9 +17,12 @@ import { PHASES, type Topology } from "../ring/topology.js";
 type Buckets = Pick<ClusterConfig, "buckets" | "defaults">;
 
 export class LiveConfig {
-  /** Its `nodes`, `buckets` and `defaults` change. `buckets` stays the same map. */
+  /**
+   * The configuration to obey. Its `nodes`, `buckets` and `defaults` change with the cluster log, but `buckets` stays
+   * the same map.
+   */
   readonly config: ClusterConfig;
-  /** The buckets of the file as the log would keep them; under "" the defaults. */
+  /** The buckets of the file as the cluster log would keep them. The defaults have the name "". */
   fileBuckets: ClusterState["buckets"];
   private state: ClusterState | undefined;
   private readonly buckets: Map<string, BucketConfig>;
@@ -69,7 +72,7 @@ export class LiveConfig {
   }
 }
 
-/** Of a member that no file has, and that has never run. */
+/** The address of a member that no cluster file names, and that has never run. */
 const NO_ADDRESS = { host: "unknown.invalid", http: 0, peer: 0 };
 
 /**
@@ -81,7 +84,10 @@ export function asAtFirst(file: ClusterConfig, first: Layout, state: ClusterStat
   return { ...file, ...replicatedAs(first, allBuckets(placedBuckets(file, first, state), state)) };
 }
 
-/** The same for handshakes. They leave out what operators have made, since the log tells that to all. */
+/**
+ * The buckets of `asAtFirst` as handshakes announce them. Those that operators have made are left out, since the
+ * cluster log tells all nodes about them.
+ */
 export function asAnnounced(file: ClusterConfig, first: Layout, state: ClusterState | undefined): ClusterConfig {
   const config = asAtFirst(file, first, state);
   return { ...config, buckets: new Map([...config.buckets].filter(([name]) => !isMade(state?.buckets.get(name)))) };
@@ -103,7 +109,10 @@ export function peersOf(file: ClusterConfig, state: ClusterState | undefined): P
   });
 }
 
-/** A replication that the file has in vain, as a sentence for the log: its operator may count on those copies. */
+/**
+ * A warning about a replication in the cluster file that is not in effect, because the operator may count on those
+ * replicas. Undefined if there is none.
+ */
 export function wishOf(file: ClusterConfig, first: Layout, state: ClusterState): string | undefined {
   const { placements } = state.topology.new ?? state.topology.old;
   for (const [name, { settings, placement }] of placedBuckets(file, first, state)) {
@@ -116,7 +125,7 @@ export function wishOf(file: ClusterConfig, first: Layout, state: ClusterState):
   return undefined;
 }
 
-/** Why a node with this file cannot be part of the cluster that has this state; undefined: it can. */
+/** Why a node with this file cannot be part of the cluster that has this state; undefined if it can. */
 export function contradiction(file: ClusterConfig, first: Layout, state: ClusterState): string | undefined {
   if (file.partitions !== first.partitions) {
     return `the cluster has ${first.partitions} partitions, and the cluster file says ${file.partitions}: set it back`;

@@ -50,7 +50,10 @@ export function openLog({ turn, ring, live, parts, progress }: LoggedNode, optio
   });
 }
 
-/** Each call is a turn, and its callback comes after the turn that has the result. */
+/**
+ * The cluster log as operators' requests use it. Each call is a turn, and its callback comes after the turn that has
+ * the result.
+ */
 export function apiOf(log: ClusterLog, turn: Turn): ClusterLogApi {
   const after =
     <Result>(done: (result: Result) => void) =>

@@ -21,7 +21,7 @@ export interface SharedTokens {
   revokedIds(): readonly string[];
   /** Whether peers may have tokens that this node has not heard of since its start. */
   isBehind(): boolean;
-  /** False: the table is full. `done` gets the nodes that have not stored the change yet. */
+  /** Adds a token, or returns false if the table is full. `done` gets the nodes that have not stored the change yet. */
   add(line: string, done: (missing: readonly NodeId[]) => void): boolean;
   revoke(id: string, done: (missing: readonly NodeId[]) => void): void;
   /** Adds a listener for changes of the table. */
@@ -38,7 +38,7 @@ export type PeerAnswer = { readonly json: string } | { readonly missing: "down" 
 
 /** How nodes ask each other for reports: see server/http/survey/survey.ts. */
 export interface PeersApi {
-  /** This node too, if it is a member. */
+  /** The members of the cluster, including this node if it is one. */
   members(): readonly { readonly node: NodeId; readonly isUp: boolean }[];
   ask(node: NodeId, question: PeerQuestion, timeoutMs: number, done: (answer: PeerAnswer) => void): void;
 }
@@ -53,7 +53,10 @@ export interface NodeApi {
   batch(request: BatchRequest, done: (outcome: BatchOutcome) => void): void;
   list(request: ListRequest, done: (outcome: ListOutcome) => void): void;
   range(request: RangeRequest, done: (outcome: RangeOutcome) => void): void;
-  /** Why this node does not know the type of a bucket: only peers' cluster files name it. Undefined: it knows it. */
+  /**
+   * Why this node does not know the type of a bucket: only peers' cluster files name it. Returns undefined if the node
+   * knows the bucket.
+   */
   unknownBucket(bucket: string): string | undefined;
   hints(): readonly HintStatus[];
   /** Begins a repair; false when one is under way. */
@@ -79,9 +82,9 @@ export interface NodeApi {
 
 /** The part of a node's state that costs nothing to read. */
 export interface Condition {
-  /** Rows of its own replica. */
+  /** The number of rows in this node's replica. */
   readonly rows: number;
-  /** Owned partitions in which this node's replica is not ready yet. */
+  /** The number of owned partitions in which this node's replica is not ready yet. */
   readonly rebuilding: number;
   /** Why the node coordinates no requests at present; undefined when it does. */
   readonly refusing: string | undefined;

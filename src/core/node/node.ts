@@ -1,5 +1,5 @@
 /**
- * A node, as a member of the cluster: passes requests of clients and messages of peers to its parts (wiring.ts).
+ * A node of the cluster: passes requests of clients and messages of peers to its parts (wiring.ts).
  *
  * The same class runs on real sockets and disks, and in the simulator. Every call from outside is a turn (turn.ts), and
  * its callbacks come after that turn.
@@ -72,19 +72,19 @@ function usageOf({ local, background, coordinators }: NodeParts, limits: Limits)
   ];
 }
 
-/** The state of this node. */
+/** The present state of this node, for its status and health reports. */
 interface NodeCondition {
-  /** Stored rows. */
+  /** The number of stored rows. */
   readonly rows: number;
-  /** The actor of its store's current incarnation, as 16 hex digits. */
+  /** The actor of the store's current incarnation, as 16 hex digits. */
   readonly incarnation: string;
-  /** Why this node does not coordinate requests now; undefined: it does. */
+  /** Why this node does not coordinate requests now, or undefined if it does. */
   readonly refusing: string | undefined;
-  /** Whether it accepts clients' writes. It does so after it has compared its clock with others. */
+  /** Whether the node accepts clients' writes. It does so after it has compared its clock with others. */
   readonly stamps: boolean;
-  /** Partitions that it owns and in which it is not ready yet. */
+  /** The number of partitions that the node owns and in which it is not ready yet. */
   readonly rebuilding: number;
-  /** It takes no part in agreements yet, and there are agreed buckets. */
+  /** Whether there are agreed buckets while this node's acceptor is not admitted yet. */
   readonly missesPromises: boolean;
   /** The latest time that a client's context may have, in milliseconds since 1970. */
   readonly latestSaneMs: number;
@@ -94,15 +94,17 @@ interface NodeCondition {
 
 /** What this node knows about a member. */
 interface Opinion {
-  /** Whether it answers this node. */
+  /** Whether the member answers this node. */
   readonly alive: boolean;
-  /** Its state in the member table, on which all members agree; undefined: not known yet. */
+  /** The member's state in the gossiped member table, or undefined while that is not known. */
   readonly membership: MemberStatus | undefined;
   readonly clockOffsetMs: number | undefined;
 }
 
 interface HedgeAfter {
-  /** The time without an answer after which a read is sent to another replica too; undefined: it is not. */
+  /**
+   * The time without an answer after which a read is sent to another replica too, or undefined if reads are not hedged.
+   */
   readonly hedgeAfterMs: number | undefined;
 }
 
@@ -111,7 +113,7 @@ export class Node implements NodeApi {
   readonly ring: Ring;
   /** The cluster file, with the members and buckets that the cluster has now. */
   readonly config: ClusterConfig;
-  /** The cluster file as it was read. */
+  /** The cluster file as it was read at the start. */
   readonly file: ClusterConfig;
   readonly clusterLog: ClusterLogApi | undefined;
   readonly peers: PeerSurvey;
@@ -236,7 +238,8 @@ for (const listener of this.memberListeners) this.turn.answer(() => listener(nod
   }
 
   /**
-   * Waits until all hints that are kept now are delivered; `done` comes once. False: too many requests wait already.
+   * Waits until all hints that are kept now are delivered; `done` comes once. Returns false if too many requests wait
+   * already.
    */
   flushHints(timeoutMs: number, done: (outcome: FlushOutcome) => void): boolean {
     return this.turn.run(() =>
@@ -264,7 +267,7 @@ for (const listener of this.memberListeners) this.turn.answer(() => listener(nod
     };
   }
 
-  /** Checks all stored rows and syncs with all peers now. False: a repair is running already. */
+  /** Checks all stored rows and syncs with all peers now. Returns false if a repair is running already. */
   repair(order: RepairOrder): boolean {
     return this.turn.run(() => this.parts.background.repair.begin(order));
   }
@@ -290,7 +293,7 @@ for (const listener of this.memberListeners) this.turn.answer(() => listener(nod
     return treeFault(this.world.storage, this.ring, this.parts.local.merkle);
   }
 
-  /** The state of this node. */
+  /** The present state of this node, for its status and health reports. */
   describe(): NodeCondition {
     const { hybridClock, readiness } = this.parts.incarnation;
     const { peers } = this.parts.network;
@@ -306,7 +309,7 @@ for (const listener of this.memberListeners) this.turn.answer(() => listener(nod
     };
   }
 
-  /** Why this node is not ready, as a sentence for its operator; undefined: it is ready in all its partitions. */
+  /** Why this node is not ready, as a sentence for its operator; undefined if it is ready in all its partitions. */
   waitsFor(): string | undefined {
     const { peers } = this.parts.network;
     const { readiness } = this.parts.incarnation;
@@ -332,7 +335,7 @@ for (const listener of this.memberListeners) this.turn.answer(() => listener(nod
     return accepted;
   }
 
-  /** The address that a member has reported of itself; undefined: none. */
+  /** The address that a member has reported of itself, or undefined if it has reported none. */
   addressOf(node: NodeId): NodeAddress | undefined {
     return this.options.peerSettings?.addressOf(node);
   }
@@ -393,7 +396,10 @@ for (const listener of this.memberListeners) this.turn.answer(() => listener(nod
     return this.parts.coordinators.lostUpdates.last(bucket, itemsMax);
   }
 
-  /** The partitions in which a member is ready, per placement. Undefined: unknown. Empty: all that it owns. */
+  /**
+   * The partitions in which a member is ready, per placement. The result is undefined while they are unknown, and empty
+   * if the member is ready in all that it owns.
+   */
   readyPartitionsOf(node: NodeId): readonly Uint8Array[] | undefined {
     return node === this.options.self
       ? this.parts.incarnation.readiness.bitmaps()

@@ -22,9 +22,12 @@ export interface ReplicaCopy {
   readonly state: "same" | "behind" | Unknown;
   /** The owner is still fetching this partition, so its answers do not count for a level. */
   readonly rebuilding: boolean;
-  /** Several: siblings. None, but a stamp: deleted or expired. */
+  /**
+   * The values that the replica has. Several values are siblings. A key with a stamp but no value was deleted or has
+   * expired.
+   */
   readonly contents: readonly Content[];
-  /** Its last write, and the node that has stamped it, if that node still has the same store. */
+  /** The replica's last write, and the node that has stamped it, if that node still has the same store. */
   readonly written: { readonly stamp: Stamp; readonly node: NodeId | undefined } | undefined;
 }
 

@@ -51,12 +51,14 @@ export class Copying {
   private readonly wanted: PartitionSet;
   /** The other old owners, with the next to be met first. */
   private readonly sources: NodeId[];
-  /** Those with which a session was complete, or `FLAWED_MAX` have compared all but some rows. */
+  /**
+   * The sources with which a session was complete, or with which `FLAWED_MAX` sessions have compared all but some rows.
+   */
   private readonly tried = new Set<NodeId>();
   private readonly flawed = new Map<NodeId, number>();
   /** The sources whose records are here, with the incarnations in which they came. */
   private readonly recorded = new Map<NodeId, string>();
-  /** By placement and partition. */
+  /** The sources with which each partition was synced, by placement and partition. */
   private readonly syncedPeers: Map<number, SyncedPeers>[];
 
   constructor(
@@ -103,7 +105,10 @@ export class Copying {
     });
   }
 
-  /** At first all that a source owns; later only what is still missing. */
+  /**
+   * Whether to sync a partition with a source. The first session takes all that the source owns, and later ones only
+   * what is still missing.
+   */
   private needs(source: NodeId, placement: number, partition: number): boolean {
     const { ring, readiness } = this.parts;
     if (!this.wanted.byPlacement[placement]?.has(partition)) return false;
@@ -140,7 +145,10 @@ export class Copying {
     });
   }
 
-  /** A sync of no partitions tells it. Records that a source sent before this phase could lack later states. */
+  /**
+   * Finds out whether a source is at this step, by a sync of no partitions. Records that a source sent before this
+   * phase could lack later states.
+   */
   private isAtStep(source: NodeId, onKnown: (isAtStep: boolean) => void): void {
     const { antiEntropy, ring } = this.parts;
     const move: Move = {
@@ -153,7 +161,10 @@ export class Copying {
     antiEntropy.run({ peer: source, isCheck: false, bucket: undefined, move }, (end) => onKnown(end === "complete"));
   }
 
-  /** Page by page. `onDone` gets whether the source remembers all its promises, or undefined after a failure. */
+  /**
+   * Copies the records of a source's acceptor, page by page. `onDone` gets whether the source remembers all its
+   * promises, or undefined after a failure.
+   */
   private copyRecords(
     source: NodeId,
     partitions: PartitionSet,

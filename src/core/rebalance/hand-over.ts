@@ -79,7 +79,10 @@ export class HandOver {
     });
   }
 
-  /** One in this datacenter if possible. By chance, so that an owner that fails does not hold up the rest. */
+  /**
+   * Chooses the owner to hand over to, in this datacenter if possible. The choice is random, so that an owner that
+   * fails does not hold up the rest.
+   */
   private chooseOwner(): NodeId | undefined {
     const { ring, random, isAlive } = this.parts;
     const isNear = (node: NodeId) => ring.datacenterOf(node) === ring.datacenterOf(ring.self);
@@ -157,7 +160,10 @@ export class HandOver {
   }
 }
 
-/** A newcomer takes writes meanwhile, so a newer record may be pending. */
+/**
+ * The latest record of a row, or else the durable one. A newcomer takes writes meanwhile, so a newer record may be
+ * pending.
+ */
 function latestOr(storage: Storage, row: Uint8Array, durable: Uint8Array): Uint8Array | undefined {
   try {
     return storage.latest(row);

@@ -65,7 +65,10 @@ export function rerouteHints(
   step(true);
 }
 
-/** One owner is enough: the others get the state from it by sync. */
+/**
+ * Gives a hint to the present owners of its row. It is enough that one takes it: the others get the state from it by
+ * sync.
+ */
 function reroute(parts: ReroutingParts, { target, sent }: Stranded, onDone: (isRerouted: boolean) => void): void {
   const { hints, ring, replica, isAlive, entryAges } = parts;
   const { entry } = sent;

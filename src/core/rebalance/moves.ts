@@ -38,14 +38,14 @@ interface Work {
   readonly actor: Actor;
   readonly old: PartitionSet;
   readonly toCopy: PartitionSet;
-  /** What was left in the partitions that this node gains. */
+  /** The hand-over of rows that were left from an earlier time in the partitions that this node gains. */
   readonly stale: HandOver;
   readonly lost: HandOver;
   readonly copying: Copying | undefined;
   areHintsRouted: boolean;
 }
 
-/** A piece of work. `goesOn`: it has made progress, and the next piece may begin at once. */
+/** A piece of work. `goesOn` says that it has made progress, and the next piece may begin at once. */
 type Task = (onDone: (goesOn: boolean) => void) => void;
 
 const RETRY_SPREAD = 0.8;
@@ -55,7 +55,7 @@ const PAUSES_MAX = 16;
 export class Moves {
   private work: Work | undefined;
   private copiedBytes = 0;
-  /** The version of the layout for which they were copied. */
+  /** The version of the layout for which `copiedBytes` were copied. */
   private copiedFor: number | undefined;
   private arePromisesScanned = false;
   private isRunning = false;
@@ -65,7 +65,7 @@ export class Moves {
 
   constructor(private readonly parts: MovesParts) {}
 
-  /** The hash trees are built. */
+  /** Begins the work of the present step. The Merkle trees must be built. */
   start(): void {
     this.isRunning = true;
     this.wake();
@@ -137,7 +137,7 @@ export class Moves {
     });
   }
 
-  /** Undefined: nothing is left to do at this step. */
+  /** The next piece of work, or undefined if nothing is left to do at this step. */
   private nextTask(): Task | undefined {
     const { ring, readiness, missesPromises, isConfirmed } = this.parts;
     const { work } = this;
@@ -176,7 +176,10 @@ export class Moves {
     );
   }
 
-  /** Begins when all that was taken at earlier steps is durable, and so can be found and copied. */
+  /**
+   * Finds the work of the present step in the store. The scan begins when all writes of earlier steps are durable, and
+   * so can be found and copied.
+   */
   private scanStore(onDone: () => void): void {
     const { ring, storage, hybridClock } = this.parts;
     const [{ step }, { actor }] = [ring, hybridClock];

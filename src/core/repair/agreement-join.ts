@@ -56,7 +56,10 @@ export interface JoinParts
 }
 
 const RETRY_MS = 1000;
-/** A new cluster agrees soon after its start. */
+/**
+ * The time between two tries while the replica is rebuilding. It is short, so that a new cluster takes agreed writes
+ * soon after its start.
+ */
 const FIRST_MS = 50;
 const NOBODY = new Set<NodeId>();
 const OLDER_KEY = ownKey("older-than-agreed-buckets");
@@ -67,7 +70,7 @@ export class AgreementJoin {
   private readonly asked = new Set<NodeId>();
   /** The incarnation for which the other fields hold. */
   private incarnation: bigint | undefined;
-  /** Above every ballot that the former store may have promised. */
+  /** A time above every ballot that the former store may have promised. */
   private floorUs = 0;
   private readonly synced = new Set<NodeId>();
   private readonly ready = new Set<NodeId>();
@@ -139,7 +142,7 @@ export class AgreementJoin {
     this.cancelTick?.();
   }
 
-  /** Another owner has lost its records. */
+  /** Answers another owner that has lost its records: raises the floor, and sends one page of this store's records. */
   onRequest(
     from: NodeId,
     { floorUs, from: position }: AskRecords,
@@ -156,7 +159,7 @@ export class AgreementJoin {
     });
   }
 
-  /** Undefined: the disk cannot read them. */
+  /** One page of the records whose rows `node` owns, or undefined if the disk cannot read them. */
   private recordsFor(node: NodeId, position: Uint8Array): Omit<RecordsReply, "kind"> | undefined {
     const { storage, limits, ring, acceptorStatus } = this.parts;
     const from = position.length === 0 ? ALL_AGREEMENTS.from : position;
@@ -223,7 +226,10 @@ export class AgreementJoin {
     this.parts.storage.commit([ownRecord(OLDER_KEY, new Writer(8).u64(incarnation).finish())], () => {});
   }
 
-  /** From a position on, page by page. Then all others are asked again, because what they have told is deleted too. */
+  /**
+   * Deletes the records of earlier incarnations from a position on, page by page. Then all others are asked again,
+   * because what they have told is deleted too.
+   */
   private deleteOldRecords(from: Uint8Array): void {
     const { storage, limits } = this.parts;
     const keys = agreementKeysFrom(storage, from, limits.scanRowsMax, limits.scanBytesMax);

@@ -19,7 +19,7 @@ interface UpkeepParts extends Pick<SyncParts, "clock" | "random" | "limits" | "s
 }
 
 const INTERVAL_MS = 10_000;
-/** A slice is followed by the next one soon, while there are more. */
+/** The pause between two slices of records, while there are more. */
 const PAUSE_MS = 50;
 const SPREAD = 0.2;
 /** How far the floor stays behind the slowest clock. A change takes less time, and so do most pauses of a process. */
@@ -51,7 +51,7 @@ export class AgreementUpkeep {
     });
   }
 
-  /** Returns whether more records follow. */
+  /** Prunes and settles one slice of records. Returns whether more records follow. */
   private handleSlice(): boolean {
     const { storage, limits, acceptor, entryAges, hybridClock, settle } = this.parts;
     if (this.position === ALL_AGREEMENTS.from && !entryAges.isClockOff) {
@@ -68,7 +68,7 @@ export class AgreementUpkeep {
   }
 }
 
-/** The keys of the next agreements. */
+/** The storage keys of the acceptor's records from a position on, or none if the disk cannot read them. */
 export function agreementKeysFrom(
   storage: Pick<Storage, "scan">,
   from: Uint8Array,

@@ -48,9 +48,12 @@ export class AntiEntropy {
   private cancelTick: Cancel | undefined;
   /** The number of rebuilding partitions at the last tick. */
   private rebuilding = 0;
-  /** While partitions rebuild: the time between two ticks. */
+  /** The time between two ticks while partitions are rebuilding. */
   private rebuildIntervalMs = 0;
-  /** Commits that may hold writes of an earlier step. Sums count only durable rows, so no peer is answered meanwhile. */
+  /**
+   * The number of pending commits that may hold writes of an earlier step. Sums count only durable rows, so no peer is
+   * answered meanwhile.
+   */
   private barriers = 0;
   private isStopped = false;
 
@@ -205,7 +208,7 @@ export class AntiEntropy {
     rpc.call(peer, { kind: "sync-shared", digest: merkle.digestWith(peer) }, limits.syncDeadlineMs, () => {});
   }
 
-  /** Joins or continues an exchange that a peer leads. False: this node is busy. */
+  /** Joins or continues an exchange that a peer leads. Returns false if this node is busy. */
   private serve(peer: NodeId): boolean {
     const { exchange } = this;
     const untilMs = this.parts.clock.nowMs() + this.parts.limits.syncLeaseMs;

@@ -104,7 +104,7 @@ export function boundsOf(placement: number, { from, bits }: TokenBlock): { from:
 export interface BlockRead {
   readonly sum: Sum;
   readonly parts: readonly Sum[];
-  /** Undefined: too many rows to list. */
+  /** The rows of the block, or undefined if there are too many to list. */
   readonly rows: readonly ListedRow[] | undefined;
   /** Some rows could not be read. */
   readonly isDamaged: boolean;
@@ -137,7 +137,7 @@ export class Blocks {
     this.shared = compared.byPlacement;
   }
 
-  /** The sum of a block, from memory; undefined: the block is smaller than a leaf. */
+  /** The sum of a block, from memory, or undefined if the block is smaller than a leaf. */
   sumOf(placement: number, block: TokenBlock): BlockSum | undefined {
     const shared = this.shared[placement] as ReadonlySet<number>;
     const sum = this.parts.merkle.sumOf(placement, block, (partition) => shared.has(partition));
@@ -190,7 +190,7 @@ export class Blocks {
     );
   }
 
-  /** `isCached`: the slice has been read ahead. */
+  /** Reads the slices of a walk from a position on. `isCached` says that the next slice has been read ahead. */
   private walk(walk: Walk, from: Uint8Array, isCached = false): void {
     const { limits, throttle, storage, onDisorder } = this.parts;
     const { allowance } = this;
@@ -236,7 +236,7 @@ export class Blocks {
 /** A walk over stored rows, one slice in each turn. */
 interface Walk {
   readonly to: Uint8Array;
-  /** False ends the walk. */
+  /** Handles one slice. The walk ends if this returns false. */
   readonly take: (slice: Slice) => boolean;
   isDamaged: boolean;
   readonly onEnd: (isDamaged: boolean) => void;
@@ -263,7 +263,7 @@ interface ListingDifference {
   readonly theirs: readonly ListedRow[];
   /** Rows of this node that are missing at the peer. */
   readonly ours: readonly ListedRow[];
-  /** Where the comparison goes on; undefined: it is complete. */
+  /** Where the comparison goes on, or undefined if it is complete. */
   readonly next: Uint8Array | undefined;
 }
 

@@ -20,7 +20,7 @@ export class DamageLog {
   /** The rows that were found since the last line, by map key, with their buckets. */
   private found = new Map<string, string>();
   private replaced = 0;
-  /** Set while a summary is due. */
+  /** Cancels the next summary. It is undefined while none is due. */
   private cancelSum: Cancel | undefined;
 
   constructor(private readonly parts: DamageLogParts) {}

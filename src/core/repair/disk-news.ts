@@ -18,14 +18,14 @@ interface DisksParts {
   /** The other members. The list changes with them. */
   readonly others: readonly NodeId[];
   readonly isAlive: (peer: NodeId) => boolean;
-  /** The earliest incarnation of a peer that this node remembers; 0n: none. */
+  /** The earliest incarnation of a peer that this node remembers, or 0n if it remembers none. */
   readonly earliestOf: (peer: NodeId) => Actor;
 }
 
 export class DiskNewsExchange {
   constructor(private readonly parts: DisksParts) {}
 
-  /** Undefined: the peer would not understand it. */
+  /** The news to send to a peer, or undefined if the peer would not understand it. */
   newsFor(peer: NodeId): DiskNews | undefined {
     const { transport, emptyDisk, lostData, earliestOf } = this.parts;
     if (transport.can?.(peer, "disk-news") !== true) return undefined;

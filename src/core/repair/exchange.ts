@@ -55,16 +55,19 @@ export interface SessionOrder {
   readonly peer: NodeId;
   /** Only count the differences, and move nothing. */
   readonly isCheck: boolean;
-  /** Only the rows of this bucket; undefined: all. */
+  /** The bucket whose rows are moved, or undefined for all buckets. */
   readonly bucket: string | undefined;
-  /** It is complete only if this node has all rows of the peer then, also those that are probably on their way. */
+  /**
+   * The session is complete only if this node has all rows of the peer at its end, even young ones that are probably on
+   * their way here.
+   */
   readonly isWhole?: boolean;
-  /** Anti-entropy's own session: nobody waits for it, and the peer leads such sessions too. */
+  /** The session is one of anti-entropy's own: nobody waits for it, and the peer leads such sessions too. */
   readonly isRoutine?: boolean;
   readonly move?: Move;
 }
 
-/** A session for a change of the layout. */
+/** The part of a session's order that is about a change of the layout. */
 export interface Move {
   /** `copy`: this node is a new owner. `hand-over`: it is a former one, which only sends what the peer lacks. */
   readonly kind: "copy" | "hand-over";
@@ -317,7 +320,7 @@ export class SyncSession {
     return many.count >= this.parts.limits.syncFetchRowsMin && 2 * few.count < many.count;
   }
 
-  /** Returns the rest of the block, if there is one. */
+  /** Queues the rows that differ between two listings. Returns the rest of the block, if there is one. */
   private compareRows(
     { placement, block }: PendingBlock,
     ours: BlockListing,

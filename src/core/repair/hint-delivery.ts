@@ -199,7 +199,7 @@ interface Waiter {
  */
 export class Flushes {
   private readonly waiters = new Set<Waiter>();
-  /** Flushes that were requested before the hints on disk were loaded; undefined: they are loaded. */
+  /** Flushes that were requested before the hints on disk were loaded; undefined once they are loaded. */
   private early: Array<() => void> | undefined = [];
 
   constructor(private readonly parts: FlushParts) {}
@@ -211,7 +211,10 @@ export class Flushes {
     for (const begin of early) begin();
   }
 
-  /** Waits for at most `timeoutMs`. False: too many flushes wait already, and `done` is not called. */
+  /**
+   * Begins a flush that waits for at most `timeoutMs`. Returns false if too many flushes wait already, and then `done`
+   * is not called.
+   */
   begin(timeoutMs: number, done: (outcome: FlushOutcome) => void): boolean {
     if (this.waiters.size + (this.early?.length ?? 0) >= this.parts.limits.hintFlushesPendingMax) return false;
     if (this.early === undefined) this.wait(timeoutMs, done);

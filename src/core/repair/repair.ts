@@ -23,7 +23,7 @@ type RepairParts = Pick<SyncParts, "clock" | "random" | "limits" | "merkle"> & {
 
 export interface RepairOrder {
   readonly isCheck: boolean;
-  /** Only the rows of this bucket; undefined: all. */
+  /** The bucket whose rows are repaired, or undefined for all buckets. */
   readonly bucket: string | undefined;
 }
 
@@ -34,13 +34,13 @@ export interface PairStatus extends Readonly<SessionReport> {
 }
 
 export interface RepairStatus {
-  /** `idle`: no repair since this node's start. */
+  /** The state is `idle` if there was no repair since this node's start. */
   readonly state: "idle" | "running" | "done";
   readonly check: boolean;
   readonly bucket: string | undefined;
   /** Rows checked against their checksums. */
   readonly scrubbedRows: number;
-  /** The same as a share of the store, from 0 to 1. */
+  /** The share of the store that has been checked, from 0 to 1. */
   readonly scrubbed: number;
   readonly found: Readonly<ScrubFound>;
   /** Damaged rows that were repaired since the repair began. */
@@ -69,7 +69,7 @@ export class Repair {
     private readonly others: readonly NodeId[],
   ) {}
 
-  /** False: a repair is running already. */
+  /** Begins a repair, or returns false if one is running already. */
   begin(order: RepairOrder): boolean {
     if (this.current?.state === "running") return false;
     const { random, scrub, rowRepair } = this.parts;

@@ -37,15 +37,15 @@ interface RestoredRowsParts {
   readonly reportOf: (node: NodeId) => readonly Uint8Array[] | undefined;
 }
 
-/** The parts that exist only after the store. */
+/** The parts that `decide` needs. They are passed to it, because they are created after `RestoredRows`. */
 type DecisionParts = Pick<SyncParts, "rpc" | "ring" | "replica" | "tombstones">;
 
 export class RestoredRows {
   constructor(private readonly parts: RestoredRowsParts) {}
 
   /**
-   * Whether another owner's state replaces the stored one, instead of being merged with it. Undefined: that is not known
-   * yet. Registers need not ask, because the later stamp wins.
+   * Whether another owner's state replaces the stored one, instead of being merged with it. Returns undefined if that
+   * is not known yet. Registers need not ask, because the later stamp wins.
    */
   isReplaced(row: Uint8Array, stored: StateInBytes<unknown>): boolean | undefined {
     if (this.isDecided(row) || stored.lastStamp === undefined) return false;
@@ -60,7 +60,10 @@ export class RestoredRows {
     return writtenAtUs(lattice, lattice.decode(state), readUs);
   }
 
-  /** Decides about a row that another owner has refused as too old. `onDecided`: whether the partition can be in sync. */
+  /**
+   * Decides about a row that another owner has refused as too old. `onDecided` gets whether the partition can be in
+   * sync.
+   */
   decide(parts: DecisionParts, { row, createdAtUs }: Entry, onDecided: (isDecided: boolean) => void): void {
     const { limits, latticeOf, entryAges } = this.parts;
     if (this.isDecided(row) || !this.isOld(createdAtUs)) return onDecided(true);

@@ -177,7 +177,7 @@ export class RowRepair {
     });
   }
 
-  /** False: the row was read without damage in the meantime. */
+  /** Whether a row still needs its repair. It does not if it was read without damage in the meantime. */
   private isWaiting(damaged: Damaged): boolean {
     return this.waiting.get(bytesToMapKey(damaged.row)) === damaged;
   }

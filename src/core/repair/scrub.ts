@@ -73,7 +73,7 @@ export interface ScrubReport {
 export interface ScrubOrder {
   /** Only count the damage, and repair nothing. */
   readonly isCheck: boolean;
-  /** Only the rows of this bucket; undefined: all. */
+  /** The bucket whose rows are checked, or undefined for all buckets. */
   readonly bucket: string | undefined;
 }
 
@@ -83,7 +83,7 @@ const WHOLE: ScrubOrder = { isCheck: false, bucket: undefined };
 interface Pass extends ScrubOrder {
   rows: number;
   readonly found: ScrubFound;
-  /** Undefined: the slow walk, which never ends. */
+  /** Called at the end of the walk. It is undefined for the slow walk, which never ends. */
   readonly onEnd: ((report: ScrubReport) => void) | undefined;
 }
 

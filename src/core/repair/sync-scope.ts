@@ -34,7 +34,10 @@ export function usualPartitions(ring: Ring, peer: NodeId): PartitionSet {
   );
 }
 
-/** Undefined: the layout has never changed, and the peer may be of a release that knows no scope. */
+/**
+ * The scope to send to a peer. It is undefined if the layout has never changed, because then the peer may be of a
+ * release that knows no scope.
+ */
 export function scopeOf(ring: Ring, peer: NodeId, compared: PartitionSet): SyncScope | undefined {
   const { step } = ring;
   if (compared === ring.sharedWith(peer)) return step === FIRST_STEP ? undefined : { step, partitions: [] };

@@ -38,10 +38,10 @@ const SWEPT_PER_TURN = 8192;
 export class FirstRound {
   private readonly byRow = new PackedMap(VOTE_BYTES);
   private staleBeforeMs = Number.NEGATIVE_INFINITY;
-  /** Where the sweep goes on; undefined: none is under way. */
+  /** Where the sweep goes on, or undefined if none is under way. */
   private sweptTo: number | undefined;
 
-  /** `waitMs`: the time between the two votes; `rowsMax`: how many rows may wait. */
+  /** `waitMs` is the time between the two votes, and `rowsMax` says how many rows may wait. */
   constructor(
     private readonly waitMs: number,
     private readonly rowsMax: number,
@@ -51,12 +51,12 @@ export class FirstRound {
     return this.byRow.size;
   }
 
-  /** No further first votes are kept for now. */
+  /** Whether the table is full, so that no further first votes are kept for now. */
   get isFull(): boolean {
     return this.size >= this.rowsMax;
   }
 
-  /** The `upToUs` of the row's first vote; undefined: there was none. */
+  /** The `upToUs` of the row's first vote, or undefined if there was none. */
   upToUs(row: Uint8Array): number | undefined {
     return this.size === 0 ? undefined : this.byRow.get(keyOf(row))?.readDoubleLE(UP_TO);
   }
@@ -158,7 +158,7 @@ export class TombstoneCollection {
   private passStartedMs: number;
   /** Dead rows found in this walk. */
   private deadRows = 0;
-  /** In the present slice: rows that this node leads, and rows on which all agreed. */
+  /** How many rows of the present slice this node leads. `agreedRows` counts those on which all owners agreed. */
   private ledRows = 0;
   private agreedRows = 0;
   private cancelTick: Cancel | undefined;
@@ -193,7 +193,7 @@ export class TombstoneCollection {
     this.readPiece({ rowsMax: scanRowsMax, bytesMax: scanBytesMax }, []);
   }
 
-  /** `left`: what the slice may still read. */
+  /** Reads the next piece of a slice. `left` is what the slice may still read. */
   private readPiece(left: SliceSize, candidates: Candidate[]): void {
     if (!isAtRest(this.parts.ring.topology)) return this.scheduleNext();
     const rows = this.nextRows({ rowsMax: Math.min(left.rowsMax, PIECE_ROWS), bytesMax: left.bytesMax });

@@ -102,7 +102,7 @@ export class Transfer {
     goOn();
   }
 
-  /** The peer reads each page in a throttled turn, which sets the pace here too. */
+  /** Asks for one page of a fetch. The peer reads each page in a throttled turn, which sets the pace here too. */
   private fetchPage(
     request: RequestOf<"sync-fetch">,
     onPage: (entries: readonly Entry[], next: Uint8Array | undefined) => void,
@@ -205,7 +205,7 @@ export class Transfer {
     });
   }
 
-  /** The peer has refused these as too old: this node's disk may be a restored one. */
+  /** Decides about entries that the peer has refused as too old: this node's disk may be a restored one. */
   private decideRefused(entries: readonly Entry[], onDone: () => void): void {
     const { restoredRows } = this.parts;
     let undecided = entries.length;

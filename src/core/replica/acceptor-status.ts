@@ -14,10 +14,10 @@ const RECORD_KEY = ownKey("agreement-member");
 const NOBODY: Actor = 0n;
 
 export class AcceptorStatus {
-  /** The incarnation that is admitted; undefined: this one is not. */
+  /** The actor of the incarnation that is admitted, or undefined if the present one is not. */
   private admittedAs: Actor | undefined;
 
-  /** `isReady`: the store has all of its rows already. */
+  /** `isReady` says that the store has all of its rows already. */
   constructor(
     private readonly world: Pick<World, "storage">,
     private readonly actor: () => Actor,
@@ -44,12 +44,12 @@ export class AcceptorStatus {
     });
   }
 
-  /** A new incarnation has begun. `hasAll`: it has lost nothing. */
+  /** A new incarnation has begun. It stays admitted only with `hasAll`, which says that it has lost nothing. */
   onRenewed(hasAll: boolean): void {
     this.admittedAs = hasAll && this.admittedAs !== undefined ? this.actor() : undefined;
   }
 
-  /** Written together with the actor of a new incarnation. */
+  /** The record of the admission, which is written together with the actor of a new incarnation. */
   record(): readonly Write[] {
     return this.isAdmitted ? [recordOf(this.actor())] : [];
   }

@@ -40,7 +40,10 @@ import type { Replica } from "./replica.js";
 import { bucketOfRow, encodeRecord, ownKey, ownRecord, readOwnRecord, SPACE, stateOfRecord } from "./rows.js";
 
 const RECORD_FORMAT = 1;
-/** The same bytes, of a record whose state is a copy. Only a change of the layout makes these. */
+/**
+ * The format of a record whose state is a copy. Its other bytes are as in `RECORD_FORMAT`. Only a change of the layout
+ * makes these.
+ */
 const COPY_FORMAT = 2;
 const LAST_ACTOR = 2n ** 64n - 1n;
 
@@ -121,13 +124,13 @@ export class Acceptor {
     this.parts.world.storage.commit(this.floor.raise(timeUs), onDone);
   }
 
-  /** The record of a row, for an owner that has lost its own; undefined: there is none. Throws StorageDamage. */
+  /** The record of a row, for an owner that has lost its own; undefined if there is none. Throws StorageDamage. */
   recordOf(row: Uint8Array, view: "latest" | "durable" = "durable"): AgreementRecord | undefined {
     const { promised, state } = this.read(row, view);
     return promised === NO_STAMP ? undefined : { row, promised, accepted: state };
   }
 
-  /** Takes over what another owner has promised and accepted. Only while this store is not admitted. */
+  /** Takes over what another owner has promised and accepted. This is done only while this store is not admitted. */
   takeOver(records: readonly AgreementRecord[], onDone: (error?: StorageError) => void): void {
     const writes = records.map(({ row, promised, accepted: state }) => {
       const ours = this.readOrNothing(row);
@@ -273,7 +276,10 @@ export class Acceptor {
     return record === undefined ? NO_AGREEMENT : agreementIn(stateOfRecord(key, record));
   }
 
-  /** For a store that is not admitted: it has forgotten more than a damaged record. */
+  /**
+   * Reads a record, and takes a damaged one for absent. That is safe for a store that is not admitted, which has
+   * forgotten more than that record.
+   */
   private readOrNothing(row: Uint8Array): Agreement {
     try {
       return this.read(row, "latest");

@@ -180,7 +180,7 @@ class RowUpdate {
     }
   }
 
-  /** Commits the new state; undefined: the update changes nothing, and only waits for pending commits. */
+  /** Commits the new state. If that is undefined, the update changes nothing, and only waits for pending commits. */
   private commit({ stored }: Base, state: Uint8Array | undefined, onDurable: (isReady: boolean) => void): void {
     const { replica } = this.parts;
     const { row } = this.request;

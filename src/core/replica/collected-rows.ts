@@ -17,7 +17,7 @@ interface CollectedRow {
 }
 
 export class CollectedRows {
-  /** By map key, the oldest first. */
+  /** The collected rows by their map key, the oldest first. */
   private readonly states = new Map<string, CollectedRow>();
 
   constructor(

@@ -16,10 +16,13 @@ import type { NodeId, Storage, Write } from "../ports.js";
 import { type Loss, readBitmaps, writeBitmaps } from "./lost-data.js";
 import { holdsRows, ownKey, ownRecord, readOwnRecord } from "./rows.js";
 
-/** The record of readiness.ts, under an old name that existing stores have. */
+/** The key of the record of readiness.ts, under an old name that existing stores have. */
 export const READINESS_KEY = ownKey("votes");
 const RECORD_KEY = ownKey("empty-disk");
-/** Takes the place of the note if no peer has remembered an earlier store. It has the actor with which the store began. */
+/**
+ * The key of the record that takes the place of the note if no peer has remembered an earlier store. It has the actor
+ * with which the store began.
+ */
 const FIRST_STORE_KEY = ownKey("first-store");
 const RECORD_FORMAT = 1;
 const READY_ONCE = 1;
@@ -33,7 +36,7 @@ interface Note {
   /** All partitions were ready once, so the disk is not empty any more. */
   wasReady: boolean;
   isReplaced: boolean;
-  /** It is ready only because the operator said that the cluster is new; see bootstrap.ts. */
+  /** The store is ready only because the operator said that the cluster is new; see bootstrap.ts. */
   isConfirmedNew: boolean;
   /** The partitions in which writes may be lost, if the disk was replaced: see `Loss`. */
   readonly majority: Uint8Array[];
@@ -132,7 +135,7 @@ export class EmptyDisk {
     return true;
   }
 
-  /** The ready partitions are stored. `isWhole`: those are all that this node owns. */
+  /** The ready partitions are stored. `isWhole` says that those are all that this node owns. */
   onReadyDurably(isWhole: boolean): void {
     const { note } = this;
     if (note === undefined) return;
@@ -149,7 +152,7 @@ export class EmptyDisk {
     this.note?.actors.push(actor);
   }
 
-  /** The earliest incarnation of this node that a peer remembers; 0n: none. */
+  /** A peer has said which earliest incarnation of this node it remembers. `earliest` is 0n if it remembers none. */
   onRemembered(peer: NodeId, earliest: Actor): void {
     const { note } = this;
     if (note === undefined) return;

@@ -35,7 +35,7 @@ export interface HintCounts {
   readonly node: NodeId;
   readonly hints: number;
   readonly bytes: number;
-  /** Undefined if there is no hint. */
+  /** The age of the oldest hint, or undefined if there is no hint. */
   readonly oldestAgeMs: number | undefined;
   /** The owner was down for so long that no more hints are kept for it. */
   readonly hasExpired: boolean;
@@ -96,7 +96,9 @@ export class HintIndex {
     this.hints.set(hint.mapKey, hint);
   }
 
-  /** The limit that a hint of so many bytes would exceed, if it replaces `before`; undefined: none. */
+  /**
+   * The limit that a hint of so many bytes would exceed, if it replaces `before`, or undefined if it would exceed none.
+   */
   boundAt(
     before: Hint | undefined,
     bytes: number,
@@ -106,7 +108,7 @@ export class HintIndex {
     return this.bytes + this.leaving.bytes - (before?.bytes ?? 0) + bytes > hintBytesMax ? "bytes" : undefined;
   }
 
-  /** More is kept than the limits allow: they may have been lowered before this start. */
+  /** Whether more is kept than the limits allow: they may have been lowered before this start. */
   isOver({ hintRowsMax, hintBytesMax }: Bounds): boolean {
     return this.count > hintRowsMax || this.bytes > hintBytesMax;
   }
@@ -167,7 +169,7 @@ export function encodeHint(key: Uint8Array, { createdAtUs, state }: KeptHint): U
   return encodeRecord(key, writer.finish());
 }
 
-/** Throws StorageDamage when the record is not what was written under this key. */
+/** Decodes a stored hint. Throws StorageDamage when the record is not what was written under this key. */
 export function hintOfRecord(key: Uint8Array, record: Uint8Array): KeptHint {
   const reader = new Reader(stateOfRecord(key, record));
   const format = reader.u8();
@@ -206,7 +208,7 @@ function searchFrom(parts: SearchParts, from: Uint8Array, found: Map<NodeId, Hin
   }
 }
 
-/** Adds a stored hint to `found`. False if it is damaged. */
+/** Adds a stored hint to `found`. Returns false if the hint is damaged. */
 function isAdded({ owners }: SearchParts, { key, value }: Row, found: Map<NodeId, Hint[]>): boolean {
   try {
     const { createdAtUs } = hintOfRecord(key, value);

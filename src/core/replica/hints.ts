@@ -158,7 +158,7 @@ export class HintStore {
     }
   }
 
-  /** Removes hints that are too old or above a limit; sync does the rest. False if there are more to remove. */
+  /** Removes hints that are too old or above a limit; sync does the rest. Returns false if there are more to remove. */
   expire(target: NodeId): boolean {
     const { limits, isAlive, world, entryAges } = this.parts;
     const index = this.indexOf(target);

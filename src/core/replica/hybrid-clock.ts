@@ -22,7 +22,7 @@ import type { Actor, Stamp } from "../crdt/stamp.js";
 import type { Cancel, Storage, World, Write } from "../ports.js";
 import { ownKey, ownRecord, readOwnRecord } from "./rows.js";
 
-/** An old name, which existing stores have. */
+/** The key of the clock's record, under an old name that existing stores have. */
 const RECORD_KEY = ownKey("mint");
 const RECORD_FORMAT = 2;
 /** The format before `identity` was added. */
@@ -35,11 +35,11 @@ const UNCHECKED = 4;
 interface ClockRecord {
   readonly actor: Actor;
   readonly boundUs: number;
-  /** Changes with each boot of the machine. */
+  /** The boot id of the machine, which changes with each boot. */
   readonly bootId: string;
   /** The process stopped in order. */
   readonly isStopped: boolean;
-  /** It ran under `durability: os`, where a power failure loses acknowledged writes. */
+  /** The process ran under `durability: os`, where a power failure loses acknowledged writes. */
   readonly isLazy: boolean;
   /** See `HybridClock.isUnchecked`. */
   readonly isUnchecked: boolean;

@@ -14,13 +14,13 @@ import { countBits, equalBytes, hasBit, MalformedBytes, NO_BYTES, Reader, Writer
 import type { Log, Meter, NodeId, Storage } from "../ports.js";
 import { ownKey, ownRecord, partitionOfRow, placementOfRow, readOwnRecord } from "./rows.js";
 
-/** Per placement, one bit for each partition. */
+/** A set of partitions, as one bitmap per placement with one bit for each partition. */
 export type Bitmaps = readonly Uint8Array[];
 
 /** The partitions that may have lost writes with the disk of one node. */
 export interface Loss {
   readonly node: NodeId;
-  /** When its store began on an empty disk, in microseconds since 1970. */
+  /** When the node's store began on an empty disk, in microseconds since 1970. */
   readonly beganUs: number;
   /** Partitions where a majority of the owners was empty. */
   readonly majority: Bitmaps;
@@ -31,9 +31,9 @@ export interface Loss {
 export interface LossSummary {
   /** The nodes with a replaced disk, sorted. */
   readonly nodes: readonly NodeId[];
-  /** Partitions in which writes may be lost. */
+  /** The number of partitions in which writes may be lost. */
   readonly partitions: number;
-  /** Those of them where all owners were empty. */
+  /** The number of these partitions in which all owners were empty. */
   readonly empty: number;
 }
 
@@ -52,7 +52,7 @@ interface LostDataParts {
 
 export class LostData {
   private acceptedUs = 0;
-  /** By node and time. */
+  /** The losses, by their node and the time at which its store began. */
   private readonly losses = new Map<string, Loss>();
   /** The table as it is sent and stored; no bytes while it is empty. */
   encoded: Uint8Array = NO_BYTES;

@@ -27,7 +27,7 @@ export function whenCached(storage: Pick<Storage, "readAhead">, read: Read, sche
 /** The requests that wait for a slow disk. */
 export class DiskQueue {
   private pendingReads = 0;
-  /** The values of writes, which stay in memory while they wait. */
+  /** The bytes of the waiting writes' values, which stay in memory while they wait. */
   private pendingBytes = 0;
 
   constructor(
@@ -70,7 +70,7 @@ function bytesOf(request: Request): number {
 function readsOf(request: Request, { scanRowsMax, scanBytesMax, rangeBytesMax }: Limits): readonly Read[] {
   const rowsOf = (items: readonly { readonly row: Uint8Array }[]) => items.map(({ row }) => row);
   const withRecords = (rows: readonly Uint8Array[]) => [...rows, ...rows.filter(isRow).map(agreementKeyOf)];
-  /** The pages of one message share their limits. */
+  /** The rows that one page may read. The pages of one message share their limits. */
   const shareOf = (wanted: number, pages: number) => Math.min(wanted, Math.ceil(scanRowsMax / pages));
   switch (request.kind) {
     case "read":

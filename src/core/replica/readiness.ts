@@ -37,14 +37,14 @@ export interface Owners {
   readonly self: NodeId;
   readonly partitions: number;
   readonly placements: number;
-  /** In preference order. */
+  /** The owners of a partition, in preference order. */
   ownersOf(placement: number, partition: number): readonly NodeId[];
   /** The partitions of a placement that `node` owns, in ascending order. */
   ownedBy(node: NodeId, placement: number): readonly number[];
   datacenterOf(node: NodeId): string;
 }
 
-/** The same, with the change of the layout that may be under way. */
+/** The partition assignment together with the change of the layout that may be under way. */
 export type ChangingOwners = Owners & Pick<Ring, "topology" | "readOwnersOf" | "isMoving">;
 
 /** Whether the layout makes a node an owner of a row or position. False for a placement that does not exist. */
@@ -61,17 +61,19 @@ export interface SyncedPeers {
 }
 
 interface OwnProgress extends SyncedPeers {
-  /** Those that had started on an empty disk and were not ready. */
+  /** The synced peers that had started on an empty disk and were not ready. */
   readonly empty: Set<NodeId>;
 }
 
 /** How far this store has come in one change of the layout. */
 interface Change {
-  /** The version of the new layout; 0: there is no change. */
+  /** The version of the new layout, or 0 if there is no change. */
   readonly version: number;
   /** Nothing from an earlier time is left in the partitions that this node gains. */
   isEmptied: boolean;
-  /** Per placement, one bit per partition: copied, and stored as copied. */
+  /**
+   * The partitions that are copied, as one bitmap per placement. `durable` has those for which the disk says so too.
+   */
   readonly copied: Uint8Array[];
   durable: Uint8Array[];
 }
@@ -86,7 +88,10 @@ interface ReadinessHost {
 }
 
 export class Readiness {
-  /** Per placement, one bit per partition: ready, and stored as ready. */
+  /**
+   * The partitions that are ready, as one bitmap per placement. Only those in `durable`, for which the disk says so
+   * too, count.
+   */
   private readonly granted: Uint8Array[];
   private durable: Uint8Array[];
   private readonly progress: Map<number, OwnProgress>[];
@@ -96,7 +101,7 @@ export class Readiness {
   private cancelPersist: Cancel | undefined;
   private isStopped = false;
   private missing = 0;
-  /** The start of this process, or the last time that it ceased to be ready. */
+  /** When this process started, or when the replica last ceased to be ready. */
   private notReadySinceMs: number;
 
   constructor(
@@ -151,7 +156,7 @@ export class Readiness {
     return hasBit(this.change.durable[placement] ?? NO_BYTES, partition) && this.isReady(placement, partition);
   }
 
-  /** The partition contains everything that enough of its old owners had. */
+  /** Notes that a partition contains everything that enough of its old owners had. */
   markCopied(placement: number, partition: number): void {
     if (this.isBlocked) return;
     setBit(this.change.copied[placement] as Uint8Array, partition);
@@ -199,7 +204,7 @@ export class Readiness {
     return this.missing === 0 ? NO_BYTES : (this.durable[placement] ?? NO_BYTES);
   }
 
-  /** The partition contains everything that `peer` had when their sync began. */
+  /** Notes that a partition contains everything that `peer` had when their sync began. */
   markSynced(placement: number, partition: number, peer: NodeId, isPeerReady: boolean, isPeerEmpty = false): void {
     if (this.isBlocked || hasBit(this.granted[placement] as Uint8Array, partition)) return;
     const ofPlacement = this.progress[placement] as Map<number, OwnProgress>;
@@ -265,7 +270,7 @@ export class Readiness {
     return this.doReadyCover(placement, partition, progress);
   }
 
-  /** The same, counting only the ready ones. */
+  /** Whether the ready ones among these replicas are enough to have every acknowledged write. */
   private doReadyCover(placement: number, partition: number, progress: SyncedPeers): boolean {
     const { self } = this.owners;
     const owners = this.owners.readOwnersOf(placement, partition);
@@ -333,7 +338,10 @@ export class Readiness {
     }
   }
 
-  /** `othersEmpty`: how many other owners had an empty disk, unless enough ready ones had every acknowledged write. */
+  /**
+   * Makes a partition ready. `othersEmpty` is the number of other owners that had an empty disk, or 0 if enough ready
+   * owners had every acknowledged write.
+   */
   private grant(placement: number, partition: number, othersEmpty: number): void {
     setBit(this.granted[placement] as Uint8Array, partition);
     // The new owners have everything once they are asked, so a sync with them is as good as a copy.
@@ -379,7 +387,10 @@ export class Readiness {
   }
 }
 
-/** Whether this node's answers in a partition count only if it is ready: it is asked, or old owners still must hold. */
+/**
+ * Whether this node's answers in a partition count only if it is ready: reads ask it, or it is an old owner that writes
+ * still need.
+ */
 export function mustBeReady(owners: ChangingOwners, placement: number, partition: number): boolean {
   const { self, topology } = owners;
   if (owners.readOwnersOf(placement, partition).includes(self)) return true;
@@ -400,8 +411,8 @@ function intersection(present: readonly Uint8Array[], stored: readonly Uint8Arra
 }
 
 /**
- * Whether a node that reported these bitmaps is ready in a partition. No bitmaps: it is ready in all that it owns.
- * Undefined: it has not reported.
+ * Whether a node that reported these bitmaps is ready in a partition. A node that reports no bitmaps is ready in all
+ * that it owns. `bitmaps` is undefined if the node has not reported.
  */
 export function isReadyIn(bitmaps: readonly Uint8Array[] | undefined, placement: number, partition: number): boolean {
   return bitmaps !== undefined && (bitmaps.length === 0 || hasBit(bitmaps[placement] ?? NO_BYTES, partition));

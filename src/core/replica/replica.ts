@@ -50,7 +50,7 @@ export interface ReplicaParts {
   readonly collectedRows: CollectedRows;
   readonly readiness: Readiness;
   readonly merkle: Merkle;
-  /** See core/repair/restored-rows.ts. */
+  /** Decides whether an incoming state replaces an old row of a restored disk: see core/repair/restored-rows.ts. */
   readonly restoredRows: { isReplaced(row: Uint8Array, stored: StateInBytes<unknown>): boolean | undefined };
 }
 
@@ -88,7 +88,7 @@ export class Replica {
     this.buckets = new StoredBuckets(parts.world.storage, parts.latticeOf);
   }
 
-  /** Bytes of pending commits. */
+  /** The number of bytes in pending commits. */
   get pending(): number {
     return this.pendingBytes;
   }
@@ -99,8 +99,8 @@ export class Replica {
   }
 
   /**
-   * The durable states of these rows, or of as many of the first ones as fit into one message. `isHandOver`: also of
-   * rows that this node no longer owns.
+   * The durable states of these rows, or of as many of the first ones as fit into one message. With `isHandOver`, rows
+   * that this node no longer owns are read too.
    */
   read(rows: readonly Uint8Array[], isHandOver = false): RowAnswer[] {
     const answers: RowAnswer[] = [];
@@ -314,7 +314,7 @@ export class Replica {
     });
   }
 
-  /** Only for a row that this node owns. */
+  /** Whether the partition of a row is ready. This node must own the row. */
   private isReadyFor(row: Uint8Array): boolean {
     return this.parts.readiness.isReady(placementOfRow(row), partitionOfRow(row, this.parts.owners.partitions));
   }

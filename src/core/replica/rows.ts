@@ -31,7 +31,7 @@ export const SPACE = { self: 0, rows: 1, hints: 2, trees: 3, agreements: 4, log:
 export const ALL_ROWS = { from: Uint8Array.of(SPACE.rows), to: Uint8Array.of(SPACE.rows + 1) };
 
 const DIGEST_SEED = 0x6d75726d;
-/** Reused for each row. */
+/** The buffer of `rowDigest`, which is reused for each row. */
 const expectedDigest = new Uint8Array(DIGEST_BYTES);
 export const TOKEN_OFFSET = 2;
 export const TOKEN_BITS = 64;
@@ -61,7 +61,10 @@ export function encodeRow(address: RowAddress): Uint8Array {
   return writer.u16(address.key.length).raw(address.key).raw(address.sort).finish();
 }
 
-/** Most rows have the bucket of the one before. The same string again is found in maps without being hashed. */
+/**
+ * The last result of `bucketOfRow`. Most rows have the bucket of the one before. The same string again is found in maps
+ * without being hashed.
+ */
 let lastBucket = "";
 
 /** The bucket of a row. A damaged key, whose lengths may be wrong, gives only a part of a name. */
@@ -244,7 +247,7 @@ function beginsWith(record: Uint8Array, digest: Uint8Array): boolean {
   return true;
 }
 
-/** Valid until the next call. */
+/** The digest that the record of a row must have. The result is valid until the next call. */
 function rowDigest(row: Uint8Array, state: Uint8Array): Uint8Array {
   hashPairInto(expectedDigest, DIGEST_SEED, row, state);
   return expectedDigest;

@@ -115,7 +115,7 @@ export class KeyScanner {
     return last === undefined ? undefined : positionBehind(last.key, bucket);
   }
 
-  /** Undefined for a row without a value. */
+  /** The entry of a row in a page, or undefined for a row without a value. */
   private scanned(bucket: string, { key: row, value: record }: Row): ScannedKey | undefined {
     const { latticeOf, hybridClock } = this.parts;
     const lattice = latticeOf(bucket);
@@ -155,11 +155,11 @@ function positionBehind(row: Uint8Array, bucket: string): Uint8Array | undefined
 }
 
 interface ReadCells {
-  /** All that were read from the disk. */
+  /** All rows that were read from the disk. */
   readonly rows: readonly Row[];
-  /** In ascending order, also in a reverse range. */
+  /** The undamaged cells in ascending order, also in a reverse range. */
   readonly cells: Cell<Uint8Array>[];
-  /** The bound of the cells that are left; undefined: none is. */
+  /** The bound of the cells that are left, or undefined if none is left. */
   readonly next: Uint8Array | undefined;
   readonly hasDamage: boolean;
 }

@@ -13,7 +13,7 @@ import { ALL_ROWS, positionAfter, SPACE } from "./rows.js";
 
 export interface Slice {
   readonly rows: readonly Row[];
-  /** Undefined at the end. */
+  /** The position where the next slice begins, or undefined at the end. */
   readonly next: Uint8Array | undefined;
   /** The rows from here up to `next`, or to the end, could not be read. */
   readonly gapFrom: Uint8Array | undefined;
@@ -53,8 +53,8 @@ export function readSlice(storage: Scannable, from: Uint8Array, to: Uint8Array, 
 }
 
 /**
- * Reads the last rows with `from` <= key < `to`, in descending order. It ends before a row that cannot be read, and skips
- * nothing. `next` is the `to` of the next slice. Undefined: not even the last row can be read.
+ * Reads the last rows with `from` <= key < `to`, in descending order. It ends before a row that cannot be read, and
+ * skips nothing. `next` is the `to` of the next slice. Returns undefined if not even the last row can be read.
  */
 export function readReverseSlice(
   storage: Scannable,

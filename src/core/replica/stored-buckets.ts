@@ -13,13 +13,13 @@ import { bucketOfRow, ownKey, ownRecord, placementOfRow, sortOfRow, stateOfRecor
 
 export interface StoredBucket {
   readonly bucket: string;
-  /** The name of its lattice; for buckets with sort keys, `row of` the lattice of the cells. */
+  /** The name of the bucket's lattice; for buckets with sort keys, `row of` the lattice of the cells. */
   readonly type: string;
   readonly placement: number;
 }
 
 const PREFIX = ownKey("bucket");
-/** Behind all keys that begin with `PREFIX`: its last letter is the next one. */
+/** The first key behind all that begin with `PREFIX`, made by raising its last letter. */
 const END = ownKey("buckeu");
 const RECORD_FORMAT = 1;
 /** Clients choose the names, so the number of stored buckets is limited. */
@@ -35,7 +35,7 @@ export class StoredBuckets {
     this.noted = new Set(storedBuckets(storage).map(({ bucket }) => bucket));
   }
 
-  /** Undefined when there may be more than are noted. */
+  /** The names of the stored buckets, or undefined if there may be more than are noted. */
   get names(): readonly string[] | undefined {
     return this.noted.size < NOTED_MAX ? [...this.noted] : undefined;
   }

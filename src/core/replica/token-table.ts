@@ -27,7 +27,7 @@ interface TokenTableParts {
 }
 
 export class TokenTable {
-  /** Lines that begin with their id and a space. */
+  /** The tokens, as lines that begin with their id and a space. */
   private readonly tokens = new Set<string>();
   private readonly revoked = new Set<string>();
   /** The table as it is sent and stored; no bytes while it is empty. Equal tables have equal bytes. */
@@ -48,7 +48,7 @@ export class TokenTable {
     return [...this.revoked];
   }
 
-  /** Adds a token. False: the table is full. `onDone` gets whether it is on disk now. */
+  /** Adds a token. Returns false if the table is full. `onDone` gets whether it is on disk now. */
   add(line: string, onDone: OnStored): boolean {
     if (this.encoded.length + line.length > TOKEN_BYTES_MAX) return false;
     this.tokens.add(line);
@@ -107,7 +107,7 @@ export function storedTokens(storage: Pick<Storage, "durable">): Tokens {
   return record === undefined ? { lines: [], revokedIds: [] } : decode(record);
 }
 
-/** The record of a table for such a store. The table must not be empty. */
+/** The record of a table, for a store that no node has open. The table must not be empty. */
 export function tokensRecord(tokens: Tokens): Write {
   return ownRecord(RECORD_KEY, encode(tokens));
 }

@@ -65,13 +65,15 @@ export class Tombstones {
     private readonly acceptor?: Pick<Acceptor, "mayForget">,
   ) {}
 
-  /** Steps 1 and 2: for which rows this replica has exactly this state. */
+  /** Votes, in steps 1 and 2 of a collection: says for which rows this replica has exactly this state. */
   vote(rows: readonly Collectable[]): TombstoneReply {
     const agreed = rows.map((each) => this.matchingRecord(each) !== undefined);
     return { kind: "tombstone-reply", actor: this.parts.hybridClock.actor, agreed };
   }
 
-  /** Step 3. `onDone` is called when all that could be deleted is deleted durably. */
+  /**
+   * Deletes the rows, in step 3 of a collection. `onDone` is called when all that could be deleted is deleted durably.
+   */
   collect(votedAs: Actor, rows: readonly Collectable[], onDone: (reply: TombstoneReply) => void): void {
     const { actor } = this.parts.hybridClock;
     this.parts.hybridClock.advance();
@@ -121,7 +123,7 @@ export class Tombstones {
   }
 
   /**
-   * What is collectable of a stored row, for its owners to vote on; undefined: nothing. For a second vote on
+   * What is collectable of a stored row, for its owners to vote on, or undefined if nothing is. For a second vote on
    * idempotency keys, `votedUpToUs` is the time of the first one, because more keys are old enough by now. Throws
    * StorageDamage if the row is damaged, but only when something seems collectable.
    */
@@ -172,7 +174,10 @@ export class Tombstones {
     return stamp !== undefined && this.acceptor.mayForget(row, stamp);
   }
 
-  /** The same for idempotency keys. Only these must match and be durable: a row in use always has commits pending. */
+  /**
+   * The latest record of a row, if it has exactly the idempotency keys to collect. Only these must match and be
+   * durable: a row in use always has commits pending.
+   */
   private recordWithIds({ row, digest, upToUs }: Collectable): Uint8Array | undefined {
     const { world, latticeOf } = this.parts;
     if (upToUs > this.parts.entryAges.passedMs * 1000) return undefined;

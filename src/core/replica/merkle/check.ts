@@ -14,7 +14,7 @@ const TOKEN_END = TOKEN_OFFSET + TOKEN_BITS / 8;
 /** A leaf that takes more than one turn to read. */
 interface LongLeaf {
   readonly leaf: number;
-  /** Its sum in the tree when the reading began. */
+  /** The leaf's sum in the tree when the reading began. */
   readonly expected: Sum;
   /** The sum of the rows read so far. */
   readonly read: Sum;
@@ -81,7 +81,7 @@ export class LeafCheck {
     return areSame(read, kept) && [...sums].every(([leaf, sum]) => areSame(sum, this.sumOf(leaf)));
   }
 
-  /** Adds the next part of a leaf that takes more than one turn. `isFirst`: the leaf begins here. */
+  /** Adds the next part of a leaf that takes more than one turn. `isFirst` says that the leaf begins here. */
   readPart(leaf: number, rows: readonly Row[], isFirst: boolean): void {
     if (isFirst) {
       this.long = this.merkle.isUpToDate ? { leaf, expected: this.sumOf(leaf), read: newSum() } : undefined;

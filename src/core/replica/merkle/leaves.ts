@@ -16,7 +16,7 @@ import { SUM_DIGEST_BYTES, type TokenBlock } from "../../rpc/messages.js";
 import type { Owners } from "../readiness.js";
 import { partitionOfRow, placementOfRow, TOKEN_BITS } from "../rows.js";
 
-/** Four words of digest, then the number of rows. */
+/** The sum of a set of rows: four words of digest, then the number of rows. */
 export type Sum = Uint32Array;
 
 export const SUM_WORDS = 5;
@@ -77,12 +77,12 @@ export function digestOfSum(sum: Sum): Uint8Array {
   return bytes;
 }
 
-/** Bytes that a damaged record lacks count as zeros, as in `digestOfRecord`. */
+/** Xors a record's digest into a sum. Bytes that a damaged record lacks count as zeros, as in `digestOfRecord`. */
 function xorDigest(sum: Sum, record: Uint8Array): void {
   for (let word = 0; word < DIGEST_WORDS; word++) sum[word] = (sum[word] as number) ^ wordAt(record, 4 * word);
 }
 
-/** More leaves would make a partition's stored record too long. */
+/** A partition has at most 2 to this power of leaves. More would make a partition's stored record too long. */
 const LEAF_BITS_MAX = 12;
 
 /** Leaves `first` to `end` - 1 of a placement, numbered through all its partitions. */
@@ -113,10 +113,10 @@ export class Leaves {
   /** How many bits of a token give the leaf. */
   private readonly bits: number;
   private readonly placements: Partition[][] = [];
-  /** Reused by `change`. */
+  /** The buffer that `change` reuses for the difference between two records. */
   private readonly delta = newSum();
 
-  /** `perPartition`: a power of two. */
+  /** `perPartition` must be a power of two. */
   constructor(
     private readonly owners: Owners,
     /** How many leaves a partition has. */
@@ -253,14 +253,15 @@ function isZero(words: Uint32Array): boolean {
   return words.every((word) => word === 0);
 }
 
-/** Undefined counts as all zeros. */
+/** Whether two tables of sums are equal. An undefined one counts as all zeros. */
 function equalWords(a: Uint32Array | undefined, b: Uint32Array | undefined): boolean {
   if (a === undefined || b === undefined) return isZero(a ?? b ?? newSum());
   return equalBytes(new Uint8Array(a.buffer), new Uint8Array(b.buffer));
 }
 
 /**
- * The number of leaves a partition, so that a node has at most `treeLeavesMax`. Two nodes may have different numbers.
+ * The number of leaves in each partition, so that a node has at most `treeLeavesMax`. Two nodes may have different
+ * numbers.
  */
 export function leavesPerPartition(owners: Owners, { treeLeavesMax }: Pick<Limits, "treeLeavesMax">): number {
   const owned = placementsOf(owners).reduce((sum, placement) => sum + owners.ownedBy(owners.self, placement).length, 0);

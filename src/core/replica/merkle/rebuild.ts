@@ -82,7 +82,7 @@ export class TreeRebuild {
     this.againAll(this.leafOf(row));
   }
 
-  /** The same for a stretch of leaves. */
+  /** Computes a stretch of leaves again, as `again` does for the leaf of one row. */
   againAll(wanted: Stretch): void {
     const stretch = this.takeUnreadable(wanted);
     this.onAgain(stretch);

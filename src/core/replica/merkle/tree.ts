@@ -58,15 +58,20 @@ const RECORD_FORMAT = 2;
 interface TreeRecord {
   readonly placement: number;
   readonly partition: number;
-  /** Undefined: the record cannot be used. The next write to the partition still has to delete it. */
+  /**
+   * The words of the leaves, or undefined if the record cannot be used. The next write to the partition still has to
+   * delete it.
+   */
   readonly leaves: Uint32Array | undefined;
 }
 
-/** A record can be used only if this is the same as for the leaves in memory. */
+/**
+ * The dimensions and origin of stored leaves. A record can be used only if its shape is that of the leaves in memory.
+ */
 interface TreeShape {
   readonly partitions: number;
   readonly leaves: number;
-  /** Of the files: see `Storage.identity`. */
+  /** The identity of the store's files: see `Storage.identity`. */
   readonly identity: string;
 }
 
@@ -114,7 +119,10 @@ function recordOf(key: Uint8Array, value: Uint8Array, shape: TreeShape): TreeRec
   }
 }
 
-/** Undefined if the record has another format, was made with other limits, or belongs to other files. */
+/**
+ * The words of a record's leaves, or undefined if the record has another format, was made with other limits, or belongs
+ * to other files.
+ */
 function leavesOf(reader: Reader, { partitions, leaves, identity }: TreeShape): Uint32Array | undefined {
   if (reader.u8() !== RECORD_FORMAT || reader.u32() !== partitions || reader.u32() !== leaves) return undefined;
   if (reader.text() !== identity) return undefined;
@@ -136,24 +144,24 @@ interface RecordState {
   isValid: boolean;
   /** This process has found a record on disk. */
   isFound: boolean;
-  /** Pending commits of rows of the partition. */
+  /** The number of pending commits of rows in the partition. */
   pendingRows: number;
 }
 
-/** Few, because a turn has to encode and hash their leaves. */
+/** How many records one turn stores. They are few, because the turn has to encode and hash their leaves. */
 const RECORDS_PER_TURN = 16;
 const SAVE_PAUSE_MS = 10;
 
 export class Merkle {
-  /** Only this class changes them. */
+  /** The sums in memory. Only this class changes them. */
   readonly leaves: Leaves;
   private readonly treeRebuild: TreeRebuild;
-  /** By placement and partition. */
+  /** The state of each stored record, by placement and partition. */
   private readonly records: RecordState[][];
   private isStopped = false;
   private wasBuilt = false;
   private cancel: Cancel | undefined;
-  /** Called when the trees are built. */
+  /** The callbacks that wait until the trees are built. */
   private readonly waiting: Array<() => void> = [];
 
   constructor(
@@ -209,7 +217,7 @@ export class Merkle {
     });
   }
 
-  /** False until the sums count all readable rows. */
+  /** Whether the first build has ended, so that the sums count all readable rows. */
   get isBuilt(): boolean {
     return this.wasBuilt;
   }
