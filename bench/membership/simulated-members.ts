@@ -74,8 +74,8 @@ export class Flock {
           onRequest: (from, request, reply) => answer(made, from, request, reply),
           onAnswered: (from) => made.reach.onAnswered(from),
           onUnanswered: (to) => made.reach.onUnanswered(to),
- onLaterStep() {},
- waitForDisk: () => false,
+          onLaterStep() {},
+          waitForDisk: () => false,
         },
       );
       const others = this.ids.filter((other) => other !== id);

@@ -59,7 +59,14 @@ function connectedPeersWithState({ world, peerSettings }: JoiningParts): NodeId[
 function fetchState(parts: JoiningParts, onDone: () => void): void {
   const { world, limits, peerSettings } = parts;
   const turn = new Turn(world);
-  const host = { refusal: () => undefined, onRequest() {}, onAnswered() {}, onUnanswered() {}, onLaterStep() {}, waitForDisk: () => false };
+  const host = {
+    refusal: () => undefined,
+    onRequest() {},
+    onAnswered() {},
+    onUnanswered() {},
+    onLaterStep() {},
+    waitForDisk: () => false,
+  };
   const rpc = new Rpc(peerSettings.self, turn, { step: 0 }, host);
   const request = (attempt: number) => {
     if (parts.isCancelled()) return;

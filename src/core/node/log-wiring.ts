@@ -41,7 +41,14 @@ export function openLog({ turn, ring, live, parts, progress }: LoggedNode, optio
   const known = () => peerSettings?.peers ?? config.nodes.map(({ id }) => id);
   const isWaiting = (node: NodeId) => node !== self && !peers.others.includes(node);
   return new ClusterLog({
-    ...{ world, limits: config.limits, self, rpc, first: options.layout, progress, onState, onFatal },
+    world,
+    limits: config.limits,
+    self,
+    rpc,
+    first: options.layout,
+    progress,
+    onState,
+    onFatal,
     address: peerSettings?.own.address,
     peers: () => [...peers.others.filter((node) => peers.isAlive(node)), ...known().filter(isWaiting)],
     nowUs: () => parts.local.entryAges.nowUs(),

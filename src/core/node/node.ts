@@ -159,8 +159,8 @@ export class Node implements NodeApi {
           isServing: () => !this.requests.isEmpty,
           isAwaitedBy: (peer) => this.requests.isAwaitedBy(peer),
           onChanged: (node, change) => {
-for (const listener of this.memberListeners) this.turn.answer(() => listener(node, change));
-},
+            for (const listener of this.memberListeners) this.turn.answer(() => listener(node, change));
+          },
         },
       ),
     );

@@ -182,7 +182,8 @@ export class Moves {
    */
   private scanStore(onDone: () => void): void {
     const { ring, storage, hybridClock } = this.parts;
-    const [{ step }, { actor }] = [ring, hybridClock];
+    const { step } = ring;
+    const { actor } = hybridClock;
     this.work = undefined;
     storage.commit([], () =>
       this.scanPromises(ALL_AGREEMENTS.from, () => {
@@ -207,8 +208,10 @@ export class Moves {
     const { parts } = this;
     const { ring, hybridClock } = parts;
     const { step, phase, old, new: coming } = ring.topology;
-    if (coming !== undefined && coming.version !== this.copiedFor)
-      [this.copiedFor, this.copiedBytes] = [coming.version, 0];
+    if (coming !== undefined && coming.version !== this.copiedFor) {
+      this.copiedFor = coming.version;
+      this.copiedBytes = 0;
+    }
     const onPulled = (bytes: number) => {
       this.copiedBytes += bytes;
     };

@@ -253,7 +253,8 @@ export class AgreementJoin {
   private isKnownToAcceptors(row: Uint8Array): boolean {
     const { ring, readiness } = this.parts;
     if (!isRow(row) || !ownsAt(ring, row)) return true;
-    const [placement, partition] = [placementOfRow(row), partitionOfRow(row, ring.partitions)];
+    const placement = placementOfRow(row);
+    const partition = partitionOfRow(row, ring.partitions);
     const isSole = ring.readOwnersOf(placement, partition).every((owner) => owner === ring.self);
     return !isSole && readiness.isCovered(placement, partition, { synced: NOBODY, ready: this.ready });
   }

@@ -169,7 +169,8 @@ export class Blocks {
     const { scanRowsMax, syncBatchBytesMax } = this.parts.limits;
     const { from, to } = boundsOf(placement, block);
     const rows: ListedRow[] = [];
-    let [bytes, next]: [number, Uint8Array | undefined] = [0, undefined];
+    let bytes = 0;
+    let next: Uint8Array | undefined;
     const take = (slice: Slice) => {
       for (const { key, value } of slice.rows) {
         if (bytes >= syncBatchBytesMax) {

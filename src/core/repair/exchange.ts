@@ -197,14 +197,16 @@ export class SyncSession {
     const { placement, block: first } = this.stack.at(-1) as PendingBlock;
     const { from } = boundsOf(placement, first);
     const fetched: TokenBlock[] = [];
-    let [to, rows] = [from, 0];
+    let to = from;
+    let rows = 0;
     while (this.isFetchNext && rows < FETCH_PAGES * this.parts.limits.syncBatchRowsMax) {
       const top = this.stack.at(-1) as Required<PendingBlock>;
       const bounds = boundsOf(top.placement, top.block);
       if (!equalBytes(bounds.from, to)) break;
       this.stack.pop();
       fetched.push(top.block);
-      [to, rows] = [bounds.to, rows + top.rowsToFetch];
+      to = bounds.to;
+      rows += top.rowsToFetch;
     }
     this.transfer.fetch(from, to, this.scope, () => {
       for (const block of fetched.reverse()) {
@@ -285,7 +287,8 @@ export class SyncSession {
     const differing = (ours: readonly BlockSum[]) =>
       onDone(
         parts.flatMap((part, index): PendingBlock[] => {
-          const [sum, peerSum] = [ours[index] as BlockSum, theirs[index] as BlockSum];
+          const sum = ours[index] as BlockSum;
+          const peerSum = theirs[index] as BlockSum;
           if (isSame(sum, peerSum)) return [];
           const pending = { placement, block: { ...part, ...sum } };
           if (!mayFetch) return [pending];

@@ -146,7 +146,8 @@ export class RowRepair {
     const [, damaged] = first;
     const { entryAges, latticeOf, limits, readiness, ring } = this.parts;
     const answerAges = new AnswerAges(entryAges, latticeOf(bucketOfRow(damaged.row)));
-    const [placement, partition] = [placementOfRow(damaged.row), partitionOfRow(damaged.row, ring.partitions)];
+    const placement = placementOfRow(damaged.row);
+    const partition = partitionOfRow(damaged.row, ring.partitions);
     readOthers(this.parts, damaged.row, limits.syncDeadlineMs, (answers, ready) => {
       const isCovered = readiness.isCovered(placement, partition, { synced: new Set(answers.keys()), ready });
       // If there is no other owner, the row stays an error: "absent" would be wrong.

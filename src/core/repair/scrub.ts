@@ -139,7 +139,8 @@ export class Scrub {
     const last = rows.at(-1);
     if (!this.parts.hybridClock.isUnchecked || last === undefined || gapFrom !== undefined || hasDisorder) return;
     if (!rows.every(({ key, value }) => isSoundRecord(key, value))) return;
-    const [range, to] = [this.sound.at(-1), positionAfter(last.key)];
+    const range = this.sound.at(-1);
+    const to = positionAfter(last.key);
     if (range !== undefined && equalBytes(range.to, from)) range.to = to;
     else this.sound.push({ from, to });
   }

@@ -188,7 +188,8 @@ export class TombstoneCollection {
   /** Handles one slice, and schedules the next. */
   private tick(): void {
     this.firstRound.sweep();
-    [this.ledRows, this.agreedRows] = [0, 0];
+    this.ledRows = 0;
+    this.agreedRows = 0;
     const { scanRowsMax, scanBytesMax } = this.parts.limits;
     this.readPiece({ rowsMax: scanRowsMax, bytesMax: scanBytesMax }, []);
   }

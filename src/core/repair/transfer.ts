@@ -84,7 +84,8 @@ export class Transfer {
    */
   fetch(from: Uint8Array, to: Uint8Array, scope: SyncScope | undefined, onFetched: () => void): void {
     let position: Uint8Array | undefined = from;
-    let [isAsking, pending] = [false, 0];
+    let isAsking = false;
+    let pending = 0;
     const goOn = () => {
       if (isAsking || pending >= PAGES_PENDING_MAX) return;
       if (position === undefined) return pending === 0 ? onFetched() : undefined;
@@ -95,7 +96,8 @@ export class Transfer {
           pending--;
           goOn();
         });
-        [position, isAsking] = [next, false];
+        position = next;
+        isAsking = false;
         goOn();
       });
     };

@@ -147,7 +147,8 @@ export class Acceptor {
   copy(records: readonly AgreementRecord[], onDone: (error?: StorageError) => void): void {
     const writes = records.flatMap(({ row, accepted: state }) => {
       try {
-        const [ours, accepted] = [this.read(row, "latest"), state === undefined ? undefined : decoded(state)];
+        const ours = this.read(row, "latest");
+        const accepted = state === undefined ? undefined : decoded(state);
         if (compareStamps(stampOf(accepted), stampOf(ours.accepted)) <= 0) return [];
         return this.write(row, { promised: later(ours.promised, stampOf(accepted)), state, accepted, isCopy: true });
       } catch (error) {
@@ -263,7 +264,8 @@ export class Acceptor {
 
   /** The state with the highest ballot, in the row or only accepted. */
   private present(row: Uint8Array, view: "latest" | "durable"): AgreementAnswer {
-    const [agreement, decided] = [this.read(row, view), this.rowState(row, view)];
+    const agreement = this.read(row, view);
+    const decided = this.rowState(row, view);
     const isDecided = compareStamps(stampOf(decided.accepted), stampOf(agreement.accepted)) >= 0;
     const { state } = isDecided ? decided : agreement;
     return { status: "ok", above: undefined, state, isDecided };

@@ -214,10 +214,12 @@ function readNote(bytes: Uint8Array | undefined): Note | undefined {
     throw new MalformedBytes(
       "the stored note of an empty disk has an unknown format: another version may have written it",
     );
-  const [beganUs, flags] = [reader.u53(), reader.u8()];
+  const beganUs = reader.u53();
+  const flags = reader.u8();
   const actors = Array.from({ length: reader.u32() }, () => reader.u64());
   return {
-    ...{ beganUs, actors },
+    beganUs,
+    actors,
     wasReady: (flags & READY_ONCE) !== 0,
     isReplaced: (flags & REPLACED) !== 0,
     isConfirmedNew: (flags & CONFIRMED_NEW) !== 0,

@@ -202,7 +202,8 @@ export class HintStore {
     const present = this.stored(hintKey(target, row));
     if (present === undefined) return this.commit(target, row, added, onDone);
     const lattice = this.parts.latticeOf(bucketOfRow(row));
-    const [before, incoming] = [lattice.decode(present.state), lattice.decode(added.state)];
+    const before = lattice.decode(present.state);
+    const incoming = lattice.decode(added.state);
     const merged = lattice.merge(before, incoming);
     if (merged === before) {
       // Nothing is new, but the commit of the hint that already contains this state may still be pending.
@@ -216,7 +217,8 @@ export class HintStore {
   }
 
   private commit(target: NodeId, row: Uint8Array, hint: KeptHint, onDone: (refusal?: Refusal) => void): void {
-    const [key, mapKey] = [hintKey(target, row), bytesToMapKey(row)];
+    const key = hintKey(target, row);
+    const mapKey = bytesToMapKey(row);
     const record = encodeHint(key, hint);
     const index = this.indexOf(target);
     const before = index.get(mapKey);

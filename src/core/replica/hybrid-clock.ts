@@ -64,9 +64,14 @@ function readClockRecord(storage: Storage): ClockRecord | undefined {
       "the stored record of the clock has an unknown format: another version may have written it",
     );
   }
-  const [actor, boundUs, flags, bootId] = [reader.u64(), reader.u53(), reader.u8(), reader.text()];
+  const actor = reader.u64();
+  const boundUs = reader.u53();
+  const flags = reader.u8();
+  const bootId = reader.text();
   return {
-    ...{ actor, boundUs, bootId },
+    actor,
+    boundUs,
+    bootId,
     isStopped: (flags & STOPPED) !== 0,
     isLazy: (flags & LAZY) !== 0,
     isUnchecked: (flags & UNCHECKED) !== 0,

@@ -72,7 +72,8 @@ export class LostData {
   covers(rowOf: () => Uint8Array): boolean {
     if (this.summary.empty === 0) return false;
     const row = rowOf();
-    const [placement, partition] = [placementOfRow(row), partitionOfRow(row, this.partitions)];
+    const placement = placementOfRow(row);
+    const partition = partitionOfRow(row, this.partitions);
     return [...this.losses.values()].some(({ all }) => hasBit(all[placement] ?? NO_BYTES, partition));
   }
 

@@ -360,7 +360,8 @@ export class Readiness {
     this.cancelPersist = undefined;
     const actor = this.host.actor();
     const { change } = this;
-    const [bits, copied] = [copyOfAll(this.granted), copyOfAll(change.copied)];
+    const bits = copyOfAll(this.granted);
+    const copied = copyOfAll(change.copied);
     this.world.storage.commit([this.record(), ...this.disk.record()], (error) => {
       if (actor !== this.host.actor()) return;
       // A partition is ready only once that is durable. A full disk may have room later.
@@ -431,7 +432,9 @@ function readRecord(
   if (reader.u64() !== actor) return undefined;
   const granted = Array.from({ length: reader.u8() }, () => copyOf(reader.long()));
   if (reader.remaining === 0) return { granted, change: changeTo(0) };
-  const [version, isEmptied, copied] = [reader.u32(), reader.u8() === 1, copyOfAll(readBitmaps(reader))];
+  const version = reader.u32();
+  const isEmptied = reader.u8() === 1;
+  const copied = copyOfAll(readBitmaps(reader));
   return { granted, change: { version, isEmptied, copied, durable: copyOfAll(copied) } };
 }
 

@@ -340,7 +340,8 @@ function statusOf({ kind }: StorageError): MergeStatus {
  * both have the same stamp, the one that the merge does not keep is superseded.
  */
 function isSuperseded(lattice: AnyLattice, present: unknown, incoming: unknown, nowMs: number): boolean {
-  const [stored, written] = [lattice.lastStamp(present), lattice.lastStamp(incoming)];
+  const stored = lattice.lastStamp(present);
+  const written = lattice.lastStamp(incoming);
   if (stored === undefined || written === undefined) return false;
   const order = compareStamps(stored, written);
   if (order !== 0) return order > 0;

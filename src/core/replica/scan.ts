@@ -82,7 +82,9 @@ export class KeyScanner {
     const { storage } = this.parts.world;
     const end = this.endOfPartition(position);
     const keys: ScannedKey[] = [];
-    let [from, rowsSeen, rowsWanted]: [Uint8Array | undefined, number, number] = [position, 0, keysMax];
+    let from: Uint8Array | undefined = position;
+    let rowsSeen = 0;
+    let rowsWanted = keysMax;
     while (from !== undefined && keys.length < keysMax && allowance.rows > 0 && allowance.bytes > 0) {
       const rowsMax = Math.min(allowance.rows, Math.max(SCAN_ROWS_MIN, rowsWanted));
       const rows = storage.scan(from, end, rowsMax, allowance.bytes);

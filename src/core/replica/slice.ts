@@ -100,7 +100,8 @@ function gapAt(
   from: Uint8Array,
   to: Uint8Array,
 ): { gapFrom: Uint8Array; next: Uint8Array | undefined } {
-  const [start, end] = [placeOf(from), placeOf(to)];
+  const start = placeOf(from);
+  const end = placeOf(to);
   const isSound = (first: Uint8Array, last: bigint) =>
     !(readable(storage, first, positionOf(last), 1, Number.POSITIVE_INFINITY) instanceof StorageDamage);
   const begin = lastFalse(start, end, (place) => !isSound(from, place));
@@ -113,7 +114,8 @@ function gapAt(
 
 /** Binary search from `low` to `high` - 1: the last number for which `is` is still false. It is true for `high`. */
 function lastFalse(low: bigint, high: bigint, is: (place: bigint) => boolean): bigint {
-  let [last, first] = [low, high];
+  let last = low;
+  let first = high;
   while (first - last > 1n) {
     const middle = (last + first) / 2n;
     if (is(middle)) first = middle;

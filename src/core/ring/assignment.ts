@@ -201,7 +201,8 @@ class Rebalancing {
 
   fill(): void {
     for (const slot of this.empty) {
-      const taker = this.takerFor(slot, () => true) ?? this.slotsByMember.findIndex((_, member) => this.slots.fits(slot, member));
+      const taker =
+        this.takerFor(slot, () => true) ?? this.slotsByMember.findIndex((_, member) => this.slots.fits(slot, member));
       assert(taker >= 0, "a partition has no more replicas than there are members");
       this.give(slot, taker);
     }

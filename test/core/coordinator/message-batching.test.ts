@@ -27,7 +27,7 @@ const LIMITS = { gatherItemsMax: 3, gatherBytesMax: 1000, batchAnswerBytesMax: 1
 
 function batcherOf(limits: Partial<typeof LIMITS> = {}, onFull = () => {}): MessageBatcher {
   return new MessageBatcher({
- onFull,
+    onFull,
     call(to, request, timeoutMs, onReply) {
       const message: Sent = { to, request, timeoutMs, onReply: onReply as Sent["onReply"], recalled: 0 };
       sent.push(message);

@@ -112,7 +112,8 @@ test("a full node refuses a subscription, until another one ends", () => {
 
 test("different patterns are limited in bytes, since each message is compared with each", () => {
   const { pubsub } = started({ patternBytesMax: 5 }).member("n1");
-  const subscribe = (name: string) => pubsub.subscribe({ kind: "pattern", name }, { onMessage: () => {}, onGap: () => {} });
+  const subscribe = (name: string) =>
+    pubsub.subscribe({ kind: "pattern", name }, { onMessage: () => {}, onGap: () => {} });
   const ends = [subscribe("ab*"), subscribe("ab*")];
   for (const end of ends) {
     assert.equal(subscribe("cd*"), undefined);

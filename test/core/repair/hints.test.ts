@@ -49,7 +49,12 @@ function storedAt(cluster: SimCluster, node: string, key: string): string | unde
 
 function get(cluster: SimCluster, at: string, key: string, level: Level): string | undefined {
   const outcome = cluster.read(at, {
-    ...{ bucket: "b", key: utf8(key), level, deadlineMs: DEADLINE_MS, hedge: DEFAULT_HEDGE, readRepair: false },
+    bucket: "b",
+    key: utf8(key),
+    level,
+    deadlineMs: DEADLINE_MS,
+    hedge: DEFAULT_HEDGE,
+    readRepair: false,
   });
   assert.ok(outcome.ok, outcome.ok ? "" : outcome.failure.detail);
   const [content] = outcome.view.contents;

@@ -136,7 +136,8 @@ test("a fetch leaves out a damaged row and may lose its source, while clients wr
     cluster.disk(node).flip(rows[100 + 200 * index]?.key as Uint8Array, 8 * 37);
     cluster.disk(node).damage(rows[700 + 300 * index]?.key as Uint8Array);
   }
-  let [count, isCut] = [0, false];
+  let count = 0;
+  let isCut = false;
   refill(cluster, () => {
     if (count++ % 10 === 0) put(cluster, "n1", `key ${count % 2500}`, "second");
     if (isCut || cluster.member("n2").describe().rows < 500) return;
@@ -272,7 +273,8 @@ test("a sync without differences costs the same for many rows as for few", () =>
     cluster.run(60_000);
     return cluster.network.statistics.sent - before;
   };
-  const [few, many] = [framesPerMinute(10), framesPerMinute(1000)];
+  const few = framesPerMinute(10);
+  const many = framesPerMinute(1000);
   assert.ok(Math.abs(many - few) < few * 0.05, `${few} frames a minute at 10 keys, ${many} at 1,000`);
 });
 

@@ -34,7 +34,9 @@ function tableOf(changes: readonly (readonly [string, string])[]): TokenTable {
 test("tables are equal in whatever order they are merged, and a revoked token never comes back", () => {
   fc.assert(
     fc.property(steps, steps, steps, (one, two, three) => {
-      const [a, b, c] = [tableOf(one), tableOf(two), tableOf(three)];
+      const a = tableOf(one);
+      const b = tableOf(two);
+      const c = tableOf(three);
       const merged = (...tables: TokenTable[]) => {
         const result = tableOf([]);
         for (const table of tables) result.merge(table.encoded, nothing);
@@ -50,7 +52,8 @@ test("tables are equal in whatever order they are merged, and a revoked token ne
 });
 
 test("a table survives a restart, ignores a later format, and takes nothing of one that breaks off", () => {
-  const [clock, disk] = [new SimClock(), new SimDisk()];
+  const clock = new SimClock();
+  const disk = new SimDisk();
   const storage = new SimStorage({ clock, disk, commitMs: 1 });
   const table = new TokenTable({ storage, log, onChanged: nothing });
   const other = tableOf([["b", "1"]]);
@@ -65,7 +68,8 @@ test("a table survives a restart, ignores a later format, and takes nothing of o
 });
 
 test("a change that could not be stored says so, and is stored when it is repeated", () => {
-  const [clock, disk] = [new SimClock(), new SimDisk()];
+  const clock = new SimClock();
+  const disk = new SimDisk();
   const storage = new SimStorage({ clock, disk, commitMs: 1 });
   const table = new TokenTable({ storage, log, onChanged: nothing });
   const stored: boolean[] = [];

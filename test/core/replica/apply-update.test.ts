@@ -22,13 +22,21 @@ const COUNTER = latticeNamed("counter") as AnyLattice;
 let stored: Uint8Array | undefined;
 let stamps: { aboveUs: number; onStamp: (stamp: Stamp | undefined) => void }[];
 let commits: { state: Uint8Array | undefined; onCommitted: (error?: StorageError) => void }[];
-let [isReady, isOff, isReadable, isKnown] = [true, false, true, true];
+let isReady = true;
+let isOff = false;
+let isReadable = true;
+let isKnown = true;
 let updateApplier: UpdateApplier;
 let results: UpdateResult[];
 
 beforeEach(() => {
-  [stored, stamps, commits, results] = [undefined, [], [], []];
-  [isReady, isOff, isReadable] = [true, false, true];
+  stored = undefined;
+  stamps = [];
+  commits = [];
+  results = [];
+  isReady = true;
+  isOff = false;
+  isReadable = true;
   const clock = { meter: new SimMeter(), limits: DEFAULT_LIMITS, nowMs: () => NOW_US / 1000, correctionMs: () => 0 };
   const parts = {
     world: { meter: new SimMeter() },
@@ -83,9 +91,11 @@ const stampNext = (timeUs: number) => stamps.shift()?.onStamp({ timeUs, actor: 1
 test("an update that this replica must not or cannot make is refused before anything is stamped", () => {
   isReady = false;
   begin();
-  [isReady, isOff] = [true, true];
+  isReady = true;
+  isOff = true;
   begin();
-  [isOff, isKnown] = [false, false];
+  isOff = false;
+  isKnown = false;
   begin();
   isKnown = true;
   begin({ known: { state: counted(2n, 1, 1), createdAtUs: NOW_US - (DEFAULT_LIMITS.carrierAgeMaxMs + 1) * 1000 } });

@@ -38,7 +38,8 @@ test("a node whose clock is off judges entries by its peers' clocks", () => {
 test("a state that only a rebuilding replica has is as old as its stamp, and refused if that is too old", () => {
   const stateAt = (ageMs: number) =>
     register.mutate(undefined, {
-      ...{ op: { kind: "delete" }, context: EMPTY_CONTEXT },
+      op: { kind: "delete" },
+      context: EMPTY_CONTEXT,
       stamp: { timeUs: createdUs(ageMs), actor: 1n },
     });
   const answerAges = new AnswerAges(entryAgesAt(0), register as AnyLattice);

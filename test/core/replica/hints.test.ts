@@ -25,7 +25,9 @@ import { utf8 } from "../../../src/util/bytes.js";
 
 const lattice = register as AnyLattice;
 const OWNERS: Owners = {
-  ...{ self: "n1", partitions: 1, placements: 1 },
+  self: "n1",
+  partitions: 1,
+  placements: 1,
   ownersOf: () => ["n1", "n2", "n3"],
   ownedBy: () => [0],
   datacenterOf: () => "dc1",
@@ -231,7 +233,8 @@ test("the limits apply per owner: rows, bytes, and bytes that wait for the disk"
   );
   assert.equal(bytes.meter.sum("murmur_hints_refused_total", { reason: "bytes" }), 1);
   const busy = new Desk({ hintBytesPendingMax: 1000 });
-  const [first, second] = [busy.begin("a", "x".repeat(800)), busy.begin("b", "x".repeat(800))];
+  const first = busy.begin("a", "x".repeat(800));
+  const second = busy.begin("b", "x".repeat(800));
   assert.equal(second.kept, false);
   busy.pass(10);
   assert.deepEqual([first.kept, busy.keep("b", "x".repeat(800))], [true, true]);

@@ -37,7 +37,11 @@ class ClockBench {
     this.storage = new SimStorage({ clock: this.nodeClock, disk: this.disk, commitMs: 1 });
     const log = { info() {}, warn() {} };
     const world: World = {
-      ...{ clock: this.nodeClock, random: seed, storage: this.storage, meter: new SimMeter(), log },
+      clock: this.nodeClock,
+      random: seed,
+      storage: this.storage,
+      meter: new SimMeter(),
+      log,
       transport: new SimNetwork(this.clock, seed).port("n1"),
       bootId: `boot ${this.bootId}`,
     };

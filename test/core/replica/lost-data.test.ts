@@ -24,7 +24,8 @@ test("a table of a later version is ignored", () => {
 });
 
 test("a node that was down while a loss was accepted does not bring it back, and learns that it was accepted", () => {
-  const [here, away] = [tableOf(10), tableOf(10)];
+  const here = tableOf(10);
+  const away = tableOf(10);
   here.accept(20);
   here.merge(away.encoded);
   away.merge(here.encoded);
@@ -42,7 +43,8 @@ test("to accept before any loss is known does not cover a loss that is reported 
 });
 
 test("of a table that breaks off nothing is taken", () => {
-  const [here, other] = [tableOf(10), tableOf(5, 30)];
+  const here = tableOf(10);
+  const other = tableOf(5, 30);
   other.accept(20);
   other.add({ node: "n3", beganUs: 40, majority: [Uint8Array.of(1)], all: [] });
   assert.throws(() => here.merge(other.encoded.subarray(0, -1)), MalformedBytes);

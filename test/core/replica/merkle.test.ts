@@ -312,7 +312,8 @@ test("a rebuild reads only a few large values in a turn, so that the node answer
   bench.crash("lost");
   const { run } = Turn.prototype;
   const { scan } = SimStorage.prototype;
-  let [bytes, mostBytes] = [0, 0];
+  let bytes = 0;
+  let mostBytes = 0;
   mock.method(Turn.prototype, "run", function (this: Turn, input: () => unknown) {
     bytes = 0;
     return run.call(this, input);
@@ -424,7 +425,8 @@ test("two replicas that cannot read the same row differ in its leaf, and in no o
       bench.start(0);
       return bench;
     }) as [Bench, Bench];
-    const [sums, others] = [leafSums(ours), leafSums(theirs)];
+    const sums = leafSums(ours);
+    const others = leafSums(theirs);
     const differing = [...sums.keys()].filter((leaf) => !areSame(sums[leaf] as Sum, others[leaf] as Sum));
     assert.deepEqual(differing, [ours.merkle.leaves.leafOfRow(rowOf(key))]);
     assert.notDeepEqual(ours.merkle.digestWith("n2"), theirs.merkle.digestWith("n2"));

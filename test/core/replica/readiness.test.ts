@@ -54,7 +54,9 @@ class Bench {
     this.turn = new Turn(world);
     const names = this.names.split(" ");
     const owners: ChangingOwners = {
-      ...{ self: names[0] as string, partitions: 1, placements: 1 },
+      self: names[0] as string,
+      partitions: 1,
+      placements: 1,
       topology: firstTopology({
         version: 1,
         digest: "",

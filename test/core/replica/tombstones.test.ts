@@ -136,7 +136,11 @@ test("if an owner crashes before it deletes the row, all owners collect it in th
 
 test("across datacenters each row is collected once, whatever syncs come between its owners' deletions", () => {
   const cluster = clusterOf({
-    ...{ seed: "afar", nodes: 6, partitions: 4, distanceMs: 50, replication: { dc1: 3, dc2: 3 } },
+    seed: "afar",
+    nodes: 6,
+    partitions: 4,
+    distanceMs: 50,
+    replication: { dc1: 3, dc2: 3 },
     place: (index) => ({ datacenter: index < 3 ? "dc1" : "dc2", rack: `r${index}` }),
     limits: { syncIntervalMs: 20, carrierAgeMaxMs: 1000 },
   });

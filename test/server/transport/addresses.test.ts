@@ -18,7 +18,12 @@ test("a peer tells its new address when it connects, and a failed dial is logged
     "cluster.yaml",
   ) as ClusterConfig;
   const settingsOf = (id: string) =>
-    new PeerSettings(id, sharedSettingsOf(config, id === "n2" ? config.nodes[0] : undefined), { info() {}, warn() {} }, () => {});
+    new PeerSettings(
+      id,
+      sharedSettingsOf(config, id === "n2" ? config.nodes[0] : undefined),
+      { info() {}, warn() {} },
+      () => {},
+    );
   const own = settingsOf("n1");
   const limits = { ...TEST_LIMITS, peerSilenceMsMax: 20 };
   const n1 = await listen("n1", { limits, peerSettings: own, peers: [{ id: "n2", host: HOST, port: former }] });

@@ -75,7 +75,8 @@ export class LeafCheck {
       sums.set(leaf, sum);
     }
     // If both totals are the same too, all leaves without rows are empty.
-    const [read, kept] = [newSum(), newSum()];
+    const read = newSum();
+    const kept = newSum();
     for (const sum of sums.values()) addSum(read, sum);
     for (const stretch of this.stretches(first, end)) addSum(kept, this.merkle.leaves.sumOf(stretch, EVERY_PARTITION));
     return areSame(read, kept) && [...sums].every(([leaf, sum]) => areSame(sum, this.sumOf(leaf)));
@@ -147,7 +148,8 @@ export function treeFault(storage: Storage, owners: Owners, merkle: Merkle): str
   }
   if (!merkle.isUpToDate || merkle.unreadableLeaves > 0) return "some leaves of the trees are unknown";
   if (merkle.leaves.equals(fresh)) return undefined;
-  const [kept, read] = [merkle.leaves.dump(), fresh.dump()];
+  const kept = merkle.leaves.dump();
+  const read = fresh.dump();
   const line = kept.findIndex((sum, index) => sum !== read[index]);
   if (line >= 0) return `a tree has ${kept[line]}, its rows ${read[line] ?? "no such sum"}`;
   return kept.length === read.length ? undefined : `its rows have ${read[kept.length]}, a tree no such sum`;

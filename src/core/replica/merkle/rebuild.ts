@@ -113,7 +113,8 @@ export class TreeRebuild {
     const { perPartition } = this.leaves;
     const isUnknown = (each: Stretch) => {
       if (!overlap(each, stretch)) return false;
-      const [first, end] = [Math.max(each.first, stretch.first), Math.min(each.end, stretch.end)];
+      const first = Math.max(each.first, stretch.first);
+      const end = Math.min(each.end, stretch.end);
       for (let partition = Math.floor(first / perPartition); partition * perPartition < end; partition++) {
         if (counts(partition)) return true;
       }
@@ -197,7 +198,10 @@ export class TreeRebuild {
     let { first, end } = stretch;
     for (const each of this.unreadable) {
       if (!overlap(each, stretch)) others.push(each);
-      else [first, end] = [Math.min(first, each.first), Math.max(end, each.end)];
+      else {
+        first = Math.min(first, each.first);
+        end = Math.max(end, each.end);
+      }
     }
     this.unreadable = others;
     return { ...stretch, first, end };

@@ -110,7 +110,8 @@ function readTrees(
 
 function recordOf(key: Uint8Array, value: Uint8Array, shape: TreeShape): TreeRecord {
   const address = new Reader(key.subarray(1));
-  const [placement, partition] = [address.u8(), address.u32()];
+  const placement = address.u8();
+  const partition = address.u32();
   try {
     return { placement, partition, leaves: leavesOf(new Reader(stateOfRecord(key, value)), shape) };
   } catch (error) {
@@ -317,7 +318,10 @@ export class Merkle {
     record.pendingRows++;
     this.world.storage.commit(batch, (error) => {
       record.pendingRows--;
-      if (error === undefined && deletesRecord) [record.mayExist, record.isValid] = [false, false];
+      if (error === undefined && deletesRecord) {
+        record.mayExist = false;
+        record.isValid = false;
+      }
       onDone(error);
     });
   }

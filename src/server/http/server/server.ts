@@ -7,12 +7,12 @@
  * Every wait and every amount has a limit: connections, header bytes, the time a request may take to arrive, and the
  * time that a stopping node waits.
  */
-import type { PeerQuestion } from "../../../core/node/node-api.js";
+
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { ClusterConfig, NodeConfig } from "../../../core/config/cluster.js";
 import type { Limits } from "../../../core/config/limits.js";
-import type { NodeApi } from "../../../core/node/node-api.js";
+import type { NodeApi, PeerQuestion } from "../../../core/node/node-api.js";
 import type { Log } from "../../../core/ports.js";
 import { listenError } from "../../../util/network.js";
 import type { Certificate } from "../../system/certificate.js";
