@@ -132,7 +132,7 @@ export class AgreementJoin {
     const { entryAges, isAlive } = this.parts;
     const leftMs = this.floorUs / 1000 - entryAges.passedMs;
     const down = this.others.filter((node) => !this.synced.has(node) && !isAlive(node)).sort();
-    const remedy = down.length === 0 || leftMs > 0 ? "it asks the other owners" : `start ${down.join(", ")}`;
+    const remedy = down.length === 0 || leftMs > 0 ? "it asks the other replicas" : `start ${down.join(", ")}`;
     const delay = leftMs > 0 ? ` in ${Math.ceil(leftMs / 1000)} s` : "";
     return `it does not know what it has promised in agreed buckets; ${remedy}${delay}`;
   }

@@ -163,7 +163,7 @@ export class AntiEntropy {
         this.running = undefined;
         if (this.exchange?.isOurs === true) this.release(this.exchange.peer, end);
         meter.count("murmur_syncs_total", { end });
-        log.debug?.("a sync ended", {
+        log.debug?.("an anti-entropy session ended", {
           peer: order.peer,
           end,
           ...report,
