@@ -13,7 +13,10 @@ export const EXIT = {
   unreachable: 5,
   siblings: 6,
   conditionFailed: 7,
-  /** Of `murmur lock`, whose other codes are those of its command: far from the ones that commands usually have. */
+  /**
+   * `murmur lock` passes on the exit code of its command, so its own codes are far from those that commands usually
+   * have.
+   */
   lockHeld: 75,
   lockLost: 76,
 } as const;
@@ -69,7 +72,7 @@ export function onStopSignals(onFirst: () => void, onSecond: () => void, ignored
   };
 }
 
-/** Waits that end at Ctrl-C. */
+/** Pauses that Ctrl-C ends early. */
 export class Waits {
   /** Removes the signal handlers. */
   readonly end: () => void;

@@ -19,7 +19,10 @@ export interface Invocation {
   exitCode?: number | string | null | undefined;
 }
 
-/** The storage makes all promises of a process slower once it is used, so the real command does without it. */
+/**
+ * The run to which the current code belongs. AsyncLocalStorage makes all promises of a process slower once it is used,
+ * so only tests use it.
+ */
 const running = new AsyncLocalStorage<Invocation>();
 
 export function invocation(): Invocation {

@@ -4,7 +4,7 @@
 import { Argument, type Command, Option } from "commander";
 import { dashedKey, textOfWord } from "./output/one-line.js";
 
-/** A command tells its exit code with this. */
+/** The function with which a command reports its exit code. */
 export type OnExit = (exitCode: number) => void;
 
 export const CONFIG = () =>
@@ -83,7 +83,7 @@ export function declare(
   return command.showHelpAfterError(`(${fullNameOf(command)} --help shows examples and options)`);
 }
 
-/** With the names of the commands above it, such as `murmur map set`. */
+/** The name of a command with those of its parents, such as `murmur map set`. */
 function fullNameOf(command: Command): string {
   return command.parent === null ? command.name() : `${fullNameOf(command.parent)} ${command.name()}`;
 }

@@ -51,7 +51,7 @@ const FAMILIES = [
   addTokenCommands,
 ];
 
-/** How the command went. */
+/** The exit code of the command that has run, and how its failure is printed. */
 interface Outcome {
   exitCode: number;
   /** `--json` was given: a failure is printed as JSON too. */
@@ -121,7 +121,10 @@ export function buildProgram(outcome: Outcome): Command {
   return program;
 }
 
-/** With its options, the line of `lock` would be so long that no description in the list is wrapped any more. */
+/**
+ * The name and arguments of a command in the list of commands. `lock` is shortened, because with its options its line
+ * would be so long that no description in the list is wrapped any more.
+ */
 function termOf(command: Command): string {
   return command.name() === "lock" ? "lock <bucket> <name> -- <command...>" : new Help().subcommandTerm(command);
 }

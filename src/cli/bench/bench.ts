@@ -1,7 +1,7 @@
 /**
- * `murmur bench`: measures the latency of the user's cluster, or of one like it with a slow replica. Requests are due at
- * a steady rate, like those of many independent clients, and do not wait for earlier answers. Latency counts from the
- * moment when a request was due, so a slow cluster cannot hide it. The parts are in ../bench/.
+ * `murmur bench`: measures the latency of the user's cluster, or of one like it with a slow replica. Requests are due
+ * at a steady rate, like those of many independent clients, and do not wait for earlier answers. Latency counts from
+ * the moment when a request was due, so a slow cluster cannot hide it (no coordinated omission).
  */
 
 import { accessSync, constants, statSync, writeFileSync } from "node:fs";
@@ -15,7 +15,7 @@ import { type BenchOptions, type Settings, settingsOf } from "./settings.js";
 import { resultText } from "./text.js";
 import { judged } from "./verdict.js";
 
-/** `given`: the options as the user has written them, for the page. */
+/** Runs the benchmark. `given` has the options as the user has written them, for the HTML page. */
 export async function bench(options: BenchOptions, given: WordedOptions): Promise<ExitCode> {
   const settings = settingsOf(options);
   const { html, svg, node } = options;

@@ -21,7 +21,10 @@ const KIND_TEXTS = {
   "read-modify-write": "read-modify-writes",
 };
 
-/** The levels that were used; undefined: the bucket's, which nobody has told. */
+/**
+ * The consistency levels that were used. One is undefined if it is the bucket's, and neither a node nor the file has
+ * told it.
+ */
 export function levelsOf({ settings, setup }: BenchResult): { read: string | undefined; write: string | undefined } {
   return {
     read: settings.readLevel ?? setup.consistency?.read.toString(),
@@ -34,7 +37,7 @@ export function sideNames({ settings }: BenchResult): string[] {
   return settings.policies.map((policy) => policy ?? "default");
 }
 
-/** What was done, by subject. */
+/** The settings of the run, in one line for each subject. */
 export function settingLines(result: BenchResult): Array<readonly [subject: string, text: string]> {
   const { settings, setup, isComplete } = result;
   const { rate, seconds, warmUpSeconds, readShare, keys, valueBytes, distribution, bucket, policies, fault } = settings;
@@ -63,7 +66,7 @@ function clusterText({ setup: { urls, via, replication, source } }: BenchResult)
   return `its own, ${nodes}${fewer} on this machine${replicas}; ${settings}`;
 }
 
-/** When and on what it was measured. */
+/** When and on what kind of machine the run was measured. */
 export function machineText(): string {
   return `${new Date().toISOString().slice(0, 10)}, Node.js ${process.version}, ${counted(availableParallelism(), "core")}`;
 }

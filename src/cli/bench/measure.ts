@@ -17,18 +17,21 @@ import { type BenchTarget, ownTarget, runningTarget, type Setup, tryRequests } f
 export interface Measurement {
   readonly settings: Settings;
   readonly setup: Setup;
-  /** One for each policy of the settings. */
+  /** The report of each hedging policy of the settings. */
   readonly sides: readonly LoadReport[];
   readonly floor: LoadReport;
-  /** False: it was stopped before its end. */
+  /** False if the run was stopped before its end. */
   readonly isComplete: boolean;
-  /** What all nodes have counted meanwhile, for all programs; undefined if one did not tell. */
+  /**
+   * The reads and hedges that all nodes have counted meanwhile, for all clients. It is undefined if a node did not
+   * tell.
+   */
   readonly clusterCounts: HedgeCounts | undefined;
   /** The reads a second that a cluster of the command's own served at most, while it warmed up. */
   readonly mostPerSecond: number | undefined;
 }
 
-/** Who waits for a run. */
+/** Receives the progress of a run, and can end it. */
 export interface Watcher {
   /** Ends the run early. What was measured until then is its result. */
   readonly signal: AbortSignal;
@@ -36,11 +39,11 @@ export interface Watcher {
   onProgress?(share: number, text: string): void;
 }
 
-/** Requests at the same time while keys are written, and while new nodes warm up. */
+/** How many requests are under way while keys are written, and while new nodes warm up. */
 const CLOSED_UNDER_WAY = 32;
-/** As many as a client takes by default. */
+/** The most requests under way during the measurement, which is as many as a client allows by default. */
 const UNDER_WAY_MAX = 4096;
-/** Longer than a client's default, so that slow requests are measured, not cut off. */
+/** The timeout is longer than a client's default, so that slow requests are measured, not cut off. */
 const TIMEOUT_MS = 10_000;
 /** Nodes need some milliseconds for their metrics, so these are read before the measurement begins. */
 const SCRAPE_AHEAD_MS = 400;

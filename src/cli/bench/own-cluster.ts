@@ -30,7 +30,9 @@ export const FAULT_TEXTS: Readonly<Record<Fault, string>> = {
   late: `one node sends ${LATE.percent} % of its messages ${LATE.delayMs} ms late`,
 };
 
-/** The user's cluster file. Its secrets and its data folder may be on other machines only: they are not needed. */
+/**
+ * Reads the user's cluster file. Its secrets and its data folder are not needed, and may exist only on other machines.
+ */
 export function loadBenchConfig(path: string | undefined): ClusterConfig {
   const loaded = path === undefined ? undefined : loadClusterFile(path);
   if (loaded !== undefined && !Array.isArray(loaded)) return loaded;
@@ -60,7 +62,7 @@ export function optionsLike(config: ClusterConfig, bucket: string): ClusterOptio
   };
 }
 
-/** Nodes that have replicas, from as many datacenters and racks as possible. */
+/** Chooses at most NODES_MAX nodes that have replicas, from as many datacenters and racks as possible. */
 function someOf(all: readonly NodeConfig[], replication: Replication): NodeConfig[] {
   const left = all.filter(({ datacenter }) => typeof replication === "number" || replication[datacenter]);
   const chosen: NodeConfig[] = [];

@@ -24,7 +24,7 @@ export function resultSvg(result: BenchResult): string {
   return curveChart({ title: "How long reads took", panels: [panelOf(result)], footer: machineText() });
 }
 
-/** `command`: the command line that measures it again. */
+/** The result as one page of HTML. `command` is the command line that measures it again. */
 export function resultHtml(result: BenchResult, command: string): string {
   return `<!doctype html>
 <html lang="en">

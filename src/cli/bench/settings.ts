@@ -32,19 +32,19 @@ export interface BenchOptions extends ClusterOptions {
 
 export interface Settings extends Mix {
   readonly rate: number;
-  /** The time of each policy. */
+  /** How long each hedging policy is measured. */
   readonly seconds: number;
   readonly warmUpSeconds: number;
   readonly keys: number;
   readonly distribution: Distribution;
   readonly valueBytes: number;
   readonly bucket: string;
-  /** Undefined: the level of the bucket. */
+  /** The consistency level of reads, or undefined for that of the bucket. */
   readonly readLevel: string | undefined;
   readonly writeLevel: string | undefined;
   /** The hedging policies that take turns; undefined is that of the bucket. */
   readonly policies: readonly (string | undefined)[];
-  /** Undefined: the running cluster is measured. */
+  /** The fault of a cluster that the command starts itself, or undefined to measure the running cluster. */
   readonly fault: Fault | undefined;
 }
 

@@ -70,7 +70,7 @@ export async function runningTarget({ bucket }: Settings, options: ClusterOption
   return { setup, access: { token: presentedToken(), ca }, cluster };
 }
 
-/** The caller stops `own`. */
+/** Starts a cluster with the settings of the user's cluster file. The caller stops it through `own`. */
 export async function ownTarget({ bucket }: Settings, options: ClusterOptions): Promise<BenchTarget> {
   const path = configPath(options.config);
   const config = loadBenchConfig(path);

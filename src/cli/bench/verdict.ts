@@ -53,7 +53,7 @@ export interface Verdict {
 export interface BenchResult extends Measurement {
   readonly figures: readonly Figures[];
   readonly floorFigures: Figures;
-  /** By percentile; empty without a comparison. */
+  /** The ratio between the two policies at each percentile. The map is empty without a comparison. */
   readonly ratios: ReadonlyMap<string, Ratio | undefined>;
   readonly warnings: readonly string[];
   readonly verdict: Verdict;
@@ -94,7 +94,7 @@ function hasTooManyErrors({ requests, report }: Figures): boolean {
   return requests - report.answered > FAILED_SHARE_MAX * requests;
 }
 
-/** Reasons not to believe the figures. */
+/** The reasons not to believe the figures of a run. */
 function flawsOf({ settings, sides, isComplete }: Measurement, figures: readonly Figures[], floor: Figures): string[] {
   const flaws = isComplete ? [] : ["the run was stopped before its end"];
   const requests = sumOf(figures.map((side) => side.requests));

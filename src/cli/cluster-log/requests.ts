@@ -1,5 +1,5 @@
 /**
- * Requests that read or change the cluster's log.
+ * Requests that read or change the cluster log.
  */
 import {
   type ClusterOptions,
@@ -10,7 +10,7 @@ import {
 } from "../connection/cluster.js";
 import { CommandFailure, EXIT } from "../exit.js";
 
-/** A node waits for an election before it gives up. */
+/** The timeout is long, because a node waits for a Raft election before it gives up. */
 const ANSWER_TIMEOUT_MS = 20_000;
 
 export type AskClusterLog = <Report>(

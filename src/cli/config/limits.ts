@@ -12,7 +12,7 @@ import { wrapped } from "../output/width.js";
 
 const NAMES = Object.keys(LIMITS) as (keyof typeof LIMITS)[];
 
-/** `word`: only the limits that have it in their name or their reason. */
+/** Prints the limits. With `word`, prints only those that have it in their name or their reason. */
 export function configLimits(word: string | undefined, options: ClusterOptions): ExitCode {
   const { limits: values } = loadConfig(configPath(options.config));
   const wanted = (word ?? "").toLowerCase();

@@ -10,7 +10,7 @@ import { newestPart, readPart } from "../../server/storage/backup-parts.js";
 import { withBackup } from "../../server/storage/backup-rows.js";
 import type { ConfigWarning } from "./warnings.js";
 
-/** Warns where the file asks for more copies than the stored layout has. */
+/** Warns where the file asks for more replicas than the stored layout has. */
 export function storedLayoutWarnings(config: ClusterConfig): ConfigWarning[] {
   const parts = config.nodes.flatMap(({ id }) => {
     const store = join(config.data, id, "store.db");

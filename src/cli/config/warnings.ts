@@ -10,7 +10,7 @@ import { layoutSpecOf } from "../../core/ring/ring.js";
 import { isLoopback } from "../../util/network.js";
 
 export interface ConfigWarning {
-  /** The parts of the file that it is about, such as `buckets.users`. */
+  /** The parts of the file that the warning is about, such as `buckets.users`. */
   readonly keys: readonly string[];
   readonly sentence: string;
 }

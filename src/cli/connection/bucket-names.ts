@@ -25,7 +25,10 @@ export async function sayIfUnknown(bucket: string, options: ClusterOptions): Pro
   say(`no bucket of this name holds anything${nearest === undefined ? "" : `; did you mean ${nearest}?`}`);
 }
 
-/** Undefined when a node does not answer, or does not say which buckets it stores: the bucket may be there. */
+/**
+ * The buckets that are declared or hold records. The result is undefined when a node does not answer, or does not say
+ * which buckets it stores, because any bucket may be there.
+ */
 async function knownBuckets(options: ClusterOptions): Promise<ReadonlySet<string> | undefined> {
   try {
     const { nodes, buckets } = await askJson<ClusterStatus>(await openCluster(options), "/v1/cluster");

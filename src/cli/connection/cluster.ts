@@ -43,7 +43,7 @@ export interface ClusterOptions {
 
 export interface ClusterRequest {
   readonly method: "GET" | "PUT" | "DELETE" | "POST";
-  /** Sending it twice does no harm, although it is no GET. */
+  /** The request is idempotent, although it is no GET: it may be sent to another node after no answer. */
   readonly isRepeatable?: boolean;
   readonly path: string;
   readonly query?: Readonly<Record<string, string | undefined>>;
@@ -73,10 +73,10 @@ export class Cluster {
   private readonly agent: Agent;
 
   constructor(
-    /** Base URLs of its nodes, tried in this order. */
+    /** The base URLs of the nodes, which are tried in this order. */
     readonly urls: readonly string[],
     private readonly timeoutMs: number,
-    /** Undefined: any cluster that answers there. */
+    /** The cluster to which the nodes must belong. If it is undefined, any cluster that answers is accepted. */
     readonly expected?: ExpectedCluster,
   ) {
     this.agent = nodeAgent(urls[0] ?? "", { keepAlive: true });
@@ -156,7 +156,7 @@ export class Cluster {
   }
 }
 
-/** The CommonJS build is one file instead of eighty, and loads in half the time. */
+/** Loads the CommonJS build of axios, which is one file instead of eighty, and loads in half the time. */
 function loadAxios(): AxiosStatic {
   return createRequire(import.meta.url)("axios") as AxiosStatic;
 }
@@ -175,13 +175,15 @@ export async function openCluster(options: ClusterOptions, timeoutMs?: number): 
 
 /** One node, for requests that each node answers for itself. */
 export interface Target {
-  /** Its id. With `--node` its URL, until the node has told its id. */
+  /** The id of the node. With `--node` this is its URL, until the node has told its id. */
   readonly node: string;
   readonly url: string;
   readonly expected?: ExpectedCluster;
 }
 
-/** All members, or the node of `--node`. `withOthers`: also nodes of the cluster file that are no members. */
+/**
+ * Returns all members, or the node of `--node`. `withOthers` adds the nodes of the cluster file that are not members.
+ */
 export async function targetsOf(options: ClusterOptions, withOthers = false): Promise<readonly Target[]> {
   if (options.node !== undefined) {
     const url = nodeUrl(options.node, options.config);
@@ -198,7 +200,7 @@ export async function targetsOf(options: ClusterOptions, withOthers = false): Pr
 
 const MEMBERS_ANSWER_TIMEOUT_MS = 1000;
 
-/** The members as the best informed node knows them; undefined: nobody says that they have ever changed. */
+/** The members as the best informed node knows them, or undefined if no node says that they have ever changed. */
 async function changedMembers(listed: readonly Target[]): Promise<MembersReport["nodes"] | undefined> {
   const asked = listed.map(({ url, expected }) =>
     askJson<MembersReport>(new Cluster([url], MEMBERS_ANSWER_TIMEOUT_MS, expected), "/v1/members"),
@@ -210,7 +212,7 @@ async function changedMembers(listed: readonly Target[]): Promise<MembersReport[
 /** The addresses for administration, by the address for clients, of nodes that have a port of its own for it. */
 const adminUrls = perInvocation(() => new Map<string, string>());
 
-/** The cluster file is read only when it is needed: that takes longer than most requests. */
+/** Reads the cluster file. This is done only when it is needed, because it takes longer than most requests. */
 async function configOf(options: ClusterOptions): Promise<{ config: ClusterConfig; expected: ExpectedCluster }> {
   const path = configPath(options.config);
   const config = loadConfig(path);
@@ -238,7 +240,7 @@ function nodeUrl(option: string, file: string | undefined): string {
   throw usage(`--node: expected a URL such as http://127.0.0.1:8101, found ${JSON.stringify(option)}`);
 }
 
-/** A node that the cluster file lists has a certificate of its authority, also if `--node` names it. */
+/** Trusts the CA of the cluster file if that file lists the node, also when the node is named by `--node`. */
 function trustAsListed({ host }: URL, path: string | undefined): void {
   const config = path === undefined ? undefined : loadClusterFile(path);
   if (config === undefined || Array.isArray(config)) return;
@@ -267,7 +269,10 @@ export async function askJson<Status>(cluster: Cluster, request: string | Cluste
 
 /** None of the nodes that were tried has answered, and nothing was changed. */
 export class Unanswered extends CommandFailure {
-  /** `tried`: each URL, with the reason. `isUp`: one of them is there, but TLS with it has failed. */
+  /**
+   * `tried` has each URL with the reason for its failure. `isUp` is true if one of the nodes is there, but TLS with it
+   * has failed.
+   */
   constructor(
     readonly tried: readonly string[],
     readonly isUp: boolean,
@@ -280,7 +285,7 @@ export class Unanswered extends CommandFailure {
   }
 }
 
-/** `URL (reason)` of several nodes: a reason that they have in common comes once, after the last of them. */
+/** Shortens a list of `URL (reason)`: a reason that neighbours have in common is given once, after the last of them. */
 function byReason(tried: readonly string[]): readonly string[] {
   const reasonIn = (each = "") => each.slice(urlIn(each).length);
   return tried.map((each, index) => (reasonIn(each) === reasonIn(tried[index + 1]) ? urlIn(each) : each));
@@ -296,7 +301,7 @@ interface Problem {
   readonly mayHaveApplied?: boolean;
 }
 
-/** Problems of the cluster, not of the request: the same command may succeed later. */
+/** The codes of problems that lie in the cluster, not in the request. The same command may succeed later. */
 const LEVEL_NOT_MET = new Set([
   "unavailable",
   "timeout",
@@ -306,7 +311,7 @@ const LEVEL_NOT_MET = new Set([
   "clock-skew",
   "disk-full",
 ]);
-/** Problems of one node, with which it refuses all requests; it has changed nothing. */
+/** The codes with which one node refuses all requests. The node has then changed nothing. */
 const REFUSES_ALL = new Set(["draining", "clock-skew"]);
 
 /** The failure that ends the command, from an answer that reports a problem. */
@@ -322,7 +327,7 @@ export function failureOf(problem: Problem, status?: number): CommandFailure {
   return new CommandFailure(exitCodeOf(code), `${code}: ${sentence}${outcome}`, problem);
 }
 
-/** A user of the command sends no headers. */
+/** Replaces a node's advice about the header `Authorization`, because a user of the command sends no headers. */
 function withTokenRemedy(code: string, detail: string): string {
   if (code !== "unauthorized" || presentedToken() !== undefined) return detail;
   return "this cluster needs a token: name its file with --token-file, or set MURMUR_TOKEN";
@@ -394,7 +399,7 @@ export function loadConfig(path: string | undefined): ClusterConfig {
   throw new CommandFailure(EXIT.usage, lines.join("\n"), { ok: false, mistakes: result });
 }
 
-/** The same as with the file that `murmur init` writes. */
+/** The default cluster, which is the same as that of the file that `murmur init` writes. */
 function defaultConfig(): ClusterConfig | ConfigMistake[] {
   const { path, text } = defaultFile(projectAt(process.cwd()));
   return parseClusterFile(text, path);

@@ -48,7 +48,7 @@ export async function eachNode<Status>(
   return askTargets(await targetsOf(options), waitMs, ask);
 }
 
-/** The same for these nodes. */
+/** Calls `ask` for these nodes at the same time, and fails only when none answers. */
 export async function askTargets<Status>(
   targets: readonly Target[],
   waitMs: number,
@@ -115,7 +115,9 @@ export function sayFailures(answers: readonly NodeAnswer<unknown>[]): void {
     if (failure !== undefined) say(`${target.node}: ${visible(failure.message)}`);
 }
 
-/** 0 only if all nodes have answered: a script may look for something that only the silent node knows. */
+/**
+ * The exit code is 0 only if all nodes have answered: a script may look for something that only the silent node knows.
+ */
 export function exitCodeOfAll(answers: readonly NodeAnswer<unknown>[]): ExitCode {
   return silentOf(answers).length === 0 ? EXIT.ok : EXIT.failure;
 }

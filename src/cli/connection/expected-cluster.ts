@@ -27,12 +27,12 @@ export class OtherCluster extends CommandFailure {
 }
 
 export class ExpectedCluster {
-  /** URLs of nodes that belong to it, but do not know the header. */
+  /** The URLs of nodes that belong to this cluster, but do not know the header. */
   private readonly confirmed = new Set<string>();
 
   constructor(
     readonly name: string,
-    /** Its cluster file, for messages. */
+    /** The cluster file, for messages. */
     readonly file: string,
     /** Asks a node for the name of its cluster. */
     private readonly clusterAt: (url: string) => Promise<string>,

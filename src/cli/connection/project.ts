@@ -19,9 +19,9 @@ const CLUSTER_FILE = "cluster.yaml";
 
 interface Project {
   readonly root: string;
-  /** A valid name of a cluster. */
+  /** The name of the project, changed so that it is a valid name of a cluster. */
   readonly name: string;
-  /** The path of its cluster.yaml, if it has one. */
+  /** The path of the project's cluster.yaml, if it has one. */
   readonly file: string | undefined;
 }
 
@@ -58,7 +58,7 @@ function isThere(path: string): boolean {
   return lstatSync(path, { throwIfNoEntry: false }) !== undefined;
 }
 
-/** `@acme/shop` is `acme-shop`. */
+/** The name of a project's default cluster. The package `@acme/shop` has the cluster `acme-shop`. */
 function clusterNameOf(root: string): string {
   const { name } = manifestOf(root);
   return [name, basename(root)].map(legalName).find((each) => each !== "") ?? NAMELESS;

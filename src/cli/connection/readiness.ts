@@ -3,7 +3,7 @@
  */
 import { type Cluster, jsonOf } from "./cluster.js";
 
-/** Nodes of versions without `waitsFor` are ready as soon as they answer. */
+/** The body of `/health/ready`. Nodes of versions without `waitsFor` are ready as soon as they answer. */
 interface ReadinessBody {
   readonly ready?: boolean;
   readonly draining?: boolean;
@@ -19,7 +19,7 @@ export interface NodeReadiness {
   readonly isReady: boolean;
   /** Why the node is not ready, if it says so. */
   readonly reason: string | undefined;
-  /** Undefined while its disk has room. */
+  /** How full the node's disk is, or undefined while it has room. */
   readonly disk: ReadinessBody["disk"];
 }
 

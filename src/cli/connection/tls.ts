@@ -13,15 +13,15 @@ import { perInvocation } from "../invocation.js";
 
 interface Security {
   protocol: string;
-  /** The authorities of `--ca`, or those of the cluster file once they are read. */
+  /** The CA certificates of `--ca`, or those of the cluster file once they are read. */
   ca?: Buffer;
-  /** The path of the authorities in the cluster file. */
+  /** The path of the CA certificates, as the cluster file names it. */
   caPath?: string | undefined;
 }
 
 const chosen = perInvocation<Security>(() => ({ protocol: "http:" }));
 
-/** Called before the command runs: `--ca`. */
+/** Trusts the CA certificates in the file of `--ca`. This is called before the command runs. */
 export function useCaFile(path: string): void {
   chosen().ca = readPem(path, "--ca");
 }
@@ -40,7 +40,7 @@ export function useSecurityOf({ security, nodes }: Pick<ClusterConfig, "security
   chosen().caPath = security.tls && tlsFilesOf(security.tls, nodes[0]?.id ?? "").ca;
 }
 
-/** Called with the address of `--node`. */
+/** Uses the protocol of the address of `--node` for all nodes. */
 export function useAddress(url: URL): void {
   chosen().protocol = url.protocol;
 }
@@ -50,7 +50,7 @@ export function nodeProtocol(): string {
   return chosen().protocol;
 }
 
-/** The authorities that sign the certificates of nodes; undefined: those of the system. */
+/** The CA certificates that are trusted for nodes, or undefined for those of the system. */
 export function trustedCa(): Buffer | undefined {
   const own = chosen();
   if (own.caPath !== undefined) own.ca ??= readPem(own.caPath, "security.tls.ca");

@@ -10,12 +10,12 @@ import { invocation, perInvocation } from "../invocation.js";
 
 const given = perInvocation<{ file?: string; token?: string | undefined }>(() => ({}));
 
-/** Called before the command runs. */
+/** Takes the token from the file of `--token-file`. This is called before the command runs. */
 export function useTokenFile(path: string): void {
   given().file = path;
 }
 
-/** The token; undefined if the command has none. */
+/** The access token of the command, or undefined if it has none. */
 export function presentedToken(): string | undefined {
   const own = given();
   own.token ??= own.file === undefined ? invocation().env.MURMUR_TOKEN?.trim() || undefined : tokenIn(own.file);

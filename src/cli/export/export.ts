@@ -90,7 +90,7 @@ class ExportRun {
     private readonly reader: BucketReader,
     private readonly output: Output,
     private readonly bucket: string,
-    /** Those of CSV; undefined for lines of JSON. */
+    /** The columns of a CSV file, or undefined for lines of JSON. */
     private readonly columns: readonly Column[] | undefined,
   ) {
     this.records = output.begin.records;
@@ -149,7 +149,7 @@ interface KeyPage {
 
 interface Address {
   readonly bucket: string;
-  /** One of these two names the key. */
+  /** The key if it is text. Otherwise `key64` has it. */
   readonly key?: string;
   readonly key64?: string;
   readonly sort?: string;
@@ -245,7 +245,10 @@ class BucketReader {
     }
   }
 
-  /** `request` gets the number of items to request. It becomes lower when a node refuses so many. */
+  /**
+   * Sends a request, and repeats it after transient errors. `request` gets the number of items to ask for, which
+   * becomes lower when a node refuses so many.
+   */
   private async ask<Body>(request: (limit: string) => ClusterRequest, limitName: string): Promise<Body> {
     for (let attempt = 1; ; attempt++) {
       try {

@@ -19,7 +19,7 @@ import { parseStoredName } from "../../util/redis-keys.js";
 
 /** One write of a key, or of a cell of it. */
 export interface Write {
-  /** Empty if the key is not text. Then `key64` has it. */
+  /** The key. It is empty if the key is not text, and then `key64` has it. */
   readonly key: string;
   readonly key64?: string | undefined;
   readonly sort?: string | undefined;
@@ -37,7 +37,7 @@ export interface Change {
   readonly op: string;
 }
 
-/** Why a record cannot be stored. */
+/** A record cannot be stored. The message says why. */
 export class InvalidRecord extends Error {}
 
 export const COLUMNS = ["bucket", "key", "sort", "contentType", "expiresAt", "value", "value64", "op"] as const;
@@ -72,7 +72,10 @@ export function ndjsonLine(bucket: string, write: Write): string {
   return value === undefined ? `${start}}` : `${start},"value":${isText ? JSON.stringify(value) : value}}`;
 }
 
-/** For readers of the file: the database of a key of Redis' clients, and its name there if that is text. */
+/**
+ * The database of a key of Redis' clients, and its name there if that is text. These fields are only for people who
+ * read the file.
+ */
 function databaseOf(key64: string): { readonly db?: number; readonly name?: string | undefined } {
   const parsed = parseStoredName(Buffer.from(key64, "base64url").toString("latin1"));
   return parsed === undefined ? {} : { db: parsed.db, name: textOf(Buffer.from(parsed.name, "latin1")) };
@@ -123,7 +126,9 @@ function valuesOfRead(read: Record<string, unknown>): readonly Put[] {
   });
 }
 
-/** Where a line has the value twice, the exact bytes count, unless somebody has edited `value`. */
+/**
+ * The write of a line. Where the line has the value twice, the exact bytes count, unless somebody has edited `value`.
+ */
 function putOf(contentType: string, expiresAt: unknown, text: string | undefined, value64: unknown): Put {
   if (expiresAt !== undefined && (typeof expiresAt !== "string" || Number.isNaN(Date.parse(expiresAt)))) {
     throw new InvalidRecord(
@@ -137,13 +142,16 @@ function putOf(contentType: string, expiresAt: unknown, text: string | undefined
   return { contentType, expiresAt, value: isExact ? exact : bytesOfText(text ?? "") };
 }
 
-/** `Buffer.from` alone skips all characters that are not base64. */
+/** Decodes base64 strictly. `Buffer.from` alone skips all characters that are not base64. */
 function bytesOfBase64(text: unknown): Buffer {
   if (typeof text === "string" && /^[\w\s+/-]*={0,2}$/.test(text)) return Buffer.from(text, "base64");
   throw new InvalidRecord("the value is not base64");
 }
 
-/** `Buffer.from` alone replaces half a character, such as the JSON `"\ud800"`, by another one. */
+/**
+ * Encodes a text as UTF-8, and refuses an unpaired surrogate, such as the JSON `"\ud800"`. `Buffer.from` alone would
+ * replace it by another character.
+ */
 export function bytesOfText(text: string): Buffer {
   if (/\p{Surrogate}/u.test(text)) throw new InvalidRecord("the value has half a character, which UTF-8 cannot keep");
   return Buffer.from(text);

@@ -37,7 +37,7 @@ export interface Output {
   readonly begin: ExportProgress;
   /** Adds the text of a page. `progress`: where an export continues after it. */
   write(text: string, progress: ExportProgress): Promise<void>;
-  /** The data are complete. */
+  /** Called when all pages are written. */
   finish(): void;
   /** Tells the user how to continue after a failure. */
   resumeHint(): string | undefined;

@@ -41,7 +41,10 @@ export function idOf({ key, key64, sort }: Write): string {
   return sort === undefined ? key : `${key}\u0000${sort}`;
 }
 
-/** `name`: the beginning of the idempotency keys. `type`: that of the bucket or of its cells. */
+/**
+ * Groups records into batches. `name` is the prefix of the idempotency keys, and `type` is that of the bucket or of its
+ * cells.
+ */
 export async function* batchesOf(
   records: AsyncIterable<ImportRecord>,
   { type, name, recordsMax }: { readonly type: string; readonly name: string; readonly recordsMax: number },
@@ -67,7 +70,7 @@ class OpenBatch {
   private readonly rejected: Rejected[] = [];
   private bytes = 0;
 
-  /** False: the record belongs into the next batch. */
+  /** Adds a record to the batch. Returns false if it belongs into the next batch. */
   take(record: ImportRecord, type: string, idempotencyKey: string): boolean {
     if ("trouble" in record) {
       this.rejected.push({ place: record.place, raw: record.raw, reason: record.trouble });
@@ -116,7 +119,10 @@ function together(type: string, first: Put | Change, second: Put | Change): Put 
   return { op: JSON.stringify({ add: [...new Set([...a, ...b])] }) };
 }
 
-/** NaN for all but a plain increment: the node then judges the change as it is in the file. */
+/**
+ * The amount of a plain increment. For any other change it is NaN, and the node then judges the change as it is in the
+ * file.
+ */
 function amountIn({ op }: Change): number {
   const amount = Number(/^\{"add":(-?\d+)\}$/.exec(op)?.[1]);
   return Number.isSafeInteger(amount) ? amount : Number.NaN;

@@ -12,12 +12,12 @@ import { LIMITS } from "../../core/config/limits.js";
 import type { Chunks } from "./source.js";
 
 export interface Row {
-  /** The line in which it begins, from 1. */
+  /** The line in which the row begins, counted from 1. */
   readonly line: number;
   readonly fields: readonly string[];
-  /** Its bytes in the file, without the line end. */
+  /** The bytes of the row in the file, without the line end. */
   readonly raw: Buffer;
-  /** Why its fields cannot be used. */
+  /** Why the fields of the row cannot be used. */
   readonly trouble?: string | undefined;
 }
 
@@ -33,7 +33,7 @@ const RECORD_BYTES_MAX = 2 * LIMITS.valueBytesMax.most;
 const NEWLINE = 10;
 const RETURN = 13;
 
-/** Rows that are not empty. `isSpaced`: spaces after a delimiter do not belong to the value. */
+/** Yields the rows that are not empty. With `isSpaced`, spaces after a delimiter do not belong to the value. */
 export async function* csvRows(
   chunks: Chunks,
   { delimiter, isSpaced }: { readonly delimiter: string; readonly isSpaced: boolean },
@@ -96,7 +96,10 @@ class CsvReader {
     }
   }
 
-  /** Reads a row with wrong quotes by looser rules, or returns an error in its place. Undefined: it needs more text. */
+  /**
+   * Reads a row with wrong quotes by looser rules, or returns an error in its place. Returns undefined if more text is
+   * needed.
+   */
   private pastBroken(
     window: Buffer,
     error: CsvError,

@@ -45,9 +45,9 @@ interface ImportPlan {
   readonly where: string;
   /** How many records may be under way. */
   readonly concurrency: number;
-  /** How many of them are in a batch. */
+  /** The most records in one batch. */
   readonly recordsMax: number;
-  /** A random name, the same when the import is resumed. */
+  /** The random prefix of the idempotency keys, which stays the same when the import is resumed. */
   readonly name: string;
 }
 
@@ -113,7 +113,10 @@ class ImportRun {
     }
   }
 
-  /** The file is read from its beginning again, because an earlier run has seen only a part of its keys. */
+  /**
+   * Yields the records that no earlier run has sent. The file is read from its beginning again, because `seen` needs
+   * all of its keys.
+   */
   private async *unsent(records: AsyncIterable<ImportRecord>): AsyncGenerator<ImportRecord> {
     for await (const record of records) {
       if ("write" in record) this.seen?.add(idOf(record.write), record.place);
@@ -331,7 +334,7 @@ function progressState(
   return { share, text: `${grouped(records)} records, ${grouped(perSecond)}/s${left}${failures}` };
 }
 
-/** `records` and `failed` count all runs of this import; the rate is that of this run. */
+/** Prints the result. `records` and `failed` count all runs of this import; the rate is that of this run. */
 function printTotals({ settled, seen }: ImportRun, recordsNow: number, seconds: number, json: boolean): void {
   const { records, failed } = settled;
   const perSecond = Math.round(recordsNow / Math.max(0.001, seconds));
@@ -349,7 +352,7 @@ function printTotals({ settled, seen }: ImportRun, recordsNow: number, seconds: 
   );
 }
 
-/** An import goes on without its checkpoint, but cannot be resumed. */
+/** Saves the checkpoint. If that fails the import goes on, but cannot be resumed. */
 function keepCheckpoint(path: string, identity: ImportIdentity, checkpoint: Checkpoint): void {
   try {
     saveCheckpoint(path, identity, checkpoint);

@@ -7,7 +7,7 @@ import { tryParseJson } from "../../util/exact-json.js";
 import type { Chunks } from "./source.js";
 
 export interface JsonText {
-  /** The line in which it begins, or its number among the elements of an array. */
+  /** The line in which the record begins, or its number among the elements of an array. */
   readonly place: number;
   readonly raw: Buffer;
   readonly trouble?: string | undefined;

@@ -21,7 +21,7 @@ export interface ImportIdentity {
 export interface Progress {
   /** Where the first record without a result begins. In a JSON array `line` is the number of the item. */
   readonly place: { readonly line: number };
-  /** Records that are stored. */
+  /** How many records are stored. */
   readonly records: number;
   readonly failed: number;
 }
@@ -30,7 +30,9 @@ export interface Progress {
 export interface Checkpoint extends Progress {
   /** The beginning of the import's idempotency keys, the same in all its runs. */
   readonly name: string;
-  /** How many records are in a batch at most. Batches must stay the same, because their sums have those names. */
+  /**
+   * The most records in a batch. Batches must stay the same, because the idempotency key of a sum depends on its batch.
+   */
   readonly batch?: number;
   /** The length of the file of rejected records at that time. */
   readonly rejectedBytes?: number;
@@ -41,7 +43,7 @@ export class ImportProgress implements Progress {
   place: { readonly line: number };
   records: number;
   failed: number;
-  /** In the order of the file. */
+  /** The batches that were sent and are not counted yet, in the order of the file. */
   private readonly sent: { readonly batch: Batch; rejected?: readonly Rejected[] }[] = [];
 
   /** `onRejected` gets the rejected records in the order of the file. */
@@ -54,7 +56,7 @@ export class ImportProgress implements Progress {
     this.failed = from.failed;
   }
 
-  /** How many records were sent after that beginning. */
+  /** How many records were sent from `place` on. */
   get ahead(): number {
     return this.sent.reduce((sum, { batch }) => sum + batch.records, 0);
   }

@@ -26,7 +26,7 @@ import type { Source } from "./source.js";
 import { delimiterName, type Table, type TableOptions, tableOf } from "./table.js";
 
 export interface RecordOptions extends Pick<TableOptions, "columns" | "headerLine"> {
-  /** The fields that make up the key, joined by `separator`. None: the file is an export. */
+  /** The fields that make up the key, joined by `separator`. There are none if the file is an export. */
   readonly key: readonly string[];
   readonly separator: string;
   /** The field that is the sort key, in a row bucket. */
@@ -39,7 +39,9 @@ export interface RecordOptions extends Pick<TableOptions, "columns" | "headerLin
 }
 
 export type ImportRecord = {
-  /** The line in which it begins, or its number in a JSON array. Several records of one place belong together. */
+  /**
+   * The line in which the record begins, or its number in a JSON array. Several records of one place belong together.
+   */
   readonly place: number;
   readonly raw: Buffer;
 } & ({ readonly write: Write } | { readonly trouble: string });
@@ -47,7 +49,7 @@ export type ImportRecord = {
 export interface Records {
   /** The detected format of the file, in a few words. */
   readonly form: string;
-  /** Where records are: `line`, or `item` in an array. */
+  /** What the `place` of a record counts: `line`, or `item` in an array. */
   readonly unit: string;
   readonly records: AsyncIterable<ImportRecord>;
 }
@@ -57,7 +59,7 @@ export function recordsOf(source: Source, options: RecordOptions): Records {
   return /^utf/i.test(source.encoding) ? found : { ...found, records: fullyDecoded(found.records, source) };
 }
 
-/** The decoder writes U+FFFD for bytes that mean nothing in its encoding. */
+/** Rejects the records that have U+FFFD, which the decoder writes for bytes that mean nothing in its encoding. */
 async function* fullyDecoded(records: Records["records"], { encoding }: Source): AsyncGenerator<ImportRecord> {
   const trouble = `has a character that is not valid in ${encoding}; --encoding names the encoding of the file`;
   for await (const record of records) {
@@ -106,7 +108,10 @@ function isNoRow(start: string): boolean {
   return /^(sep=.|```)\s*$/i.test(start);
 }
 
-/** Spreadsheets leave out empty cells at the end of a row, or add some. */
+/**
+ * Refuses a row with more filled cells than columns. Spreadsheets leave out empty cells at the end of a row, or add
+ * some.
+ */
 function widthTrouble({ fields }: Row, width: number): string | undefined {
   if (fields.slice(width).every((field) => field === "")) return undefined;
   return `expected ${width} fields, found ${fields.length}`;
@@ -242,7 +247,10 @@ function keyPart(parsed: ParsedRecord, name: string): string {
   );
 }
 
-/** Many APIs answer `{"items":[…]}`: the records are in a list inside. `field`: one that they have. */
+/**
+ * Gives advice if the records seem to be in a list inside this object, since many APIs answer `{"items":[…]}`. `field`
+ * is a field that the records have.
+ */
 function listHint(record: Record<string, unknown>, field?: string): string {
   const isRecord = (first: unknown) =>
     typeof first === "object" &&
@@ -255,9 +263,9 @@ function listHint(record: Record<string, unknown>, field?: string): string {
 }
 
 interface Field {
-  /** Undefined: there is no such field. */
+  /** The value of the field, or undefined if there is no such field. */
   readonly value: unknown;
-  /** Its JSON as it is in the file. */
+  /** The JSON of the field as it is in the file. */
   json(): string;
 }
 
@@ -275,7 +283,7 @@ function valueAt(record: object, path: readonly string[]): unknown {
   return path.reduce<unknown>(childOf, record);
 }
 
-/** The length of a list is no field of its JSON. */
+/** A member of an object or list. The `length` of a list is not a member of its JSON. */
 function childOf(value: unknown, name: string): unknown {
   if (typeof value !== "object" || value === null) return undefined;
   return Object.prototype.propertyIsEnumerable.call(value, name) ? (value as Record<string, unknown>)[name] : undefined;
@@ -316,7 +324,7 @@ function elementsOf({ value, json }: Field): readonly string[] {
   throw new InvalidRecord(`expected a text or a list of texts, found ${json()}`);
 }
 
-/** Each field becomes a register of the map. */
+/** The update of a map in which each field of the record becomes a register. */
 function mapEdit(parsed: ParsedRecord, options: RecordOptions): string {
   const json = options.value === undefined ? parsed.text : valueFieldOf(parsed, options).json();
   if (json.trimStart().startsWith("{")) return `{"set":${json}}`;

@@ -15,7 +15,7 @@ import { CommandFailure, EXIT } from "../exit.js";
 
 export type Item = (BatchPut | BatchChange) & BinaryKey;
 
-/** Undefined: the record is stored. A text: why the cluster will never accept this record. */
+/** Why the cluster will never accept a record, or undefined if the record is stored. */
 type Refusal = string | undefined;
 
 const ATTEMPTS_MAX = 20;
@@ -23,13 +23,16 @@ const BACKOFF_MS_MIN = 50;
 const BACKOFF_MS_MAX = 2000;
 const CALL_MS_MAX = 10_000;
 
-/** The cluster refuses this record. Any other error status is about the cluster, or about all records. */
+/**
+ * The statuses with which the cluster refuses one record. Any other error status is about the cluster, or about all
+ * records.
+ */
 const REFUSED = new Set([400, 409, 413, 414, 415, 422, 431]);
 const TRANSIENT = new Set([408, EXPECTATION_FAILED, 429, 500, 502, 503, 504, 507]);
 
 export class Sender {
   private urls: readonly string[];
-  /** The last one is in use. The others still have calls under way. */
+  /** The last client is in use. The others may still have calls under way. */
   private readonly clients: MurmurClient[];
 
   constructor(
@@ -90,7 +93,7 @@ export class Sender {
     }
   }
 
-  /** Another cluster may use the address of one node, while the other nodes are still this cluster's. */
+  /** Stops using a node that belongs to another cluster. The other nodes may still be this cluster's. */
   private async check(url: string): Promise<void> {
     const { expected } = this.cluster;
     try {
@@ -104,12 +107,15 @@ export class Sender {
   }
 }
 
-/** Without a status, `bad-request` comes from the library's own checks. */
+/** Whether the record itself is refused. Without a status, `bad-request` comes from the library's own checks. */
 function isRefusal({ status = 0, code }: MurmurError): boolean {
   return REFUSED.has(status) || code === "bad-request" || code === "too-many-ids";
 }
 
-/** Doubles with each attempt. Up to half of it is random, so that records are not all sent again at the same moment. */
+/**
+ * The backoff doubles with each attempt. Up to half of it is jitter, so that records are not all sent again at the same
+ * moment.
+ */
 function backoffMs(attempt: number): number {
   return Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** (attempt - 1)) * (0.5 + Math.random() / 2);
 }

@@ -18,9 +18,9 @@ import { say } from "../output/terminal.js";
 export type Chunks = AsyncIterable<Buffer>;
 
 export interface Source {
-  /** For messages. */
+  /** The name of the file, or `stdin`, for messages. */
   readonly name: string;
-  /** How its bytes were read, such as `UTF-16LE, gzip`. */
+  /** How the bytes were decoded, such as `UTF-16LE, gzip`. */
   readonly encoding: string;
   /** The beginning of the text. */
   readonly head: Buffer;
@@ -53,7 +53,7 @@ export function checkFile(file: string): { readonly size: number; readonly mtime
   return found;
 }
 
-/** `encoding`: that of `--encoding`. A byte order mark in the file takes precedence. */
+/** Opens a file or stdin. `encoding` is that of `--encoding`; a byte order mark in the file takes precedence. */
 export async function openSource(file: string, encoding: string | undefined): Promise<Source> {
   if (encoding !== undefined) checkEncoding(encoding);
   const name = file === STDIN ? "stdin" : file;

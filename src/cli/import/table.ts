@@ -17,13 +17,13 @@ export interface TableOptions {
   readonly needed: readonly string[];
   /** `--columns`: names in place of those of the header row. */
   readonly columns?: readonly string[] | undefined;
-  /** `--header-line`: where the header row is; 0: there is none. */
+  /** The line of the header row as `--header-line` gives it, or 0 if there is none. */
   readonly headerLine?: number | undefined;
 }
 
 export interface Table {
   readonly delimiter: string;
-  /** 0: there is none. */
+  /** The line of the header row, or 0 if there is none. */
   readonly headerLine: number;
   /** The name of each column; undefined if it has none. */
   readonly columns: readonly (string | undefined)[];

@@ -39,7 +39,7 @@ export async function editSet(
   return EXIT.ok;
 }
 
-/** `pairs` are FIELD=VALUE. A VALUE that is valid JSON is stored as JSON, any other as text. */
+/** Sets fields of a map. `pairs` are FIELD=VALUE. A VALUE that is valid JSON is stored as JSON, any other as text. */
 export async function setFields(
   bucket: string,
   key: string,
@@ -50,7 +50,7 @@ export async function setFields(
   return editMap(bucket, key, `{"set":{${members.join(",")}}}`, options);
 }
 
-/** `pairs` are FIELD=N. */
+/** Adds to counters in a map. `pairs` are FIELD=N. */
 export async function addToFields(
   bucket: string,
   key: string,
@@ -82,7 +82,7 @@ async function editMap(bucket: string, key: string, edit: string, options: Write
   return EXIT.ok;
 }
 
-/** `json` is sent as it is: JSON.parse would change the digits of its numbers. */
+/** Sends an update. `json` is sent as it is, because JSON.parse would change the digits of its numbers. */
 async function update(
   type: keyof typeof COMMANDS,
   bucket: string,
@@ -111,7 +111,10 @@ async function update(
 
 const COMMANDS = { counter: "murmur add", set: "murmur set", map: "murmur map" } as const;
 
-/** The refusal of a change for another type of bucket names JSON fields, which the user has not typed. */
+/**
+ * Names the right command if the bucket has another type. The node's refusal names JSON fields, which the user has not
+ * typed.
+ */
 async function expectType(type: keyof typeof COMMANDS, cluster: Cluster, bucket: string): Promise<void> {
   const { type: found } = await fetchBucketSettings(cluster, bucket);
   if (found !== type && found in COMMANDS)

@@ -23,7 +23,7 @@ interface DeleteOptions extends WriteOptions {
   readonly cells?: boolean;
 }
 
-/** `words` are keys. A `-` stands for keys on stdin, one a line, as `murmur keys` prints them. */
+/** Deletes the keys in `words`. A `-` stands for keys on stdin, one a line, as `murmur keys` prints them. */
 export function remove(bucket: string, words: readonly string[], options: DeleteOptions): Promise<ExitCode> {
   const [word = ""] = words;
   if (words.length > 1 || word === "-") return removeMany(bucket, words, options);
@@ -100,7 +100,9 @@ async function removeAllCells(bucket: string, key: string, options: KeyOptions):
   return EXIT.ok;
 }
 
-/** Some cells with each request. A request may be sent again: it deletes the cells that are left. */
+/**
+ * Deletes all cells of a key, some with each request. A request may be sent again: it deletes the cells that are left.
+ */
 async function removeCells(cluster: Cluster, bucket: string, key: string, options: KeyOptions): Promise<number> {
   const { consistency: w, timeout } = options;
   const request = { method: "DELETE", isRepeatable: true, path: partitionPath(bucket, key) } as const;

@@ -26,7 +26,7 @@ import { type BatchLimits, keyBatchesOf, keysOf } from "./given-keys.js";
 /** The result of one key in the answer to a batch. */
 interface Result {
   readonly status: number;
-  /** In base64. */
+  /** The value in base64. */
   readonly value?: string;
   readonly contentType?: string;
   readonly siblings?: readonly unknown[];
@@ -35,7 +35,7 @@ interface Result {
   readonly detail?: string;
 }
 
-/** Keys of one request. A node with a lower limit says so, and gets fewer. */
+/** The most keys of one request. A node with a lower limit says so, and gets fewer. */
 const KEYS_MAX = 1000;
 /** The status of a value that did not fit into the answer of the batch. */
 const TOO_LARGE = 413;
@@ -46,7 +46,7 @@ const CLOCK_SKEW = "clock-skew";
 /** Exit codes, the worst first: a command has only one for all its keys. */
 const WORST_FIRST: readonly ExitCode[] = [EXIT.failure, EXIT.usage, EXIT.levelNotMet, EXIT.siblings, EXIT.notFound];
 
-/** `words` are keys. A `-` stands for keys on stdin, one a line, as `murmur keys` prints them. */
+/** Reads the keys in `words`. A `-` stands for keys on stdin, one a line, as `murmur keys` prints them. */
 export async function getMany(bucket: string, words: readonly string[], options: ReadOptions): Promise<ExitCode> {
   checkBucket(bucket);
   if (options.replicas) throw usage("--replicas shows the copies of one key: give only one");

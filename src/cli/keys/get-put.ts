@@ -220,14 +220,20 @@ export async function reportWrite(
   return EXIT.ok;
 }
 
-/** Who works with contexts needs the next one. So does each writer of siblings: without it, a write adds one more. */
+/**
+ * Whether to print the new causal context. A user who works with contexts needs the next one. So does each writer of
+ * siblings: without it, a write adds one more sibling.
+ */
 export async function needsContext(cluster: Cluster, bucket: string, options: PutOptions): Promise<boolean> {
   if ((options.context ?? options.ifVersion ?? options.ifAbsent) !== undefined) return true;
   const { type, cells } = (await fetchBucketSettings(cluster, bucket).catch(() => undefined)) ?? {};
   return (cells ?? type) === "siblings";
 }
 
-/** Nothing was written. The context of the present version is there for the next try. */
+/**
+ * The failure of a conditional write, which has written nothing. It has the context of the present version for the next
+ * try.
+ */
 function conditionFailure(answer: ClusterResponse, title: string, context: string): CommandFailure {
   const problem = jsonOf(answer) as { detail?: string };
   return new CommandFailure(EXIT.conditionFailed, `${title}: not done: ${problem.detail}\ncontext: ${context}`, {

@@ -9,11 +9,11 @@ import { invocation } from "../invocation.js";
 import { textOfLine, textOfWord } from "../output/one-line.js";
 import { say } from "../output/terminal.js";
 
-/** Bytes of all keys of one batch. A node takes 4 MiB, and JSON may need six bytes for one byte of a key. */
+/** The most bytes of all keys of one batch. A node takes 4 MiB, and JSON may need six bytes for one byte of a key. */
 const KEY_BYTES_MAX = 512 * 1024;
 const LINE_FEED = 10;
 
-/** `words` are keys. A `-` stands for keys on stdin, one a line, as `murmur keys` prints them. */
+/** Yields the keys in `words`. A `-` stands for keys on stdin, one a line, as `murmur keys` prints them. */
 export async function* keysOf(words: readonly string[]): AsyncGenerator<string> {
   for (const word of words) {
     if (word !== "-") yield checked(textOfWord(word), "");
@@ -58,7 +58,7 @@ export interface BatchLimits {
   keysMax: number;
 }
 
-/** `limits` may change between two batches. */
+/** Groups keys into batches. `limits` may change between two batches. */
 export async function* keyBatchesOf(
   keys: AsyncIterable<string>,
   limits: BatchLimits,

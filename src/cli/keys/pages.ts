@@ -23,9 +23,9 @@ export interface Listing<Item> {
   readonly items: "keys" | "cells";
   /** The node's limit for the items of one page. */
   readonly limitName: "listKeysMax" | "rangeItemsMax";
-  /** `--limit`. */
+  /** The value of `--limit`. */
   readonly limit: string | undefined;
-  /** Where the first page begins; undefined: at the beginning. */
+  /** Where the first page begins, or undefined to list from the beginning. */
   readonly from: string | undefined;
   request(from: string | undefined, limit: string): ClusterRequest;
   lineOf(item: Item): string;

@@ -1,6 +1,6 @@
 /**
- * `murmur get --replicas`: what each owner of a key holds, with the stamp and the writer of its last write. It repairs
- * nothing, so it shows replicas that differ for as long as they do.
+ * `murmur get --replicas`: what each replica of a key holds, with the timestamp and the writer of its last write. It
+ * repairs nothing, so it shows replicas that differ for as long as they do.
  */
 import type { ReplicasReport, StampReport } from "../../server/http/reports/reports.js";
 import { jsonOf, problemFailure } from "../connection/cluster.js";
@@ -14,7 +14,7 @@ type Replica = ReplicasReport["replicas"][number];
 
 const HEAD = ["owner", "state", "stamp", "writer", "value"];
 
-/** Why the copy of an owner is not known, by its state. */
+/** Why it is not known what a replica holds, for each of its states. */
 const UNKNOWN: Readonly<Record<string, string>> = {
   down: "is down",
   silent: "did not answer in time",
@@ -22,7 +22,10 @@ const UNKNOWN: Readonly<Record<string, string>> = {
   damaged: "cannot read its copy",
 };
 
-/** The exit code says whether the picture is complete, and whether there is a value. Copies that differ are no failure. */
+/**
+ * Prints the replicas. The exit code says whether all have answered, and whether there is a value. Replicas that differ
+ * are no failure.
+ */
 export async function getReplicas(bucket: string, key: string, options: ReadOptions): Promise<ExitCode> {
   const { cluster, name } = await openForKey(bucket, key, options);
   const path = `/v1/replicas64/${bucket}/${Buffer.from(key).toString("base64url")}`;
@@ -50,7 +53,7 @@ function isKnown({ state }: Replica): boolean {
   return state === "same" || state === "behind";
 }
 
-/** One row, and one more for each further sibling. */
+/** The table's row for a replica, and one more row for each further sibling. */
 function rowsOf(replica: Replica): string[][] {
   const { node, state, rebuilding, values, written } = replica;
   if (!isKnown(replica)) return [[shown(node), shown(state), "?", "?", "?"]];
@@ -65,7 +68,10 @@ function rowsOf(replica: Replica): string[][] {
   ];
 }
 
-/** A stamp names a store. Its node is not known if that has a new store since, or has not been seen by the node asked. */
+/**
+ * The node that made a write. A timestamp names only a store, whose node is not known if it has a new store since, or
+ * has not been seen by the node asked.
+ */
 function writerOf(written: StampReport | undefined): string {
   if (written === undefined) return "-";
   return /^0+$/.test(written.actor) ? "a client" : shown(written.node ?? written.actor);

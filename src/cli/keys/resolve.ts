@@ -72,14 +72,14 @@ function checkOptions({ pick, value, contentType }: ResolveOptions): void {
   throw usage(`--pick: expected the number of a sibling, found ${JSON.stringify(pick)}`);
 }
 
-/** Nothing was written: prints what was read, and the commands that resolve it. */
+/** Prints what was read, and the commands that resolve it, when nothing was written. */
 function undecided(bucket: string, key: string, envelope: Envelope, options: ResolveOptions): ExitCode {
   if (options.json) printJson(envelope);
   sayHowToResolve(bucket, key, envelope, options);
   return EXIT.siblings;
 }
 
-/** One value may be the decision of somebody else, so it is not replaced without a word. */
+/** Reports a key without siblings. Its one value may be the decision of somebody else, so it is not replaced. */
 function nothingToResolve(
   bucket: string,
   key: string,
@@ -98,7 +98,7 @@ function nothingToResolve(
 }
 
 interface ChosenValue {
-  /** For messages. */
+  /** Describes the value in messages. */
   readonly what: string;
   readonly contentType: string;
   readonly value: Buffer;

@@ -13,7 +13,7 @@ import { withLastCut } from "../output/width.js";
 /** A value in the JSON of a node. */
 export interface Sibling {
   readonly contentType: string;
-  /** In base64. */
+  /** The value in base64. */
   readonly value: string;
 }
 

@@ -1,6 +1,5 @@
 /**
- * The cluster file as a wish: the edits that make the layout what the file describes. Weights are not in the file, so
- * they stay.
+ * Finds the edits that make the layout what the cluster file describes. Weights are not in the file, so they stay.
  */
 import type { ClusterConfig, Replication } from "../../core/config/cluster.js";
 import { replicationText } from "../../core/ring/ring.js";

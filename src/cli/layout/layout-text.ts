@@ -1,5 +1,5 @@
 /**
- * The status of the layout, for people.
+ * The layout and the progress of its change, as text for people.
  */
 
 import type { Replication } from "../../core/config/cluster.js";
@@ -32,7 +32,7 @@ export function statusText(report: LayoutReport): string {
   ].join("\n");
 }
 
-/** One line. */
+/** The progress of a change in one line. */
 export function progressText(report: LayoutReport): string {
   const nodes = [...new Set(report.waitsFor.map(({ node }) => node))];
   const [obstacle] = report.obstacles ?? [];
@@ -48,12 +48,12 @@ function phaseText({ change }: LayoutReport): string {
   return `phase copy, ${Math.floor(100 * done)} % done, ${bytesText(copiedBytes)} copied${left}`;
 }
 
-/** The first characters of the digest are enough to see whether two nodes have the same layout. */
+/** Names a layout. The first characters of the digest are enough to see whether two nodes have the same one. */
 export function layoutText({ version, digest }: ClusterStatus["layout"]): string {
   return `layout ${version} (${digest.slice(0, 8)})`;
 }
 
-/** `3`, or `dc1: 3, dc2: 2`. */
+/** A replication setting for people, such as `3` or `dc1: 3, dc2: 2`. */
 export function replicaCountsText(replication: unknown): string {
   if (typeof replication !== "object" || replication === null) return String(replication);
   return Object.entries(replication)

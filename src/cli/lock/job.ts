@@ -20,13 +20,13 @@ const CANNOT_RUN = 126;
 const WATCHDOG = 'read -r id && ! read -r _ && kill -s TERM -- "-$id" && sleep "$1" && kill -s KILL -- "-$id"';
 
 export class Job {
-  /** Its exit code, or the signal that has ended it. */
+  /** The exit code of the command, or the signal that has ended it. */
   readonly ended: Promise<number | NodeJS.Signals>;
   private readonly child: ChildProcess;
   private killing: NodeJS.Timeout | undefined;
   private hasEnded = false;
 
-  /** `graceMs`: how long it may take to end after `stop`. */
+  /** Starts the command. `graceMs` is how long it may take to exit after `stop`. */
   constructor(
     [file = "", ...words]: readonly string[],
     more: Readonly<Record<string, string>>,
@@ -63,7 +63,7 @@ export class Job {
     }
   }
 
-  /** Asks it to end, and kills what is left of it after the time of grace. */
+  /** Asks the command to exit, and kills what is left of it after the grace period. */
   stop(): void {
     if (this.hasEnded) return;
     this.send("SIGTERM");
@@ -71,7 +71,7 @@ export class Job {
   }
 }
 
-/** Returns its input. Some containers have no shell: the command runs there all the same. */
+/** Starts the watchdog, and returns its stdin. Some containers have no shell: the command runs there all the same. */
 function startWatchdog(graceMs: number): Writable {
   const words = ["-c", WATCHDOG, "murmur-lock", String(Math.floor(graceMs / 1000))];
   const watchdog = spawn("/bin/sh", words, { stdio: ["pipe", "ignore", "ignore"], detached: true });

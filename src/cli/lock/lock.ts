@@ -23,14 +23,14 @@ interface LockOptions extends ClusterOptions {
 
 /** A shorter lock would be lost at each slow answer. */
 const TTL_MS_MIN = 1000;
-/** The client reports a lost lock when this share of its ttl is left. So long the command may take to end. */
+/** The client reports a lost lock when this share of its ttl is left. That is how long the command may take to exit. */
 const GRACE_SHARE = 0.1;
 /** SIGUSR1 is left out, because it starts the debugger of Node.js. */
 const PASSED_ON = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGUSR2"] as const;
 /** As in shells, the exit code after a signal is this plus the number of the signal. */
 const SIGNALLED = 128;
 
-/** Returns the exit code of the command. */
+/** Runs the command under the lock, and returns its exit code. */
 export async function lock(
   bucket: string,
   name: string,

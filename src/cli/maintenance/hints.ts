@@ -52,7 +52,7 @@ function rowOf(node: string, target: HintsReport["targets"][number]): string[] {
   return [node, target.node, grouped(target.hints), grouped(target.bytes), age, paint(colour, state)];
 }
 
-/** Fails when hints are left, or when a node does not answer. */
+/** Waits until all nodes have delivered their hints. Fails when hints are left, or when a node does not answer. */
 async function flush(options: HintsOptions): Promise<ExitCode> {
   const timeoutMs = options.timeout === undefined ? WAIT_MS : parseDurationMs(options.timeout);
   if (timeoutMs === undefined || timeoutMs === 0) {
@@ -65,7 +65,10 @@ async function flush(options: HintsOptions): Promise<ExitCode> {
   return answers.every(({ status }) => status?.complete) ? EXIT.ok : EXIT.failure;
 }
 
-/** If hints are left, both counts are those of the last request: how many of the first hints are left is not known. */
+/**
+ * Waits for the hints of one node. If some are left, both counts are those of the last request: how many of the first
+ * hints are left is not known.
+ */
 async function flushNode(node: Cluster, timeoutMs: number): Promise<Flushed> {
   const untilMs = performance.now() + timeoutMs;
   let longestMs = timeoutMs;

@@ -10,7 +10,7 @@ import { print, printJson, table } from "../output/terminal.js";
 
 const LOG_LEVEL_PATH = "/v1/log-level";
 
-/** Shows or sets what nodes log, until they end. `level` undefined: only shows it. `ids` empty: of all nodes. */
+/** Sets what nodes log until they exit, or without `level` only shows it. Empty `ids` mean all nodes. */
 export async function logLevel(
   level: LogLevel | undefined,
   ids: readonly string[],

@@ -1,7 +1,6 @@
 /**
- * `murmur repair`: makes every node check its rows against their checksums and sync with
- * its peers now, and waits until all are done. The nodes do the work, so it goes on after
- * Ctrl-C.
+ * `murmur repair`: makes every node check its records against their checksums and run anti-entropy with its peers now,
+ * and waits until all are done. The nodes do the work, so it goes on after Ctrl-C.
  */
 import type { RepairReport } from "../../server/http/reports/reports.js";
 import { sayIfUnknown } from "../connection/bucket-names.js";
@@ -41,7 +40,7 @@ export async function repair(options: RepairOptions): Promise<ExitCode> {
   return answers.every(({ status }) => status !== undefined && isHealthy(status)) ? EXIT.ok : EXIT.failure;
 }
 
-/** The last report of every node; undefined after Ctrl-C. */
+/** Waits for the repairs. Returns the last report of every node, or undefined after Ctrl-C. */
 async function follow(
   options: RepairOptions,
   started: readonly NodeAnswer<RepairReport>[],
@@ -122,7 +121,7 @@ function isHealthy(report: RepairReport): boolean {
   return !hasFaults(report) && report.state === "done" && report.peers.every((peer) => peer.state === "complete");
 }
 
-/** Why a node is not whole. `incomplete`: no fault was found, but not everything was checked. */
+/** Why a node is not healthy. `incomplete` means that no fault was found, but not everything was checked. */
 function troubleOf(report: RepairReport): string {
   if (!hasFaults(report)) return "incomplete";
   return report.check ? "differs" : "not whole";

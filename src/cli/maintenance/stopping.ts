@@ -130,7 +130,10 @@ function shortageOf(
   return partitions === 0 ? undefined : { replicas, needed, partitions };
 }
 
-/** `isDisk`: why data could be lost, else why QUORUM fails. `otherTroubles`: other nodes that are not ready. */
+/**
+ * Says why data could be lost (with `isDisk`), or else why QUORUM would fail. `otherTroubles` describes other nodes
+ * that are not ready.
+ */
 function reasonsFor(
   shortages: readonly Shortage[],
   isDisk: boolean,

@@ -23,7 +23,10 @@ import { layoutText, replicaCountsText } from "../layout/layout-text.js";
 import { visible } from "../output/one-line.js";
 import { asTyped, counted, grouped, paint, print, printJson, shown, span, table } from "../output/terminal.js";
 
-/** A node that is seen as down may only be cut off, so it is asked too. Mostly it is not there, so not for long. */
+/**
+ * A node that is seen as down may only be behind a network partition, so it is asked too. Mostly it is not there, so
+ * the timeout is short.
+ */
 const DOWN_ANSWER_TIMEOUT_MS = 1000;
 /** The exit code tells whether all nodes are up and ready. Other findings leave it 0. */
 const NOT_READY: readonly Finding["kind"][] = ["down", "clock", "not-ready"];
@@ -89,7 +92,10 @@ export async function status(options: ClusterOptions): Promise<ExitCode> {
   return exitCode;
 }
 
-/** During a change nothing is told: it may be about to add the copies. */
+/**
+ * Finds where the file asks for more replicas than the cluster has. During a change nothing is reported, because the
+ * change may be about to add them.
+ */
 function missingCopiesIn(file: ClusterConfig, { phase, buckets, defaults }: ClusterStatus): MissingCopies[] {
   if (phase !== undefined) return [];
   return missingCopiesOf(file, (name) => {
@@ -153,7 +159,7 @@ function lossOf({ dataLoss }: ClusterStatus): string[] {
   ];
 }
 
-/** Where the nodes have different cluster files. */
+/** Lists the settings in which the cluster files of the nodes differ. */
 function differencesOf({ self, differences = [] }: ClusterStatus): string[] {
   if (differences.length === 0) return [];
   const lines = differences.map(({ node, field, here, there }) => {

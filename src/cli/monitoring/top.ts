@@ -25,7 +25,7 @@ const KEYS_SHOWN = 20;
 const KEYS_SHOWN_MAX = 9999;
 const CLEAR = "\u001b[H\u001b[2J";
 
-/** Ends at Ctrl-C, or after one table with `--once`. */
+/** Prints tables until Ctrl-C, or one table with `--once`. */
 export async function top(options: TopOptions): Promise<ExitCode> {
   const keysMax = options.limit === undefined ? KEYS_SHOWN : countOf("--limit", options.limit, KEYS_SHOWN_MAX);
   const waits = new Waits(() => process.exit(EXIT.ok));

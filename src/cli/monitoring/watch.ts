@@ -24,7 +24,7 @@ const LINE_EVERY_MS = 1000;
 const INTERVALS_SILENT = 3;
 const HEAD_EVERY_LINES = 20;
 
-/** Ends at Ctrl-C or after `--count` lines. */
+/** Prints events until Ctrl-C, or until `--count` lines are printed. */
 export async function watch(options: WatchOptions): Promise<ExitCode> {
   const linesMax = options.count === undefined ? Number.POSITIVE_INFINITY : countOf("--count", options.count);
   const watching = new Watching(await targetsOf(options), options.json === true, linesMax);
@@ -48,7 +48,7 @@ interface WatchedNode extends Watched {
   heardMs: number;
   /** The node has said that it stops, so the end of its stream is expected. */
   isStopping: boolean;
-  /** Why its stream was lost the last time. */
+  /** Why the node's stream was lost the last time. */
   loss: Loss | undefined;
 }
 
@@ -204,7 +204,7 @@ function clockTime(): string {
 interface Watched {
   readonly node: string;
   readonly state: "connecting" | "open" | "silent" | "lost";
-  /** Undefined before the first figures, and while the node is silent or lost. */
+  /** The latest figures. They are undefined before the first ones, and while the node is silent or lost. */
   readonly stats: StatsEvent | undefined;
 }
 
@@ -220,11 +220,11 @@ interface Totals {
   readonly hedgesPerSecond: number;
   readonly hedgesWonPerSecond: number;
   readonly mendsPerSecond: number;
-  /** Undefined while there are no answers. */
+  /** The median latency, or undefined while there are no answers. */
   readonly p50Ms: number | undefined;
   readonly worstP99Ms: number | undefined;
   readonly worstLoopLagMs: number;
-  /** Over all replicas: a key counts once for each replica. */
+  /** The records of all nodes. A key counts once for each replica. */
   readonly rows: number;
   readonly hintsPending: number;
   readonly rebuilding: number;

@@ -17,15 +17,15 @@ export function inOneLine(text: string): string {
 }
 
 /**
- * A value. Bytes that are not text are written as `base64:AQ==`, and concurrent values as `(2 siblings)`, so a text
- * that is just that becomes a JSON string too: two values are never written alike.
+ * A value in one line. Bytes that are not text are written as `base64:AQ==`, and concurrent values as `(2 siblings)`,
+ * so a text that looks like these becomes a JSON string too: two values are never written alike.
  */
 export function valueLine(text: string): string {
   if (/^base64:|^\(\d+ siblings\)$/.test(text)) return firstQuoted(text);
   return isQuoted(text) ? jsonLine(text) : inOneLine(text);
 }
 
-/** A value that is not text. */
+/** A value that is not text, in one line. */
 export function bytesLine(value: Buffer): string {
   return `base64:${value.toString("base64")}`;
 }
@@ -35,22 +35,22 @@ export function jsonLine(value: unknown): string {
   return inJsonLine(JSON.stringify(value));
 }
 
-/** The same for JSON that is a text already, and has no white space between its tokens. */
+/** Escapes control characters as `jsonLine` does, in a JSON text that has no white space between its tokens. */
 export function inJsonLine(json: string): string {
   return json.replace(new RegExp(LINE_BREAKING, "gu"), byNumber);
 }
 
-/** Text of several lines for a terminal, which would obey its control characters. */
+/** Escapes the control characters that a terminal would obey, and keeps tabs and line breaks. */
 export function visible(text: string): string {
   return text.replace(/\r(?!\n)|(?![\t\n\r])\p{Cc}/gu, byNumber);
 }
 
-/** A sort key. */
+/** A sort key in one line, which `textOfLine` reads back. */
 export function sortLine(sort: string): string {
   return sort.startsWith('"') ? jsonLine(sort) : inOneLine(sort);
 }
 
-/** A key. */
+/** A key in one line, which `textOfLine` reads back and no command takes for an option. */
 export function keyLine(key: string): string {
   return OPTION.test(key) ? firstQuoted(key) : sortLine(key);
 }
@@ -92,7 +92,7 @@ function byNumber(character: string): string {
 /** What a command reads as an option, or as stdin. */
 const OPTION = /^-(h?|-([a-z][a-z-]*(=.*)?)?)$/is;
 
-/** With its first character escaped, so that it has a backslash. */
+/** The text as a JSON string whose first character is escaped, so that it has a backslash. */
 function firstQuoted(text: string): string {
   return `"${byNumber(text)}${jsonLine(text.slice(1)).slice(1)}`;
 }

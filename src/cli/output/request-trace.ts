@@ -12,9 +12,9 @@ export interface TraceLine {
   readonly node: string;
   readonly startMs: number;
   readonly endMs: number | undefined;
-  /** It was called because another replica was late. */
+  /** The call was a hedge: it was made because another replica was late. */
   readonly isHedge: boolean;
-  /** Why it was called, and whether its copy was up to date, in words. */
+  /** Why the replica was called, and whether it was up to date, in words. */
   readonly note: string;
 }
 
@@ -33,7 +33,7 @@ export function drawTrace(title: string, elapsedMs: number, lines: readonly Trac
   for (const line of lines) if (line.isHedge) say(`  ${hedgeSentence(line, lines)}`);
 }
 
-/** Whether a hedge has saved time. */
+/** A sentence that says whether a hedge has saved time. */
 function hedgeSentence(
   { node, startMs, endMs = Number.POSITIVE_INFINITY }: TraceLine,
   lines: readonly TraceLine[],
@@ -74,14 +74,17 @@ export function serverTimingLines(header: string): TraceLine[] {
   });
 }
 
-/** Nodes of earlier releases do not say for which owner a hint is. */
+/** Describes the call to a node that keeps a hint. Nodes of earlier releases do not say for which replica a hint is. */
 function hintText(state: string, owner: string | undefined): string {
   const whom = owner === undefined ? "an owner that has missed it" : shown(owner);
   if (state === "pending") return `asked to keep it for ${whom}, no answer yet`;
   return state === "failed" ? `could not keep it for ${whom}` : `keeps it for ${whom}`;
 }
 
-/** The role `late` is left out: a write calls all replicas and waits for some. The others are not slow. */
+/**
+ * Describes the call to a replica. The role `late` is left out: a write calls all replicas and waits for only some, so
+ * the others are not slow.
+ */
 export function roleAndStateText(role: string, state: string): string {
   const stateText = state === "pending" ? "no answer yet" : state;
   return role === "late" ? stateText : `${role}, ${stateText}`;

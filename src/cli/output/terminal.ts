@@ -74,7 +74,7 @@ export function figure(value: number | undefined): string {
   return value < 100 ? value.toFixed(value < 10 ? 2 : 1) : grouped(value);
 }
 
-/** `4 s`, `3 m 20 s`, `5 h 2 m`, `8 d 3 h`: the two largest units. */
+/** A duration in its two largest units, such as `4 s`, `3 m 20 s` or `8 d 3 h`. */
 export function span(durationMs: number): string {
   let rest = Math.max(0, Math.round(durationMs / 1000));
   const parts: string[] = [];
@@ -138,7 +138,7 @@ export class ProgressLine {
   }
 }
 
-/** Started by `npm start` or npx, there is no `murmur` on the path. */
+/** The name by which the user calls this command. Under `npm start` or npx, there is no `murmur` on the path. */
 function ownName(): string {
   return invocation().env.npm_lifecycle_event === undefined ? "murmur" : "npx murmur";
 }
@@ -148,7 +148,7 @@ export function asTyped(advice: string): string {
   return advice.replace(/(?<=^|`)murmur(?= )/gm, ownName());
 }
 
-/** Undefined and false: the option is left out. True: an option without a value. */
+/** The options of a printed command. One that is undefined or false is left out, and one that is true has no value. */
 export type WordedOptions = Readonly<Record<string, string | boolean | undefined>>;
 
 /** A `murmur` command to copy into a shell. `--` stands before the arguments if one of them begins with a dash. */

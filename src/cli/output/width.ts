@@ -7,7 +7,7 @@ import { invocation, type OutputStream } from "../invocation.js";
 /** The assumed width of a terminal that does not report one. */
 const COLUMNS = 80;
 
-/** Between two columns. */
+/** The space between two columns of a table. */
 export const GAP = "  ";
 
 /** How many columns a line has. A pipe has no end of the line. */
@@ -109,7 +109,7 @@ export function cut(value: string, columnsMax: number): string {
   return value;
 }
 
-/** Leaves a column for the `…`. */
+/** Drops the last character if that is needed to leave a column for the `…`. */
 function shortened(kept: string, columns: number, columnsMax: number): string {
   if (columns < columnsMax) return kept;
   const last = [...new Intl.Segmenter().segment(kept)].at(-1)?.segment ?? "";

@@ -5,10 +5,10 @@ import type { LessonNamed, LessonShown, NodeShown, TracePicture } from "../lesso
 
 export type Action = "stop" | "pause" | "slow" | "cut" | "heal";
 
-/** Requests in one second. `away`: the node did not run. Null: it has told nothing. */
+/** The requests of a node in one second. It is `away` if the node did not run, and null if it has reported nothing. */
 export type Second = { readonly reads: number; readonly writes: number } | "away" | null;
 
-/** How many hints a node keeps for which owner. */
+/** How many hints a node keeps for which replica. */
 export interface Kept {
   readonly keeper: string;
   readonly owner: string;
@@ -21,7 +21,7 @@ export interface Scene {
 }
 
 export interface PlayScene extends Scene {
-  /** For each of `nodes`, the newest last. */
+  /** The recent seconds of each of `nodes`, the newest last. */
   readonly seconds: readonly (readonly Second[])[];
   /** The key that the page writes and reads, with its owners. */
   readonly key: string;

@@ -37,7 +37,10 @@ export class Classroom {
     });
   }
 
-  /** `index`: the step that the page means, so that a request that is sent twice does not run two. */
+  /**
+   * Runs the next step. `index` is the step that the page means, so that a request that is sent twice does not run two
+   * steps.
+   */
   step(id: number, index: number, guess: number | undefined): Promise<Walk> {
     return this.inTurn(async () => {
       const { run } = this;
@@ -61,7 +64,7 @@ export class Classroom {
     });
   }
 
-  /** Does not wait for a step: that fails when its nodes are gone. */
+  /** Stops the lessons' cluster. It does not wait for a running step, which fails when its nodes are gone. */
   async close(): Promise<void> {
     this.isClosed = true;
     await this.stopLab();

@@ -73,7 +73,10 @@ async function walk(chosen: Lesson, run: LessonRun): Promise<void> {
   if (next !== undefined) print(`\nNext: ${commandLine("lesson", [next.name], {})}`);
 }
 
-/** Undefined after an empty line, and at the end of the input: the step then runs without a guess. */
+/**
+ * Reads the user's guess. It is undefined after an empty line and at the end of the input, and the step then runs
+ * without a guess.
+ */
 async function guessOf(lines: AsyncIterator<string>, options: number): Promise<number | undefined> {
   const { stdin, stderr } = invocation();
   for (;;) {

@@ -10,7 +10,10 @@ import type { Playground } from "./server.js";
 const USUAL_PORT = 8100;
 const PORT_MAX = 65_535;
 
-/** Undefined: there is no playground. Programs, which use `--json`, get one only if they ask for it. */
+/**
+ * The port of the playground, or undefined if there is none. Programs, which use `--json`, get one only if they ask for
+ * it.
+ */
 export function playgroundPort(
   { playground, json }: { readonly playground?: string | false; readonly json?: boolean },
   { security }: ClusterConfig,

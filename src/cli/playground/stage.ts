@@ -19,12 +19,12 @@ export class Stage {
   private readonly faults = new Map<NodeProcess, "slow" | "cut">();
   /** The nodes whose process here has ended, and which somebody has started by hand. */
   private readonly outside = new Set<NodeProcess>();
-  /** Of all nodes without a fault, during an experiment. */
+  /** The delay of all nodes that have no fault of their own, during an experiment. */
   private networkSlowness = NO_FAULTS.slowness;
   /** A paused node would not notice that `murmur up` was killed, and would keep its ports for ever. */
   private cleanup: CleanupProcess | undefined;
 
-  /** `urls`: in the order of `processes`. */
+  /** `urls` has the addresses of the nodes, in the order of `processes`. */
   constructor(
     private readonly processes: readonly NodeProcess[],
     private readonly urls: readonly string[],
@@ -51,7 +51,7 @@ export class Stage {
     await Promise.all(this.processes.map((node) => this.probe(node)));
   }
 
-  /** Resolves when it is in effect. */
+  /** Applies an action to a node, and resolves when it is in effect. */
   async act(id: string, action: Action): Promise<void> {
     const node = this.processes.find((each) => each.id === id);
     if (node === undefined) throw new Refusal(404, `there is no node ${id}`);

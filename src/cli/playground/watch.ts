@@ -34,7 +34,7 @@ export async function hintsKept(send: Send, nodes: readonly NodeShown[]): Promis
 }
 
 export class Watch {
-  /** For each node of the stage, the newest last. */
+  /** The recent seconds of each node of the stage, the newest last. */
   readonly seconds: Second[][];
   private readonly followers = new Map<string, EventFollower>();
   private readonly latest = new Map<string, Second>();

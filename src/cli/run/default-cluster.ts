@@ -10,13 +10,15 @@ import { configPath, loadConfig } from "../connection/cluster.js";
 import { defaultFile, projectAt } from "../connection/project.js";
 import { say, shown } from "../output/terminal.js";
 
-/** These buckets, and what their users need in their place. */
+/** For each of these buckets, what its users need in its place. */
 const REMEDIES: Readonly<Record<string, string>> = {
   locks: "for murmur lock, add one with writes: agreed",
   redis: "for Redis' clients, add one with type: redis, and a rule",
 };
 
-/** The cluster.yaml for a project without one. `data`: the folder of `--data`. */
+/**
+ * The cluster.yaml for a project that has none, adapted to the data that are stored. `data` is the folder of `--data`.
+ */
 export function defaultFileForData(data?: string): {
   readonly path: string;
   readonly text: string;

@@ -12,7 +12,7 @@ const MAIN_FILE = fileURLToPath(new URL("../main.js", import.meta.url));
 /** How a process ended, for messages. */
 type Ending = string;
 
-/** One life of a node, from a start to its end. */
+/** One process of a node, from its start to its exit. */
 interface Life {
   readonly child: Forked;
   readonly started: Promise<StartupReport>;
@@ -22,7 +22,7 @@ interface Life {
 
 export class NodeProcess {
   state: "starting" | "running" | "paused" | "down" = "starting";
-  /** Its last end came from `kill`. */
+  /** The node's last process was ended by `kill`. */
   wasKilled = false;
   private life: Life;
   private isStopped = false;
@@ -54,13 +54,13 @@ export class NodeProcess {
     return this.life.child.pid;
   }
 
-  /** Sets the only listener. It also hears of an end that has come before. */
+  /** Sets the only listener for the exits of the node. The listener also hears of an exit that has come before. */
   onEnd(listener: (ending: Ending) => void): void {
     this.endListener = listener;
     if (this.state === "down") void this.ended.then(listener);
   }
 
-  /** Stops it for good. */
+  /** Stops the node for good: it cannot be restarted. */
   stop(signal: "SIGTERM" | "SIGKILL"): void {
     this.isStopped = true;
     const { child } = this.life;
@@ -76,7 +76,7 @@ export class NodeProcess {
     await this.ended;
   }
 
-  /** Starts it again after its end. Rejects with the node's reason if it cannot start. */
+  /** Starts the node again after its exit. Rejects with the node's reason if it cannot start. */
   async restart(): Promise<void> {
     if (this.isStopped) throw new Error("the cluster is stopping");
     this.state = "starting";

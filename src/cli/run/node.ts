@@ -145,7 +145,7 @@ function report(message: StartupReport, options: NodeOptions): Promise<void> {
   return new Promise((resolve) => process.send?.(message, undefined, undefined, () => resolve()));
 }
 
-/** Stops the node. False: it was not drained within `timeoutMs`. */
+/** Stops the node. Resolves to false if it was not drained within `timeoutMs`. */
 function stopped(running: RunningNode, timeoutMs: number): Promise<boolean> {
   return new Promise((resolve) => {
     setTimeout(resolve, timeoutMs, false);

@@ -6,15 +6,18 @@
 /** Set by `murmur up` for its nodes. An IPC channel is no sign of `murmur up`: process managers open one too. */
 export const STARTED_BY_UP = "MURMUR_STARTED_BY_UP";
 
-/** `started`: the node answers, but is not ready yet. Only `murmur up` gets this message, and `ready` follows. */
+/**
+ * The report of a running node. `started` means that it answers, but is not ready yet. Only `murmur up` gets that type,
+ * and `ready` follows.
+ */
 export interface ReadyReport {
   readonly type: "started" | "ready";
   readonly node: string;
-  /** Its base URL. */
+  /** The base URL of the node. */
   readonly http: string;
   readonly peer: number;
   readonly pid: number;
-  /** Its data folder. */
+  /** The data folder of the node. */
   readonly data: string;
   /** What a node waits for that is not ready yet. */
   readonly waitsFor?: string | undefined;

@@ -93,7 +93,7 @@ async function startAll(children: readonly NodeProcess[], logs: NodeLogs): Promi
   }
 }
 
-/** After a failed start: the cluster that already uses the address of a node, which is the most common reason. */
+/** Names the cluster that already uses the address of a node, which is the most common reason for a failed start. */
 async function runningCluster(config: ClusterConfig, path: string | undefined): Promise<string> {
   const url = urlOf(config.nodes[0] as NodeConfig);
   try {
@@ -164,7 +164,7 @@ const PEER_NEWS =
  * all of them are shown only if the start fails.
  */
 export class NodeLogs {
-  /** Undefined after the start: each line is shown at once. */
+  /** The lines that are held back. This is undefined after the start, when each line is shown at once. */
   private heldBack: string[] | undefined = [];
   /** The nodes that were reported as down, and have not come back. */
   private readonly down = new Set<string>();
@@ -187,18 +187,18 @@ export class NodeLogs {
     return `${time} ${node} ${news === "is stopping" ? news : "is down"}`;
   }
 
-  /** For a start that takes long: warnings may say why. The other lines stay held back. */
+  /** Shows the warnings of a start that takes long, because they may say why. The other lines stay held back. */
   showWarningsSoFar(): void {
     for (const line of this.heldBack?.filter(isWarning) ?? []) say(line);
     this.heldBack = this.heldBack?.filter((line) => !isWarning(line));
   }
 
-  /** After a successful start: of the lines held back, only warnings matter. */
+  /** Ends the holding back after a successful start. Of the lines held back, only warnings are shown. */
   showWarnings(): void {
     this.release(isWarning);
   }
 
-  /** After a failed start: every line may say why. */
+  /** Ends the holding back after a failed start, and shows all lines, because any of them may say why. */
   showAll(): void {
     this.release(() => true);
   }

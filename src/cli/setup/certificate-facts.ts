@@ -39,7 +39,7 @@ export function expiresSoon(endMs: number): boolean {
   return endMs < Date.now() + RENEWAL_DAYS * DAY_MS;
 }
 
-/** When an authority ends, or one above it in the same file if that is earlier. */
+/** When a CA expires, or one above it in the same file if that is earlier. */
 export function caExpiryOf(authority: X509Certificate, trusted: readonly X509Certificate[]): number {
   return Math.min(notAfterMs(authority), issuersExpiryMs(authority, trusted) ?? Number.POSITIVE_INFINITY);
 }
@@ -48,7 +48,7 @@ export function caExpiryWarning(endMs: number): string {
   return `the authority ends on ${dayOf(endMs)}, and all certificates with it; ${NEW_AUTHORITY}`;
 }
 
-/** Why a node cannot use its files; undefined: it can. */
+/** Why a node cannot use its TLS files, or undefined if it can. */
 export function troubleOf(files: TlsFiles, names: NodeNames): string | undefined {
   const missing = [files.ca, files.cert, files.key].find((path) => !existsSync(path));
   if (missing !== undefined) return `${shown(missing)} is missing`;

@@ -61,7 +61,7 @@ export async function newAuthority(cluster: string, nowMs: number = Date.now()):
   return issued(certificate, keys);
 }
 
-/** `nowMs` is the time from which on it is valid: for about two years, and no longer than its authority. */
+/** Issues the certificate of a node. It is valid from `nowMs` for about two years, and no longer than its CA. */
 export async function newNodeCertificate(
   authority: Issued,
   names: NodeNames,

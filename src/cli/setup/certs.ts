@@ -42,7 +42,10 @@ export async function certs(options: CertsOptions): Promise<ExitCode> {
   return EXIT.ok;
 }
 
-/** What to write into a file that names no certificates. It may be refused for that, so this looks at the bare text. */
+/**
+ * Refuses a cluster file that names no certificates, and says what to add. The file may be invalid for that reason, so
+ * this reads the bare YAML.
+ */
 function expectNames(path: string): void {
   const document = existsSync(path) ? parseDocument(readFileSync(path, "utf8")) : undefined;
   if (document === undefined || document.errors.length > 0 || document.hasIn(["security", "tls"])) return;

@@ -16,7 +16,7 @@ import { commonFiles, type NodeFiles, namesOf, nodeFilesOf } from "./host-folder
 
 const REMEDY = "`murmur certs` makes what is missing";
 
-/** With these a node would not start, or would be refused by the others. */
+/** The mistakes in certificates and tokens with which a node would not start, or would be refused by the others. */
 export function fileMistakes(config: ClusterConfig, path: string): ConfigMistake[] {
   const { tokensFile, tls } = config.security;
   const troubles: { at: Path; sentence: string }[] = [];
@@ -93,7 +93,9 @@ export function fileWarnings(config: ClusterConfig, path: string): ConfigWarning
   ];
 }
 
-/** What ends soon. A certificate that ends with its authority cannot be renewed before there is a later authority. */
+/**
+ * Warns of certificates that expire soon. One that expires with its CA cannot be renewed before there is a later CA.
+ */
 function expiryWarnings(places: readonly NodeFiles[]): string[] {
   const sentences = new Set<string>();
   const renewable = places.flatMap(({ node, tls }) => {

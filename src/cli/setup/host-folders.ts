@@ -18,9 +18,9 @@ export const HOSTS = "hosts";
 
 export interface NodeFiles {
   readonly node: NodeConfig;
-  /** The folder for its host; undefined: its files are where the cluster file names them. */
+  /** The folder for the node's host, or undefined if its files are where the cluster file names them. */
   readonly folder: string | undefined;
-  /** Paths from the current folder. */
+  /** The paths of the node's TLS files, relative to the current folder. */
   readonly tls: TlsFiles;
 }
 

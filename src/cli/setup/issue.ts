@@ -15,12 +15,12 @@ import type { Issued } from "./certificates.js";
 import { commonFiles, HOSTS, type NodeFiles, namesOf, nodeFilesOf } from "./host-folders.js";
 import { ignoreInGit, ignoreLineOf } from "./private-files.js";
 
-/** `renewed` and `made` are new keys too. */
+/** What became of the certificate of a node. One that is `renewed` or `made` has a new key too. */
 export interface NodeCertificate {
   readonly files: NodeFiles;
   readonly until: string;
   readonly change: "kept" | "made" | "renewed";
-  /** Why it was renewed. */
+  /** Why the certificate was renewed. */
   readonly reason?: string;
 }
 
@@ -28,7 +28,7 @@ export interface IssuedFiles {
   readonly nodes: readonly NodeCertificate[];
   /** The last days of the authorities that are trusted, the one that signs first. */
   readonly authorities: readonly string[];
-  /** Says that the authority that signs ends soon, with the remedy. */
+  /** A warning that the signing CA expires soon, with the remedy. */
   readonly warning: string | undefined;
   /** The other files that were written. */
   readonly written: readonly { readonly file: string; readonly isReplaced: boolean }[];
@@ -87,8 +87,8 @@ export async function issueFiles(
 }
 
 /**
- * Comes before the first key is written. The folder of the authority and hosts/ are ignored whole. Elsewhere only the
- * secrets are, because cluster.yaml may well belong into a repository.
+ * Writes .gitignore files, before the first key is written. The folder of the CA and hosts/ are ignored entirely.
+ * Elsewhere only the secrets are, because cluster.yaml may well belong into a repository.
  */
 function keepOutOfGit({ security }: ClusterConfig, tls: TlsFiles, places: readonly NodeFiles[], home: string): void {
   const hasHosts = places.some(({ folder }) => folder !== undefined);
@@ -108,7 +108,9 @@ function keyFileOf(ca: string): string {
   return ca.replace(/(\.[^./\\]*)?$/, ".key");
 }
 
-/** Readers find the old content or the new one, never a part, and others can at no moment read a key. */
+/**
+ * Replaces a file atomically: readers find the old content or the new one, and other users can at no moment read a key.
+ */
 function replaceFile(file: string, content: string | Buffer, mode: number): void {
   mkdirSync(dirname(file), { recursive: true });
   const next = `${file}.new`;

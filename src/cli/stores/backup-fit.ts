@@ -6,7 +6,7 @@ import { type Backup, backupAt, filesOf, type NodeBackup } from "../../server/st
 import { type MissingRows, newestPart, type Part, readPart } from "../../server/storage/backup-parts.js";
 import { counted, grouped, say } from "../output/terminal.js";
 
-/** More partitions are only counted. `--json` has them all. */
+/** The most partitions that a message names. Further ones are only counted; `--json` has them all. */
 const PARTITIONS_NAMED_MAX = 8;
 
 /** The ids of all nodes that have a backup among these. */

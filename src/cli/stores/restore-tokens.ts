@@ -21,9 +21,9 @@ import { LOCKED_OUT } from "../token/token.js";
 
 export interface RestoredTokens {
   readonly valid: readonly { readonly id: string; readonly roles: readonly string[] }[];
-  /** Revoked after the backup: they stay so. */
+  /** The tokens that were revoked after the backup, and stay revoked. */
   readonly revoked: readonly string[];
-  /** Created after the backup: the restored nodes do not have them. */
+  /** The tokens that were created after the backup. The restored nodes do not have them. */
   readonly lost: readonly string[];
   /** Why files that may have tokens or revocations could not be read. */
   readonly unread: readonly string[];
@@ -31,7 +31,7 @@ export interface RestoredTokens {
 
 interface Sources {
   readonly config: ClusterConfig;
-  /** `--data` */
+  /** The value of `--data`. */
   readonly data: string | undefined;
   readonly dir: string;
   readonly backups: readonly Backup[];
@@ -97,13 +97,15 @@ function storesOf({ nodes }: ClusterConfig, folders: readonly string[]): string[
     .filter((file) => existsSync(file));
 }
 
-/** Each file has the whole table, if that has changed since the backup before it. */
+/** All files of these backups. Each has the whole table of tokens, if that has changed since the backup before it. */
 function backupFiles(dir: string, backups: readonly Backup[]): string[] {
   const files = backups.flatMap(({ nodes }) => Object.entries(nodes).flatMap(([id, node]) => filesOf(dir, id, node)));
   return [...new Set(files)].filter((file) => existsSync(file));
 }
 
-/** A store of another cluster gives none: its tokens may have the same names. */
+/**
+ * The table of tokens in a store. A store of another cluster gives none, because its tokens may have the same names.
+ */
 function tableIn(file: string, { cluster }: ClusterConfig): Tokens[] {
   return withBackup([file], (storage) => ((clusterOf(storage) ?? cluster) === cluster ? [storedTokens(storage)] : []));
 }

@@ -200,7 +200,7 @@ function lockedStore(dataDir: string): RestoredStore {
   }
 }
 
-/** `named`: all nodes that are to be restored. */
+/** The backup from which a node is restored. `named` has all nodes that are to be restored. */
 function chosenBackup(
   backups: readonly Backup[],
   node: string,

@@ -61,7 +61,7 @@ export async function createToken(id: string, options: CreateOptions): Promise<E
   return EXIT.ok;
 }
 
-/** The way back in for whoever can write the tokens file. It needs no restart. */
+/** Advice for an operator who has no admin token left, but can write the tokens file. It needs no restart. */
 export const LOCKED_OUT =
   "`murmur token create NEW-NAME --role admin --file FILE` adds one to the nodes' security.tokensFile, which they read again by themselves";
 
