@@ -22,7 +22,7 @@ export const TRACE = () =>
 const ID_KEY = () =>
   new Option(
     "--idempotency-key <name>",
-    "a name for this change: sent again with it within a day, the change is applied once",
+    "makes the write idempotent: if it is sent again with this key within a day, it is applied only once",
   );
 export const KEY = () => new Argument("<key>").argParser(textOfWord);
 export const SORT = () => new Option("--sort <key>", "in a row bucket: the sort key of the cell").argParser(textOfWord);
@@ -114,5 +114,5 @@ export function withDashedKey(program: Command, words: readonly string[]): reado
 /** Adds to the message about an unknown option how to pass an argument that begins with a dash. */
 export function withDashRemedy(message: string): string {
   if (!message.startsWith("error: unknown option") || message.includes("Did you mean")) return message;
-  return `${message}(an argument that begins with a dash goes behind --, such as: murmur get users -- -x)\n`;
+  return `${message}(an argument that begins with a dash goes after --, such as: murmur get users -- -x)\n`;
 }

@@ -86,8 +86,8 @@ test("a backup from both sides of a change fails, and is restored only by force 
   );
   assert.match(await machine.run("restore --replace"), new RegExp(`^1 .*32 of 64.*--at ${whole} .*--force`, "s"));
   assert.deepEqual(readdirSync(join(machine.folder, "data")), ["n1", "n2"]);
-  assert.match(await machine.run("restore n2 --replace"), /^0 .*if the other nodes are restored too, rows may be/s);
-  assert.match(await machine.run("restore --replace --force"), /^0 .*warning: rows may be missing in 32/s);
+  assert.match(await machine.run("restore n2 --replace"), /^0 .*if the other nodes are restored too, records may be/s);
+  assert.match(await machine.run("restore --replace --force"), /^0 .*warning: records may be missing in 32/s);
   assert.doesNotMatch(await machine.run(`restore --replace --at ${whole}`), /^1|missing/);
 });
 

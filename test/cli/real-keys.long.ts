@@ -81,7 +81,7 @@ test("get --replicas shows the copies of every type", async () => {
     const look = () => run(`get ${read} --replicas`);
     // An agreed change reaches the rows a moment after its answer.
     const { stdout } = await eventually(look, ({ stderr, stdout }) => {
-      return stderr.endsWith("all owners hold the same\n") && !stdout.includes("(nothing)");
+      return stderr.endsWith("all replicas hold the same\n") && !stdout.includes("(nothing)");
     });
     const rows = stdout.trim().split("\n").slice(1);
     const copies = rows.map((row) => /^n\d +same +\d{4}-\S+Z +n\d +(.*)$/.exec(row)?.[1]);
@@ -146,7 +146,7 @@ test("after kill -9 the command ends too, and a later try gets the lock", async 
 
 test("lock refuses what it cannot do as asked", async () => {
   for (const [line, sentence] of [
-    ["locks a true", /the command goes behind --/],
+    ["locks a true", /the command goes after --/],
     ["locks a --ttl 5 -- true", /--ttl: expected a duration/],
     ["locks a --wait soon -- true", /--wait: expected a duration/],
   ] as const) {

@@ -58,12 +58,12 @@ test("the table has a line for each owner and each sibling, and a sentence says 
   assert.deepEqual(await get(), {
     code: 4,
     stdout: [
-      "owner  state               stamp                        writer            value",
-      "n1     same                2026-12-25T10:00:00.000001Z  n2                book",
-      '                                                                          "pen\\n"',
-      "n2     behind              2026-12-25T10:00:00.000001Z  00000000000000ab  (deleted or expired)",
-      "n3     behind, rebuilding  -                            -                 (nothing)",
-      "n4     down                ?                            ?                 ?\n",
+      "node  state               timestamp                    writer            value",
+      "n1    same                2026-12-25T10:00:00.000001Z  n2                book",
+      '                                                                         "pen\\n"',
+      "n2    behind              2026-12-25T10:00:00.000001Z  00000000000000ab  (deleted or expired)",
+      "n3    behind, rebuilding  -                            -                 (nothing)",
+      "n4    down                ?                            ?                 ?\n",
     ].join("\n"),
     stderr:
       "carts/ada: n2, n3 are behind; n4 is down; nothing was repaired; a get with --consistency ALL would do that\n",

@@ -98,7 +98,10 @@ test("a certificate in its last weeks is told and renewed", async () => {
   writeFileSync(cert, old.cert);
   writeFileSync(key, old.key);
   assert.deepEqual(fileMistakes(read(path), path), []);
-  assert.match(fileWarnings(read(path), path)[0]?.sentence ?? "", /end soon: n1 until \d{4}-\d\d-\d\d; `murmur certs`/);
+  assert.match(
+    fileWarnings(read(path), path)[0]?.sentence ?? "",
+    /expire soon: n1 until \d{4}-\d\d-\d\d; `murmur certs`/,
+  );
   assert.deepEqual(changesOf(await issue(path)), ["renewed", "kept"]);
   assert.deepEqual(fileWarnings(read(path), path), []);
 });
@@ -146,7 +149,7 @@ test("the old authority stays while it has signed a certificate in use", async (
   const path = written();
   await issue(path);
   await issue(path, "new");
-  await assert.rejects(issue(path, "remove-old"), /n1 is still signed by the old authority/);
+  await assert.rejects(issue(path, "remove-old"), /n1 is still signed by the old CA/);
 });
 
 const DAY_MS = 86_400_000;
@@ -180,17 +183,20 @@ test("an authority in its last weeks is told by each command, with the step that
   const issued = await issue(path);
   assert.deepEqual(changesOf(issued), ["kept", "kept"], "new certificates would end on the same day");
   assert.equal(issued.nodes[0]?.until, issued.authorities[0]);
-  assert.match(issued.warning ?? "", /^the authority ends on .*`murmur certs --new-ca` makes a new one$/);
+  assert.match(
+    issued.warning ?? "",
+    /^the certificate authority expires on .*`murmur certs --new-ca` makes a new one$/,
+  );
   assert.equal(warnings(), issued.warning);
   assert.deepEqual(changesOf(await issue(path, "new")), ["kept", "kept"], "no host trusts the new authority yet");
-  assert.match(warnings(), /^certificates end soon: n1 until .*`murmur certs` renews them$/);
+  assert.match(warnings(), /^certificates expire soon: n1 until .*`murmur certs` renews them$/);
   assert.deepEqual(changesOf(await issue(path)), ["renewed", "renewed"]);
   assert.equal(warnings(), "");
 });
 
 test("after the end of the authority, nodes and commands name --new-ca, which mends it at once", async () => {
   const { path, files } = await withAuthority(-2);
-  const advice = /the (certificate )?authority in .* has expired on .*`murmur certs --new-ca`/;
+  const advice = /ca\.crt has expired on .*`murmur certs --new-ca`/;
   assert.throws(() => readTlsFiles(files), advice);
   assert.match(fileMistakes(read(path), path).at(-1)?.sentence ?? "", advice);
   await assert.rejects(issue(path), advice);

@@ -42,7 +42,7 @@ describe("the cluster", () => {
     const { code, stdout } = await murmur(["status", "--node", node.url]);
     assert.equal(code, 1, "n3 is down");
     assert.match(stdout, /^n3 is down: run `murmur node n3` on its host\.\n\ndemo: 2 of 3 nodes up, on disk before/);
-    assert.match(stdout, /up for 3 m 20 s, 1,234 rows/);
+    assert.match(stdout, /up for 3 m 20 s, 1,234 records/);
     assert.match(
       stdout,
       /\nUP +n2 +r1 +dc1 +127\.0\.0\.1:\d+ +127\.0\.0\.1:9101 +614 +\? +-1\.3 ms +\? +\?\nDOWN +n3 /,

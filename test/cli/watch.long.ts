@@ -104,7 +104,7 @@ describe("murmur watch with fake nodes", () => {
     assert.match(rebuilding as string, /^\d\d:\d\d:\d\d {2}n2 is rebuilding, says n1$/);
     assert.deepEqual(head?.split(/ {2,}/), [
       ...["time", "up", "reads/s", "writes/s", "failed/s", "hedges/s", "repairs/s", "p50 ms", "p99 ms", "lag ms"],
-      ...["replica rows", "rss MiB", "nodes by load"],
+      ...["records held", "rss MiB", "nodes by load"],
     ]);
     assert.deepEqual(figures?.trim().split(/ {2,}/).slice(1), [
       ...["2/2", "1,534", "201", "34", "5.0", "0.6", "1.50", "123", "0.50", "20", "128", "n1█ n2~"],

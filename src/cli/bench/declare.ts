@@ -44,8 +44,11 @@ export function addBenchCommand(program: Command, onExit: OnExit): void {
     .option("--value-bytes <count>", "length of each value", "100")
     .option("--bucket <bucket>", "the bucket to write the keys to; they are not deleted afterwards", "murmur-bench")
     .addOption(READ_LEVEL())
-    .option("--read-consistency <level>", "the level of reads alone (default: --consistency, then the bucket's)")
-    .option("--write-consistency <level>", "the level of writes alone, also ANY (default: likewise)")
+    .option(
+      "--read-consistency <level>",
+      "the consistency level of reads alone (default: --consistency, then the bucket's)",
+    )
+    .option("--write-consistency <level>", "the consistency level of writes alone, also ANY (default: as for reads)")
     .option("--html <file>", "write the result as one page, with nothing to fetch")
     .option("--svg <file>", "write the curves as a picture")
     .addOption(CONFIG())

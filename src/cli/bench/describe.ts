@@ -50,7 +50,7 @@ export function settingLines(result: BenchResult): Array<readonly [subject: stri
   const via = setup.via === "client" ? "through MurmurClient" : "plain HTTP";
   return [
     ["load", `${mix}, ${grouped(rate)} a second, ${via}`],
-    ["hedging", `${hedging}; ${time}; ${isComplete ? "the run was whole" : "stopped early"}`],
+    ["hedging", `${hedging}; ${time}; ${isComplete ? "the run was complete" : "stopped early"}`],
     ["cluster", clusterText(result)],
     ...(fault === undefined ? [] : [["fault", FAULT_TEXTS[fault]] as const]),
     ["data", `${counted(keys, "key")} of ${counted(valueBytes, "byte")} in the bucket ${bucket}, ${distribution}`],

@@ -151,7 +151,7 @@ function aboutTwo(figures: readonly Figures[], ratios: BenchResult["ratios"], fl
   if (flaws[0] !== undefined) return unknown(flaws[0]);
   if (hedged.extraPercent === 0) {
     return unknown(
-      "no hedge was sent, so both sides did the same: no read was slow, or its level leaves no spare replica",
+      "no hedge was sent, so both sides did the same: no read was slow, or its consistency level leaves no spare replica",
     );
   }
   // One pause of the machine can hide a gain at the highest percentile, so the next one is looked at too.

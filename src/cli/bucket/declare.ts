@@ -16,10 +16,10 @@ export function addBucketCommands(program: Command, onExit: OnExit): void {
     .argument("<name>")
     .option("--type <type>", "register (the default), siblings, counter, set, map, row or redis")
     .option("--cells <type>", "in a row bucket: the type of its cells")
-    .option("--writes <how>", "agreed: a majority agrees on each write, for compare-and-set and locks")
+    .option("--writes <how>", "agreed: each write is decided by consensus (Paxos), for compare-and-set and locks")
     .option("--replication <replicas>", "a number, or such as dc1:3,dc2:2 (default: that of the defaults)")
-    .option("--read <level>", "the default level of reads")
-    .option("--write <level>", "the default level of writes")
+    .option("--read <level>", "the default consistency level of reads")
+    .option("--write <level>", "the default consistency level of writes")
     .option("--ttl <duration>", "how long values live, such as 60s")
     .option("--coalesce <duration>", "for counters: how long increments wait for others, such as 5ms")
     .option("--client-stamps", "for registers: clients may set the timestamps of their writes");

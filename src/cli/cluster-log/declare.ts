@@ -5,7 +5,7 @@ import type { Command } from "commander";
 import { declare, type OnExit, withClusterOptions } from "../options.js";
 
 export function addLogCommands(program: Command, onExit: OnExit): void {
-  const log = declare(program, "log", "show what was done to the cluster, when and by whom", [
+  const log = declare(program, "log", "show the cluster log: what was done to the cluster, when and by whom", [
     "murmur log",
     "murmur log --limit 5 --json",
   ]).helpCommand(false);
@@ -14,8 +14,11 @@ export function addLogCommands(program: Command, onExit: OnExit): void {
     onExit(await (await import("./log.js")).showClusterLog(options)),
   );
   withClusterOptions(
-    declare(log, "recover", "begin a new log when most of its voters are lost for good; refuses while they answer", [
-      "murmur log recover",
-    ]),
+    declare(
+      log,
+      "recover",
+      "begin a new cluster log (Raft) when most of its voters are lost for good; refuses while they answer",
+      ["murmur log recover"],
+    ),
   ).action(async (options) => onExit(await (await import("./log.js")).recover(options)));
 }

@@ -28,7 +28,7 @@ export async function recover(options: ClusterOptions): Promise<ExitCode> {
   if (options.json) printJson(report);
   else
     say(
-      `the cluster has a new log; ${votersText(report)}\nreplace the lost nodes with murmur layout, or start them with empty folders`,
+      `a new cluster log has begun; ${votersText(report)}\nreplace the lost nodes with murmur layout, or start them with empty folders`,
     );
   return EXIT.ok;
 }

@@ -10,15 +10,18 @@ export function addExportCommand(program: Command, onExit: OnExit): void {
     "murmur export users --output users.csv.gz --resume",
   ])
     .argument("<bucket>")
-    .option("--output <file>", "write this file, which appears when it is complete; .gz: packed (default: stdout)")
+    .option(
+      "--output <file>",
+      "write this file, which appears when it is complete; .gz compresses it (default: stdout)",
+    )
     .addOption(
-      new Option(
-        "--format <name>",
-        "the form of the lines (default: csv for a file that ends so, else ndjson)",
-      ).choices(["ndjson", "csv"]),
+      new Option("--format <name>", "the format (default: csv for a file that ends in .csv, else ndjson)").choices([
+        "ndjson",
+        "csv",
+      ]),
     )
     .option("--resume", "continue where an earlier run with the same --output ended")
-    .option("--after <next>", "to stdout: begin behind the page that an earlier run named")
+    .option("--after <next>", "for stdout: continue after the position that an earlier run has printed")
     .addOption(READ_LEVEL())
     .addOption(CONFIG())
     .addOption(NODE())

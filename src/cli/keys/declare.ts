@@ -48,12 +48,9 @@ export function addKeyCommands(program: Command, onExit: OnExit): void {
     .option("--merge <when>", "never: print siblings as they are, even if the bucket has a merge function")
     .addOption(TRACE())
     .addOption(
-      new Option("--replicas", "show what each owner holds, with stamp and writer, and repair nothing").conflicts([
-        "consistency",
-        "hedge",
-        "merge",
-        "trace",
-      ]),
+      new Option("--replicas", "show what each replica holds, with timestamp and writer, and repair nothing").conflicts(
+        ["consistency", "hedge", "merge", "trace"],
+      ),
     );
   withClusterOptions(get, JSON_VALUES()).action(async (bucket, keys, options) => {
     const key = textOfWord(keys[0]);

@@ -49,7 +49,7 @@ const WORST_FIRST: readonly ExitCode[] = [EXIT.failure, EXIT.usage, EXIT.levelNo
 /** Reads the keys in `words`. A `-` stands for keys on stdin, one a line, as `murmur keys` prints them. */
 export async function getMany(bucket: string, words: readonly string[], options: ReadOptions): Promise<ExitCode> {
   checkBucket(bucket);
-  if (options.replicas) throw usage("--replicas shows the copies of one key: give only one");
+  if (options.replicas) throw usage("--replicas shows the replicas of one key: give only one");
   if (options.trace) throw usage("--trace shows the read of one key: give only one");
   if (options.sort !== undefined) throw usage("--sort selects a cell of one key: give only one");
   const cluster = await openForKeys(options);

@@ -12,14 +12,14 @@ import { contentLine } from "./siblings.js";
 
 type Replica = ReplicasReport["replicas"][number];
 
-const HEAD = ["owner", "state", "stamp", "writer", "value"];
+const HEAD = ["node", "state", "timestamp", "writer", "value"];
 
 /** Why it is not known what a replica holds, for each of its states. */
 const UNKNOWN: Readonly<Record<string, string>> = {
   down: "is down",
   silent: "did not answer in time",
   refused: "refused the request",
-  damaged: "cannot read its copy",
+  damaged: "cannot read its record",
 };
 
 /**
@@ -85,6 +85,6 @@ function verdictOf(replicas: readonly Replica[]): string {
     const who = `${behind.join(", ")} ${behind.length === 1 ? "is" : "are"} behind`;
     return [who, ...reasons, "nothing was repaired; a get with --consistency ALL would do that"].join("; ");
   }
-  if (unknown.length === 0) return "all owners hold the same";
+  if (unknown.length === 0) return "all replicas hold the same";
   return [...reasons, ...(replicas.length - unknown.length > 1 ? ["the others hold the same"] : [])].join("; ");
 }

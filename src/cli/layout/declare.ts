@@ -12,11 +12,12 @@ const load = () => import("./layout.js");
 
 export function addLayoutCommands(program: Command, onExit: OnExit): void {
   addRingCommands(program, onExit);
-  const layout = declare(program, "layout", "add, remove and replace nodes, or change replication, while it serves", [
-    "murmur layout add n4 n5",
-    "murmur layout plan",
-    "murmur layout commit --wait",
-  ]).helpCommand(false);
+  const layout = declare(
+    program,
+    "layout",
+    "add, remove and replace nodes, or change replication, while the cluster serves",
+    ["murmur layout add n4 n5", "murmur layout plan", "murmur layout commit --wait"],
+  ).helpCommand(false);
   addStagingCommands(layout, onExit);
   withClusterOptions(
     declare(layout, "plan", "show who gains and loses what by the staged changes: exit code 1 if they cannot be made", [
@@ -50,7 +51,7 @@ function addRingCommands(program: Command, onExit: OnExit): void {
     "murmur ring",
     "murmur ring --partition 17",
   ])
-    .option("--partition <number>", "show the owners of this partition only")
+    .option("--partition <number>", "show the replicas of this partition only")
     .addOption(CONFIG())
     .addOption(NODE())
     .addOption(JSON_OUT())

@@ -41,7 +41,7 @@ export function progressText(report: LayoutReport): string {
 }
 
 function phaseText({ change }: LayoutReport): string {
-  if (change === undefined) return "former owners hand over and drop what they have";
+  if (change === undefined) return "former replicas hand over their records, and drop them";
   const { phase, done, copiedBytes, leftMs } = change;
   if (phase !== "copy") return `phase ${phase}`;
   const left = leftMs === undefined ? "" : `, about ${span(leftMs)} left`;

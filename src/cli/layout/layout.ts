@@ -71,7 +71,7 @@ async function stage(
   if (options.json) printJson(report);
   else if (report.staged.length === 0 && verb === "remove" && query.node?.split(",").every(isGivenUp))
     say(`given up as dead: ${query.node}`);
-  else if (report.staged.length === 0) say("nothing is staged: the layout is so already");
+  else if (report.staged.length === 0) say("nothing is staged: the layout is already as requested");
   else {
     print(report.staged.map((line) => `staged: ${line}`).join("\n"));
     say(`nothing has moved yet; next: ${next("plan", [], options)}`);

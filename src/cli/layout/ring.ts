@@ -69,7 +69,7 @@ function onePartition(ring: RingStatus, option: string, json: boolean): ExitCode
       `replication ${replicaCountsText(replication)}:`,
       owners.join(", "),
     ]);
-    print(`partition ${partition}, owners in the order of preference\n${table(rows)}`);
+    print(`partition ${partition}, replicas in the order of preference\n${table(rows)}`);
   }
   return EXIT.ok;
 }
@@ -87,6 +87,6 @@ export async function owners(bucket: string, key: string, options: ClusterOption
     const colour = state === "up" ? "green" : state === "down" ? "red" : "yellow";
     return [String(index + 1), node, rack, datacenter, paint(colour, state)];
   });
-  print(table([["", "owner", "rack", "datacenter", "state"], ...rows]));
+  print(table([["", "replica", "rack", "datacenter", "state"], ...rows]));
   return EXIT.ok;
 }

@@ -34,7 +34,7 @@ export function addLockCommand(program: Command, onExit: OnExit): void {
       // Without the dashes, options of the command would be taken for those of murmur.
       const { rawArgs } = program as Command & { rawArgs: readonly string[] };
       if (!rawArgs.slice(0, -words.length).includes("--") || words[0] === "") {
-        throw usage("the command goes behind --, such as: murmur lock locks nightly -- ./backup.sh");
+        throw usage("the command goes after --, such as: murmur lock locks nightly -- ./backup.sh");
       }
       onExit(await (await import("./lock.js")).lock(bucket, name, words, options));
     });

@@ -76,7 +76,7 @@ function addUpkeepCommands(program: Command, onExit: OnExit): void {
     "murmur repair --node http://127.0.0.1:8103 --bucket users",
   ])
     .option("--check", "only report what differs or is damaged, and repair nothing")
-    .option("--bucket <bucket>", "only the rows in this bucket")
+    .option("--bucket <bucket>", "only the records in this bucket")
     .addOption(CONFIG())
     .addOption(NODE())
     .addOption(JSON_OUT())

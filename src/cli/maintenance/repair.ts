@@ -92,13 +92,13 @@ function progressOf(reports: readonly RepairReport[]): { share: number; text: st
   const moved = sum((report) => total(report, "pulled") + total(report, "pushed"));
   const rows = counted(
     sum(({ scrubbedRows }) => scrubbedRows),
-    "row",
+    "record",
   );
   return { share, text: `${rows} checked, ${grouped(moved)} moved, ${grouped(sum(damagedOf))} damaged` };
 }
 
 function show(answers: readonly NodeAnswer<RepairReport>[]): void {
-  const heads = ["node", "partitions", "differing", "pulled", "pushed", "rows checked", "damaged", "repaired", ""];
+  const heads = ["node", "partitions", "differing", "pulled", "pushed", "records checked", "damaged", "repaired", ""];
   const rows = answers.flatMap(({ target, status }) => (status === undefined ? [] : [rowOf(target.node, status)]));
   print(table([heads.map((head) => paint("bold", head)), ...rows], [1, 2, 3, 4, 5, 6, 7]));
   sayFailures(answers);

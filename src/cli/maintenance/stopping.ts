@@ -60,7 +60,7 @@ export async function okToStop(stopped: readonly string[], options: OkToStopOpti
     reasons.push(`these disks have ${counted(hints, "hint")} for other nodes: murmur hints --wait delivers them`);
   for (const { node, role } of outside) {
     if (isDisk && role === "leaving" && stopped.includes(node))
-      reasons.push(`${node} still hands over its rows: murmur layout status --wait returns when it is done`);
+      reasons.push(`${node} still hands over its records: murmur layout status --wait returns when it is done`);
   }
   const ok = reasons.length === 0;
   if (options.json) printJson({ ok, stopped, disk: isDisk, reasons });

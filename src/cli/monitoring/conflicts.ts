@@ -59,6 +59,6 @@ function rowOf({ bucket, key, sort, kind, lost, kept, through }: Conflict): stri
 }
 
 function writerOf({ node, actor }: StampReport): string {
-  if (/^0+$/.test(actor)) return "a client's stamp";
+  if (/^0+$/.test(actor)) return "a client's timestamp";
   return node ?? `an earlier incarnation (${actor})`;
 }

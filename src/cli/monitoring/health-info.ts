@@ -57,7 +57,7 @@ export async function info(id: string | undefined, options: ClusterOptions): Pro
     printJson(answers.map(infoOf));
     return exitCodeOfAll(answers);
   }
-  const heads = ["node", "version", "up for", "pid", "rows", "memory", "connections", "data"];
+  const heads = ["node", "version", "up for", "pid", "records", "memory", "connections", "data"];
   const rows = answers.flatMap(({ status }) => (status === undefined ? [] : [infoRow(status)]));
   print(table([heads, ...rows], [3, 4, 5, 6]));
   sayFailures(answers);

@@ -63,7 +63,7 @@ export async function status(options: ClusterOptions): Promise<ExitCode> {
   const layouts = change === undefined ? layoutText(layout) : `layout ${change.from}, changing to ${change.to}`;
   print(`${layouts}, ${counted(cluster.partitions, "partition")}`);
   print(
-    `as ${cluster.self} sees it: version ${cluster.version}, up for ${span(cluster.uptimeMs)}, ${counted(cluster.rows, "row")}`,
+    `as ${cluster.self} sees it: version ${cluster.version}, up for ${span(cluster.uptimeMs)}, ${counted(cluster.rows, "record")}`,
   );
   if (cluster.refusing !== undefined)
     print(paint("red", `${cluster.self} refuses all client requests: ${cluster.refusing}`));

@@ -262,12 +262,12 @@ const COLUMNS: readonly Column[] = [
   ["p50 ms", (totals) => figure(totals.p50Ms)],
   ["p99 ms", (totals) => figure(totals.worstP99Ms)],
   ["lag ms", (totals) => figure(totals.worstLoopLagMs)],
-  ["replica rows", (totals) => grouped(totals.rows)],
+  ["records held", (totals) => grouped(totals.rows)],
   ["rss MiB", (totals) => grouped(totals.rssBytes / 1024 / 1024)],
 ];
 const TIME_WIDTH = 8;
 /** The columns to leave out when the terminal is too narrow, in this order. */
-const LEAST = ["rss MiB", "replica rows", "repairs/s", "hedges/s", "lag ms", "p50 ms", "failed/s"];
+const LEAST = ["rss MiB", "records held", "repairs/s", "hedges/s", "lag ms", "p50 ms", "failed/s"];
 
 /** The columns that fit the terminal beside the marks of all nodes. */
 function columnsBeside(watched: readonly Watched[]): readonly Column[] {

@@ -76,7 +76,7 @@ export function serverTimingLines(header: string): TraceLine[] {
 
 /** Describes the call to a node that keeps a hint. Nodes of earlier releases do not say for which replica a hint is. */
 function hintText(state: string, owner: string | undefined): string {
-  const whom = owner === undefined ? "an owner that has missed it" : shown(owner);
+  const whom = owner === undefined ? "a replica that has missed it" : shown(owner);
   if (state === "pending") return `asked to keep it for ${whom}, no answer yet`;
   return state === "failed" ? `could not keep it for ${whom}` : `keeps it for ${whom}`;
 }

@@ -45,7 +45,7 @@ export function caExpiryOf(authority: X509Certificate, trusted: readonly X509Cer
 }
 
 export function caExpiryWarning(endMs: number): string {
-  return `the authority ends on ${dayOf(endMs)}, and all certificates with it; ${NEW_AUTHORITY}`;
+  return `the certificate authority expires on ${dayOf(endMs)}, and all certificates with it; ${NEW_AUTHORITY}`;
 }
 
 /** Why a node cannot use its TLS files, or undefined if it can. */
@@ -58,7 +58,7 @@ export function troubleOf(files: TlsFiles, names: NodeNames): string | undefined
     const chain = certificatesIn(files.cert);
     const [certificate] = chain as [X509Certificate];
     if (!certificatesIn(files.ca).some((authority) => chain.some((each) => isIssuer(authority, each)))) {
-      return `${shown(files.cert)} is signed by no authority in ${shown(files.ca)}`;
+      return `${shown(files.cert)} is signed by no CA in ${shown(files.ca)}`;
     }
     const lacking = lackingNames(certificate, names);
     return lacking.length === 0 ? undefined : `${shown(files.cert)} is not for ${lacking.join(", ")}`;

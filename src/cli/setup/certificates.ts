@@ -123,8 +123,8 @@ async function signingWith(
   const kind = key.asymmetricKeyDetails?.namedCurve ?? String(key.asymmetricKeyType);
   const signingAlgorithm = SIGNING_ALGORITHMS[kind];
   if (signingAlgorithm === undefined) {
-    const remedy = "use an authority with RSA, P-256, P-384, P-521 or Ed25519, or let it issue the certificates itself";
-    throw new CommandFailure(EXIT.failure, `the key of the authority is ${kind}, which cannot sign here: ${remedy}`);
+    const remedy = "use a CA with RSA, P-256, P-384, P-521 or Ed25519, or let it issue the certificates itself";
+    throw new CommandFailure(EXIT.failure, `the key of the CA is ${kind}, which cannot sign here: ${remedy}`);
   }
   const pkcs8 = key.export({ type: "pkcs8", format: "der" });
   return {

@@ -34,7 +34,7 @@ export async function certs(options: CertsOptions): Promise<ExitCode> {
     // A new token is alone on stdout: see `sayToken`.
     const tell = issued.token === undefined ? print : say;
     tell(certificateTable(issued));
-    tell(`authority: until ${issued.authorities.join(", the old one until ")}`);
+    tell(`certificate authority (CA): until ${issued.authorities.join(", the old one until ")}`);
     if (issued.warning !== undefined) say(`warning: ${issued.warning}`);
     if (issued.token !== undefined) sayToken(issued.token);
     sayNext(issued, change);
@@ -112,8 +112,8 @@ function sayNext({ nodes, written }: IssuedFiles, change: AuthorityChange): void
     say("\nWith the systemd unit, copy them into /etc/murmur instead: docs/deployment.md");
   }
   if (change !== "new") return;
-  say("\nNodes and clients must trust both authorities first: give ca.crt to all of them. Then:\n");
-  say("  murmur certs                   # certificates of the new authority; copy them too");
+  say("\nNodes and clients must trust both CAs first: give ca.crt to all of them. Then:\n");
+  say("  murmur certs                   # certificates of the new CA; copy them too");
   say("  murmur certs --remove-old-ca   # when all hosts have them");
 }
 

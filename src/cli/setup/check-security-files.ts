@@ -89,7 +89,12 @@ export function fileWarnings(config: ClusterConfig, path: string): ConfigWarning
     ...expiryWarnings(places).map((sentence) => ({ keys: ["security.tls"], sentence })),
     ...(outdated.length === 0
       ? []
-      : [{ keys: ["hosts"], sentence: `${outdated.join(", ")}: other files than here; \`murmur certs\` copies them` }]),
+      : [
+          {
+            keys: ["hosts"],
+            sentence: `${outdated.join(", ")}: the files differ from those here; \`murmur certs\` copies them`,
+          },
+        ]),
   ];
 }
 
@@ -112,6 +117,6 @@ function expiryWarnings(places: readonly NodeFiles[]): string[] {
     return [];
   });
   if (renewable.length > 0)
-    sentences.add(`certificates end soon: ${renewable.join(", ")}; \`murmur certs\` renews them`);
+    sentences.add(`certificates expire soon: ${renewable.join(", ")}; \`murmur certs\` renews them`);
   return [...sentences];
 }

@@ -30,8 +30,8 @@ export function addSetupCommands(program: Command, onExit: OnExit): void {
     ["murmur certs", "murmur certs --new-ca"],
   )
     .addOption(CONFIG())
-    .option("--new-ca", "begin to replace the authority: the old and the new one are trusted")
-    .addOption(new Option("--remove-old-ca", "end that: trust only the new authority").conflicts("newCa"))
+    .option("--new-ca", "begin to replace the certificate authority (CA): the old and the new one are trusted")
+    .addOption(new Option("--remove-old-ca", "finish replacing the CA: trust only the new one").conflicts("newCa"))
     .addOption(JSON_OUT())
     .action(async (options) => onExit(await (await import("./certs.js")).certs(options)));
 }

@@ -77,7 +77,9 @@ buckets:
 function tell(cluster: string, { nodes, token, authorities }: IssuedFiles): void {
   const [until] = nodes.map((node) => node.until);
   say(`The cluster ${shown(cluster)}: cluster.yaml, tokens, and a folder in hosts/ for each of ${nodes.length} hosts.`);
-  say(`Its authority (tls/ca.key, valid until ${authorities[0]}) stays here; keep a copy of it in a safe place.`);
+  say(
+    `Its certificate authority (tls/ca.key, valid until ${authorities[0]}) stays here; keep a copy of it in a safe place.`,
+  );
   say(`The certificates of the nodes are valid until ${until}; \`murmur certs\` renews them.`);
   sayToken(token as string);
   say("\nCopy the folders to their hosts:\n");

@@ -132,7 +132,9 @@ async function authorityOf(cluster: string, ca: string, change: AuthorityChange,
     write(keyFile, key, PRIVATE);
   }
   if (!existsSync(ca)) {
-    throw failure(`${ca} is missing: copy it back from a host, or run \`murmur certs --new-ca\` for a new authority`);
+    throw failure(
+      `${ca} is missing: copy it back from a host, or run \`murmur certs --new-ca\` for a new certificate authority (CA)`,
+    );
   }
   const trusted = certificatesIn(ca);
   const key = existsSync(keyFile) ? readSecret(keyFile).toString() : undefined;
@@ -147,12 +149,10 @@ async function authorityOf(cluster: string, ca: string, change: AuthorityChange,
     throw failure(`the certificate in ${ca} may not sign others (it lacks CA:TRUE); ${NEW_AUTHORITY}`);
   }
   if (!trusted.some((each) => isIssuer(each, each))) {
-    throw failure(
-      `${ca} has no root: add the certificates of the authorities above yours to it, or nodes trust nobody`,
-    );
+    throw failure(`${ca} has no root: add the certificates of the CAs above yours to it, or nodes trust nobody`);
   }
   const endMs = caExpiryOf(certificate, trusted);
-  if (endMs < Date.now()) throw failure(`the authority in ${ca} has expired on ${dayOf(endMs)}; ${NEW_AUTHORITY}`);
+  if (endMs < Date.now()) throw failure(`the CA in ${ca} has expired on ${dayOf(endMs)}; ${NEW_AUTHORITY}`);
   return { certificate, key, endMs };
 }
 
@@ -164,7 +164,7 @@ function privateKeyOf(pem: string, file: string): KeyObject {
   try {
     return createPrivateKey(pem);
   } catch {
-    throw failure(`${file} is no private key in the format PEM: put the key of the authority there`);
+    throw failure(`${file} is no private key in the format PEM: put the key of the CA there`);
   }
 }
 
@@ -176,7 +176,7 @@ function removeOld(places: readonly NodeFiles[], ca: string, { certificate, key 
   );
   if (late !== undefined) {
     const remedy = "run `murmur certs`, and copy the new certificates to their hosts first";
-    throw failure(`the certificate of ${late.node.id} is still signed by the old authority: ${remedy}`);
+    throw failure(`the certificate of ${late.node.id} is still signed by the old CA: ${remedy}`);
   }
   const kept = [certificate];
   // A company's authority needs those above it. The loop also visits what it adds.
@@ -188,7 +188,7 @@ function removeOld(places: readonly NodeFiles[], ca: string, { certificate, key 
   write(ca, kept.join(""), PUBLIC);
 }
 
-const NO_KEY = "the private key of the authority (ca.key) is not here: run this on the machine that has it";
+const NO_KEY = "the private key of the CA (ca.key) is not here: run this on the machine that has it";
 
 async function certificateFor(
   config: ClusterConfig,
@@ -222,8 +222,8 @@ function reasonToRenew({ cert }: TlsFiles, authority: Authority, change: Authori
   const [certificate] = certificatesIn(cert) as [X509Certificate];
   if (authority.key === undefined || change === "new") return undefined;
   const endMs = notAfterMs(certificate);
-  if (expiresSoon(endMs) && endMs < authority.endMs) return `it ends on ${dayOf(endMs)}`;
-  return isIssuer(authority.certificate, certificate) ? undefined : "the old authority has signed it";
+  if (expiresSoon(endMs) && endMs < authority.endMs) return `it expires on ${dayOf(endMs)}`;
+  return isIssuer(authority.certificate, certificate) ? undefined : "the old CA has signed it";
 }
 
 function failure(sentence: string): CommandFailure {

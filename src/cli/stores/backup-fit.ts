@@ -34,7 +34,7 @@ export function restoredMembers(parts: readonly Part[]): string[] {
   return state === undefined ? (parts[0]?.layout?.members.map(({ id }) => id) ?? []) : nodesOf(state.topology);
 }
 
-/** Says where rows may be missing, in one line for all and one for each node. */
+/** Says where records may be missing, in one line for all and one for each node. */
 export function missingRowsText(parts: readonly Part[], missing: readonly MissingRows[]): string {
   const { node, time, layout } = newestPart(parts) as Part;
   const count = new Set(missing.flatMap(({ partitions }) => partitions)).size;
@@ -43,8 +43,8 @@ export function missingRowsText(parts: readonly Part[], missing: readonly Missin
     const named = each.partitions.slice(0, PARTITIONS_NAMED_MAX).join(", ");
     const list = each.partitions.length > PARTITIONS_NAMED_MAX ? `${named}, …` : named;
     const owned = `${counted(each.partitions.length, "partition")} (${list})`;
-    return `  the backup ${each.time} of ${each.node} is from before that node got the rows of ${owned}`;
+    return `  the backup ${each.time} of ${each.node} is from before that node got the records of ${owned}`;
   });
   const cause = `the backups of the nodes have different layouts, and that of ${node} (${time}) is the newest`;
-  return [`rows may be missing in ${share}, because ${cause}:`, ...lines].join("\n");
+  return [`records may be missing in ${share}, because ${cause}:`, ...lines].join("\n");
 }

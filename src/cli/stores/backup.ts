@@ -71,7 +71,7 @@ export async function backup(dir: string, ids: readonly string[], options: Backu
   const missing = missingRowsOf(parts);
   if (missing.length > 0) {
     const remedy = `back up ${missing.map(({ node }) => node).join(", ")} again; until then a restore needs an earlier backup`;
-    sayFailure(`the backup is kept, but it is not whole: ${missingRowsText(parts, missing)}\n${remedy}`);
+    sayFailure(`the backup is kept, but it is not complete: ${missingRowsText(parts, missing)}\n${remedy}`);
     isComplete = false;
   }
   const unlisted = ids.length > 0 ? [] : members.filter((id) => !config.nodes.some((node) => node.id === id));
@@ -125,7 +125,7 @@ function list(dir: string, ids: readonly string[], options: BackupOptions): Exit
   return EXIT.ok;
 }
 
-const HEAD = ["TIME", "NODE", "ROWS", "STORED", "GONE", "MIB"];
+const HEAD = ["TIME", "NODE", "RECORDS", "STORED", "GONE", "MIB"];
 const NUMBERS = [2, 3, 4, 5];
 
 function linesOf({ time, nodes }: Backup): string[][] {
@@ -156,7 +156,8 @@ export function nodesHere(
   const stored = config.nodes.filter(({ id }) => existsSync(join(options.data ?? config.data, id)));
   if (ids.length > 0 || stored.length === 0) return named;
   const others = config.nodes.filter(({ host }) => !stored.some((node) => node.host === host)).map(({ id }) => id);
-  if (others.length > 0) say(`left out, as on other hosts: ${others.join(", ")}; run this command there too`);
+  if (others.length > 0)
+    say(`left out, because they are on other hosts: ${others.join(", ")}; run this command there too`);
   return { config, nodes: named.nodes.filter((id) => !others.includes(id)) };
 }
 
@@ -165,11 +166,11 @@ export function sayDamage(node: string, { damaged, firstDamaged, gaps }: CopyCou
   for (const { bucket, key } of firstDamaged) {
     const bytes = Buffer.from(key, "base64");
     const name = isUtf8(bytes) ? inOneLine(bytes.toString()) : `base64:${key}`;
-    sayFailure(`${node}: a damaged row was left out: bucket ${inOneLine(bucket)}, key ${name}`);
+    sayFailure(`${node}: a damaged record was left out: bucket ${inOneLine(bucket)}, key ${name}`);
   }
   const unnamed = damaged - firstDamaged.length;
-  if (unnamed > 0) sayFailure(`${node}: ${counted(unnamed, "more damaged row")} left out`);
-  if (gaps > 0) sayFailure(`${node}: ${counted(gaps, "part")} of the file cannot be read, and may have had rows`);
+  if (unnamed > 0) sayFailure(`${node}: ${counted(unnamed, "more damaged record")} left out`);
+  if (gaps > 0) sayFailure(`${node}: ${counted(gaps, "part")} of the file cannot be read, and may have had records`);
 }
 
 /** Runs `use` on the folder of backups. An error that an operator can do something about ends the command. */

@@ -37,7 +37,7 @@ export function buckets(ids: readonly string[], options: BucketsOptions): ExitCo
   }
   const sizes = [...sums.values()].sort((a, b) => b.bytes - a.bytes);
   if (options.json) printJson(sizes.map((size) => ({ ...size, type: typeOf(size) })));
-  else if (sizes.length > 0) print(table([["BUCKET", "TYPE", "ROWS", "MIB"], ...sizes.map(lineOf)], [2, 3]));
+  else if (sizes.length > 0) print(table([["BUCKET", "TYPE", "RECORDS", "MIB"], ...sizes.map(lineOf)], [2, 3]));
   else if (isComplete) say("no bucket holds anything");
   return isComplete ? EXIT.ok : EXIT.failure;
 

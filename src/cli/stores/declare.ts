@@ -18,7 +18,7 @@ export function addStoreCommands(program: Command, onExit: OnExit): void {
     .addOption(DATA())
     .addOption(JSON_OUT())
     .action(async (dir, nodes, options) => onExit(await (await import("./backup.js")).backup(dir, nodes, options)));
-  declare(program, "buckets", "show the rows and the size of each bucket on this machine", [
+  declare(program, "buckets", "show the number of records and the size of each bucket on this machine", [
     "murmur buckets",
     "murmur buckets n1 --json",
   ])
@@ -35,7 +35,7 @@ export function addStoreCommands(program: Command, onExit: OnExit): void {
     .argument("[node...]", "ids of nodes (default: all of the cluster file)")
     .option("--at <time>", "the last backup until this time in UTC (default: the newest)")
     .option("--replace", "move data that are there aside, and say where (default: refuse)")
-    .option("--force", "restore although the layout changed between the nodes' backups, and rows may be missing")
+    .option("--force", "restore although the layout changed between the nodes' backups, and records may be missing")
     .addOption(CONFIG())
     .addOption(DATA())
     .addOption(JSON_OUT())

@@ -108,7 +108,7 @@ function checkFit(
   const parts = [...own, ...partsAt(dir, backups, others, at)];
   const absent = restoredMembers(parts).filter((id) => !parts.some(({ node }) => node === id));
   if (absent.length > 0) {
-    const condition = "their rows are missing unless they keep their data, or are restored from another folder";
+    const condition = "their records are missing unless they keep their data, or are restored from another folder";
     say(`${dir} has no backup of that time of these members: ${absent.join(", ")}; ${condition}`);
   }
   const missing = missingRowsOf(parts);
@@ -120,7 +120,7 @@ function checkFit(
   }
   const time = lastFittingTime(dir, backups, at);
   const earlier =
-    time === undefined ? "no earlier backup in this folder is whole" : `--at ${time} takes the last whole backup`;
+    time === undefined ? "no earlier backup in this folder is complete" : `--at ${time} takes the last complete backup`;
   if (own.length > 1) {
     const sentence = `nothing was restored: ${text}\n${earlier}; --force restores this one anyway`;
     throw new CommandFailure(EXIT.failure, sentence, { ok: false, missing });
@@ -182,11 +182,11 @@ function finish(
   if (options.json) printJson({ ok: isComplete, nodes, tokens, missing });
   else {
     const lines = nodes.map(({ node, time, rows, data }) => [node, time, grouped(rows), data]);
-    print(table([["NODE", "BACKUP", "ROWS", "DATA"], ...lines], [2]));
+    print(table([["NODE", "BACKUP", "RECORDS", "DATA"], ...lines], [2]));
     for (const { node, replaced } of nodes)
       if (replaced !== undefined) say(`the old data of ${node} are in ${replaced}`);
     sayTokens(tokens);
-    say("start the nodes together: each is ready when it has compared its rows with the others");
+    say("start the nodes together: each is ready when it has compared its records with the others");
   }
   return isComplete ? EXIT.ok : EXIT.failure;
 }
