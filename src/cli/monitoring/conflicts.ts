@@ -10,6 +10,7 @@ import { checkBucket, countOf } from "../arguments.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { askEach, exitCodeOfAll, sayFailures, silentOf } from "../connection/each-node.js";
 import { EXIT, type ExitCode } from "../exit.js";
+import { invocation } from "../invocation.js";
 import { paint, print, printJson, say, shown, table } from "../output/terminal.js";
 import { cut, wrapped } from "../output/width.js";
 
@@ -43,7 +44,7 @@ export async function conflicts(options: ConflictsOptions): Promise<ExitCode> {
   if (all.length > 0) print(table([HEADS.map((head) => paint("bold", head)), ...all.map(rowOf)], [], 1));
   else if (exitCode === EXIT.ok) say("no conflicts: no node remembers a lost update");
   else say("no conflicts at the nodes that answer");
-  if (all.length > 0) say(paint("dim", wrapped(LEGEND, process.stderr), process.stderr));
+  if (all.length > 0) say(paint("dim", wrapped(LEGEND, invocation().stderr), invocation().stderr));
   sayFailures(answers);
   return exitCode;
 }
@@ -54,7 +55,7 @@ const LEGEND =
 
 function rowOf({ bucket, key, sort, kind, lost, kept, through }: Conflict): string[] {
   const name = sort === undefined ? shown(key) : `${shown(key)} ${shown(sort)}`;
-  const cells = [shown(bucket), process.stdout.isTTY ? cut(name, NAME_COLUMNS) : name, paint(COLOURS[kind], kind)];
+  const cells = [shown(bucket), invocation().stdout.isTTY ? cut(name, NAME_COLUMNS) : name, paint(COLOURS[kind], kind)];
   return [...cells, lost.time, writerOf(lost), kept.time, writerOf(kept), through];
 }
 

@@ -7,6 +7,7 @@ import type { LatencyReport } from "../../server/http/reports/reports.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { askEach, exitCodeOfAll, type NodeAnswer, reportOf, sayFailures } from "../connection/each-node.js";
 import type { ExitCode } from "../exit.js";
+import { invocation } from "../invocation.js";
 import { figure, grouped, paint, print, printJson, say, table } from "../output/terminal.js";
 import { wrapped } from "../output/width.js";
 
@@ -33,7 +34,7 @@ export async function latency(options: ClusterOptions): Promise<ExitCode> {
       savedHedges,
     ),
   );
-  say(paint("dim", wrapped(MARKS, process.stderr), process.stderr));
+  say(paint("dim", wrapped(MARKS, invocation().stderr), invocation().stderr));
   sayFailures(answers);
   return exitCodeOfAll(answers);
 }
