@@ -126,9 +126,9 @@ describe("the playground", { skip }, () => {
   test("the dashboard that it opens links back", async () => {
     await page.getByRole("link", { name: "Dashboard" }).click();
     await page.waitForURL(`${cluster.url("n1")}/**`);
-    await page.getByRole("link", { name: "Playground" }).waitFor();
+    await page.getByRole("link", { name: "Playground", exact: true }).waitFor();
     await tab.look("dashboard-of-playground");
-    await page.getByRole("link", { name: "Playground" }).click();
+    await page.getByRole("link", { name: "Playground", exact: true }).click();
     await button("Write").waitFor();
     tab.assertQuiet();
   });
