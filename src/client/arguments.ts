@@ -85,7 +85,7 @@ const RANDOM_ID_WORDS = 4;
  * The `Idempotency-Key` header for the option `idempotencyKey`; `true` becomes a random one.
  *
  * A change with this key is repeated when its outcome is unknown (retry.ts), and counts once. It is not the default,
- * because such a change reads a quorum first, and its key stores about 45 bytes for each change of the last day.
+ * because such a change reads a quorum first, and its key stores 30 to 41 bytes for each change of the last day.
  */
 export function idempotencyKeyOf(option: string | true | undefined, random: Random): string | undefined {
   if (option === undefined) return undefined;

@@ -269,7 +269,7 @@ export interface DeleteOptions extends CellOptions {
   /**
    * Makes this write idempotent: give a text that identifies it, or `true` for a random one. The write then counts once,
    * however often it is sent, and the client repeats it when its outcome is unknown. Such a write first reads a quorum,
-   * and makes the stored record about 45 bytes larger for a day.
+   * and makes the stored record 30 to 41 bytes larger for a day.
    */
   readonly idempotencyKey?: string | true | undefined;
   /**

@@ -17,7 +17,7 @@ export interface ClusterNode {
   readonly datacenter: string;
   /** Its address for clients, such as `http://127.0.0.1:20123`. */
   readonly url: string;
-  /** The same for Redis' clients, such as `redis://127.0.0.1:20123`. */
+  /** The node's address for Redis' clients, such as `redis://127.0.0.1:20123`. */
   readonly redisUrl: string;
   /** The folder of its data. */
   readonly folder: string;

@@ -131,7 +131,8 @@ const RUN = fileURLToPath(new URL("../../bench/run.js", import.meta.url));
 
 test("without a name, and for an unknown one, the benches are listed with what they measure", () => {
   const run = (...words: string[]) => spawnSync(process.execPath, [RUN, ...words], { encoding: "utf8" });
-  const [listed, unknown] = [run(), run("levls", "--quick")];
+  const listed = run();
+  const unknown = run("levls", "--quick");
   assert.deepEqual([listed.status, unknown.status, unknown.stderr.endsWith(listed.stdout)], [0, 2, true]);
   for (const [name, { purpose }] of BENCHES) assert.ok(listed.stdout.includes(`${name.padEnd(14)}${purpose}`), name);
 });

@@ -192,7 +192,8 @@ const PHASE_ORDER = Object.keys(PHASES) as Phase[];
 /** The state at the end of a change, when one layout alone counts. Nodes that lose a partition by that are leaving. */
 function ended(state: ClusterState, kept: "old" | "new", aboveUs: number): Partial<ClusterState> {
   const { topology } = state;
-  const [layout, other] = [topology[kept], topology[kept === "old" ? "new" : "old"]] as [Layout, Layout];
+  const layout = topology[kept] as Layout;
+  const other = topology[kept === "old" ? "new" : "old"] as Layout;
   const leaving = new Set(topology.leaving);
   for (const [placement, partitions] of other.owners.entries()) {
     for (const [partition, owners] of partitions.entries()) {

@@ -25,7 +25,11 @@ type Voters = ReadonlyMap<NodeId, Actor>;
 const ROW_SEED = 0x766f7465;
 const VOTERS_SEED = 0x766f7473;
 /** A vote as bytes: its time (8), `upToUs` (8), half of the digest (8), a hash of the voters (4). */
-const [AT, UP_TO, DIGEST, VOTERS, VOTE_BYTES] = [0, 8, 16, 24, 28] as const;
+const AT = 0;
+const UP_TO = 8;
+const DIGEST = 16;
+const VOTERS = 24;
+const VOTE_BYTES = 28;
 const SWEPT_PER_TURN = 8192;
 
 /**

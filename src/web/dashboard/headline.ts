@@ -61,7 +61,7 @@ function down({ level, nodes: ids, sentence, command }: Finding, nodes: readonly
   return { level, title, text: sentences.filter(Boolean).join(" "), command, why: "starts it again, on its own host" };
 }
 
-/** Of "n1 is down, so QUORUM fails in 3 of 64 partitions: run …", the part that the title and the command do not say. */
+/** The part of a finding ("n1 is down, so QUORUM fails in …: run …") that the title and the command do not say. */
 function effectOf(sentence: string): string {
   return sentence.replace(/: [^:]*$/, ".").replace(/^.*, (?:so|and) (?=QUORUM)/, "");
 }

@@ -89,8 +89,10 @@ export async function torture({ minutes, seed, nodes, say }: TortureOptions): Pr
     changes: Object.fromEntries(mintedLoad.tallies),
     agreed: agreedLoad.tally,
     availability: availability.table(),
-    ...{ deeds: sorted(torturer.deeds), episodes: sorted(torturer.episodes) },
-    ...{ codes: sorted(load.codes), wholeMs: sorted(torturer.wholeMs) },
+    deeds: sorted(torturer.deeds),
+    episodes: sorted(torturer.episodes),
+    codes: sorted(load.codes),
+    wholeMs: sorted(torturer.wholeMs),
     ...(violations.length === 0 ? {} : { folder: cluster.folder }),
   };
 }
