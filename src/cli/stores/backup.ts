@@ -86,9 +86,14 @@ export async function backup(dir: string, ids: readonly string[], options: Backu
   else if (Object.keys(done.nodes).length > 0) {
     print(table([HEAD, ...linesOf(done)], NUMBERS));
     const saved = Object.keys(done.nodes);
-    const words = saved.length === config.nodes.length ? [dir] : [dir, ...saved];
+    const isWholeCluster = saved.length === config.nodes.length;
+    const words = isWholeCluster ? [dir] : [dir, ...saved];
     const command = commandLine("restore", words, { at: done.time, config: options.config, data: options.data });
-    const next = missing.length === 0 ? `; to restore it: ${command}` : "";
+    // Other hosts' backups have other times, so this command is right only for these nodes.
+    const remedy = isWholeCluster
+      ? `to restore it: ${command}`
+      : `to restore only ${saved.join(", ")}: ${command}; for the whole cluster see docs/backup.md#several-hosts`;
+    const next = missing.length === 0 ? `; ${remedy}` : "";
     say(`backed up in ${span(performance.now() - startedMs)}${next}`);
   }
   return isComplete ? EXIT.ok : EXIT.failure;
