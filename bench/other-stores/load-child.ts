@@ -17,7 +17,9 @@ async function fill({ access, keys, valueBytes }: LoadOrder): Promise<StoreClien
   const value = "v".repeat(valueBytes);
   const indexes = Array.from({ length: keys }, (_, index) => index);
   await eachOf(indexes, FILLING_AT_ONCE, async (index) => {
-    await client.write(keyOf(index), value, "QUORUM");
+    // The filling is not measured, and a store that has just started may be too slow for the client's timeout.
+    const write = () => client.write(keyOf(index), value, "QUORUM");
+    await write().catch(write).catch(write);
   });
   const found = await client.read(keyOf(0), "QUORUM");
   if (found !== value) throw new Error(`${access.client} read ${found}, which was not written`);
