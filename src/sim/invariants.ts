@@ -103,7 +103,7 @@ export function overBound(cluster: SimCluster): string | undefined {
   return undefined;
 }
 
-/** Which member that runs knows no leader of the cluster's log, or one that does not lead; undefined if none. */
+/** Which member that runs knows no leader of the cluster log, or one that does not lead; undefined if none. */
 export function whyNoLeader(cluster: SimCluster): string | undefined {
   const leaderAt = (node: NodeId) => (cluster.runs(node) ? cluster.member(node).clusterLog?.leader : undefined);
   const isLed = (node: NodeId) => {
@@ -111,7 +111,7 @@ export function whyNoLeader(cluster: SimCluster): string | undefined {
     return leader !== undefined && leaderAt(leader) === leader;
   };
   const node = cluster.members.find((each) => cluster.runs(each) && !isLed(each));
-  return node === undefined ? undefined : `the cluster's log has no leader for ${node}`;
+  return node === undefined ? undefined : `the cluster log has no leader for ${node}`;
 }
 
 /** Whether a line of a node's log says that its running store has found a reason to doubt its disk. */

@@ -1,5 +1,5 @@
 /**
- * An ambush on the leader of the cluster's log, at the moment when it removes another voter.
+ * An ambush on the leader of the cluster log, at the moment when it removes another voter.
  *
  * The leader then reaches only that voter, and soon loses its disk. So the removal is stored by nobody but the node that
  * it removes. Faults at random times hardly ever meet the few milliseconds in which that can happen.

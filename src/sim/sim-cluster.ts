@@ -154,7 +154,7 @@ export class SimCluster {
     member.start(() => {});
   }
 
-  /** Hands a topology to nodes in place of the cluster's log. They keep it over a restart. */
+  /** Hands a topology to nodes in place of the cluster log. They keep it over a restart. */
   follow(topology: Topology, ids = this.ids): void {
     for (const id of ids) {
       const node = this.nodeOf(id);

@@ -1,5 +1,5 @@
 /**
- * The topologies of a change of the layout, for tests that hand them to nodes in place of the cluster's log.
+ * The topologies of a change of the layout, for tests that hand them to nodes in place of the cluster log.
  */
 
 import type { ClusterConfig, Replication } from "../core/config/cluster.js";

@@ -1,4 +1,4 @@
-/** Backups of nodes between which the layout has changed, on stores that have only the state of the cluster's log. */
+/** Backups of nodes between which the layout has changed, on stores that have only the state of the cluster log. */
 import assert from "node:assert/strict";
 import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";

@@ -1,6 +1,6 @@
 /**
  * `murmur layout`: stages changes of members and replication, shows their plan, commits it, and follows the change.
- * What is staged lies in the cluster's log, so all operators see the same.
+ * What is staged lies in the cluster log, so all operators see the same.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { LayoutReport, PlanReport } from "../../server/http/reports/layout-reports.js";

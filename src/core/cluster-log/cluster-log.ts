@@ -130,7 +130,7 @@ export class ClusterLog {
   get whyNoState(): string {
     const nodes = this.nodes();
     const absent = this.parts.first.members.flatMap(({ id }) => (nodes.includes(id) ? [] : id));
-    if (absent.length === 0) return "the cluster's log is being founded: try again in a moment";
+    if (absent.length === 0) return "the cluster log is being founded: try again in a moment";
     return `the cluster gets its log when all members run this release: start or upgrade ${absent.join(", ")}`;
   }
 
@@ -173,7 +173,7 @@ export class ClusterLog {
     const { leader } = this;
     if (leader === undefined || leader === this.lastLeader) return;
     this.lastLeader = leader;
-    this.parts.world.log.info(`${leader} leads the cluster's log`, { term: this.driver.raft.currentTerm });
+    this.parts.world.log.info(`${leader} leads the cluster log`, { term: this.driver.raft.currentTerm });
   }
 
   /** Stops the timers. A leader transfers its leadership, so that the others need not wait for an election timeout. */
@@ -388,7 +388,7 @@ export class ClusterLog {
     const { voterId } = change;
     this.driver.step(change);
     const effect = this.voters.includes(voterId) ? "becomes a voter" : "ceases to be a voter";
-    this.parts.world.log.info(`the store ${voterId} ${effect} of the cluster's log`);
+    this.parts.world.log.info(`the store ${voterId} ${effect} of the cluster log`);
   }
 
   /**
@@ -417,7 +417,7 @@ export class ClusterLog {
 
   private foundAnew(state: ClusterState, by: string, reports: ProgressReports): void {
     const { self, world } = this.parts;
-    world.log.warn("the cluster's log has lost the majority of its voters: a new log begins with its newest state");
+    world.log.warn("the cluster log has lost the majority of its voters: a new log begins with its newest state");
     const logId = [state.logId, ...joinedLogIds(reports)].reduce((highest, each) => (each > highest ? each : highest));
     const recovered = recoveredState({ ...state, logId }, this.attribution(by), self);
     this.driver.found(recovered, foundersOf(state.topology, self, reports));

@@ -132,7 +132,7 @@ export class RaftDriver {
     let state = this.applied.state;
     if (state !== undefined && voters !== undefined) state = recorded(state, { voters });
     if (state !== undefined && command !== undefined) state = apply(state, command);
-    if (state === undefined) return this.fail("the cluster's log has an entry of a later release: upgrade this node");
+    if (state === undefined) return this.fail("the cluster log has an entry of a later release: upgrade this node");
     this.applied = { index, term, configuration: voters ? { voters } : this.applied.configuration, state };
     this.recent.push(this.applied);
     const old = this.recent.length > ENTRIES_KEPT ? this.recent.shift() : undefined;
@@ -149,7 +149,7 @@ export class RaftDriver {
       return false;
     }
     if (known !== undefined && state.topology.step < known.topology.step) {
-      this.fail("the cluster's log was recovered without changes that this node knows: start it with an empty folder");
+      this.fail("the cluster log was recovered without changes that this node knows: start it with an empty folder");
       return false;
     }
     this.latest = { state, bornStep: this.latest?.bornStep ?? (this.hadRows ? 1 : state.topology.step) };

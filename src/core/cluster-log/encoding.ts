@@ -18,6 +18,6 @@ export function encode(value: unknown): Uint8Array {
 export function decode<Value>(bytes: Uint8Array): Value {
   const json = bytes.subarray(DIGEST_BYTES);
   const isSound = equalBytes(bytes.subarray(0, DIGEST_BYTES), hash128(CHECKSUM_SEED, json));
-  if (!isSound || json.length === 0) throw new MalformedBytes("a damaged part of the cluster's log");
+  if (!isSound || json.length === 0) throw new MalformedBytes("a damaged part of the cluster log");
   return JSON.parse(textOf(json) as string, (_, each) => (each?.[MAP] === undefined ? each : new Map(each[MAP])));
 }

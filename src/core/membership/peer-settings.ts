@@ -41,7 +41,7 @@ export class PeerSettings {
     readonly self: NodeId,
     public own: SharedSettings,
     private readonly log: Log,
-    /** Called when a peer that has the cluster's log is refused for its layout. */
+    /** Called when a peer that has the cluster log is refused for its layout. */
     readonly onOtherLayout: () => void,
   ) {}
 

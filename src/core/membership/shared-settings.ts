@@ -25,7 +25,7 @@ export interface NodeAddress {
   readonly peer: number;
 }
 
-/** How much of the cluster's log a node knows, and where its own cluster file places it. */
+/** How much of the cluster log a node knows, and where its own cluster file places it. */
 export interface Standing extends Pick<NodeConfig, "rack" | "datacenter"> {
   /** The step of the node's state; 0 if it has none. */
   readonly step: number;

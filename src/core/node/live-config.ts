@@ -1,5 +1,5 @@
 /**
- * The configuration that a running node obeys: its cluster file, corrected by the cluster's log.
+ * The configuration that a running node obeys: its cluster file, corrected by the cluster log.
  *
  * The log decides who is a member, where the rows of each bucket lie, and which buckets operators have made. For those
  * things the file is only a wish. Addresses, limits and the other settings of buckets come from the file.

@@ -1,5 +1,5 @@
 /**
- * Connects the cluster's log to the other parts of a node, and to the requests of operators.
+ * Connects the cluster log to the other parts of a node, and to the requests of operators.
  */
 import { ClusterLog } from "../cluster-log/cluster-log.js";
 import type { ClusterLogApi } from "../cluster-log/log-api.js";

@@ -1,5 +1,5 @@
 /**
- * Moves: this replica's part in changes of the layout, and the `Progress` that it tells the cluster's log.
+ * Moves: this replica's part in changes of the layout, and the `Progress` that it tells the cluster log.
  *
  * At each step of the topology it scans what is stored. Then it copies what it gains (copying.ts), hands over what it
  * has lost (hand-over.ts), and reroutes hints (hint-rerouting.ts), one piece of work at a time. All of that follows

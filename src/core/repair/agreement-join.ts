@@ -263,7 +263,7 @@ export class AgreementJoin {
     const { acceptor, log, acceptorStatus } = this.parts;
     // What this store may have promised lies below the floor too. The two commits become durable in this order.
     acceptor.raiseFloor(this.floorUs, () => {});
-    log.info("this node takes part in agreements again");
+    log.info("this node takes part in the consensus of agreed buckets again");
     acceptorStatus.admit();
   }
 

@@ -31,7 +31,7 @@ export class DamageLog {
     this.found.set(bytesToMapKey(row), bucket);
     if (this.cancelSum !== undefined) return;
     const place = { bucket, key: asBuffer(keyOfRow(row)).toString(), partition: partitionOfRow(row, ring.partitions) };
-    const sentence = `a stored row of bucket ${bucket} is damaged; the copies of the other replicas replace it`;
+    const sentence = `a stored record of bucket ${bucket} is damaged; the copies of the other replicas replace it`;
     log.warn(sentence, { ...place, file: storage.file });
     this.sumUpLater();
   }
@@ -55,7 +55,7 @@ export class DamageLog {
     this.found = new Map();
     this.replaced = 0;
     const buckets = [...new Set(found.values())].sort().join(", ");
-    const sentence = `in the last minute ${found.size} damaged rows were found, and ${replaced} were replaced`;
+    const sentence = `in the last minute ${found.size} damaged records were found, and ${replaced} were replaced`;
     this.parts.log.warn(sentence, { buckets, file: this.parts.storage.file });
     this.sumUpLater();
   }

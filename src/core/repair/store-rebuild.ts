@@ -5,7 +5,7 @@
  * cannot be repaired one by one, and "absent" means nothing. The node does this:
  *
  * 1. It renews its incarnation, and is not ready from now on.
- * 2. It copies all readable rows into a new file, which replaces the old one.
+ * 2. It copies all readable records into a new file, which replaces the old one.
  * 3. It builds the hash trees from the new file, and renews its incarnation again.
  * 4. It gets the missing rows by sync, like a node with an empty disk.
  *
@@ -42,7 +42,7 @@ export class StoreRebuild {
     const nowMs = clock.nowMs();
     if (nowMs < this.notBeforeMs) return;
     this.notBeforeMs = nowMs + limits.salvageIntervalMs;
-    log.warn("the store is damaged (its keys are out of order); copying all readable rows into a new file");
+    log.warn("the store is damaged (its keys are out of order); copying all readable records into a new file");
     readiness.isBlocked = true;
     hybridClock.renew("the store is damaged and is being rebuilt");
     // A file with missing rows must never lie on disk together with an incarnation that was ready.
@@ -65,12 +65,12 @@ export class StoreRebuild {
     meter.count("murmur_store_rebuilds_total", { end: rows === undefined ? "failed" : "complete" });
     if (rows === undefined) {
       log.warn(
-        "the store could not be rebuilt, and this node counts towards no quorum. Either free disk space for a second copy of the store: it is tried again. Or stop this node, move its data directory away and start it: it gets its rows from the other nodes",
+        "the store could not be rebuilt, and this node counts towards no quorum. Either free disk space for a second copy of the store: it is tried again. Or stop this node, move its data directory away and start it: it gets its records from the other nodes",
       );
       if (!this.isStopped) this.cancel = clock.after(limits.salvageIntervalMs, () => this.begin());
       return;
     }
-    log.info("the store was rebuilt; missing rows come from the other nodes", { rows });
+    log.info("the store was rebuilt; missing records come from the other nodes", { rows });
     merkle.rebuild(() => {
       readiness.isBlocked = false;
       hybridClock.isUnchecked = true;

@@ -203,7 +203,9 @@ function searchFrom(parts: SearchParts, from: Uint8Array, found: Map<NodeId, Hin
     else world.clock.after(0, () => searchFrom(parts, positionAfter(last.key), found, onEnd));
   } catch (error) {
     if (!(error instanceof StorageDamage)) throw error;
-    world.log.warn("some hints cannot be read: their owners get those writes by sync", { damage: error.message });
+    world.log.warn("some hints cannot be read: the replicas get those writes by anti-entropy", {
+      damage: error.message,
+    });
     onEnd();
   }
 }

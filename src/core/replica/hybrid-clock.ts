@@ -162,7 +162,7 @@ export class HybridClock {
       const facts = { actor: this.actorName(), known: record !== undefined };
       if (isCopy) {
         world.log.warn(
-          "the store's files are a copy and may lack acknowledged writes: it begins a new incarnation and syncs with its peers",
+          "the store's files are a copy and may lack acknowledged writes: it begins a new incarnation and runs anti-entropy with its peers",
           facts,
         );
       } else world.log.info("the store begins a new incarnation", facts);

@@ -146,7 +146,7 @@ export class Incarnation {
   private logRebuilding(): void {
     const { rebuilding } = this.readiness;
     this.parts.world.log.info(
-      `${rebuilding} partitions are not complete yet: this node gets their rows from the others`,
+      `${rebuilding} partitions are not complete yet: this node gets their records from the others`,
     );
   }
 }

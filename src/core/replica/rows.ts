@@ -23,7 +23,7 @@ import { type Storage, StorageDamage, type Write } from "../ports.js";
 
 /**
  * The first byte of every storage key: the node's own records, its rows, hints for other nodes, hash trees, what it
- * has promised and accepted in agreements, and its votes in the cluster's log.
+ * has promised and accepted in agreements, and its votes in the cluster log.
  */
 export const SPACE = { self: 0, rows: 1, hints: 2, trees: 3, agreements: 4, log: 5 } as const;
 

@@ -1,5 +1,5 @@
 /**
- * The messages of the cluster's log. Their bodies are JSON (core/cluster-log/encoding.ts). They pass whatever the step and
+ * The messages of the cluster log. Their bodies are JSON (core/cluster-log/encoding.ts). They pass whatever the step and
  * the load, because they bring the steps.
  */
 import { message } from "./declaration.js";

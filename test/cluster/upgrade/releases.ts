@@ -13,7 +13,7 @@ export interface Release {
   readonly commit: string;
   /** Whether it has buckets with `writes: agreed`. */
   readonly hasAgreement: boolean;
-  /** Whether it has the cluster's log, the dashboard and stores of format 3. */
+  /** Whether it has the cluster log, the dashboard and stores of format 3. */
   readonly hasLog: boolean;
 }
 

@@ -1,4 +1,4 @@
-/** Replicas in a change of the layout. The tests hand the topologies to the nodes, as the cluster's log would. */
+/** Replicas in a change of the layout. The tests hand the topologies to the nodes, as the cluster log would. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { NodeId } from "../../../src/core/ports.js";

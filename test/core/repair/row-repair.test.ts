@@ -112,8 +112,8 @@ test("the log names the first damaged row with its place, and sums up the others
   cluster.runUntil(() => repairedAt(cluster, "n1") === 3);
   const lines = () => cluster.logLines.filter((line) => line.includes("damaged") && !line.includes("incarnation"));
   assert.deepEqual(lines().length, 1, lines().join("\n"));
-  assert.match(lines()[0] as string, /n1 a stored row of bucket b is damaged/);
+  assert.match(lines()[0] as string, /n1 a stored record of bucket b is damaged/);
   cluster.run(180_000);
   assert.equal(lines().length, 2);
-  assert.match(lines()[1] as string, /in the last minute 3 damaged rows were found, and 3 were replaced/);
+  assert.match(lines()[1] as string, /in the last minute 3 damaged records were found, and 3 were replaced/);
 });

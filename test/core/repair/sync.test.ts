@@ -308,7 +308,7 @@ test("a damaged row does not stop the sync of the others, and is repaired", () =
   cluster.crash("n2");
   cluster.start("n2");
   cluster.run(100);
-  assert.ok(cluster.logLines.some((sentence) => sentence.includes("some rows of the store cannot be read")));
+  assert.ok(cluster.logLines.some((sentence) => sentence.includes("some records of the store cannot be read")));
   // Its hash tree differs from all others, so the next sync meets the row, and it is repaired.
   cluster.runUntil(() => cluster.meter("n2").sum("murmur_repaired_rows_total") === 1, 10_000);
   cluster.run(5000);

@@ -1,5 +1,5 @@
 /**
- * Defects of changes of the layout and of the cluster's log; cluster-log/raft-mutants.ts has those of Raft itself. Most
+ * Defects of changes of the layout and of the cluster log; cluster-log/raft-mutants.ts has those of Raft itself. Most
  * need several rare things to meet, so each names a directed test that fails with it, in place of a seed.
  */
 import type { Mutant } from "./mutant.js";

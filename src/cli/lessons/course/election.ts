@@ -1,5 +1,5 @@
 /**
- * The lesson about the cluster's log and the election of its leader.
+ * The lesson about the cluster log and the election of its leader.
  */
 import type { ClusterLogReport } from "../../../server/http/reports/layout-reports.js";
 import type { ClusterStatus } from "../../../server/http/reports/reports.js";

@@ -441,7 +441,7 @@ export class Merkle {
     if (this.treeRebuild.unreadableLeaves === 0) return;
     this.world.meter.count("murmur_damaged_rows_total");
     this.world.log.warn(
-      "some rows of the store cannot be read: they are repaired from the other replicas. If this message comes again at the next start, stop this node, move its folder away and start it: it rebuilds from its peers",
+      "some records of the store cannot be read: they are repaired from the other replicas. If this message comes again at the next start, stop this node, move its folder away and start it: it rebuilds from its peers",
       { leaves: this.treeRebuild.unreadableLeaves },
     );
   }

@@ -90,7 +90,7 @@ export async function decide(
     if (outcome.kind !== "stale")
       return problemOfOutcome(log, outcome) ?? { ...view, state: log.state as ClusterState };
   }
-  return new Problem("unavailable", "the cluster's log changes all the time, and nothing was done: try again");
+  return new Problem("unavailable", "the cluster log changes all the time, and nothing was done: try again");
 }
 
 export function problemOfOutcome(log: ClusterLogApi, outcome: ProposalOutcome): Problem | undefined {
@@ -102,7 +102,7 @@ export function problemOfOutcome(log: ClusterLogApi, outcome: ProposalOutcome): 
 function noMajority({ voters }: ClusterLogApi, effect: string): Problem {
   const remedy = "start them, or run `murmur log recover` if they are lost for good";
   const ids = voters.map(nodeOfVoter).join(", ");
-  return new Problem("unavailable", `too few voters of the cluster's log (${ids}) answer; ${effect}; ${remedy}`);
+  return new Problem("unavailable", `too few voters of the cluster log (${ids}) answer; ${effect}; ${remedy}`);
 }
 
 /** Who asks, for the log: the name of the token, and the address. */

@@ -1,5 +1,5 @@
 /**
- * The entries of the cluster's log, in words.
+ * The entries of the cluster log, in words.
  */
 import type { HistoryEntry } from "../../../core/cluster-log/log-api.js";
 import { nodeOfVoter } from "../../../core/cluster-log/raft-types.js";

@@ -55,7 +55,7 @@ function obstaclesOf(view: ClusterView): string[] {
   const nodes = nodesOf(state.topology).filter((id) => reports.has(id));
   const silent = voters.filter((id) => !reports.has(id));
   const remedy = "start them, or run `murmur log recover` if they are lost for good";
-  const noMajority = `the cluster's log decides nothing while its voters ${silent.join(", ")} do not answer: ${remedy}`;
+  const noMajority = `the cluster log decides nothing while its voters ${silent.join(", ")} do not answer: ${remedy}`;
   return [
     ...(silent.length > 0 && 2 * silent.length >= voters.length ? [noMajority] : []),
     ...lackingBuckets(view, nodes, nodes),

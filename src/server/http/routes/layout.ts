@@ -1,5 +1,5 @@
 /**
- * Changes of the layout. Edits are staged in the cluster's log; the plan shows what they would move; a commit begins it.
+ * Changes of the layout. Edits are staged in the cluster log; the plan shows what they would move; a commit begins it.
  */
 import { indispensable } from "../../../core/cluster-log/next-command.js";
 import { type Command, isBeingRemoved } from "../../../core/cluster-log/state.js";
