@@ -131,17 +131,17 @@ const OF_WRITES: Concerns = ["level", "writeLevel", "condition", "absence", "fen
 const OF_SELECTIONS: Concerns = ["prefix", "filter", "start", "end"];
 const OF_PAGES: Concerns = [...OF_READS, ...OF_SELECTIONS, "order", "limit"];
 const OF_PUTS: Concerns = [...OF_WRITES, "expiry", "stamp", "context", "contentType"];
+/** The condition decides what these calls replace. So a context is harmless, as in the result of a read that is passed on. */
+const OF_CONDITIONAL_PUTS: Concerns = OF_PUTS.filter((meaning) => meaning !== "context");
 const OF_EDITS: Concerns = [...OF_WRITES, "expiry", "stamp"];
 const OF_REMOVALS: Concerns = [...OF_WRITES, ...OF_SELECTIONS, "stamp", "context", "unknown"];
-/** An option of a client or of a bucket looks like a default for all their calls. */
+/** An option of a client or of a bucket looks like a default for all their calls. A version or a fence is for one key only. */
 const OF_DEFAULTS: Concerns = [
   "level",
   "readLevel",
   "writeLevel",
   "expiry",
-  "condition",
   "absence",
-  "fence",
   "prefix",
   "contentType",
   "siblings",
@@ -151,9 +151,9 @@ export const CONCERNS = {
   get: [...OF_READS, "cell"],
   put: OF_PUTS,
   delete: OF_REMOVALS,
-  create: OF_PUTS.filter((meaning) => meaning !== "absence"),
-  compareAndSet: OF_PUTS,
-  update: [...OF_PUTS, "readLevel"],
+  create: OF_CONDITIONAL_PUTS.filter((meaning) => meaning !== "absence"),
+  compareAndSet: OF_CONDITIONAL_PUTS,
+  update: [...OF_CONDITIONAL_PUTS, "readLevel"],
   lock: ["condition", "fence", "cell", "wait"],
   add: OF_EDITS,
   addMany: [...OF_WRITES, "expiry"],

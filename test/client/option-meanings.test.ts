@@ -60,11 +60,12 @@ const READ: Wish[] = ["level", "readLevel"];
 const CONDITIONS: Wish[] = ["version", "condition", "absence", "fence"];
 const WRITE: Wish[] = ["level", "writeLevel", ...CONDITIONS, "name", "cell"];
 const PUT: Wish[] = [...WRITE, "expiry", "stamp", "context", "contentType"];
+const CONDITIONAL_PUT: Wish[] = PUT.filter((wish) => wish !== "context");
 const EDIT: Wish[] = [...WRITE, "expiry", "stamp"];
 const SELECT: Wish[] = ["prefix", "filter", "start", "end"];
 const REMOVE: Wish[] = [...WRITE, "stamp", "context", ...SELECT];
 const LIST: Wish[] = [...READ, ...SELECT, "order", "limit"];
-const DEFAULTS: Wish[] = [...READ, "writeLevel", ...CONDITIONS, "expiry", "contentType", "prefix"];
+const DEFAULTS: Wish[] = [...READ, "writeLevel", "absence", "expiry", "contentType", "prefix"];
 
 const ITEM = { bucket: "b", key: "k" };
 const LOCK = { ttl: "60s" };
@@ -88,9 +89,12 @@ const CALLS: Readonly<Record<string, readonly [matters: readonly Wish[], run: Ru
   elements: [[...READ, "cell"], (bucket, options) => bucket.elements("k", options)],
   fields: [[...READ, "cell"], (bucket, options) => bucket.fields("k", options)],
   put: [PUT, (bucket, options) => bucket.put("k", 1, options)],
-  create: [PUT.filter((wish) => wish !== "absence"), (bucket, options) => bucket.create("k", 1, options)],
-  compareAndSet: [PUT, (bucket, options) => bucket.compareAndSet("k", 1, spread({ version: "Aw" }, options))],
-  update: [[...PUT, "readLevel"], (bucket, options) => bucket.update("k", () => 1, options)],
+  create: [CONDITIONAL_PUT.filter((wish) => wish !== "absence"), (bucket, options) => bucket.create("k", 1, options)],
+  compareAndSet: [
+    CONDITIONAL_PUT,
+    (bucket, options) => bucket.compareAndSet("k", 1, spread({ version: "Aw" }, options)),
+  ],
+  update: [[...CONDITIONAL_PUT, "readLevel"], (bucket, options) => bucket.update("k", () => 1, options)],
   delete: [REMOVE, (bucket, options) => bucket.delete("k", options)],
   add: [EDIT, (bucket, options) => bucket.add("k", 1, options)],
   "a coalesced add": [EDIT, (_, options, db) => db.bucket("b", { coalesceMs: 1 }).add("k", 1, options)],
