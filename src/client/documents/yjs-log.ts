@@ -114,6 +114,11 @@ export class UpdateLog {
     this.hasNotedHistory = true;
   }
 
+  /** Whether deleted content must be kept, because this writer wants it or another one has noted it. */
+  async isHistoryWanted(): Promise<boolean> {
+    return this.parts.keepsHistory() || (await isHistoryNoted(this.parts.folded, this.name));
+  }
+
   /** Stores the first content, unless there is some. Of several servers that try it at once, one succeeds. */
   async seed(update: Uint8Array): Promise<void> {
     await writeHead(this.parts.folded, this.name, { generation: 1, version: undefined, update });
@@ -190,9 +195,9 @@ export class UpdateLog {
 
   /** Folds the siblings into the head. Returns false if somebody else was faster. */
   private async fold(recent: Recent, head: Head, large: Uint8Array = NOTHING): Promise<boolean> {
-    const { folded, keepsHistory, onError } = this.parts;
+    const { folded, onError } = this.parts;
     // The note is read after the updates, so it is seen if one of them comes from a writer that keeps the history.
-    const isHistoryWanted = keepsHistory() || (await isHistoryNoted(folded, this.name));
+    const isHistoryWanted = await this.isHistoryWanted();
     const doc = new Y.Doc({ gc: false });
     applyAll(doc, this.sound([head.update ?? NOTHING]), { onError });
     doc.gc = !isHistoryWanted && !hasDeletedContent(doc);

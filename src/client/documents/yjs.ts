@@ -112,6 +112,8 @@ export class YjsStore {
       await log.noteHistory().catch((error: MurmurError) => {
         if (error.code !== "forbidden") throw error;
       });
+      // The document's own updates are stored, and Yjs would collect deleted content before it emits them.
+      if (await log.isHistoryWanted()) doc.gc = false;
       const { seen, updates } = await readOrSeed(log, initial, hasHistory());
       const onError = (error: Error) => this.onError(error, name);
       const own = ownUpdate(doc, updates, onError);

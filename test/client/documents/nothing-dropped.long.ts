@@ -131,6 +131,19 @@ describe("the history of a Yjs document", () => {
     });
   }
 
+  test("of an offline client is kept by a server whose own document would collect it", async () => {
+    await (await store.open("noted", new Y.Doc({ gc: false }))).close();
+    const servers = { noted: store, "by the store": new YjsStore({ client, gc: false }) };
+    for (const [name, server] of Object.entries(servers)) {
+      const offline = new Y.Doc({ gc: false });
+      const snapshot = twoVersions(offline);
+      const binding = await server.open(name, new Y.Doc());
+      await binding.apply(Y.encodeStateAsUpdate(offline));
+      await binding.close();
+      assert.equal(await afterFold(name, snapshot), "first", name);
+    }
+  });
+
   test("comes along with the initial content", async () => {
     const old = new Y.Doc({ gc: false });
     const snapshot = twoVersions(old);
