@@ -234,7 +234,8 @@ export class Link {
     const { clock, limits, log } = this.context;
     if (isSecure && !this.isConnected && WRONG_PSK.test(reason)) {
       const refusal = { peer: this.peer.id, field: "secret", ours: "a secret", theirs: "a different secret" };
-      return this.onRefused({ kind: "refused", refusal, bySenior: true });
+      // TLS fails before the peer can tell its age. A node that a member has once accepted is safe from this vote.
+      return this.onRefused({ kind: "refused", refusal, bySenior: true, byOlder: true });
     }
     const isReached = !isConnectError(error);
     if (isSecure && !this.isConnected && isReached) this.modeChooser.tryNext(reason);

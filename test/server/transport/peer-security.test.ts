@@ -110,6 +110,22 @@ describe("nodes with a secret", () => {
     assert.deepEqual([...one.verdicts, ...two.verdicts], []);
   });
 
+  test("outvote two that accept each other with another secret", async () => {
+    const right = await Promise.all(["n1", "n2", "n3"].map((id) => member(id, { secret: SECRET, plainPeers: false })));
+    wire(right);
+    await connected(right);
+    const other = { secret: utf8("the secret of former times"), plainPeers: false };
+    const wrong = [await member("n4", other), await member("n5", other)];
+    wire(wrong);
+    await connected(wrong);
+    wire([...right, ...wrong]);
+    await eventually(() => wrong.every(({ verdicts }) => verdicts[0]?.field === "secret"));
+    assert.deepEqual(
+      right.flatMap(({ verdicts }) => verdicts),
+      [],
+    );
+  });
+
   test("refuse one without a secret by name", async () => {
     const [one, two] = await pair({ secret: SECRET, plainPeers: false }, {});
     await eventually(() => two.warnedOf("secret") !== undefined && one.warnedOf("TLS") !== undefined);
