@@ -82,7 +82,7 @@ export class ProcessCluster {
     return this.nodes[this.ids.indexOf(id)] as TestNode;
   }
 
-  private get running(): string[] {
+  get running(): string[] {
     return this.ids.filter((id) => this.node(id).state !== "down");
   }
 

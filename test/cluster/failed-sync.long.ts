@@ -8,6 +8,7 @@ import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { NEWEST_FORMAT } from "../../src/server/storage/format.js";
+import { eventually } from "../eventually.js";
 import { DETECTS_FAILURES } from "../patience.js";
 import { ProcessCluster } from "../process-cluster.js";
 import { createStore } from "../server/storage/storage-real.js";
@@ -36,6 +37,15 @@ class Trial {
       if (answer?.status !== 204) return;
       this.acknowledged.push(key);
     }
+  }
+
+  /** Writes until the node exits by itself. On a busy machine a write may fail before that, or the failure may come late. */
+  async assertExitsUnderWrites(): Promise<void> {
+    await eventually(async () => {
+      await this.write(1);
+      return this.cluster.running.length === 0;
+    });
+    assert.equal(await this.cluster.kill("n1"), 1, "it ended by itself");
   }
 
   async assertWhole(): Promise<void> {
@@ -88,8 +98,7 @@ test("no write is lost when a sync of the log fails", (context) =>
   onLossyDisk(context, async (trial) => {
     await trial.write(1);
     trial.disk.fail();
-    await trial.write(100);
-    assert.equal(await trial.cluster.kill("n1"), 1, "it ended by itself");
+    await trial.assertExitsUnderWrites();
     trial.disk.heal();
     await trial.assertLasting();
   }));
@@ -99,8 +108,7 @@ test("no write is lost when a sync of the database fails", (context) =>
     // Enough that the log has its full length. Later writes reuse it and need no room on the disk.
     await trial.write(120);
     trial.disk.fail();
-    await trial.write(120);
-    assert.equal(await trial.cluster.kill("n1"), 1, "it ended by itself");
+    await trial.assertExitsUnderWrites();
     trial.disk.heal();
     await trial.assertLasting();
   }));
@@ -136,8 +144,7 @@ test("a node without room for a copy of its store says how much it needs, and no
   onLossyDisk(context, async (trial) => {
     await trial.write(120);
     trial.disk.fail();
-    await trial.write(120);
-    await trial.cluster.kill("n1");
+    await trial.assertExitsUnderWrites();
     trial.disk.heal();
     const occupied = trial.disk.occupy(4 * MIB);
     await assert.rejects(trial.cluster.start("n1"), /no room for a copy of its store.*free \d+ MiB on that disk/);
