@@ -147,6 +147,8 @@ function sayWhoStaysOff(parts: readonly Part[], known: readonly string[]): void 
   const others = [...new Set(known)].filter((id) => !members.includes(id));
   if (!coversAllMembers(parts) || others.length === 0) return;
   say(`the restored cluster has the members ${members.join(", ")}. ${staysOffText(others)}`);
+  const alternative = "do not start what was restored: a node with an empty folder fetches its records from the others";
+  say(`if ${others.join(", ")} still run, and you only want to replace a lost disk, ${alternative}`);
 }
 
 function staysOffText(nodes: readonly string[]): string {

@@ -149,7 +149,10 @@ export class RaftDriver {
       return false;
     }
     if (known !== undefined && state.topology.step < known.topology.step) {
-      this.fail("the cluster log was recovered without changes that this node knows: start it with an empty folder");
+      const remedy =
+        "if the whole cluster was set back on purpose, start this node with an empty folder; " +
+        "if only another node was restored from an old backup, keep this node's folder, and empty that node's";
+      this.fail(`the cluster log was recovered without changes that this node knows: ${remedy}`);
       return false;
     }
     this.latest = { state, bornStep: this.latest?.bornStep ?? (this.hadRows ? 1 : state.topology.step) };

@@ -1,5 +1,5 @@
 /**
- * Defects of agreements. Most are mistakes that others have made: see the table in docs/agreement.md. The walk over
+ * Defects of agreements. Most are mistakes that others have made. The walk over
  * interleavings (src/sim/agreement-walk.ts) must kill them.
  */
 
