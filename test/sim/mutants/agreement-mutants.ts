@@ -86,7 +86,7 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
         file: PROPOSAL,
         find: "begin(promised) {",
         replace:
-          'begin(promised) {\n        const { op, condition, version } = this.waiting[0].request;\n        if (op?.kind === "delete" && condition.kind === "always") {\n            const state = { ...confirmed(undefined, version), version };\n            this.spread(agreed.encode(state));\n            return this.finish(new Map(this.waiting.map((each) => [each, { status: "done", version, state }])));\n        }',
+          'begin(promised) {\n        const { op, condition, version } = this.waiting[0].request;\n        if (op?.kind === "delete" && condition.kind === "always") {\n            const state = { ...confirmed(undefined, version), version };\n            this.broadcastDecided(agreed.encode(state));\n            return this.finish(new Map(this.waiting.map((each) => [each, { status: "done", version, state }])));\n        }',
       },
     ],
   },
@@ -128,8 +128,8 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
     edits: [
       {
         file: PROPOSAL,
-        find: "this.spread(state);",
-        replace: "this.spread(agreed.encode({ ...next, stamp: next.version }));",
+        find: "this.broadcastDecided(state);",
+        replace: "this.broadcastDecided(agreed.encode({ ...next, stamp: next.version }));",
       },
       {
         file: ACCEPTOR,
@@ -143,7 +143,7 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
     name: "kept-promise-answers",
     defect: "a condition is refused from what the proposer remembers of the last change",
     killedBy: { nodes: 3, seed: 152 },
-    edits: [{ file: PROPOSAL, find: "this.look(promised);", replace: "this.finish(answers);" }],
+    edits: [{ file: PROPOSAL, find: "this.readWithoutPromise(promised);", replace: "this.finish(answers);" }],
   },
   {
     name: "together-on-one-state",
