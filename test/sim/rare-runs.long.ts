@@ -26,3 +26,6 @@ test("no store doubts itself in a run in which nodes are added again", () => ass
 
 test("the log finds a leader in a run in which one loses its disk as it removes a voter", () =>
   assertPasses(1_000_732));
+
+test("a new log is founded when most voters are lost, and the first member has only the founding snapshot", () =>
+  assertPasses(1_226_001_398));

@@ -408,7 +408,11 @@ export class ClusterLog {
       return;
     }
     const isFounding = "founders" in configuration && configuration.founders.every((each) => reports.has(each));
-    if (isFounding && !hasJoinedLostLog(reports)) return;
+    // A node with a new disk may have got only the first snapshot of a log whose first election is long over.
+    const hasHadVoters = [...reports.values()].some(
+      (report) => report.position.logId === state?.logId && report.voters.length > 0,
+    );
+    if (isFounding && !hasHadVoters && !hasJoinedLostLog(reports)) return;
     if (state !== undefined) return this.foundAnew(state, self, reports);
     const topology = firstTopology(first);
     const founded = firstState(topology, this.parts.fileBuckets(), reports, this.attribution(), self);
