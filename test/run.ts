@@ -26,7 +26,7 @@ import { fileURLToPath } from "node:url";
  */
 const SHORT_MINUTES_MAX = 15;
 const LONG_FILE_MINUTES_MAX = 8;
-const LONG_MINUTES_MAX = 40;
+const LONG_MINUTES_MAX = 60;
 const MS_PER_MINUTE = 60_000;
 /**
  * The folders that share a process, because they run much the same code. Any other folder has its own. Those that take
