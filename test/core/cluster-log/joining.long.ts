@@ -219,7 +219,7 @@ test("a cluster that is restored twice keeps its layout when a later member star
     refusal = message;
   });
   await eventually(() => refusal !== "");
-  assert.match(refusal, /start it with an empty folder/);
+  assert.match(refusal, /start this node with an empty folder/);
   if (running.has(3)) await stop(3);
   await ready();
   assert.doesNotMatch(await run(1, "layout status"), /n3 +member/);
