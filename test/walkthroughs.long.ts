@@ -6,6 +6,7 @@
  *     <!-- program: NAME -->    saves it, and runs it with Node.js
  *     <!-- run -->              pastes it into a shell
  *     <!-- output -->           expects it from the last command; "…" stands for any text
+ *     <!-- soon -->             the same, but repeats the last command until it prints this
  *     <!-- up -->               runs `murmur up`; here the nodes are those of a test cluster, on free ports
  */
 import assert from "node:assert/strict";
@@ -17,6 +18,7 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { parse } from "yaml";
 import type { ClusterOptions, TestCluster } from "../src/testing/start-cluster.js";
+import { eventually } from "./eventually.js";
 import { pageText } from "./pages.js";
 import { COMMAND_MS_MAX, DETECTS_FAILURES_SLOWLY } from "./patience.js";
 import { startCluster } from "./patient-cluster.js";
@@ -31,13 +33,15 @@ class Reader {
   private readonly folder = mkdtempSync(fileURLToPath(new URL("./walkthrough-", import.meta.url)));
   private options: ClusterOptions = {};
   private cluster: TestCluster | undefined;
+  private commands = "";
   private printed = "";
 
   async follow(action: string, name: string, code: string): Promise<void> {
     if (action === "file") return this.save(name, code);
     if (action === "run") return this.run(code);
     if (action === "up") return this.up();
-    if (action === "output") return this.expect(code);
+    if (action === "output") return assert.match(this.printed, patternOf(code));
+    if (action === "soon") return this.repeatUntil(patternOf(code));
     assert.equal(action, "program");
     this.save(name, code);
     return this.run(`node ${name}`);
@@ -70,16 +74,22 @@ class Reader {
     const { stdout } = await promisify(execFile)("sh", ["-ec", `exec 2>&1\n${script}`], options).catch((error) =>
       assert.fail(`${commands}\nhas failed:\n${error.stdout}`),
     );
-    this.printed = stdout;
+    this.commands = commands;
+    this.printed = stdout.trimEnd();
   }
 
-  private expect(output: string): void {
-    const parts = output
-      .trimEnd()
-      .split("…")
-      .map((part) => part.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&"));
-    assert.match(this.printed.trimEnd(), new RegExp(`^${parts.join(".*")}$`, "s"));
+  private async repeatUntil(pattern: RegExp): Promise<void> {
+    const again = () => this.run(this.commands).then(() => this.printed);
+    await eventually(again, (printed) => pattern.test(printed));
   }
+}
+
+function patternOf(output: string): RegExp {
+  const parts = output
+    .trimEnd()
+    .split("…")
+    .map((part) => part.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&"));
+  return new RegExp(`^${parts.join(".*")}$`, "s");
 }
 
 for (const page of WALKTHROUGHS) {
