@@ -68,6 +68,7 @@ export interface Transport {
  */
 export const ABILITIES = [
   "agreement", // core/rpc/agreement-messages.ts
+  "clear", // the marks of cleared ranges (core/crdt/clear-mark.ts), and the message `clock`
   "clock-check", // the message of that name
   "disk-news", // the field `disk` of a sync
   "fetch", // the message `sync-fetch`

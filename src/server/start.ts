@@ -24,6 +24,7 @@ import { asAnnounced, peersOf, wishOf } from "../core/node/live-config.js";
 import { Node } from "../core/node/node.js";
 import type { Clock, Log, NodeId, Random, Storage, Transport, World } from "../core/ports.js";
 import { lastEndOf } from "../core/replica/hybrid-clock.js";
+import { requiredAbilitiesIn } from "../core/replica/required-abilities.js";
 import { holdsRows } from "../core/replica/rows.js";
 import type { Layout } from "../core/ring/layout.js";
 import { layoutSpecOf, replicationText } from "../core/ring/ring.js";
@@ -272,6 +273,7 @@ class Starting {
     if (wish !== undefined) log.warn(wish);
     const announced = asAnnounced(config, layout, record?.state);
     const peerSettings = new PeerSettings(node.id, sharedSettingsOf(announced, node), log, () => this.onOtherLayout());
+    for (const ability of requiredAbilitiesIn(storage)) peerSettings.requiredAbilities.add(ability);
     const isAsking = mayAsk && record === undefined;
     this.announce(peerSettings, node, record, isAsking);
     const common = openCommonAbilities(storage, peerSettings);

@@ -7,7 +7,7 @@ import { randomBytes } from "node:crypto";
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { NEWEST_FORMAT } from "../../src/server/storage/format.js";
+import { NEW_STORE_FORMAT } from "../../src/server/storage/format.js";
 import { eventually } from "../eventually.js";
 import { DETECTS_FAILURES } from "../patience.js";
 import { ProcessCluster } from "../process-cluster.js";
@@ -17,7 +17,7 @@ import { LossyDisk } from "./lossy-disk.js";
 /** The smallest limit, so that the log is copied into the database every few writes. */
 const LINES = ["limits: { walBytesMax: 1048576 }"];
 const VALUE = randomBytes(60_000);
-const FORMAT = Number(process.env.MURMUR_STORE_FORMAT ?? NEWEST_FORMAT);
+const FORMAT = Number(process.env.MURMUR_STORE_FORMAT ?? NEW_STORE_FORMAT);
 const MIB = 1024 * 1024;
 
 /** One node on a disk that can fail, and the keys that it has acknowledged. */

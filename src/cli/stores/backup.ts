@@ -8,9 +8,8 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClusterConfig } from "../../core/config/cluster.js";
-import { FIRST_STEP } from "../../core/ring/topology.js";
 import { type Backup, BackupError, backupsIn, NewBackup } from "../../server/storage/backup-folder.js";
-import { missingRowsOf, type Part, readPart } from "../../server/storage/backup-parts.js";
+import { backupFormatOf, missingRowsOf, type Part, readPart } from "../../server/storage/backup-parts.js";
 import type { CopyCounts } from "../../server/storage/backup-rows.js";
 import { type JobResult, runJobs } from "../../server/storage/backup-threads.js";
 import { errorCode } from "../../server/storage/errors.js";
@@ -62,8 +61,7 @@ export async function backup(dir: string, ids: readonly string[], options: Backu
     say(`other replicas have what ${node} lacks: ${commandLine("repair", [], { config: options.config })} fetches it`);
     isComplete = false;
   }
-  const hasChanged = ownParts.some(({ record }) => (record?.state.topology.step ?? FIRST_STEP) > FIRST_STEP);
-  const done = withRemedy(dir, () => fresh.finish(hasChanged ? 2 : 1));
+  const done = withRemedy(dir, () => fresh.finish(backupFormatOf(ownParts)));
   // A restore would take the newest part of each node, so those of members on other hosts count too.
   const members = restoredMembers(ownParts);
   const others = members.filter((node) => done.nodes[node] === undefined);

@@ -3,7 +3,6 @@
  */
 import { join } from "node:path";
 import { DiskBroken, StorageOpenError } from "../../server/storage/errors.js";
-import { NEWEST_FORMAT } from "../../server/storage/format.js";
 import { type Upgraded, upgradeStore } from "../../server/storage/upgrade.js";
 import { EXIT, type ExitCode } from "../exit.js";
 import { grouped, print, printJson, sayFailure } from "../output/terminal.js";
@@ -23,7 +22,7 @@ export function upgradeStores(ids: readonly string[], options: UpgradeOptions): 
   for (const node of nodes) {
     try {
       const upgraded = upgradeStore(join(options.data ?? config.data, node));
-      done.push({ node, format: NEWEST_FORMAT, ...upgraded });
+      done.push({ node, ...upgraded });
       if (!options.json) print(`${node} ${inWords(upgraded)}`);
     } catch (error) {
       if (!(error instanceof StorageOpenError || error instanceof DiskBroken)) throw error;
@@ -35,8 +34,10 @@ export function upgradeStores(ids: readonly string[], options: UpgradeOptions): 
   return ok ? EXIT.ok : EXIT.failure;
 }
 
-function inWords({ formatBefore, bytesBefore, bytes }: Upgraded): string {
-  if (formatBefore === NEWEST_FORMAT) return `has format ${NEWEST_FORMAT} already`;
+function inWords({ isCopied, format, formatBefore, bytesBefore, bytes }: Upgraded): string {
+  if (!isCopied) return `has format ${format} already`;
   const size = (count: number) => `${grouped(Math.ceil(count / MIB))} MiB`;
-  return `has format ${NEWEST_FORMAT} now, ${size(bytes)}; it had format ${formatBefore}, ${size(bytesBefore)}`;
+  if (format === formatBefore)
+    return `keeps format ${format}, and has the tables of a new store now, ${size(bytes)}; it had ${size(bytesBefore)}`;
+  return `has format ${format} now, ${size(bytes)}; it had format ${formatBefore}, ${size(bytesBefore)}`;
 }

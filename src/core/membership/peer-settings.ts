@@ -6,7 +6,7 @@
  * the default settings, and store rows that the others cannot read. So no node reads or writes such a bucket until all
  * that run know it.
  */
-import type { Log, NodeId } from "../ports.js";
+import type { Ability, Log, NodeId } from "../ports.js";
 import {
   type Departure,
   differencesOf,
@@ -25,6 +25,8 @@ function hasState(settings: SharedSettings | undefined): boolean {
 export class PeerSettings {
   /** When each former member left, as the cluster log has it. */
   departures: Readonly<Record<NodeId, Departure>> = {};
+  /** The abilities without which a peer is refused, because this node's store has records that need them. */
+  readonly requiredAbilities = new Set<Ability>();
   /**
    * The settings that each peer reported when it last connected. Peers of older releases report none, so no difference
    * is shown for them.

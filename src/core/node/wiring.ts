@@ -24,11 +24,12 @@ import { withLateMerges } from "../coordinator/message-batching.js";
 import { type OwnAnswer, read } from "../coordinator/read.js";
 import { Latencies, withLatencyTracking } from "../coordinator/replica-latency.js";
 import type { Actor } from "../crdt/stamp.js";
+import { MemberAbilities } from "../membership/member-abilities.js";
 import type { IncarnationStore } from "../membership/peer-incarnations.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
 import { type MemberChange, Peers } from "../membership/peers.js";
 import { type CommonAbilities, RedisPeers } from "../membership/redis-peers.js";
-import type { NodeId, Storage, World } from "../ports.js";
+import type { Ability, NodeId, Storage, World } from "../ports.js";
 import { PubSub } from "../pubsub/pubsub.js";
 import { Moves } from "../rebalance/moves.js";
 import { AgreementJoin } from "../repair/agreement-join.js";
@@ -53,6 +54,7 @@ import { Incarnation } from "../replica/incarnation.js";
 import { Merkle } from "../replica/merkle/tree.js";
 import { DiskQueue } from "../replica/read-ahead.js";
 import { Replica, type ReplicaListener } from "../replica/replica.js";
+import { RequiredAbilities } from "../replica/required-abilities.js";
 import { ownKey, ownRecord, readOwnRecord } from "../replica/rows.js";
 import { KeyScanner, RangeReader } from "../replica/scan.js";
 import { TokenTable } from "../replica/token-table.js";
@@ -121,6 +123,8 @@ interface NodeBase extends Buckets {
   readonly others: NodeId[];
   readonly host: NodeHost;
   readonly isAlive: (node: NodeId) => boolean;
+  readonly memberAbilities: MemberAbilities;
+  readonly requiredAbilities: RequiredAbilities;
   /** All parts, for callbacks into a subsystem that is created later. No constructor may call this. */
   readonly all: () => NodeParts;
 }
@@ -135,6 +139,7 @@ export interface NodeParts {
   readonly tokens: ReturnType<typeof openTokens>;
   readonly pubsub: PubSub;
   readonly redisPeers: RedisPeers;
+  readonly memberAbilities: MemberAbilities;
 }
 
 /** A subsystem is created from those before it. What it tells or asks a later one goes through `NodeBase.all`. */
@@ -143,16 +148,34 @@ export function openParts(turn: Turn, ring: Ring, options: NodeOptions, host: No
   const { world } = turn;
   const others = othersAtStart(config, ring, options.hasLog === true);
   const isAlive = (peer: NodeId) => network.peers.isAlive(peer);
-  const redisPeers = new RedisPeers({
+  const abilities = {
     others,
     common,
-    can: (peer, ability) => network.peers.can(peer, ability),
-    hasHad: (peer, ability) => network.peers.hasHad(peer, ability),
-    hasLog: () => hasClusterLog(ring.topology),
-  });
+    can: (peer: NodeId, ability: Ability): boolean => network.peers.can(peer, ability),
+    hasHad: (peer: NodeId, ability: Ability): boolean => network.peers.hasHad(peer, ability),
+  };
+  const redisPeers = new RedisPeers({ ...abilities, hasLog: () => hasClusterLog(ring.topology) });
+  const memberAbilities = new MemberAbilities(abilities);
+  const requiredAbilities = new RequiredAbilities(world.storage, (ability) =>
+    peerSettings?.requiredAbilities.add(ability),
+  );
   const buckets = bucketsOf({ config, peerSettings, redisPeers, isAlive });
   const { limits } = config;
-  const node: NodeBase = { ...buckets, turn, world, config, limits, ring, self, others, host, isAlive, all: () => all };
+  const node: NodeBase = {
+    ...buckets,
+    turn,
+    world,
+    config,
+    limits,
+    ring,
+    self,
+    others,
+    host,
+    isAlive,
+    memberAbilities,
+    requiredAbilities,
+    all: () => all,
+  };
   const incarnation = openIncarnation(node);
   const local = openLocal({ node, incarnation });
   const network = openNetwork({ node, incarnation });
@@ -160,7 +183,17 @@ export function openParts(turn: Turn, ring: Ring, options: NodeOptions, host: No
   const coordinators = openCoordinators({ node, incarnation, local, network });
   const tokens = openTokens({ node, network });
   const pubsub = new PubSub({ turn, limits, others, isAlive, rpc: network.rpc });
-  const all: NodeParts = { incarnation, local, network, background, coordinators, tokens, pubsub, redisPeers };
+  const all: NodeParts = {
+    incarnation,
+    local,
+    network,
+    background,
+    coordinators,
+    tokens,
+    pubsub,
+    redisPeers,
+    memberAbilities,
+  };
   ring.onTopology((previous) => {
     onTopology(all, previous);
     if (previous.step !== ring.step) onStep(all);
@@ -171,11 +204,12 @@ export function openParts(turn: Turn, ring: Ring, options: NodeOptions, host: No
 
 /** Tells the parts that a peer is up that was down, or had never answered. */
 function onPeerUp(
-  { background, coordinators, tokens, pubsub, redisPeers }: NodeParts,
+  { background, coordinators, tokens, pubsub, redisPeers, memberAbilities }: NodeParts,
   peer: NodeId,
   nowMs: number,
 ): void {
   redisPeers.onUp();
+  memberAbilities.onUp();
   background.antiEntropy.wake(peer);
   tokens.exchange.compare(peer);
   pubsub.remind(peer);

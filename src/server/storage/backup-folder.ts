@@ -37,9 +37,9 @@ export interface NodeBackup {
 export interface Backup {
   /**
    * The format is 2 if the layout or the buckets have changed since the first start. Releases before 0.2.0 would serve
-   * by those of the first start.
+   * by those of the first start. It is 4 if a store has that format, so that releases before 0.3.0 refuse the backup too.
    */
-  readonly format: 1 | 2;
+  readonly format: 1 | 2 | 4;
   /**
    * When the backup began, in UTC. This is the name of its folder. All writes that were acknowledged before are in the
    * backup.
@@ -64,7 +64,7 @@ export function backupsIn(dir: string): Backup[] {
 function readManifest(path: string): Backup {
   try {
     const backup = JSON.parse(readFileSync(path, "utf8")) as Backup;
-    if (backup.format === 1 || backup.format === 2) return backup;
+    if ([1, 2, 4].includes(backup.format)) return backup;
   } catch (error) {
     throw new BackupError(`${path} cannot be read (${(error as Error).message}): move its folder away`);
   }

@@ -10,9 +10,11 @@ import { readStateRecord, type StateRecord } from "../../core/cluster-log/record
 import { type ClusterState, isLater, positionOf } from "../../core/cluster-log/state.js";
 import { isBarred } from "../../core/membership/shared-settings.js";
 import type { NodeId } from "../../core/ports.js";
+import { requiredAbilitiesIn } from "../../core/replica/required-abilities.js";
 import { type Layout, ownersIn } from "../../core/ring/layout.js";
 import { FIRST_STEP, layoutForReads } from "../../core/ring/topology.js";
 import { storedLayout } from "../data-directory.js";
+import type { Backup } from "./backup-folder.js";
 import { withBackup } from "./backup-rows.js";
 
 export interface Part {
@@ -23,6 +25,8 @@ export interface Part {
   readonly record: StateRecord | undefined;
   /** The layout by which the node answered reads, or undefined if it had none. */
   readonly layout: Layout | undefined;
+  /** Whether the store has records that earlier releases must not use. */
+  readonly requiresAbilities: boolean;
 }
 
 /** The partitions that a node would own after a restore, and whose rows its part may lack. */
@@ -37,8 +41,15 @@ export function readPart(node: NodeId, time: string, files: readonly string[]): 
   return withBackup(files, (storage) => {
     const record = readStateRecord(storage);
     const layout = record === undefined ? storedLayout(storage) : layoutForReads(record.state.topology);
-    return { node, time, record, layout: layout === "damaged" ? undefined : layout };
+    const requiresAbilities = requiredAbilitiesIn(storage).length > 0;
+    return { node, time, record, layout: layout === "damaged" ? undefined : layout, requiresAbilities };
   });
+}
+
+/** The format of a backup with these parts: the lowest one that bars all releases that could not use them. */
+export function backupFormatOf(parts: readonly Part[]): Backup["format"] {
+  if (parts.some(({ requiresAbilities }) => requiresAbilities)) return 4;
+  return parts.some(({ record }) => (record?.state.topology.step ?? FIRST_STEP) > FIRST_STEP) ? 2 : 1;
 }
 
 /**

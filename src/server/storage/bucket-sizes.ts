@@ -5,7 +5,7 @@
  */
 import { ALL_ROWS, bucketOfRow } from "../../core/replica/rows.js";
 import { cacheFile } from "./cache-file.js";
-import { formatOf, hasLargeTable } from "./format.js";
+import { hasLargeTable, tableFormatOf } from "./format.js";
 import { type Connection, connectReader } from "./open.js";
 import { JOINED } from "./table.js";
 
@@ -20,7 +20,7 @@ export function bucketSizesIn(store: string): BucketSize[] {
   cacheFile(store);
   const reader = connectReader(store);
   try {
-    if (!hasLargeTable(formatOf(reader))) return sizesOf(reader, "rows");
+    if (!hasLargeTable(tableFormatOf(reader))) return sizesOf(reader, "rows");
     try {
       return sizesOf(
         reader,

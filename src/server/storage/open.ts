@@ -36,8 +36,11 @@ import {
   createTables,
   FIRST_FORMAT,
   formatOf,
+  NEW_STORE_FORMAT,
   NEWEST_FORMAT,
+  raiseFormatForRows,
   schemaOf,
+  tableFormatOf,
 } from "./format.js";
 import { renewIfSuspect } from "./renew.js";
 import { loadSqlite } from "./sqlite-library.js";
@@ -202,17 +205,17 @@ function prepare(writer: Connection, file: string): void {
       `${file} has format ${format}, this version reads up to ${NEWEST_FORMAT}: start the version of MurmurDB that wrote it`,
     );
   }
-  if (!isNew && schema.join() !== schemaOf(format).join()) {
+  if (!isNew && schema.join() !== schemaOf(tableFormatOf(writer)).join()) {
     throw new StorageOpenError(`the data directory ${dirname(file)} ${IS_DAMAGED}`);
   }
-  if (isNew) choosePages(writer, NEWEST_FORMAT);
+  if (isNew) choosePages(writer, NEW_STORE_FORMAT);
   if (writer.pragma("journal_mode = WAL", { simple: true }) !== "wal") {
     throw new StorageOpenError(
       `${file} lies on a file system without shared memory: name a data directory on a local disk`,
     );
   }
   writer.pragma("cell_size_check = ON");
-  if (isNew) createTables(writer, NEWEST_FORMAT);
+  if (isNew) createTables(writer, NEW_STORE_FORMAT);
   // Creates the WAL, which a file that was written by VACUUM INTO does not have yet.
   else writer.exec("SELECT 1 FROM sqlite_schema");
 }
@@ -227,7 +230,7 @@ export function writeStore<Result>(
   file: string,
   mode: "WAL" | "DELETE",
   write: (to: Connection) => Result,
-  format = mode === "WAL" ? NEWEST_FORMAT : FIRST_FORMAT,
+  format = mode === "WAL" ? NEW_STORE_FORMAT : FIRST_FORMAT,
 ): Result {
   const to = connect(file);
   try {
@@ -236,6 +239,7 @@ export function writeStore<Result>(
     createTables(to, format);
     to.exec("BEGIN IMMEDIATE");
     const result = write(to);
+    raiseFormatForRows(to);
     to.exec("COMMIT");
     to.pragma(`journal_mode = ${mode}`);
     return result;

@@ -19,7 +19,7 @@ import { compareBytes, NO_BYTES } from "../../util/bytes.js";
 import { ThreadFile } from "../system/threads.js";
 import { damageOf, diskBroken, errorCode, hasNoRoom } from "./errors.js";
 import { copyOf, putInPlace, removeCopy, syncDirectory } from "./files.js";
-import { formatOf, hasLargeTable } from "./format.js";
+import { formatOf, hasLargeTable, raiseFormat, tableFormatOf } from "./format.js";
 import { type Connection, connect, writeStore } from "./open.js";
 import { checkSameSqlite } from "./sqlite-library.js";
 import { Table } from "./table.js";
@@ -78,9 +78,11 @@ function copyInto(target: string, file: string): number {
         copy.search();
       }
       copy.takeLostValues();
+      // The record that gave the store its format may be among the lost ones.
+      raiseFormat(to, formatOf(from));
       return copy.rows;
     };
-    return writeStore(target, "WAL", write, formatOf(from));
+    return writeStore(target, "WAL", write, tableFormatOf(from));
   } finally {
     from.close();
   }
@@ -105,7 +107,7 @@ export class RowCopier {
     to: Connection,
   ) {
     this.to = new Table(to);
-    this.largeValue = hasLargeTable(formatOf(from))
+    this.largeValue = hasLargeTable(tableFormatOf(from))
       ? from.prepare<[number, Uint8Array]>("SELECT value FROM large WHERE id = ? AND key = ?").pluck()
       : undefined;
   }

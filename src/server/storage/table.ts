@@ -16,7 +16,7 @@
 import { type Row, type ScanOrder, StorageDamage, type StorageError, type Write } from "../../core/ports.js";
 import { compareBytes } from "../../util/bytes.js";
 import { commitErrorOf, damageOf } from "./errors.js";
-import { formatOf, hasLargeTable } from "./format.js";
+import { hasLargeTable, raiseFormat, tableFormatOf } from "./format.js";
 import type { Connection } from "./open.js";
 
 /**
@@ -57,7 +57,7 @@ export class Table {
     readonly connection: Connection,
     scanned = "value",
   ) {
-    this.large = hasLargeTable(formatOf(connection)) ? new LargeValues(connection) : undefined;
+    this.large = hasLargeTable(tableFormatOf(connection)) ? new LargeValues(connection) : undefined;
     const rows = this.large === undefined ? "rows" : JOINED;
     this.getValue = connection.prepare<[Uint8Array], Uint8Array>(`SELECT value FROM ${rows} WHERE key = ?`).pluck();
     const range = `SELECT key, ${scanned} AS value FROM ${rows} WHERE key >= ? AND key < ? ORDER BY key`;
@@ -137,8 +137,7 @@ export class Table {
 
   private putAll(writes: readonly Write[], large: LargeValues | undefined): void {
     for (const { key, value, format } of writes) {
-      if (format !== undefined && format > formatOf(this.connection))
-        this.connection.pragma(`user_version = ${format}`);
+      if (format !== undefined) raiseFormat(this.connection, format);
       this.putWith(large, key, value);
     }
   }

@@ -1,5 +1,5 @@
 /**
- * Copies the store of a stopped node into a file of the newest format.
+ * Copies the store of a stopped node into a file with the tables of a new store.
  *
  * The copy has every row and record, so it keeps the identity of the old file: the node is ready at its next start as
  * after any other, and needs no other replica. A crash leaves the old file or the new one (files.ts).
@@ -10,12 +10,14 @@ import { cacheFile } from "./cache-file.js";
 import { fileSystemOf } from "./disk-room.js";
 import { openErrorOf, StorageOpenError } from "./errors.js";
 import { copyOf, removeCopy, shareIdentity } from "./files.js";
-import { formatOf, NEWEST_FORMAT } from "./format.js";
+import { formatOf, NEW_STORE_FORMAT, raiseFormat, tableFormatOf } from "./format.js";
 import { closeFiles, openFiles, type StoreFiles, writeStore } from "./open.js";
 import { RowCopier, replaceWithCopy } from "./rebuild.js";
 
 export interface Upgraded {
-  /** The format that the store had. If it is the newest, nothing was done. */
+  /** Whether the store was copied. If not, it had the tables of a new store already. */
+  readonly isCopied: boolean;
+  readonly format: number;
   readonly formatBefore: number;
   readonly bytesBefore: number;
   readonly bytes: number;
@@ -32,14 +34,15 @@ export function upgradeStore(dir: string): Upgraded {
   try {
     const formatBefore = formatOf(files.writer);
     const bytesBefore = statSync(file).size;
-    const isDue = formatBefore < NEWEST_FORMAT;
+    const isDue = tableFormatOf(files.writer) < NEW_STORE_FORMAT;
     try {
       if (isDue) writeCopy(files, bytesBefore);
     } finally {
       closeFiles(files);
     }
     if (isDue) replace(file);
-    return { formatBefore, bytesBefore, bytes: statSync(file).size };
+    const format = Math.max(formatBefore, NEW_STORE_FORMAT);
+    return { isCopied: isDue, format, formatBefore, bytesBefore, bytes: statSync(file).size };
   } catch (error) {
     removeCopy(file);
     throw openErrorOf(dirname(file), error);
@@ -56,6 +59,7 @@ function writeCopy({ file, writer }: StoreFiles, bytes: number): void {
   writeStore(copyOf(file), "WAL", (to) => {
     const copy = new RowCopier(writer, to);
     copy.walk("ASC");
+    raiseFormat(to, formatOf(writer));
     if (!copy.hasLost) return;
     throw new StorageOpenError(
       `${file} is damaged: start the node and run \`murmur repair\` first, or give it an empty folder`,

@@ -31,7 +31,7 @@ import { ABILITIES, type Ability, type NodeId } from "../../core/ports.js";
 import { assert, unreachable } from "../../util/assert.js";
 import { MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
 import type { Random } from "../../util/seeded-random.js";
-import { type Difference, isAboutRemoval, REMOVED, type Refusal } from "./refusals.js";
+import { type Difference, isAboutRemoval, REMOVED, type Refusal, tooOld } from "./refusals.js";
 
 /** The settings on which two nodes must agree, in the order in which they are compared: the most helpful one first. */
 export type Facts = ReadonlyArray<readonly [field: string, value: string]>;
@@ -232,6 +232,8 @@ export interface Party {
   isSettled(): boolean;
   /** The acceptor's last check: the reason to refuse a peer that has passed all others. */
   admit(peer: NodeId, instance: Uint8Array, settings?: SharedSettings): Difference | undefined;
+  /** The abilities without which a peer is refused. */
+  readonly requiredAbilities?: ReadonlySet<Ability> | undefined;
   /** What the cluster log knows about a peer. */
   readonly clusterLog?: Pick<PeerSettings, "isAdopting" | "isBarred" | "onOtherLayout"> | undefined;
 }
@@ -426,7 +428,9 @@ export class Handshake {
   }
 
   private factsDifference(): Difference | undefined {
-    const { facts, clusterLog } = this.party;
+    const { facts, clusterLog, requiredAbilities = [] } = this.party;
+    const lacking = [...requiredAbilities].filter((ability) => this.namedAbilities?.has(ability) !== true);
+    if (lacking.length > 0) return tooOld(lacking);
     const { theirFacts, theirSettings } = this;
     const settings = this.sharedSettings();
     if (settings === undefined || theirSettings === undefined) return firstDifference(facts, theirFacts);

@@ -19,7 +19,7 @@ import type { Limits } from "../../core/config/limits.js";
 import type { Cancel, Clock, Log, NodeId } from "../../core/ports.js";
 import { assert } from "../../util/assert.js";
 import type { RefusedEnd } from "./handshake.js";
-import { isAboutRemoval, type Refusal, refusalSentence } from "./refusals.js";
+import { isAboutRemoval, isPeerTooOld, type Refusal, refusalSentence } from "./refusals.js";
 
 /** Strangers can cause any number of different warnings, so their counters are limited. */
 const COUNTED_MAX = 1024;
@@ -66,8 +66,8 @@ export class PeerVerdicts {
     const { peer, field, ours, theirs } = refusal;
     this.warn([peer, field, ours, theirs].join("\n"), refusalSentence(refusal), { ...refusal });
     if (isRemoved) return this.giveUp(refusal);
-    // It is the peer that was removed, however senior it is.
-    if (isAboutRemoval(refusal)) return;
+    // It is the peer that was removed, or that must be upgraded, however senior it is.
+    if (isAboutRemoval(refusal) || isPeerTooOld(refusal)) return;
     if (byOlder && this.votes.has(peer)) this.votes.set(peer, this.votes.get(peer) ?? "refused");
     if (!bySenior || (this.isSettled && !this.isOutvoted)) return;
     this.latest = refusal;

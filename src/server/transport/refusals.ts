@@ -22,9 +22,22 @@ export const REMOVED: Difference = {
   theirs: "from before the node was removed",
 };
 
+const RELEASE = "release";
+const TOO_OLD = "an earlier one";
+
 /** Whether a refusal comes from the cluster log, which has removed one of the two nodes. */
 export function isAboutRemoval({ field }: Difference): boolean {
   return field === REMOVED.field;
+}
+
+/** How a node refuses a peer whose release lacks abilities that its store requires. The peer shows these words as they are. */
+export function tooOld(lacking: readonly string[]): Difference {
+  return { field: RELEASE, ours: `0.3.0 or later, since the cluster uses: ${lacking.join(", ")}`, theirs: TOO_OLD };
+}
+
+/** Whether this node has refused a peer for its release, which says nothing against this node. */
+export function isPeerTooOld({ field, theirs }: Difference): boolean {
+  return field === RELEASE && theirs === TOO_OLD;
 }
 
 /** The refusal as a sentence for the log. */
@@ -52,6 +65,7 @@ const REMEDIES: Readonly<Record<string, string>> = {
   certificate:
     "`murmur certs` makes certificates that fit together, with `--new-ca` if the certificate authority has expired: copy its folders to all hosts",
   "node id": "start each node once, at the address that the cluster file has for it",
+  [RELEASE]: "install the later release on both nodes",
 };
 
 export function remedyOf({ field }: Refusal): string {

@@ -113,6 +113,7 @@ export class TcpTransport implements Transport {
         return fits ? peerSettings?.own : undefined;
       },
       clusterLog: peerSettings,
+      requiredAbilities: peerSettings?.requiredAbilities,
       secret,
       ageMs: () => clock.nowMs() - startMs,
       isSettled: () => peerVerdicts.isSettled,
@@ -263,7 +264,22 @@ export class TcpTransport implements Transport {
   private tick(): void {
     this.cancelTick = this.context.clock.after(this.context.limits.pingIntervalMs, () => this.tick());
     for (const node of this.visitors) if (!this.acceptor.has(node)) this.unlink(node, true);
-    for (const link of this.links.values()) link.tick();
+    for (const link of this.links.values()) {
+      if (this.isTooOld(link)) this.reconnect(link.peer);
+      else link.tick();
+    }
     this.acceptor.tick();
+  }
+
+  /** Whether a peer lacks an ability that this node's store has come to require since the two connected. */
+  private isTooOld(link: Link): boolean {
+    return link.connected && [...(this.peerSettings?.requiredAbilities ?? [])].some((ability) => !link.can(ability));
+  }
+
+  /** Closes both connections with a peer, so that the next handshake decides about it. */
+  private reconnect(peer: PeerAddress): void {
+    this.links.get(peer.id)?.close();
+    this.acceptor.keepOnly(new Set([...this.links.keys()].filter((node) => node !== peer.id)));
+    this.links.set(peer.id, new Link(peer, this.context));
   }
 }

@@ -4,7 +4,7 @@
  */
 import { writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";
-import { NEWEST_FORMAT } from "../../../src/server/storage/format.js";
+import { NEW_STORE_FORMAT } from "../../../src/server/storage/format.js";
 import { markdownOf, ruleOfThree, textOf } from "./report.js";
 import { cutStore } from "./store-cuts.js";
 import { rotStore } from "./store-rot.js";
@@ -17,7 +17,7 @@ const { values } = parseArgs({
     nodes: { type: "string", default: "5" },
     cuts: { type: "string", default: "0" },
     flips: { type: "string", default: "0" },
-    format: { type: "string", default: `${NEWEST_FORMAT}` },
+    format: { type: "string", default: `${NEW_STORE_FORMAT}` },
     json: { type: "string" },
     markdown: { type: "string" },
   },

@@ -5,7 +5,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
-import { NEWEST_FORMAT } from "../../../src/server/storage/format.js";
+import { NEW_STORE_FORMAT } from "../../../src/server/storage/format.js";
 import { Owners } from "../../../src/sim/checkers/owners.js";
 import { Checker } from "../../../src/sim/checkers/registers.js";
 import { below, happens, SeededRandom } from "../../../src/util/seeded-random.js";
@@ -29,7 +29,7 @@ const KEYS = 200;
 const WRITING_MS = { least: 50, span: 250 };
 const TIMEOUT_MS = 10_000;
 
-export async function cutStore(cuts: number, seed: number, format = NEWEST_FORMAT): Promise<StoreCuts> {
+export async function cutStore(cuts: number, seed: number, format = NEW_STORE_FORMAT): Promise<StoreCuts> {
   const random = new SeededRandom(seed);
   const cluster = await TorturedCluster.create({ nodes: 1, replication: 1, durability: "group" });
   const { violations } = cluster;

@@ -9,7 +9,7 @@ import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { StorageDamage } from "../../../src/core/ports.js";
 import { encodeRecord, encodeRow, orderedToken, stateOfRecord } from "../../../src/core/replica/rows.js";
 import { StorageOpenError } from "../../../src/server/storage/errors.js";
-import { NEWEST_FORMAT } from "../../../src/server/storage/format.js";
+import { NEW_STORE_FORMAT } from "../../../src/server/storage/format.js";
 import { openStorage, type SqliteStorage } from "../../../src/server/storage/storage.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { tokenOf } from "../../../src/util/hash.js";
@@ -35,7 +35,7 @@ const VALUE_BYTES = [100, 300];
 
 type Rows = ReadonlyMap<Uint8Array, Uint8Array>;
 
-export async function rotStore(flips: number, seed: number, format = NEWEST_FORMAT): Promise<StoreRot> {
+export async function rotStore(flips: number, seed: number, format = NEW_STORE_FORMAT): Promise<StoreRot> {
   const random = new SeededRandom(seed);
   const folder = mkdtempSync(join(tmpdir(), "murmur-rot-"));
   const sound = join(folder, "sound");

@@ -5,7 +5,9 @@ import { join } from "node:path";
 import { describe, test } from "node:test";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { StorageDamage, type Write } from "../../../src/core/ports.js";
+import { RequiredAbilities, requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
 import { ALL_ROWS, encodeRecord, encodeRow, isSoundRecord, orderedToken } from "../../../src/core/replica/rows.js";
+import { backupFormatOf, readPart } from "../../../src/server/storage/backup-parts.js";
 import { copyChanges, copyState } from "../../../src/server/storage/backup-rows.js";
 import { bucketSizesIn } from "../../../src/server/storage/bucket-sizes.js";
 import { connect } from "../../../src/server/storage/open.js";
@@ -224,6 +226,68 @@ describe("formats", () => {
       });
     });
   }
+});
+
+describe("format 4", () => {
+  const fileOf = (dir: string) => join(dir, "store.db");
+  const requireClear = (dir: string) =>
+    using(dir, async (storage) => {
+      const required = new RequiredAbilities(storage, () => {});
+      await write(storage, [...required.writesFor("clear"), putAt(0)]);
+      assert.deepEqual(required.writesFor("clear"), []);
+    });
+  /** The header of a store, what it requires, and its rows that are not sound. */
+  const describeStore = async (dir: string) => [
+    headerOf(dir),
+    ...(await using(dir, (storage) => [requiredAbilitiesIn(storage), unsound(storage)])),
+  ];
+
+  for (const [format, pageBytes] of [
+    [1, 8192],
+    [2, 8192],
+    [3, 4096],
+  ] as const) {
+    test(`a store of format ${format} gets it in place, and keeps it through a rebuild and an upgrade`, async () => {
+      const dir = await filled(format);
+      await requireClear(dir);
+      assert.deepEqual(await describeStore(dir), [{ format: 4, pageBytes }, ["clear"], []]);
+      assert.equal(bucketSizesIn(fileOf(dir))[0]?.rows, ROWS);
+      await using(dir, async (storage) => {
+        await write(storage, [{ ...putAt(1), format: 2 }]);
+        assert.equal(await rebuild(storage), ROWS + 1);
+      });
+      assert.deepEqual(await describeStore(dir), [{ format: 4, pageBytes }, ["clear"], []]);
+      assert.equal(upgradeStore(dir).isCopied, format < 3);
+      assert.deepEqual(await describeStore(dir), [{ format: 4, pageBytes: 4096 }, ["clear"], []]);
+      assert.equal(sql(dir, "SELECT count(*) FROM large"), ROWS);
+    });
+  }
+
+  test("a rebuild keeps it although the note is lost", async () => {
+    const dir = await filled(1);
+    await requireClear(dir);
+    sql(dir, "DELETE FROM rows WHERE key < x'01'");
+    await using(dir, rebuild);
+    assert.equal(headerOf(dir).format, 4);
+  });
+
+  test("a backup has it from then on, and so has the store that is restored from it", async () => {
+    const dir = await filled(1);
+    const [full, first, second] = [1, 2, 3].map(() => fileOf(temporaryFolder())) as [string, string, string];
+    copyChanges(fileOf(dir), [], full);
+    await requireClear(dir);
+    copyChanges(fileOf(dir), [full], first);
+    copyChanges(fileOf(dir), [full, first], second);
+    for (const [files, backupFormat, storeFormat, required] of [
+      [[full], 1, 3, []],
+      [[full, first, second], 4, 4, ["clear"]],
+    ] as const) {
+      const restored = temporaryFolder();
+      copyState(files, fileOf(restored));
+      assert.equal(backupFormatOf([readPart("n1", "", files)]), backupFormat);
+      assert.deepEqual(await describeStore(restored), [{ format: storeFormat, pageBytes: 4096 }, required, []]);
+    }
+  });
 });
 
 describe("the upgrade of a store", () => {

@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Durability } from "../../../src/core/config/cluster.js";
 import { DEFAULT_LIMITS, type Limits } from "../../../src/core/config/limits.js";
-import { FIRST_FORMAT, NEWEST_FORMAT } from "../../../src/server/storage/format.js";
+import { FIRST_FORMAT, NEW_STORE_FORMAT } from "../../../src/server/storage/format.js";
 import { writeStore } from "../../../src/server/storage/open.js";
 import { openStorage, type SqliteStorage } from "../../../src/server/storage/storage.js";
 import { barrier, type Harness } from "./storage-harness.js";
@@ -22,7 +22,7 @@ export function makeTemporaryDirectory(): string {
 }
 
 /** One format for each shape of the tables. */
-export const FORMATS = [FIRST_FORMAT, NEWEST_FORMAT] as const;
+export const FORMATS = [FIRST_FORMAT, NEW_STORE_FORMAT] as const;
 
 /** Creates an empty store in `dir`, and returns `dir`. */
 export function createStore(dir: string, format: number): string {

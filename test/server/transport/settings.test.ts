@@ -188,3 +188,13 @@ describe("what a node knows of its peers' settings", () => {
     assert.deepEqual(known.differences(), [{ node: "n2", field: "durability", ours: "group", theirs: "os" }]);
   });
 });
+
+test("a node whose store requires an ability refuses a peer that does not name it, whoever dials", () => {
+  // A node names "tls" only if it has a certificate, so here that stands for an ability of a later release.
+  const requiring: Party = { ...party("n1", ""), hasTls: true, requiredAbilities: new Set(["tls"]) };
+  const later = "0.3.0 or later, since the cluster uses: tls";
+  const both = [`release: ${later}, an earlier one`, `release: an earlier one, ${later}`];
+  assert.deepEqual(refusals(meet(requiring, party("n2", ""))), both);
+  assert.deepEqual(refusals(meet(party("n2", ""), requiring)), both.toReversed());
+  assert.deepEqual(refusals(meet(requiring, { ...party("n2", ""), hasTls: true })), ["accepted", "accepted"]);
+});

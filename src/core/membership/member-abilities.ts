@@ -1,0 +1,38 @@
+/**
+ * Whether all members have an ability. A node that is down gets rows by anti-entropy when it is back, so a feature that
+ * stores something new may begin only when every member has named its ability.
+ */
+import type { Ability, NodeId } from "../ports.js";
+import type { CommonAbilities } from "./redis-peers.js";
+
+interface MemberAbilitiesParts {
+  /** See `Peers.can`. */
+  readonly can: (peer: NodeId, ability: Ability) => boolean;
+  /** See `Peers.hasHad`. */
+  readonly hasHad: (peer: NodeId, ability: Ability) => boolean;
+  readonly others: readonly NodeId[];
+  /** Undefined if nothing outlasts this process. */
+  readonly common: CommonAbilities | undefined;
+}
+
+/** The abilities that `MemberAbilities.lacking` may be asked about. They are looked at whenever a peer comes up. */
+const WATCHED = ["clear"] as const satisfies readonly Ability[];
+
+export class MemberAbilities {
+  constructor(private readonly parts: MemberAbilitiesParts) {}
+
+  /** Called when a peer has come up, so that its abilities are known even if it goes down before they are needed. */
+  onUp(): void {
+    for (const ability of WATCHED) this.lacking(ability);
+  }
+
+  /** The members that have never been seen with this ability, or that have gone back to a release without it. */
+  lacking(ability: (typeof WATCHED)[number]): NodeId[] {
+    const { can, hasHad, others, common } = this.parts;
+    const unseen = others.filter((peer) => !hasHad(peer, ability));
+    if (unseen.length > 0 && common?.has(ability, others) !== true) return unseen;
+    common?.note(ability);
+    // A peer that is down names no abilities, whereas a connected one of 0.2.0 names "redis".
+    return others.filter((peer) => can(peer, "redis") && !can(peer, ability));
+  }
+}

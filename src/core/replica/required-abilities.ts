@@ -1,0 +1,60 @@
+/**
+ * The abilities that a release must have to use this store.
+ *
+ * Some records would be misread by earlier releases, or would become wrong if such a release wrote beside them. The first
+ * such record is committed together with a note of its ability. The note gives the store format 4, which earlier releases
+ * refuse to open, and from then on the node refuses peers that lack the ability. A store without a note keeps its format,
+ * so a cluster that uses none of these features can go back to an earlier release.
+ */
+import { utf8 } from "../../util/bytes.js";
+import { ABILITIES, type Ability, type Storage, StorageDamage, type Write } from "../ports.js";
+import { ownKey, ownRecord } from "./rows.js";
+
+/** The storage format of a store that requires any ability. */
+export const FORMAT_WITH_REQUIREMENTS = 4;
+
+/** The storage keys of the notes: `from`, followed by the name of an ability. `to` is `from` with its last letter raised. */
+export const REQUIREMENTS = { from: ownKey("requires"), to: ownKey("requiret") };
+
+const NO_WRITES: readonly Write[] = [];
+
+export class RequiredAbilities {
+  /** The abilities whose notes are known to be durable. */
+  private readonly durable = new Set<Ability>();
+
+  constructor(
+    private readonly storage: Pick<Storage, "durable">,
+    /** Called, perhaps several times, when the store is about to require an ability. */
+    private readonly onRequired: (ability: Ability) => void,
+  ) {}
+
+  /** The writes that belong into each batch with a record that needs this ability. There are none once the note is durable. */
+  writesFor(ability: Ability): readonly Write[] {
+    if (this.durable.has(ability)) return NO_WRITES;
+    if (hasNote(this.storage, ability)) {
+      this.durable.add(ability);
+      return NO_WRITES;
+    }
+    this.onRequired(ability);
+    return [{ ...ownRecord(keyOf(ability), Uint8Array.of(1)), format: FORMAT_WITH_REQUIREMENTS }];
+  }
+}
+
+/** The abilities that a store or a backup requires. */
+export function requiredAbilitiesIn(storage: Pick<Storage, "durable">): Ability[] {
+  return ABILITIES.filter((ability) => hasNote(storage, ability));
+}
+
+function keyOf(ability: Ability): Uint8Array {
+  return Buffer.concat([REQUIREMENTS.from, utf8(ability)]);
+}
+
+/** Only the key of a note matters, so its checksum is not verified. An unreadable note is written again when it is needed. */
+function hasNote(storage: Pick<Storage, "durable">, ability: Ability): boolean {
+  try {
+    return storage.durable(keyOf(ability)) !== undefined;
+  } catch (error) {
+    if (!(error instanceof StorageDamage)) throw error;
+    return false;
+  }
+}
