@@ -72,6 +72,10 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       purpose: "how soon an empty disk is filled, idle and under load; a start after a kill; murmur buckets",
       load: () => import("./bulk/refill.js"),
     },
+    "big-keys": {
+      purpose: "what very large keys cost beside small ones, their repair, and a timeline beside Cassandra",
+      load: () => import("./big-keys/big-keys.js"),
+    },
     "slow-disk": {
       purpose: "reads from a disk that takes 1 ms, and what they do to reads of cached keys",
       load: () => import("./bulk/slow-disk.js"),

@@ -14,7 +14,7 @@ export interface StoreClient {
   write(key: string, value: string, level: Level): Promise<unknown>;
 }
 
-interface CassandraDriver {
+export interface CassandraDriver {
   readonly Client: new (options: object) => CassandraClient;
   readonly types: { readonly consistencies: { readonly one: number; readonly quorum: number } };
 }
@@ -24,7 +24,8 @@ interface CassandraClient {
     query: string,
     values?: readonly string[],
     options?: object,
-  ): Promise<{ readonly rows: readonly { readonly v: string }[] }>;
+  ): Promise<{ readonly rows: readonly Readonly<Record<string, string>>[] }>;
+  shutdown(): Promise<void>;
 }
 
 interface Redis {
@@ -69,10 +70,20 @@ function murmur(nodes: readonly string[]): StoreClient {
   };
 }
 
-async function cassandra({ Client, types }: CassandraDriver, contactPoints: readonly string[]): Promise<StoreClient> {
+/** Connects to a new Cassandra, and creates the keyspace `bench` with three replicas. */
+export async function cassandraKeyspace(
+  { Client }: CassandraDriver,
+  contactPoints: readonly string[],
+): Promise<CassandraClient> {
   const client = new Client({ contactPoints, localDataCenter: "datacenter1" });
   const replication = "{ 'class': 'SimpleStrategy', 'replication_factor': 3 }";
   await client.execute(`CREATE KEYSPACE bench WITH replication = ${replication}`);
+  return client;
+}
+
+async function cassandra(driver: CassandraDriver, contactPoints: readonly string[]): Promise<StoreClient> {
+  const { types } = driver;
+  const client = await cassandraKeyspace(driver, contactPoints);
   await client.execute("CREATE TABLE bench.data (k text PRIMARY KEY, v text)");
   const optionsFor = (level: Level) => ({
     prepare: true,

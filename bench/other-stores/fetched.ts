@@ -1,5 +1,5 @@
 /**
- * What only the bench `peers` needs, and only if that store is installed: the files of Cassandra, and the clients of the
+ * What only the comparisons with other stores need, and only if that store is installed: the files of Cassandra, and the clients of the
  * other stores. It is fetched at the first run, and kept in the user's cache folder.
  */
 import { existsSync, mkdirSync, mkdtempSync, renameSync } from "node:fs";

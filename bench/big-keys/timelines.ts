@@ -1,0 +1,166 @@
+/**
+ * A timeline beside Cassandra, at QUORUM: reading the latest twenty cells of a wide row, and appending to one.
+ *
+ * Cassandra answers a write before it is on disk, so MurmurDB runs with `durability: os`. Cassandra's table is ordered
+ * with the newest cell first, as its users would declare it.
+ */
+import { createRequire } from "node:module";
+import { join } from "node:path";
+import { MurmurClient } from "../../src/client/client.js";
+import { eachOf } from "../../test/process-cluster.js";
+import { startCassandra } from "../other-stores/cassandra.js";
+import { type CassandraDriver, cassandraKeyspace } from "../other-stores/clients.js";
+import { Missing } from "../other-stores/store.js";
+import { closingAfter, type Keep } from "../shared/closing.js";
+import { benchCluster, pidsOf } from "../shared/cluster.js";
+import { BETWEEN_TURNS, rest } from "../shared/process-usage.js";
+import type { BenchOptions, Row } from "../shared/report.js";
+import { ratioSpread, spreadOf } from "../shared/spread.js";
+import { BUCKET, sortOf, VALUE } from "./filled-rows.js";
+import type { PartResult } from "./part.js";
+
+interface Plan {
+  readonly cells: number;
+  readonly rounds: number;
+  readonly roundMs: number;
+  /** How long each store is under load before it is measured. */
+  readonly warmUpMs: number;
+  readonly flights: readonly number[];
+}
+
+interface Timelines {
+  readonly name: string;
+  readonly pids: readonly (number | undefined)[];
+  append(key: string, sort: string): Promise<unknown>;
+  /** The sort keys of the latest cells, the newest first. */
+  latest(key: string): Promise<readonly string[]>;
+}
+
+type Request = (store: Timelines) => Promise<unknown>;
+
+const PAGE = 20;
+const FILLING_AT_ONCE = 64;
+
+export function timelines(options: BenchOptions): Promise<PartResult> {
+  const plan = planOf(options);
+  const say = options.onProgress ?? (() => {});
+  return closingAfter(async (keep) => {
+    const notes = [
+      `Timelines: requests a second in ${plan.rounds} alternating rounds of ${plan.roundMs} ms. Neither store waits for its disk.`,
+    ];
+    const stores = [await murmur(keep)];
+    try {
+      if (options.tiny !== true) stores.push(await cassandra(keep, say));
+    } catch (error) {
+      if (!(error instanceof Missing)) throw error;
+      notes.push(`Without Cassandra: ${error.message}`);
+    }
+    let appended = 0;
+    const requests: Record<string, Request> = {
+      [`the latest ${PAGE}`]: (store) => store.latest("read"),
+      append: (store) => store.append("appended", sortOf(appended++)),
+    };
+    for (const store of stores) {
+      say(`filling and warming up ${store.name}`);
+      await fill(store, plan.cells);
+      for (const request of Object.values(requests)) {
+        await perSecond(() => request(store), Math.max(...plan.flights), plan.warmUpMs / 2);
+      }
+    }
+    const rows: Row[] = [];
+    for (const [name, request] of Object.entries(requests)) {
+      say(name);
+      for (const inFlight of plan.flights) {
+        rows.push({
+          request: name,
+          "in flight": String(inFlight),
+          ...(await compare(stores, request, inFlight, plan)),
+        });
+      }
+    }
+    const labels = ["request", "in flight"].map((name) => ({ name, isLabel: true }));
+    const columns = [...labels, { name: "MurmurDB" }, { name: "Cassandra" }, { name: "ratio", digits: 2 }];
+    return { tables: [{ title: `A timeline of ${plan.cells.toLocaleString("en-US")} cells`, columns, rows }], notes };
+  });
+}
+
+function planOf({ quick, tiny }: BenchOptions): Plan {
+  if (tiny) return { cells: 40, rounds: 1, roundMs: 30, warmUpMs: 10, flights: [4] };
+  if (quick) return { cells: 2000, rounds: 2, roundMs: 300, warmUpMs: 2000, flights: [1, 16] };
+  return { cells: 100_000, rounds: 3, roundMs: 500, warmUpMs: 20_000, flights: [1, 16, 64] };
+}
+
+async function fill(store: Timelines, cells: number): Promise<void> {
+  const sorts = Array.from({ length: cells }, (_, index) => sortOf(index));
+  await eachOf(sorts, FILLING_AT_ONCE, async (sort) => {
+    // A store that has just started may be too slow for the client's timeout.
+    const append = () => store.append("read", sort);
+    await append().catch(append).catch(append);
+  });
+  const latest = await store.latest("read");
+  if (latest.join() !== sorts.slice(-PAGE).reverse().join()) {
+    throw new Error(`${store.name} gave other cells than the latest: ${latest.join(", ")}`);
+  }
+}
+
+async function compare(stores: readonly Timelines[], request: Request, inFlight: number, plan: Plan): Promise<Row> {
+  const pids = stores.flatMap((store) => store.pids);
+  const rates = stores.map((): number[] => []);
+  for (let round = 0; round < plan.rounds; round++) {
+    for (const [index, store] of stores.entries()) {
+      await rest(pids, { ...BETWEEN_TURNS, mostMs: plan.roundMs });
+      rates[index]?.push(await perSecond(() => request(store), inFlight, plan.roundMs));
+    }
+  }
+  const [ours = [], theirs] = rates;
+  return {
+    MurmurDB: spreadOf(ours),
+    Cassandra: theirs && spreadOf(theirs),
+    ratio: theirs && ratioSpread(ours, theirs),
+  };
+}
+
+async function perSecond(request: () => Promise<unknown>, inFlight: number, lastingMs: number): Promise<number> {
+  const startedMs = performance.now();
+  let answers = 0;
+  const loop = async () => {
+    do {
+      // A request that fails is tried once more, and counts once.
+      await request().catch(request);
+      answers++;
+    } while (performance.now() - startedMs < lastingMs);
+  };
+  await Promise.all(Array.from({ length: inFlight }, loop));
+  return (1000 * answers) / (performance.now() - startedMs);
+}
+
+async function murmur(keep: Keep): Promise<Timelines> {
+  const cluster = await benchCluster(keep, { durability: "os", buckets: { [BUCKET]: { type: "row" } } });
+  const rows = keep(new MurmurClient({ nodes: cluster.urls })).bucket(BUCKET);
+  return {
+    name: "MurmurDB",
+    pids: pidsOf(cluster),
+    append: (key, sort) => rows.put(key, VALUE, { sort }),
+    latest: async (key) => (await rows.range(key, { reverse: true, limit: PAGE })).cells.map(({ sort }) => sort),
+  };
+}
+
+async function cassandra(keep: Keep, say: (text: string) => void): Promise<Timelines> {
+  say("starting Cassandra");
+  const { access, pids } = await startCassandra(keep, say);
+  const driver = createRequire(join(access.folder, "package.json"))(access.client) as CassandraDriver;
+  const client = await cassandraKeyspace(driver, access.addresses);
+  keep({ close: () => client.shutdown() });
+  await client.execute(
+    "CREATE TABLE bench.timelines (k text, s text, v text, PRIMARY KEY (k, s)) WITH CLUSTERING ORDER BY (s DESC)",
+  );
+  const options = { prepare: true, consistency: driver.types.consistencies.quorum };
+  const select = `SELECT s, v FROM bench.timelines WHERE k = ? LIMIT ${PAGE}`;
+  return {
+    name: "Cassandra",
+    pids,
+    append: (key, sort) =>
+      client.execute("INSERT INTO bench.timelines (k, s, v) VALUES (?, ?, ?)", [key, sort, VALUE], options),
+    latest: async (key) => (await client.execute(select, [key], options)).rows.map(({ s }) => s ?? ""),
+  };
+}
