@@ -71,7 +71,9 @@ export const ABILITIES = [
   "clear", // the marks of cleared ranges (core/crdt/clear-mark.ts), and the message `clock`
   "clock-check", // the message of that name
   "disk-news", // the field `disk` of a sync
+  "feed", // feeds of changes, and the command `alter` of the cluster log
   "fetch", // the message `sync-fetch`
+  "indexes", // secondary indexes
   "log", // core/rpc/log-messages.ts
   "pubsub", // core/rpc/pubsub-messages.ts
   "redis", // rows of that type, the operation `edit-redis` and its answers

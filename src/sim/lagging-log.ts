@@ -3,6 +3,7 @@
  *
  * The real log reaches a node within a round trip, so nodes at different steps seldom meet there. Here they often do.
  */
+import { withDeclaredFeatures } from "../core/cluster-log/alter.js";
 import {
   highestOldBallotUs,
   nextCommand,
@@ -42,7 +43,7 @@ export class LaggingLog {
     private readonly lagMsMax: number,
     private readonly isAwake: (node: NodeId) => boolean,
   ) {
-    this.state = { ...EMPTY_STATE, topology: firstTopology(cluster.layout) };
+    this.state = { ...EMPTY_STATE, topology: withDeclaredFeatures(firstTopology(cluster.layout), cluster.config) };
     this.tick();
   }
 

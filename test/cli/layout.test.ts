@@ -18,6 +18,7 @@ const IDS = ["n1", "n2", "n3", "n4", "n5"];
 class InstantLog implements ClusterLogApi {
   state: ClusterState;
   readonly whyNoState = "";
+  readonly alterRefusal = undefined;
   readonly leader = "n1";
   readonly voters = ["n1/a", "n2/a", "n3/a"] as const;
   hasMajority = true;

@@ -6,6 +6,7 @@
  */
 
 import { jitter } from "../../util/seeded-random.js";
+import { declarationsOf } from "../config/bucket-features.js";
 import type { Limits } from "../config/limits.js";
 import type { Cancel, NodeId, World } from "../ports.js";
 import type { Layout } from "../ring/layout.js";
@@ -17,7 +18,9 @@ import { decode } from "./encoding.js";
 import { firstState, recoveredState } from "./founding.js";
 import type { ProposalOutcome } from "./log-api.js";
 import {
+  declaredCommand,
   highestOldBallotUs,
+  livingNodesOf,
   nextCommand,
   nodesOf,
   type ProgressReport,
@@ -134,6 +137,24 @@ export class ClusterLog {
     return `the cluster gets its log when all members run this release: start or upgrade ${absent.join(", ")}`;
   }
 
+  /**
+   * Why the command `alter` must not be proposed now, or undefined if it may be. A node of an earlier release would stop
+   * at it, or would write without entries. After the first such command, handshakes keep those nodes out.
+   */
+  get alterRefusal(): string | undefined {
+    const { self, world } = this.parts;
+    const topology = this.state?.topology;
+    if (topology === undefined) return this.whyNoState;
+    if (topology.features !== undefined) return undefined;
+    const can = (node: NodeId) => world.transport.can?.(node, "feed") && world.transport.can(node, "indexes");
+    const unable = [...new Set([...livingNodesOf(topology), ...this.nodes()])].filter((it) => it !== self && !can(it));
+    const earlier = unable.filter((node) => this.nodes().includes(node));
+    const needed = "feeds and indexes need release 0.3.0 or later on all nodes";
+    if (earlier.length > 0) return `${needed}, and an earlier release runs on ${earlier.join(", ")}: upgrade it first`;
+    if (unable.length === 0) return undefined;
+    return `${needed}, and only a node that answers can show that: start or upgrade ${unable.join(", ")}`;
+  }
+
   /** Runs the timers that are due, and schedules the next tick. */
   tick(): void {
     const { world, limits } = this.parts;
@@ -233,6 +254,8 @@ export class ClusterLog {
 
   propose(command: Command, after: number, by: string, done: (outcome: ProposalOutcome) => void): void {
     if (command.kind === "cancel" && command.aboveUs === undefined) return this.cancel(after, by, done);
+    const refusal = command.kind === "alter" ? this.alterRefusal : undefined;
+    if (refusal !== undefined) return done({ kind: "refused", message: refusal });
     const decision: Decision = { ...command, ...this.attribution(by), after, id: this.parts.world.random.u32() };
     const attempt = () => {
       const outcome = this.outcomeOf(decision);
@@ -379,8 +402,8 @@ export class ClusterLog {
     const transferTarget = change?.voterId === this.voterId ? this.transferTarget() : undefined;
     if (transferTarget !== undefined) return this.driver.step({ kind: "transfer-leadership", to: transferTarget });
     if (change !== undefined) return this.changeVoters(change);
-    const command = nextCommand(state, reports);
-    if (command === undefined) return;
+    const command = nextCommand(state, reports) ?? declaredCommand(state, reports);
+    if (command === undefined || (command.kind === "alter" && this.alterRefusal !== undefined)) return;
     this.driver.step({ kind: "propose", command: { ...command, ...this.attribution(), after: state.revision } });
   }
 
@@ -452,7 +475,10 @@ export class ClusterLog {
     const { voterId, voters } = this;
     const facts = withFacts ? this.parts.facts() : undefined;
     const position = positionOf(this.state);
-    const report = { ...this.parts.progress(), voterId, address: this.parts.address, position, voters: [], facts };
+    const declared = declarationsOf([...this.parts.fileBuckets()].map(([name, { settings }]) => [name, settings]));
+    const declarations = declared.size === 0 ? undefined : declared;
+    const { address } = this.parts;
+    const report = { ...this.parts.progress(), voterId, address, position, voters: [], facts, declarations };
     const { raft, logId } = this.driver;
     // A founder whose first state is still being written must not take its own log for a lost one.
     if (logId !== position.logId) return this.driver.lacksStateOfLog ? { ...report, joinedLogId: logId } : report;

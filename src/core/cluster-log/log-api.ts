@@ -22,6 +22,8 @@ export interface ClusterLogApi {
   readonly state: ClusterState | undefined;
   /** Why there is no state, as a sentence. */
   readonly whyNoState: string;
+  /** Why no feed or index can be made now, as a sentence; undefined if one can. */
+  readonly alterRefusal: string | undefined;
   readonly leader: NodeId | undefined;
   readonly voters: readonly VoterId[];
   /** The latest entries, the oldest first. */

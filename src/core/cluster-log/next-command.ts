@@ -1,12 +1,14 @@
 /**
  * What the leader does next, decided from the state and from what the nodes report.
  */
+import { type Declarations, NO_FEATURES } from "../config/bucket-features.js";
 import type { Replication } from "../config/cluster.js";
 import type { Limits } from "../config/limits.js";
 import type { NodeAddress } from "../membership/shared-settings.js";
 import type { NodeId } from "../ports.js";
 import type { Layout, LayoutMember } from "../ring/layout.js";
 import { canBeCancelled, type Progress, type Topology } from "../ring/topology.js";
+import { declaredChanges } from "./alter.js";
 import type { VoterId } from "./raft-types.js";
 import type { ClusterState, Command, Position } from "./state.js";
 
@@ -24,6 +26,8 @@ export interface ProgressReport extends Progress {
   readonly joinedLogId?: string | undefined;
   /** What operators want to know of the node's store, from `NodeOptions.storeFacts`. The leader does not ask for it. */
   readonly facts?: string | undefined;
+  /** The feeds and indexes that the node's cluster file declares; undefined if it says nothing of them. */
+  readonly declarations?: Declarations | undefined;
 }
 
 /** The latest report of each node that answers. */
@@ -58,6 +62,20 @@ export function nextCommand(state: ClusterState, reports: ProgressReports): Comm
   if (awaited(state, reports).length > 0) return undefined;
   // Ballots that only old owners know must never win later. So the new ones begin above all of them.
   return { kind: "next", aboveUs: topology.phase === "pause" ? highestOldBallotUs(topology, reports) : 0 };
+}
+
+/** The command that the cluster files ask for; undefined if they ask for none, or a member does not answer. */
+export function declaredCommand({ topology }: ClusterState, reports: ProgressReports): Command | undefined {
+  const members = livingNodesOf(topology);
+  if (!members.every((node) => reports.has(node))) return undefined;
+  const files = members.map((node): Declarations => reports.get(node)?.declarations ?? new Map());
+  const changes = declaredChanges(topology.features ?? NO_FEATURES, files);
+  return changes.length === 0 ? undefined : { kind: "alter", changes };
+}
+
+/** The nodes of `nodesOf` without those that the running change removes as dead. */
+export function livingNodesOf(topology: Topology): NodeId[] {
+  return nodesOf(topology).filter((node) => !topology.dead?.includes(node));
 }
 
 /**

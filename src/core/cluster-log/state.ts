@@ -8,6 +8,7 @@ import type { NodeId } from "../ports.js";
 import type { Layout, LayoutSpec } from "../ring/layout.js";
 import { replicationText } from "../ring/ring.js";
 import { canBeCancelled, PHASES, type Phase, type Topology } from "../ring/topology.js";
+import { altered, type FeatureChange } from "./alter.js";
 import { nodeOfVoter, type VoterId } from "./raft-types.js";
 
 const HISTORY_MAX = 1000;
@@ -71,6 +72,8 @@ export type Command =
   | { readonly kind: "address"; readonly node: NodeId; readonly address: NodeAddress }
   /** A node has handed over all that it no longer owns. With `isDead` it is gone, and its folder is barred instead. */
   | { readonly kind: "left"; readonly node: NodeId; readonly isDead?: boolean }
+  /** Changes feeds and indexes. Only nodes with the abilities `feed` and `indexes` know it. */
+  | { readonly kind: "alter"; readonly changes: readonly FeatureChange[] }
   /** Makes a bucket. With `placementInFile` it only notes where the rows of a bucket of the cluster file lie. */
   | {
       readonly kind: "bucket";
@@ -176,6 +179,8 @@ function effectOf(state: ClusterState, decision: Decision): Partial<ClusterState
       return without(state, topology, [decision.node], decision.isDead === true);
     case "bucket":
       return withBucket(state, decision);
+    case "alter":
+      return { topology: altered(topology, decision.changes, decision.atMs) };
     default:
       return undefined;
   }

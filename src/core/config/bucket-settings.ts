@@ -45,6 +45,10 @@ export interface BucketSettings {
    * locks need it.
    */
   readonly writes?: OneOf<"agreed"> | undefined;
+  /** Whether the bucket has a feed of its changes, which `changes` and `watch` read. */
+  readonly feed?: boolean | undefined;
+  /** The bucket's indexes by name, each with its fields, such as `{ byCustomer: ["customer.id", "-createdAt"] }`. */
+  readonly indexes?: Readonly<Record<string, readonly string[]>> | undefined;
 }
 
 /** Where the keys of Redis' clients lie. */

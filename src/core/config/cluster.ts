@@ -80,6 +80,10 @@ export interface BucketConfig {
   readonly coalesceMs: number | undefined;
   /** Whether a majority of the owners agrees on each write, one after the other. Only registers allow this. */
   readonly isAgreed?: boolean;
+  /** What the cluster file says about a feed. `Ring.features` tells whether there is one. */
+  readonly feed?: boolean | undefined;
+  /** The indexes that the cluster file declares, with their fields. `Ring.features` has those that there are. */
+  readonly indexes?: Readonly<Record<string, readonly string[]>> | undefined;
 }
 
 /** The lattice of the stored rows: of a key, or of a cell. */

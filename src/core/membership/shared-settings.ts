@@ -104,12 +104,16 @@ export function sharedSettingsOf(config: ClusterConfig, self?: NodeAddress): Sha
 
 /**
  * A text that stands for the rules of Redis keys, since nodes with different rules look for a key in different buckets.
- * It is printable and short, as peers demand.
  */
 export function rulesText({ redis }: Pick<ClusterConfig, "redis">): string {
   const rules = (redis?.rules ?? []).map(({ db, prefix, bucket }) => `${db}/${prefix}* in ${bucket}`);
+  return sharedText(rules);
+}
+
+/** A list as a text that is printable and short, as peers demand. */
+function sharedText(items: readonly string[]): string {
   return (
-    rules
+    items
       .join(", ")
       .replace(/[^ -~]/g, "?")
       .slice(0, 1000) || NONE
@@ -122,6 +126,7 @@ export function rulesText({ redis }: Pick<ClusterConfig, "redis">): string {
  */
 function fieldsOf(bucket: BucketConfig): Fields {
   const { consistency, hedge, ttlMs, coalesceMs } = bucket;
+  const indexes = Object.entries(bucket.indexes ?? {});
   const fields: Readonly<Record<string, string | undefined>> = {
     type: bucket.type,
     cells: bucket.cells,
@@ -135,6 +140,8 @@ function fieldsOf(bucket: BucketConfig): Fields {
     clientStamps: bucket.clientStamps ? "true" : undefined,
     coalesce: coalesceMs === undefined ? undefined : durationText(coalesceMs),
     writes: bucket.isAgreed ? "agreed" : undefined,
+    feed: bucket.feed?.toString(),
+    ...Object.fromEntries(indexes.map(([name, indexed]) => [`indexes.${name}`, sharedText(indexed)])),
   };
   return new Map(Object.entries(fields).flatMap(([name, value]) => (value === undefined ? [] : [[name, value]])));
 }

@@ -34,6 +34,9 @@ export function openLog({ turn, ring, live, parts, progress }: LoggedNode, optio
       return onFatal(`${self} was removed from the cluster as dead: ${remedy}`);
     }
     if (step !== ring.step) world.log.info(`the layout is in the phase ${phase}`, { step });
+    // A node of an earlier release would ignore the features, and write without their entries.
+    const required = state.topology.features === undefined ? [] : parts.requiredAbilities.writesFor("feed");
+    if (required.length > 0) world.storage.commit(required, () => {});
     options.onState(record);
     peers.setOthers(nodesOf(state.topology).filter((node) => node !== self));
     ring.follow(live.follow(state));
@@ -72,6 +75,9 @@ export function apiOf(log: ClusterLog, turn: Turn): ClusterLogApi {
     },
     get whyNoState() {
       return log.whyNoState;
+    },
+    get alterRefusal() {
+      return log.alterRefusal;
     },
     get leader() {
       return log.leader;

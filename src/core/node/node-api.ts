@@ -3,6 +3,7 @@
  *
  * Every callback is called exactly once, perhaps before the call returns.
  */
+import type { Features } from "../config/bucket-features.js";
 import type { BatchOutcome, BatchRequest } from "../coordinator/batch.js";
 import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../coordinator/coordinator.js";
 import type { ListOutcome, ListRequest } from "../coordinator/list.js";
@@ -58,6 +59,10 @@ export interface NodeApi {
    * knows the bucket.
    */
   unknownBucket(bucket: string): string | undefined;
+  /** The feeds and indexes that are in effect. */
+  features(): Features;
+  /** Why a feed or an index that this node's cluster file declares is not in effect, as the end of a sentence. */
+  whyNotInEffect(): string;
   hints(): readonly HintStatus[];
   /** Begins a repair; false when one is under way. */
   repair(order: RepairOrder): boolean;

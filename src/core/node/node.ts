@@ -6,10 +6,12 @@
  */
 
 import { unreachable } from "../../util/assert.js";
+import { withDeclaredFeatures } from "../cluster-log/alter.js";
 import type { ClusterLog } from "../cluster-log/cluster-log.js";
 import type { ClusterLogApi } from "../cluster-log/log-api.js";
 import { nodesOf } from "../cluster-log/next-command.js";
 import { readStateRecord } from "../cluster-log/records.js";
+import type { Features } from "../config/bucket-features.js";
 import type { ClusterConfig } from "../config/cluster.js";
 import { hedgeAfterMs } from "../config/hedge-policy.js";
 import type { Limits } from "../config/limits.js";
@@ -34,7 +36,7 @@ import { treeFault } from "../replica/merkle/check.js";
 import { partitionBytes } from "../replica/partition-bytes.js";
 import { rebuildingText } from "../replica/readiness.js";
 import { Ring } from "../ring/ring.js";
-import type { Progress, Topology } from "../ring/topology.js";
+import { firstTopology, type Progress, type Topology } from "../ring/topology.js";
 import type { Reply, Request } from "../rpc/messages.js";
 import { Turn } from "../turn.js";
 import { drain, RunningRequests } from "./drain.js";
@@ -46,6 +48,9 @@ import type { MemberListener, NodeApi, SharedTokens } from "./node-api.js";
 import { PeerSurvey } from "./peer-survey.js";
 import { type ReplicaCopy, type ReplicasRequest, readReplicas } from "./replicas.js";
 import { type NodeOptions, type NodeParts, openParts } from "./wiring.js";
+
+const AWAITS_ALL_FILES =
+  "it begins a few seconds after all members are up and have it in their cluster files; `murmur status` shows what differs";
 
 /** The size of one limited queue or cache. */
 interface Usage {
@@ -139,7 +144,8 @@ export class Node implements NodeApi {
     const config = live?.config ?? options.config;
     this.config = config;
     this.file = options.config;
-    this.ring = new Ring(layout, self, config, state ? live.follow(state) : options.topology);
+    const topology = state ? live.follow(state) : (options.topology ?? firstTopology(layout));
+    this.ring = new Ring(layout, self, config, hasLog ? topology : withDeclaredFeatures(topology, config));
     this.turn = new Turn(world);
     this.world = this.turn.world;
     this.early = new EarlyRequests(this.world.clock);
@@ -182,7 +188,7 @@ export class Node implements NodeApi {
 
   /** Obeys a later topology from now on. */
   follow(topology: Topology): void {
-    this.turn.run(() => this.ring.follow(topology));
+    this.turn.run(() => this.ring.follow(withDeclaredFeatures(topology, this.config)));
   }
 
   /** How far this replica has come in the present topology. */
@@ -364,6 +370,14 @@ export class Node implements NodeApi {
   unknownBucket(bucket: string): string | undefined {
     const { peerSettings } = this.options;
     return peerSettings?.lacks(bucket) === true ? this.parts.coordinators.single.bucketRefusal(bucket) : undefined;
+  }
+
+  features(): Features {
+    return this.ring.features;
+  }
+
+  whyNotInEffect(): string {
+    return this.clusterLog?.alterRefusal ?? AWAITS_ALL_FILES;
   }
 
   /** Where the settings of running peers differ from those of this node. */

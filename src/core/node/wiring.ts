@@ -140,6 +140,7 @@ export interface NodeParts {
   readonly pubsub: PubSub;
   readonly redisPeers: RedisPeers;
   readonly memberAbilities: MemberAbilities;
+  readonly requiredAbilities: RequiredAbilities;
 }
 
 /** A subsystem is created from those before it. What it tells or asks a later one goes through `NodeBase.all`. */
@@ -193,6 +194,7 @@ export function openParts(turn: Turn, ring: Ring, options: NodeOptions, host: No
     pubsub,
     redisPeers,
     memberAbilities,
+    requiredAbilities,
   };
   ring.onTopology((previous) => {
     onTopology(all, previous);

@@ -7,6 +7,7 @@
  */
 
 import { assert } from "../../util/assert.js";
+import { type Features, NO_FEATURES } from "../config/bucket-features.js";
 import type { ClusterConfig, Replication } from "../config/cluster.js";
 import type { NodeId } from "../ports.js";
 import { type Layout, type LayoutMember, type LayoutSpec, ownersIn, partitionOf } from "./layout.js";
@@ -69,6 +70,11 @@ export class Ring {
 
   get phase(): Phase {
     return this.present.phase;
+  }
+
+  /** The feeds and indexes that are in effect. Listeners of `onTopology` hear when they change. */
+  get features(): Features {
+    return this.present.features ?? NO_FEATURES;
   }
 
   /** The layout whose owners are asked by reads. */

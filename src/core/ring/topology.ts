@@ -2,6 +2,7 @@
  * The topology: who owns what, and how far a change of that has come. The cluster's log decides it (cluster-log/), so
  * all nodes go through the same steps, sooner or later.
  */
+import type { Features } from "../config/bucket-features.js";
 import type { NodeId } from "../ports.js";
 import type { Layout } from "./layout.js";
 
@@ -50,6 +51,10 @@ export interface Topology {
    * decides its placement.
    */
   readonly bucketPlacements?: ReadonlyMap<string, number>;
+  /** The feeds and indexes of buckets. It is undefined in a cluster that has never had one. */
+  readonly features?: Features;
+  /** The highest number that a feed or an index has ever had. */
+  readonly lastFeatureNumber?: number;
 }
 
 /** The step of a cluster whose layout has never changed. */

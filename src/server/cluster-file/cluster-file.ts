@@ -380,6 +380,8 @@ function filledIn(cluster: ClusterShape, secret: Uint8Array | undefined, path: s
     mergeFile: shape?.merge === undefined ? undefined : fileNamed(shape.merge, dirname(path)),
     coalesceMs: shape?.coalesce === undefined ? undefined : parseDurationMs(shape.coalesce),
     ...(shape?.writes === "agreed" ? { isAgreed: true } : {}),
+    ...(shape?.feed === undefined ? {} : { feed: shape.feed }),
+    ...(shape?.indexes === undefined ? {} : { indexes: shape.indexes }),
   });
   return {
     cluster: cluster.cluster,

@@ -7,6 +7,7 @@
 
 import { isIP } from "node:net";
 import { REDIS_BUCKET, type Replication } from "../../core/config/cluster.js";
+import { indexesFault } from "../../core/config/index-definition.js";
 import { LIMITS } from "../../core/config/limits.js";
 import { latticeNamed, ROW } from "../../core/crdt/registry.js";
 import { PLACEMENTS_MAX } from "../../core/ring/layout.js";
@@ -56,6 +57,7 @@ export function checkRules(cluster: ClusterDraft, refusals: Refusals): void {
     if (NAME.test(name)) continue;
     refusals.refuseKey(["buckets", name], `expected a bucket name of ${NAME_EXPECTED}, found "${name}"`);
   }
+  checkFeatures(cluster, refusals);
   const buckets: [Path, BucketDraft | null | undefined][] = [
     ...Object.entries(cluster.buckets ?? {}).map(([name, bucket]): [Path, typeof bucket] => [
       ["buckets", name],
@@ -225,6 +227,23 @@ function checkLevels(cluster: ClusterDraft, bucket: BucketDraft | undefined, pat
         `${sentence}; use ALL or a smaller one`,
       );
     }
+  }
+}
+
+/** The cluster log keeps feeds and indexes by the name of their bucket, so the defaults cannot have any. */
+function checkFeatures({ defaults, buckets }: ClusterDraft, refusals: Refusals): void {
+  for (const key of ["feed", "indexes"] as const) {
+    if (!defaults?.[key]) continue;
+    refusals.refuseKey(["defaults", key], "expected under the name of a bucket, found in the defaults; move it there");
+  }
+  for (const [bucket, settings] of Object.entries(buckets ?? {})) {
+    const { type = "register", cells = "register", indexes = {} } = settings ?? {};
+    // A list with an item that is no text has been refused by the schema.
+    const whole = Object.entries(indexes).filter(
+      (each): each is [string, string[]] => each[1]?.every(Boolean) === true,
+    );
+    const fault = indexesFault({ type, cells: type === ROW ? cells : undefined }, whole);
+    if (fault !== undefined) refusals.refuseKey(["buckets", bucket, "indexes"], fault);
   }
 }
 

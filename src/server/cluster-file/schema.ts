@@ -160,6 +160,10 @@ const hedge = section(HEDGE, {
   ).optional(),
 }).nullish();
 
+const indexes = z.record(z.string(), list("a list of fields such as [customer.id, -createdAt]", text("a field")), {
+  error: ({ input }) => expectation("a map of indexes by name, such as { byEmail: [email] }", input),
+});
+
 const bucket = section("a map such as { type: register }", {
   type: typeAmong(BUILT_TYPES).optional(),
   cells: typeAmong(CELL_TYPES).optional(),
@@ -171,6 +175,8 @@ const bucket = section("a map such as { type: register }", {
   clientStamps: flag.optional(),
   coalesce: duration("a duration such as 5ms").optional(),
   writes: word("agreed (or no such line)", ["agreed"]).optional(),
+  feed: flag.optional(),
+  indexes: indexes.optional(),
 } satisfies Record<keyof BucketSettings, unknown>).nullish();
 
 const partitions = leaf<number>(

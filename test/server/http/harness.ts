@@ -4,6 +4,7 @@
  */
 import { request as httpRequest, type IncomingHttpHeaders } from "node:http";
 import { connect } from "node:net";
+import type { Features } from "../../../src/core/config/bucket-features.js";
 import {
   type BucketConfig,
   type ClusterConfig,
@@ -282,6 +283,10 @@ export class FakeStore implements NodeApi, ReportSource {
   }
 
   readonly redisPeers = { keysRefusal: () => undefined, knowLookingEdits: () => true };
+
+  featuresInEffect: Features = new Map();
+  readonly features = () => this.featuresInEffect;
+  readonly whyNotInEffect = () => "the files differ";
 
   unknownBucket(bucket: string): string | undefined {
     return bucket === "unheard-of" ? "n1 does not know this bucket yet" : undefined;

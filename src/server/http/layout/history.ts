@@ -1,6 +1,7 @@
 /**
  * The entries of the cluster log, in words.
  */
+import type { FeatureChange } from "../../../core/cluster-log/alter.js";
 import type { HistoryEntry } from "../../../core/cluster-log/log-api.js";
 import { nodeOfVoter } from "../../../core/cluster-log/raft-types.js";
 import { type Decision, kindOfRows } from "../../../core/cluster-log/state.js";
@@ -51,7 +52,16 @@ function textOf(decision: Decision, phase: string, layout: LayoutSpec | undefine
       return `${decision.node} ${decision.isDead ? "is given up as dead" : "has handed over what it no longer owns"}`;
     case "bucket":
       return `bucket ${bucketName(decision.name)}: ${kindOfRows(decision.settings)}`;
+    case "alter":
+      return decision.changes.map((change) => `bucket ${change.bucket}: ${changeText(change)}`).join("; ");
   }
+}
+
+function changeText(change: FeatureChange): string {
+  if (change.kind === "feed-off") return "its feed is off";
+  if (change.kind === "drop-index") return `the index ${change.name} is dropped`;
+  const made = change.kind === "feed-on" ? "its feed is on" : `the index ${change.name} on ${change.fields.join(", ")}`;
+  return change.isDeclared ? `${made}, as the cluster files say` : made;
 }
 
 function summaryOf({ members, placements }: LayoutSpec): string {
