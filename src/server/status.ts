@@ -184,7 +184,10 @@ function clusterStatus(
     missingCopies: missingCopies.length === 0 ? undefined : missingCopies,
     nodes: placedMembers(localNode, config).map((node) => nodeStatus(localNode, node, config.security)),
     waiting: waiting.length === 0 ? undefined : waiting,
-    buckets: [...config.buckets].map(([bucket, facts]) => ({ bucket, ...bucketStatus(localNode, bucket, facts) })),
+    buckets: [...new Set([...config.buckets.keys(), ...localNode.features().keys()])].map((bucket) => ({
+      bucket,
+      ...bucketStatus(localNode, bucket, config.buckets.get(bucket) ?? config.defaults),
+    })),
     defaults: bucketStatus(localNode, "", config.defaults),
     process: host.describe(),
     storedBuckets: shortList(localNode.storedBuckets()),
@@ -216,7 +219,19 @@ function bucketStatus({ ring }: Node, bucket: string, settings: BucketConfig): C
   const placement = ring.placementOf(bucket);
   const replication = ring.layout.placements[placement]?.replication;
   const writes = isAgreed ? "agreed" : undefined;
-  return { type, cells, writes, ttlMs, replication, placement, consistency, hedge: hedgePolicyText(hedge.after) };
+  const { feed, indexes = [] } = ring.features.get(bucket) ?? {};
+  return {
+    type,
+    cells,
+    writes,
+    ttlMs,
+    replication,
+    placement,
+    consistency,
+    hedge: hedgePolicyText(hedge.after),
+    feed: feed === undefined ? undefined : true,
+    indexes: indexes.length === 0 ? undefined : indexes.map(({ name, fields }) => ({ name, fields })),
+  };
 }
 
 function nodeStatus(localNode: Node, node: NodeConfig, security: SecurityConfig): NodeStatus {

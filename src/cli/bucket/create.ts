@@ -11,14 +11,15 @@ import { printJson, say } from "../output/terminal.js";
 const SETTINGS = ["type", "cells", "writes", "replication", "read", "write", "ttl", "coalesce"] as const;
 
 type BucketOptions = ClusterOptions &
-  Partial<Record<(typeof SETTINGS)[number], string>> & { readonly clientStamps?: boolean };
+  Partial<Record<(typeof SETTINGS)[number], string>> & { readonly clientStamps?: boolean; readonly feed?: boolean };
 
 export async function createBucket(name: string, options: BucketOptions): Promise<ExitCode> {
   checkBucket(name);
   const ask = await openClusterLog(options);
   const settings = Object.fromEntries(SETTINGS.map((setting) => [setting, options[setting]]));
   const clientStamps = options.clientStamps ? "true" : undefined;
-  const report = await ask<CreatedBucket>("POST", "/v1/buckets", { name, ...settings, clientStamps });
+  const feed = options.feed ? "true" : undefined;
+  const report = await ask<CreatedBucket>("POST", "/v1/buckets", { name, ...settings, clientStamps, feed });
   if (options.json) printJson(report);
   else
     say(`bucket ${name} (${report.type}) ${report.created ? "is created" : "is there already, with these settings"}`);

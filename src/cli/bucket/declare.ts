@@ -1,12 +1,13 @@
 /**
- * Declares `murmur bucket create`.
+ * Declares `murmur bucket create` and `murmur bucket set`.
  */
 import type { Command } from "commander";
 import { declare, type OnExit, withClusterOptions } from "../options.js";
 
 export function addBucketCommands(program: Command, onExit: OnExit): void {
-  const bucket = declare(program, "bucket", "create a bucket while the cluster runs", [
+  const bucket = declare(program, "bucket", "create a bucket or switch its feed, while the cluster runs", [
     "murmur bucket create orders --type set",
+    "murmur bucket set orders --feed on",
   ]).helpCommand(false);
   const create = declare(bucket, "create", "create a bucket, with the settings that cluster.yaml has for buckets", [
     "murmur bucket create orders --type set",
@@ -22,8 +23,19 @@ export function addBucketCommands(program: Command, onExit: OnExit): void {
     .option("--write <level>", "the default consistency level of writes")
     .option("--ttl <duration>", "how long values live, such as 60s")
     .option("--coalesce <duration>", "for counters: how long increments wait for others, such as 5ms")
-    .option("--client-stamps", "for registers: clients may set the timestamps of their writes");
+    .option("--client-stamps", "for registers: clients may set the timestamps of their writes")
+    .option("--feed", "give the bucket a feed of its changes");
   withClusterOptions(create).action(async (name, options) =>
     onExit(await (await import("./create.js")).createBucket(name, options)),
+  );
+  const set = declare(bucket, "set", "switch the feed of a bucket's changes on or off; the bucket may have data", [
+    "murmur bucket set orders --feed on",
+    "murmur bucket set orders --feed off",
+  ])
+    .argument("<name>")
+    .option("--feed [state]", "on, or off: its journals are then deleted, and its cursors expire")
+    .option("--no-feed", "the same as --feed off");
+  withClusterOptions(set).action(async (name, options) =>
+    onExit(await (await import("./set.js")).setBucket(name, options)),
   );
 }

@@ -116,3 +116,11 @@ export const CREATED_BUCKET = report("CreatedBucket", {
   bucket: text("Its name."),
   ...BUCKET_FIELDS,
 });
+
+export type SwitchedFeed = TypeOf<typeof SWITCHED_FEED>;
+export const SWITCHED_FEED = report("SwitchedFeed", {
+  node: NODE,
+  bucket: text("The bucket's name."),
+  feed: flag("Whether the bucket has a feed now."),
+  changed: flag("False: that was so before."),
+});

@@ -39,6 +39,11 @@ export const BUCKET_FIELDS = {
   placement: count("Its index among the placements of /v1/ring.").optional(),
   consistency: report("Levels", { read: LEVEL, write: LEVEL }).optional(),
   hedge: text("The policy of its hedged reads, such as p95.").optional(),
+  feed: flag("True if it has a feed of changes. Left out otherwise.").optional(),
+  indexes: z
+    .array(report("IndexDefinition", { name: text("Its name."), fields: texts("Its fields.") }))
+    .describe("Its indexes. Left out if it has none.")
+    .optional(),
 };
 
 export const INDEX = report("Index", {

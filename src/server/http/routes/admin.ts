@@ -9,6 +9,7 @@ import { quoted, timeoutMsOf } from "../query.js";
 import { withJsonSchema } from "../reports/fields.js";
 import * as reports from "../reports/reports.js";
 import { CLUSTER_LOG_ROUTES } from "./cluster-log.js";
+import { FEED_ROUTES } from "./feeds.js";
 import { LAYOUT_ROUTES } from "./layout.js";
 import { OWNER_ROUTES } from "./owners.js";
 import { PUBSUB_ROUTES } from "./pubsub.js";
@@ -68,6 +69,7 @@ export const ROUTES: readonly Route[] = [
   ...OWNER_ROUTES,
   ...LAYOUT_ROUTES,
   ...CLUSTER_LOG_ROUTES,
+  ...FEED_ROUTES,
   route({
     method: "GET",
     path: "/v1/latency",

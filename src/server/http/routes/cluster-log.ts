@@ -8,12 +8,14 @@ import { type Command, kindOfRows } from "../../../core/cluster-log/state.js";
 import type { BucketConfig } from "../../../core/config/cluster.js";
 import { replicationText } from "../../../core/ring/ring.js";
 import { newBucket } from "../../cluster-file/new-bucket.js";
+import { featuresIn } from "../layout/altering.js";
 import { type ClusterView, factsOf, settingsOf } from "../layout/cluster-view.js";
 import { clusterLogOf, conflict, decide, operatorOf, problemOfOutcome } from "../layout/deciding.js";
 import { entriesOf } from "../layout/history.js";
 import { BUCKET_NAME, REPLICATION, setting } from "../layout/parameters.js";
 import { badRequest, Problem } from "../problem.js";
 import { CLUSTER_LOG, type ClusterLogReport, CREATED_BUCKET } from "../reports/layout-reports.js";
+import { switchFeed } from "./feeds.js";
 import { flagParameter, LIMIT, type Route, route } from "./route.js";
 
 export const CLUSTER_LOG_ROUTES: readonly Route[] = [
@@ -64,11 +66,14 @@ export const CLUSTER_LOG_ROUTES: readonly Route[] = [
       ttl: setting("How long values live."),
       coalesce: setting("How long increments of counters wait for others."),
       clientStamps: flagParameter("clientStamps", "true: clients may set the timestamps of their writes."),
+      feed: flagParameter("feed", "true: the bucket has a feed of its changes."),
     },
     answer: { schema: CREATED_BUCKET, description: "It is there." },
     problems: ["bad-request", "forbidden", "conflict", "unavailable"],
     async handle(call) {
-      const { name, read, write, ...others } = call.query;
+      const { name, read, write, feed, ...others } = call.query;
+      const refusal = feed ? call.edge.reports.clusterLog()?.alterRefusal : undefined;
+      if (refusal !== undefined) return conflict(refusal);
       const [readLevel, writeLevel] = [read, write].map((level) => (/^\d+$/.test(level ?? "") ? Number(level) : level));
       const written = { ...others, consistency: { read: readLevel, write: writeLevel } };
       let created = false;
@@ -80,9 +85,14 @@ export const CLUSTER_LOG_ROUTES: readonly Route[] = [
         return command;
       });
       if (view instanceof Problem) return view;
+      const switched = feed ? await switchFeed(call, name, true) : undefined;
+      if (switched instanceof Problem) {
+        return new Problem(switched.code, `the bucket ${name} is there, but has no feed yet: ${switched.detail}`);
+      }
       const { type, cells, isAgreed, replication, consistency } = settingsOf(view, name);
       const writes = isAgreed ? ("agreed" as const) : undefined;
-      return { node: view.self, created, bucket: name, type, cells, writes, replication, consistency };
+      const settings = { type, cells, writes, replication, consistency, feed: switched?.feed };
+      return { node: view.self, created, bucket: name, ...settings };
     },
   }),
 ];
@@ -104,6 +114,9 @@ function creation(view: ClusterView, name: string, settings: BucketConfig): Comm
   if (holder && kindOfRows(present) !== kindOfRows(settings)) {
     const remedy = "create one with another name; `murmur export` and `murmur import` copy keys";
     return conflict(`${subject}, of the type ${kindOfRows(present)}, and a type never changes: ${remedy}`);
+  }
+  if (featuresIn(view, name).indexes.length > 0 && kindOfRows(present) !== kindOfRows(settings)) {
+    return conflict(`the bucket ${name} has indexes, for the type ${kindOfRows(present)}: drop them first`);
   }
   if (holder && was !== wanted) {
     const command = `murmur layout set --replication ${wanted}${isKnown ? ` --bucket ${name}` : ""}`;

@@ -1,0 +1,46 @@
+/**
+ * The routes that switch the feed of a bucket on and off. changes.ts reads a feed.
+ */
+import { BUCKET_NAME_EXPECTED, isBucketName } from "../address.js";
+import { alterBucket, featuresIn } from "../layout/altering.js";
+import { badRequest, Problem } from "../problem.js";
+import { SWITCHED_FEED, type SwitchedFeed } from "../reports/layout-reports.js";
+import { type Route, type RouteCall, route } from "./route.js";
+
+const SWITCH = {
+  path: "/v1/feeds/{bucket}",
+  role: "admin",
+  answer: { schema: SWITCHED_FEED },
+  problems: ["bad-request", "forbidden", "conflict", "unavailable"],
+} as const;
+
+export const FEED_ROUTES: readonly Route[] = [
+  route({
+    ...SWITCH,
+    method: "PUT",
+    name: "startFeed",
+    summary: "Switches on the feed of a bucket's changes. The bucket may have data.",
+    handle: (call) => switchFeed(call, bucketIn(call.path), true),
+  }),
+  route({
+    ...SWITCH,
+    method: "DELETE",
+    name: "stopFeed",
+    summary: "Switches off the feed of a bucket. Its journals are deleted, and its cursors expire.",
+    handle: (call) => switchFeed(call, bucketIn(call.path), false),
+  }),
+];
+
+function bucketIn(path: string): string {
+  return path.slice(path.lastIndexOf("/") + 1);
+}
+
+export async function switchFeed(call: RouteCall, bucket: string, feed: boolean): Promise<SwitchedFeed | Problem> {
+  if (!isBucketName(bucket)) return badRequest(BUCKET_NAME_EXPECTED);
+  let changed = false;
+  const view = await alterBucket(call, (before) => {
+    changed = (featuresIn(before, bucket).feed !== undefined) !== feed;
+    return [{ kind: feed ? "feed-on" : "feed-off", bucket }];
+  });
+  return view instanceof Problem ? view : { node: view.self, bucket, feed, changed };
+}
