@@ -71,7 +71,9 @@ export function putFirstLayout(layout: Layout): Write {
 
 /** Deletes all that a store without rows has noted under another layout, such as its ready partitions. */
 export function forgetLayout(storage: Storage): Write[] {
-  const all = storage.scan(Uint8Array.of(SPACE.self), Uint8Array.of(SPACE.log), Number.MAX_SAFE_INTEGER);
+  const spaces = (first: number, end: number) =>
+    storage.scan(Uint8Array.of(first), Uint8Array.of(end), Number.MAX_SAFE_INTEGER);
+  const all = [...spaces(SPACE.self, SPACE.log), ...spaces(SPACE.journals, SPACE.indexes + 1)];
   const isKept = (key: Uint8Array) => equalBytes(key, NAME_KEY) || equalBytes(key, SPELLED_KEY);
   return all.flatMap(({ key }) => (isKept(key) ? [] : { key, value: undefined }));
 }

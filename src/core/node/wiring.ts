@@ -12,6 +12,7 @@ import type { ClusterConfig } from "../config/cluster.js";
 import type { Limits } from "../config/limits.js";
 import { AgreedCells } from "../coordinator/agreed-cells.js";
 import { settle } from "../coordinator/agreement.js";
+import type { AskAllParts } from "../coordinator/ask-all.js";
 import { CircuitBreaker, withCircuitBreaker } from "../coordinator/circuit-breaker.js";
 import { CoalescedIncrements } from "../coordinator/coalesced-increments.js";
 import { CoalescedReads, type CoalescedReadsHost } from "../coordinator/coalesced-reads.js";
@@ -48,6 +49,7 @@ import { TombstoneCollection } from "../repair/tombstone-collection.js";
 import { Acceptor } from "../replica/acceptor.js";
 import { UpdateApplier } from "../replica/apply-update.js";
 import { CollectedRows } from "../replica/collected-rows.js";
+import { DerivedWrites } from "../replica/derived.js";
 import { EntryAges } from "../replica/entry-age.js";
 import { type HintListener, HintStore } from "../replica/hints.js";
 import { Incarnation } from "../replica/incarnation.js";
@@ -115,6 +117,8 @@ interface NodeHost extends Pick<RpcHost, "onRequest" | "onLaterStep"> {
 interface NodeBase extends Buckets {
   readonly turn: Turn;
   readonly world: World;
+  /** Adds the records that follow from rows to the commits of `world.storage`. */
+  readonly derived: DerivedWrites;
   readonly config: ClusterConfig;
   readonly limits: Limits;
   readonly ring: Ring;
@@ -146,7 +150,8 @@ export interface NodeParts {
 /** A subsystem is created from those before it. What it tells or asks a later one goes through `NodeBase.all`. */
 export function openParts(turn: Turn, ring: Ring, options: NodeOptions, host: NodeHost): NodeParts {
   const { config, self, newCluster, peerSettings, common } = options;
-  const { world } = turn;
+  const derived = new DerivedWrites(turn.world.storage);
+  const world: World = { ...turn.world, storage: derived.storage };
   const others = othersAtStart(config, ring, options.hasLog === true);
   const isAlive = (peer: NodeId) => network.peers.isAlive(peer);
   const abilities = {
@@ -166,6 +171,7 @@ export function openParts(turn: Turn, ring: Ring, options: NodeOptions, host: No
     ...buckets,
     turn,
     world,
+    derived,
     config,
     limits,
     ring,
@@ -517,5 +523,18 @@ function openCoordinators({ node, incarnation, local, network }: Opened) {
   const coalescedReads = new CoalescedReads({ clock, meter, limits, hotKeys, read: readOwners });
   const increments = new CoalescedIncrements({ parts: many, windowMsOf: node.coalesceMsOf });
   const agreedCells = new AgreedCells({ ...single, call: withLateMerges(single), random });
-  return { single, many, lists, breaker, hotKeys, coalescedReads, increments, lostUpdates, agreedCells, nodeOf };
+  const everyNode: AskAllParts = { clock, ring, rpc, isAlive };
+  return {
+    single,
+    many,
+    lists,
+    everyNode,
+    breaker,
+    hotKeys,
+    coalescedReads,
+    increments,
+    lostUpdates,
+    agreedCells,
+    nodeOf,
+  };
 }

@@ -392,6 +392,14 @@ function agreementIn(bytes: Uint8Array): Agreement {
   return { promised, state, accepted: decoded(state), isCopy: format === COPY_FORMAT };
 }
 
+/** The accepted state in the bytes of an agreement, not decoded; undefined if it has only a promise. */
+export function acceptedStateIn(bytes: Uint8Array): Uint8Array | undefined {
+  const reader = new Reader(bytes);
+  reader.u8();
+  readStamp(reader);
+  return reader.remaining === 0 ? undefined : reader.rest();
+}
+
 function decoded(state: Uint8Array): Agreed {
   return agreed.decode(state) as Agreed;
 }

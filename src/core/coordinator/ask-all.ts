@@ -1,0 +1,146 @@
+/**
+ * Asks all nodes one question, within one step of the topology.
+ *
+ * Feeds and indexes are kept by each node for its own rows, so their readers need all nodes and not the owners of one
+ * key. Which replies are enough is left to the caller. All of them are from the step at which this node is in the end,
+ * so the caller can judge them by the ring as it is then.
+ */
+
+import { RequestTime } from "../../util/request-time.js";
+import type { Cancel, Clock, NodeId } from "../ports.js";
+import type { Ring } from "../ring/ring.js";
+import type { Topology } from "../ring/topology.js";
+import type { Refused, ReplyTo, Request, RequestOf } from "../rpc/messages.js";
+import type { Rpc } from "../rpc/rpc.js";
+
+export interface AskAllParts {
+  readonly clock: Clock;
+  readonly ring: Pick<Ring, "self" | "step" | "topology" | "members">;
+  readonly rpc: Pick<Rpc, "call" | "stepOf">;
+  readonly isAlive: (node: NodeId) => boolean;
+}
+
+export interface Question<Kind extends Request["kind"]> {
+  requestFor(node: NodeId): RequestOf<Kind>;
+  /** The timeout of the messages. A node that misses it is suspected of being down, so it must not be short. */
+  readonly timeoutMs: number;
+  /** How long to wait for late nodes. It is at most `timeoutMs`. */
+  readonly patienceMs: number;
+  /** Whether the replies so far are enough, so that there is no need to wait for the others. */
+  isEnough(replies: ReadonlyMap<NodeId, ReplyTo[Kind]>): boolean;
+}
+
+export interface AllReplies<Kind extends Request["kind"]> {
+  readonly topology: Topology;
+  /** All nodes that may have rows. */
+  readonly nodes: readonly NodeId[];
+  readonly replies: ReadonlyMap<NodeId, ReplyTo[Kind]>;
+  /** Why each other node has no reply, as words that follow its name: "is down". */
+  readonly missing: ReadonlyMap<NodeId, string>;
+}
+
+/** The first wait for a node that is at another step. It doubles each time. */
+const PAUSE_MS = 5;
+
+/** The members of both layouts, and the nodes that leave but may still have rows. */
+export function nodesWithRows({ members, topology }: AskAllParts["ring"]): NodeId[] {
+  return [...new Set([...members.map(({ id }) => id), ...topology.leaving])];
+}
+
+/** Asks the nodes that seem alive. `done` is called exactly once, after `patienceMs` at the latest. */
+export function askAll<Kind extends Request["kind"]>(
+  parts: AskAllParts,
+  question: Question<Kind>,
+  done: (all: AllReplies<Kind>) => void,
+): void {
+  new AskAll(parts, question, done).begin();
+}
+
+/** The replies of one step. */
+interface Round<Kind extends Request["kind"]> {
+  readonly step: number;
+  readonly nodes: readonly NodeId[];
+  readonly replies: Map<NodeId, ReplyTo[Kind]>;
+  readonly missing: Map<NodeId, string>;
+  /** The nodes whose replies may still come. */
+  readonly awaited: Set<NodeId>;
+}
+
+class AskAll<Kind extends Request["kind"]> {
+  private readonly time: RequestTime;
+  private readonly timers: Cancel[] = [];
+  /** The present round, or undefined when the caller has its answer. */
+  private round: Round<Kind> | undefined;
+
+  constructor(
+    private readonly parts: AskAllParts,
+    private readonly question: Question<Kind>,
+    private readonly done: (all: AllReplies<Kind>) => void,
+  ) {
+    this.time = new RequestTime(parts.clock, question.timeoutMs);
+  }
+
+  begin(): void {
+    this.timers.push(this.parts.clock.after(this.question.patienceMs, () => this.onOutOfPatience()));
+    this.askRound();
+  }
+
+  private newRound(): Round<Kind> {
+    const { ring } = this.parts;
+    const nodes = nodesWithRows(ring);
+    const missing = new Map(nodes.map((node) => [node, "is late"]));
+    return { step: ring.step, nodes, replies: new Map(), missing, awaited: new Set() };
+  }
+
+  private askRound(): void {
+    const { ring, isAlive } = this.parts;
+    const round = this.newRound();
+    this.round = round;
+    for (const node of round.nodes) {
+      if (node === ring.self || isAlive(node)) this.ask(round, node, PAUSE_MS);
+      else round.missing.set(node, "is down");
+    }
+    if (round.awaited.size === 0) this.finish(round);
+  }
+
+  private ask(round: Round<Kind>, node: NodeId, pauseMs: number): void {
+    const { rpc, ring, clock } = this.parts;
+    round.awaited.add(node);
+    rpc.call<Kind>(node, this.question.requestFor(node), this.time.remainingMs, (reply) => {
+      if (this.round !== round) return;
+      if (ring.step !== round.step) return this.askRound();
+      if (reply === undefined || rpc.stepOf(node) === round.step || node === ring.self) {
+        return this.onReply(round, node, reply);
+      }
+      // The one of the two nodes that is behind has seen the later step in a frame, and learns it soon.
+      round.missing.set(node, "is at another step of a change of the cluster");
+      const askAgain = () => this.round === round && this.ask(round, node, 2 * pauseMs);
+      this.timers.push(clock.after(pauseMs, askAgain));
+    });
+  }
+
+  private onReply(round: Round<Kind>, node: NodeId, reply: ReplyTo[Kind] | Refused | undefined): void {
+    round.awaited.delete(node);
+    if (isRefused(reply)) round.missing.set(node, `has refused (${reply.reason})`);
+    else if (reply !== undefined) {
+      round.missing.delete(node);
+      round.replies.set(node, reply);
+    }
+    if (round.awaited.size === 0 || this.question.isEnough(round.replies)) this.finish(round);
+  }
+
+  private onOutOfPatience(): void {
+    const { round } = this;
+    this.finish(round?.step === this.parts.ring.step ? round : this.newRound());
+  }
+
+  private finish({ nodes, replies, missing }: Round<Kind>): void {
+    this.round = undefined;
+    for (const cancel of this.timers) cancel();
+    this.done({ topology: this.parts.ring.topology, nodes, replies, missing });
+  }
+}
+
+function isRefused(reply: { readonly kind: string } | undefined): reply is Refused {
+  return reply?.kind === "refused";
+}

@@ -1,0 +1,129 @@
+/**
+ * Derived records: those that follow from the rows, such as the entries of a feed's journal or of an index.
+ *
+ * They must change in the same atomic batch as their row, whoever writes it: a client, a hint, anti-entropy or a repair.
+ * So they are not left to the writers. All parts of a node commit through the storage of `DerivedWrites`, which shows
+ * each change of a row to the derivers, and commits their writes with it.
+ *
+ * In an agreed bucket an acknowledged write may be in no row yet. So a change of an accepted state is shown too.
+ */
+
+import { equalBytes, MalformedBytes, NO_BYTES } from "../../util/bytes.js";
+import { DIGEST_BYTES } from "../../util/hash.js";
+import { type Storage, StorageDamage, type StorageError, type Write } from "../ports.js";
+import { acceptedStateIn, rowOfAgreementKey } from "./acceptor.js";
+import { bucketOfRow, SPACE, stateOfRecord } from "./rows.js";
+
+export interface Deriver {
+  /** Whether anything is derived from the rows of this bucket. This is asked for each write of any row. */
+  concerns(bucket: string): boolean;
+  /** Adds the writes that follow from a change to its batch. */
+  derive(change: RecordChange, batch: Write[]): void;
+  /** Called once for each batch for which `derive` was called, before the callback of its writer. */
+  onCommitted(error: StorageError | undefined): void;
+}
+
+/** A write of a row, or of the accepted state of a cell. */
+export class RecordChange {
+  /** The storage key of the record, which lies among the rows or among the agreements. */
+  readonly key: Uint8Array;
+  /** The storage key of the row that the record belongs to. */
+  readonly row: Uint8Array;
+  readonly isAccepted: boolean;
+  /** The encoded state after the write, or undefined if there is none. */
+  readonly after: Uint8Array | undefined;
+  private stored: { readonly state: Uint8Array | undefined } | undefined;
+
+  constructor(
+    private readonly storage: Pick<Storage, "latest">,
+    readonly bucket: string,
+    { key, value }: Write,
+  ) {
+    this.key = key;
+    this.isAccepted = key[0] === SPACE.agreements;
+    this.row = this.isAccepted ? rowOfAgreementKey(key) : key;
+    // The record was made just now, so its checksum is not verified.
+    const content = value?.subarray(DIGEST_BYTES);
+    this.after = this.isAccepted && content !== undefined ? acceptedStateIn(content) : content;
+  }
+
+  /**
+   * The encoded state that the write replaces, or undefined if there is none or it is damaged. It is read when it is
+   * first asked for, which must be within `derive`.
+   */
+  before(): Uint8Array | undefined {
+    this.stored ??= { state: this.readLatest() };
+    return this.stored.state;
+  }
+
+  private readLatest(): Uint8Array | undefined {
+    try {
+      const record = this.storage.latest(this.key);
+      return record === undefined ? undefined : stateInRecord(this.key, record);
+    } catch (error) {
+      if (error instanceof StorageDamage || error instanceof MalformedBytes) return undefined;
+      throw error;
+    }
+  }
+}
+
+/**
+ * The encoded state in a stored row or agreement. An agreement that has only a promise has none. Throws StorageDamage.
+ */
+export function stateInRecord(key: Uint8Array, record: Uint8Array): Uint8Array | undefined {
+  const content = stateOfRecord(key, record);
+  return key[0] === SPACE.agreements ? acceptedStateIn(content) : content;
+}
+
+export class DerivedWrites {
+  /** The storage through which all parts of the node commit. */
+  readonly storage: Storage;
+  private readonly derivers: Deriver[] = [];
+
+  /** The methods of `inner` must work without their object, as those of a turn's storage do. */
+  constructor(private readonly inner: Storage) {
+    this.storage = { ...inner, commit: (batch, onDone) => this.commit(batch, onDone) };
+  }
+
+  add(deriver: Deriver): void {
+    this.derivers.push(deriver);
+  }
+
+  private commit(batch: readonly Write[], onDone: (error?: StorageError) => void): void {
+    for (const write of batch) {
+      if (this.isConcerned(write)) return this.commitWithDerived(batch, onDone);
+    }
+    this.inner.commit(batch, onDone);
+  }
+
+  private isConcerned({ key }: Write): boolean {
+    if (key[0] !== SPACE.rows && key[0] !== SPACE.agreements) return false;
+    const bucket = bucketOfRow(key);
+    for (const deriver of this.derivers) if (deriver.concerns(bucket)) return true;
+    return false;
+  }
+
+  private commitWithDerived(batch: readonly Write[], onDone: (error?: StorageError) => void): void {
+    const all = batch.slice();
+    const involved: Deriver[] = [];
+    for (const write of batch) {
+      if (!this.isConcerned(write)) continue;
+      const change = new RecordChange(this.inner, bucketOfRow(write.key), write);
+      if (isOnlyPromise(change)) continue;
+      for (const deriver of this.derivers) {
+        if (!deriver.concerns(change.bucket)) continue;
+        deriver.derive(change, all);
+        if (!involved.includes(deriver)) involved.push(deriver);
+      }
+    }
+    this.inner.commit(all, (error) => {
+      for (const deriver of involved) deriver.onCommitted(error);
+      onDone(error);
+    });
+  }
+}
+
+/** Whether the write of an agreement leaves its accepted state as it was. */
+function isOnlyPromise(change: RecordChange): boolean {
+  return change.isAccepted && equalBytes(change.before() ?? NO_BYTES, change.after ?? NO_BYTES);
+}
