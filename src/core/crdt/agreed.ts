@@ -116,6 +116,7 @@ export const agreed: Lattice<State> = {
   mutate: (state) => state,
   seenBy: (_after, { stamp }) => contextUpTo(stamp),
   view,
+  isAbsent: (state) => state?.tombstone === true,
   // A repeated delete must still find its id.
   isDead: (state, nowMs) => state?.tombstone === true && [...state.known].every(({ untilMs }) => untilMs <= nowMs),
   lastStamp: (state) => state?.stamp,

@@ -228,7 +228,7 @@ export function withIds<State>(inner: Lattice<State>): LatticeWithIds<WithIds<St
     seenBy: (after, change) =>
       inner.seenBy(innerOf(after), withWholeContext(idsOf(after), withFirstStamp(after, change))),
     view: (state, nowMs) => inner.view(innerOf(state), nowMs),
-    isAbsent: (state, nowMs) => inner.isDead(innerOf(state), nowMs),
+    isAbsent: (state, nowMs) => (inner.isAbsent ?? inner.isDead)(innerOf(state), nowMs),
     // A retry of a delete must still find its id.
     isDead: (state, nowMs) => idsOf(state).length === 0 && inner.isDead(innerOf(state), nowMs),
     lastStamp: (state) => inner.lastStamp(innerOf(state)),

@@ -24,7 +24,7 @@ import { each } from "../../util/each.js";
 import { type Agreed, agreed } from "../crdt/agreed.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import { compareStamps, readStamp, type Stamp, writeStamp } from "../crdt/stamp.js";
-import { StorageDamage, type StorageError, type World, type Write } from "../ports.js";
+import { type Row, type Storage, StorageDamage, type StorageError, type World, type Write } from "../ports.js";
 import type {
   Accept,
   AgreementAnswer,
@@ -379,6 +379,15 @@ function writeOf(row: Uint8Array, { promised, state, isCopy }: Agreement): Write
   writeStamp(writer, promised);
   if (state !== undefined) writer.raw(state);
   return { key, value: encodeRecord(key, writer.finish()) };
+}
+
+/** Whether the record of an agreement has a state that is later than the decided one. Throws if either is damaged. */
+export function isAheadOfRow(storage: Pick<Storage, "durable">, { key, value }: Row): boolean {
+  const { accepted } = agreementIn(stateOfRecord(key, value));
+  const row = rowOfAgreementKey(key);
+  const record = storage.durable(row);
+  const decided = record === undefined ? undefined : decoded(stateOfRecord(row, record));
+  return compareStamps(stampOf(accepted), stampOf(decided)) > 0;
 }
 
 function agreementIn(bytes: Uint8Array): Agreement {

@@ -3,10 +3,12 @@
  * of their sort keys. Both return pages of durable rows only, like everything that leaves a node.
  */
 
-import { compareBytes, copyOf, MalformedBytes } from "../../util/bytes.js";
+import { bytesToMapKey, compareBytes, copyOf, MalformedBytes } from "../../util/bytes.js";
+import { agreed } from "../crdt/agreed.js";
 import { type Cell, encodeCells } from "../crdt/row.js";
-import { type Row, StorageDamage } from "../ports.js";
+import { type Row, type Storage, StorageDamage } from "../ports.js";
 import type { Range, RangePage, Scan, ScannedKey, ScanPage, Span } from "../rpc/messages.js";
+import { agreementKeyOf, isAheadOfRow, rowOfAgreementKey } from "./acceptor.js";
 import { ownsAt } from "./readiness.js";
 import type { ReplicaParts } from "./replica.js";
 import {
@@ -70,7 +72,9 @@ export class KeyScanner {
   private page(bucket: string, keysMax: number, position: Uint8Array, allowance: Allowance): ScanPage {
     if (!this.isReadyFor(position)) return NOT_MINE;
     try {
-      return this.readPage(bucket, keysMax, position, allowance);
+      const page = this.readPage(bucket, keysMax, position, allowance);
+      const isAgreed = this.parts.latticeOf(bucket).tag === agreed.tag;
+      return isAgreed ? this.withAcceptedStates(bucket, page, position, allowance) : page;
     } catch (error) {
       if (!(error instanceof StorageDamage)) throw error;
       this.parts.world.meter.count("murmur_damaged_rows_total");
@@ -103,6 +107,30 @@ export class KeyScanner {
       next: from === undefined || compareBytes(from, end) >= 0 ? undefined : from,
       rowsSeen,
     };
+  }
+
+  /**
+   * Adds the keys that have an accepted state which is not in their row yet, since such a write may have been
+   * acknowledged. They have no digest, so the coordinator reads them.
+   */
+  private withAcceptedStates(bucket: string, page: ScanPage, position: Uint8Array, allowance: Allowance): ScanPage {
+    const { world, limits } = this.parts;
+    const end = page.next ?? this.endOfPartition(position);
+    const size = { rowsMax: limits.scanRowsMax, bytesMax: limits.scanBytesMax };
+    const slice = readSlice(world.storage, agreementKeyOf(position), agreementKeyOf(end), size);
+    if (slice.gapFrom !== undefined) return NOT_MINE;
+    const keys = new Map(page.keys.map((key) => [bytesToMapKey(key.row), key]));
+    for (const record of slice.rows) {
+      allowance.rows--;
+      allowance.bytes -= record.value.length;
+      const row = rowOfAgreementKey(record.key);
+      if (bucketOfRow(row) !== bucket || !mayBeAheadOfRow(world.storage, record)) continue;
+      keys.set(bytesToMapKey(row), { row, digest: undefined });
+    }
+    const last = slice.next === undefined ? undefined : slice.rows.at(-1);
+    const cut = last === undefined ? undefined : positionBehind(rowOfAgreementKey(last.key), bucket);
+    const next = cut !== undefined && compareBytes(cut, end) < 0 ? cut : page.next;
+    return { ...page, keys: [...keys.values()], next };
   }
 
   /** Adds the keys of `bucket` that have a value among `rows`. Returns the position behind the last row read. */
@@ -141,6 +169,16 @@ export class KeyScanner {
     const { partitions } = this.parts.owners;
     const { from, to } = partitionTokens(partitions, partitionOfRow(position, partitions));
     return rowBounds(placementOfRow(position), from, to).to;
+  }
+}
+
+function mayBeAheadOfRow(storage: Storage, agreement: Row): boolean {
+  try {
+    return isAheadOfRow(storage, agreement);
+  } catch (error) {
+    if (!(error instanceof StorageDamage) && !(error instanceof MalformedBytes)) throw error;
+    // The other owners can tell.
+    return true;
   }
 }
 

@@ -365,3 +365,31 @@ test("a prefix lists exactly its keys, whatever the size of the pages", () => {
   }
   assert.deepEqual(listAll(cluster, "n2", { prefix: utf8("nothing") }), []);
 });
+
+test("a listing of an agreed bucket has the acknowledged writes and deletes that are in no row yet", () => {
+  const cluster = clusterOf({ bucket: { isAgreed: true }, partitions: 2, limits: { scanRowsMax: 16 } });
+  const keys = Array.from({ length: 60 }, (_, index) => `k${index}`);
+  // The nodes crash before the decided states have reached their rows.
+  const restart = () => {
+    for (const id of cluster.ids) cluster.crash(id);
+    cluster.startAll();
+  };
+  put(cluster, "n1", keys);
+  restart();
+  assert.deepEqual(listAll(cluster, "n2", { keysMax: 7 }).sort(), keys.toSorted());
+  put(cluster, "n1", keys);
+  cluster.run(100);
+  change(cluster, "n1", keys.slice(1), "b", { kind: "delete" });
+  restart();
+  assert.deepEqual(listAll(cluster, "n3"), ["k0"]);
+});
+
+test("a deleted key of an agreed bucket is not listed, although it still remembers the id of a write", () => {
+  const cluster = clusterOf({ bucket: { isAgreed: true } });
+  const op = { kind: "put", contentType: "", value: utf8("x"), expiresAtMs: undefined } as const;
+  const write = { bucket: "b", key: utf8("a"), context: EMPTY_CONTEXT, level: "QUORUM", deadlineMs: 1000 } as const;
+  assert.ok(cluster.write("n1", { ...write, op, id: changeIdOf("once", op) }).ok);
+  assert.ok(cluster.write("n1", { ...write, op: { kind: "delete" } }).ok);
+  cluster.run(1000);
+  assert.deepEqual(listAll(cluster, "n2"), []);
+});
