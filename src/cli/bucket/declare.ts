@@ -1,13 +1,14 @@
 /**
- * Declares `murmur bucket create` and `murmur bucket set`.
+ * Declares `murmur bucket create`, `set` and `clear`.
  */
 import type { Command } from "commander";
 import { declare, type OnExit, withClusterOptions } from "../options.js";
 
 export function addBucketCommands(program: Command, onExit: OnExit): void {
-  const bucket = declare(program, "bucket", "create a bucket or switch its feed, while the cluster runs", [
+  const bucket = declare(program, "bucket", "create a bucket, switch its feed or empty it, while the cluster runs", [
     "murmur bucket create orders --type set",
     "murmur bucket set orders --feed on",
+    "murmur bucket clear sessions",
   ]).helpCommand(false);
   const create = declare(bucket, "create", "create a bucket, with the settings that cluster.yaml has for buckets", [
     "murmur bucket create orders --type set",
@@ -37,5 +38,18 @@ export function addBucketCommands(program: Command, onExit: OnExit): void {
     .option("--no-feed", "the same as --feed off");
   withClusterOptions(set).action(async (name, options) =>
     onExit(await (await import("./set.js")).setBucket(name, options)),
+  );
+  const clear = declare(bucket, "clear", "delete all keys of a bucket, after a question; its settings stay", [
+    "murmur bucket clear sessions",
+    "murmur bucket clear sessions --yes",
+  ])
+    .argument("<name>")
+    .option("-y, --yes", "do not ask")
+    .option(
+      "--consistency <level>",
+      "how many replicas must answer (default: QUORUM, or ALL if the bucket's writes need no majority)",
+    );
+  withClusterOptions(clear).action(async (name, options) =>
+    onExit(await (await import("./clear.js")).clearBucket(name, options)),
   );
 }

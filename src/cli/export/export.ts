@@ -4,7 +4,6 @@
  * Keys come page by page in the order of their tokens, so an export can continue after any page. It is not a snapshot:
  * each key is read when its page comes, and a key that is deleted before that is missing.
  */
-import { setTimeout as sleep } from "node:timers/promises";
 import { REDIS_BUCKET } from "../../core/config/cluster.js";
 import type { ClusterStatus } from "../../server/http/reports/reports.js";
 import { utf8 } from "../../util/bytes.js";
@@ -12,16 +11,8 @@ import { tokenOf } from "../../util/hash.js";
 import { partitionPath } from "../../util/network.js";
 import { checkBucket } from "../arguments.js";
 import { bucketSettingsIn, sayIfUnknown } from "../connection/bucket-names.js";
-import {
-  askJson,
-  type Cluster,
-  type ClusterOptions,
-  type ClusterRequest,
-  jsonOf,
-  limitFromRefusal,
-  openCluster,
-  problemFailure,
-} from "../connection/cluster.js";
+import { askJson, type Cluster, type ClusterOptions, openCluster } from "../connection/cluster.js";
+import { type KeyPage, PatientRequests } from "../connection/patient-requests.js";
 import { CommandFailure, EXIT, type ExitCode, onStopSignals, usage } from "../exit.js";
 import { counted, grouped, ProgressLine, say, shown, span } from "../output/terminal.js";
 import { COLUMNS, COLUMNS_WITH_KEY64, type Column, csvLine, ndjsonLine, type Write } from "./exported.js";
@@ -35,9 +26,6 @@ interface ExportOptions extends ClusterOptions {
   readonly consistency?: string;
 }
 
-const PAGE_ITEMS = 1000;
-const ATTEMPTS_MAX = 8;
-const BACKOFF_MS = 100;
 /** How many keys of a row bucket are listed at the same time. */
 const ROWS_AT_ONCE = 16;
 
@@ -141,12 +129,6 @@ function shareBefore(key: string): number {
   return Number(BigInt.asUintN(64, tokenOf(utf8(key)) + 2n ** 63n)) / 2 ** 64;
 }
 
-interface KeyPage {
-  readonly keys: readonly string[];
-  readonly keys64?: readonly string[];
-  readonly next: string | null;
-}
-
 interface Address {
   readonly bucket: string;
   /** The key if it is text. Otherwise `key64` has it. */
@@ -169,25 +151,25 @@ interface ReadResult extends Partial<Value> {
   readonly detail?: string;
 }
 
-/** Reads a bucket page by page. A request that the cluster cannot serve at present is repeated for some seconds. */
+/** Reads a bucket page by page. */
 class BucketReader {
-  private itemsMax = PAGE_ITEMS;
+  private readonly requests: PatientRequests;
   private readonly hasCells: boolean;
   private readonly isAdded: boolean;
 
   constructor(
-    private readonly cluster: Cluster,
+    cluster: Cluster,
     private readonly bucket: string,
     { type, cells }: ClusterStatus["defaults"],
     private readonly level: string | undefined,
   ) {
+    this.requests = new PatientRequests(cluster);
     this.hasCells = type === "row";
     this.isAdded = ["counter", "set"].includes(this.hasCells ? (cells ?? "") : type);
   }
 
   keys(after: string | undefined): Promise<KeyPage> {
-    const path = `/v1/buckets/${this.bucket}/keys`;
-    return this.ask((limit) => ({ method: "GET", path, query: { limit, after, r: this.level } }), "listKeysMax");
+    return this.requests.keys(this.bucket, after, this.level);
   }
 
   async *writes(keys: readonly string[], keys64: readonly string[]): AsyncGenerator<Write> {
@@ -211,28 +193,27 @@ class BucketReader {
   private cells(key: string, from: string | undefined) {
     const path = partitionPath(this.bucket, key);
     const request = (limit: string) => ({ method: "GET", path, query: { limit, from, r: this.level } }) as const;
-    return this.ask<{ cells: readonly { sort: string }[]; next: string | null }>(request, "rangeItemsMax");
+    return this.requests.ask<{ cells: readonly { sort: string }[]; next: string | null }>(request, "rangeItemsMax");
   }
 
   private async *read(addresses: readonly Address[]): AsyncGenerator<Write> {
     let left = addresses;
     while (left.length > 0) {
-      const some = left.slice(0, this.itemsMax);
       const body = (reads: readonly Address[]) =>
         Buffer.from(JSON.stringify({ reads, r: this.level, merge: "never", details: true }));
-      const { results } = await this.ask<{ results: readonly ReadResult[] }>(
+      const { results } = await this.requests.ask<{ results: readonly ReadResult[] }>(
         (limit) => ({
           method: "POST",
           path: "/v1/batch",
           isRepeatable: true,
           headers: { "Content-Type": "application/json" },
-          body: body(some.slice(0, Number(limit))),
+          body: body(left.slice(0, Number(limit))),
         }),
         "batchItemsMax",
       );
       const again: Address[] = [];
       for (const [index, result] of results.entries()) {
-        const address = some[index] as Address;
+        const address = left[index] as Address;
         // Values that did not fit into the answer, and keys whose owners were too slow, are read with the next ones.
         if (result.status === 413 || result.status >= 500) again.push(address);
         else yield* writesOf(address, result, this.isAdded);
@@ -242,31 +223,6 @@ class BucketReader {
         throw new CommandFailure(EXIT.levelNotMet, `${code}: ${detail}`);
       }
       left = [...again, ...left.slice(results.length)];
-    }
-  }
-
-  /**
-   * Sends a request, and repeats it after transient errors. `request` gets the number of items to ask for, which
-   * becomes lower when a node refuses so many.
-   */
-  private async ask<Body>(request: (limit: string) => ClusterRequest, limitName: string): Promise<Body> {
-    for (let attempt = 1; ; attempt++) {
-      try {
-        const answer = await this.cluster.ask(request(String(this.itemsMax)));
-        const nodeLimit = answer.status === 200 ? undefined : limitFromRefusal(answer, limitName);
-        if (nodeLimit !== undefined && nodeLimit < this.itemsMax) {
-          this.itemsMax = nodeLimit;
-          continue;
-        }
-        if (answer.status !== 200) throw problemFailure(answer);
-        return jsonOf(answer) as Body;
-      } catch (error) {
-        const isTransient =
-          error instanceof CommandFailure &&
-          (error.exitCode === EXIT.levelNotMet || error.exitCode === EXIT.unreachable);
-        if (!isTransient || attempt === ATTEMPTS_MAX) throw error;
-        await sleep(BACKOFF_MS * 2 ** attempt * (0.5 + Math.random() / 2));
-      }
     }
   }
 }

@@ -1,0 +1,203 @@
+/**
+ * `murmur bucket clear`: deletes all keys of a bucket, by ordinary deletes.
+ *
+ * The keys of one page are deleted, and then that part of the bucket is listed again. Only this second listing decides
+ * whether a key is gone, so the command cannot succeed while a key that it has seen is still there.
+ */
+import { createInterface } from "node:readline";
+import type { ClusterStatus } from "../../server/http/reports/reports.js";
+import { partitionPath } from "../../util/network.js";
+import { positionIn } from "../../util/page-token.js";
+import { checkBucket } from "../arguments.js";
+import { bucketSettingsIn, sayIfUnknown } from "../connection/bucket-names.js";
+import { askJson, type ClusterOptions, failureOf, openCluster } from "../connection/cluster.js";
+import { backOff, type KeyPage, PatientRequests } from "../connection/patient-requests.js";
+import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
+import { invocation } from "../invocation.js";
+import { counted, ProgressLine, printJson, say, shown } from "../output/terminal.js";
+
+interface ClearOptions extends ClusterOptions {
+  readonly yes?: boolean;
+  readonly consistency?: string;
+}
+
+/** A key as a batch names it: as text, or else in base64url. */
+type Key = { readonly key: string } | { readonly key64: string };
+
+/** The most deletes of one batch. Those of an agreed bucket take long, and all must meet one deadline. */
+const BATCH_DELETES_MAX = 250;
+/** How many keys of a row bucket have their cells deleted at the same time. */
+const ROWS_AT_ONCE = 16;
+/** The keys of a page are given up when so many tries in a row have removed none of them. */
+const IDLE_TRIES_MAX = 4;
+/** The number of tokens on the ring. */
+const TOKENS = 2n ** 64n;
+
+export async function clearBucket(bucket: string, options: ClearOptions): Promise<ExitCode> {
+  checkBucket(bucket);
+  const cluster = await openCluster(options);
+  const status = await askJson<ClusterStatus>(cluster, "/v1/cluster");
+  if (!options.yes)
+    await confirm(`Delete all keys of the bucket ${bucket} in the cluster ${shown(status.cluster)}, for good?`);
+  const settings = bucketSettingsIn(status, bucket);
+  const level = options.consistency ?? (hasMajorityWrites(settings) ? "QUORUM" : "ALL");
+  const clearing = new Clearing(new PatientRequests(cluster), bucket, settings.type === "row", level);
+  const line = new ProgressLine(() => ({ share: clearing.share, text: `${counted(clearing.deleted, "key")} deleted` }));
+  try {
+    await clearing.run().finally(() => line.end());
+  } catch (error) {
+    if (!(error instanceof CommandFailure)) throw error;
+    say(`${counted(clearing.deleted, "key")} deleted so far; the same command deletes the rest`);
+    if (options.consistency === undefined && level === "ALL" && error.exitCode === EXIT.levelNotMet)
+      say("all replicas must answer, since a write of this bucket may be on only one; --consistency asks fewer");
+    throw error;
+  }
+  const { deleted, left, leftExample } = clearing;
+  if (leftExample !== undefined) {
+    const what = `${bucket}: ${counted(deleted, "key")} deleted, but ${counted(left, "key")} still there`;
+    const sentence = `${what}, such as ${shown(leftExample)}; stop the clients that write there, and repeat the command`;
+    throw new CommandFailure(EXIT.failure, sentence, { ok: false, deleted, left });
+  }
+  if (options.json) printJson({ ok: true, deleted });
+  else say(`${bucket}: ${counted(deleted, "key")} deleted`);
+  if (deleted === 0) await sayIfUnknown(bucket, options);
+  return EXIT.ok;
+}
+
+/** Asks the question, and ends the command unless the answer is yes. */
+async function confirm(question: string): Promise<void> {
+  const { stdin, stderr } = invocation();
+  stderr.write(`${question} [y/N] `);
+  const lines = createInterface({ input: stdin });
+  const { value: answer } = (await lines[Symbol.asyncIterator]().next()) as { value: string | undefined };
+  lines.close();
+  if (!stdin.isTTY || answer === undefined) stderr.write("\n");
+  if (answer === undefined) throw usage("nothing was deleted, because no answer came; in a script, give --yes");
+  if (!/^y(es)?$/i.test(answer.trim())) throw new CommandFailure(EXIT.failure, "nothing was deleted");
+}
+
+/** Whether a listing at QUORUM sees every write that was acknowledged at the bucket's consistency level. */
+function hasMajorityWrites({ writes, consistency, replication }: ClusterStatus["defaults"]): boolean {
+  const level = consistency?.write ?? "QUORUM";
+  if (writes === "agreed" || level === "QUORUM" || level === "EACH_QUORUM" || level === "ALL") return true;
+  const counts = typeof replication === "number" ? [replication] : Object.values(replication as Record<string, number>);
+  if (level === "LOCAL_QUORUM") return counts.length === 1 && typeof replication !== "number";
+  const acknowledged = typeof level === "number" ? level : ["ONE", "TWO", "THREE"].indexOf(level) + 1;
+  return 2 * acknowledged >= counts.reduce((sum, count) => sum + count, 0);
+}
+
+class Clearing {
+  deleted = 0;
+  /** The number of keys that were still there after several acknowledged deletes, and one of them. */
+  left = 0;
+  leftExample: string | undefined;
+  /** The share of the ring that is done. */
+  share = 0;
+
+  constructor(
+    private readonly requests: PatientRequests,
+    private readonly bucket: string,
+    private readonly hasCells: boolean,
+    private readonly level: string,
+  ) {}
+
+  async run(): Promise<void> {
+    let after: string | undefined;
+    do {
+      const page = await this.requests.keys(this.bucket, after, this.level);
+      await this.clearPage(after, page);
+      this.share = Number(this.tokenAt(page.next)) / Number(TOKENS);
+      after = page.next ?? undefined;
+    } while (after !== undefined);
+  }
+
+  private async clearPage(after: string | undefined, page: KeyPage): Promise<void> {
+    let keys = keysOf(page);
+    for (let idleTries = 0; keys.length > 0; ) {
+      const failure = await (this.hasCells ? this.deleteRows(keys) : this.deleteKeys(keys));
+      const left = await this.stillListed(keys, after, this.tokenAt(page.next));
+      this.deleted += keys.length - left.length;
+      idleTries = left.length === keys.length ? idleTries + 1 : 0;
+      keys = left;
+      if (idleTries === IDLE_TRIES_MAX) return this.giveUp(keys, failure);
+      if (idleTries > 0) await backOff(idleTries);
+    }
+  }
+
+  /** Ends the command if a delete has failed. Otherwise somebody writes these keys again, and the others can be deleted. */
+  private giveUp(keys: readonly Key[], failure: CommandFailure | undefined): void {
+    if (failure !== undefined) throw failure;
+    this.left += keys.length;
+    this.leftExample ??= Object.values(keys[0] as Key)[0];
+  }
+
+  /** Those of `keys` that a listing from `after` up to the token `end` still has. */
+  private async stillListed(keys: readonly Key[], after: string | undefined, end: bigint): Promise<readonly Key[]> {
+    const listed = new Set<string>();
+    let next = after;
+    do {
+      const page = await this.requests.keys(this.bucket, next, this.level);
+      for (const key of keysOf(page)) listed.add(JSON.stringify(key));
+      next = page.next ?? undefined;
+    } while (next !== undefined && this.tokenAt(next) <= end);
+    return keys.filter((key) => listed.has(JSON.stringify(key)));
+  }
+
+  /** The token at which a page has ended. */
+  private tokenAt(next: string | null): bigint {
+    return next === null ? TOKENS : (positionIn(this.bucket, Buffer.from(next, "base64url"))?.token ?? 0n);
+  }
+
+  /** Deletes the keys in batches. Returns the failure of one delete, if any has failed. */
+  private async deleteKeys(keys: readonly Key[]): Promise<CommandFailure | undefined> {
+    const { bucket, level } = this;
+    let failure: CommandFailure | undefined;
+    for (let first = 0; first < keys.length; ) {
+      const request = (limit: string) => {
+        const some = keys.slice(first, first + Math.min(Number(limit), BATCH_DELETES_MAX));
+        const writes = some.map((key) => ({ bucket, ...key, delete: true }));
+        const body = Buffer.from(JSON.stringify({ writes, w: level, return: "minimal" }));
+        const headers = { "Content-Type": "application/json" };
+        return { method: "POST", path: "/v1/batch", isRepeatable: true, headers, body } as const;
+      };
+      type Result = { readonly status: number; readonly code?: string; readonly detail?: string };
+      const { results } = await this.requests.ask<{ results: readonly Result[] }>(request, "batchItemsMax");
+      const failed = results.find(({ status }) => status >= 400);
+      if (failed !== undefined) failure = failureOf(failed, failed.status);
+      first += results.length;
+    }
+    return failure;
+  }
+
+  /** Deletes all cells of the keys. Returns the failure of one key, if any has failed. */
+  private async deleteRows(keys: readonly Key[]): Promise<CommandFailure | undefined> {
+    const rows = keys.flatMap((each) => ("key" in each ? each.key : []));
+    let failure: CommandFailure | undefined;
+    for (let first = 0; first < rows.length; first += ROWS_AT_ONCE) {
+      const some = rows.slice(first, first + ROWS_AT_ONCE);
+      for (const outcome of await Promise.allSettled(some.map((key) => this.deleteCells(key)))) {
+        if (outcome.status === "fulfilled") continue;
+        // A counter was incremented between the node's read and its delete. The next try reads it again.
+        if (outcome.reason?.data?.code !== "outdated-context") throw outcome.reason;
+        failure = outcome.reason;
+      }
+    }
+    return failure;
+  }
+
+  private async deleteCells(key: string): Promise<void> {
+    const path = partitionPath(this.bucket, key);
+    let from: string | undefined;
+    do {
+      const request = (limit: string) => {
+        const query = { from, limit: String(Math.min(Number(limit), BATCH_DELETES_MAX)), w: this.level };
+        return { method: "DELETE", path, query, isRepeatable: true } as const;
+      };
+      from = (await this.requests.ask<{ next: string | null }>(request, "rangeItemsMax")).next ?? undefined;
+    } while (from !== undefined);
+  }
+}
+
+function keysOf({ keys, keys64 = [] }: KeyPage): readonly Key[] {
+  return [...keys.map((key) => ({ key })), ...keys64.map((key64) => ({ key64 }))];
+}
