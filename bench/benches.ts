@@ -48,6 +48,10 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       purpose: "compare-and-set, beside ordinary writes and etcd",
       load: () => import("./compare-and-set/compare-and-set.js"),
     },
+    redis: {
+      purpose: "SET, GET and INCR by redis-benchmark, singly and in pipelines, beside Redis",
+      load: () => import("./redis/redis-benchmark.js"),
+    },
     documents: {
       purpose: "a Yjs document of 100,000 keystrokes: size stored, time to open, updates a second",
       load: () => import("./data/documents.js"),

@@ -6,8 +6,10 @@ import { relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { BENCHES } from "./benches.js";
+import { Missing } from "./other-stores/store.js";
+import { profiled } from "./profile/profile.js";
 import { closeAll, INTERRUPTED, interruptWith } from "./shared/closing.js";
-import { type BenchOptions, circumstances, save, tableText } from "./shared/report.js";
+import { type BenchOptions, circumstances, type Result, save, tableText } from "./shared/report.js";
 import { SIZE_FLAGS, SIZE_HELP, sizeOptionsOf } from "./size/options.js";
 
 const RESULTS_FOLDER = fileURLToPath(new URL("../../bench/results/", import.meta.url));
@@ -23,7 +25,7 @@ async function main(words: readonly string[]): Promise<number> {
     say(`${(error as Error).message}\n\n${listText()}`);
     return EXIT.usage;
   }
-  const { asked, help, ...options } = call;
+  const { asked, help, profile, ...options } = call;
   if (asked.length === 0 || help) {
     process.stdout.write(`${listText()}\n`);
     return EXIT.ok;
@@ -34,18 +36,32 @@ async function main(words: readonly string[]): Promise<number> {
     return EXIT.usage;
   }
   interruptWith(interrupt);
-  for (const name of asked) await runOne(name, options);
-  return EXIT.ok;
+  let exitCode: number = EXIT.ok;
+  for (const name of asked) {
+    try {
+      await runOne(name, options, profile);
+    } catch (error) {
+      if (!(error instanceof Missing)) throw error;
+      say(`${name} cannot run: ${error.message}`);
+      exitCode = EXIT.failure;
+    }
+  }
+  return exitCode;
 }
 
 function callOf(args: readonly string[]) {
-  const options = { quick: { type: "boolean" }, help: { type: "boolean" }, ...SIZE_FLAGS } as const;
+  const options = {
+    quick: { type: "boolean" },
+    profile: { type: "boolean" },
+    help: { type: "boolean" },
+    ...SIZE_FLAGS,
+  } as const;
   const { values, positionals } = parseArgs({ args: [...args], options, allowPositionals: true });
-  const { quick = false, help, ...size } = values;
+  const { quick = false, profile = false, help, ...size } = values;
   const asked = positionals.flatMap((word) => (word === "all" ? [...BENCHES.keys()] : word));
   const [flag] = Object.keys(size);
   if (flag !== undefined && !asked.includes("size")) throw new TypeError(`--${flag} is an option of size`);
-  return { asked, help, quick, size: sizeOptionsOf(size) };
+  return { asked, help, profile, quick, size: sizeOptionsOf(size) };
 }
 
 function listText(): string {
@@ -53,26 +69,39 @@ function listText(): string {
   rows.push(["all", "all of them, one after the other"]);
   const lines = rows.map(([name, purpose]) => `  ${name.padEnd(14)}${purpose}`);
   return [
-    "npm run bench -- NAME… [--quick]",
+    "npm run bench -- NAME… [--quick] [--profile]",
     "",
     ...lines,
     "",
     "--quick shows that a bench works; do not quote its figures.",
+    "--profile adds where the nodes spend the CPU time of a request (Linux). The profiler slows them down.",
     SIZE_HELP,
   ].join("\n");
 }
 
-async function runOne(name: string, given: BenchOptions): Promise<void> {
+async function runOne(name: string, given: BenchOptions, withProfile: boolean): Promise<void> {
   const startedMs = performance.now();
   const onProgress = (text: string) => say(`${name} ${((performance.now() - startedMs) / 1000).toFixed(0)} s: ${text}`);
-  const options = { ...given, onProgress };
-  const measured = circumstances(options);
+  const measured = circumstances(given);
+  const onStep = (step: Result) => process.stdout.write(`\n${tableText(step, measured)}\n`);
   const bench = await BENCHES.get(name)?.load();
-  const result = await bench?.run(options);
-  if (result === undefined || isInterrupted) return;
+  if (bench === undefined) return;
+  const run = () => bench.run({ ...given, onProgress, onStep });
+  const result = await (withProfile ? runProfiled(run) : run());
+  if (isInterrupted) return;
   process.stdout.write(`\n${tableText(result, measured)}`);
   const files = save(result, measured, RESULTS_FOLDER).map((path) => relative(process.cwd(), path));
   process.stdout.write(`files: ${files.join(", ")}\n\n`);
+}
+
+async function runProfiled(run: () => Promise<Result>): Promise<Result> {
+  const { result, tables } = await profiled(run);
+  const note =
+    tables.length > 0
+      ? "The nodes ran with a profiler, so do not quote the figures of the first table."
+      : "There is no profile: it needs nodes of `murmurdb/testing` that serve requests until the bench ends.";
+  const more = [...(result.more ?? []), ...tables];
+  return { ...result, command: `${result.command} --profile`, more, notes: [...result.notes, note] };
 }
 
 /** Ends all processes and removes all folders first. The benches then fail, which needs no message. */

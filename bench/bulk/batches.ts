@@ -11,9 +11,9 @@ import { promisify } from "node:util";
 import { MurmurClient } from "../../src/client/client.js";
 import type { TestCluster } from "../../src/testing/start-cluster.js";
 import { MAIN_FILE } from "../../test/process-cluster.js";
+import { beginTurn } from "../profile/profile.js";
 import { closingAfter, temporaryFolder } from "../shared/closing.js";
 import { benchCluster, pidsOf } from "../shared/cluster.js";
-import { cpuMicros } from "../shared/process-usage.js";
 import type { BenchOptions, Result, Row } from "../shared/report.js";
 import { ratioSpread, spreadOf } from "../shared/spread.js";
 
@@ -39,9 +39,9 @@ export async function run({ quick, tiny, onProgress }: BenchOptions): Promise<Re
     let written = 0;
     const turn = async (way: Way, valueBytes: number) => {
       const names = Array.from({ length: keys }, () => `key ${written++}`);
-      const before = cpuMicros(pidsOf(cluster)) ?? 0;
+      const endTurn = beginTurn(`keys with ${valueBytes} bytes, by ${way.name}`, pidsOf(cluster));
       const seconds = await way.store(names, randomBytes(valueBytes).toString("base64url").slice(0, valueBytes));
-      return { perSecond: keys / seconds, micros: ((cpuMicros(pidsOf(cluster)) ?? 0) - before) / keys };
+      return { perSecond: keys / seconds, micros: (endTurn(keys) ?? 0) / keys };
     };
     onProgress?.("warming up");
     for (const way of tiny ? [] : [...ways, ...ways.slice(0, 1)]) await turn(way, 100);

@@ -8,9 +8,9 @@
 import { createHistogram } from "node:perf_hooks";
 import type { TestCluster } from "../../src/testing/start-cluster.js";
 import { EtcdCluster, etcdVersion } from "../other-stores/etcd.js";
+import { beginTurn } from "../profile/profile.js";
 import { closingAfter } from "../shared/closing.js";
 import { benchCluster, pidsOf, portsOf } from "../shared/cluster.js";
-import { cpuMicros } from "../shared/process-usage.js";
 import type { BenchOptions, Result, Row } from "../shared/report.js";
 import { ratioSpread, spreadOf } from "../shared/spread.js";
 import { type Changer, type End, HttpChanger } from "./changer.js";
@@ -108,7 +108,10 @@ async function measure({ system, clients, isOneKey, versions }: Arm, { roundMs, 
   const micros = createHistogram();
   const startedMs = performance.now();
   const endsMs = startedMs + roundMs;
-  const cpuBefore = cpuMicros(system.pids);
+  const endTurn = beginTurn(
+    `changes (${system.name}), ${clients} in flight${isOneKey ? " on one key" : ""}`,
+    system.pids,
+  );
   let changes = 0;
   let failures = 0;
   const loop = async (changer: Changer, index: number) => {
@@ -128,9 +131,7 @@ async function measure({ system, clients, isOneKey, versions }: Arm, { roundMs, 
   try {
     await Promise.all(all.map(loop));
     const seconds = (performance.now() - startedMs) / 1000;
-    const before = cpuBefore;
-    const after = cpuMicros(system.pids);
-    const cpu = after === undefined || before === undefined ? undefined : after - before;
+    const cpu = endTurn(changes);
     const p50Millis = micros.percentile(50) / 1000;
     const p99Millis = micros.percentile(99) / 1000;
     return { changes, failures, perSecond: changes / seconds, p50Millis, p99Millis, cpuMicros: cpu };

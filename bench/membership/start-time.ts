@@ -10,6 +10,7 @@ import { once } from "node:events";
 import { PRODUCTION } from "../../test/patience.js";
 import { MAIN_FILE, ProcessCluster } from "../../test/process-cluster.js";
 import { type Closable, closingAfter } from "../shared/closing.js";
+import { killAtEnd } from "../shared/leftovers.js";
 import { PlainServer } from "../shared/plain-server.js";
 import { pidOf, residentMib } from "../shared/process-usage.js";
 import type { BenchOptions, Result, Row } from "../shared/report.js";
@@ -117,7 +118,9 @@ class Up implements Closable {
   private readonly exited: Promise<unknown>;
 
   constructor(file: string) {
-    const child = spawn(process.execPath, [MAIN_FILE, "up", "--config", file], { stdio: ["ignore", "pipe", "ignore"] });
+    const child = killAtEnd(
+      spawn(process.execPath, [MAIN_FILE, "up", "--config", file], { stdio: ["ignore", "pipe", "ignore"] }),
+    );
     this.child = child;
     this.exited = once(child, "exit");
     let said = "";

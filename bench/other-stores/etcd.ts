@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { freePorts } from "../../src/testing/processes.js";
 import { eventually } from "../../test/eventually.js";
 import { type Closable, temporaryFolder } from "../shared/closing.js";
+import { killAtEnd } from "../shared/leftovers.js";
 import { versionOf } from "../shared/programs.js";
 
 /** The version of the installed etcd; undefined: there is none. */
@@ -49,7 +50,7 @@ export class EtcdCluster implements Closable {
         "initial-cluster": all,
       };
       const argv = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
-      return spawn("etcd", argv, { stdio: "ignore" });
+      return killAtEnd(spawn("etcd", argv, { stdio: "ignore" }));
     });
     return new EtcdCluster(folder, members, ports.slice(0, size));
   }

@@ -6,6 +6,7 @@ import { existsSync, mkdirSync, mkdtempSync, renameSync } from "node:fs";
 import { homedir } from "node:os";
 import { join } from "node:path";
 import { closingAfter } from "../shared/closing.js";
+import { removeAtEnd } from "../shared/leftovers.js";
 import { ProgramFolder } from "../shared/programs.js";
 import { Missing } from "./store.js";
 
@@ -26,7 +27,7 @@ export async function fetched(
   say(`fetching ${name} with ${command} into ${CACHE}`);
   mkdirSync(CACHE, { recursive: true });
   return closingAfter(async (keep) => {
-    const unfinished = keep(new ProgramFolder(mkdtempSync(`${folder}-`)));
+    const unfinished = keep(new ProgramFolder(removeAtEnd(mkdtempSync(`${folder}-`))));
     let files = 0;
     const onLine = (line: string) => {
       if (line.includes("Downloaded from") && ++files % FILES_PER_REPORT === 0) say(`${files} files are there`);

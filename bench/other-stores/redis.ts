@@ -9,10 +9,20 @@ import { Missing, NODES, type Store } from "./store.js";
 
 const CLIENT = { name: "redis", version: "6.4.0" } as const;
 
-export async function startRedis(keep: Keep, say: (text: string) => void): Promise<Store> {
+/** Redis with its usual client, which is fetched. */
+export async function startRedisWithClient(keep: Keep, say: (text: string) => void): Promise<Store> {
+  const store = await startRedis(keep, "everysec");
+  const folder = await fetchedPackage(CLIENT.name, CLIENT.version, say);
+  return {
+    ...store,
+    about: `${store.about} ONE: SET. QUORUM: SET and WAIT 1, for one replica.`,
+    access: { ...store.access, folder },
+  };
+}
+
+export async function startRedis(keep: Keep, appendfsync: "everysec" | "always"): Promise<Store> {
   const version = versionOf("redis-server", "--version", / v=(\S+)/);
   if (version === undefined) throw new Missing("it is not installed (Debian: redis-server)");
-  const library = await fetchedPackage(CLIENT.name, CLIENT.version, say);
   const folder = keep(new ProgramFolder(temporaryFolder().path));
   const ports = await freePorts(NODES);
   const [primary] = ports;
@@ -25,7 +35,7 @@ export async function startRedis(keep: Keep, say: (text: string) => void): Promi
       bind: "127.0.0.1",
       dir: home,
       appendonly: "yes",
-      appendfsync: "everysec",
+      appendfsync,
       // The log of writes is enough, without snapshots beside it.
       save: "",
       "repl-diskless-sync-delay": 0,
@@ -37,9 +47,9 @@ export async function startRedis(keep: Keep, say: (text: string) => void): Promi
     await server.says(port === primary ? /Ready to accept connections/ : /sync: Finished with success/);
   }
   return {
-    about: `Redis ${version}: a primary, which answers all reads, and two replicas that follow it. ONE: SET. QUORUM: SET and WAIT 1, for one replica. It syncs its log to disk every second.`,
+    about: `Redis ${version}: a primary, which answers all reads, and two replicas that follow it. It syncs its log to disk ${appendfsync === "always" ? "before it answers" : "every second"}.`,
     warmUpMs: 3_000,
     pids,
-    access: { client: CLIENT.name, folder: library, addresses: [`redis://127.0.0.1:${primary}`] },
+    access: { client: CLIENT.name, folder: "", addresses: [`redis://127.0.0.1:${primary}`] },
   };
 }

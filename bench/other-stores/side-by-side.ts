@@ -8,9 +8,10 @@
  */
 import { fileURLToPath } from "node:url";
 import { merged } from "../../src/testing/load/report.js";
+import { beginTurn } from "../profile/profile.js";
 import { ClientProcess } from "../shared/client-process.js";
 import { closingAfter, type Keep } from "../shared/closing.js";
-import { BETWEEN_TURNS, cpuMicros, residentMib, rest } from "../shared/process-usage.js";
+import { BETWEEN_TURNS, residentMib, rest } from "../shared/process-usage.js";
 import type { BenchOptions, Result, Row } from "../shared/report.js";
 import { ratioSpread, spreadOf } from "../shared/spread.js";
 import type { Level, LoadOrder, LoadReport, Request } from "./load.js";
@@ -131,11 +132,10 @@ function armsOf(stores: readonly Running[], { flights }: Plan): Arm[] {
 
 async function measure({ kind, inFlight, store }: Arm, { keys, roundMs }: Plan): Promise<Round> {
   const { request, level } = kind;
-  const before = cpuMicros(store.pids);
+  const endTurn = beginTurn(`${kind.name} (${store.name}), ${inFlight} in flight`, store.pids);
   const order = { access: store.access, keys, valueBytes: VALUE_BYTES, request, level, inFlight, lastingMs: roundMs };
   const report = await store.generator.run(order);
-  const after = cpuMicros(store.pids);
-  const serversMicros = before === undefined || after === undefined ? undefined : after - before;
+  const serversMicros = endTurn(report.answers);
   return { ...report, perSecond: report.answers / report.seconds, serversMicros };
 }
 

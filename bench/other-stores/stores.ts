@@ -3,12 +3,12 @@ import { benchCluster, pidsOf } from "../shared/cluster.js";
 import { startCassandra } from "./cassandra.js";
 import { EtcdCluster, etcdVersion } from "./etcd.js";
 import { fetchedPackage } from "./fetched.js";
-import { startRedis } from "./redis.js";
+import { startRedisWithClient } from "./redis.js";
 import { Missing, NODES, type Start } from "./store.js";
 
 export const PEERS: ReadonlyMap<string, Start> = new Map([
   ["Cassandra", startCassandra],
-  ["Redis", startRedis],
+  ["Redis", startRedisWithClient],
   ["etcd", startEtcd],
 ]);
 

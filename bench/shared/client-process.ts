@@ -5,13 +5,14 @@
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
 import type { Closable } from "./closing.js";
+import { killAtEnd } from "./leftovers.js";
 
 export class ClientProcess<Order extends object, Report> implements Closable {
   private readonly child: ChildProcess;
   private readonly ended: Promise<undefined>;
 
   constructor(file: string) {
-    this.child = fork(file, { execArgv: [] });
+    this.child = killAtEnd(fork(file, { execArgv: [] }));
     this.ended = once(this.child, "exit").then(() => undefined);
   }
 

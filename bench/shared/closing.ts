@@ -6,6 +6,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { onStopSignals } from "../../src/cli/exit.js";
+import { removeAtEnd } from "./leftovers.js";
 
 /** The exit code of a process that Ctrl-C has ended. */
 export const INTERRUPTED = 130;
@@ -55,7 +56,7 @@ export async function closeAll(): Promise<void> {
 
 /** A temporary folder; closing removes it. */
 export function temporaryFolder(): Closable & { readonly path: string } {
-  const path = mkdtempSync(join(tmpdir(), "murmur-bench-"));
+  const path = removeAtEnd(mkdtempSync(join(tmpdir(), "murmur-bench-")));
   return { path, close: async () => rmSync(path, { recursive: true, force: true }) };
 }
 

@@ -1,6 +1,7 @@
 /** The clusters of the benches: those of `murmurdb/testing`, but with the limits and the durability of production. */
 import { DEFAULT_LIMITS } from "../../src/core/config/limits.js";
 import { type ClusterOptions, startCluster, type TestCluster } from "../../src/testing/start-cluster.js";
+import { profileCluster } from "../profile/profile.js";
 import type { Keep } from "./closing.js";
 
 export async function benchCluster(keep: Keep, options: ClusterOptions): Promise<TestCluster> {
@@ -10,6 +11,7 @@ export async function benchCluster(keep: Keep, options: ClusterOptions): Promise
     limits: { ...DEFAULT_LIMITS, ...options.limits },
   });
   keep({ close: () => cluster.stop() });
+  await profileCluster(keep, cluster);
   return cluster;
 }
 

@@ -8,6 +8,8 @@ import { createServer, type IncomingMessage, type ServerResponse } from "node:ht
 import type { AddressInfo } from "node:net";
 import { fileURLToPath } from "node:url";
 
+import { killAtEnd } from "./leftovers.js";
+
 const FILE = fileURLToPath(import.meta.url);
 
 export class PlainServer {
@@ -18,7 +20,7 @@ export class PlainServer {
 
   /** Resolves when the server listens. */
   static async start(): Promise<PlainServer> {
-    const child = fork(FILE);
+    const child = killAtEnd(fork(FILE));
     const [port] = await once(child, "message");
     return new PlainServer(child, port as number);
   }

@@ -10,13 +10,18 @@ const USER_TICKS = 11;
 const SYSTEM_TICKS = 12;
 
 /**
- * The CPU time that these processes have used, with all their threads, in microseconds; undefined if one cannot be
- * read.
+ * The CPU time that these processes have used, in microseconds; undefined if one cannot be read.
  */
-export function cpuMicros(pids: readonly (number | undefined)[]): number | undefined {
+export function cpuMicros(
+  pids: readonly (number | undefined)[],
+  of: "all threads" | "main thread" = "all threads",
+): number | undefined {
   let ticks = 0;
   for (const pid of pids) {
-    const stat = pid === undefined ? undefined : read(`/proc/${pid}/stat`);
+    const stat =
+      pid === undefined
+        ? undefined
+        : read(of === "main thread" ? `/proc/${pid}/task/${pid}/stat` : `/proc/${pid}/stat`);
     if (stat === undefined) return undefined;
     const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
     ticks += Number(fields[USER_TICKS]) + Number(fields[SYSTEM_TICKS]);

@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { rm } from "node:fs/promises";
 import { createInterface } from "node:readline";
 import type { Closable } from "./closing.js";
+import { killAtEnd } from "./leftovers.js";
 
 const LINES_KEPT = 20;
 
@@ -44,7 +45,7 @@ class Program {
     cwd: string,
     private onLine: (line: string) => void = () => {},
   ) {
-    this.child = spawn(command, argv, { cwd, detached: true, stdio: ["ignore", "pipe", "pipe"] });
+    this.child = killAtEnd(spawn(command, argv, { cwd, detached: true, stdio: ["ignore", "pipe", "pipe"] }), "group");
     this.ended = once(this.child, "exit").then(([code]) => code);
     for (const input of [this.child.stdout, this.child.stderr]) {
       createInterface({ input: input as NodeJS.ReadableStream }).on("line", (line) => {

@@ -19,6 +19,8 @@ export interface BenchOptions {
   readonly size?: SizeOptions;
   /** Called with the present step. */
   readonly onProgress?: (text: string) => void;
+  /** A long bench calls this with the figures of each step when the step is done, so that an interruption loses little. */
+  readonly onStep?: (step: Result) => void;
 }
 
 export interface Column {

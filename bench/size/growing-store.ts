@@ -22,6 +22,7 @@ import { tokenOf } from "../../src/util/hash.js";
 import { TEXT_TYPE } from "../../src/util/json-value.js";
 import { startCassandra } from "../other-stores/cassandra.js";
 import type { Access } from "../other-stores/store.js";
+import { profileCluster } from "../profile/profile.js";
 import { type Keep, temporaryFolder } from "../shared/closing.js";
 import { pidsOf } from "../shared/cluster.js";
 import { TESTING_FILE } from "./options.js";
@@ -67,6 +68,7 @@ export async function growingMurmur(keep: Keep, checkout: string, shape: Shape):
   const limits = Object.fromEntries(Object.keys(TEST_LIMITS).map((key) => [key, DEFAULT_LIMITS[key as keyof Limits]]));
   const cluster = await startCluster({ nodes, durability, limits, deadlineMs: START_MS_MAX });
   keep({ close: () => cluster.stop() });
+  await profileCluster(keep, cluster);
   const folders = cluster.nodes.map(({ folder }) => folder);
   const format = Number(pragmaIn(folders[0] as string, "user_version"));
   const file = join(keep(temporaryFolder()).path, "store.db");

@@ -6,9 +6,10 @@ import { fileURLToPath } from "node:url";
 import { merged } from "../../src/testing/load/report.js";
 import type { LoadReport } from "../other-stores/load.js";
 import { Missing, NODES } from "../other-stores/store.js";
+import { beginTurn } from "../profile/profile.js";
 import { ClientProcess } from "../shared/client-process.js";
 import { closingAfter, type Keep } from "../shared/closing.js";
-import { BETWEEN_TURNS, cpuMicros, residentMib, rest, writtenBytes } from "../shared/process-usage.js";
+import { BETWEEN_TURNS, residentMib, rest, writtenBytes } from "../shared/process-usage.js";
 import type { BenchOptions, Cell, Result, Row } from "../shared/report.js";
 import { spreadOf } from "../shared/spread.js";
 import { type GrowingStore, growingCassandra, growingMurmur, type Shape } from "./growing-store.js";
@@ -71,6 +72,7 @@ export async function run(options: BenchOptions): Promise<Result> {
       say(`measuring with ${keys} keys`);
       await measure(present, plan, index === 0);
       steps.push(...present);
+      if (index < plan.steps.length - 1) options.onStep?.(resultOf(present, plan, commandOf(options), []));
     }
     return resultOf(steps, plan, commandOf(options), [
       ...notes,
@@ -183,16 +185,14 @@ async function measure(steps: readonly Step[], plan: Plan, isFirst: boolean): Pr
 /** `settle`: what the nodes use until it ends is counted too. */
 async function turn({ store, keys }: Step, plan: Plan, work: Work, settle?: () => unknown): Promise<Turn> {
   const pids = store.pids();
-  const since = (read: typeof cpuMicros, of: typeof pids) => {
-    const before = read(of);
-    return () => (before === undefined ? undefined : (read(of) ?? before) - before);
-  };
-  const cpu = since(cpuMicros, pids);
-  const written = since(writtenBytes, [...pids, process.pid]);
+  const endTurn = beginTurn(`${work.request}s (${store.name}) among ${keys} keys`, pids);
+  const writtenBefore = writtenBytes([...pids, process.pid]);
   const { valueBytes, inFlight } = plan;
   const report = await store.generator.run({ access: store.access, keys, valueBytes, inFlight, work });
   await settle?.();
-  return { ...report, serversMicros: cpu(), writtenBytes: written() };
+  const written =
+    writtenBefore === undefined ? undefined : (writtenBytes([...pids, process.pid]) ?? writtenBefore) - writtenBefore;
+  return { ...report, serversMicros: endTurn(report.answers), writtenBytes: written };
 }
 
 function resultOf(steps: readonly Step[], plan: Plan, command: string, notes: readonly string[]): Result {

@@ -5,16 +5,16 @@
  */
 import { rmSync } from "node:fs";
 
-/** The message of the test: the processes to kill at the end. It replaces the previous one. */
+/** The message of the test: the processes to kill and the folders to delete at the end. It replaces the previous one. */
 export interface Watched {
   readonly pids: readonly number[];
+  readonly folders: readonly string[];
 }
 
-const [folder] = process.argv.slice(2);
-let pids: readonly number[] = [];
+let watched: Watched = { pids: [], folders: [] };
 
 function finish(): void {
-  for (const pid of pids) {
+  for (const pid of watched.pids) {
     try {
       process.kill(pid, "SIGKILL");
     } catch {
@@ -22,12 +22,13 @@ function finish(): void {
     }
   }
   // Killed processes may keep their files open for a moment.
-  if (folder !== undefined) rmSync(folder, { recursive: true, force: true, maxRetries: 10, retryDelay: 50 });
+  for (const folder of [...process.argv.slice(2), ...watched.folders])
+    rmSync(folder, { recursive: true, force: true, maxRetries: 10, retryDelay: 50 });
   process.exit(0);
 }
 
 process.on("message", (message) => {
-  pids = (message as Watched).pids;
+  watched = message as Watched;
 });
 process.once("disconnect", finish);
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.on(signal, () => {});

@@ -18,9 +18,9 @@ export class CleanupProcess {
     this.listening = this.forked.firstMessage();
   }
 
-  /** Sets the processes to kill when the test ends. */
-  watch(pids: readonly number[]): void {
-    this.forked.send({ pids } satisfies Watched);
+  /** Sets the processes to kill when the test ends, and further folders to delete. */
+  watch(pids: readonly number[], folders: readonly string[] = []): void {
+    this.forked.send({ pids, folders } satisfies Watched);
   }
 
   /** Ends the cleanup process, because nothing is left to clean up. */
