@@ -65,14 +65,15 @@ export class SimDisk {
     this.damaged.add(bytesToMapKey(key));
   }
 
-  /** Flips one bit of a stored value; the disk does not notice. */
-  flip(key: Uint8Array, bit: number): void {
+  /** Flips one bit of a stored value; the disk does not notice. Returns the new value. */
+  flip(key: Uint8Array, bit: number): Uint8Array {
     const row = this.rows.get(bytesToMapKey(key));
     assert(row !== undefined && row.value.length > 0, "there is something to flip");
     const value = Uint8Array.from(row.value);
     const index = Math.floor(bit / 8) % value.length;
     value[index] = (value[index] as number) ^ (1 << (bit % 8));
     this.rows.set(bytesToMapKey(key), { key: row.key, value });
+    return value;
   }
 
   /** Flips one bit of a stored key, so that its record is found under another key. Returns that key. */

@@ -16,7 +16,7 @@
 import { DEFAULT_LIMITS } from "../core/config/limits.js";
 import { latticesOf } from "../core/node/buckets.js";
 import type { NodeId } from "../core/ports.js";
-import { ALL_ROWS, bucketOfRow } from "../core/replica/rows.js";
+import { ALL_ROWS, bucketOfRow, isSoundRecord } from "../core/replica/rows.js";
 import { unreachable } from "../util/assert.js";
 import type { Random } from "../util/seeded-random.js";
 import type { CopyKind, Tail } from "./disk.js";
@@ -50,6 +50,8 @@ export class Faults {
   readonly counts = new Map<string, number>();
   /** The nodes to whose disks something has happened. */
   readonly harmed = new Set<NodeId>();
+  /** The nodes at which a flipped bit has flipped back, so that a damaged record has become sound without a repair. */
+  readonly flippedBack = new Set<NodeId>();
   private readonly paused = new Map<NodeId, number>();
   /** The total length of each node's pauses that have ended. */
   private readonly pausedMs = new Map<NodeId, number>();
@@ -203,7 +205,7 @@ export class Faults {
       case "unreadable":
       case "flip":
       case "flip-key":
-        return damageRow(this.cluster, node, fault, this.isQuiet());
+        return damageRow(this.cluster, node, fault, this.isQuiet(), () => this.flippedBack.add(node));
       default:
         return unreachable(fault);
     }
@@ -387,7 +389,13 @@ type DamageFault = Extract<Fault, { readonly pick: number }>;
  * An owner that lost a key does not know it, and makes its next update of the key from what other replicas have. So a
  * bit of an updated type's key is flipped only while all replicas are equal.
  */
-function damageRow(cluster: SimCluster, node: NodeId, { kind, pick }: DamageFault, isQuiet: boolean): boolean {
+function damageRow(
+  cluster: SimCluster,
+  node: NodeId,
+  { kind, pick }: DamageFault,
+  isQuiet: boolean,
+  onFlippedBack: () => void,
+): boolean {
   const disk = cluster.disk(node);
   const keys = disk.keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ROWS_MAX);
   const key = keys[pick % Math.max(1, keys.length)];
@@ -395,7 +403,7 @@ function damageRow(cluster: SimCluster, node: NodeId, { kind, pick }: DamageFaul
   const isUpdated = !latticesOf(cluster.config)(bucketOfRow(key)).blind;
   if (kind === "flip-key" && isUpdated && !(isQuiet && areEqual(cluster))) return false;
   if (kind === "unreadable") disk.damage(key);
-  else if (kind === "flip") disk.flip(key, pick);
-  else disk.flipKey(key, pick);
+  else if (kind === "flip-key") disk.flipKey(key, pick);
+  else if (isSoundRecord(key, disk.flip(key, pick))) onFlippedBack();
   return true;
 }

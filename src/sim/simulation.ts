@@ -239,6 +239,7 @@ class Simulation {
     const whyUnsettled = () => this.operator?.whyUnsettled() ?? this.agreedClients?.whyUnreadable();
     const unsettled = this.failureAfter(cluster.clock.nowMs(), CHANGE_MS_MAX, whyUnsettled);
     if (unsettled !== undefined) return this.checker.violations[0] ?? unsettled;
+    this.scrubWhereBitsFlippedBack();
     const fromMs = cluster.clock.nowMs();
     const convergeMs = convergeMsMax(script.shape);
     const forgetMs = collectsWithinSeconds(script.shape)
@@ -255,6 +256,17 @@ class Simulation {
     if (wrong !== undefined) return wrong;
     this.say(`all replicas are equal after ${Math.round(cluster.clock.nowMs() - fromMs)} ms`);
     return this.checker.violations[0] ?? overBound(cluster);
+  }
+
+  /**
+   * A leaf of a Merkle tree may have been summed while a record's digest was damaged. If that record is sound again, no
+   * read finds anything to repair. Only the scrubber corrects the leaf, and in most runs its turn is days away.
+   */
+  private scrubWhereBitsFlippedBack(): void {
+    const { cluster, faults } = this;
+    for (const node of faults.flippedBack) {
+      if (cluster.runs(node)) cluster.member(node).repair({ isCheck: false, bucket: undefined });
+    }
   }
 
   /** Waits until `wrongOf` finds nothing. Returns what is still wrong after `byMs`. */

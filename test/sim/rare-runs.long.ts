@@ -29,3 +29,6 @@ test("the log finds a leader in a run in which one loses its disk as it removes 
 
 test("a new log is founded when most voters are lost, and the first member has only the founding snapshot", () =>
   assertPasses(1_226_001_398));
+
+test("the trees are right after a run in which a bit of a digest flips, is counted in a leaf, and flips back", () =>
+  assertPasses(1_226_000_812));

@@ -367,3 +367,23 @@ test("a stray that cannot be deleted renews the incarnation only once, however o
   assert.ok(foundAt(cluster, "n1", "stray") > 3);
   assert.equal(cluster.meter("n1").sum("murmur_incarnations_total"), 1);
 });
+
+test("the scrubber corrects a leaf that was summed while a bit of a digest was flipped, after that has flipped back", () => {
+  const cluster = filled("flipped back", { treeLeavesMax: 32, scrubIntervalMs: 60_000 });
+  const rows = rowsOf(cluster, "n2");
+  const isInOneLeaf = (a: Uint8Array, b: Uint8Array | undefined) => a[2] === b?.[2];
+  const index = rows.findIndex((row, at) => isInOneLeaf(row, rows[at + 1]));
+  const [flickering, damaged] = rows.slice(index, index + 2) as [Uint8Array, Uint8Array];
+  const digestBit = 8 * 12;
+  cluster.disk("n2").flip(flickering, digestBit);
+  // The repair of the other row makes the node sum their leaf again.
+  cluster.disk("n2").flip(damaged, 0);
+  const request = { bucket: "b", key: keyOfRow(damaged), deadlineMs: 1000, hedge: DEFAULT_HEDGE, readRepair: true };
+  cluster.read("n2", { ...request, level: "ALL" });
+  cluster.run(100);
+  cluster.disk("n2").flip(flickering, digestBit);
+  assert.match(cluster.member("n2").treeFault() ?? "", /a tree has/);
+  cluster.run(70_000);
+  assert.equal(foundAt(cluster, "n2", "leaf"), 1);
+  assert.ok(isWhole(cluster));
+});
