@@ -61,7 +61,7 @@ export interface ProposalParts extends Pick<CoordinatorParts, "stepOf"> {
   readonly random: Random;
   readonly meter: Meter;
   readonly limits: Limits;
-  readonly hybridClock: Pick<HybridClock, "tick" | "observe" | "nowMs">;
+  readonly hybridClock: Pick<HybridClock, "tick" | "observe" | "nowMs" | "latestSaneUs">;
   readonly entryAges: Pick<EntryAges, "nowUs">;
   /** Whether a node is connected and understands these messages. */
   readonly canAgree: (node: NodeId) => boolean;
@@ -93,6 +93,8 @@ export class Proposer {
   private tries = 0;
   /** The highest ballot that an owner has told. */
   private above = NO_STAMP;
+  /** Whether the owners have refused a ballot from the future, so that this proposer does without those who need one. */
+  private avoidsFuture = false;
   /** The states that this proposer has sent to be accepted. */
   private readonly sent: Sent[] = [];
   private isOver = false;
@@ -257,6 +259,7 @@ export class Proposer {
     const agreeing = new Map<NodeId, AgreementAnswer>();
     let outbid = 0;
     let isOutOfStep = false;
+    let isSkewed = false;
     if (!areMajorities(sets, possible)) {
       for (const node of owners) if (!possible.has(node)) this.reasons.set(node, "is not connected");
       return this.isSent ? this.pause() : this.fail();
@@ -272,13 +275,17 @@ export class Proposer {
         }
         possible.delete(node);
         isOutOfStep ||= reply !== undefined && stepOf(node) !== step;
-        if (answer?.status === "behind") {
+        isSkewed ||= answer?.status === "clock-skew";
+        if (answer?.status !== "behind") this.reasons.set(node, reasonOf(answer, reply));
+        else if (this.avoidsFuture && this.isInFuture(answer.above)) this.reasons.set(node, PROMISED_FUTURE);
+        else {
           outbid++;
           this.noteHigherBallot(answer.above);
-        } else this.reasons.set(node, reasonOf(answer, reply));
+        }
         if (outbid === owners.length) onOutbidByAll();
         if (areMajorities(sets, possible)) return;
-        if (outbid === 0 && !this.isSent && !isOutOfStep) this.fail();
+        if (isSkewed && this.isInFuture(this.above)) this.returnToPresent();
+        else if (outbid === 0 && !this.isSent && !isOutOfStep) this.fail();
         else this.pause();
       });
     }
@@ -289,6 +296,21 @@ export class Proposer {
 
   private noteHigherBallot(above: Stamp | undefined): void {
     if (above !== undefined && compareStamps(above, this.above) > 0) this.above = above;
+  }
+
+  private isInFuture(ballot: Stamp | undefined): boolean {
+    return ballot !== undefined && ballot.timeUs > this.parts.hybridClock.latestSaneUs();
+  }
+
+  /**
+   * Tries again with a ballot of the present. An owner has asked for one from the future, which the others refuse, and
+   * these may be a majority without it. The choice of a ballot never matters for safety.
+   */
+  private returnToPresent(): void {
+    this.avoidsFuture = true;
+    this.above = NO_STAMP;
+    this.reasons.clear();
+    this.tryAgain();
   }
 
   /** Waits for a random time, so that two proposers do not outbid one another for ever. */
@@ -396,6 +418,8 @@ const REASONS: Readonly<Record<AgreementStatus, string>> = {
   damaged: "has a damaged record of this key",
   malformed: "does not understand the message",
 };
+
+const PROMISED_FUTURE = "made a promise while a clock was far ahead, and takes part again when that time has come";
 
 export function reasonOf(answer: AgreementAnswer | undefined, reply: AgreementReply | Refused | undefined): string {
   if (answer !== undefined) return REASONS[answer.status];

@@ -63,7 +63,7 @@ beforeEach(() => {
     random: new SeededRandom(1),
     meter: { count: () => {}, observe: () => {} } as never,
     limits: DEFAULT_LIMITS,
-    hybridClock: { tick, observe: () => {}, nowMs: () => nowMs },
+    hybridClock: { tick, observe: () => {}, latestSaneUs: () => Number.MAX_SAFE_INTEGER, nowMs: () => nowMs },
     entryAges: { nowUs: () => 0 },
     canAgree: () => true,
     ring: { step: 1, topology, partitions: 1, writeOwnerSetsOf: () => [OWNERS] },
