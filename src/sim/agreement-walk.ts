@@ -126,6 +126,7 @@ class WalkNode {
       lostData: { covers: () => false },
       bucketRefusal: () => undefined,
       clockSpreadMs: () => 0,
+      hasClockJumpedSince: () => false,
     } as unknown as CoordinatorParts;
     this.cells = new AgreedCells({ ...this.parts, random: walk.random });
     const joinParts = {

@@ -69,6 +69,8 @@ export interface CoordinatorParts {
   readonly stampRefusal: () => string | undefined;
   /** The most by which the clocks of this node and its peers differ. */
   readonly clockSpreadMs: () => number;
+  /** Whether this node's clock has jumped, so that a stamp above `timeUs` may have been made before that time. */
+  readonly hasClockJumpedSince: (timeUs: number) => boolean;
   /** Whether a node is a connected peer that understands `clock-check`. */
   readonly canCheckClock: (node: NodeId) => boolean;
   /** Why a bucket cannot be used now: a node that is up does not know it yet. Undefined when all nodes know it. */

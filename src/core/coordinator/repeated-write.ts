@@ -15,10 +15,11 @@
  *
  * A stamp may be ahead of the time, by seconds after its node was killed. Then an earlier write looks like a later one.
  * Only nodes that got the stamp in time can tell, and those are the owners. So they are asked (`clock-check`) before a
- * write is left out.
+ * write is left out. An owner whose own clock has jumped ahead cannot tell by that clock, so it reports the jump.
  */
 
-import { CLOCKS_DIFFER_MS, type HybridClock } from "../replica/hybrid-clock.js";
+import { CLOCKS_DIFFER_MS } from "../crdt/stamp.js";
+import type { HybridClock } from "../replica/hybrid-clock.js";
 
 /** One of several attempts to make the same write. */
 export interface Attempt {
@@ -41,6 +42,8 @@ interface Clocks {
   readonly hybridClock: Pick<HybridClock, "nowMs" | "wasAheadSince">;
   /** The most by which the clocks of this node and its peers differ. */
   readonly clockSpreadMs: () => number;
+  /** Whether this node's clock has jumped, so that a stamp above `timeUs` may have been made before that time. */
+  readonly hasClockJumpedSince: (timeUs: number) => boolean;
 }
 
 /**
@@ -62,8 +65,8 @@ function isLate({ hybridClock }: Clocks, { attempt, deadlineMs }: Write): boolea
 }
 
 /** Whether, as far as this node knows, every stamp above `timeUs` was made after that time. */
-export function wereClocksRight({ hybridClock, clockSpreadMs }: Clocks, timeUs: number): boolean {
-  return clockSpreadMs() <= CLOCKS_DIFFER_MS && !hybridClock.wasAheadSince(timeUs);
+export function wereClocksRight({ hybridClock, clockSpreadMs, hasClockJumpedSince }: Clocks, timeUs: number): boolean {
+  return clockSpreadMs() <= CLOCKS_DIFFER_MS && !hybridClock.wasAheadSince(timeUs) && !hasClockJumpedSince(timeUs);
 }
 
 /**

@@ -59,3 +59,6 @@ export interface Renaming {
   /** The stamps that were not known on that side. */
   readonly learnt: readonly Stamp[];
 }
+
+/** The clocks that make the stamps of a cluster usually differ by less. */
+export const CLOCKS_DIFFER_MS = 100;

@@ -14,6 +14,7 @@ import type { Actor } from "../crdt/stamp.js";
 import type { Ability, Cancel, NodeId, World } from "../ports.js";
 import type { Ping, PingRequest, PingRequestReply, Pong, PushPull, PushPullReply } from "../rpc/messages.js";
 import type { Rpc } from "../rpc/rpc.js";
+import { ClockJumps } from "./clock-jumps.js";
 import { ClockSkew } from "./clock-skew.js";
 import { Gossip } from "./gossip.js";
 import type { MemberEntry, MemberStatus } from "./member-table.js";
@@ -84,6 +85,7 @@ function newPeer(node: NodeId, incarnations: IncarnationHistory): Peer {
 
 export class Peers {
   readonly skew: ClockSkew;
+  readonly jumps: ClockJumps;
   readonly reach: Reachability;
   private readonly standstills: Standstills;
   private readonly swim: Swim;
@@ -130,6 +132,7 @@ export class Peers {
       isAlive,
       onCompared: () => host.onClockCompared(),
     });
+    this.jumps = new ClockJumps(world.clock, limits, others);
     this.members = new Gossip(world, limits, self, others, {
       present: () => this.ownReport(),
       isAlive,
@@ -161,6 +164,7 @@ export class Peers {
     this.swim.tick(nowMs);
     this.members.tick(nowMs);
     this.reach.tick(nowMs);
+    this.jumps.check();
     this.skew.judge(nowMs, this.world.clock.wallMs());
     this.incarnations.tick(nowMs);
     this.cancelTick = this.world.clock.after(this.tickMs, () => this.tick());
@@ -351,6 +355,7 @@ export class Peers {
   private onPong(from: NodeId, pong: Pong, askedAs: Actor, askedMs: number, askedWallMs: number): void {
     const nowMs = this.world.clock.nowMs();
     const peer = this.peers.get(from) as Peer;
+    this.jumps.onRead(pong.wallMs, askedMs, askedWallMs);
     this.skew.onRead(from, pong.wallMs, askedWallMs, nowMs - askedMs, nowMs);
     peer.bitmaps = pong.readyPartitions;
     const report = this.members.receive(from, pong.gossip).get(from);

@@ -269,6 +269,7 @@ function openLocal({ node, incarnation }: Pick<Opened, "node" | "incarnation">) 
     limits,
     nowMs: () => hybridClock.nowMs(),
     correctionMs: () => peers().skew.correctionMs,
+    isJumpUnconfirmed: () => peers().jumps.isUnconfirmed,
   });
   const reportOf = (peer: NodeId) => peers().readyPartitionsAnsweredBy(peer);
   const restoredRows = new RestoredRows({ limits, owners: ring, readiness, entryAges, latticeOf, reportOf });
@@ -509,6 +510,7 @@ function openCoordinators({ node, incarnation, local, network }: Opened) {
     refusal: () => peers.skew.refusal,
     stampRefusal: () => peers.skew.stampRefusal,
     clockSpreadMs: () => peers.skew.spreadMs,
+    hasClockJumpedSince: (timeUs) => peers.jumps.mayHaveBeenAheadSince(timeUs),
     ...replicaView,
   });
   const datacenterOf = (peer: NodeId) => ring.datacenterOf(peer);

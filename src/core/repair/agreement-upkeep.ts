@@ -14,6 +14,8 @@ import type { SyncParts } from "./blocks.js";
 interface UpkeepParts extends Pick<SyncParts, "clock" | "random" | "limits" | "storage" | "entryAges"> {
   readonly acceptor: Acceptor;
   readonly hybridClock: Pick<HybridClock, "advance">;
+  /** Whether a peer has answered since the start. Until then nothing shows whether this node's clock is right. */
+  readonly isConfirmed: () => boolean;
   /** Brings a cell to a decided state. */
   readonly settle: (row: Uint8Array) => void;
 }
@@ -53,8 +55,8 @@ export class AgreementUpkeep {
 
   /** Prunes and settles one slice of records. Returns whether more records follow. */
   private handleSlice(): boolean {
-    const { storage, limits, acceptor, entryAges, hybridClock, settle } = this.parts;
-    if (this.position === ALL_AGREEMENTS.from && !entryAges.isClockOff) {
+    const { storage, limits, acceptor, entryAges, hybridClock, isConfirmed, settle } = this.parts;
+    if (this.position === ALL_AGREEMENTS.from && isConfirmed() && !entryAges.isClockOff) {
       acceptor.raiseFloor(Math.floor((entryAges.passedMs - FLOOR_AGE_MS) * 1000), () => {});
     }
     const isFirst = this.position === ALL_AGREEMENTS.from;

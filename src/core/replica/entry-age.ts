@@ -24,6 +24,8 @@ export interface EntryAgesHost {
   nowMs(): number;
   /** What to add to the clock while it is too far off the peers' median; otherwise 0. */
   correctionMs(): number;
+  /** Whether the clock has jumped far, and no peer's clock has agreed with it since. */
+  isJumpUnconfirmed(): boolean;
 }
 
 export class EntryAges {
@@ -39,9 +41,9 @@ export class EntryAges {
     return this.host.nowMs() - skewMsMax(this.host.limits);
   }
 
-  /** Whether this node's own clock is too far off to be trusted. */
+  /** Whether this node's own clock is too far off to be trusted, or may be so since it has jumped. */
   get isClockOff(): boolean {
-    return this.host.correctionMs() !== 0;
+    return this.host.correctionMs() !== 0 || this.host.isJumpUnconfirmed();
   }
 
   /** Whether an entry is too old to be accepted, or from the future, where its age is unknown. Counts each refusal. */

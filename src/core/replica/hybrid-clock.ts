@@ -18,7 +18,7 @@ import { MalformedBytes, Reader, Writer } from "../../util/bytes.js";
 import { u64 } from "../../util/seeded-random.js";
 import type { Durability } from "../config/cluster.js";
 import type { Limits } from "../config/limits.js";
-import type { Actor, Stamp } from "../crdt/stamp.js";
+import { type Actor, CLOCKS_DIFFER_MS, type Stamp } from "../crdt/stamp.js";
 import type { Cancel, Storage, World, Write } from "../ports.js";
 import { ownKey, ownRecord, readOwnRecord } from "./rows.js";
 
@@ -91,9 +91,6 @@ export function lastEndOf(storage: Storage): "stopped" | "killed" | undefined {
  * do not drive it further ahead.
  */
 const LEAST_STEP_US = 100_000;
-
-/** The clocks of a cluster usually differ by less. */
-export const CLOCKS_DIFFER_MS = 100;
 
 type OnStamp = (stamp: Stamp | undefined) => void;
 

@@ -11,8 +11,7 @@
 import type { Level } from "../../core/config/limits.js";
 import { type Context, lastStampOf } from "../../core/crdt/causal-context.js";
 import type { View } from "../../core/crdt/lattice.js";
-import { CLIENT, compareStamps, type Stamp, stampAfter } from "../../core/crdt/stamp.js";
-import { CLOCKS_DIFFER_MS } from "../../core/replica/hybrid-clock.js";
+import { CLIENT, CLOCKS_DIFFER_MS, compareStamps, type Stamp, stampAfter } from "../../core/crdt/stamp.js";
 import type { ModelWorld } from "./model.js";
 import { ALL, type OwnerCount, type Owners } from "./owners.js";
 

@@ -9,9 +9,9 @@ import { EMPTY_CONTEXT, lastStampOf } from "../../../src/core/crdt/causal-contex
 import type { Put } from "../../../src/core/crdt/operation.js";
 import type { Stamp } from "../../../src/core/crdt/stamp.js";
 import { ALL_AGREEMENTS } from "../../../src/core/replica/acceptor.js";
-import { ALL_ROWS } from "../../../src/core/replica/rows.js";
+import { ALL_ROWS, ownKey, ownRecord } from "../../../src/core/replica/rows.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
-import { utf8 } from "../../../src/util/bytes.js";
+import { bytesToMapKey, utf8, Writer } from "../../../src/util/bytes.js";
 
 const KEY = { bucket: "locks", key: utf8("daily"), deadlineMs: 2000 } as const;
 
@@ -186,6 +186,88 @@ test("changes go on after all clocks were ahead and have been set back", () => {
   assert.equal(kindOf(put(cluster, "n2", "b")), "ok");
   assert.equal(get(cluster, "n3").value, "b");
   assert.equal(kindOf(put(cluster, "n3", "c", { key: utf8("new"), ...ABSENT })), "ok");
+});
+
+/** Shows that an owner takes part, by a change that has no majority without it once `other` is down. */
+function assertTakesPart(cluster: SimCluster, owner: string, other = owner === "n1" ? "n2" : "n1"): void {
+  cluster.crash(other);
+  cluster.run(5000);
+  assert.equal(kindOf(put(cluster, owner, "last")), "ok");
+}
+
+test("an owner promises nothing by a clock that has just jumped far ahead", () => {
+  for (const owner of ["n1", "n2", "n3"]) {
+    const cluster = clusterOf({ seed: "jump" });
+    cluster.run(3000);
+    cluster.nodeClock(owner).jump(HOUR_MS);
+    put(cluster, owner, "a");
+    cluster.nodeClock(owner).jump(-HOUR_MS);
+    cluster.run(3000);
+    assertTakesPart(cluster, owner);
+  }
+});
+
+test("an owner whose clock has just jumped back does not promise a ballot from the future", () => {
+  for (const [ahead, behind] of [
+    ["n1", "n2"],
+    ["n2", "n3"],
+    ["n3", "n1"],
+  ] as const) {
+    const cluster = clusterOf({ seed: "two jumps" });
+    assert.equal(kindOf(put(cluster, "n1", "a")), "ok");
+    cluster.run(3000);
+    cluster.nodeClock(ahead).jump(HOUR_MS);
+    cluster.nodeClock(behind).jump(-60_000);
+    put(cluster, ahead, "b");
+    cluster.nodeClock(ahead).jump(-HOUR_MS);
+    cluster.nodeClock(behind).jump(60_000);
+    cluster.run(3000);
+    assertTakesPart(cluster, behind, ahead);
+  }
+});
+
+test("an owner whose clock jumps ahead while it is cut off does not raise its floor by that clock", () => {
+  const cluster = clusterOf({ seed: "jump alone" });
+  for (const other of ["n2", "n3"]) {
+    cluster.network.cut("n1", other);
+    cluster.network.cut(other, "n1");
+  }
+  cluster.run(10_000);
+  cluster.nodeClock("n1").jump(HOUR_MS);
+  cluster.run(30_000);
+  cluster.nodeClock("n1").jump(-HOUR_MS);
+  cluster.network.heal();
+  cluster.run(10_000);
+  assertTakesPart(cluster, "n1");
+});
+
+test("an owner that starts alone with a clock that is far ahead does not raise its floor by that clock", () => {
+  const cluster = clusterOf({ seed: "starts alone" });
+  for (const id of cluster.ids) cluster.crash(id);
+  cluster.start("n1", HOUR_MS);
+  cluster.run(30_000);
+  cluster.nodeClock("n1").jump(-HOUR_MS);
+  cluster.startAll(5000);
+  assertTakesPart(cluster, "n1");
+});
+
+test("a majority decides without an owner that takes only ballots from the future", () => {
+  const cluster = clusterOf({ seed: "one floor ahead" });
+  // All three refuse the first ballot, and the one that asks for the highest must not be followed.
+  const floorsAheadMs = { n1: HOUR_MS, n2: 9000, n3: 9000 };
+  for (const [node, aheadMs] of Object.entries(floorsAheadMs)) {
+    cluster.crash(node);
+    const floor = new Writer(8).u53((cluster.clock.wallMs() + aheadMs) * 1000).finish();
+    const record = ownRecord(ownKey("agreement-floor"), floor);
+    cluster.disk(node).write(new Map([[bytesToMapKey(record.key), record]]));
+  }
+  cluster.startAll();
+  assert.equal(kindOf(put(cluster, "n2", "a")), "ok");
+  cluster.crash("n3");
+  cluster.network.lacking.set("n3", ["agreement"]);
+  const outcome = put(cluster, "n2", "b");
+  assert.ok(!outcome.ok);
+  assert.match(outcome.failure.detail, /n1 made a promise while a clock was far ahead/);
 });
 
 test("an owner whose clock was wrong when it started takes part once that is right", () => {

@@ -143,3 +143,46 @@ test("owners of an earlier release are not asked about their clocks: the stamp a
   assert.ok(write(stranger, put("new"), { begunUs, repeatedMs: AHEAD_MS + 10 }).ok);
   assert.equal(read(), "old");
 });
+
+const JUMP_MS = 2000;
+
+/** The only owner's clock jumps ahead, and it writes "old" before any ping has shown that. */
+function clusterAfterJump(seed: string, nodes: number) {
+  const parts = clusterOf(seed, {}, { nodes, replication: 1 });
+  const first = parts.write("n1", put("first"));
+  assert.ok(first.ok);
+  const owner = first.replicas[0]?.node as string;
+  parts.cluster.nodeClock(owner).jump(JUMP_MS);
+  assert.ok(parts.write(owner, put("old")).ok);
+  return { ...parts, owner };
+}
+
+test("a write is not acknowledged below an earlier one just after the clock of the only owner has jumped ahead", () => {
+  for (const nodes of [1, 3]) {
+    const { write, read, nowUs, owner } = clusterAfterJump("jump", nodes);
+    const begunUs = nowUs();
+    const outcome = write(owner, put("new"), { begunUs, repeatedMs: undefined });
+    assert.ok(!outcome.ok);
+    assert.match(outcome.failure.detail, /send it again/);
+    assert.ok(write(owner, put("new"), { begunUs, repeatedMs: JUMP_MS }).ok);
+    assert.equal(read(), "new");
+  }
+});
+
+test("a repeated write replaces an earlier one from a clock that was ahead and has been set right", () => {
+  const { cluster, write, read, nowUs, owner } = clusterAfterJump("there and back", 3);
+  cluster.run(200);
+  cluster.nodeClock(owner).jump(-JUMP_MS);
+  const begunUs = nowUs();
+  cluster.run(JUMP_MS);
+  assert.ok(write(owner, put("new"), { begunUs, repeatedMs: JUMP_MS }).ok);
+  assert.equal(read(), "new");
+
+  // For later calls the jump does not matter any more.
+  cluster.run(JUMP_MS);
+  const laterUs = nowUs();
+  cluster.run(500);
+  assert.ok(write(owner, put("newest")).ok);
+  assert.ok(write(owner, put("repeated"), { begunUs: laterUs, repeatedMs: 500 }).ok);
+  assert.equal(read(), "newest");
+});

@@ -37,7 +37,13 @@ beforeEach(() => {
   isReady = true;
   isOff = false;
   isReadable = true;
-  const clock = { meter: new SimMeter(), limits: DEFAULT_LIMITS, nowMs: () => NOW_US / 1000, correctionMs: () => 0 };
+  const clock = {
+    meter: new SimMeter(),
+    limits: DEFAULT_LIMITS,
+    nowMs: () => NOW_US / 1000,
+    correctionMs: () => 0,
+    isJumpUnconfirmed: () => false,
+  };
   const parts = {
     world: { meter: new SimMeter() },
     limits: DEFAULT_LIMITS,

@@ -18,7 +18,13 @@ const NOW_MS = 1_000_000;
 function entryAgesAt(correctionMs: number): EntryAges {
   const limits = { ...DEFAULT_LIMITS, ...LIMITS };
   const nowMs = () => NOW_MS;
-  return new EntryAges({ meter: new SimMeter(), limits, nowMs, correctionMs: () => correctionMs });
+  return new EntryAges({
+    meter: new SimMeter(),
+    limits,
+    nowMs,
+    correctionMs: () => correctionMs,
+    isJumpUnconfirmed: () => false,
+  });
 }
 
 const createdUs = (ageMs: number) => (NOW_MS - ageMs) * 1000;

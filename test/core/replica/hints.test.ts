@@ -61,7 +61,13 @@ class Desk {
     this.turn = new Turn(world);
     const limits = { ...DEFAULT_LIMITS, ...this.limits };
     const nowMs = () => this.clock.wallMs();
-    const entryAges = new EntryAges({ meter: this.meter, limits, nowMs, correctionMs: () => 0 });
+    const entryAges = new EntryAges({
+      meter: this.meter,
+      limits,
+      nowMs,
+      correctionMs: () => 0,
+      isJumpUnconfirmed: () => false,
+    });
     const hybridClock = { observe() {} };
     const parts = { world: this.turn.world, limits, owners: OWNERS, entryAges, hybridClock };
     this.book = this.turn.run(() => {

@@ -1,0 +1,68 @@
+/**
+ * Jumps of this node's own wall clock, as when somebody sets it.
+ *
+ * The comparison with the peers (clock-skew.ts) shows a wrong clock only after the next pings, and not at all while the
+ * node is cut off. What the node does by that clock in the meantime may last: a promise of Paxos that is an hour ahead
+ * holds for an hour. The monotonic clock does not jump, so the difference between the two clocks shows a jump at once.
+ */
+import type { Limits } from "../config/limits.js";
+import { CLOCKS_DIFFER_MS } from "../crdt/stamp.js";
+import type { Clock, NodeId } from "../ports.js";
+
+export class ClockJumps {
+  /** The wall clock minus the monotonic clock, at the last check. */
+  private offsetMs: number;
+  /** The same difference when a peer's clock last agreed with this one, or at the start. */
+  private confirmedOffsetMs: number;
+  /** When the last jump was noticed, by the monotonic clock; undefined once a peer's clock has been read after it. */
+  private uncomparedSinceMs: number | undefined;
+  /** The wall time up to which a jump may have put stamps out of order. */
+  private disorderUntilMs = 0;
+
+  constructor(
+    private readonly clock: Pick<Clock, "nowMs" | "wallMs">,
+    private readonly limits: Pick<Limits, "clockSkewMsMax" | "pingIntervalMs">,
+    private readonly others: readonly NodeId[],
+  ) {
+    this.offsetMs = clock.wallMs() - clock.nowMs();
+    this.confirmedOffsetMs = this.offsetMs;
+  }
+
+  /** Whether the clock has jumped by more than `clockSkewMsMax`, and no peer's clock has agreed with it since. */
+  get isUnconfirmed(): boolean {
+    this.check();
+    return this.others.length > 0 && Math.abs(this.offsetMs - this.confirmedOffsetMs) > this.limits.clockSkewMsMax;
+  }
+
+  /** Whether, because of a jump, a stamp above `timeUs` may have been made before that time. */
+  mayHaveBeenAheadSince(timeUs: number): boolean {
+    this.check();
+    const isUncompared = this.others.length > 0 && this.uncomparedSinceMs !== undefined;
+    return isUncompared || timeUs < this.disorderUntilMs * 1000;
+  }
+
+  /** Looks for a jump since the last check. It is called on each tick too, so that a jump and its correction are both seen. */
+  check(): void {
+    const nowMs = this.clock.nowMs();
+    const wallMs = this.clock.wallMs();
+    const formerWallMs = nowMs + this.offsetMs;
+    this.offsetMs = wallMs - nowMs;
+    if (Math.abs(wallMs - formerWallMs) <= CLOCKS_DIFFER_MS) return;
+    this.uncomparedSinceMs = nowMs;
+    // A clock that was a year ahead must not cause doubts for a year after it has been set right.
+    const latestSaneMs = wallMs + this.limits.clockSkewMsMax;
+    this.disorderUntilMs = Math.min(Math.max(this.disorderUntilMs, formerWallMs, wallMs), latestSaneMs);
+  }
+
+  /** A peer has answered with its clock `peerWallMs`. This node asked at `askedMs`, when its wall clock showed `askedWallMs`. */
+  onRead(peerWallMs: number, askedMs: number, askedWallMs: number): void {
+    const { clockSkewMsMax, pingIntervalMs } = this.limits;
+    const roundTripMs = this.clock.nowMs() - askedMs;
+    if (Math.abs(peerWallMs - (askedWallMs + roundTripMs / 2)) <= clockSkewMsMax) {
+      this.confirmedOffsetMs = askedWallMs - askedMs;
+    }
+    // The comparison of clocks leaves out slow answers, which are too inexact.
+    const isCompared = roundTripMs < pingIntervalMs && askedMs > (this.uncomparedSinceMs ?? 0);
+    if (isCompared) this.uncomparedSinceMs = undefined;
+  }
+}
