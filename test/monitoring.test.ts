@@ -19,9 +19,9 @@ test("every metric named in monitoring/ exists, and none by its former name", as
 });
 
 test("the alerts on failing requests know each code that is no fault of the client", () => {
-  // A node that stops is `draining`, which is in order; `not-built` is a request that no node can serve.
+  // It is in order that a node stops or builds an index. `not-built` is a request that no node can serve.
   const expected = Object.entries(PROBLEMS)
-    .filter(([code, { status }]) => status >= 500 && code !== "draining" && code !== "not-built")
+    .filter(([code, { status }]) => status >= 500 && !["draining", "index-building", "not-built"].includes(code))
     .map(([code]) => code);
   const lists = [...pageText("monitoring/alerts.yml").matchAll(/(?:result|code)=~"([^"]+)"/g)];
   assert.equal(lists.length, 3);

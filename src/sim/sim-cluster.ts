@@ -13,6 +13,7 @@ import {
 import { DEFAULT_LIMITS, type Limits } from "../core/config/limits.js";
 import type { BatchOutcome, BatchRequest } from "../core/coordinator/batch.js";
 import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../core/coordinator/coordinator.js";
+import type { FindOutcome, FindRequest } from "../core/coordinator/find.js";
 import type { ListOutcome, ListRequest } from "../core/coordinator/list.js";
 import type { RangeOutcome, RangeRequest } from "../core/coordinator/range.js";
 import { ROW } from "../core/crdt/registry.js";
@@ -48,6 +49,8 @@ export interface SimClusterOptions {
   readonly bucket?: Partial<BucketConfig>;
   /** More buckets, each named after its type; `row of counter`: rows with counters as cells. */
   readonly types?: readonly string[];
+  /** More buckets by name, each with the settings in which it differs from the others. */
+  readonly buckets?: Readonly<Record<string, Partial<BucketConfig>>>;
   /** How long increments are coalesced in the bucket `counter`. */
   readonly coalesceMs?: number | undefined;
   readonly limits?: Partial<Limits>;
@@ -278,6 +281,10 @@ export class SimCluster {
     return this.outcomeOf((done) => this.member(at).range(request, done));
   }
 
+  find(at: NodeId, request: FindRequest): FindOutcome {
+    return this.outcomeOf((done) => this.member(at).find(request, done));
+  }
+
   private outcomeOf<Outcome>(ask: (done: (outcome: Outcome) => void) => void): Outcome {
     let outcome: Outcome | undefined;
     ask((result) => {
@@ -332,13 +339,15 @@ function configOf(options: SimClusterOptions): ClusterConfig {
     mergeFile: undefined,
     ...options.bucket,
   };
+  const typed = (options.types ?? []).map((name) => [name, typeNamed(name, options)] as const);
+  const named = [...typed, ...Object.entries(options.buckets ?? {})];
   return {
     cluster: "simulated",
     partitions: options.partitions ?? 16,
     data: "",
     durability: options.durability ?? "group",
     nodes,
-    buckets: new Map((options.types ?? []).map((name) => [name, { ...defaults, ...typeNamed(name, options) }])),
+    buckets: new Map(named.map(([name, settings]) => [name, { ...defaults, ...settings }])),
     defaults,
     limits: { ...DEFAULT_LIMITS, ...options.limits },
     security: { secret: undefined, allowedHosts: [], allowedOrigins: [] },

@@ -137,5 +137,5 @@ function total({ peers }: RepairReport, name: "partitions" | "differing" | "pull
 }
 
 function damagedOf({ found }: RepairReport): number {
-  return Object.values(found).reduce((sum, count) => sum + count, 0);
+  return Object.values(found).reduce((sum: number, count = 0) => sum + count, 0);
 }

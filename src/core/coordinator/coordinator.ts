@@ -301,6 +301,10 @@ export type FailureKind =
   | "unmet"
   /** The cell has seen a higher fencing token. */
   | "fenced"
+  /** The bucket has no index of this name. */
+  | "no-such-index"
+  /** Too few replicas have built the index so far. */
+  | "index-building"
   /** The key has the largest allowed number of Idempotency-Keys. */
   | "too-many-ids";
 

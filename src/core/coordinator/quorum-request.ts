@@ -122,14 +122,15 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
   }
 
   /** Whether every group can still get the answers it needs. */
-  private get canSucceed(): boolean {
-    return this.plan.groups.every(({ owners, needed }) => {
-      const mayAsk = (alive: boolean) => alive && !this.isSpent;
-      const usable = owners.filter(
-        ({ node, alive }) => !this.failed.has(node) && (this.calls.hasAsked(node) || mayAsk(alive)),
-      );
-      return usable.length >= needed;
-    });
+  protected get canSucceed(): boolean {
+    return this.plan.groups.every(
+      ({ owners, needed }) => owners.filter((each) => this.mayAnswer(each)).length >= needed,
+    );
+  }
+
+  /** Whether an owner has not failed, and was asked or may still be. */
+  protected mayAnswer({ node, alive }: Owner): boolean {
+    return !this.failed.has(node) && (this.calls.hasAsked(node) || (alive && !this.isSpent));
   }
 
   private onRestart(restarts: number): void {

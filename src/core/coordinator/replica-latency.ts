@@ -254,5 +254,5 @@ export function withLatencyTracking(
 }
 
 function isReading({ kind }: Request): boolean {
-  return kind === "read" || kind === "scan" || kind === "range" || kind === "reverse-range";
+  return kind === "read" || kind === "scan" || kind === "range" || kind === "reverse-range" || kind === "find";
 }

@@ -28,6 +28,7 @@ function servicesOf(parts: NodeParts, clusterLog: ClusterLog | undefined): reado
     background.flushes,
     background.hintDelivery,
     pubsub,
+    parts.indexes.upkeep,
     background.repair,
     background.storeRebuild,
     background.rowRepair,

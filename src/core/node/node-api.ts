@@ -6,6 +6,7 @@
 import type { Features } from "../config/bucket-features.js";
 import type { BatchOutcome, BatchRequest } from "../coordinator/batch.js";
 import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../coordinator/coordinator.js";
+import type { FindOutcome, FindRequest } from "../coordinator/find.js";
 import type { ListOutcome, ListRequest } from "../coordinator/list.js";
 import type { RangeOutcome, RangeRequest } from "../coordinator/range.js";
 import type { MemberChange } from "../membership/peers.js";
@@ -13,6 +14,7 @@ import type { RedisPeersApi } from "../membership/redis-peers.js";
 import type { NodeId } from "../ports.js";
 import type { PubSubApi } from "../pubsub/pubsub.js";
 import type { FlushOutcome, HintStatus } from "../repair/hint-delivery.js";
+import type { IndexStatus } from "../repair/index-walk.js";
 import type { RepairOrder, RepairStatus } from "../repair/repair.js";
 import type { LossSummary } from "../replica/lost-data.js";
 
@@ -54,6 +56,9 @@ export interface NodeApi {
   batch(request: BatchRequest, done: (outcome: BatchOutcome) => void): void;
   list(request: ListRequest, done: (outcome: ListOutcome) => void): void;
   range(request: RangeRequest, done: (outcome: RangeOutcome) => void): void;
+  find(request: FindRequest, done: (outcome: FindOutcome) => void): void;
+  /** How far this node has come with each index. */
+  indexStatus(): readonly IndexStatus[];
   /**
    * Why this node does not know the type of a bucket: only peers' cluster files name it. Returns undefined if the node
    * knows the bucket.

@@ -17,6 +17,7 @@ import { hedgeAfterMs } from "../config/hedge-policy.js";
 import type { Limits } from "../config/limits.js";
 import { type BatchOutcome, type BatchRequest, batch } from "../coordinator/batch.js";
 import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../coordinator/coordinator.js";
+import { type FindOutcome, type FindRequest, find } from "../coordinator/find.js";
 import { type HotKey, keyNameOf } from "../coordinator/hot-keys.js";
 import { type ListOutcome, type ListRequest, list } from "../coordinator/list.js";
 import type { LostUpdate } from "../coordinator/lost-updates.js";
@@ -30,6 +31,7 @@ import type { NodeAddress } from "../membership/shared-settings.js";
 import type { NodeId, World } from "../ports.js";
 import type { PubSubApi } from "../pubsub/pubsub.js";
 import type { FlushOutcome, HintStatus } from "../repair/hint-delivery.js";
+import type { IndexStatus } from "../repair/index-walk.js";
 import type { RepairOrder, RepairStatus } from "../repair/repair.js";
 import type { LossSummary } from "../replica/lost-data.js";
 import { treeFault } from "../replica/merkle/check.js";
@@ -230,6 +232,16 @@ export class Node implements NodeApi {
   range(request: RangeRequest, done: (outcome: RangeOutcome) => void): void {
     this.parts.coordinators.hotKeys.record(keyNameOf(request.bucket, request.key), "read");
     this.serve(request, (begun, answer) => range(this.parts.coordinators.lists, begun, answer), done);
+  }
+
+  /** Finds one page of keys by a secondary index; `done` comes exactly once. */
+  find(request: FindRequest, done: (outcome: FindOutcome) => void): void {
+    this.serve(request, (begun, answer) => find(this.parts.indexes.finds, begun, answer), done);
+  }
+
+  /** How far this node has come with each index. */
+  indexStatus(): readonly IndexStatus[] {
+    return this.parts.indexes.upkeep.status();
   }
 
   /** What each owner of a key holds, without any repair; `done` comes exactly once. */
@@ -487,6 +499,8 @@ export class Node implements NodeApi {
       case "range":
       case "reverse-range":
         return reply({ kind: "range-reply", pages: local.ranges.range(request) });
+      case "find":
+        return reply(this.parts.indexes.pages.find(request));
       case "tombstone-vote":
         return reply(local.tombstones.vote(request.rows));
       case "prepare":

@@ -68,6 +68,7 @@ import { EventLoopLag, LoadShedder } from "../rpc/load-shedding.js";
 import { Rpc, type RpcHost } from "../rpc/rpc.js";
 import type { Turn } from "../turn.js";
 import { type Buckets, bucketsOf } from "./buckets.js";
+import { type IndexParts, openIndexes } from "./index-wiring.js";
 import { othersAtStart } from "./live-config.js";
 import type { PeerQuestion } from "./node-api.js";
 import { replicaViewOf } from "./replica-view.js";
@@ -114,7 +115,7 @@ interface NodeHost extends Pick<RpcHost, "onRequest" | "onLaterStep"> {
 }
 
 /** What all subsystems use. */
-interface NodeBase extends Buckets {
+export interface NodeBase extends Buckets {
   readonly turn: Turn;
   readonly world: World;
   /** Adds the records that follow from rows to the commits of `world.storage`. */
@@ -140,6 +141,7 @@ export interface NodeParts {
   readonly network: ReturnType<typeof openNetwork>;
   readonly background: ReturnType<typeof openRepair>;
   readonly coordinators: ReturnType<typeof openCoordinators>;
+  readonly indexes: IndexParts;
   readonly tokens: ReturnType<typeof openTokens>;
   readonly pubsub: PubSub;
   readonly redisPeers: RedisPeers;
@@ -188,6 +190,7 @@ export function openParts(turn: Turn, ring: Ring, options: NodeOptions, host: No
   const network = openNetwork({ node, incarnation });
   const background = openRepair({ node, incarnation, local, network });
   const coordinators = openCoordinators({ node, incarnation, local, network });
+  const indexes = openIndexes(node, { incarnation, local, network, background, coordinators });
   const tokens = openTokens({ node, network });
   const pubsub = new PubSub({ turn, limits, others, isAlive, rpc: network.rpc });
   const all: NodeParts = {
@@ -196,6 +199,7 @@ export function openParts(turn: Turn, ring: Ring, options: NodeOptions, host: No
     network,
     background,
     coordinators,
+    indexes,
     tokens,
     pubsub,
     redisPeers,
@@ -226,10 +230,11 @@ function onPeerUp(
 }
 
 /** Tells the parts that the ring has another topology. Its step may be the same, for example after a new bucket. */
-function onTopology({ incarnation, local, background }: NodeParts, previous: Topology): void {
+function onTopology({ incarnation, local, background, indexes }: NodeParts, previous: Topology): void {
   local.merkle.addPlacements();
   incarnation.readiness.follow(previous);
   background.antiEntropy.onTopology();
+  indexes.upkeep.follow();
 }
 
 /** Tells the parts that the topology has gone on to a later step. */
@@ -251,8 +256,14 @@ function openIncarnation(node: NodeBase): Incarnation {
     isConfirmed: () => all().network.peers.isConfirmed,
     haveAllAnswered: () => all().network.diskNews.haveAllAnswered(),
     onReadinessChanged: (isRebuilding) => host.onChanged(self, isRebuilding ? "rebuilding" : "rebuilt"),
-    onDoubted: () => host.onDoubted(),
-    onRenewed: () => all().background.moves.wake(),
+    onDoubted: () => {
+      host.onDoubted();
+      all().indexes.upkeep.onDoubted();
+    },
+    onRenewed: () => {
+      all().background.moves.wake();
+      all().indexes.upkeep.onRenewed();
+    },
   });
 }
 
@@ -432,7 +443,8 @@ function openRepair(opened: Opened) {
   const storeRebuild = new StoreRebuild(shared);
   const rowRepair = new RowRepair(shared);
   const scrub = new Scrub(shared);
-  const repair = new Repair({ ...shared, antiEntropy, scrub, rowRepair }, others);
+  const checkIndexes: IndexParts["upkeep"]["run"] = (order, onEnd) => all().indexes.upkeep.run(order, onEnd);
+  const repair = new Repair({ ...shared, antiEntropy, scrub, rowRepair, checkIndexes }, others);
   const agreementJoin = new AgreementJoin(
     { ...shared, acceptorStatus, antiEntropy, isFirstStore: () => incarnation.isFirstStore },
     others,

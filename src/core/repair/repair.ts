@@ -2,7 +2,7 @@
  * Repair on demand: does at once, and with a report, what the scrubber and anti-entropy do in the background.
  *
  * An operator starts it on one node. The node first checks all its rows against their checksums (scrub.ts), and repairs
- * the damaged ones, which would differ from every peer. Then it syncs with each peer in turn (anti-entropy.ts), and
+ * the damaged ones, which would differ from every peer. It checks its indexes (index-walk.ts). Then it syncs with each peer in turn (anti-entropy.ts), and
  * waits for those that are busy. One repair runs at a time, and goes on if the operator's command is interrupted. With
  * `isCheck` it only counts damage and differences, and changes nothing.
  */
@@ -19,6 +19,8 @@ type RepairParts = Pick<SyncParts, "clock" | "random" | "limits" | "merkle"> & {
   readonly antiEntropy: AntiEntropy;
   readonly scrub: Scrub;
   readonly rowRepair: RowRepair;
+  /** Compares the entries of the indexes with the rows; see `IndexUpkeep.run`. */
+  readonly checkIndexes: (order: RepairOrder, onEnd: (wrong: number) => void) => void;
 };
 
 export interface RepairOrder {
@@ -42,7 +44,8 @@ export interface RepairStatus {
   readonly scrubbedRows: number;
   /** The share of the store that has been checked, from 0 to 1. */
   readonly scrubbed: number;
-  readonly found: Readonly<ScrubFound>;
+  /** `entry` counts the wrong and missing entries of indexes, if there are any. */
+  readonly found: Readonly<ScrubFound & { entry?: number }>;
   /** Damaged rows that were repaired since the repair began. */
   readonly healedRows: number;
   /** Damaged rows that could not be repaired. */
@@ -54,6 +57,7 @@ interface Running extends RepairOrder {
   scrub: ScrubReport;
   readonly pairs: PairStatus[];
   readonly repairedBefore: number;
+  wrongEntries?: number;
   state: "running" | "done";
 }
 
@@ -80,7 +84,11 @@ export class Repair {
     this.current = current;
     scrub.run(order, (report) => {
       current.scrub = report;
-      this.awaitRowRepairs(() => this.nextPair(current, 0));
+      const onChecked = (wrong: number) => {
+        current.wrongEntries = wrong;
+        if (!this.isStopped) this.nextPair(current, 0);
+      };
+      this.awaitRowRepairs(() => this.parts.checkIndexes(order, onChecked));
     });
     return true;
   }
@@ -100,7 +108,7 @@ export class Repair {
       bucket: current?.bucket,
       scrubbedRows: scrub.rows,
       scrubbed: scrub.progress,
-      found: scrub.found,
+      found: current?.wrongEntries ? { ...scrub.found, entry: current.wrongEntries } : scrub.found,
       healedRows,
       damagedRows: Math.max(0, scrub.found.row - healedRows) + this.parts.merkle.unreadableLeaves,
       peers: (current?.pairs ?? []).map((pair) => this.pairNow(pair)).sort((a, b) => (a.node < b.node ? -1 : 1)),

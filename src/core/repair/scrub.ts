@@ -296,13 +296,8 @@ export class Scrub {
     }
     if (found === undefined || !equalBytes(found, value)) return this.onDisorder();
     if (isSoundRecord(key, value)) return;
-    if (this.isPossibleKey(key)) this.onDamagedRow(key);
+    if (isPossibleRow(this.parts.ring, key)) this.onDamagedRow(key);
     else this.onStray(key);
-  }
-
-  /** Whether a row can have been written here under this key. */
-  private isPossibleKey(row: Uint8Array): boolean {
-    return isRow(row) && hasLeaf(this.parts.ring, row) && tokenOfRow(row) === orderedToken(tokenOf(keyOfRow(row)));
   }
 
   private onDamagedRow(row: Uint8Array): void {
@@ -345,6 +340,11 @@ export class Scrub {
     this.pass.found[kind]++;
     this.parts.meter.count("murmur_scrub_found_total", { kind });
   }
+}
+
+/** Whether a row can have been written here under this key. */
+export function isPossibleRow(ring: ScrubParts["ring"], row: Uint8Array): boolean {
+  return isRow(row) && hasLeaf(ring, row) && tokenOfRow(row) === orderedToken(tokenOf(keyOfRow(row)));
 }
 
 function newPass({ isCheck, bucket }: ScrubOrder, onEnd: Pass["onEnd"]): Pass {

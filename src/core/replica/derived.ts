@@ -33,6 +33,7 @@ export class RecordChange {
   /** The encoded state after the write, or undefined if there is none. */
   readonly after: Uint8Array | undefined;
   private stored: { readonly state: Uint8Array | undefined } | undefined;
+  private isDamaged = false;
 
   constructor(
     private readonly storage: Pick<Storage, "latest">,
@@ -56,13 +57,19 @@ export class RecordChange {
     return this.stored.state;
   }
 
+  /** Whether the record that the write replaces cannot be read. This too must be asked within `derive`. */
+  get isBeforeDamaged(): boolean {
+    return this.before() === undefined && this.isDamaged;
+  }
+
   private readLatest(): Uint8Array | undefined {
     try {
       const record = this.storage.latest(this.key);
       return record === undefined ? undefined : stateInRecord(this.key, record);
     } catch (error) {
-      if (error instanceof StorageDamage || error instanceof MalformedBytes) return undefined;
-      throw error;
+      if (!(error instanceof StorageDamage) && !(error instanceof MalformedBytes)) throw error;
+      this.isDamaged = true;
+      return undefined;
     }
   }
 }
@@ -125,5 +132,7 @@ export class DerivedWrites {
 
 /** Whether the write of an agreement leaves its accepted state as it was. */
 function isOnlyPromise(change: RecordChange): boolean {
-  return change.isAccepted && equalBytes(change.before() ?? NO_BYTES, change.after ?? NO_BYTES);
+  return (
+    change.isAccepted && !change.isBeforeDamaged && equalBytes(change.before() ?? NO_BYTES, change.after ?? NO_BYTES)
+  );
 }

@@ -77,6 +77,13 @@ export class LostData {
     return [...this.losses.values()].some(({ all }) => hasBit(all[placement] ?? NO_BYTES, partition));
   }
 
+  /** Whether `covers` is true for any row of a placement. */
+  coversAnyOf(placement: number): boolean {
+    return (
+      this.summary.empty > 0 && [...this.losses.values()].some(({ all }) => countBits(all[placement] ?? NO_BYTES) > 0)
+    );
+  }
+
   describe(): LossSummary {
     return this.summary;
   }

@@ -8,6 +8,7 @@ import type { Cancel, Read, Storage } from "../ports.js";
 import { bytesOfRowChange } from "../rpc/codec-fields.js";
 import type { Refused, Request } from "../rpc/messages.js";
 import { agreementKeyOf } from "./acceptor.js";
+import { firstScanOf } from "./index-pages.js";
 import { ALL_ROWS, isRow } from "./rows.js";
 
 /** Calls `schedule`, which sets a timer for a turn of background work, as soon as that turn will find `read` cached. */
@@ -92,6 +93,8 @@ function readsOf(request: Request, { scanRowsMax, scanBytesMax, rangeBytesMax }:
       const order = request.kind === "range" ? "ascending" : "descending";
       return request.spans.map(({ from, to }) => ({ from, to, rowsMax, bytesMax: rangeBytesMax, order }));
     }
+    case "find":
+      return [firstScanOf(request, scanRowsMax)];
     case "scan": {
       const rowsMax = shareOf(request.keysMax, request.positions.length);
       return request.positions.map((from) => ({ from, to: ALL_ROWS.to, rowsMax, bytesMax: scanBytesMax }));

@@ -38,6 +38,7 @@ import {
   u64,
   variant,
 } from "./fields.js";
+import { INDEX_MESSAGES } from "./index-messages.js";
 import { LOG_MESSAGES } from "./log-messages.js";
 import { MEMBERSHIP_MESSAGES } from "./membership-messages.js";
 import { PUBSUB_MESSAGES } from "./pubsub-messages.js";
@@ -468,6 +469,7 @@ export const MESSAGES = {
   ...WRITE_MESSAGES,
   ...REPAIR_MESSAGES,
   ...AGREEMENT_MESSAGES,
+  ...INDEX_MESSAGES,
   ...LOG_MESSAGES,
   ...PUBSUB_MESSAGES,
   ...SURVEY_MESSAGES,

@@ -349,6 +349,7 @@ const FOR_READ_OWNERS: ReadonlySet<Request["kind"]> = new Set([
   "scan",
   "range",
   "reverse-range",
+  "find",
   "update",
   "prepare",
 ]);

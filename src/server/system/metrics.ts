@@ -201,7 +201,20 @@ const REPAIR: Metrics = {
   }),
   murmur_sync_rows_total: counter("Records that were transferred by anti-entropy.", { direction: "pulled, pushed" }),
   murmur_scrubbed_rows_total: counter("Records that the scrubber checked against their checksums."),
-  murmur_scrub_found_total: counter("Damage found by the scrubber.", { kind: "row, stray, leaf, gap, order" }),
+  murmur_scrub_found_total: counter("Damage found by the scrubber.", { kind: "row, stray, leaf, gap, order, entry" }),
+  murmur_indexes_building: gauge("Indexes that this node has not built yet."),
+  murmur_unindexed_values_total: counter(
+    "Values that this replica stored without an entry in an index of their bucket.",
+    {
+      bucket: "the bucket of the index",
+      index: "the name of the index",
+      reason: "one of not-json or missing-field or not-scalar",
+    },
+  ),
+  murmur_index_reads_total: counter(
+    "Keys that queries read after finding them, because the replicas had not sent equal values with their entries.",
+  ),
+  murmur_index_stale_entries_total: counter("Entries that queries left out, because the key no longer matched."),
   murmur_reads_ahead_total: counter("Reads that a background thread prefetched, because the disk was slow."),
   murmur_damaged_rows_total: counter("Damaged records met while reading the store."),
   murmur_repaired_rows_total: renamed(

@@ -20,11 +20,13 @@ import type {
   WriteOutcome,
   WriteRequest,
 } from "../../../src/core/coordinator/coordinator.js";
+import type { FindOutcome, FindRequest } from "../../../src/core/coordinator/find.js";
 import type { ListOutcome, ListRequest } from "../../../src/core/coordinator/list.js";
 import type { RangeOutcome, RangeRequest } from "../../../src/core/coordinator/range.js";
 import { type AnyLattice, latticeNamed } from "../../../src/core/crdt/registry.js";
 import type { Condition, MemberListener, NodeApi, SharedTokens } from "../../../src/core/node/node-api.js";
 import type { Log } from "../../../src/core/ports.js";
+import type { IndexStatus } from "../../../src/core/repair/index-walk.js";
 import type { RepairOrder, RepairStatus } from "../../../src/core/repair/repair.js";
 import type { LossSummary } from "../../../src/core/replica/lost-data.js";
 import type { ReportSource } from "../../../src/server/http/reports/report-source.js";
@@ -67,6 +69,8 @@ export class FakeStore implements NodeApi, ReportSource {
   readonly writes: WriteRequest[] = [];
   readonly lists: ListRequest[] = [];
   listOutcome: ListOutcome = { ok: true, keys: [], next: undefined };
+  readonly finds: FindRequest[] = [];
+  findOutcome: FindOutcome = { ok: true, items: [], next: undefined };
   readonly ranges: RangeRequest[] = [];
   rangeOutcome: RangeOutcome = { ok: true, cells: [], next: undefined, replicas: REPLICAS, repaired: [] };
   /** While set, answers wait here until the test calls them. */
@@ -130,6 +134,15 @@ export class FakeStore implements NodeApi, ReportSource {
       });
     }
     if (request.reads.length + request.writes.length === 0) this.later(settle);
+  }
+
+  find(request: FindRequest, done: (outcome: FindOutcome) => void): void {
+    this.finds.push(request);
+    this.later(() => done(this.findOutcome));
+  }
+
+  indexStatus(): readonly IndexStatus[] {
+    return [];
   }
 
   list(request: ListRequest, done: (outcome: ListOutcome) => void): void {

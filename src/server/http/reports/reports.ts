@@ -306,6 +306,7 @@ export const REPAIR = report("Repair", {
     gap: count("Ranges that the disk cannot read."),
     leaf: count("Hashes of the Merkle tree that differ from the records."),
     order: count("Keys out of order."),
+    entry: count("Entries of indexes that were wrong or missing; absent if there were none.").optional(),
   }),
   healedRows: count("Damaged records that were repaired."),
   damagedRows: count("Damaged records that could not be repaired."),

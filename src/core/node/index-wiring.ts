@@ -1,0 +1,50 @@
+/**
+ * The wiring of secondary indexes: the entries that follow from each commit, their upkeep, and both sides of a query.
+ */
+
+import type { FindParts } from "../coordinator/find.js";
+import { IndexUpkeep } from "../repair/index-upkeep.js";
+import { IndexEntries } from "../replica/index-entries.js";
+import { IndexPages } from "../replica/index-pages.js";
+import type { NodeBase, NodeParts } from "./wiring.js";
+
+export interface IndexParts {
+  readonly upkeep: IndexUpkeep;
+  readonly pages: IndexPages;
+  readonly finds: FindParts;
+}
+
+export function openIndexes(
+  node: NodeBase,
+  opened: Pick<NodeParts, "incarnation" | "local" | "network" | "background" | "coordinators">,
+): IndexParts {
+  const { world, limits, ring, latticeOf } = node;
+  const { incarnation, local, network, background, coordinators } = opened;
+  const { hybridClock, readiness, acceptorStatus, lostData } = incarnation;
+  const { replica } = local;
+  const indexEntries = new IndexEntries({ world, ring, latticeOf, onDoubt: (index) => upkeep.doubt(index) });
+  node.derived.add(indexEntries);
+  const upkeep: IndexUpkeep = new IndexUpkeep({
+    ...world,
+    limits,
+    ring,
+    hybridClock,
+    indexEntries,
+    throttle: background.throttle,
+    onDamaged: (row) => replica.onDamaged(row),
+    onDisorder: () => background.storeRebuild.begin(),
+  });
+  const pages = new IndexPages({
+    world,
+    limits,
+    ring,
+    readiness,
+    latticeOf,
+    indexEntries,
+    replica,
+    isBuilt: (index) => upkeep.isBuilt(index),
+    hasAllAccepted: () => acceptorStatus.isAdmitted && network.peers.isConfirmed,
+    onDamaged: (index) => void upkeep.doubt(index),
+  });
+  return { upkeep, pages, finds: { ...coordinators.lists, ring, indexEntries, lostData } };
+}

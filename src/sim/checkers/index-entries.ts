@@ -1,0 +1,53 @@
+/**
+ * The entries that a node's indexes must have, computed from its disk alone, without the code that keeps them.
+ */
+
+import { parseFields } from "../../core/config/index-definition.js";
+import { latticesOf } from "../../core/node/buckets.js";
+import type { NodeId, Row } from "../../core/ports.js";
+import { ALL_AGREEMENTS, rowOfAgreementKey } from "../../core/replica/acceptor.js";
+import { stateInRecord } from "../../core/replica/derived.js";
+import { ALL_INDEXES, expiryOfEntry, keyAt } from "../../core/replica/index-entries.js";
+import { ALL_ROWS, bucketOfRow, isSoundRecord } from "../../core/replica/rows.js";
+import { jsonOfContent, termOf } from "../../core/replica/terms.js";
+import type { SimCluster } from "../sim-cluster.js";
+
+const NO_LIMIT = Number.POSITIVE_INFINITY;
+
+/**
+ * What is wrong with the indexes of a running node whose rows are sound: one is not built, or an entry is missing, too
+ * many or has another expiry. Returns undefined if nothing is.
+ */
+export function wrongEntryAt(cluster: SimCluster, node: NodeId): string | undefined {
+  const statuses = cluster.member(node).indexStatus();
+  const unbuilt = statuses.find(({ isBuilt }) => !isBuilt);
+  if (unbuilt !== undefined) return `${node} has not built the index ${unbuilt.name}`;
+  const recordsIn = ({ from, to }: typeof ALL_ROWS) => cluster.disk(node).scan(from, to, NO_LIMIT, NO_LIMIT);
+  const expected = new Map<string, number>();
+  for (const { bucket, fields, number } of statuses) {
+    const lattice = latticesOf(cluster.config)(bucket);
+    for (const { key, value } of [...recordsIn(ALL_ROWS), ...recordsIn(ALL_AGREEMENTS)]) {
+      const state = bucketOfRow(key) === bucket ? stateInRecord(key, value) : undefined;
+      for (const content of state === undefined ? [] : lattice.view(lattice.decode(state), 0).contents) {
+        const term = termOf(parseFields(fields), jsonOfContent(content));
+        if (typeof term === "string") continue;
+        const name = hexOf(keyAt(number, term, rowOfAgreementKey(key)));
+        expected.set(name, Math.max(expected.get(name) ?? 0, content.expiresAtMs ?? NO_LIMIT));
+      }
+    }
+  }
+  const isProgress = ({ key }: Row) => statuses.some(({ number }) => hexOf(keyAt(number)) === hexOf(key));
+  for (const entry of recordsIn(ALL_INDEXES).filter((record) => !isProgress(record))) {
+    const name = hexOf(entry.key);
+    if (!expected.has(name)) return `${node} has the entry ${name}, which none of its values has`;
+    const isRight = isSoundRecord(entry.key, entry.value) && expiryOfEntry(entry) === expected.get(name);
+    if (!isRight) return `${node} has a wrong record for the entry ${name}`;
+    expected.delete(name);
+  }
+  const [missing] = expected.keys();
+  return missing === undefined ? undefined : `${node} lacks the entry ${missing}`;
+}
+
+function hexOf(bytes: Uint8Array): string {
+  return Buffer.from(bytes).toString("hex");
+}
