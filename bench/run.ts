@@ -9,6 +9,7 @@ import { BENCHES } from "./benches.js";
 import { Missing } from "./other-stores/store.js";
 import { profiled } from "./profile/profile.js";
 import { closeAll, INTERRUPTED, interruptWith } from "./shared/closing.js";
+import { startCleanup } from "./shared/leftovers.js";
 import { type BenchOptions, circumstances, type Result, save, tableText } from "./shared/report.js";
 import { SIZE_FLAGS, SIZE_HELP, sizeOptionsOf } from "./size/options.js";
 
@@ -36,6 +37,7 @@ async function main(words: readonly string[]): Promise<number> {
     return EXIT.usage;
   }
   interruptWith(interrupt);
+  await startCleanup();
   let exitCode: number = EXIT.ok;
   for (const name of asked) {
     try {

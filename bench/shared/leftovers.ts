@@ -4,6 +4,9 @@
  */
 import type { ChildProcess } from "node:child_process";
 import { CleanupProcess } from "../../src/testing/cleanup.js";
+import { within } from "../../src/testing/processes.js";
+
+const START_MS_MAX = 60_000;
 
 const pids = new Set<number>();
 const folders = new Set<string>();
@@ -29,7 +32,12 @@ export function removeAtEnd(folder: string): string {
   return folder;
 }
 
-function tellCleanup(): void {
+/** Starts the cleanup process, and waits until it listens: what it is told earlier is lost if the bench is killed. */
+export async function startCleanup(): Promise<void> {
   cleanup ??= new CleanupProcess();
-  cleanup.watch([...pids], [...folders]);
+  await within(START_MS_MAX, cleanup.listening, () => "the cleanup process does not start");
+}
+
+function tellCleanup(): void {
+  cleanup?.watch([...pids], [...folders]);
 }
