@@ -3,6 +3,8 @@
  * A cleanup process notices the end of the bench, kills these processes and removes these folders.
  */
 import type { ChildProcess } from "node:child_process";
+// This entry tells where the file of the cleanup process lies.
+import "../../src/testing/start-cluster.js";
 import { CleanupProcess } from "../../src/testing/cleanup.js";
 import { within } from "../../src/testing/processes.js";
 
