@@ -1,9 +1,10 @@
 /** `murmur import` with several batches under way: which batch must wait for another, and what a checkpoint may skip. */
 import assert from "node:assert/strict";
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { ImportProgress } from "../../src/cli/import/progress.js";
+import { tokenOf } from "../../src/util/hash.js";
 import { type BatchItem, FakeNode, murmur, reply, temporaryFolder } from "./harness.js";
 
 const BATCH_RECORDS = 128;
@@ -93,4 +94,98 @@ test("a checkpoint skips no record without a result, even if later records have 
   assert.deepEqual([progress.place.line, progress.records], [1, 0]);
   settleFirst([]);
   assert.deepEqual([progress.place.line, progress.records], [5, 4]);
+});
+
+/** A file that is large enough to be sorted, in which each of 500 counters is raised by 1 in each of 24 rounds. */
+async function counting(context: TestContext) {
+  const file = join(temporaryFolder(), "counts.ndjson");
+  const lineOf = (_: unknown, index: number) =>
+    `${JSON.stringify({ id: `k${index % 500}`, amount: 1, padding: "x".repeat(80) })}\n`;
+  writeFileSync(file, Array.from({ length: 12_000 }, lineOf).join(""));
+  const node = await FakeNode.start();
+  context.after(() => node.stop());
+  node.buckets = [{ bucket: "counts", type: "counter" }];
+  /** The amount of each write, by its key and idempotency key: a node counts it once. */
+  const amounts = new Map<string, number>();
+  const batches: string[][] = [];
+  const scene = { batchesMax: Number.POSITIVE_INFINITY };
+  node.instead = ({ body }, response) => {
+    const { writes } = JSON.parse(String(body)) as {
+      writes: { key: string; idempotencyKey: string; op: { add: number } }[];
+    };
+    for (const { key, idempotencyKey, op } of writes) amounts.set(`${key} ${idempotencyKey}`, op.add);
+    // The batch at which the import ends has counted, but the import does not learn that.
+    if (batches.push(writes.map(({ key }) => key)) > scene.batchesMax) reply(response, 403, { code: "forbidden" });
+    else reply(response, 200, { results: writes.map(() => ({ status: 204 })) });
+    return true;
+  };
+  const words = [
+    "import",
+    file,
+    "--bucket",
+    "counts",
+    "--key",
+    "id",
+    "--value",
+    "amount",
+    "--json",
+    "--node",
+    node.url,
+  ];
+  const total = () => [...amounts.values()].reduce((sum, amount) => sum + amount, 0);
+  return { checkpointFile: `${file}.murmur-import`, words, batches, scene, total };
+}
+
+test("a large file is sorted by token, and counts each record once when it is resumed within a window", async (context) => {
+  const { checkpointFile, words, batches, scene, total } = await counting(context);
+  scene.batchesMax = 30;
+  assert.notEqual((await murmur(words)).code, 0);
+  const { place, records } = JSON.parse(readFileSync(checkpointFile, "utf8"));
+  assert.deepEqual([place.line, records], [1153, 1152], "the checkpoint lies after the windows of 128 and 1,024");
+  assert.ok(total() > records);
+  scene.batchesMax = Number.POSITIVE_INFINITY;
+  const resumed = await murmur([...words, "--resume"]);
+  assert.deepEqual([resumed.code, JSON.parse(resumed.stdout).records, total()], [0, 12_000, 12_000]);
+  for (const keys of batches) {
+    const tokens = keys.map((key) => tokenOf(Buffer.from(key)));
+    assert.deepEqual(
+      tokens,
+      tokens.toSorted((a, b) => (a < b ? -1 : 1)),
+    );
+  }
+});
+
+test("a checkpoint of an earlier release resumes with that release's batches", async (context) => {
+  const { checkpointFile, words, batches, scene } = await counting(context);
+  scene.batchesMax = 1;
+  await murmur(words);
+  const { window: _window, ...earlier } = JSON.parse(readFileSync(checkpointFile, "utf8"));
+  writeFileSync(checkpointFile, JSON.stringify({ ...earlier, place: { line: 11_905 }, records: 11_904 }));
+  scene.batchesMax = Number.POSITIVE_INFINITY;
+  batches.length = 0;
+  assert.equal((await murmur([...words, "--resume"])).code, 0);
+  assert.deepEqual(batches, [Array.from({ length: 96 }, (_, index) => `k${404 + index}`)]);
+});
+
+test("in a sorted file the last record of a key wins, and rejected records are named in their order", async (context) => {
+  const file = join(temporaryFolder(), "values.ndjson");
+  const lineOf = (_: unknown, index: number) =>
+    JSON.stringify({ id: index % 3000 === 7 ? undefined : `k${index % 900}`, index, padding: "x".repeat(150) });
+  writeFileSync(file, Array.from({ length: 7200 }, lineOf).join("\n"));
+  const node = await FakeNode.start();
+  context.after(() => node.stop());
+  const stored = new Map<string, number>();
+  node.instead = ({ body }, response) => {
+    const { writes } = JSON.parse(String(body)) as { writes: BatchItem[] };
+    for (const { key, value } of writes) stored.set(key, JSON.parse(atob(value as string)).index);
+    reply(response, 200, { results: writes.map(() => ({ status: 204 })) });
+    return true;
+  };
+  node.buckets = [];
+  const { stderr } = await murmur(["import", file, "--bucket", "users", "--key", "id", "--node", node.url]);
+  assert.deepEqual(
+    [...stderr.matchAll(/ndjson:(\d+):/g)].map(([, line]) => line),
+    ["8", "3008", "6008"],
+  );
+  assert.deepEqual(stored, new Map(Array.from({ length: 900 }, (_, index) => [`k${index}`, 6300 + index])));
 });

@@ -28,8 +28,17 @@ export interface Batch {
   readonly writes: ReadonlyMap<string, BatchWrite>;
   readonly rejected: readonly Rejected[];
   readonly records: number;
-  /** The place of the first record after the batch. */
-  readonly next: number;
+  /** The place at which a later run may begin once this batch and all before it have results, if there is such a place. */
+  readonly next: number | undefined;
+}
+
+export interface BatchPlan {
+  /** The type of the bucket or of its cells. */
+  readonly type: string;
+  /** The random prefix of the idempotency keys, which stays the same when the import is resumed. */
+  readonly name: string;
+  /** The most records in one batch. */
+  readonly recordsMax: number;
 }
 
 /** The most bytes of records in a batch, unless one record is larger. In base64, they still fit into a request. */
@@ -41,13 +50,10 @@ export function idOf({ key, key64, sort }: Write): string {
   return sort === undefined ? key : `${key}\u0000${sort}`;
 }
 
-/**
- * Groups records into batches. `name` is the prefix of the idempotency keys, and `type` is that of the bucket or of its
- * cells.
- */
+/** Groups records into batches, in their order. */
 export async function* batchesOf(
-  records: AsyncIterable<ImportRecord>,
-  { type, name, recordsMax }: { readonly type: string; readonly name: string; readonly recordsMax: number },
+  records: AsyncIterable<ImportRecord> | Iterable<ImportRecord>,
+  { type, name, recordsMax }: BatchPlan,
 ): AsyncGenerator<Batch> {
   let batch = new OpenBatch();
   let place = 0;

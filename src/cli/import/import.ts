@@ -21,7 +21,7 @@ import { CommandFailure, EXIT, type ExitCode, onStopSignals, usage } from "../ex
 import type { Write } from "../export/exported.js";
 import { inOneLine } from "../output/one-line.js";
 import { counted, grouped, ProgressLine, print, printJson, say, shown, span } from "../output/terminal.js";
-import { type Batch, batchesOf, idOf, type Rejected } from "./batches.js";
+import { type Batch, type BatchPlan, batchesOf, idOf, type Rejected } from "./batches.js";
 import {
   type Checkpoint,
   expectCheckpointOrNothing,
@@ -37,21 +37,19 @@ import { RejectedFile } from "./rejected-file.js";
 import { SeenKeys } from "./replaced.js";
 import { type Item, Sender } from "./sender.js";
 import { checkFile, openSource, type Source, STDIN } from "./source.js";
+import { sortedBatchesOf, windowFor } from "./windows.js";
 
-interface ImportPlan {
+interface ImportPlan extends BatchPlan {
   readonly bucket: string;
-  readonly type: string;
   /** `FILE:` and, in an array, `item`: the beginning of a message about a record. */
   readonly where: string;
   /** How many records may be under way. */
   readonly concurrency: number;
-  /** The most records in one batch. */
-  readonly recordsMax: number;
-  /** The random prefix of the idempotency keys, which stays the same when the import is resumed. */
-  readonly name: string;
+  /** The most records in a window that is sorted; undefined if the batches follow the file. */
+  readonly window: number | undefined;
 }
 
-/** How many records may be sent after the first one without an answer. `--resume` repeats at most so many. */
+/** How many records may be sent after the first one without an answer. */
 const AHEAD_MAX = 16_384;
 const FAILURES_SHOWN_MAX = 20;
 /** If the first so many records all fail, the reason is not in the records, and the import ends. */
@@ -98,7 +96,7 @@ class ImportRun {
 
   async finish(records: AsyncIterable<ImportRecord>): Promise<void> {
     try {
-      for await (const batch of batchesOf(this.unsent(records), this.plan)) {
+      for await (const batch of this.unsentBatches(records)) {
         await this.waitForTurn(batch);
         if (this.isStopping) break;
         this.send(batch);
@@ -114,13 +112,20 @@ class ImportRun {
   }
 
   /**
-   * Yields the records that no earlier run has sent. The file is read from its beginning again, because `seen` needs
-   * all of its keys.
+   * The batches that no earlier run has completed. The file is read from its beginning again, because `seen` needs all
+   * of its keys, and because windows are counted from there.
    */
-  private async *unsent(records: AsyncIterable<ImportRecord>): AsyncGenerator<ImportRecord> {
+  private unsentBatches(records: AsyncIterable<ImportRecord>): AsyncIterable<Batch> {
+    const { plan } = this;
+    const begin = this.begin.place.line;
+    if (plan.window === undefined) return batchesOf(this.recordsFrom(begin, records), plan);
+    return sortedBatchesOf(this.recordsFrom(0, records), plan, plan.window, begin);
+  }
+
+  private async *recordsFrom(place: number, records: AsyncIterable<ImportRecord>): AsyncGenerator<ImportRecord> {
     for await (const record of records) {
       if ("write" in record) this.seen?.add(idOf(record.write), record.place);
-      if (record.place >= this.begin.place.line) yield record;
+      if (record.place >= place) yield record;
     }
   }
 
@@ -130,7 +135,7 @@ class ImportRun {
     const mustWait = () =>
       this.recordsUnderWay > 0 &&
       // Until one record is stored, only one batch is sent at a time, because all records may fail for the same reason.
-      (this.settled.records === 0 ||
+      (this.settled.stored === 0 ||
         this.recordsUnderWay + records > concurrency ||
         this.settled.ahead >= AHEAD_MAX ||
         Array.from(writes.keys()).some((id) => this.keysUnderWay.has(id)));
@@ -231,12 +236,14 @@ export async function importFile(file: string, options: ImportOptions): Promise<
   }
   if (options.resume && found === undefined)
     say(`no earlier run to resume (${statePath}): starting from the first record`);
+  const recordsMax = found?.batch ?? Math.min(BATCH_RECORDS, concurrency);
   const plan = {
     bucket: options.bucket,
     type: typeOf(status, options.bucket).type,
     where: `${source.name}:${unit === "line" ? "" : ` ${unit} `}`,
     concurrency,
-    recordsMax: found?.batch ?? Math.min(BATCH_RECORDS, concurrency),
+    recordsMax,
+    window: found === undefined ? windowFor(identity.fileBytes, recordsMax) : found.window,
     name: found?.name ?? `import-${randomBytes(NAME_BYTES).toString("hex")}`,
   };
   return runImport({ plan, source, records, identity, statePath, found, cluster, options });
@@ -264,9 +271,9 @@ async function runImport(preparation: Preparation): Promise<ExitCode> {
     options.rejected === undefined ? undefined : new RejectedFile(options.rejected, found?.rejectedBytes);
   const save = () => {
     if (statePath === undefined) return;
-    const { name, recordsMax: batch } = plan;
+    const { name, recordsMax: batch, window } = plan;
     const rejectedBytes = rejectedFile?.bytes ?? 0;
-    keepCheckpoint(statePath, identity, { ...progressOf(run), name, batch, rejectedBytes });
+    keepCheckpoint(statePath, identity, { ...progressOf(run), name, batch, window, rejectedBytes });
   };
   let complaints = 0;
   const run = new ImportRun(plan, begin, sender, stopping, save, (rejected) => {
@@ -324,7 +331,7 @@ function progressState(
   bytes: number,
   source: Source,
   begin: Progress,
-  { records, failed }: Progress,
+  { stored: records, failed }: ImportProgress,
   elapsedMs: number,
 ) {
   const perSecond = ((records - begin.records) / elapsedMs) * 1000;

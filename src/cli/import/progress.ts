@@ -34,6 +34,8 @@ export interface Checkpoint extends Progress {
    * The most records in a batch. Batches must stay the same, because the idempotency key of a sum depends on its batch.
    */
   readonly batch?: number;
+  /** The most records in a window that is sorted. Without it the batches follow the file, as in earlier releases. */
+  readonly window?: number | undefined;
   /** The length of the file of rejected records at that time. */
   readonly rejectedBytes?: number;
 }
@@ -45,6 +47,8 @@ export class ImportProgress implements Progress {
   failed: number;
   /** The batches that were sent and are not counted yet, in the order of the file. */
   private readonly sent: { readonly batch: Batch; rejected?: readonly Rejected[] }[] = [];
+  /** The results of the present window so far. They count only when the window is complete. */
+  private window = { stored: 0, rejected: [] as Rejected[] };
 
   /** `onRejected` gets the rejected records in the order of the file. */
   constructor(
@@ -56,7 +60,12 @@ export class ImportProgress implements Progress {
     this.failed = from.failed;
   }
 
-  /** How many records were sent from `place` on. */
+  /** How many records are stored, with those of the present window. */
+  get stored(): number {
+    return this.records + this.window.stored;
+  }
+
+  /** How many records were sent from the first batch without a result on. */
   get ahead(): number {
     return this.sent.reduce((sum, { batch }) => sum + batch.records, 0);
   }
@@ -75,11 +84,19 @@ export class ImportProgress implements Progress {
     for (let head = this.sent[0]; head?.rejected !== undefined; head = this.sent[0]) {
       const { batch, rejected } = head;
       this.sent.shift();
-      this.place = { line: batch.next };
-      this.records += batch.records - rejected.length;
-      this.failed += rejected.length;
-      for (const each of [...rejected].sort((a, b) => a.place - b.place)) this.onRejected(each);
+      this.window.stored += batch.records - rejected.length;
+      this.window.rejected.push(...rejected);
+      if (batch.next !== undefined) this.closeWindow(batch.next);
     }
+  }
+
+  private closeWindow(next: number): void {
+    const { stored, rejected } = this.window;
+    this.window = { stored: 0, rejected: [] };
+    this.place = { line: next };
+    this.records += stored;
+    this.failed += rejected.length;
+    for (const each of rejected.sort((a, b) => a.place - b.place)) this.onRejected(each);
   }
 }
 
