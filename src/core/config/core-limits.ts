@@ -177,6 +177,26 @@ export const CORE_LIMITS = {
     "the most tombstones that wait for the replicas' second vote to remove them, at about 50 bytes of memory each; so many can be removed in three hours",
   ),
 
+  // Feeds.
+  feedKeptMs: limit(
+    24 * HOUR_MS,
+    100,
+    366 * 24 * HOUR_MS,
+    "how long the journal of a feed keeps its entries; a reader that is away for longer has to read all keys again",
+  ),
+  feedBytesMax: limit(
+    8192 * MIB,
+    KIB,
+    1024 * 1024 * MIB,
+    "the largest journal of one feed on one node, at about 50 bytes and the key for each write; beyond it the oldest entries go before `feedKeptMs`",
+  ),
+  feedReadersPendingMax: limit(
+    256,
+    1,
+    10_000,
+    "the most requests for changes that a node serves or lets wait at once; further ones are refused",
+  ),
+
   // Timestamps.
   stampBoundStepMs: limit(
     2 * SECOND_MS,

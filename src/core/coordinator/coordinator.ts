@@ -174,6 +174,14 @@ export interface ReadRequest {
   readonly readRepair: boolean;
   /** How often the read has waited to begin again; see `Restarts` in quorum-request.ts. */
   readonly restarts?: number;
+  readonly known?: KnownStates | undefined;
+}
+
+/** States that a read must include in its result. They do not count toward its level. */
+interface KnownStates {
+  /** Each state, and whether the replica was ready when it read it. */
+  readonly states: readonly { readonly state: unknown; readonly isReady: boolean }[];
+  readonly readAtUs: number;
 }
 
 /** What differs when a read begins again. */

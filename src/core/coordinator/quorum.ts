@@ -236,6 +236,11 @@ export class ReadTally<State = unknown> {
     return this.join;
   }
 
+  /** Merges a state that no owner is known to hold. */
+  include(state: State): void {
+    this.join = this.lattice.merge(this.join, state);
+  }
+
   /** An owner answered: `state` is all that it has of the key. */
   onAnswered(node: NodeId, state: State, isReady: boolean): void {
     if (isReady) this.answered.add(node);

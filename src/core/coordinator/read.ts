@@ -135,6 +135,11 @@ class ReadPath extends RepairingRead<"read", unknown, Repaired & MergedState> {
     const lattice = parts.latticeOf(request.bucket);
     super(parts, request, plan, { kind: "read", rows: [row] }, lattice, done);
     this.answerAges = new AnswerAges(parts.entryAges, lattice);
+    if (request.known === undefined) return;
+    this.answerAges.oldestUs = Math.min(this.answerAges.oldestUs, request.known.readAtUs);
+    for (const { state, isReady } of request.known.states) {
+      if (this.answerAges.admits(state, isReady)) this.tally.include(state);
+    }
   }
 
   protected onReply(node: NodeId, reply: ReadReply | Refused): void {

@@ -201,8 +201,9 @@ class WritePath {
         if (!found.ok || last === undefined || age === "older") {
           const begunUs = Math.floor(Math.min(attempt.begunUs, parts.hybridClock.nowMs() * 1000));
           // Without a value, there may have been a later delete whose tombstone is collected: the entry counts as old.
-          const createdAtUs = last === undefined ? begunUs : parts.entryAges.nowUs();
-          return this.sendAbove(Math.max(begunUs, seenUs, last?.timeUs ?? 0), createdAtUs);
+          // With one, it counts as old as its stamp, because feeds rely on values reaching a disk soon after that time.
+          const aboveUs = Math.max(begunUs, seenUs, last?.timeUs ?? 0);
+          return this.sendAbove(aboveUs, last === undefined ? begunUs : Math.min(aboveUs, parts.entryAges.nowUs()));
         }
         const below = { timeUs: Math.max(seenUs, last.timeUs - 1), actor: CLIENT };
         this.newContext = contextUpTo(this.isSame(found.state) ? last : below);

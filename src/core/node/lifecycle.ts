@@ -18,7 +18,7 @@ interface Service {
  * hear of the stop, and all parts can send messages until they have stopped.
  */
 function servicesOf(parts: NodeParts, clusterLog: ClusterLog | undefined): readonly Service[] {
-  const { incarnation, local, network, background, coordinators, tokens, pubsub } = parts;
+  const { incarnation, local, network, background, coordinators, tokens, feeds, pubsub } = parts;
   return [
     { stop: () => network.rpc.close() },
     incarnation,
@@ -27,6 +27,9 @@ function servicesOf(parts: NodeParts, clusterLog: ClusterLog | undefined): reado
     coordinators.increments,
     background.flushes,
     background.hintDelivery,
+    feeds.answers,
+    feeds.readers,
+    feeds.upkeep,
     pubsub,
     parts.indexes.upkeep,
     background.repair,

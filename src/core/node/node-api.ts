@@ -6,6 +6,7 @@
 import type { Features } from "../config/bucket-features.js";
 import type { BatchOutcome, BatchRequest } from "../coordinator/batch.js";
 import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../coordinator/coordinator.js";
+import type { ChangesOutcome, ChangesRequest } from "../coordinator/feed-api.js";
 import type { FindOutcome, FindRequest } from "../coordinator/find.js";
 import type { ListOutcome, ListRequest } from "../coordinator/list.js";
 import type { RangeOutcome, RangeRequest } from "../coordinator/range.js";
@@ -59,6 +60,8 @@ export interface NodeApi {
   find(request: FindRequest, done: (outcome: FindOutcome) => void): void;
   /** How far this node has come with each index. */
   indexStatus(): readonly IndexStatus[];
+  /** Reads one page of a bucket's feed. After a call of the returned function the request waits for changes no longer. */
+  changes(request: ChangesRequest, done: (outcome: ChangesOutcome) => void): () => void;
   /**
    * Why this node does not know the type of a bucket: only peers' cluster files name it. Returns undefined if the node
    * knows the bucket.

@@ -17,6 +17,7 @@ import { hedgeAfterMs } from "../config/hedge-policy.js";
 import type { Limits } from "../config/limits.js";
 import { type BatchOutcome, type BatchRequest, batch } from "../coordinator/batch.js";
 import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../coordinator/coordinator.js";
+import type { ChangesOutcome, ChangesRequest } from "../coordinator/feed-api.js";
 import { type FindOutcome, type FindRequest, find } from "../coordinator/find.js";
 import { type HotKey, keyNameOf } from "../coordinator/hot-keys.js";
 import { type ListOutcome, type ListRequest, list } from "../coordinator/list.js";
@@ -244,6 +245,21 @@ export class Node implements NodeApi {
     return this.parts.indexes.upkeep.status();
   }
 
+  changes(request: ChangesRequest, done: (outcome: ChangesOutcome) => void): () => void {
+    let isWaitOver = false;
+    let endWait: (() => void) | undefined;
+    // The request is not among the running ones, for which a peer that stops would wait: it may take many seconds.
+    const begin = (begun: ChangesRequest) => {
+      const answer = (outcome: ChangesOutcome) => this.turn.answer(() => done(outcome));
+      endWait = this.parts.feeds.readers.read(isWaitOver ? { ...begun, waitMs: 0 } : begun, answer);
+    };
+    this.turn.run(() => (this.parts.network.peers.skew.isCompared ? begin(request) : this.early.add(request, begin)));
+    return () => {
+      isWaitOver = true;
+      if (endWait !== undefined) this.turn.run(endWait);
+    };
+  }
+
   /** What each owner of a key holds, without any repair; `done` comes exactly once. */
   replicas(request: ReplicasRequest, done: (copies: readonly ReplicaCopy[]) => void): void {
     const { single, nodeOf } = this.parts.coordinators;
@@ -455,8 +471,7 @@ export class Node implements NodeApi {
       case "ping":
         return reply(network.peers.onPing(from, request));
       case "ping-request":
-        network.peers.onPingRequest(from, request, reply);
-        return;
+        return network.peers.onPingRequest(from, request, reply);
       case "stopping":
         network.peers.onGossip(from, request.gossip);
         this.requests.onStopping(from, () => reply({ kind: "stopping-reply" }));
@@ -464,18 +479,19 @@ export class Node implements NodeApi {
       case "push-pull":
         return reply(network.peers.onPushPull(request));
       case "sync-tokens":
-        tokens.exchange.onRequest(request, reply);
-        return;
+        return tokens.exchange.onRequest(request, reply);
+      case "journal-read":
+        return this.parts.feeds.answers.read(request, reply);
+      case "journal-wait":
+        return this.parts.feeds.answers.wait(from, request, reply);
       case "publish":
         return reply(this.parts.pubsub.onRequest(from, request));
       case "survey":
         return reply(this.peers.onRequest(request));
       case "log-tell":
-        this.clusterLogPart?.onTell(request);
-        return;
+        return this.clusterLogPart?.onTell(request);
       case "log-ask":
-        this.clusterLogPart?.onAsk(request, reply);
-        return;
+        return this.clusterLogPart?.onAsk(request, reply);
       case "read":
         return reply({ kind: "read-reply", answers: local.replica.read(request.rows) });
       case "clock-check":

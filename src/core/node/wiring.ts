@@ -68,6 +68,7 @@ import { EventLoopLag, LoadShedder } from "../rpc/load-shedding.js";
 import { Rpc, type RpcHost } from "../rpc/rpc.js";
 import type { Turn } from "../turn.js";
 import { type Buckets, bucketsOf } from "./buckets.js";
+import { type FeedParts, openFeeds } from "./feed-wiring.js";
 import { type IndexParts, openIndexes } from "./index-wiring.js";
 import { othersAtStart } from "./live-config.js";
 import type { PeerQuestion } from "./node-api.js";
@@ -143,6 +144,7 @@ export interface NodeParts {
   readonly coordinators: ReturnType<typeof openCoordinators>;
   readonly indexes: IndexParts;
   readonly tokens: ReturnType<typeof openTokens>;
+  readonly feeds: FeedParts;
   readonly pubsub: PubSub;
   readonly redisPeers: RedisPeers;
   readonly memberAbilities: MemberAbilities;
@@ -191,6 +193,7 @@ export function openParts(turn: Turn, ring: Ring, options: NodeOptions, host: No
   const background = openRepair({ node, incarnation, local, network });
   const coordinators = openCoordinators({ node, incarnation, local, network });
   const indexes = openIndexes(node, { incarnation, local, network, background, coordinators });
+  const feeds = openFeeds(node, { incarnation, local, network, coordinators });
   const tokens = openTokens({ node, network });
   const pubsub = new PubSub({ turn, limits, others, isAlive, rpc: network.rpc });
   const all: NodeParts = {
@@ -201,6 +204,7 @@ export function openParts(turn: Turn, ring: Ring, options: NodeOptions, host: No
     coordinators,
     indexes,
     tokens,
+    feeds,
     pubsub,
     redisPeers,
     memberAbilities,
@@ -230,8 +234,10 @@ function onPeerUp(
 }
 
 /** Tells the parts that the ring has another topology. Its step may be the same, for example after a new bucket. */
-function onTopology({ incarnation, local, background, indexes }: NodeParts, previous: Topology): void {
+function onTopology({ incarnation, local, background, indexes, feeds }: NodeParts, previous: Topology): void {
   local.merkle.addPlacements();
+  feeds.journals.follow();
+  feeds.upkeep.wake();
   incarnation.readiness.follow(previous);
   background.antiEntropy.onTopology();
   indexes.upkeep.follow();
@@ -305,7 +311,7 @@ function openLocal({ node, incarnation }: Pick<Opened, "node" | "incarnation">) 
   const pages = new KeyScanner(shared, (row) => replica.onDamaged(row));
   const ranges = new RangeReader(shared, (row) => replica.onDamaged(row));
   const acceptor = new Acceptor({ ...shared, replica, isAdmitted: () => acceptorStatus.isAdmitted, isConfirmed });
-  const tombstones = new Tombstones(shared, acceptor);
+  const tombstones = new Tombstones(shared, acceptor, incarnation.horizon);
   const hints = new HintStore(shared, hintListenerIn(node));
   return {
     merkle,
@@ -341,7 +347,7 @@ function hintListenerIn({ all }: NodeBase): HintListener {
 /** The connections to other nodes, and which of them are up. */
 function openNetwork({ node, incarnation }: Pick<Opened, "node" | "incarnation">) {
   const { turn, world, limits, ring, self, others, host, isAlive, all } = node;
-  const { hybridClock, bootstrap, emptyDisk, lostData } = incarnation;
+  const { hybridClock, bootstrap, emptyDisk, lostData, horizon } = incarnation;
   const lag = new EventLoopLag(world.clock);
   const shedder = new LoadShedder(lag, limits, world.meter);
   const diskQueue = new DiskQueue(world.storage, limits);
@@ -366,7 +372,7 @@ function openNetwork({ node, incarnation }: Pick<Opened, "node" | "incarnation">
   });
   const { transport } = world;
   const earliestOf = (peer: NodeId) => peers.earliestOf(peer);
-  const diskNews = new DiskNewsExchange({ transport, emptyDisk, lostData, others, isAlive, earliestOf });
+  const diskNews = new DiskNewsExchange({ transport, emptyDisk, lostData, horizon, others, isAlive, earliestOf });
   return { lag, rpc, peers, diskNews };
 }
 
@@ -424,6 +430,7 @@ function sharedByRepair({ node, incarnation, local, network }: Opened) {
     canAgree: (peer: NodeId) => peers.can(peer, "agreement"),
     isConfirmed: () => peers.isConfirmed,
     isClockCompared: () => peers.skew.isCompared,
+    mayCollect: (row: Uint8Array): boolean => all().feeds.upkeep.mayCollect(row),
     onDisorder,
     onBroken: onDisorder,
     onRebuilt: (): void => all().background.scrub.start(),

@@ -138,7 +138,9 @@ export class AntiEntropy {
     // A peer that begins a new comparison has ended the exchange that it led.
     if (this.exchange?.peer === from && !this.exchange.isOurs) this.exchange = undefined;
     if (!isAtSameStep(ring, request.scope) || this.barriers > 0) return BUSY;
-    return { kind: "sync-shared-reply", same, readyPartitions: readiness.bitmaps(), disk: diskNews.newsFor(from) };
+    const readyPartitions = readiness.bitmaps();
+    const disk = diskNews.newsFor(from);
+    return { kind: "sync-shared-reply", same, readyPartitions, disk, horizonUs: disk && diskNews.horizonFor(from) };
   }
 
   private next(): void {

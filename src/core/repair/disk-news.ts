@@ -1,6 +1,6 @@
 /**
  * News of empty and replaced disks, which nodes exchange with every sync: whether the sender's disk was empty at its
- * start, which earlier incarnation of the receiver it remembers, and which data may be lost.
+ * start, which earlier incarnation of the receiver it remembers, which data may be lost, and the horizon of the feeds.
  *
  * Older versions would drop a message with these fields, so they are sent only to peers that have declared that they
  * understand them.
@@ -8,6 +8,7 @@
 import type { Actor } from "../crdt/stamp.js";
 import type { NodeId, Transport } from "../ports.js";
 import type { EmptyDisk } from "../replica/empty-disk.js";
+import type { FeedHorizon } from "../replica/horizon.js";
 import type { LostData } from "../replica/lost-data.js";
 import type { DiskNews } from "../rpc/messages.js";
 
@@ -15,6 +16,7 @@ interface DisksParts {
   readonly transport: Transport;
   readonly emptyDisk: EmptyDisk;
   readonly lostData: LostData;
+  readonly horizon: FeedHorizon;
   /** The other members. The list changes with them. */
   readonly others: readonly NodeId[];
   readonly isAlive: (peer: NodeId) => boolean;
@@ -32,6 +34,12 @@ export class DiskNewsExchange {
     return { isEmpty: emptyDisk.isEmpty, earliest: earliestOf(peer), lost: lostData.encoded };
   }
 
+  /** The horizon of the feeds for a peer, or undefined if there is none, or the peer would not understand it. */
+  horizonFor(peer: NodeId): number | undefined {
+    const { transport, horizon } = this.parts;
+    return horizon.timeUs > 0 && transport.can?.(peer, "feed") === true ? horizon.timeUs : undefined;
+  }
+
   /** Whether each peer that is up has said what it remembers of this node, or is of a version that never does. */
   haveAllAnswered(): boolean {
     const { transport, emptyDisk, others, isAlive } = this.parts;
@@ -39,7 +47,8 @@ export class DiskNewsExchange {
     return others.every((peer) => !isAlive(peer) || hasAnswered(peer));
   }
 
-  hear(peer: NodeId, news: DiskNews | undefined): void {
+  hear(peer: NodeId, news: DiskNews | undefined, horizonUs = 0): void {
+    this.parts.horizon.hear(horizonUs);
     if (news === undefined) return;
     this.parts.lostData.merge(news.lost);
     this.parts.emptyDisk.onRemembered(peer, news.earliest);

@@ -158,7 +158,7 @@ export class SyncSession {
     const onCompared = (reply: ReplyTo["sync-shared"]) => {
       this.peerReadyPartitions = reply.readyPartitions;
       this.isPeerEmpty = reply.disk?.isEmpty === true;
-      diskNews.hear(this.order.peer, reply.disk);
+      diskNews.hear(this.order.peer, reply.disk, reply.horizonUs);
       if (reply.same) return this.complete();
       if (!this.host.mayExchange(this.order.peer)) return this.end("busy");
       for (let placement = this.partitions.byPlacement.length - 1; placement >= 0; placement--) {

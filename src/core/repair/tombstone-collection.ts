@@ -129,6 +129,8 @@ type TombstoneCollectionParts = Pick<
 > & {
   readonly storage: Pick<Storage, "scan" | "readAhead">;
   readonly tombstones: Tombstones;
+  /** Whether the feeds allow the collection of a row's tombstone now: see journal-upkeep.ts. */
+  readonly mayCollect: (row: Uint8Array) => boolean;
 };
 
 interface Candidate extends Collectable {
@@ -220,7 +222,8 @@ export class TombstoneCollection {
     if (candidates.length === 0) return this.scheduleNext();
     const nowMs = this.parts.clock.nowMs();
     const stageOf = (candidate: Candidate) => this.firstRound.stageOf(candidate, nowMs);
-    const due = candidates.filter((candidate) => stageOf(candidate) === "due");
+    const isAllowed = ({ row, upToUs }: Candidate) => upToUs > 0 || this.parts.mayCollect(row);
+    const due = candidates.filter((candidate) => stageOf(candidate) === "due" && isAllowed(candidate));
     const unknown = candidates.filter((candidate) => stageOf(candidate) === "unknown");
     this.secondVote(due, () => this.firstVote(this.firstRound.isFull ? [] : unknown, () => this.scheduleNext()));
   }

@@ -15,6 +15,7 @@ import { FIRST_STEP } from "../ring/topology.js";
 import { AcceptorStatus } from "./acceptor-status.js";
 import { Bootstrap } from "./bootstrap.js";
 import { EmptyDisk } from "./empty-disk.js";
+import { FeedHorizon } from "./horizon.js";
 import { HybridClock } from "./hybrid-clock.js";
 import { LostData } from "./lost-data.js";
 import { Readiness } from "./readiness.js";
@@ -56,6 +57,7 @@ export class Incarnation {
   readonly readiness: Readiness;
   readonly acceptorStatus: AcceptorStatus;
   readonly lostData: LostData;
+  readonly horizon: FeedHorizon;
   readonly bootstrap: Bootstrap;
   /** No peer has remembered an earlier store of this node so far, and this store has lost nothing. */
   private mayBeFirstStore: boolean;
@@ -84,7 +86,9 @@ export class Incarnation {
       onReplaced: () => this.onDiskReplaced(),
     });
     const onChanged = (isRebuilding: boolean) => this.onReadinessChanged(isRebuilding);
-    const readiness: Readiness = new Readiness(world, limits, ring, { actor, onChanged }, emptyDisk);
+    this.horizon = new FeedHorizon(world, ring);
+    const onUnvouched = () => this.horizon.onDoubt();
+    const readiness: Readiness = new Readiness(world, limits, ring, { actor, onChanged, onUnvouched }, emptyDisk);
     this.hybridClock = hybridClock;
     this.emptyDisk = emptyDisk;
     this.readiness = readiness;

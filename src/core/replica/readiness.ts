@@ -85,6 +85,8 @@ interface ReadinessHost {
   actor(): Actor;
   /** Called when this node starts to rebuild, or is ready in all its partitions again. The constructor does not call it. */
   onChanged(isRebuilding: boolean): void;
+  /** Called before a partition becomes ready although too few ready owners vouch for its rows. */
+  onUnvouched(): void;
 }
 
 export class Readiness {
@@ -216,14 +218,15 @@ export class Readiness {
     else progress.empty.delete(peer);
     if (!this.isCovered(placement, partition, progress)) return;
     ofPlacement.delete(partition);
-    this.grant(placement, partition, this.doReadyCover(placement, partition, progress) ? 0 : progress.empty.size);
+    if (this.doReadyCover(placement, partition, progress)) this.grant(placement, partition, 0);
+    else this.grantUnvouched(placement, partition, progress.empty.size);
   }
 
   /** Makes all partitions ready: the operator says that the cluster is new, so nothing can be missing. */
   makeAllReady(): void {
     this.disk.onConfirmedNew();
     this.forEachOwned((placement, partition) => {
-      if (!hasBit(this.granted[placement] as Uint8Array, partition)) this.grant(placement, partition, 0);
+      if (!hasBit(this.granted[placement] as Uint8Array, partition)) this.grantUnvouched(placement, partition, 0);
     });
   }
 
@@ -326,7 +329,7 @@ export class Readiness {
   private grantLoneOwners(): void {
     this.forEachOwned((placement, partition) => {
       const owners = this.owners.readOwnersOf(placement, partition);
-      if (owners.length === 1 && owners[0] === this.owners.self) this.grant(placement, partition, 0);
+      if (owners.length === 1 && owners[0] === this.owners.self) this.grantUnvouched(placement, partition, 0);
     });
   }
 
@@ -336,6 +339,11 @@ export class Readiness {
         if (mustBeReady(this.owners, placement, partition)) visit(placement, partition);
       }
     }
+  }
+
+  private grantUnvouched(placement: number, partition: number, othersEmpty: number): void {
+    if (!hasBit(this.granted[placement] as Uint8Array, partition)) this.host.onUnvouched();
+    this.grant(placement, partition, othersEmpty);
   }
 
   /**

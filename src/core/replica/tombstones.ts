@@ -37,6 +37,7 @@ import { StorageDamage } from "../ports.js";
 import type { Topology } from "../ring/topology.js";
 import type { Collectable, TombstoneReply } from "../rpc/messages.js";
 import type { Acceptor } from "./acceptor.js";
+import type { FeedHorizon } from "./horizon.js";
 import { ownsAt } from "./readiness.js";
 import type { ReplicaParts } from "./replica.js";
 import {
@@ -62,7 +63,8 @@ export function isAtRest({ phase, leaving }: Topology): boolean {
 export class Tombstones {
   constructor(
     private readonly parts: ReplicaParts,
-    private readonly acceptor?: Pick<Acceptor, "mayForget">,
+    private readonly acceptor: Pick<Acceptor, "mayForget">,
+    private readonly horizon: Pick<FeedHorizon, "raise">,
   ) {}
 
   /** Votes, in steps 1 and 2 of a collection: says for which rows this replica has exactly this state. */
@@ -77,6 +79,10 @@ export class Tombstones {
   collect(votedAs: Actor, rows: readonly Collectable[], onDone: (reply: TombstoneReply) => void): void {
     const { actor } = this.parts.hybridClock;
     this.parts.hybridClock.advance();
+    const { owners, limits } = this.parts;
+    const isInFeed = ({ row, upToUs }: Collectable) =>
+      upToUs === 0 && isRow(row) && owners.topology.features?.get(bucketOfRow(row))?.feed !== undefined;
+    if (rows.some(isInFeed)) this.horizon.raise(limits.carrierAgeMaxMs);
     const collectOne = (dead: Collectable, onDeleted: (isDeleted: boolean) => void) => {
       const record = actor === votedAs ? this.matchingRecord(dead) : undefined;
       if (record === undefined) return onDeleted(false);
@@ -169,7 +175,7 @@ export class Tombstones {
   /** Whether nothing older than this tombstone can be agreed on any more. */
   private isPast(row: Uint8Array, record: Uint8Array): boolean {
     const lattice = this.parts.latticeOf(bucketOfRow(row));
-    if (lattice.tag !== agreed.tag || this.acceptor === undefined) return true;
+    if (lattice.tag !== agreed.tag) return true;
     const stamp = lattice.lastStamp(lattice.decode(stateOfRecord(row, record)));
     return stamp !== undefined && this.acceptor.mayForget(row, stamp);
   }

@@ -18,6 +18,7 @@ import {
   bool,
   byHand,
   bytes,
+  bytesOrNone,
   checked,
   constant,
   type Field,
@@ -42,6 +43,19 @@ export const changeId = struct({ id: fixed(ID_BYTES), body: fixed(BODY_BYTES) })
  * that it is ready in all that it owns.
  */
 export const readyPartitions = list(bytes);
+
+export const rowAnswer = checked(
+  struct({
+    /** `absent`: no such row. `damaged`: the row cannot be read; this is an error, and never reported as `absent`. */
+    status: oneOf(["found", "absent", "damaged"]),
+    /** False while the replica rebuilds this partition: its answer is merged, but does not count towards a quorum. */
+    isReady: bool,
+    /** The encoded state when found. */
+    state: bytesOrNone,
+  }),
+  "a found row without a state, or a state of a row that is not found",
+  ({ status, state }) => (status === "found") === (state !== undefined),
+);
 
 export const context: Field<Context> = {
   write: (writer, value) => writer.long(encodeContext(value)),

@@ -13,8 +13,19 @@
 
 import { NO_BYTES } from "../../util/bytes.js";
 import { AGREEMENT_MESSAGES } from "./agreement-messages.js";
-import { changeId, context, digest, op, readyPartitions, redisAnswers, serial, stamp } from "./codec-fields.js";
+import {
+  changeId,
+  context,
+  digest,
+  op,
+  readyPartitions,
+  redisAnswers,
+  rowAnswer,
+  serial,
+  stamp,
+} from "./codec-fields.js";
 import { type MessageTraits, message } from "./declaration.js";
+import { FEED_MESSAGES } from "./feed-messages.js";
 import {
   added,
   bool,
@@ -43,19 +54,6 @@ import { LOG_MESSAGES } from "./log-messages.js";
 import { MEMBERSHIP_MESSAGES } from "./membership-messages.js";
 import { PUBSUB_MESSAGES } from "./pubsub-messages.js";
 import { SURVEY_MESSAGES } from "./survey-messages.js";
-
-const rowAnswer = checked(
-  struct({
-    /** `absent`: no such row. `damaged`: the row cannot be read; this is an error, and never reported as `absent`. */
-    status: oneOf(["found", "absent", "damaged"]),
-    /** False while the replica rebuilds this partition: its answer is merged, but does not count towards a quorum. */
-    isReady: bool,
-    /** The encoded state when found. */
-    state: bytesOrNone,
-  }),
-  "a found row without a state, or a state of a row that is not found",
-  ({ status, state }) => (status === "found") === (state !== undefined),
-);
 
 const scannedKey = struct({
   row: bytes,
@@ -393,7 +391,13 @@ const REPAIR_MESSAGES = {
     disk: added(diskNews),
     scope: added(syncScope),
   }),
-  "sync-shared-reply": message({ code: 7, lane: "bulk" }).of({ same: bool, readyPartitions, disk: added(diskNews) }),
+  "sync-shared-reply": message({ code: 7, lane: "bulk" }).of({
+    same: bool,
+    readyPartitions,
+    disk: added(diskNews),
+    /** The horizon of the feeds (core/replica/horizon.ts), in a cluster that has had one. */
+    horizonUs: added(u53),
+  }),
 
   /** Compares blocks of tokens. Tokens are unsigned here, in the order of rows. */
   "sync-blocks": message({ code: 8, ...REPAIRS, reply: "sync-blocks-reply" }).of({
@@ -473,6 +477,7 @@ export const MESSAGES = {
   ...LOG_MESSAGES,
   ...PUBSUB_MESSAGES,
   ...SURVEY_MESSAGES,
+  ...FEED_MESSAGES,
   ...RPC_MESSAGES,
 };
 

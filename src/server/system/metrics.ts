@@ -272,6 +272,26 @@ const TOMBSTONES: Metrics = {
   ),
 };
 
+const FEEDS: Metrics = {
+  murmur_feed_journal_bytes: gauge("The size of the journal of a feed on this node, about.", {
+    bucket: "each bucket that has a feed",
+  }),
+  murmur_feed_readers: gauge("Requests for changes that this node serves or lets wait."),
+  murmur_feed_pages_total: counter("Requests for changes that this node coordinated.", {
+    result: "ok, failed, cursor-expired, bad-cursor, no-feed, too-many-readers",
+  }),
+  murmur_feed_changes_total: counter("Changes that this node delivered to readers."),
+  murmur_feed_round_seconds: histogram(
+    "The time to ask all nodes for their next entries and to read those keys, without the waiting for changes.",
+    {},
+  ),
+  murmur_feed_entries_read_total: counter("Entries of this node's journals that were read for readers, wanted or not."),
+  murmur_feed_keys_read_total: counter(
+    "Changed keys that this node read for readers: from the states that came with the journals, or by asking the replicas again.",
+    { from: "journals, replicas" },
+  ),
+};
+
 const MEMBERS: Metrics = {
   murmur_peers_lost_total: counter("How often a peer stopped answering this node."),
   murmur_suspicions_total: counter("Suspicions of other members that this node began or confirmed."),
@@ -296,6 +316,7 @@ export const METRIC_GROUPS: Readonly<Record<string, Metrics>> = {
   Repair: REPAIR,
   Disk: DISK,
   Tombstones: TOMBSTONES,
+  Feeds: FEEDS,
   "Members, clocks and the network": MEMBERS,
 };
 

@@ -77,7 +77,7 @@ class Bench {
           this.turn.world,
           DEFAULT_LIMITS,
           owners,
-          { actor: () => this.actor, onChanged() {} },
+          { actor: () => this.actor, onChanged() {}, onUnvouched() {} },
           this.emptyDisk,
         ),
     );

@@ -3,6 +3,7 @@ import { type BucketConfig, DEFAULT_HEDGE } from "../../../src/core/config/clust
 import { changeIdOf } from "../../../src/core/coordinator/update.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
+import type { Node } from "../../../src/core/node/node.js";
 import { readMessage, writeMessage } from "../../../src/core/rpc/codec.js";
 import type { Message } from "../../../src/core/rpc/messages.js";
 import { SimRandom } from "../../../src/sim/random.js";
@@ -48,6 +49,7 @@ export function runWithExtremes(seed: number, onChanged: (message: Message) => v
     partitions: 4,
     types: Object.keys(OPS).slice(2),
     limits: LIMITS,
+    bucket: { feed: seed % 2 === 1 },
     ...(seed % 3 === 0 ? twoDatacenters : { nodes: 4 }),
   });
   (cluster.config.buckets as Map<string, BucketConfig>).set("agreed", { ...cluster.config.defaults, isAgreed: true });
@@ -103,6 +105,14 @@ function changeFrames({ network }: SimCluster, random: Random, onChanged: (messa
   network.depart = (from, to, frames) => depart(from, to, frames.flatMap(changeUnlessMalformed));
 }
 
+/** Takes a cursor of a bucket's feed, and waits for the first changes behind it. */
+function follow(member: Node, bucket: string): void {
+  const asked = { bucket, limit: 3, waitMs: 1000, deadlineMs: 1000, hedge: DEFAULT_HEDGE };
+  member.changes({ ...asked, after: undefined }, (first) => {
+    if (first.ok) member.changes({ ...asked, after: first.next }, () => {});
+  });
+}
+
 /** Begins a request of a client, whatever its outcome will be. */
 function request(cluster: SimCluster, random: Random): void {
   const running = cluster.ids.filter((id) => cluster.runs(id));
@@ -126,6 +136,7 @@ function request(cluster: SimCluster, random: Random): void {
     () => member.batch({ reads: [asked, asked], writes: [write] }, done),
     () => member.list({ ...asked, after: undefined, keysMax: 2 }, done),
     () => member.range({ ...asked, bucket: "row", from: undefined, to: undefined, cellsMax: 2 }, done),
+    () => follow(member, bucket),
     () => member.tokens().revoke(String(below(random, 20)), done),
   ])();
 }

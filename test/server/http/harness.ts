@@ -20,6 +20,7 @@ import type {
   WriteOutcome,
   WriteRequest,
 } from "../../../src/core/coordinator/coordinator.js";
+import type { ChangesOutcome, ChangesRequest } from "../../../src/core/coordinator/feed-api.js";
 import type { FindOutcome, FindRequest } from "../../../src/core/coordinator/find.js";
 import type { ListOutcome, ListRequest } from "../../../src/core/coordinator/list.js";
 import type { RangeOutcome, RangeRequest } from "../../../src/core/coordinator/range.js";
@@ -110,6 +111,11 @@ export class FakeStore implements NodeApi, ReportSource {
     const context = lattice.seenBy(state, change);
     const minted = lattice.blind ? {} : { view: lattice.view(state, this.nowMs) };
     this.later(() => done({ ok: true, context, ...minted, replicas: REPLICAS }));
+  }
+
+  changes(_request: ChangesRequest, done: (outcome: ChangesOutcome) => void): () => void {
+    this.later(() => done({ ok: false, refusal: { kind: "no-feed", detail: "the bucket has no feed" } }));
+    return () => {};
   }
 
   /** Carries out each item as a single request. */

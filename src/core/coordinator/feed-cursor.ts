@@ -1,0 +1,153 @@
+/**
+ * The cursor of a feed: all that is known about a reader, which keeps it itself. Pure.
+ *
+ * It has a *place* in each node's journal, and a *mark*: all that was on any disk before that time has been delivered.
+ * When all nodes answer, ready and with the layout at rest, the ends of their journals become the *goal*. When the reader
+ * has reached it, the mark moves to the time at which the goal was set.
+ *
+ * A place is worth nothing once its store has begun another incarnation or left the cluster. The other journals, read
+ * from the mark on, make up for it, unless the mark is below the horizon (core/replica/horizon.ts).
+ */
+
+import { asBuffer, equalBytes, MalformedBytes, Reader, utf8, Writer, wordAt } from "../../util/bytes.js";
+import { hash128 } from "../../util/hash.js";
+import type { NodeId } from "../ports.js";
+import { isAtRest } from "../replica/tombstones.js";
+import type { Topology } from "../ring/topology.js";
+import { type JournalPage, keyBytes, sortRange } from "../rpc/feed-messages.js";
+import { bool, list, optional, struct, type TypeOf, u32, u53, u64 } from "../rpc/fields.js";
+
+const mark = struct({
+  timeUs: u53,
+  /** The highest horizon that the nodes had at that time. It is harmless, however close the clocks put it to the mark. */
+  horizonUs: u53,
+});
+
+const place = struct({
+  /** A hash of the node's name, which keeps the cursor short. */
+  node: u32,
+  incarnation: u64,
+  position: u53,
+  /** The position of the goal in this journal, while it is not reached. */
+  goal: optional(u53),
+});
+
+const cursor = struct({
+  /** The number of the feed. */
+  feed: u32,
+  /** The version of the layout. */
+  layout: u32,
+  mark,
+  /** Whether a store or the layout has changed since the mark. */
+  isChanged: bool,
+  /** The mark that the reader has when it has reached the goal. */
+  goal: optional(mark),
+  places: list(place),
+  /** The part of a cleared range whose surviving cells are still to be delivered. */
+  survivors: optional(struct({ key: keyBytes, range: sortRange })),
+});
+
+export type Cursor = TypeOf<typeof cursor>;
+export type Place = TypeOf<typeof place>;
+
+/** What the nodes have answered to one question. */
+export interface Round {
+  /** When the question was sent, in microseconds since 1970. */
+  readonly begunUs: number;
+  readonly topology: Topology;
+  /** All nodes that may have rows. */
+  readonly nodes: readonly NodeId[];
+  readonly pages: ReadonlyMap<NodeId, JournalPage>;
+}
+
+const FORMAT = 1;
+const SEED = 0x66656564;
+const CHECKSUM_BYTES = 6;
+
+/** The text of a cursor. Its checksum covers the bucket, so that the cursor of another bucket is refused. */
+export function textOfCursor(bucket: string, value: Cursor): string {
+  const writer = new Writer().u8(FORMAT);
+  cursor.write(writer, value);
+  return asBuffer(writer.raw(checksumOf(bucket, writer.finish())).finish()).toString("base64url");
+}
+
+/** The cursor in a text, or undefined if that is no cursor of this bucket. */
+export function cursorIn(bucket: string, text: string): Cursor | undefined {
+  const bytes = Buffer.from(text, "base64url");
+  const content = bytes.subarray(0, -CHECKSUM_BYTES);
+  if (content[0] !== FORMAT || !equalBytes(bytes.subarray(content.length), checksumOf(bucket, content)))
+    return undefined;
+  try {
+    return cursor.read(new Reader(content.subarray(1)));
+  } catch (error) {
+    if (error instanceof MalformedBytes) return undefined;
+    throw error;
+  }
+}
+
+function checksumOf(bucket: string, content: Uint8Array): Uint8Array {
+  return hash128(SEED, new Writer().text(bucket).raw(content).finish()).subarray(0, CHECKSUM_BYTES);
+}
+
+function hashOf(node: NodeId): number {
+  return wordAt(hash128(SEED, utf8(node)), 0);
+}
+
+export function placeOf({ places }: Cursor, node: NodeId): Place | undefined {
+  const hash = hashOf(node);
+  return places.find((each) => each.node === hash);
+}
+
+/** The cursor of a reader that begins where the journals end now. */
+export function firstCursor(feed: number, round: Round): Cursor {
+  const places = [...round.pages].map(([node, { incarnation, head }]) => {
+    return { node: hashOf(node), incarnation, position: head, goal: undefined };
+  });
+  const layout = round.topology.old.version;
+  return { feed, layout, mark: markOf(round), isChanged: false, goal: undefined, places, survivors: undefined };
+}
+
+/** Whether the reader may have missed a change that no present journal has. `skewUs` is how far clocks may differ. */
+export function isBelowHorizon(before: Cursor, round: Round, skewUs: number): boolean {
+  if (!before.isChanged && !hasNews(before, round)) return false;
+  const { horizonUs } = markOf(round);
+  return horizonUs > before.mark.horizonUs && horizonUs > before.mark.timeUs - skewUs;
+}
+
+/** The cursor when all has been delivered up to these positions, of which there is one for each page of the round. */
+export function advanced(before: Cursor, round: Round, positions: ReadonlyMap<NodeId, number>): Cursor {
+  const { topology, nodes, pages } = round;
+  const isNew = hasNews(before, round);
+  const areAll =
+    isAtRest(topology) && pages.size === nodes.length && [...pages.values()].every(({ isReady }) => isReady);
+  const setsGoal = before.goal === undefined && !isNew && areAll;
+  const places = nodes.flatMap((node) => {
+    const known = placeOf(before, node);
+    const page = pages.get(node);
+    if (page === undefined) return known === undefined ? [] : { ...known, goal: isNew ? undefined : known.goal };
+    const position = positions.get(node) as number;
+    const goal = setsGoal ? page.head : known?.goal;
+    const isOpen = !isNew && goal !== undefined && position < goal;
+    return { node: hashOf(node), incarnation: page.incarnation, position, goal: isOpen ? goal : undefined };
+  });
+  const keptGoal = isNew ? undefined : before.goal;
+  const goal = setsGoal ? markOf(round) : keptGoal;
+  return { ...before, layout: topology.old.version, isChanged: before.isChanged || isNew, goal, places };
+}
+
+/** The cursor with its mark moved, if it has reached its goal. */
+export function settled(before: Cursor): Cursor {
+  const { goal, places, survivors } = before;
+  if (goal === undefined || survivors !== undefined || places.some((each) => each.goal !== undefined)) return before;
+  return { ...before, mark: goal, goal: undefined, isChanged: false };
+}
+
+/** Whether the round shows another layout than the cursor has, or a journal in which it has no place. */
+function hasNews(before: Cursor, { topology, pages }: Round): boolean {
+  if (topology.old.version !== before.layout) return true;
+  return [...pages].some(([node, { incarnation }]) => placeOf(before, node)?.incarnation !== incarnation);
+}
+
+function markOf({ begunUs, pages }: Round): Cursor["mark"] {
+  return { timeUs: begunUs, horizonUs: Math.max(0, ...[...pages.values()].map(({ horizonUs }) => horizonUs)) };
+}

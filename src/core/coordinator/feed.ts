@@ -1,0 +1,333 @@
+/**
+ * The feed of a bucket, as the coordinator of its readers: a request for a page of changes, which may wait for them.
+ *
+ * Each node has a journal of the keys that changed on its disk (core/replica/journal.ts). A *round* asks all nodes for
+ * their next entries, reads those keys (feed-page.ts), and moves the cursor (feed-cursor.ts). A node that is down or late
+ * keeps its place, and is read later. After a round without changes, the nodes are asked to say when they have entries,
+ * and the first that does begins the next round.
+ */
+
+import { equalBytes, NO_BYTES } from "../../util/bytes.js";
+import { RequestTime } from "../../util/request-time.js";
+import type { Cancel, NodeId } from "../ports.js";
+import { skewMsMax } from "../replica/entry-age.js";
+import type { Ring } from "../ring/ring.js";
+import { HOLD_MS_MAX, type JournalPage, type KeyFilter } from "../rpc/feed-messages.js";
+import { type AllReplies, type AskAllParts, askAll } from "./ask-all.js";
+import {
+  type CoordinatorParts,
+  type Failure,
+  type FailureKind,
+  failureBeforeSending,
+  refusalOf,
+} from "./coordinator.js";
+import type { ChangesOutcome, ChangesRefusal, ChangesRequest, FeedChange } from "./feed-api.js";
+import {
+  advanced,
+  type Cursor,
+  cursorIn,
+  firstCursor,
+  isBelowHorizon,
+  placeOf,
+  type Round,
+  settled,
+  textOfCursor,
+} from "./feed-cursor.js";
+import { type Delivery, deliver } from "./feed-page.js";
+import { range } from "./range.js";
+
+interface FeedParts {
+  /** The coordinators for the reads of keys, and for those of ranges. */
+  readonly many: CoordinatorParts;
+  readonly lists: CoordinatorParts;
+  readonly everyNode: AskAllParts;
+  readonly ring: Pick<Ring, "features">;
+}
+
+/** The share of the deadline for which a round waits for late nodes. The rest is for the reads. */
+const PATIENCE_SHARE = 0.25;
+/** The share of the deadline that the reads leave, so that a page still has the keys whose reads succeeded. */
+const RESERVE_SHARE = 0.05;
+/** The pause before a node that has not heard of a new feed is asked again. */
+const UNHEARD_PAUSE_MS = 20;
+/** The `to` of a range without an end: sort keys are UTF-8, which never has this byte. */
+const NO_END = Uint8Array.of(0xff);
+
+const START_AGAIN = "read all keys, and follow the feed from a new cursor that was taken before";
+
+export class Feeds {
+  /** The requests that run or wait, by their numbers. The lowest free number is used again. */
+  private readonly readers: (Reader | undefined)[] = [];
+  private count = 0;
+
+  constructor(private readonly parts: FeedParts) {}
+
+  /** Reads one page; `done` is called exactly once. Returns a function after which the request waits no longer. */
+  read(request: ChangesRequest, done: (outcome: ChangesOutcome) => void): () => void {
+    const { limits, meter } = this.parts.many;
+    const answer = (outcome: ChangesOutcome) => {
+      const result = "refusal" in outcome ? outcome.refusal.kind : outcome.ok ? "ok" : "failed";
+      meter.count("murmur_feed_pages_total", { result });
+      if (outcome.ok) meter.count("murmur_feed_changes_total", undefined, outcome.changes.length);
+      done(outcome);
+    };
+    if (this.count >= limits.feedReadersPendingMax) {
+      const detail = `this node serves ${this.count} readers of feeds already (feedReadersPendingMax): ask another node, or let fewer readers share a feed`;
+      answer(refused("too-many-readers", detail));
+      return () => {};
+    }
+    const free = this.readers.indexOf(undefined);
+    const number = free < 0 ? this.readers.length : free;
+    const reader = new Reader(this.parts, request, number, (outcome) => {
+      this.readers[number] = undefined;
+      meter.gauge("murmur_feed_readers", --this.count);
+      answer(outcome);
+    });
+    this.readers[number] = reader;
+    meter.gauge("murmur_feed_readers", ++this.count);
+    reader.begin();
+    return () => reader.waitNoLonger();
+  }
+
+  stop(): void {
+    for (const reader of this.readers) reader?.abort("unavailable", "this node stops: ask another one");
+  }
+}
+
+/** One request for a page. `cursor` always covers exactly `changes`, so the page can be answered after any step. */
+class Reader {
+  private readonly filter: KeyFilter;
+  private readonly changes: FeedChange[] = [];
+  private cursor: Cursor | undefined;
+  private limit: number;
+  private hasMore = false;
+  private waitUntilMs: number;
+  /** The time of the present round. */
+  private time: RequestTime;
+  /** Cancels the timer that ends the present round or wait. */
+  private cancelTimer: Cancel | undefined;
+  /** An object that stands for the present wait, so that replies can tell whether they belong to it. */
+  private waiting: object | undefined;
+  private isDone = false;
+
+  constructor(
+    private readonly parts: FeedParts,
+    private readonly request: ChangesRequest,
+    private readonly number: number,
+    private readonly done: (outcome: ChangesOutcome) => void,
+  ) {
+    const { key, prefix, waitMs, deadlineMs } = request;
+    this.filter = { prefix: key ?? prefix ?? NO_BYTES, isWholeKey: key !== undefined };
+    this.limit = request.limit;
+    this.waitUntilMs = parts.many.clock.nowMs() + waitMs;
+    this.time = new RequestTime(parts.many.clock, deadlineMs);
+  }
+
+  begin(): void {
+    const { bucket, after } = this.request;
+    this.cursor = after === undefined ? undefined : cursorIn(bucket, after);
+    if (after === undefined || this.cursor !== undefined) return this.beginRound();
+    this.finish(refused("bad-cursor", `this is no cursor of the bucket ${bucket}: pass one on as it was returned`));
+  }
+
+  waitNoLonger(): void {
+    this.waitUntilMs = Number.NEGATIVE_INFINITY;
+    if (this.waiting !== undefined) this.answer();
+  }
+
+  abort(kind: FailureKind, detail: string): void {
+    this.fail(failureBeforeSending(kind, "QUORUM", detail));
+  }
+
+  private beginRound(): void {
+    const { deadlineMs } = this.request;
+    this.waiting = undefined;
+    this.time = new RequestTime(this.parts.many.clock, deadlineMs);
+    this.after(deadlineMs, () => this.abort("timeout", `the changes were not read in ${Math.round(deadlineMs)} ms`));
+    this.ask();
+  }
+
+  private ask(): void {
+    if (this.isDone) return;
+    const { many, everyNode, ring } = this.parts;
+    const { cursor, filter, request } = this;
+    const { bucket, deadlineMs } = request;
+    const feed = ring.features.get(bucket)?.feed?.number;
+    if (feed === undefined) {
+      const detail = `the bucket ${bucket} has no feed: \`murmur bucket set ${bucket} --feed on\` switches it on`;
+      return this.finish(refused("no-feed", detail));
+    }
+    if (cursor !== undefined && cursor.feed !== feed) return this.expire("the feed has been switched off since");
+    // The mark is taken from this node's clock.
+    const refusal = refusalOf(many, { bucket, level: "QUORUM" }, many.stampRefusal());
+    if (refusal !== undefined) return this.fail(refusal);
+    if (cursor?.survivors !== undefined) return this.readSurvivors(cursor, cursor.survivors);
+    const begunUs = many.entryAges.nowUs();
+    const markUs = cursor?.mark.timeUs ?? begunUs;
+    const itemsMax = cursor === undefined ? 0 : this.limit;
+    askAll<"journal-read">(
+      everyNode,
+      {
+        requestFor: (node) => {
+          return { kind: "journal-read", feed, place: cursor && placeOf(cursor, node), markUs, filter, itemsMax };
+        },
+        timeoutMs: deadlineMs,
+        patienceMs: deadlineMs * PATIENCE_SHARE,
+        isEnough: () => false,
+      },
+      (all) => this.isDone || this.onReplies(feed, begunUs, all),
+    );
+  }
+
+  private onReplies(feed: number, begunUs: number, all: AllReplies<"journal-read">): void {
+    const { many } = this.parts;
+    const { cursor } = this;
+    const pages = new Map<NodeId, JournalPage>();
+    const missing = new Map(all.missing);
+    for (const [node, reply] of all.replies) {
+      if (reply.status === "gap") return this.expire(`${node} no longer has all entries of its journal since then`);
+      if (reply.status === "read") pages.set(node, reply);
+      else missing.set(node, "has not heard of the feed");
+    }
+    const round = { begunUs, topology: all.topology, nodes: all.nodes, pages };
+    if (cursor === undefined) {
+      // A node raises the horizon when it hears of a feed, which would end a cursor that was taken before.
+      const areUnheard = pages.size < all.replies.size && !this.time.isMostlyOver;
+      if (areUnheard) return void many.clock.after(UNHEARD_PAUSE_MS, () => this.ask());
+      this.cursor = firstCursor(feed, round);
+      return isCutOff(round) ? this.fail(cutOffFailure(round, missing)) : this.answer();
+    }
+    if (isBelowHorizon(cursor, round, skewMsMax(many.limits) * 1000)) {
+      return this.expire(
+        "disks or members have changed, and the present ones cannot tell all that happened since then",
+      );
+    }
+    this.readKeys(cursor, round, isCutOff(round) ? cutOffFailure(round, missing) : undefined);
+  }
+
+  /** `cutOff` is the failure of a round that has no changes, if that may be because most nodes have not answered. */
+  private readKeys(cursor: Cursor, round: Round, cutOff: Failure | undefined): void {
+    const { bucket, hedge } = this.request;
+    deliver(this.parts.many, { bucket, limit: this.limit, deadlineMs: this.readingMs, hedge }, round, (delivery) => {
+      if (this.isDone) return;
+      const failure = delivery.failure ?? cutOff;
+      if (delivery.changed.length > 0 || failure === undefined) {
+        this.onDelivered(advanced(cursor, round, delivery.positions), round, delivery);
+      } else if (failure.kind === "too-large" && this.limit > 1) {
+        // The values were too large together, and the first of them was among those left out.
+        this.limit = 1;
+        this.ask();
+      } else this.fail(failure);
+    });
+  }
+
+  private onDelivered(moved: Cursor, round: Round, { changed, positions }: Delivery): void {
+    let survivors: Cursor["survivors"];
+    for (const { key, sort, cleared, view } of changed) {
+      if (cleared !== undefined) survivors = { key, range: cleared };
+      else if (view !== undefined)
+        this.changes.push({ kind: "state", key, sort: sort.length > 0 ? sort : undefined, view });
+    }
+    const cursor = settled({ ...moved, survivors });
+    this.cursor = cursor;
+    this.hasMore = [...round.pages].some(([node, { head }]) => (positions.get(node) as number) < head);
+    this.parts.many.meter.time("murmur_feed_round_seconds", this.time.elapsedMs);
+    if (survivors !== undefined) {
+      const { from, to } = survivors.range;
+      this.changes.push({ kind: "clear", key: survivors.key, from, to: equalBytes(to, NO_END) ? undefined : to });
+      this.readSurvivors(cursor, survivors);
+    } else this.goOn(cursor, [...round.pages.keys()]);
+  }
+
+  /** Reads the next cells of a cleared range. They may have been delivered before the clear, which has removed them. */
+  private readSurvivors(cursor: Cursor, { key, range: { from, to } }: NonNullable<Cursor["survivors"]>): void {
+    const { bucket, limit, hedge } = this.request;
+    const cellsMax = limit - this.changes.length;
+    if (cellsMax === 0) return this.answer();
+    const bounds = { key, from: from.length > 0 ? from : undefined, to: equalBytes(to, NO_END) ? undefined : to };
+    const how = { level: "QUORUM", deadlineMs: this.readingMs, hedge, readRepair: true } as const;
+    range(this.parts.lists, { bucket, ...bounds, cellsMax, ...how }, (outcome) => {
+      if (this.isDone) return;
+      if (!outcome.ok) return this.fail(outcome.failure);
+      for (const { sort, view } of outcome.cells) this.changes.push({ kind: "state", key, sort, view });
+      const survivors = outcome.next && { key, range: { from: outcome.next, to } };
+      this.cursor = settled({ ...cursor, survivors });
+      // The journals have not been looked at if the round began with the survivors.
+      this.hasMore ||= this.changes.every(({ kind }) => kind !== "clear");
+      this.goOn(this.cursor, []);
+    });
+  }
+
+  /** After a round: answers, begins the next one, or waits until one of these nodes has entries. */
+  private goOn(cursor: Cursor, nodes: readonly NodeId[]): void {
+    const { many, everyNode } = this.parts;
+    const leftMs = this.waitUntilMs - many.clock.nowMs();
+    if (this.changes.length > 0 || leftMs <= 0) return this.answer();
+    const waiting = {};
+    this.waiting = waiting;
+    // Rounds go on without entries too: they move the mark, and find nodes that have come back.
+    const holdMs = this.hasMore ? 0 : Math.min(leftMs, HOLD_MS_MAX);
+    this.after(holdMs, () => (holdMs < leftMs ? this.beginRound() : this.answer()));
+    for (const node of this.hasMore ? [] : nodes) {
+      const position = placeOf(cursor, node)?.position ?? 0;
+      const { filter, number: reader } = this;
+      const wait = { kind: "journal-wait", feed: cursor.feed, position, filter, reader, holdMs } as const;
+      everyNode.rpc.call(node, wait, holdMs + many.limits.requestDeadlineMs, (reply) => {
+        if (this.waiting === waiting && reply?.kind === "journal-wait-reply" && reply.hasEntries) this.beginRound();
+      });
+    }
+  }
+
+  private get readingMs(): number {
+    return Math.max(1, this.time.remainingMs - this.request.deadlineMs * RESERVE_SHARE);
+  }
+
+  private after(delayMs: number, fn: () => void): void {
+    this.cancelTimer?.();
+    this.cancelTimer = this.parts.many.clock.after(delayMs, fn);
+  }
+
+  private answer(): void {
+    const { changes } = this;
+    const cursor = this.cursor as Cursor;
+    const next = textOfCursor(this.request.bucket, cursor);
+    const hasMore = this.hasMore || cursor.survivors !== undefined;
+    this.finish({ ok: true, changes, next, markMs: Math.floor(cursor.mark.timeUs / 1000), hasMore });
+  }
+
+  /** Fails, unless there are changes already: then the reader gets those, and meets the failure with its next request. */
+  private fail(failure: Failure): void {
+    if (this.changes.length > 0) this.answer();
+    else this.finish({ ok: false, failure });
+  }
+
+  private expire(reason: string): void {
+    this.finish(refused("cursor-expired", `this cursor has expired, because ${reason}: ${START_AGAIN}`));
+  }
+
+  private finish(outcome: ChangesOutcome): void {
+    if (this.isDone) return;
+    this.isDone = true;
+    this.waiting = undefined;
+    this.cancelTimer?.();
+    this.done(outcome);
+  }
+}
+
+function refused(kind: ChangesRefusal["refusal"]["kind"], detail: string): ChangesRefusal {
+  return { ok: false, refusal: { kind, detail } };
+}
+
+/** Whether so few nodes have answered that the others may go on taking writes without them. */
+function isCutOff({ pages, nodes }: Round): boolean {
+  return 2 * pages.size <= nodes.length;
+}
+
+function cutOffFailure({ pages, nodes }: Round, missing: ReadonlyMap<NodeId, string>): Failure {
+  const reasons = [...missing].map(([node, reason]) => `${node} ${reason}`).join(", ");
+  const detail = `a feed needs more than half of the ${nodes.length} nodes, but ${reasons}`;
+  return failureBeforeSending("unavailable", "QUORUM", detail, {
+    required: (nodes.length >> 1) + 1,
+    alive: pages.size,
+  });
+}

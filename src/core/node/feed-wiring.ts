@@ -1,0 +1,44 @@
+/**
+ * The wiring of the feeds: this node's journals and their upkeep, and the coordinator of readers.
+ */
+
+import { Feeds } from "../coordinator/feed.js";
+import type { NodeId } from "../ports.js";
+import { JournalUpkeep } from "../repair/journal-upkeep.js";
+import { JournalAnswers } from "../replica/journal-answers.js";
+import { Journals } from "../replica/journals.js";
+import type { NodeBase, NodeParts } from "./wiring.js";
+
+export interface FeedParts {
+  readonly journals: Journals;
+  readonly answers: JournalAnswers;
+  readonly upkeep: JournalUpkeep;
+  readonly readers: Feeds;
+}
+
+export function openFeeds(
+  node: NodeBase,
+  { incarnation, local, network, coordinators }: Pick<NodeParts, "incarnation" | "local" | "network" | "coordinators">,
+): FeedParts {
+  const { world, limits, ring, config, self, isAlive, latticeOf, requiredAbilities } = node;
+  const { hybridClock, readiness, horizon } = incarnation;
+  const { replica, entryAges } = local;
+  const shared = { world, limits, ring, replica, readiness, horizon, entryAges };
+  const journals = new Journals({
+    ...shared,
+    storage: world.storage,
+    clock: world.clock,
+    requiredAbilities,
+    latticeOf,
+    hasClientStamps: (bucket) => (config.buckets.get(bucket) ?? config.defaults).clientStamps,
+    onEntry: (feed, key) => answers.onEntry(feed, key),
+  });
+  const answers: JournalAnswers = new JournalAnswers({ ...shared, journals, hybridClock });
+  const isReady = (member: NodeId) =>
+    member === self ? readiness.rebuilding === 0 : network.peers.readyPartitionsOf(member)?.length === 0;
+  const upkeep = new JournalUpkeep({ ...shared, journals, isAlive, isReady });
+  const { many, lists, everyNode } = coordinators;
+  node.derived.add(journals);
+  journals.follow();
+  return { journals, answers, upkeep, readers: new Feeds({ many, lists, everyNode, ring }) };
+}

@@ -1,0 +1,177 @@
+/**
+ * The upkeep of the journals: trims old entries, and removes the journals of feeds that were switched off.
+ *
+ * A reader cannot move its mark while a node is away. So that it does not expire for that reason, nothing is forgotten
+ * right after an outage: a node trims only when it has been connected for `carrierAgeMaxMs`, and the tombstones of a feed
+ * are collected only when all members have been up and ready for that time. A journal that outgrows `feedBytesMax` is
+ * trimmed in any case.
+ */
+
+import type { Limits } from "../config/limits.js";
+import { type Cancel, type NodeId, type Row, StorageDamage, type World } from "../ports.js";
+import type { EntryAges } from "../replica/entry-age.js";
+import type { FeedHorizon } from "../replica/horizon.js";
+import {
+  ALL_JOURNALS,
+  behindJournal,
+  entryIn,
+  feedOfKey,
+  type Journal,
+  type JournalEntry,
+} from "../replica/journal.js";
+import type { Journals } from "../replica/journals.js";
+import { bucketOfRow } from "../replica/rows.js";
+import { isAtRest } from "../replica/tombstones.js";
+import type { Ring } from "../ring/ring.js";
+
+interface JournalUpkeepParts {
+  readonly world: Pick<World, "storage" | "clock" | "meter">;
+  readonly limits: Limits;
+  readonly ring: Pick<Ring, "topology" | "members">;
+  readonly journals: Pick<Journals, "all" | "numbered" | "concerns">;
+  readonly horizon: Pick<FeedHorizon, "save">;
+  readonly entryAges: Pick<EntryAges, "nowUs">;
+  readonly isAlive: (node: NodeId) => boolean;
+  /** Whether a member, which may be this node, is ready in all its partitions. */
+  readonly isReady: (node: NodeId) => boolean;
+}
+
+/** The most records of one journal that one turn deletes, and the rest between two such turns. */
+const PIECE_ROWS = 256;
+const PIECE_REST_MS = 2;
+
+export class JournalUpkeep {
+  private connectedSinceMs: number | undefined;
+  private wholeSinceMs: number | undefined;
+  /** The buckets whose journals have a gauge. */
+  private readonly measured = new Set<string>();
+  /** For each journal with entries that cannot be read, the position behind which it is trimmed. */
+  private readonly readableAfter = new WeakMap<Journal, number>();
+  private cancel: Cancel | undefined;
+  /** `idle`: there is no journal, so nothing runs until the topology changes. */
+  private state: "stopped" | "idle" | "running" = "stopped";
+
+  constructor(private readonly parts: JournalUpkeepParts) {}
+
+  start(): void {
+    this.state = "idle";
+    this.wake();
+  }
+
+  /** A feed may have been switched on or off. */
+  wake(): void {
+    if (this.state !== "idle") return;
+    this.state = "running";
+    this.tick();
+  }
+
+  stop(): void {
+    this.state = "stopped";
+    this.cancel?.();
+  }
+
+  /** Whether the feeds allow the collection of this row's tombstone now. */
+  mayCollect(row: Uint8Array): boolean {
+    return !this.parts.journals.concerns(bucketOfRow(row)) || this.hasLasted(this.wholeSinceMs);
+  }
+
+  private tick(): void {
+    const { world, journals, horizon, limits } = this.parts;
+    this.watchMembers();
+    horizon.save();
+    const pieces = [this.abandoned(), ...journals.all.map((journal) => this.trimmed(journal))];
+    this.dropGauges();
+    const deletes = pieces.flat().map(({ key }) => ({ key, value: undefined }));
+    const goOn = (restMs: number) => {
+      if (this.state === "running") this.cancel = world.clock.after(restMs, () => this.tick());
+    };
+    if (deletes.length > 0) {
+      const hasMore = pieces.some((rows) => rows.length === PIECE_ROWS);
+      world.storage.commit(deletes, (error) => goOn(hasMore && !error ? PIECE_REST_MS : limits.reapIntervalMs));
+    } else if (journals.all.length > 0) goOn(limits.reapIntervalMs);
+    else {
+      this.state = "idle";
+      this.connectedSinceMs = undefined;
+      this.wholeSinceMs = undefined;
+    }
+  }
+
+  private watchMembers(): void {
+    const { ring, isAlive, isReady, world } = this.parts;
+    const up = ring.members.filter(({ id }) => isAlive(id));
+    const isConnected = 2 * up.length > ring.members.length;
+    const isWhole = isAtRest(ring.topology) && up.length === ring.members.length && up.every(({ id }) => isReady(id));
+    this.connectedSinceMs = isConnected ? (this.connectedSinceMs ?? world.clock.nowMs()) : undefined;
+    this.wholeSinceMs = isWhole ? (this.wholeSinceMs ?? world.clock.nowMs()) : undefined;
+  }
+
+  private hasLasted(sinceMs: number | undefined): boolean {
+    return sinceMs !== undefined && this.parts.world.clock.nowMs() - sinceMs > this.parts.limits.carrierAgeMaxMs;
+  }
+
+  /** The first records that belong to no present feed. */
+  private abandoned(): Row[] {
+    const { world, journals } = this.parts;
+    try {
+      for (let from: Uint8Array = ALL_JOURNALS.from; ; ) {
+        const [first] = world.storage.scan(from, ALL_JOURNALS.to, 1);
+        if (first === undefined) return [];
+        const journal = journals.numbered(feedOfKey(first.key));
+        if (journal === undefined) {
+          const rows = world.storage.scan(from, ALL_JOURNALS.to, PIECE_ROWS);
+          return rows.filter(({ key }) => journals.numbered(feedOfKey(key)) === undefined);
+        }
+        // A damaged key may lie behind the end of its journal.
+        if (from !== ALL_JOURNALS.from && feedOfKey(from) === journal.feed) return [first];
+        from = behindJournal(journal.feed);
+      }
+    } catch (error) {
+      if (error instanceof StorageDamage) return [];
+      throw error;
+    }
+  }
+
+  /** The first entries of a journal, as far as they are too old or too many. It also measures the journal. */
+  private trimmed(journal: Journal): Row[] {
+    const { limits, entryAges, world } = this.parts;
+    const end = journal.durable;
+    const keptSinceUs = this.hasLasted(this.connectedSinceMs) ? entryAges.nowUs() - limits.feedKeptMs * 1000 : 0;
+    const isKept = (entry: JournalEntry | undefined) =>
+      entry !== undefined &&
+      (entry.position >= end.position ||
+        (entry.position >= keptSinceUs && end.offset - entry.offset <= limits.feedBytesMax));
+    const after = this.readableAfter.get(journal) ?? 0;
+    try {
+      const [first] = journal.rowsAfter(after, 1).map(entryUnlessDamaged);
+      this.measured.add(journal.bucket);
+      const bytes = Math.max(0, end.offset - (first?.offset ?? end.offset));
+      world.meter.gauge("murmur_feed_journal_bytes", bytes, { bucket: journal.bucket });
+      if (isKept(first)) return [];
+      const rows = journal.rowsAfter(after, PIECE_ROWS);
+      const kept = rows.findIndex((row) => isKept(entryUnlessDamaged(row)));
+      return kept < 0 ? rows : rows.slice(0, kept);
+    } catch (error) {
+      if (!(error instanceof StorageDamage)) throw error;
+      // The keys of unreadable entries are unknown, so they stay until the store is rebuilt. Later ones are trimmed.
+      this.readableAfter.set(journal, Math.max(after, keptSinceUs));
+      return [];
+    }
+  }
+
+  private dropGauges(): void {
+    for (const bucket of this.measured) {
+      if (this.parts.journals.concerns(bucket)) continue;
+      this.measured.delete(bucket);
+      this.parts.world.meter.gauge("murmur_feed_journal_bytes", 0, { bucket });
+    }
+  }
+}
+
+function entryUnlessDamaged(row: Row): JournalEntry | undefined {
+  try {
+    return entryIn(row);
+  } catch (error) {
+    if (error instanceof StorageDamage) return undefined;
+    throw error;
+  }
+}
