@@ -4,6 +4,8 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, test } from "node:test";
 import { parse } from "csv-parse/sync";
+import { utf8 } from "../../src/util/bytes.js";
+import { tokenOf } from "../../src/util/hash.js";
 import { type BatchItem, FakeNode, murmur, problem, reply, temporaryFolder } from "./harness.js";
 
 const KEYS = ["a", "b", "c", "d", "e"];
@@ -12,6 +14,7 @@ const PAGE_ITEMS = 2;
 
 let node: FakeNode;
 let file: string;
+let keys: readonly string[];
 /** The status of the next reads of a key; after them it is found. */
 let statuses: Record<string, number[]>;
 /** The same for the pages of keys. */
@@ -19,6 +22,7 @@ let pageStatuses: number[];
 
 beforeEach(async () => {
   file = join(temporaryFolder(), "exported.csv");
+  keys = KEYS;
   statuses = {};
   pageStatuses = [];
   node = await FakeNode.start();
@@ -36,14 +40,14 @@ beforeEach(async () => {
     }
     const status = pageStatuses.shift();
     if (status !== undefined) return problem(response, status, "unavailable");
-    return reply(response, 200, { keys: KEYS.slice(first, end), next: nextIn(KEYS) });
+    return reply(response, 200, { keys: keys.slice(first, end), next: nextIn(keys) });
   };
 });
 afterEach(() => node.stop());
 
 function resultOf({ key, sort = "" }: BatchItem): object {
   const status = statuses[key]?.shift();
-  if (status !== undefined) return { status, code: `code-${status}`, detail: "as told" };
+  if (status !== undefined && status !== 200) return { status, code: `code-${status}`, detail: "as told" };
   return { status: 200, value: btoa(key + sort), contentType: "text/plain" };
 }
 
@@ -75,6 +79,23 @@ test("a key that was deleted after it was listed is left out", async () => {
 test("all pages of cells of each key are exported", async () => {
   assert.deepEqual(
     await valuesOf("rows"),
+    KEYS.flatMap((key) => SORTS.map((sort) => key + sort)),
+  );
+});
+
+test("an export that has failed within a row goes on at the next page of its cells", async () => {
+  const inOrder = [...KEYS].sort((a, b) => (tokenOf(utf8(a)) < tokenOf(utf8(b)) ? -1 : 1));
+  keys = inOrder;
+  const [first, second] = inOrder as [string, string];
+  statuses = { [second]: [200, 200, 403] };
+  assert.notEqual((await run("rows")).code, 0);
+  const written = parse(readFileSync(`${file}.unfinished`), { columns: true }) as { value: string }[];
+  assert.deepEqual(
+    written.map(({ value }) => value),
+    [`${first}x`, `${first}y`, `${first}z`, `${second}x`, `${second}y`],
+  );
+  assert.deepEqual(
+    await valuesOf("rows", "--resume"),
     KEYS.flatMap((key) => SORTS.map((sort) => key + sort)),
   );
 });

@@ -1,8 +1,9 @@
 /**
  * `murmur export`: writes the content of a bucket, as lines that `murmur import` reads.
  *
- * Keys come page by page in the order of their tokens, so an export can continue after any page. It is not a snapshot:
- * each key is read when its page comes, and a key that is deleted before that is missing.
+ * Keys come page by page in the order of their tokens, so an export can continue after any page, and within a wide
+ * row after any page of its cells. It is not a snapshot: each key is read when its page comes, and a key that is
+ * deleted before that is missing.
  */
 import { REDIS_BUCKET } from "../../core/config/cluster.js";
 import type { ClusterStatus } from "../../server/http/reports/reports.js";
@@ -16,7 +17,8 @@ import { type KeyPage, PatientRequests } from "../connection/patient-requests.js
 import { CommandFailure, EXIT, type ExitCode, onStopSignals, usage } from "../exit.js";
 import { counted, grouped, ProgressLine, say, shown, span } from "../output/terminal.js";
 import { COLUMNS, COLUMNS_WITH_KEY64, type Column, csvLine, ndjsonLine, type Write } from "./exported.js";
-import { type ExportProgress, type Output, OutputFile, Stdout } from "./output.js";
+import { type Output, OutputFile, Stdout } from "./output.js";
+import { type ExportPosition, keysFrom, type NextCell, positionOfText, textOfPosition } from "./position.js";
 
 interface ExportOptions extends ClusterOptions {
   readonly output?: string;
@@ -71,6 +73,8 @@ export async function exportBucket(bucket: string, options: ExportOptions): Prom
 
 class ExportRun {
   records: number;
+  /** The lines that are not written yet. */
+  private text = "";
   private share = 0;
   private isStopping = false;
 
@@ -89,13 +93,14 @@ class ExportRun {
   }
 
   async finish(): Promise<void> {
-    let { after } = this.output.begin;
     const { bucket, columns } = this;
-    if (columns !== undefined && after === undefined)
+    let position = positionOfText(this.output.begin.after);
+    if (columns !== undefined && this.output.begin.after === undefined)
       await this.output.write(`${columns.join(",")}\n`, this.output.begin);
-    let page = this.reader.keys(after);
+    let page = this.reader.keys(position.page);
     for (;;) {
-      const { keys, keys64 = [], next } = await page;
+      const { keys: listed, keys64 = [], next } = await page;
+      const keys = keysFrom(listed, position.cell);
       if (keys64.length > 0 && columns?.includes("key64") === false) {
         throw usage(`${bucket} has keys that are not text, and its CSV has no column for them; use --format ndjson`);
       }
@@ -103,19 +108,32 @@ class ExportRun {
       // round.
       if (next !== null) page = this.reader.keys(next);
       page.catch(() => {});
-      let text = "";
-      for await (const write of this.reader.writes(keys, keys64)) {
-        text += `${columns === undefined ? ndjsonLine(bucket, write) : csvLine(bucket, write, columns)}\n`;
-        this.records++;
+      for await (const item of this.reader.writes(keys, keys64, position.cell)) {
+        if ("nextCell" in item) await this.flush({ page: position.page, cell: item.nextCell });
+        else this.add(item);
       }
-      after = next ?? undefined;
-      const progress: ExportProgress = { after, records: this.records };
-      await this.output.write(text, progress);
       const last = keys.at(-1);
       if (last !== undefined) this.share = shareBefore(last);
-      if (next === null) return this.output.finish();
-      if (this.isStopping) throw new CommandFailure(EXIT.failure, "stopped before the end");
+      if (next === null) break;
+      // A page may be shorter than in the earlier run, and end before the cell at which that run has stopped.
+      position = { page: next, cell: last === undefined ? position.cell : undefined };
+      await this.flush(position);
     }
+    await this.output.write(this.text, { after: undefined, records: this.records });
+    this.output.finish();
+  }
+
+  private add(write: Write): void {
+    const { bucket, columns } = this;
+    this.text += `${columns === undefined ? ndjsonLine(bucket, write) : csvLine(bucket, write, columns)}\n`;
+    this.records++;
+  }
+
+  /** Writes the lines that have been added, and notes that the export goes on at this position. */
+  private async flush(position: ExportPosition): Promise<void> {
+    await this.output.write(this.text, { after: textOfPosition(position), records: this.records });
+    this.text = "";
+    if (this.isStopping) throw new CommandFailure(EXIT.failure, "stopped before the end");
   }
 
   progressState(elapsedMs: number): { readonly share: number; readonly text: string } {
@@ -172,18 +190,24 @@ class BucketReader {
     return this.requests.keys(this.bucket, after, this.level);
   }
 
-  async *writes(keys: readonly string[], keys64: readonly string[]): AsyncGenerator<Write> {
+  /** The writes of these keys, without those before the cell `begin`. Between two pages of a row it names the next cell. */
+  async *writes(
+    keys: readonly string[],
+    keys64: readonly string[],
+    begin: NextCell | undefined,
+  ): AsyncGenerator<Write | { readonly nextCell: NextCell }> {
     const { bucket } = this;
     yield* this.read(keys64.map((key64) => ({ bucket, key64 })));
     if (!this.hasCells) yield* this.read(keys.map((key) => ({ bucket, key })));
     for (let first = 0; first < keys.length && this.hasCells; first += ROWS_AT_ONCE) {
       const some = keys.slice(first, first + ROWS_AT_ONCE);
-      const pages = await Promise.all(some.map((key) => this.cells(key, undefined)));
+      const pages = await Promise.all(some.map((key) => this.cells(key, key === begin?.key ? begin.sort : undefined)));
       for (const [index, key] of some.entries()) {
         let page = pages[index] as Awaited<ReturnType<BucketReader["cells"]>>;
         for (;;) {
           yield* this.read(page.cells.map(({ sort }) => ({ bucket, key, sort })));
           if (page.next === null) break;
+          yield { nextCell: { key, sort: page.next } };
           page = await this.cells(key, page.next);
         }
       }

@@ -28,7 +28,7 @@ export interface ExportIdentity {
 }
 
 export interface ExportProgress {
-  /** The `next` of the last page, from which the export continues; undefined: from the beginning. */
+  /** The position from which the export continues (position.ts); undefined: from the beginning. */
   readonly after: string | undefined;
   readonly records: number;
 }
