@@ -1,4 +1,8 @@
-/** The place from which an export goes on, and its text for `--after` and for the file of `--resume`. */
+/**
+ * The place from which an export goes on, and its text for `--after` and for the file of `--resume`.
+ *
+ * It is a page of keys, and within a wide row also a cell, so that no row has to be written or repeated as a whole.
+ */
 import { textOf, utf8 } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
 import { usage } from "../exit.js";

@@ -352,6 +352,19 @@ export const CORE_LIMITS = {
     1_000_000_000,
     "the fewest records of a block that anti-entropy fetches whole, without comparing them one by one, when the node lacks most of them",
   ),
+  syncSegmentRows: limit(
+    256,
+    1,
+    65_536,
+    "how many cells of a wide row anti-entropy compares by one sum; one that differs costs a list of so many",
+  ),
+  // The default is enough for about 30 million cells.
+  syncSegmentItemsMax: limit(
+    131_072,
+    8,
+    16_777_216,
+    "the most such sums that a node keeps for wide rows that it is not comparing, at about 500 bytes of memory each",
+  ),
   syncDeadlineMs: limit(5 * SECOND_MS, 10, 10 * MINUTE_MS, "the timeout of one request of anti-entropy"),
   healRowsPendingMax: limit(
     1024,
@@ -400,7 +413,7 @@ export const CORE_LIMITS = {
     500,
     10,
     MINUTE_MS,
-    "how long a node waits for a peer's next request of anti-entropy before it ends their exchange",
+    "how long a node waits for a peer's next request of anti-entropy before it ends their exchange; during a long transfer it waits for syncDeadlineMs",
   ),
   // The default takes 1.3 MB, and gives each leaf 150 rows at 10 million rows.
   treeLeavesMax: limit(65_536, 1, 4_194_304, "the most leaves of a node's Merkle trees, at 20 bytes of memory each"),

@@ -116,6 +116,23 @@ interface HedgeAfter {
   readonly hedgeAfterMs: number | undefined;
 }
 
+/** The requests that are about stored data, and not about the cluster and its members. */
+type DataRequest = Exclude<
+  Request,
+  {
+    kind:
+      | "ping"
+      | "ping-request"
+      | "stopping"
+      | "push-pull"
+      | "sync-tokens"
+      | "publish"
+      | "survey"
+      | "log-tell"
+      | "log-ask";
+  }
+>;
+
 export class Node implements NodeApi {
   readonly self: NodeId;
   readonly ring: Ring;
@@ -466,7 +483,7 @@ export class Node implements NodeApi {
   }
 
   private onRequest(from: NodeId, request: Request, reply: (reply: Reply) => void): void {
-    const { local, network, background, coordinators, tokens } = this.parts;
+    const { network, tokens } = this.parts;
     switch (request.kind) {
       case "ping":
         return reply(network.peers.onPing(from, request));
@@ -480,10 +497,6 @@ export class Node implements NodeApi {
         return reply(network.peers.onPushPull(request));
       case "sync-tokens":
         return tokens.exchange.onRequest(request, reply);
-      case "journal-read":
-        return this.parts.feeds.answers.read(request, reply);
-      case "journal-wait":
-        return this.parts.feeds.answers.wait(from, request, reply);
       case "publish":
         return reply(this.parts.pubsub.onRequest(from, request));
       case "survey":
@@ -492,6 +505,14 @@ export class Node implements NodeApi {
         return this.clusterLogPart?.onTell(request);
       case "log-ask":
         return this.clusterLogPart?.onAsk(request, reply);
+      default:
+        this.onDataRequest(from, request, reply);
+    }
+  }
+
+  private onDataRequest(from: NodeId, request: DataRequest, reply: (reply: Reply) => void): void {
+    const { local, background, coordinators } = this.parts;
+    switch (request.kind) {
       case "read":
         return reply({ kind: "read-reply", answers: local.replica.read(request.rows) });
       case "clock-check":
@@ -507,6 +528,7 @@ export class Node implements NodeApi {
         return;
       case "sync-shared":
       case "sync-blocks":
+      case "sync-span":
       case "sync-fetch":
         background.antiEntropy.onRequest(from, request, reply);
         return;
@@ -517,6 +539,10 @@ export class Node implements NodeApi {
         return reply({ kind: "range-reply", pages: local.ranges.range(request) });
       case "find":
         return reply(this.parts.indexes.pages.find(request));
+      case "journal-read":
+        return this.parts.feeds.answers.read(request, reply);
+      case "journal-wait":
+        return this.parts.feeds.answers.wait(from, request, reply);
       case "tombstone-vote":
         return reply(local.tombstones.vote(request.rows));
       case "prepare":

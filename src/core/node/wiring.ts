@@ -427,6 +427,7 @@ function sharedByRepair({ node, incarnation, local, network }: Opened) {
     throttle: new Throttle({ clock, limits, isBusy: () => host.isServing() }),
     incarnationsWith: (peer: NodeId) => `${hybridClock.actor} ${peers.actorOf(peer)}`,
     canFetch: (peer: NodeId) => peers.can(peer, "fetch"),
+    hasSegments: (peer: NodeId) => peers.can(peer, "segments"),
     canAgree: (peer: NodeId) => peers.can(peer, "agreement"),
     isConfirmed: () => peers.isConfirmed,
     isClockCompared: () => peers.skew.isCompared,

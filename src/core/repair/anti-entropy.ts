@@ -18,6 +18,7 @@ import type { SyncParts } from "./blocks.js";
 import { type SessionEnd, type SessionOrder, type SessionReport, SyncSession } from "./exchange.js";
 import { BlockAnswers } from "./exchange-answers.js";
 import { answerFetch } from "./fetch-answer.js";
+import { answerSpan } from "./span-answer.js";
 import { digestOfPartitions, isAtSameStep, partitionsIn } from "./sync-scope.js";
 
 const INTERVAL_SPREAD = 0.2;
@@ -120,13 +121,17 @@ export class AntiEntropy {
 
   onRequest(
     from: NodeId,
-    request: RequestOf<"sync-shared" | "sync-blocks" | "sync-fetch">,
+    request: RequestOf<"sync-shared" | "sync-blocks" | "sync-span" | "sync-fetch">,
     reply: (reply: Reply) => void,
   ): void {
     if (request.kind === "sync-shared") return reply(this.onShared(from, request));
     if (!this.parts.merkle.isBuilt) return reply(NOT_READY);
-    if (!isAtSameStep(this.parts.ring, request.scope) || !this.serve(from)) return reply(BUSY);
+    // In a long transfer the peer reads or stores many rows between two requests, and is worth waiting for.
+    const { syncLeaseMs, syncDeadlineMs } = this.parts.limits;
+    const leaseMs = request.kind === "sync-blocks" ? syncLeaseMs : Math.max(syncLeaseMs, syncDeadlineMs);
+    if (!isAtSameStep(this.parts.ring, request.scope) || !this.serve(from, leaseMs)) return reply(BUSY);
     if (request.kind === "sync-fetch") answerFetch(this.parts, request, reply);
+    else if (request.kind === "sync-span") answerSpan(this.parts, from, request, reply);
     else new BlockAnswers(this.parts, from, request, reply).start();
   }
 
@@ -211,9 +216,9 @@ export class AntiEntropy {
   }
 
   /** Joins or continues an exchange that a peer leads. Returns false if this node is busy. */
-  private serve(peer: NodeId): boolean {
+  private serve(peer: NodeId, leaseMs: number): boolean {
     const { exchange } = this;
-    const untilMs = this.parts.clock.nowMs() + this.parts.limits.syncLeaseMs;
+    const untilMs = this.parts.clock.nowMs() + leaseMs;
     const isFree = exchange === undefined || this.isOver(exchange);
     if (!isFree && (exchange.peer !== peer || (exchange.isOurs && this.parts.ring.self < peer))) return false;
     // This node's own session with that peer, if there is one, ends as busy.

@@ -14,14 +14,26 @@ import type { AnyLattice } from "../crdt/registry.js";
 import type { Clock, Log, Meter, NodeId, Row, Storage } from "../ports.js";
 import type { EntryAges } from "../replica/entry-age.js";
 import { addRecord, countOf, digestOfSum, newSum, type Sum } from "../replica/merkle/leaves.js";
+import { type Segment, sumOfSegments } from "../replica/merkle/segments.js";
 import type { Merkle } from "../replica/merkle/tree.js";
+import { whenCached } from "../replica/read-ahead.js";
 import type { Readiness } from "../replica/readiness.js";
 import type { Replica } from "../replica/replica.js";
-import { bucketOfRow, digestOfRecord, partitionOfRow, rowBounds, TOKEN_BITS, tokenOfRow } from "../replica/rows.js";
+import {
+  bucketOfRow,
+  digestOfRecord,
+  partitionOfRow,
+  placementOfRow,
+  rowBounds,
+  SPACE,
+  TOKEN_BITS,
+  TOKEN_OFFSET,
+  tokenOfRow,
+} from "../replica/rows.js";
 import { readSlice, SCAN_COST_ROWS, type Slice } from "../replica/slice.js";
 import type { Tombstones } from "../replica/tombstones.js";
 import type { PartitionSet, Ring } from "../ring/ring.js";
-import type { BlockSum, ListedRow, SummedBlock, TokenBlock } from "../rpc/messages.js";
+import type { BlockSum, ListedRow, Span, SummedBlock, TokenBlock } from "../rpc/messages.js";
 import type { Rpc } from "../rpc/rpc.js";
 import type { DiskNewsExchange } from "./disk-news.js";
 import type { RestoredRows } from "./restored-rows.js";
@@ -51,6 +63,8 @@ export interface SyncParts {
   readonly isAlive: (node: NodeId) => boolean;
   /** Whether a peer is connected and understands `sync-fetch`. */
   readonly canFetch: (peer: NodeId) => boolean;
+  /** Whether a peer is connected and understands `sync-span`. */
+  readonly hasSegments: (peer: NodeId) => boolean;
   readonly throttle: Throttle;
   readonly diskNews: DiskNewsExchange;
 }
@@ -73,7 +87,13 @@ function isYoung(parts: SyncParts, row: Uint8Array, record: Uint8Array): boolean
 }
 
 const PART_BITS = 4;
+/** The number of parts into which a block or a span is split. */
+export const PARTS = 2 ** PART_BITS;
 const TOKENS = 1n << BigInt(TOKEN_BITS);
+
+const TOKEN_END = TOKEN_OFFSET + TOKEN_BITS / 8;
+const SMALL_SPAN_SEGMENTS = 2;
+const CROWDED_SEGMENTS = 4;
 
 export const WHOLE_RING: TokenBlock = { from: 0n, bits: 0 };
 
@@ -99,6 +119,44 @@ export function isBlock(placement: number, block: SummedBlock): boolean {
 export function boundsOf(placement: number, { from, bits }: TokenBlock): { from: Uint8Array; to: Uint8Array } {
   return rowBounds(placement, from, from + TOKENS / (1n << BigInt(bits)) - 1n);
 }
+
+/** The rows of a block that are not compared yet. */
+export function restOf(placement: number, block: SummedBlock): Span {
+  const { from, to } = boundsOf(placement, block);
+  return { from: block.rest ?? from, to };
+}
+
+/** Validates two positions from a peer: they must be in this order, and have the rows of one placement between them. */
+export function isBoundedSpan(from: Uint8Array, to: Uint8Array): boolean {
+  if (from[0] !== SPACE.rows || from.length < TOKEN_END || compareBytes(from, to) >= 0) return false;
+  const placement = placementOfRow(from);
+  const isAtEnd = equalBytes(to, boundsOf(placement, WHOLE_RING).to);
+  return isAtEnd || (to[0] === SPACE.rows && to.length >= TOKEN_END && placementOfRow(to) === placement);
+}
+
+/** Whether so many rows of a span are listed, and not split into parts. */
+export function isSmallSpan(rows: number, { syncSegmentRows }: Limits): boolean {
+  return rows <= SMALL_SPAN_SEGMENTS * syncSegmentRows;
+}
+
+/**
+ * Whether a block with so many rows, whose parts have no sums in memory, is compared by segments (crowded-block.ts). It
+ * is nearly always one key with many cells, which have one token.
+ */
+export function isCrowded(rows: number, { syncSegmentRows }: Limits): boolean {
+  return rows > CROWDED_SEGMENTS * syncSegmentRows;
+}
+
+/**
+ * The time after which a node that answers a request begins no more reading. The rest of the deadline is for the
+ * network, and for a reading that was begun just before.
+ */
+export function answerDueMs({ clock, limits }: SyncParts): number {
+  return clock.nowMs() + limits.syncDeadlineMs / 4;
+}
+
+/** `unknown`: some rows cannot be read, or their leaf is being computed. `late`: the time is over. */
+type SegmentsFound = readonly Segment[] | "unknown" | "late";
 
 /** The result of reading a block from the store. */
 export interface BlockRead {
@@ -164,10 +222,41 @@ export class Blocks {
     this.walk({ to, take, isDamaged: false, onEnd: (isDamaged) => onRead({ ...running, isDamaged }) }, from);
   }
 
-  /** Lists the rows of a block from `rest` on, as many as fit into one message. */
-  list(placement: number, block: SummedBlock, onListed: (listing: BlockListing) => void): void {
+  /** The sum of a span, or undefined if it is unknown. The first time, the rows up to its end are read. */
+  sumOfSpan(span: Span, onSum: (sum: BlockSum | undefined) => void): void {
+    const always = Number.POSITIVE_INFINITY;
+    this.findSegments(span, always, always, (found) =>
+      onSum(typeof found === "string" ? undefined : blockSum(sumOfSegments(found))),
+    );
+  }
+
+  /** The segments of a span, each small enough to be listed. It reads rows for that until the time `untilMs`. */
+  smallSegmentsOf(span: Span, untilMs: number, onFound: (found: SegmentsFound) => void): void {
+    this.findSegments(span, SMALL_SPAN_SEGMENTS * this.parts.limits.syncSegmentRows, untilMs, onFound);
+  }
+
+  /** Cuts the segments of a span in throttled turns, at least once, until none has more than `rowsMax` rows. */
+  private findSegments(span: Span, rowsMax: number, untilMs: number, onFound: (found: SegmentsFound) => void): void {
+    const { clock, limits, merkle, storage, throttle } = this.parts;
+    const { segments } = merkle;
+    const shared = this.shared[placementOfRow(span.from)] as ReadonlySet<number>;
+    const size = { rowsMax: limits.scanRowsMax, bytesMax: limits.scanBytesMax };
+    const look = (mayRead: boolean): void => {
+      if (!segments.hasSums(span)) return onFound("unknown");
+      const cut = segments.nextCut(span, rowsMax);
+      if (cut === undefined) return onFound(segments.segmentsIn(span, (partition) => shared.has(partition)));
+      if (!mayRead) return void whenCached(storage, { ...cut, ...size }, () => throttle.soon(() => look(true)));
+      if (!segments.cut(cut, size)) onFound("unknown");
+      else if (clock.nowMs() > untilMs) onFound("late");
+      else look(false);
+    };
+    look(false);
+  }
+
+  /** Lists the first rows of a span, as many as fit into one message. */
+  list({ from, to }: Span, onListed: (listing: BlockListing) => void): void {
     const { scanRowsMax, syncBatchBytesMax } = this.parts.limits;
-    const { from, to } = boundsOf(placement, block);
+    const placement = placementOfRow(from);
     const rows: ListedRow[] = [];
     let bytes = 0;
     let next: Uint8Array | undefined;
@@ -185,10 +274,7 @@ export class Blocks {
       next = slice.next;
       return false;
     };
-    this.walk(
-      { to, take, isDamaged: false, onEnd: (isDamaged) => onListed({ rows, next, isDamaged }) },
-      block.rest ?? from,
-    );
+    this.walk({ to, take, isDamaged: false, onEnd: (isDamaged) => onListed({ rows, next, isDamaged }) }, from);
   }
 
   /** Reads the slices of a walk from a position on. `isCached` says that the next slice has been read ahead. */
@@ -250,6 +336,10 @@ export function bytesOfListed(row: Uint8Array): number {
 
 export function blockSum(sum: Sum): BlockSum {
   return { digest: digestOfSum(sum), count: countOf(sum) };
+}
+
+export function isSame(ours: BlockSum, theirs: BlockSum): boolean {
+  return equalBytes(ours.digest, theirs.digest);
 }
 
 /** Rows of one replica from some position on, in their order. */

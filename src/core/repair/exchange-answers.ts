@@ -10,15 +10,23 @@ import type { NodeId } from "../ports.js";
 import { TOKEN_BITS } from "../replica/rows.js";
 import type { BlockAnswer, BlockSum, Refused, SummedBlock, SyncBlocks, SyncBlocksReply } from "../rpc/messages.js";
 import type { SyncParts } from "./blocks.js";
-import { type BlockRead, Blocks, blockSum, bytesOfListed, isBlock, subBlocksOf } from "./blocks.js";
+import {
+  answerDueMs,
+  type BlockRead,
+  Blocks,
+  blockSum,
+  bytesOfListed,
+  isBlock,
+  isCrowded,
+  restOf,
+  subBlocksOf,
+} from "./blocks.js";
 import { partitionsIn } from "./sync-scope.js";
 
 const MALFORMED: Refused = { kind: "refused", reason: "malformed" };
-/** The share of the deadline for reading. The rest is for the network, and for a block that was begun just before. */
-const SHARE_OF_DEADLINE = 1 / 4;
 /**
- * A part of a leaf with more rows than this many scans is nearly always one key with many cells, which have one token.
- * Splitting it would read all cells a dozen times and never part them, so its rows are listed instead.
+ * For a peer that has no segments, a block with more rows than this many scans is listed. Splitting it would read all
+ * cells of a wide row a dozen times, and never part them.
  */
 const CROWD_SCANS = 4;
 
@@ -30,12 +38,12 @@ export class BlockAnswers {
 
   constructor(
     private readonly parts: SyncParts,
-    from: NodeId,
+    private readonly peer: NodeId,
     private readonly request: SyncBlocks,
     private readonly reply: (reply: SyncBlocksReply | Refused) => void,
   ) {
-    this.blocks = new Blocks(parts, partitionsIn(parts.ring, from, request.scope));
-    this.untilMs = parts.clock.nowMs() + parts.limits.syncDeadlineMs * SHARE_OF_DEADLINE;
+    this.blocks = new Blocks(parts, partitionsIn(parts.ring, peer, request.scope));
+    this.untilMs = answerDueMs(parts);
   }
 
   start(): void {
@@ -68,13 +76,14 @@ export class BlockAnswers {
     const isSmall = theirs.count <= rowsMax && (ours === undefined || ours.count <= rowsMax);
     const known = isSmall ? [] : subBlocksOf(theirs).flatMap((part) => this.blocks.sumOf(placement, part) ?? []);
     if (known.length > 1) return onAnswer({ kind: "split", parts: known });
-    const isCrowded = Math.max(theirs.count, ours?.count ?? 0) > CROWD_SCANS * scanRowsMax;
-    if (isCrowded || theirs.bits === TOKEN_BITS) return this.list(theirs, onAnswer);
+    const rows = Math.max(theirs.count, ours?.count ?? 0);
+    if (isCrowded(rows, this.parts.limits) && this.parts.hasSegments(this.peer)) return onAnswer({ kind: "crowded" });
+    if (rows > CROWD_SCANS * scanRowsMax || theirs.bits === TOKEN_BITS) return this.list(theirs, onAnswer);
     this.blocks.read(placement, theirs, isSmall ? rowsMax : 0, (read) => onAnswer(answerOf(theirs, read)));
   }
 
   private list(theirs: SummedBlock, onAnswer: (answer: BlockAnswer) => void): void {
-    this.blocks.list(this.request.placement, theirs, ({ rows, next, isDamaged }) => {
+    this.blocks.list(restOf(this.request.placement, theirs), ({ rows, next, isDamaged }) => {
       if (isDamaged) onAnswer({ kind: "damaged" });
       else onAnswer(next === undefined ? { kind: "rows", rows } : { kind: "first-rows", rows, next });
     });

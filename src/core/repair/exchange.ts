@@ -9,11 +9,12 @@
  * Rows that differ are moved as soon as they fill a message, so that memory does not grow with the difference.
  *
  * A block of which this node lacks most rows is fetched whole (transfer.ts), and then compared like any other. So a fetch
- * only saves work, and decides nothing.
+ * only saves work, and decides nothing. The cells of a wide row share one token, so their block is compared by
+ * crowded-block.ts.
  *
  * The stack has the blocks that remain, with the lowest tokens on top. So all partitions before the top block are
  * compared. They are in sync, except those in `notSynced`. If a session breaks off, nothing is lost, and a later one
- * starts again.
+ * starts again. It passes over what is equal by then.
  */
 
 import { equalBytes } from "../../util/bytes.js";
@@ -38,10 +39,14 @@ import {
   blockSum,
   boundsOf,
   differenceOf,
+  isCrowded,
+  isSame,
   type Listing,
+  restOf,
   subBlocksOf,
   WHOLE_RING,
 } from "./blocks.js";
+import { CrowdedBlock, type Treatment } from "./crowded-block.js";
 import { digestOfPartitions, scopeOf, usualPartitions } from "./sync-scope.js";
 import { Transfer } from "./transfer.js";
 
@@ -101,6 +106,9 @@ interface PendingBlock {
   readonly block: SummedBlock;
   /** The peer's rows in a block that is fetched before it is compared. */
   readonly rowsToFetch?: number;
+  /** The block lies in one that was fetched. It is not fetched again, because this node may refuse the rows. */
+  readonly wasFetched?: boolean;
+  readonly isCrowded?: boolean;
 }
 
 /** Neighbouring blocks are fetched together until they have so many pages. Partitions get ready only between fetches. */
@@ -176,12 +184,13 @@ export class SyncSession {
   }
 
   private next(): void {
-    if (this.transfer.waiting >= this.parts.limits.syncBatchRowsMax || this.stack.length === 0 || this.isFetchNext) {
+    if (this.transfer.waiting >= this.parts.limits.syncBatchRowsMax || !this.isUsualBlockNext) {
       this.transfer.run(() => {
         this.markCompared();
         if (this.stack.length === 0) this.complete();
         else if (this.isFetchNext) this.fetch();
-        else this.compare();
+        else if (this.isUsualBlockNext) this.compare();
+        else this.compareCrowded();
       });
     } else {
       this.compare();
@@ -190,6 +199,32 @@ export class SyncSession {
 
   private get isFetchNext(): boolean {
     return this.stack.at(-1)?.rowsToFetch !== undefined;
+  }
+
+  /** Whether the top block is compared by `sync-blocks`. */
+  private get isUsualBlockNext(): boolean {
+    const top = this.stack.at(-1);
+    return top !== undefined && top.rowsToFetch === undefined && top.isCrowded !== true;
+  }
+
+  /** Compares the top block by its segments. It stays on the stack meanwhile, so its partition is not in sync yet. */
+  private compareCrowded(): void {
+    const { placement, block, wasFetched } = this.stack.at(-1) as PendingBlock;
+    const mayFetch = wasFetched !== true && this.mayFetch(block);
+    new CrowdedBlock(this.parts, boundsOf(placement, block), {
+      blocks: this.blocks,
+      transfer: this.transfer,
+      scope: this.scope,
+      call: (request, onReply) => this.call(request, onReply),
+      treatmentOf: (ours, theirs) => (mayFetch ? this.treatmentOf(ours, theirs) : "compare"),
+      compareRows: (ours, theirs) => this.compareRows({ placement, block }, ours, theirs),
+      onNotSynced: () => this.markNotSynced(placement, block),
+      onBroken: () => this.end("broken"),
+      onCompared: () => {
+        this.stack.pop();
+        this.next();
+      },
+    }).next();
   }
 
   /** Fetches the topmost blocks of the stack, as far as they are neighbours, and then compares them. */
@@ -210,7 +245,8 @@ export class SyncSession {
     }
     this.transfer.fetch(from, to, this.scope, () => {
       for (const block of fetched.reverse()) {
-        this.stack.push({ placement, block: { ...block, ...(this.blocks.sumOf(placement, block) as BlockSum) } });
+        const sum = this.blocks.sumOf(placement, block) as BlockSum;
+        this.stack.push({ placement, block: { ...block, ...sum }, wasFetched: true });
       }
       this.compare();
     });
@@ -223,7 +259,7 @@ export class SyncSession {
     while (
       sent.length < this.parts.limits.syncBlocksMax &&
       this.stack.at(-1)?.placement === top.placement &&
-      !this.isFetchNext
+      this.isUsualBlockNext
     ) {
       sent.push(this.stack.pop() as PendingBlock);
     }
@@ -269,38 +305,46 @@ export class SyncSession {
         return onDone([]);
       case "rows":
       case "first-rows":
-        return this.blocks.list(placement, block, (ours) => onDone(this.compareRows(pending, ours, answer)));
+        return this.blocks.list(restOf(placement, block), (ours) => {
+          const rest = this.compareRows(pending, ours, answer);
+          onDone(rest === undefined ? [] : [{ ...pending, block: { ...block, rest } }]);
+        });
+      case "crowded":
+        return onDone([{ ...pending, isCrowded: true }]);
       case "split":
         return this.compareParts(pending, answer.parts, onDone);
     }
   }
 
   private compareParts(
-    { placement, block }: PendingBlock,
+    whole: PendingBlock,
     theirs: readonly BlockSum[],
     onDone: (differing: readonly PendingBlock[]) => void,
   ): void {
+    const { placement, block, wasFetched = false } = whole;
     const parts = subBlocksOf(block);
     if (theirs.length !== parts.length) return this.end("broken");
     const known = parts.flatMap((part) => this.blocks.sumOf(placement, part) ?? []);
-    const mayFetch = known.length === parts.length && this.mayFetchParts(block, parts[0] as TokenBlock);
+    const mayFetch = known.length === parts.length && !wasFetched && this.mayFetch(parts[0] as TokenBlock);
     const differing = (ours: readonly BlockSum[]) =>
       onDone(
         parts.flatMap((part, index): PendingBlock[] => {
           const sum = ours[index] as BlockSum;
           const peerSum = theirs[index] as BlockSum;
           if (isSame(sum, peerSum)) return [];
-          const pending = { placement, block: { ...part, ...sum } };
-          if (!mayFetch) return [pending];
-          if (this.lacksMost(sum, peerSum)) return [{ ...pending, rowsToFetch: peerSum.count }];
-          // The peer fetches such a block in a session of its own, which is far quicker than to push it.
-          const isLeftToPeer = this.order.isRoutine === true && this.parts.readiness.rebuilding === 0;
-          if (!isLeftToPeer || !this.lacksMost(peerSum, sum)) return [pending];
+          const pending = { placement, block: { ...part, ...sum }, wasFetched };
+          const treatment = mayFetch ? this.treatmentOf(sum, peerSum) : "compare";
+          if (treatment === "compare") return [pending];
+          if (treatment === "fetch") return [{ ...pending, rowsToFetch: peerSum.count }];
           this.markNotSynced(placement, part);
           return [];
         }),
       );
     if (known.length === parts.length) return differing(known);
+    // The peer's leaves are smaller than this node's, which would have to read a wide row in each session.
+    if (isCrowded(block.count, this.parts.limits) && this.parts.hasSegments(this.peer)) {
+      return onDone([{ ...whole, isCrowded: true }]);
+    }
     this.blocks.read(placement, block, 0, (ours) => {
       // The sums lack the rows that could not be read, so they may be equal by mistake.
       if (ours.isDamaged && !this.isHandOver) this.markNotSynced(placement, block);
@@ -309,27 +353,33 @@ export class SyncSession {
   }
 
   /**
-   * Only the largest blocks that lie within one partition are fetched. Their counts are of shared rows alone, and no row
-   * is fetched twice. `murmur repair` counts each difference, so it fetches nothing.
+   * Only blocks that lie within one partition are fetched, because their counts are of shared rows alone.
+   * `murmur repair` counts each difference, so it fetches nothing.
    */
-  private mayFetchParts(block: TokenBlock, part: TokenBlock): boolean {
+  private mayFetch(block: TokenBlock): boolean {
     const { peer, isRoutine, move } = this.order;
-    const partitionBits = Math.max(1, Math.log2(this.parts.ring.partitions));
-    if (block.bits >= partitionBits || part.bits < partitionBits) return false;
+    if (block.bits < Math.max(1, Math.log2(this.parts.ring.partitions))) return false;
     return (isRoutine === true || move?.kind === "copy") && this.parts.canFetch(peer);
+  }
+
+  /**
+   * A fetch also brings the rows that this node has. If these are more than a page, as after a broken fetch, the block
+   * is split first, and only the parts that are still missing are fetched.
+   */
+  private treatmentOf(ours: BlockSum, theirs: BlockSum): Treatment {
+    if (this.lacksMost(ours, theirs)) return ours.count <= this.parts.limits.syncBatchRowsMax ? "fetch" : "compare";
+    // The peer fetches such a block in a session of its own, which is far quicker than to push it.
+    const mayLeave = this.order.isRoutine === true && this.parts.readiness.rebuilding === 0;
+    return mayLeave && this.lacksMost(theirs, ours) ? "leave" : "compare";
   }
 
   private lacksMost(few: BlockSum, many: BlockSum): boolean {
     return many.count >= this.parts.limits.syncFetchRowsMin && 2 * few.count < many.count;
   }
 
-  /** Queues the rows that differ between two listings. Returns the rest of the block, if there is one. */
-  private compareRows(
-    { placement, block }: PendingBlock,
-    ours: BlockListing,
-    theirs: Listing,
-  ): readonly PendingBlock[] {
-    if (this.isHandOver) return this.handOverRows({ placement, block }, ours, theirs);
+  /** Queues the rows that differ between two listings. Returns the position from which the rest is not compared yet. */
+  private compareRows({ placement, block }: PendingBlock, ours: BlockListing, theirs: Listing): Uint8Array | undefined {
+    if (this.isHandOver) return this.handOverRows(ours, theirs);
     if (ours.isDamaged) this.markNotSynced(placement, block);
     const difference = differenceOf(ours, theirs);
     for (const { row, young } of difference.theirs) {
@@ -338,15 +388,14 @@ export class SyncSession {
       if (isWanted) this.onDiffering(row, "pull");
     }
     for (const { row, young } of difference.ours) if (!young) this.onDiffering(row, "push");
-    const { next } = difference;
-    return next === undefined ? [] : [{ placement, block: { ...block, rest: next } }];
+    return difference.next;
   }
 
   /** Sends every row that the peer lacks or has in another state. What cannot be read is given up. */
-  private handOverRows({ placement, block }: PendingBlock, ours: Listing, theirs: Listing): readonly PendingBlock[] {
+  private handOverRows(ours: Listing, theirs: Listing): Uint8Array | undefined {
     const { theirs: differing, next } = differenceOf(theirs, ours);
     for (const { row } of differing) this.onDiffering(row, "push");
-    return next === undefined ? [] : [{ placement, block: { ...block, rest: next } }];
+    return next;
   }
 
   private get isHandOver(): boolean {
@@ -427,10 +476,6 @@ export class SyncSession {
       else onReply(reply as ReplyTo[Kind]);
     });
   }
-}
-
-function isSame(ours: BlockSum, theirs: BlockSum): boolean {
-  return equalBytes(ours.digest, theirs.digest);
 }
 
 function nameOf(placement: number, partition: number): string {

@@ -13,21 +13,10 @@
 
 import { NO_BYTES } from "../../util/bytes.js";
 import { AGREEMENT_MESSAGES } from "./agreement-messages.js";
-import {
-  changeId,
-  context,
-  digest,
-  op,
-  readyPartitions,
-  redisAnswers,
-  rowAnswer,
-  serial,
-  stamp,
-} from "./codec-fields.js";
+import { changeId, context, digest, op, redisAnswers, rowAnswer, serial, stamp } from "./codec-fields.js";
 import { type MessageTraits, message } from "./declaration.js";
 import { FEED_MESSAGES } from "./feed-messages.js";
 import {
-  added,
   bool,
   byHand,
   bytes,
@@ -35,7 +24,6 @@ import {
   checked,
   constant,
   type Flat,
-  fixed,
   list,
   omissible,
   oneOf,
@@ -43,7 +31,6 @@ import {
   struct,
   type TypeOf,
   text,
-  u8,
   u32,
   u53,
   u64,
@@ -54,6 +41,18 @@ import { LOG_MESSAGES } from "./log-messages.js";
 import { MEMBERSHIP_MESSAGES } from "./membership-messages.js";
 import { PUBSUB_MESSAGES } from "./pubsub-messages.js";
 import { SURVEY_MESSAGES } from "./survey-messages.js";
+import { REPAIRS, SYNC_MESSAGES } from "./sync-messages.js";
+
+export type {
+  BlockAnswer,
+  BlockSum,
+  DiskNews,
+  ListedRow,
+  SpanPart,
+  SummedBlock,
+  SyncScope,
+  TokenBlock,
+} from "./sync-messages.js";
 
 const scannedKey = struct({
   row: bytes,
@@ -282,81 +281,6 @@ const WRITE_MESSAGES = {
   }),
 };
 
-/** How many bytes of a sum of digests over many rows are sent; see core/replica/merkle/leaves.ts. */
-export const SUM_DIGEST_BYTES = 8;
-const sumDigest = fixed(SUM_DIGEST_BYTES);
-
-/** What a node knows of empty and replaced disks; see core/repair/disk-news.ts. */
-const diskNews = struct({
-  /** Whether the sender started with an empty disk and has not been ready since. */
-  isEmpty: bool,
-  /** The earliest incarnation of the receiver's store that the sender remembers, or 0n if it remembers none. */
-  earliest: u64,
-  /** Data that may be lost, as far as the sender knows: an encoded table of core/replica/lost-data.ts. */
-  lost: bytes,
-});
-
-/** The rows that one replica has in a block. */
-const blockSum = {
-  /** The sum of the digests of the rows that both nodes own. */
-  digest: sumDigest,
-  /** The number of all rows in the block, shared with the peer or not: the cost of reading it. */
-  count: u32,
-};
-
-/** The flag in the byte of a block's `bits` that says that the block has a `rest`. */
-const HAS_REST = 0x80;
-
-const summedBlock = byHand(
-  struct({
-    /** The block has all tokens that begin with the first `bits` bits of `from`, whose other bits are zero. */
-    from: u64,
-    bits: checked(u8, "too many bits", (bits) => bits < HAS_REST),
-    /**
-     * The position before which the rows are compared already. The later rows are listed even if the sums agree. It is
-     * absent while none are compared.
-     */
-    rest: omissible(optional(bytes)),
-    ...blockSum,
-  }),
-  {
-    write(writer, { from, bits, rest, digest, count }) {
-      if (rest === undefined) writer.u64(from).u8(bits);
-      else bytes.write(writer.u64(from).u8(bits | HAS_REST), rest);
-      writer.raw(digest).u32(count);
-    },
-    read(reader) {
-      const from = reader.u64();
-      const bits = reader.u8();
-      const rest = bits < HAS_REST ? {} : { rest: reader.long() };
-      return { from, bits: bits & ~HAS_REST, ...rest, digest: sumDigest.read(reader), count: reader.u32() };
-    },
-  },
-);
-
-/** A row of the replying node. */
-const listedRow = struct({
-  row: bytes,
-  digest,
-  /**
-   * Whether the row was written a moment ago. It is then probably still on its way to the peer, and not worth a repair.
-   */
-  young: bool,
-});
-
-const blockAnswer = variant("kind", {
-  /** The sums agree. */
-  same: {},
-  /** The sums of the replying node for each part of the block. */
-  split: { parts: list(struct(blockSum)) },
-  /** All rows that the replying node has in the block. */
-  rows: { rows: list(listedRow) },
-  /** The replying node cannot read all its rows, and so cannot say what it has. */
-  damaged: {},
-  /** As many rows as fit into one message, and the position where more follow. */
-  "first-rows": { rows: list(listedRow), next: bytes },
-});
-
 /** What the owners of a row may delete for good, if all agree: its tombstone, or old change ids (core/crdt/idempotency.ts). */
 const collectable = struct({
   row: bytes,
@@ -368,58 +292,7 @@ const collectable = struct({
   digest,
 });
 
-/** What a sync compares, in a cluster whose layout has changed or is changing. */
-const syncScope = struct({
-  /** The sender's step of the topology. A node at another step refuses the request as `busy`. */
-  step: u32,
-  /**
-   * One bitmap for each placement, with a bit for each partition to compare. An empty list means all that both nodes
-   * own.
-   */
-  partitions: list(bytes),
-});
-
-const REPAIRS = { lane: "bulk", work: "repair" } as const;
-
-const REPAIR_MESSAGES = {
-  /**
-   * The first step of a sync: one digest over all placements and partitions that both nodes own. If it differs,
-   * `sync-blocks` compares ever smaller blocks of tokens, and in the end rows.
-   */
-  "sync-shared": message({ code: 6, ...REPAIRS, reply: "sync-shared-reply" }).of({
-    digest: sumDigest,
-    disk: added(diskNews),
-    scope: added(syncScope),
-  }),
-  "sync-shared-reply": message({ code: 7, lane: "bulk" }).of({
-    same: bool,
-    readyPartitions,
-    disk: added(diskNews),
-    /** The horizon of the feeds (core/replica/horizon.ts), in a cluster that has had one. */
-    horizonUs: added(u53),
-  }),
-
-  /** Compares blocks of tokens. Tokens are unsigned here, in the order of rows. */
-  "sync-blocks": message({ code: 8, ...REPAIRS, reply: "sync-blocks-reply" }).of({
-    placement: u8,
-    blocks: list(summedBlock),
-    scope: added(syncScope),
-  }),
-  /** The answers are in the order of the blocks. The last ones may be missing: these blocks are sent again. */
-  "sync-blocks-reply": message({ code: 9, lane: "bulk" }).of({ answers: list(blockAnswer) }),
-
-  /** Asks for the first rows from `from` up to `to`, of which the sender lacks most; see core/repair/transfer.ts. */
-  "sync-fetch": message({ code: 70, ...REPAIRS, reply: "sync-fetch-reply" }).of({
-    from: bytes,
-    to: bytes,
-    scope: optional(syncScope),
-  }),
-  "sync-fetch-reply": message({ code: 71, lane: "bulk" }).of({
-    rows: list(struct({ row: bytes, state: bytes, isReady: bool })),
-    /** Where the next page begins, or undefined if there are no more rows. */
-    next: bytesOrNone,
-  }),
-
+const TOMBSTONE_MESSAGES = {
   /** Asks an owner whether it stores exactly these, durably and with no write pending. See core/replica/tombstones.ts. */
   "tombstone-vote": message({ code: 14, ...REPAIRS, reply: "tombstone-reply" }).of({ rows: list(collectable) }),
   /** All owners have voted for these rows twice: delete them. */
@@ -471,7 +344,8 @@ export const MESSAGES = {
   ...MEMBERSHIP_MESSAGES,
   ...READ_MESSAGES,
   ...WRITE_MESSAGES,
-  ...REPAIR_MESSAGES,
+  ...SYNC_MESSAGES,
+  ...TOMBSTONE_MESSAGES,
   ...AGREEMENT_MESSAGES,
   ...INDEX_MESSAGES,
   ...LOG_MESSAGES,
@@ -558,15 +432,8 @@ export type Updated = Extract<UpdateResult, { status: "updated" | "answered" }>;
 export type NotUpdated = Exclude<UpdateResult, Updated | { status: "refused" }>;
 export type SyncShared = MessageOf<"sync-shared">;
 export type SyncSharedReply = MessageOf<"sync-shared-reply">;
-export type DiskNews = TypeOf<typeof diskNews>;
-export type SyncScope = TypeOf<typeof syncScope>;
 export type SyncBlocks = MessageOf<"sync-blocks">;
 export type SyncBlocksReply = MessageOf<"sync-blocks-reply">;
-export type SummedBlock = TypeOf<typeof summedBlock>;
-export type TokenBlock = Pick<SummedBlock, "from" | "bits">;
-export type BlockSum = Pick<SummedBlock, "digest" | "count">;
-export type BlockAnswer = TypeOf<typeof blockAnswer>;
-export type ListedRow = TypeOf<typeof listedRow>;
 export type Collectable = TypeOf<typeof collectable>;
 export type TombstoneVote = MessageOf<"tombstone-vote">;
 export type CollectTombstones = MessageOf<"collect-tombstones">;

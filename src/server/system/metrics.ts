@@ -200,6 +200,9 @@ const REPAIR: Metrics = {
     end: "complete, broken, busy",
   }),
   murmur_sync_rows_total: counter("Records that were transferred by anti-entropy.", { direction: "pulled, pushed" }),
+  murmur_sync_spans_total: counter("Parts of wide rows in which anti-entropy looked for differences.", {
+    step: "split, list, fetch",
+  }),
   murmur_scrubbed_rows_total: counter("Records that the scrubber checked against their checksums."),
   murmur_scrub_found_total: counter("Damage found by the scrubber.", { kind: "row, stray, leaf, gap, order, entry" }),
   murmur_indexes_building: gauge("Indexes that this node has not built yet."),

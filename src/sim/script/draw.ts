@@ -23,6 +23,7 @@ import {
 } from "./draw-faults.js";
 import { LAYOUT_SEEDS_FROM, withLayoutChanges } from "./draw-layouts.js";
 import { drawScrubber, withRottenKeys, withScrubber } from "./draw-rot.js";
+import { withSmallSegments } from "./draw-segments.js";
 import type { NodeTime, Operation, RangeReading, Request, Script, Shape, Step } from "./script.js";
 import { collectsWithinSeconds, forgetsWithin, withShortLimits } from "./short-limits.js";
 
@@ -62,7 +63,8 @@ export function drawScript(seed: number): Script {
   const steps = withReverseRanges(random.fork("directions"), inOrder);
   const scrubbed = withScrubber(updates.shape, drawScrubber(random.fork("scrub"), swarm));
   const last = random.fork(changesLayout ? "layouts" : "night");
-  const script = { seed, shape: scrubbed, hedge: pick(random.fork("hedge"), HEDGES), swarm, steps };
+  const hedge = pick(random.fork("hedge"), HEDGES);
+  const script = withSmallSegments(random.fork("segments"), { seed, shape: scrubbed, hedge, swarm, steps });
   return changesLayout ? withLayoutChanges(last, script, durationMs) : withNight(last, script);
 }
 

@@ -3,6 +3,7 @@
  * need several rare things to meet, so each names a directed test that fails with it, in place of a seed.
  */
 import type { Mutant } from "./mutant.js";
+import { SEGMENT_MUTANTS } from "./segment-mutants.js";
 
 export interface LayoutMutant extends Mutant {
   /** A file of `test/`, and words of the name of one of its tests. */
@@ -23,6 +24,7 @@ const MOVES = "core/rebalance/moves.test";
 const REQUESTS = "core/coordinator/moving-keys.test";
 
 export const LAYOUT_MUTANTS: readonly LayoutMutant[] = [
+  ...SEGMENT_MUTANTS,
   {
     name: "writes-to-one-layout",
     defect: "while a partition moves, only the owners that are asked get its writes",

@@ -2,21 +2,31 @@
  * Checks the leaves of the Merkle trees against the stored rows: `LeafCheck` during a scrub, `treeFault` in tests.
  */
 
-import { Writer } from "../../../util/bytes.js";
+import { compareBytes, Writer } from "../../../util/bytes.js";
 import type { Row, Storage } from "../../ports.js";
 import type { Owners } from "../readiness.js";
-import { ALL_ROWS, placementOfRow, SPACE, TOKEN_BITS, TOKEN_OFFSET } from "../rows.js";
-import { addRecord, addSum, areSame, EVERY_PARTITION, Leaves, newSum, type Stretch, type Sum } from "./leaves.js";
-import type { Merkle } from "./tree.js";
+import { ALL_ROWS, placementOfRow, positionAfter, SPACE, TOKEN_BITS, TOKEN_OFFSET } from "../rows.js";
+import {
+  addRecord,
+  addSum,
+  areSame,
+  EVERY_PARTITION,
+  Leaves,
+  newSum,
+  removeRecord,
+  type Stretch,
+  type Sum,
+} from "./leaves.js";
+import type { Merkle, TreeWatcher } from "./tree.js";
 
 const TOKEN_END = TOKEN_OFFSET + TOKEN_BITS / 8;
 
 /** A leaf that takes more than one turn to read. */
 interface LongLeaf {
   readonly leaf: number;
-  /** The leaf's sum in the tree when the reading began. */
-  readonly expected: Sum;
-  /** The sum of the rows read so far. */
+  /** The position before which the rows have been read. */
+  position: Uint8Array;
+  /** The sum of the rows before that position, with their changes since they were read. */
   readonly read: Sum;
 }
 
@@ -26,10 +36,10 @@ interface LongLeaf {
  *
  * Leaves are numbered through all partitions and placements, in the order of rows. Rows behind the last leaf belong to
  * no placement, so this node did not write them. Between two turns the sums count all durable rows, so a leaf that was
- * read in one turn must have exactly the sum of its rows. A leaf that takes several turns, such as one key with
- * thousands of cells, can be compared only if it was not written to meanwhile.
+ * read in one turn must have exactly the sum of its rows. A leaf may take several turns, as one key with
+ * thousands of cells does. Then the writes to rows that have been read are added to their sum.
  */
-export class LeafCheck {
+export class LeafCheck implements TreeWatcher {
   private readonly perPlacement: number;
   private long: LongLeaf | undefined;
 
@@ -38,6 +48,19 @@ export class LeafCheck {
     private readonly merkle: Merkle,
   ) {
     this.perPlacement = merkle.leaves.perPlacement;
+    merkle.watch(this);
+  }
+
+  onChange(row: Uint8Array, before: Uint8Array | undefined, after: Uint8Array | undefined): void {
+    const { long } = this;
+    if (long === undefined || compareBytes(row, long.position) >= 0 || this.numberOf(row) !== long.leaf) return;
+    if (before !== undefined) removeRecord(long.read, before);
+    if (after !== undefined) addRecord(long.read, after);
+  }
+
+  onInvalid({ placement, first, end }: Stretch): void {
+    const leaf = (this.long?.leaf ?? -1) - placement * this.perPlacement;
+    if (first <= leaf && leaf < end) this.giveUp();
   }
 
   /** The number of leaves of all placements. */
@@ -85,19 +108,22 @@ export class LeafCheck {
   /** Adds the next part of a leaf that takes more than one turn. `isFirst` says that the leaf begins here. */
   readPart(leaf: number, rows: readonly Row[], isFirst: boolean): void {
     if (isFirst) {
-      this.long = this.merkle.isUpToDate ? { leaf, expected: this.sumOf(leaf), read: newSum() } : undefined;
+      this.long = this.merkle.isUpToDate ? { leaf, position: this.startOf(leaf), read: newSum() } : undefined;
     }
-    for (const { key, value } of rows) {
-      if (this.long?.leaf === this.numberOf(key)) addRecord(this.long.read, value);
-    }
+    const { long } = this;
+    if (long === undefined) return;
+    const ofLeaf = rows.filter(({ key }) => this.numberOf(key) === long.leaf);
+    for (const { value } of ofLeaf) addRecord(long.read, value);
+    const last = ofLeaf.at(-1);
+    if (last !== undefined) long.position = positionAfter(last.key);
   }
 
-  /** Whether a long leaf, now read to its end, differs from its rows. False if writes in between make that unclear. */
+  /** Whether a long leaf, which was read to its end in this turn, differs from its rows. */
   isUntrue(leaf: number): boolean {
     const { long, merkle } = this;
     this.long = undefined;
     if (long?.leaf !== leaf || !merkle.isUpToDate) return false;
-    return areSame(long.expected, this.sumOf(leaf)) && !areSame(long.expected, long.read);
+    return !areSame(long.read, this.sumOf(leaf));
   }
 
   /** A part of the present long leaf cannot be read. */
@@ -147,7 +173,7 @@ export function treeFault(storage: Storage, owners: Owners, merkle: Merkle): str
     fresh.change(key, undefined, value);
   }
   if (!merkle.isUpToDate || merkle.unreadableLeaves > 0) return "some leaves of the trees are unknown";
-  if (merkle.leaves.equals(fresh)) return undefined;
+  if (merkle.leaves.equals(fresh)) return merkle.segments.fault();
   const kept = merkle.leaves.dump();
   const read = fresh.dump();
   const line = kept.findIndex((sum, index) => sum !== read[index]);

@@ -12,9 +12,9 @@
 import { assert } from "../../../util/assert.js";
 import { equalBytes, wordAt } from "../../../util/bytes.js";
 import type { Limits } from "../../config/limits.js";
-import { SUM_DIGEST_BYTES, type TokenBlock } from "../../rpc/messages.js";
+import { SUM_DIGEST_BYTES, type TokenBlock } from "../../rpc/sync-messages.js";
 import type { Owners } from "../readiness.js";
-import { partitionOfRow, placementOfRow, TOKEN_BITS } from "../rows.js";
+import { partitionOfRow, placementOfRow, rowBounds, TOKEN_BITS } from "../rows.js";
 
 /** The sum of a set of rows: four words of digest, then the number of rows. */
 export type Sum = Uint32Array;
@@ -51,7 +51,7 @@ export function addSum(target: Uint32Array, other: Uint32Array, at = 0, otherAt 
 }
 
 /** Removes rows. A count below zero wraps around, and is right again once the other rows are added. */
-function subtractSum(target: Sum, other: Sum): void {
+export function subtractSum(target: Sum, other: Sum): void {
   const count = countOf(target) - countOf(other);
   addSum(target, other);
   target[COUNT] = count;
@@ -64,7 +64,7 @@ export function addRecord(sum: Sum, record: Uint8Array): void {
 }
 
 /** Removes one row. */
-function removeRecord(sum: Sum, record: Uint8Array): void {
+export function removeRecord(sum: Sum, record: Uint8Array): void {
   xorDigest(sum, record);
   sum[COUNT] = (sum[COUNT] as number) - 1;
 }
@@ -184,6 +184,12 @@ export class Leaves {
     if (bits > this.bits) return undefined;
     const first = Number(from >> BigInt(TOKEN_BITS - this.bits));
     return { placement, first, end: first + 2 ** (this.bits - bits) };
+  }
+
+  /** The storage bounds of the rows in a stretch. */
+  boundsOf({ placement, first, end }: Stretch): ReturnType<typeof rowBounds> {
+    const shift = BigInt(TOKEN_BITS - this.bits);
+    return rowBounds(placement, BigInt(first) << shift, (BigInt(end) << shift) - 1n);
   }
 
   /** The sum of a stretch in the partitions that `counts` accepts. */

@@ -10,7 +10,7 @@ import { compareBytes } from "../../../util/bytes.js";
 import type { Limits } from "../../config/limits.js";
 import type { Cancel, Row, World } from "../../ports.js";
 import { whenCached } from "../read-ahead.js";
-import { placementOfRow, rowBounds, TOKEN_BITS } from "../rows.js";
+import { placementOfRow } from "../rows.js";
 import { readSlice, SCAN_COST_ROWS, type Slice, type SliceSize } from "../slice.js";
 import type { Leaves, Stretch } from "./leaves.js";
 
@@ -176,10 +176,8 @@ export class TreeRebuild {
 
   private begin(next: Stretch): Present {
     const stretch = this.takeUnreadable(next);
-    const { placement, first, end } = stretch;
     this.leaves.clear(stretch);
-    const shift = BigInt(TOKEN_BITS - Math.log2(this.leaves.perPlacement));
-    const { from, to } = rowBounds(placement, BigInt(first) << shift, (BigInt(end) << shift) - 1n);
+    const { from, to } = this.leaves.boundsOf(stretch);
     return { ...stretch, cursor: from, to };
   }
 

@@ -39,6 +39,7 @@ import {
   type Sum,
 } from "./leaves.js";
 import { type OnRead, TreeRebuild } from "./rebuild.js";
+import { Segments } from "./segments.js";
 
 /** The storage keys of all tree records; `to` is the first key behind them. */
 export const ALL_TREES = { from: Uint8Array.of(SPACE.trees), to: Uint8Array.of(SPACE.trees + 1) };
@@ -135,6 +136,14 @@ function leavesOf(reader: Reader, { partitions, leaves, identity }: TreeShape): 
 
 type OnCommitted = (error?: StorageError) => void;
 
+/** Keeps sums of its own over parts of leaves, which have to follow the rows as the leaves do. */
+export interface TreeWatcher {
+  /** A row's record has durably replaced another one. Undefined means that there is no record. */
+  onChange(row: Uint8Array, before: Uint8Array | undefined, after: Uint8Array | undefined): void;
+  /** These leaves are computed again, because their sums may be wrong. */
+  onInvalid(stretch: Stretch): void;
+}
+
 type PartitionId = { readonly placement: number; readonly partition: number };
 
 /** What is known of a partition's stored record. */
@@ -156,6 +165,8 @@ const SAVE_PAUSE_MS = 10;
 export class Merkle {
   /** The sums in memory. Only this class changes them. */
   readonly leaves: Leaves;
+  readonly segments: Segments;
+  private readonly watchers: TreeWatcher[] = [];
   private readonly treeRebuild: TreeRebuild;
   /** The state of each stored record, by placement and partition. */
   private readonly records: RecordState[][];
@@ -172,9 +183,16 @@ export class Merkle {
   ) {
     this.leaves = new Leaves(owners, leavesPerPartition(owners, limits));
     this.treeRebuild = new TreeRebuild(world, limits, this.leaves, (stretch) => this.invalidate(stretch));
+    const isKnown = (stretch: Stretch) => this.wasBuilt && this.treeRebuild.isKnown(stretch, EVERY_PARTITION);
+    this.segments = new Segments(world, limits, this.leaves, isKnown);
+    this.watch(this.segments);
     // Until the disk has been read, each partition may have a record.
     this.records = [];
     this.addPlacements();
+  }
+
+  watch(watcher: TreeWatcher): void {
+    this.watchers.push(watcher);
   }
 
   /** Adds empty trees for the placements that the layout has got. */
@@ -246,7 +264,10 @@ export class Merkle {
   /** Replaces a row's latest record `before` by `after`. Undefined means that there is no record. */
   commit(row: Uint8Array, before: Uint8Array | undefined, after: Uint8Array | undefined, onDone: OnCommitted): void {
     this.write(row, after, (error) => {
-      if (error === undefined) this.treeRebuild.change(row, before, after);
+      if (error === undefined) {
+        this.treeRebuild.change(row, before, after);
+        for (const watcher of this.watchers) watcher.onChange(row, before, after);
+      }
       onDone(error);
     });
   }
@@ -327,7 +348,9 @@ export class Merkle {
   }
 
   /** Deletes the records of these leaves: they may count rows that the disk has lost, and would be trusted. */
-  private invalidate({ placement, first, end }: Stretch): void {
+  private invalidate(stretch: Stretch): void {
+    for (const watcher of this.watchers) watcher.onInvalid(stretch);
+    const { placement, first, end } = stretch;
     const { perPartition } = this.leaves;
     for (let partition = Math.floor(first / perPartition); partition * perPartition < end; partition++) {
       const record = this.recordStateOf(placement, partition);

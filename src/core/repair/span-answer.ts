@@ -1,0 +1,58 @@
+/**
+ * The answering side of crowded-block.ts: splits a span into parts with their sums, or lists its rows.
+ *
+ * The first split of a wide row reads all its cells. That may take several requests, each of which keeps what it has read.
+ */
+
+import type { NodeId } from "../ports.js";
+import { countOf } from "../replica/merkle/leaves.js";
+import { type Segment, sumOfSegments } from "../replica/merkle/segments.js";
+import { placementOfRow } from "../replica/rows.js";
+import type { MessageOf, Refused, Span, SpanPart } from "../rpc/messages.js";
+import { answerDueMs, Blocks, blockSum, isBoundedSpan, isSmallSpan, PARTS, type SyncParts } from "./blocks.js";
+import { partitionsIn } from "./sync-scope.js";
+
+type SpanReply = MessageOf<"sync-span-reply">;
+
+export function answerSpan(
+  parts: SyncParts,
+  from: NodeId,
+  request: MessageOf<"sync-span">,
+  reply: (reply: SpanReply | Refused) => void,
+): void {
+  if (!isBoundedSpan(request.from, request.to) || placementOfRow(request.from) >= parts.ring.placements) {
+    return reply({ kind: "refused", reason: "malformed" });
+  }
+  const blocks = new Blocks(parts, partitionsIn(parts.ring, from, request.scope));
+  const answer = (given: SpanReply["answer"]) => reply({ kind: "sync-span-reply", answer: given });
+  const list = () =>
+    blocks.list(request, ({ rows, next, isDamaged }) =>
+      answer(isDamaged ? { kind: "damaged" } : { kind: "rows", rows, next }),
+    );
+  if (request.wantsRows) return list();
+  blocks.smallSegmentsOf(request, answerDueMs(parts), (segments) => {
+    if (segments === "late") return answer({ kind: "reading" });
+    // Without sums, one page is listed. The peer then asks for the sums of the rest again.
+    if (segments === "unknown") return list();
+    const rows = countOf(sumOfSegments(segments));
+    const split = isSmallSpan(rows, parts.limits) ? [] : partsOf(request, segments, rows / PARTS);
+    if (split.length < 2) list();
+    else answer({ kind: "split", parts: split });
+  });
+}
+
+/** Groups segments into parts. A part ends with the segment that gives it `rowsPerPart` rows. */
+function partsOf(span: Span, segments: readonly Segment[], rowsPerPart: number): SpanPart[] {
+  const parts: SpanPart[] = [];
+  let first = 0;
+  let rows = 0;
+  for (const [index, { sum }] of segments.entries()) {
+    rows += countOf(sum);
+    if (rows < rowsPerPart && index < segments.length - 1) continue;
+    const from = first === 0 ? span.from : (segments[first] as Segment).from;
+    parts.push({ from, ...blockSum(sumOfSegments(segments.slice(first, index + 1))) });
+    first = index + 1;
+    rows = 0;
+  }
+  return parts;
+}
