@@ -52,6 +52,10 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       purpose: "SET, GET and INCR by redis-benchmark, singly and in pipelines, beside Redis",
       load: () => import("./redis/redis-benchmark.js"),
     },
+    feed: {
+      purpose: "writes with and without a feed, the delay to its reader, duplicates, and catching up",
+      load: () => import("./feed/feed.js"),
+    },
     documents: {
       purpose: "a Yjs document of 100,000 keystrokes: size stored, time to open, updates a second",
       load: () => import("./data/documents.js"),

@@ -14,6 +14,7 @@ import { MAIN_FILE } from "../../test/process-cluster.js";
 import { beginTurn } from "../profile/profile.js";
 import { closingAfter, temporaryFolder } from "../shared/closing.js";
 import { benchCluster, pidsOf } from "../shared/cluster.js";
+import { inFlight } from "../shared/in-flight.js";
 import type { BenchOptions, Result, Row } from "../shared/report.js";
 import { ratioSpread, spreadOf } from "../shared/spread.js";
 
@@ -109,15 +110,4 @@ function waysOf(cluster: TestCluster, client: MurmurClient, file: string): Way[]
     { name: `batches of ${BATCH_KEYS}`, store: inBatches },
     { name: "murmur import", store: imported },
   ];
-}
-
-/** Makes `count` calls, `most` at a time. Resolves with the seconds that they took. */
-async function inFlight(most: number, count: number, call: (index: number) => Promise<unknown>): Promise<number> {
-  const startedMs = performance.now();
-  let next = 0;
-  const lane = async () => {
-    while (next < count) await call(next++);
-  };
-  await Promise.all(Array.from({ length: most }, lane));
-  return (performance.now() - startedMs) / 1000;
 }

@@ -8,6 +8,7 @@ import { readFileSync } from "node:fs";
 import { Command, CommanderError, Help } from "commander";
 import { addBenchCommand } from "./bench/declare.js";
 import { addBucketCommands } from "./bucket/declare.js";
+import { addChangesCommand } from "./changes/declare.js";
 import { addLogCommands } from "./cluster-log/declare.js";
 import { addConfigCommands } from "./config/declare.js";
 import { useTokenFile } from "./connection/token.js";
@@ -35,6 +36,7 @@ const FAMILIES = [
   addRunCommands,
   addSetupCommands,
   addKeyCommands,
+  addChangesCommand,
   addLockCommand,
   addMonitoringCommands,
   addMaintenanceCommands,

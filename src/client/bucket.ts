@@ -19,6 +19,9 @@ import { addMany, IncrementCoalescer } from "./coalesced-increments.js";
 import type { HttpAnswer, HttpRequest } from "./connection/messages.js";
 import { timeUsOf } from "./contexts.js";
 import { badRequest, MurmurError, promised, SiblingsError } from "./errors.js";
+import { changesOf } from "./feed/changes.js";
+import type { Change, ChangesOptions, WatchedChange, WatchOptions } from "./feed/types.js";
+import { watchKey } from "./feed/watch.js";
 import { countCells, deleteAllCells, deleteCells, eachCell, eachKey, listKeys, rangeOf } from "./listing.js";
 import type { LockKeys, Written } from "./locks.js";
 import { begin, type Call, type CallBounds } from "./operation.js";
@@ -282,6 +285,17 @@ export class ClientBucket implements Bucket {
 
   deleteAllCells(key: string, options: CellSelection = NO_OPTIONS): Promise<Pick<DeletedCells, "deleted">> {
     return deleteAllCells(this.shared, this.name, key, options);
+  }
+
+  changes<Value = unknown>(options: ChangesOptions = NO_OPTIONS): AsyncGenerator<Change<Value>, void, undefined> {
+    return changesOf(this.shared, this.name, options);
+  }
+
+  watch<Value = unknown>(
+    key: string,
+    options: WatchOptions = NO_OPTIONS,
+  ): AsyncGenerator<WatchedChange<Value>, void, undefined> {
+    return watchKey(this.shared, this.name, key, options);
   }
 
   private change<Value>(key: string, opOf: () => object, options: ChangeOptions): Promise<ChangeResult<Value>> {

@@ -31,6 +31,7 @@ import { learnNow } from "./cluster-call.js";
 import { ClusterClock } from "./cluster-clock.js";
 import { Contexts } from "./contexts.js";
 import { badRequest, closedError, OverloadedError } from "./errors.js";
+import { Watches } from "./feed/watch.js";
 import { AT_LEAST_ONE, CLIENT_LIMITS, type ClientLimits } from "./limits.js";
 import { Locks } from "./locks.js";
 import { publish } from "./messaging/publish.js";
@@ -74,6 +75,17 @@ export {
   TimeoutError,
   UnavailableError,
 } from "./errors.js";
+export type {
+  Change,
+  ChangesOptions,
+  ClearChange,
+  DeleteChange,
+  IdleChange,
+  PutChange,
+  ResetChange,
+  WatchedChange,
+  WatchOptions,
+} from "./feed/types.js";
 export type { ClientLimits } from "./limits.js";
 export type {
   MessageListener,
@@ -171,6 +183,7 @@ export class MurmurClient {
       mayHedge: options.hedge !== "never",
       ...this.admission(() => this.isClosed),
       locks: new Locks(world),
+      watches: new Watches(),
       lockAdmission: this.admission(() => this.isDisconnected),
     };
     this.subscriptions = new Subscriptions(this.shared);

@@ -11,7 +11,7 @@ import { type AttemptFailure, isTransient } from "./retry.js";
 import type { ClusterFacts } from "./ring-view.js";
 import type { ClientParts } from "./shared.js";
 
-export interface JsonCall extends Partial<Pick<Call, "isIdempotent" | "clock" | "owners">> {
+export interface JsonCall extends Partial<Pick<Call, "isIdempotent" | "clock" | "owners" | "waitsUntilMs">> {
   readonly method: HttpRequest["method"];
   /** Returns the path and query of an attempt, with the timeout for the node. */
   path(timeoutMs: number): string;
@@ -35,7 +35,7 @@ export interface JsonAnswer {
 
 /** Tries one node after the other until one answers. Rejects with a MurmurError, or with the signal's reason. */
 export function askAny(shared: ClientParts, call: JsonCall, bounds: CallBounds): Promise<JsonAnswer> {
-  const { method, headers = [], isWrite, isIdempotent = false, clock, owners = [] } = call;
+  const { method, headers = [], isWrite, isIdempotent = false, clock, owners = [], waitsUntilMs } = call;
   return promised((resolve, onFailed) => {
     const request: Call["request"] = (timeoutMs, repeatedMs) => {
       const body = call.body && utf8(call.body(timeoutMs, repeatedMs));
@@ -50,7 +50,7 @@ export function askAny(shared: ClientParts, call: JsonCall, bounds: CallBounds):
       if (refusal === undefined) resolve({ json, from, isUnknown });
       return refusal ?? true;
     };
-    const what = { kind: "bulk", isWrite, owners, mayHedge: false, isIdempotent, clock } as const;
+    const what = { kind: "bulk", isWrite, owners, mayHedge: false, isIdempotent, clock, waitsUntilMs } as const;
     begin(shared, { ...what, request, take, onFailed }, bounds);
   });
 }

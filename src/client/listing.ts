@@ -248,7 +248,7 @@ function checkTexts(texts: Readonly<Record<string, string | undefined>>): void {
 }
 
 /** Not by URLSearchParams, which writes a space as "+": nodes of release 0.1.0 read only "%20" as a space. */
-function queryOf(parameters: Readonly<Record<string, string | number | boolean | undefined>>): string {
+export function queryOf(parameters: Readonly<Record<string, string | number | boolean | undefined>>): string {
   return Object.entries(parameters)
     .flatMap(([name, value]) => (value === undefined ? [] : `${name}=${encodeURIComponent(value)}`))
     .join("&");

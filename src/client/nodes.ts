@@ -143,6 +143,11 @@ export class KnownNodes {
     return this.ring?.typeOf(bucket);
   }
 
+  /** Whether a bucket is of type `row`; undefined until a cluster is learned that names it. */
+  hasCells(bucket: string): boolean | undefined {
+    return this.ring?.hasCells(bucket);
+  }
+
   get isLearned(): boolean {
     return this.ring !== undefined;
   }

@@ -31,6 +31,8 @@ export interface Call {
   readonly isIdempotent: boolean;
   /** The cluster's clock, for writes of registers. Each attempt then says when the first was sent, and may be repeated. */
   readonly clock: ClusterClock | undefined;
+  /** For a long poll: until when the node may hold its answer back, so that its silence is no sign of trouble. */
+  readonly waitsUntilMs?: number | undefined;
   /** The request of one attempt. `repeatedMs`: how long after an attempt that may have been applied. */
   request(timeoutMs: number, repeatedMs: number | undefined): HttpRequest;
   /**
@@ -172,9 +174,10 @@ class Operation {
 
   /** How long to wait for this node. Only hedged reads go by its usual time: a second write or batch costs more. */
   private hedgeDelayMs(endpoint: Endpoint, nowMs: number): number {
-    const { kind, mayHedge, isWrite } = this.call;
+    const { kind, mayHedge, isWrite, waitsUntilMs = nowMs } = this.call;
     if (mayHedge) return this.parts.knownNodes.hedgeDelayMs(endpoint, nowMs);
-    if (kind === "bulk") return (this.deadlineMs - nowMs) * LOST_SHARE;
+    const waitMs = Math.max(0, waitsUntilMs - nowMs);
+    if (kind === "bulk") return waitMs + (this.deadlineMs - nowMs - waitMs) * LOST_SHARE;
     return isWrite ? Math.max(this.timeoutMs * LOST_SHARE, REPEAT_MS_MIN) : Number.POSITIVE_INFINITY;
   }
 

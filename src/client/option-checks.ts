@@ -8,6 +8,7 @@
 import { nearestName } from "../util/text.js";
 import type { BatchChange, BatchDelete, BatchOptions, BatchPut, BatchRead } from "./batch-types.js";
 import { badRequest } from "./errors.js";
+import type { ChangesOptions, FollowOptions, WatchOptions } from "./feed/types.js";
 import type { PublishOptions, SubscribeOptions } from "./messaging/types.js";
 import { type Meaning, meaningOf } from "./option-meanings.js";
 import type {
@@ -51,6 +52,17 @@ const CELL_PAGE: Names<DeleteCellsOptions> = { ...CELLS, limit: true };
 const RANGE: Names<RangeOptions> = { ...CELL_PAGE, reverse: true, single: true };
 const KEYS: Names<KeysOptions> = { ...CALL, limit: true, after: true, prefix: true };
 const ADD_MANY: Names<AddManyOptions> = { ...CALL, idempotencyKey: true };
+const FOLLOW: Names<FollowOptions> = { timeoutMs: true, signal: true, merge: true, onError: true };
+const WATCH: Names<WatchOptions> = { ...FOLLOW, sort: true };
+const CHANGES: Names<ChangesOptions> = {
+  ...FOLLOW,
+  after: true,
+  prefix: true,
+  key: true,
+  limit: true,
+  reset: true,
+  follow: true,
+};
 const PUBLISH: Names<PublishOptions> = { timeoutMs: true, signal: true };
 const SUBSCRIBE: Names<SubscribeOptions> = { pattern: true, onGap: true, onError: true, timeoutMs: true };
 const BUCKET: Names<BucketOptions> = { ...LEVELS, coalesceMs: true };
@@ -102,6 +114,8 @@ const TAKEN = {
   countCells: CELLS,
   deleteCells: CELL_PAGE,
   deleteAllCells: CELLS,
+  changes: CHANGES,
+  watch: WATCH,
   batch: BATCH,
   "a read of a batch": READ_ITEM,
   "a write of a batch": WRITE_ITEM,
@@ -164,6 +178,8 @@ export const CONCERNS = {
   countCells: [...OF_READS, ...OF_SELECTIONS, "cell"],
   deleteCells: [...OF_REMOVALS, "order", "limit"],
   deleteAllCells: [...OF_REMOVALS, "order", "limit"],
+  changes: [...OF_PAGES, "cell"],
+  watch: [...OF_READS, ...OF_SELECTIONS, "cell"],
   batch: [],
   "a read of a batch": [...OF_READS, "cell", "siblings"],
   "a write of a batch": OF_PUTS,
@@ -283,6 +299,7 @@ function remedyOf(call: Call, name: string, meaning: Meaning | undefined): strin
   const ours = OUR_OPTIONS[meaning];
   const option = ours.find((each) => taken.has(each));
   if (option !== undefined) return `did you mean ${option}?${NOTES[option] ?? ""}`;
+  if ((call === "changes" || call === "watch") && ours[0] === "consistency") return "a feed always reads at QUORUM";
   if (call === "batch") return `give ${ours[0]} to each item that needs it`;
   if (call.endsWith("of a batch") && ours[0] === "consistency") return "the whole batch has one consistency";
   if (call === "a read of a batch" && meaning === "siblings") return "give it to the whole batch";

@@ -4,6 +4,7 @@
  * They use no types of any library, so that the package type-checks wherever it is installed.
  */
 import type { MurmurError, Sibling } from "./errors.js";
+import type { Change, ChangesOptions, WatchedChange, WatchOptions } from "./feed/types.js";
 import type { ClientLimits } from "./limits.js";
 
 /**
@@ -221,6 +222,19 @@ export interface Bucket {
    *     const { deleted } = await timelines.deleteAllCells('ada', { to: '2026' })
    */
   deleteAllCells(key: string, options?: CellSelection): Promise<Pick<DeletedCells, "deleted">>;
+  /**
+   * Reads the feed of a bucket with `feed: true`. After each acknowledged write, its key comes in that state or a later one.
+   * The loop waits for further changes, also through outages, until it is left or aborted.
+   *
+   *     for await (const change of orders.changes({ after: saved ?? 'start' })) await apply(change, change.cursor)
+   */
+  changes<Value = unknown>(options?: ChangesOptions): AsyncGenerator<Change<Value>, void, undefined>;
+  /**
+   * Yields the present state of a key, and then its later states. A slow loop skips states. It needs a bucket with a feed.
+   *
+   *     for await (const { value } of orders.watch('17')) show(value)
+   */
+  watch<Value = unknown>(key: string, options?: WatchOptions): AsyncGenerator<WatchedChange<Value>, void, undefined>;
 }
 
 /** The part of an AbortSignal that the client uses. */

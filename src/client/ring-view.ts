@@ -66,6 +66,7 @@ export interface RingFacts {
 
 interface Bucket<Node> {
   readonly type: string;
+  readonly hasCells: boolean;
   /** The owners of each partition, in preference order. */
   readonly owners: readonly (readonly Node[])[];
 }
@@ -85,7 +86,7 @@ export class RingView<Node> {
     const bucketOf = ({ type, cells, writes, replication, placement }: Omit<BucketFacts, "bucket">): Bucket<Node> => {
       const owners = placed[placement ?? texts.indexOf(canonical(replication))];
       if (owners?.length !== ring.partitions) throw new Error("a bucket has no placement");
-      return { type: writes ?? cells ?? type, owners };
+      return { type: writes ?? cells ?? type, hasCells: cells !== undefined, owners };
     };
     this.defaults = bucketOf(cluster.defaults);
     this.buckets = new Map(cluster.buckets.map((facts) => [facts.bucket, bucketOf(facts)]));
@@ -95,6 +96,11 @@ export class RingView<Node> {
   ownersOf(bucket: string, key: string): readonly Node[] {
     const { owners } = this.buckets.get(bucket) ?? this.defaults;
     return owners[partitionOf(this.partitions, tokenOf(utf8(key)))] ?? [];
+  }
+
+  /** Whether a bucket is of type `row`; undefined if the cluster has not named it. */
+  hasCells(bucket: string): boolean | undefined {
+    return this.buckets.get(bucket)?.hasCells;
   }
 
   /** The type of a bucket; for rows, the type of their cells. `agreed`: the bucket has `writes: agreed`. */

@@ -54,7 +54,7 @@ const OPTIONS = {
 type Wish = keyof typeof OPTIONS;
 
 /** These are no options, or need an answer to show their effect: options-on-node.test.ts has `single`. */
-const LEFT_OUT = "bucket key value delete op reads writes nodes ca headersFor single merge".split(" ");
+const LEFT_OUT = "bucket key value delete op reads writes nodes ca headersFor single merge reset follow".split(" ");
 
 const READ: Wish[] = ["level", "readLevel"];
 const CONDITIONS: Wish[] = ["version", "condition", "absence", "fence"];
@@ -110,6 +110,7 @@ const CALLS: Readonly<Record<string, readonly [matters: readonly Wish[], run: Ru
   countCells: [[...READ, ...SELECT, "cell"], (bucket, options) => bucket.countCells("k", options)],
   deleteCells: [[...REMOVE, "order", "limit"], (bucket, options) => bucket.deleteCells("k", options)],
   deleteAllCells: [[...REMOVE, "order", "limit"], (bucket, options) => bucket.deleteAllCells("k", options)],
+  changes: [[...LIST, "cell"], (bucket, options) => drain(bucket.changes(spread({ follow: false }, options)))],
   lock: [
     ["version", "condition", "fence", "cell"],
     async (bucket, options) => (await bucket.lock("k", spread(LOCK, options))).release(),
@@ -159,6 +160,7 @@ function answer({ method, path, body }: Asked, response: ServerResponse): true {
     const result = { status: 200, value: btoa('{"value":1}'), contentType: "application/json", context: CONTEXT };
     return reply(response, 200, { results: [...reads, ...writes].map(() => result) });
   }
+  if (path.endsWith("/changes")) return reply(response, 200, { changes: [], next: "cursor", hasMore: false });
   if (method === "GET" && path.endsWith("/k") && !path.includes("partitions")) {
     return problem(response, 404, "not-found", {}, headers);
   }
@@ -216,7 +218,7 @@ test("the tables have each option and each call of the client", () => {
   const inner = "constructor lockKeys putIfVersion putValue change write start queryOf remember".split(" ");
   assert.deepEqual(
     methods.filter((name) => !(name in CALLS) && !inner.includes(name)),
-    [],
+    ["watch"],
   );
 });
 
@@ -247,6 +249,19 @@ test("subscribe refuses filters that it does not have, and a position to replay 
     const isRefused = ["prefix", "filter", "start"].includes(wish) && name !== "pattern";
     const subscribed = closed.subscribe("news", () => {}, { [name]: value });
     await assert.rejects(subscribed, { code: isRefused ? "bad-request" : "closed" }, name);
+  }
+});
+
+test("watch refuses selections and levels that it does not have", async () => {
+  const closed = new MurmurClient({ nodes: cluster.urls });
+  await closed.close();
+  for (const { wish, name, value } of eachOption()) {
+    const isRefused = [...READ, ...SELECT, "cell"].includes(wish) && name !== "sort";
+    const first = closed
+      .bucket("b")
+      .watch("k", { [name]: value })
+      .next();
+    await assert.rejects(first, { code: isRefused ? "bad-request" : "closed" }, name);
   }
 });
 

@@ -333,6 +333,25 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     assertQuiet(/net::ERR_/);
   },
 
+  async "the changes of a bucket with a feed are shown as they come"({ db, ask, go, sees, look, assertQuiet }) {
+    assert.equal((await ask("PUT", "/v1/feeds/orders")).status, 200);
+    const orders = db.bucket("orders");
+    await orders.put("16", { teas: 1 });
+    await go("keys", "orders");
+    await sees("None since you opened this screen.");
+    await orders.put("17", { teas: 2 });
+    await orders.put("18", MARKUP);
+    await orders.delete("16");
+    for (const text of ['{"teas":2}', MARKUP, /16\s*deleted/, /hashes\s*(17\s*18|18\s*17)\s*Changes/]) await sees(text);
+    await look("changes");
+    await go("keys", "orders", "17");
+    await sees("None since you opened this screen.");
+    await orders.put("17", { teas: 3 });
+    await sees('{"teas":3}');
+    await look("changes-of-a-key");
+    assertQuiet();
+  },
+
   async "lost updates of another node are listed, and locks with their holders"(scene) {
     const { page, cluster, db, go, sees, press, look, assertQuiet } = scene;
     const headers = { authorization: `Bearer ${cluster.tokens.admin}` };

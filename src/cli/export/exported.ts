@@ -72,6 +72,12 @@ export function ndjsonLine(bucket: string, write: Write): string {
   return value === undefined ? `${start}}` : `${start},"value":${isText ? JSON.stringify(value) : value}}`;
 }
 
+/** The members of a line's JSON that tell a value, without the braces around them. */
+export function valueMembers(content: Put): string {
+  const address = '{"bucket":"","key":"",';
+  return ndjsonLine("", { key: "", content }).slice(address.length, -1);
+}
+
 /**
  * The database of a key of Redis' clients, and its name there if that is text. These fields are only for people who
  * read the file.

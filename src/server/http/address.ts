@@ -171,6 +171,11 @@ export function bucketAddress(path: string): string | Problem | undefined {
   return isBucketName(bucket) ? bucket : badRequest(BUCKET_NAME_EXPECTED);
 }
 
+/** What stands for the bucket in the target `/v1/buckets/{bucket}/changes`; undefined if the target has another form. */
+export function changesBucket(target: string): string | undefined {
+  return /^\/v1\/buckets\/([^/?]*)\/changes(?:\?|$)/.exec(target)?.[1];
+}
+
 export function isBucketName(name: string): boolean {
   return name.length <= BUCKET_CHARACTERS_MAX && /^[\w.-]+$/.test(name);
 }

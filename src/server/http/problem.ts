@@ -21,6 +21,8 @@ export const PROBLEMS = {
   "too-many-siblings": { status: 409, title: "Too many concurrent values" },
   "out-of-range": { status: 409, title: "Out of the range of a counter" },
   "outdated-context": { status: 409, title: "Changed since the context was read" },
+  "no-feed": { status: 409, title: "This bucket has no feed" },
+  "cursor-expired": { status: 410, title: "The feed cannot go on from this cursor" },
   fenced: { status: 412, title: "A higher fencing token was here before" },
   "precondition-failed": { status: 412, title: "The precondition does not hold" },
   "id-reused": { status: 422, title: "Another operation has this Idempotency-Key" },

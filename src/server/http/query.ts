@@ -9,7 +9,7 @@ import { HEDGE_EXPECTED, parseHedgePolicy } from "../../core/config/hedge-policy
 import { LEVEL_NAMES, type Level, type Limits, READ_LEVEL_NAMES } from "../../core/config/limits.js";
 import { utf8 } from "../../util/bytes.js";
 import { nearestName, parseDurationMs } from "../../util/text.js";
-import { decodedQueryText } from "./address.js";
+import { decodedQueryText, keyMistake } from "./address.js";
 import { ONLY_AGREED } from "./preconditions.js";
 import { badRequest, limitProblem, Problem } from "./problem.js";
 
@@ -30,7 +30,7 @@ export function cellRefusal(
   bucket: BucketConfig,
   place = "",
 ): Problem | undefined {
-  if (operation === "list") return undefined;
+  if (operation === "list" || operation === "changes") return undefined;
   if (isOfRange(operation) && bucket.cells === undefined) {
     return badRequest(`only a row bucket has cells, and this one is of type ${bucket.type}`);
   }
@@ -96,9 +96,13 @@ export interface KeyQuery {
   isReverse: boolean;
   /** A range answers the number of its cells. */
   isCount: boolean;
+  /** The only key whose changes are wanted. */
+  key: Uint8Array | undefined;
+  /** How long a request for changes waits for the first one. */
+  waitMs: number;
 }
 
-export type Operation = "read" | "put" | "post" | "delete" | "list" | "range" | "range-delete";
+export type Operation = "read" | "put" | "post" | "delete" | "list" | "range" | "range-delete" | "changes";
 
 /** Parses one value into `query`, or returns what is wrong with it. */
 type Parameter = (query: KeyQuery, value: string, bucket: BucketConfig, limits: Limits) => Problem | undefined;
@@ -155,6 +159,16 @@ export const PARAMETERS: Readonly<Record<Operation, ReadonlyMap<string, Paramete
     ["w", takeWriteLevel],
     ["timeout", takeTimeout],
   ]),
+  changes: new Map<string, Parameter>([
+    ["after", takeAfter],
+    ["wait", takeWait],
+    ["prefix", takePrefix],
+    ["key", takeKey],
+    ["limit", takeChangesLimit],
+    ["timeout", takeTimeout],
+    ["merge", takeMerge],
+    ["hedge", takeHedge],
+  ]),
   delete: new Map<string, Parameter>([
     ["w", takeWriteLevel],
     ["timeout", takeTimeout],
@@ -206,6 +220,8 @@ export function defaultQuery(operation: Operation, bucket: BucketConfig, limits:
     prefix: undefined,
     isReverse: false,
     isCount: false,
+    key: undefined,
+    waitMs: 0,
   };
 }
 
@@ -244,7 +260,8 @@ function unknownParameter(operation: Operation, name: string): Problem {
   const names = [...PARAMETERS[operation].keys()];
   const nearest = nearestName(name, names);
   const remedy = nearest === undefined ? "" : `; did you mean ${nearest}?`;
-  return badRequest(`unknown parameter ${quoted(name)}: a ${operation} takes ${names.join(", ")}${remedy}`);
+  const subject = operation === "changes" ? "feed" : operation;
+  return badRequest(`unknown parameter ${quoted(name)}: a ${subject} takes ${names.join(", ")}${remedy}`);
 }
 
 function takeReadLevel(query: KeyQuery, value: string, bucket: BucketConfig): Problem | undefined {
@@ -347,6 +364,28 @@ function takeCells(query: KeyQuery, value: string, _bucket: BucketConfig, limits
   return takeCount(query, value, "rangeItemsMax", limits);
 }
 
+/** A page of changes may be shorter than its limit anyway, so a limit above that of the node is lowered. */
+function takeChangesLimit(query: KeyQuery, value: string, _bucket: BucketConfig, limits: Limits): Problem | undefined {
+  if (!/^[1-9]\d{0,15}$/.test(value)) return badRequest(`limit takes a number from 1 on, not ${quoted(value)}`);
+  query.keysMax = Math.min(Number(value), limits.listKeysMax);
+  return undefined;
+}
+
+function takeWait(query: KeyQuery, value: string): Problem | undefined {
+  const waitMs = value === "0" ? 0 : parseDurationMs(value);
+  if (waitMs === undefined || waitMs > WAIT_MS_MAX) {
+    return badRequest(`wait takes a duration such as 20s, up to ${WAIT_MS_MAX / 1000}s, not ${quoted(value)}`);
+  }
+  query.waitMs = waitMs;
+  return undefined;
+}
+
+function takeKey(query: KeyQuery, value: string, _bucket: BucketConfig, limits: Limits): Problem | undefined {
+  query.key = utf8(value);
+  const mistake = keyMistake(query.key, limits.keyBytesMax);
+  return mistake === undefined ? undefined : badRequest(mistake);
+}
+
 function takeCount(
   query: KeyQuery,
   value: string,
@@ -433,5 +472,8 @@ export function quoted(text: string): string {
 
 /** The most keys or cells on a page if the request has no `limit`. */
 const PAGE_ITEMS_DEFAULT = 100;
+
+/** The longest wait for changes. Most proxies give up a request that is silent for longer. */
+const WAIT_MS_MAX = 60_000;
 
 const ECHO_CHARACTERS_MAX = 40;

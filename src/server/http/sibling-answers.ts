@@ -9,7 +9,7 @@
  * that knows what they mean reconciles them (Dynamo 4.4).
  */
 
-import type { ReadOutcome, ReadRequest } from "../../core/coordinator/coordinator.js";
+import type { ReadOutcome } from "../../core/coordinator/coordinator.js";
 import type { Content } from "../../core/crdt/lattice.js";
 import { asBuffer, textOf } from "../../util/bytes.js";
 import type { Address } from "./address.js";
@@ -105,7 +105,7 @@ export function mergeSiblings(
  */
 export function mergeReads(
   { mergers, limits }: Pick<Edge, "mergers" | "limits">,
-  requests: readonly ReadRequest[],
+  requests: readonly Pick<Address, "bucket" | "key">[],
   outcomes: readonly ReadOutcome[],
   done: (answered: readonly MergedOutcome[]) => void,
 ): void {
@@ -114,7 +114,7 @@ export function mergeReads(
   let pending = outcomes.length;
   if (pending === 0) return done(answered);
   for (const [index, outcome] of outcomes.entries()) {
-    mergeSiblings(mergers, requests[index] as ReadRequest, outcome, (merged) => {
+    mergeSiblings(mergers, requests[index] as Address, outcome, (merged) => {
       const addedBytes = bytesOf(merged) - bytesOf(outcome);
       if (bytes + addedBytes <= limits.batchAnswerBytesMax) {
         answered[index] = merged;

@@ -45,7 +45,8 @@ const COLUMNS: readonly Column<Bucket>[] = [
   { title: "Two writes at once", cell: twoWrites },
   {
     title: "Type",
-    cell: ({ type, cells, writes }) => [type, cells && `of ${cells}`, writes && `(${writes})`].join(" "),
+    cell: ({ type, cells, writes, feed }) =>
+      [type, cells && `of ${cells}`, writes && `(${writes})`, feed && "with a feed"].filter(Boolean).join(" "),
   },
   { title: "Replicas", cell: ({ replication }) => replicationText(replication) },
   { title: "Reads", cell: ({ consistency }) => consistency?.read },

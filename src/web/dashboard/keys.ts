@@ -8,6 +8,7 @@ import { linkTo, Section } from "../parts/shell.js";
 import { ask, listKeys, queryOf, useLoaded } from "./api.js";
 import { bucketNames, settingsOf } from "./buckets.js";
 import { CellChoice, type CellQuery } from "./cell-choice.js";
+import { Changes, useChanges } from "./changes.js";
 import { Key } from "./key.js";
 import { type Column, table } from "./table.js";
 import { keyText, whenLoaded } from "./texts.js";
@@ -27,6 +28,10 @@ export function Keys({
   const [bucket = "", key = "", sort] = address;
   const place = linkTo(...address);
   const { cluster } = overview;
+  const hasFeed = settingsOf(cluster, bucket).feed === true;
+  const only = key === "" ? undefined : key;
+  const followed = useChanges(bucket, only, hasFeed);
+  const { round } = followed;
   const content = () => {
     if (bucket === "") {
       const links = bucketNames(cluster).map((name) => html`<a href=${linkTo("keys", name)}>${name}</a>`);
@@ -35,9 +40,9 @@ export function Keys({
         <nav class="chips" aria-label="Buckets">${links}</nav>
       </div>`;
     }
-    if (key === "") return h(KeyList, { key: place, bucket });
+    if (key === "") return h(KeyList, { key: place, bucket, round });
     if (settingsOf(cluster, bucket).type === "row" && sort === undefined)
-      return h(Cells, { key: place, bucket, row: key });
+      return h(Cells, { key: place, bucket, row: key, round });
     const cell = html`<p class="quiet key">
       The cell <span class="mono">${keyText(sort ?? "")}</span> of <a href=${linkTo("keys", bucket, key)}>this row</a>
     </p>`;
@@ -47,7 +52,8 @@ export function Keys({
     bucket !== "" &&
     !bucketNames(cluster).includes(bucket) &&
     html`<p class="quiet key">No bucket <bdi class="mono">${bucket}</bdi> is known here. Check its spelling: a write would begin it, with the default settings.</p>`;
-  return html`<div class="stack"><h1 class="hidden">Keys</h1>${h(Lookup, { bucket, name: key })}${unknown}${content()}</div>`;
+  const changes = hasFeed && h(Changes, { bucket, only, followed });
+  return html`<div class="stack"><h1 class="hidden">Keys</h1>${h(Lookup, { bucket, name: key })}${unknown}${content()}${changes}</div>`;
 }
 
 function Lookup({ bucket, name }: { readonly bucket: string; readonly name: string }): VNode {
@@ -80,13 +86,14 @@ interface Pages {
   goTo(start: string): void;
 }
 
-/** Pages through a listing. `load` gets the `next` of the page before. */
+/** Pages through a listing. `load` gets the `next` of the page before. A new `round` loads the present page again. */
 function usePages<Page extends { readonly next: string | null }>(
   load: (start: string | undefined) => Promise<Page>,
   draw: (page: Page) => ComponentChildren,
+  round: number,
 ): Pages {
   const [starts, setStarts] = useHistoryState<readonly string[]>("pages", []);
-  const page = useLoaded(String(starts.length), () => load(starts.at(-1)));
+  const page = useLoaded(String(starts.length), () => load(starts.at(-1)), { round: useSlowly(round) });
   const next = page.value?.next ?? null;
   const actions =
     (starts.length > 0 || next !== null) &&
@@ -96,10 +103,24 @@ function usePages<Page extends { readonly next: string | null }>(
   return { actions, content: whenLoaded(page, draw), start: starts.at(-1), goTo };
 }
 
+/** A listing may take longer than the time between two changes, and only its last request is shown. */
+const RELOAD_MS = 1500;
+
+/** Follows a number, but changes at most once in `RELOAD_MS`. */
+function useSlowly(value: number): number {
+  const [shown, setShown] = useState({ value, atMs: 0 });
+  useEffect(() => {
+    if (value === shown.value) return;
+    const timer = setTimeout(() => setShown({ value, atMs: Date.now() }), shown.atMs + RELOAD_MS - Date.now());
+    return () => clearTimeout(timer);
+  }, [value, shown]);
+  return shown.value;
+}
+
 const notShown = (keys: number) =>
   html`<p class="quiet">Not shown: ${keys} more of Redis' databases 1 to 15, or with names that are not text.</p>`;
 
-function KeyList({ bucket }: { readonly bucket: string }): VNode {
+function KeyList({ bucket, round }: { readonly bucket: string; readonly round: number }): VNode {
   const link = (key: string) => html`<li><a class="mono" href=${linkTo("keys", bucket, key)}>${keyText(key)}</a></li>`;
   const { actions, content } = usePages(
     (after) => listKeys(bucket, after, PAGE_ITEMS),
@@ -107,11 +128,20 @@ function KeyList({ bucket }: { readonly bucket: string }): VNode {
       keys.length + keys64.length === 0
         ? html`<p class="quiet">No keys here. To write one, look it up.</p>`
         : html`<ul class="key-list">${keys.map(link)}</ul>${keys64.length > 0 && notShown(keys64.length)}`,
+    round,
   );
   return h(Section, { title: "Keys", note: "in the order of their hashes", actions }, content);
 }
 
-function Cells({ bucket, row: key }: { readonly bucket: string; readonly row: string }): VNode {
+function Cells({
+  bucket,
+  row: key,
+  round,
+}: {
+  readonly bucket: string;
+  readonly row: string;
+  readonly round: number;
+}): VNode {
   const path = `v1/buckets/${encodeURIComponent(bucket)}/partitions64/${key64Of(key)}`;
   const columns: Column<Cell>[] = [
     {
@@ -126,6 +156,7 @@ function Cells({ bucket, row: key }: { readonly bucket: string; readonly row: st
   const { actions, content, start, goTo } = usePages(
     (pageStart) => cellsAt(path, cellQueryOf(pageStart)),
     ({ cells }) => (cells.length === 0 ? html`<p class="quiet">No cells here.</p>` : table("Cells", cells, columns)),
+    round,
   );
   const query = cellQueryOf(start);
   const choice = h(CellChoice, { path, query, onChoice: (chosen: CellQuery) => goTo(JSON.stringify(chosen)) });

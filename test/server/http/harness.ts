@@ -114,7 +114,7 @@ export class FakeStore implements NodeApi, ReportSource {
   }
 
   changes(_request: ChangesRequest, done: (outcome: ChangesOutcome) => void): () => void {
-    this.later(() => done({ ok: false, refusal: { kind: "no-feed", detail: "the bucket has no feed" } }));
+    this.later(() => done({ ok: true, changes: [], next: "cursor", markMs: NOW_MS, hasMore: false }));
     return () => {};
   }
 

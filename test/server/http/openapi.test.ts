@@ -27,6 +27,7 @@ const OPERATIONS: Readonly<Record<Operation, string>> = {
   list: "get /v1/buckets/{bucket}/keys",
   range: "get /v1/buckets/{bucket}/partitions/{key}",
   "range-delete": "delete /v1/buckets/{bucket}/partitions/{key}",
+  changes: "get /v1/buckets/{bucket}/changes",
 };
 
 const level = fc.constantFrom("ONE", "quorum", "Each_Quorum", "2");
@@ -38,6 +39,7 @@ const VALUES: Readonly<Record<string, fc.Arbitrary<string>>> = {
   r: level,
   w: level,
   timeout: duration,
+  wait: duration,
   ttl: duration,
   sort: text,
   from: text,
@@ -50,6 +52,7 @@ const VALUES: Readonly<Record<string, fc.Arbitrary<string>>> = {
 };
 
 test("every legal query parameter is accepted by the description, and by the node", async () => {
+  edge.store.featuresInEffect = new Map([["stamped", { feed: { number: 1, sinceMs: 0 }, indexes: [] }]]);
   const operations = fc.constantFrom(...(Object.keys(OPERATIONS) as Operation[]));
   const requests = operations.chain((operation) => {
     const names = [...PARAMETERS[operation].keys()].filter((name) => name in VALUES);

@@ -8,6 +8,7 @@
 import { HEDGE_EXPECTED } from "../../../core/config/hedge-policy.js";
 import { LEVEL_NAMES, type Limits, READ_LEVEL_NAMES } from "../../../core/config/limits.js";
 import { essenceOf } from "../../../util/json-value.js";
+import { CHANGE_PAGE } from "../feed/change-json.js";
 import { ENVELOPE_TYPE } from "../headers.js";
 import { JSON_TYPE } from "../operations.js";
 import type { ProblemCode } from "../problem.js";
@@ -50,7 +51,7 @@ export function openApi(version: string, limits: Limits): Json {
   return {
     openapi: "3.1.0",
     info: { title: "MurmurDB", version, description: "A leaderless, always-writable, replicated key-value store." },
-    paths: { ...keyPaths(limits), ...manyPaths(limits), ...rangePaths(), ...adminPaths() },
+    paths: { ...keyPaths(limits), ...manyPaths(limits), ...rangePaths(), ...changesPaths(), ...adminPaths() },
     // Whether a token is needed depends on the cluster file.
     security: [{ token: [] }, {}],
     components: {
@@ -79,6 +80,8 @@ const PARAMETER_SCHEMAS: Readonly<Record<string, Json>> = {
   count: { type: "boolean" },
   limit: COUNT_SCHEMA,
   after: { type: "string" },
+  key: { type: "string", minLength: 1 },
+  wait: DURATION_SCHEMA,
   r: LEVEL_SCHEMA,
   w: LEVEL_SCHEMA,
   timeout: DURATION_SCHEMA,
@@ -98,8 +101,10 @@ const PARAMETER_TEXTS: Readonly<Record<string, string>> = {
   prefix: "Only keys, or cells, whose key or sort key begins with this text. Send it again for each page.",
   reverse: "true: begin with the last cell. `next` is then the `to` of the next page.",
   count: "true: answer how many cells there are, and no cells. If there is a `next`, go on from there and add up.",
-  limit: "How many keys or cells at most. Default: 100.",
-  after: "The `next` of the previous page.",
+  limit: "How many keys, cells or changes at most. Default: 100.",
+  after: "The `next` of the previous page. A feed also takes `start` (a reset and all keys), and `now` (the default).",
+  key: "Only the changes of this key, or of its cells.",
+  wait: "How long to wait for a first change, up to 60s. Default: do not wait.",
   r: `How many replicas must answer: ${READ_LEVEL_NAMES.join(", ")}, in any case, or a number. Default: the bucket's. \`r\` is the same.`,
   w: `How many replicas must have the write on disk: ${LEVEL_NAMES.join(", ")}, in any case, or a number. Default: the bucket's. \`w\` is the same.`,
   timeout: "How long the request may take.",
@@ -318,6 +323,18 @@ function rangePaths(): Json {
     "/v1/buckets/{bucket}/partitions/{key}": { parameters: [BUCKET, KEY], ...named("keys", operations) },
     "/v1/buckets/{bucket}/partitions64/{key}": { parameters: [BUCKET, KEY64], ...named("keys", operations, "64") },
   };
+}
+
+function changesPaths(): Json {
+  const get = {
+    summary: "The changes of a bucket that has a feed, a page at a time. After 410, begin again with `after=start`.",
+    parameters: queryParameters("changes"),
+    responses: {
+      200: jsonOf("One page.", jsonSchemaOf(CHANGE_PAGE)),
+      ...problems(...DATA_PROBLEMS, "no-feed", "cursor-expired"),
+    },
+  };
+  return { "/v1/buckets/{bucket}/changes": { parameters: [BUCKET], ...named("keys", { get: ["getChanges", get] }) } };
 }
 
 /** The names in braces in the paths of administrative routes. */

@@ -11,7 +11,7 @@
 import type { Limits } from "../../../core/config/limits.js";
 import type { Meter } from "../../../core/ports.js";
 import { parseDurationMs } from "../../../util/text.js";
-import { isBatch } from "../address.js";
+import { changesBucket, isBatch } from "../address.js";
 import { Problem } from "../problem.js";
 import type { HttpRequest, HttpResponse } from "./http-call.js";
 
@@ -215,6 +215,11 @@ export class AdmissionControl {
     const work = requestKindOf(request.method, request.url as string);
     if (work === undefined) return serve();
     if (!this.admission.enter(work)) return this.refuse(request, work, refuse);
+    // A request for changes mostly waits. If it counted as pending, the node would seem slow, and refuse others.
+    if (work === "many" && changesBucket(request.url as string) !== undefined) {
+      this.admission.leave();
+      return serve();
+    }
     response.once("close", () => {
       this.admission.leave();
       this.served++;

@@ -83,6 +83,8 @@ export class Edge {
   draining = false;
   /** Responses whose request's body is still arriving. The node knows nothing of them yet. */
   readonly readingBody = new WeakSet<HttpResponse>();
+  /** The requests that wait for changes of a feed, each with the function that ends its waiting. */
+  readonly waitingReaders = new Map<HttpResponse, () => void>();
   /** Access control, or undefined if requests need no token. */
   access: Access | undefined;
   /** The step of the cluster's topology. It rises with each change of members, and with each bucket that is made. */

@@ -20,6 +20,7 @@ import { Listener } from "../../system/listener.js";
 import { badRequest, Problem } from "../problem.js";
 import type { ReportSource } from "../reports/report-source.js";
 import { handleBatch } from "../routes/batch.js";
+import { handleChanges } from "../routes/changes.js";
 import { dashboardFile, sendDashboardFile } from "../routes/dashboard.js";
 import { Events } from "../routes/events.js";
 import { handleKey } from "../routes/keys.js";
@@ -82,7 +83,7 @@ export interface HttpServer {
 }
 
 /** The handlers of data, in the order of their use. Express would cost a batch more than its parsing does. */
-const HANDLERS = [handleKey, handleBatch, handleRange, handleList];
+const HANDLERS = [handleKey, handleBatch, handleRange, handleList, handleChanges];
 
 const NOT_IN_FRAMES = new Problem("not-found", "requests in frames are for data only: send this one over HTTP");
 
@@ -170,6 +171,7 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
       survey.history.stop();
       events.close();
       subscriptions.close();
+      for (const endWait of edge.waitingReaders.values()) endWait();
       edge.failures.close();
       connections.drain((which) => tls?.close(which), onDrained);
     },

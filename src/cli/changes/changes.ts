@@ -1,0 +1,140 @@
+/**
+ * `murmur changes`: prints the feed of a bucket. A value has the fields that it has in a line of an export.
+ *
+ * The cursor is saved after its page has been written to stdout. So a run that is killed repeats changes, and misses none.
+ */
+import { readFileSync, renameSync, writeFileSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { ChangeJson, ChangePageJson } from "../../server/http/feed/change-json.js";
+import { checkBucket } from "../arguments.js";
+import { type Cluster, type ClusterOptions, jsonOf, openCluster, problemFailure } from "../connection/cluster.js";
+import { CommandFailure, EXIT, type ExitCode, onStopSignals, usage } from "../exit.js";
+import { valueMembers } from "../export/exported.js";
+import { invocation } from "../invocation.js";
+import { jsonLine } from "../output/one-line.js";
+import { say } from "../output/terminal.js";
+
+interface ChangesOptions extends ClusterOptions {
+  readonly follow?: boolean;
+  readonly cursorFile?: string;
+  readonly after?: string;
+  readonly prefix?: string;
+  readonly key?: string;
+  readonly reset: boolean;
+}
+
+/** How long a node holds back an empty page. Ctrl-C ends the command after this time at the latest. */
+const WAIT_MS = 1000;
+const ANSWER_TIMEOUT_MS = 10_000;
+const RETRY_MS = 500;
+/** How often a request is tried without `--follow`. */
+const ATTEMPTS_MAX = 20;
+
+export async function printChanges(bucket: string, options: ChangesOptions): Promise<ExitCode> {
+  checkBucket(bucket);
+  const { cursorFile, follow } = options;
+  let after = (cursorFile === undefined ? undefined : savedCursor(cursorFile)) ?? options.after ?? "start";
+  const reader = new PageReader(await openCluster(options, ANSWER_TIMEOUT_MS), bucket, options);
+  const offSignals = onStopSignals(
+    () => reader.stop(),
+    () => process.exit(EXIT.failure),
+  );
+  try {
+    for (let page = await reader.read(after); page !== undefined; page = await reader.read(after)) {
+      await write(page.changes.map((change) => `${lineOf(change)}\n`).join(""));
+      after = page.next;
+      if (cursorFile !== undefined) saveCursor(cursorFile, after);
+      if (!follow && !page.hasMore) break;
+    }
+  } finally {
+    offSignals();
+  }
+  if (cursorFile === undefined) say(`to go on from here, add: --after=${after}`);
+  return EXIT.ok;
+}
+
+class PageReader {
+  private isStopped = false;
+  private hasReachedCluster = false;
+
+  constructor(
+    private readonly cluster: Cluster,
+    private readonly bucket: string,
+    private readonly options: ChangesOptions,
+  ) {}
+
+  stop(): void {
+    this.isStopped = true;
+  }
+
+  /** Reads the page after a cursor, and repeats the request during an outage. Returns undefined after Ctrl-C. */
+  async read(after: string): Promise<ChangePageJson | undefined> {
+    for (let attempt = 1; !this.isStopped; attempt++) {
+      try {
+        return await this.ask(after);
+      } catch (error) {
+        if (!(error instanceof CommandFailure)) throw error;
+        const isOutage = error.exitCode === EXIT.levelNotMet || error.exitCode === EXIT.unreachable;
+        if (!isOutage || !this.hasReachedCluster || (!this.options.follow && attempt >= ATTEMPTS_MAX)) throw error;
+        if (attempt === 2) say(`${error.message}; trying again`);
+        await sleep(RETRY_MS);
+      }
+    }
+    return undefined;
+  }
+
+  private async ask(after: string): Promise<ChangePageJson> {
+    const { prefix, key, follow, reset } = this.options;
+    const query = { after, prefix, key, limit: "1000", wait: follow ? `${WAIT_MS}ms` : undefined };
+    const answer = await this.cluster.ask({ method: "GET", path: `/v1/buckets/${this.bucket}/changes`, query });
+    this.hasReachedCluster = true;
+    if (answer.status === 200) return jsonOf(answer) as ChangePageJson;
+    if (answer.status === 404) {
+      throw new CommandFailure(EXIT.failure, `${answer.url} has no feeds: it needs release 0.3.0 or later`);
+    }
+    const failure = problemFailure(answer);
+    if (answer.status !== 410 || !reset || after === "start") throw failure;
+    say(`${failure.message}; beginning again with a reset and all keys`);
+    return this.ask("start");
+  }
+}
+
+function lineOf({ kind, key, key64, sort, from, to, siblings, ...single }: ChangeJson): string {
+  const head = jsonLine({ kind, key, key64, sort, from, to });
+  if (kind !== "put") return head;
+  const membersOf = ({ value = "", contentType = "", expiresAt }: Partial<ChangeJson>) =>
+    valueMembers({ value: Buffer.from(value, "base64"), contentType, expiresAt });
+  const values = siblings && `"siblings":[${siblings.map((each) => `{${membersOf(each)}}`).join(",")}]`;
+  return `${head.slice(0, -1)},${values ?? membersOf(single)}}`;
+}
+
+/** Resolves when stdout has taken the text. */
+function write(text: string): Promise<void> {
+  if (text === "") return Promise.resolve();
+  return new Promise((resolve, reject) =>
+    invocation().stdout.write(text, (error) => (error ? reject(error) : resolve())),
+  );
+}
+
+/** The cursor in a file, or undefined if there is no such file yet, or it is empty. */
+function savedCursor(path: string): string | undefined {
+  let text: string;
+  try {
+    text = readFileSync(path, "utf8").trim();
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "ENOENT") return undefined;
+    throw usage(`--cursor-file: ${(error as Error).message}`);
+  }
+  if (/^[\w.-]*$/.test(text)) return text || undefined;
+  throw usage(`--cursor-file: ${path} has something else than a cursor; name another file`);
+}
+
+/** Replaces the file in one step, so that it has a whole cursor after any crash. */
+function saveCursor(path: string, cursor: string): void {
+  try {
+    writeFileSync(`${path}.new`, `${cursor}\n`, { flush: true });
+    renameSync(`${path}.new`, path);
+  } catch (error) {
+    throw new CommandFailure(EXIT.failure, `--cursor-file: the cursor cannot be saved: ${(error as Error).message}`);
+  }
+}

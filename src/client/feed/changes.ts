@@ -1,0 +1,122 @@
+/**
+ * `bucket.changes()`: reads the pages of a feed, drops duplicates, and gives each change a cursor that is safe to keep.
+ */
+import { createHash } from "node:crypto";
+import { checkKey, checkText } from "../arguments.js";
+import { badRequest, MurmurError } from "../errors.js";
+import { type Circumstances, checkOptions } from "../option-checks.js";
+import type { ClientParts } from "../shared.js";
+import { type Base64Value, plainOf, severalOf, siblingOf, singleOf } from "../values.js";
+import { askForPage, type ChangeAnswer, type PageAnswer, throughOutages } from "./pages.js";
+import type { Change, ChangesOptions, WatchedChange } from "./types.js";
+
+export async function* changesOf<Value>(
+  shared: ClientParts,
+  bucket: string,
+  options: ChangesOptions,
+): AsyncGenerator<Change<Value>, void, undefined> {
+  checkChangesOptions(options);
+  const { signal, reset, follow } = options;
+  const yielded = new YieldedStates();
+  let after = options.after ?? "start";
+  for (;;) {
+    let page: PageAnswer;
+    try {
+      page = await throughOutages(shared, bucket, options, () => askForPage(shared, bucket, after, options));
+    } catch (error) {
+      if (!isExpiry(error) || reset === false) throw error;
+      after = "start";
+      continue;
+    }
+    const { next, lagMs } = page;
+    const fresh = page.changes.filter((answer) => yielded.add(answer));
+    if (fresh.length === 0) yield { kind: "idle", cursor: next, lagMs };
+    for (const [index, answer] of fresh.entries()) {
+      if (signal?.aborted) throw signal.reason;
+      // A page has one cursor. A reader that stops within it has to get the whole page again.
+      const cursor = index === fresh.length - 1 ? next : after;
+      yield Object.assign(changeOf<Value>(shared, bucket, answer, page.type), { cursor, lagMs });
+    }
+    if (follow === false && !page.hasMore) return;
+    after = next;
+  }
+}
+
+export function isExpiry(error: unknown): boolean {
+  return error instanceof MurmurError && error.code === "cursor-expired";
+}
+
+/** A feed reads at QUORUM, so an option that asks for no more than that is met. */
+export const AT_QUORUM: Circumstances = {
+  isMet: (_name, value, meaning) =>
+    (meaning === "level" || meaning === "readLevel") && /^(one|quorum)$/i.test(String(value)),
+};
+
+function checkChangesOptions(options: ChangesOptions): void {
+  checkOptions("changes", options, AT_QUORUM);
+  const { after, prefix, key, limit } = options;
+  checkText(after ?? "start", "after");
+  if (prefix !== undefined) checkText(prefix, "prefix");
+  if (key !== undefined) checkKey(key);
+  if (limit !== undefined && !(Number.isSafeInteger(limit) && limit > 0)) {
+    throw badRequest(`limit is a number of changes from 1 on, not ${limit}`);
+  }
+}
+
+/** A change as callers get it. `type` is that of the values, if they are counters, sets or maps. */
+export function changeOf<Value>(
+  { contexts }: ClientParts,
+  bucket: string,
+  answer: ChangeAnswer,
+  type: string | undefined,
+): WatchedChange<Value> {
+  const { kind, key = "", key64, sort, siblings, context = "" } = answer;
+  if (kind === "reset") return { kind };
+  const address = { key, ...(key64 !== undefined && { key64 }), ...(sort !== undefined && { sort }) };
+  if (kind === "clear") return { kind, ...address, from: answer.from, to: answer.to };
+  // A write that reacts to this change must get a later timestamp, as after a read.
+  if (key64 === undefined) contexts.onSeen({ bucket, key, sort }, context);
+  if (kind === "delete") return { kind, ...address, context };
+  const contents = siblings ? severalOf(siblings.map(siblingOf<Value>)) : singleOf<Value>(answer as Base64Value);
+  const endsMs = (siblings ?? [answer]).map(({ expiresAt }) => (expiresAt ? Date.parse(expiresAt) : Infinity));
+  const expiresAtMs = Math.max(...endsMs);
+  return {
+    kind,
+    ...address,
+    ...contents,
+    context,
+    ...(answer.fence !== undefined && { version: context }),
+    ...(Number.isFinite(expiresAtMs) && { expiresAt: new Date(expiresAtMs) }),
+    ...plainOf(type, contents.value),
+  };
+}
+
+/** The duplicates of a write come within a page or two, so few keys have to be remembered. */
+const REMEMBERED_MAX = 5000;
+const UNHASHED_CHARACTERS_MAX = 512;
+
+/** The states that a reader has yielded lately. Each replica's journal has an entry for a write, so most come again. */
+export class YieldedStates {
+  private recent = new Map<string, string>();
+  private older = new Map<string, string>();
+
+  /** Notes a change. Returns false if it has the state that was last yielded for its key. */
+  add({ kind, key, key64, sort, context, value, siblings }: ChangeAnswer): boolean {
+    // After these the reader has dropped states, and needs those that are still there once more.
+    if (kind === "reset" || kind === "clear") {
+      this.recent.clear();
+      this.older.clear();
+      return true;
+    }
+    const id = JSON.stringify([key, key64, sort]);
+    const whole = `${kind} ${context} ${siblings?.map((each) => each.value).join() ?? value}`;
+    const state = whole.length <= UNHASHED_CHARACTERS_MAX ? whole : createHash("sha256").update(whole).digest("base64");
+    if ((this.recent.get(id) ?? this.older.get(id)) === state) return false;
+    if (this.recent.size >= REMEMBERED_MAX) {
+      this.older = this.recent;
+      this.recent = new Map();
+    }
+    this.recent.set(id, state);
+    return true;
+  }
+}

@@ -1,0 +1,98 @@
+/**
+ * The requests of a reader of a feed. Any node serves any page, so after a failure the same request goes to another one.
+ */
+import { askAny } from "../cluster-call.js";
+import { errorOf, MurmurError } from "../errors.js";
+import { queryOf } from "../listing.js";
+import { warnOnce } from "../option-checks.js";
+import { isTransient } from "../retry.js";
+import type { ClientParts } from "../shared.js";
+import type { Base64Value } from "../values.js";
+import { outageMs, pause } from "../waiting.js";
+import type { ChangesOptions } from "./types.js";
+
+export interface ValueAnswer extends Base64Value {
+  readonly expiresAt?: string;
+}
+
+/** A change in the answer of a node. */
+export interface ChangeAnswer extends Partial<ValueAnswer> {
+  readonly kind: "put" | "delete" | "clear" | "reset";
+  readonly key?: string;
+  readonly key64?: string;
+  readonly sort?: string | undefined;
+  readonly siblings?: readonly ValueAnswer[];
+  readonly context?: string;
+  readonly fence?: number;
+  readonly from?: string;
+  readonly to?: string;
+}
+
+export interface PageAnswer {
+  readonly changes: readonly ChangeAnswer[];
+  readonly next: string;
+  readonly hasMore: boolean;
+  readonly lagMs: number;
+  /** The type of the values, if they are counters, sets or maps. */
+  readonly type?: string;
+}
+
+/** How long a node holds back an empty page. A node that hangs delays the reader by this time, so it is short. */
+const WAIT_MS = 5000;
+const PAGE_CHANGES = 1000;
+
+export async function askForPage(
+  shared: ClientParts,
+  bucket: string,
+  after: string,
+  { prefix, key, limit = PAGE_CHANGES, merge, follow, signal, timeoutMs = shared.timeoutMs }: ChangesOptions,
+): Promise<PageAnswer> {
+  const { world, nodeLimits } = shared;
+  const waitMs = follow === false ? 0 : WAIT_MS;
+  const waitsUntilMs = world.nowMs() + waitMs;
+  const query = queryOf({ after, prefix: prefix || undefined, key, limit, merge });
+  const path = (leftMs: number) => {
+    const wait = Math.max(0, Math.floor(waitsUntilMs - world.nowMs()));
+    const timeout = Math.min(leftMs, nodeLimits.timeoutMs(timeoutMs));
+    return `/v1/buckets/${bucket}/changes?${query}&wait=${wait}ms&timeout=${timeout}ms`;
+  };
+  const call = { method: "GET", path, isWrite: false, waitsUntilMs } as const;
+  const { json, from } = await askAny(shared, call, { timeoutMs: timeoutMs + waitMs, signal }).catch((error) => {
+    if (!(error instanceof MurmurError) || error.code !== "not-found") throw error;
+    throw errorOf({ ...error, code: "no-feed", detail: `${error.node} has no feeds: it needs release 0.3.0 or later` });
+  });
+  const page = json as PageAnswer;
+  if (Array.isArray(page.changes) && typeof page.next === "string") return page;
+  throw errorOf({ code: "bad-answer", detail: "the node did not answer with a page of changes", node: from.url });
+}
+
+/** How often a request is tried by a reader that does not wait for the end of an outage. */
+const IMPATIENT_TRIES = 3;
+const WARNING_AFTER_MS = 10_000;
+
+/**
+ * Repeats a request through an outage, however long that is. But a client that has never reached the cluster gives up,
+ * since its addresses may be wrong, and so does a reader that does not follow the feed.
+ */
+export async function throughOutages<Result>(
+  { world, knownNodes }: ClientParts,
+  bucket: string,
+  { signal, onError, follow }: ChangesOptions,
+  request: () => Promise<Result>,
+): Promise<Result> {
+  const startedMs = world.nowMs();
+  for (let tries = 1; ; tries++) {
+    try {
+      return await request();
+    } catch (error) {
+      if (!(error instanceof MurmurError) || error === signal?.reason || !isTransient(error)) throw error;
+      const isPatient = follow !== false && (knownNodes.isLearned || error.status !== undefined);
+      if (!isPatient && tries >= IMPATIENT_TRIES) throw error;
+      if (onError !== undefined) onError(error);
+      else if (world.nowMs() - startedMs > WARNING_AFTER_MS) {
+        warnOnce(`the feed of ${bucket} cannot be read, and the client goes on trying: `, () => error.message);
+      }
+    }
+    await pause(world, outageMs(tries, world), signal);
+  }
+}

@@ -1,0 +1,139 @@
+/**
+ * `GET /v1/buckets/{bucket}/changes`: one page of a bucket's feed. With `wait`, an answer without changes is held back
+ * until there is one (long polling).
+ *
+ * A request that waits does no work. So it does not count as under way, and a node that stops answers it at once.
+ */
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Failed } from "../../../core/coordinator/coordinator.js";
+import type { ChangesOutcome, ChangesPage, ChangesRefusal } from "../../../core/coordinator/feed-api.js";
+import { BUCKET_NAME_EXPECTED, changesBucket, isBucketName, splitTarget } from "../address.js";
+import { type ChangeJson, type ChangePageJson, changesJson } from "../feed/change-json.js";
+import { type Listing, ListingPage, listingCursor, listingIn } from "../feed/listing.js";
+import { JSON_TYPE } from "../operations.js";
+import { badRequest, methodNotAllowed, overloaded, Problem, problemOf } from "../problem.js";
+import { type KeyQuery, parseQuery } from "../query.js";
+import type { Edge } from "../server/edge.js";
+import { FramedRequest } from "../server/framed-call.js";
+import type { HttpRequest, HttpResponse } from "../server/http-call.js";
+import { refuse, sendProblem, sendText } from "../server/responses.js";
+import { wrappedType } from "./batch.js";
+
+interface ChangesCall {
+  readonly edge: Edge;
+  readonly request: HttpRequest;
+  readonly response: HttpResponse;
+  readonly bucket: string;
+  readonly query: KeyQuery;
+}
+
+/** Answers a request for changes, now or later. False if the request has another path. */
+export function handleChanges(edge: Edge, request: HttpRequest, response: HttpResponse): boolean {
+  const bucket = changesBucket(request.url as string);
+  if (bucket === undefined) return false;
+  const query = queryOf(edge, request, bucket);
+  if (query instanceof Problem) refuse(edge, request, response, query);
+  else void answer({ edge, request, response, bucket, query });
+  return true;
+}
+
+function queryOf(edge: Edge, { method, url }: HttpRequest, bucket: string): KeyQuery | Problem {
+  if (!isBucketName(bucket)) return badRequest(BUCKET_NAME_EXPECTED);
+  if (method !== "GET" && method !== "HEAD") return methodNotAllowed(method, "GET, HEAD");
+  const query = parseQuery("changes", splitTarget(url as string).queryText, edge.bucket(bucket), edge.limits);
+  if (query instanceof Problem) return query;
+  if (query.key !== undefined && query.prefix !== undefined) return badRequest("prefix: give it or key, not both");
+  if (query.after === "") return badRequest("after is empty: give start, now, or the next of a page");
+  return edge.unknownBucket(bucket) ?? query;
+}
+
+async function answer(call: ChangesCall): Promise<void> {
+  const { edge, request, response, bucket } = call;
+  const page = (await missingFeed(call)) ?? (await pageOf(call));
+  // The token may have been revoked while the request waited.
+  const answered = edge.access?.rolesRefusal(request, [{ role: "read", bucket }]) ?? page;
+  if (answered instanceof Problem) sendProblem(edge, response, answered);
+  else sendText(edge, response, 200, JSON_TYPE, JSON.stringify(answered));
+}
+
+/** Why the bucket has no feed, or undefined if it has one. It may have been switched on just now, at another node. */
+async function missingFeed({ edge, bucket, query }: ChangesCall): Promise<Problem | undefined> {
+  const hasFeed = () => edge.node.features().get(bucket)?.feed !== undefined;
+  const clusterLog = edge.reports.clusterLog();
+  if (!hasFeed() && clusterLog?.state !== undefined) {
+    const late = sleep(query.deadlineMs / 2, undefined, { ref: false });
+    await Promise.race([new Promise((resolve) => clusterLog.read(resolve)), late]);
+  }
+  if (hasFeed()) return undefined;
+  if (edge.bucket(bucket).feed !== true) return noFeed(bucket);
+  return new Problem("unavailable", `the feed of ${bucket} is not on yet: ${edge.node.whyNotInEffect()}`);
+}
+
+function noFeed(bucket: string): Problem {
+  const remedy = `run \`murmur bucket set ${bucket} --feed on\`, or give it \`feed: true\` in cluster.yaml`;
+  return new Problem("no-feed", `the bucket ${bucket} has no feed: ${remedy}`);
+}
+
+async function pageOf(call: ChangesCall): Promise<ChangePageJson | Problem> {
+  const { edge, bucket, query } = call;
+  const { after = "now" } = query;
+  const listing = listingIn(bucket, after);
+  if (listing !== undefined) return listingPageOf(call, listing);
+  const outcome = await follow(call, after === "now" || after === "start" ? undefined : after);
+  if (!outcome.ok) return problemIn(bucket, outcome);
+  if (after !== "start") return pageJson(call, await changesJson(edge, bucket, outcome.changes, query.merge), outcome);
+  const next = listingCursor(bucket, { feedCursor: outcome.next, beganMs: outcome.markMs, after: undefined });
+  return pageJson(call, [{ kind: "reset" }], { next, markMs: outcome.markMs, hasMore: true });
+}
+
+/** Asks the node for a page of the feed. The waiting ends early if the client leaves, or the node stops. */
+function follow(call: ChangesCall, after: string | undefined): Promise<ChangesOutcome> {
+  const { edge, request, response, bucket, query } = call;
+  const { prefix, key, keysMax: limit, deadlineMs, hedge } = query;
+  const waitMs = edge.draining || response.destroyed || request.socket.readableEnded ? 0 : query.waitMs;
+  const onLeft = () => edge.waitingReaders.get(response)?.();
+  response.once("close", onLeft);
+  // A connection stays open when its client has ended its side, so that is all that a client's leaving may show.
+  const socket = request instanceof FramedRequest ? undefined : request.socket.once("end", onLeft);
+  const outcome = new Promise<ChangesOutcome>((resolve) => {
+    const endWait = edge.node.changes({ bucket, after, prefix, key, limit, waitMs, deadlineMs, hedge }, resolve);
+    edge.waitingReaders.set(response, endWait);
+  });
+  return outcome.finally(() => {
+    edge.waitingReaders.delete(response);
+    socket?.off("end", onLeft);
+  });
+}
+
+async function listingPageOf(call: ChangesCall, listing: Listing): Promise<ChangePageJson | Problem> {
+  const { edge, bucket, query } = call;
+  const refusal = edge.enter(0);
+  if (refusal !== undefined) return refusal;
+  const startedMs = performance.now();
+  const listed = await new ListingPage(edge, bucket, query, listing.after).read();
+  edge.leave(0);
+  edge.time("list", bucket, startedMs);
+  if (!listed.ok) return problemIn(bucket, listed);
+  const next = listed.next ? listingCursor(bucket, { ...listing, after: listed.next }) : listing.feedCursor;
+  const changes = await changesJson(edge, bucket, listed.changes, query.merge);
+  return pageJson(call, changes, { next, markMs: listing.beganMs, hasMore: true });
+}
+
+function pageJson(
+  { edge, bucket }: ChangesCall,
+  changes: ChangeJson[],
+  { next, markMs, hasMore }: Pick<ChangesPage, "next" | "markMs" | "hasMore">,
+): ChangePageJson {
+  const lagMs = Math.max(0, Math.round(edge.wallMs() - markMs));
+  const type = wrappedType(edge.bucket(bucket));
+  return { changes, next, hasMore, markAt: new Date(markMs).toISOString(), lagMs, type };
+}
+
+function problemIn(bucket: string, outcome: ChangesRefusal | Failed): Problem {
+  if ("failure" in outcome) return problemOf(outcome.failure, []);
+  const { kind, detail } = outcome.refusal;
+  if (kind === "no-feed") return noFeed(bucket);
+  if (kind === "too-many-readers") return overloaded(detail);
+  if (kind === "cursor-expired") return new Problem(kind, `${detail}; after=start does both`);
+  return badRequest(`after takes start, now or a cursor, but ${detail}`);
+}
