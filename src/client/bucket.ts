@@ -22,7 +22,16 @@ import { badRequest, MurmurError, promised, SiblingsError } from "./errors.js";
 import { changesOf } from "./feed/changes.js";
 import type { Change, ChangesOptions, WatchedChange, WatchOptions } from "./feed/types.js";
 import { watchKey } from "./feed/watch.js";
-import { countCells, deleteAllCells, deleteCells, eachCell, eachKey, listKeys, rangeOf } from "./listing.js";
+import {
+  clearCells,
+  countCells,
+  deleteAllCells,
+  deleteCells,
+  eachCell,
+  eachKey,
+  listKeys,
+  rangeOf,
+} from "./listing.js";
 import type { LockKeys, Written } from "./locks.js";
 import { begin, type Call, type CallBounds } from "./operation.js";
 import { CONCERNS, checkOptions, concernsOfEdit } from "./option-checks.js";
@@ -285,6 +294,10 @@ export class ClientBucket implements Bucket {
 
   deleteAllCells(key: string, options: CellSelection = NO_OPTIONS): Promise<Pick<DeletedCells, "deleted">> {
     return deleteAllCells(this.shared, this.name, key, options);
+  }
+
+  clearCells(key: string, options: CellSelection = NO_OPTIONS): Promise<void> {
+    return clearCells(this.shared, this.name, key, options);
   }
 
   changes<Value = unknown>(options: ChangesOptions = NO_OPTIONS): AsyncGenerator<Change<Value>, void, undefined> {

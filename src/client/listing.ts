@@ -185,10 +185,22 @@ export async function deleteAllCells(
   }
 }
 
+/** A clear is not repeated after an unknown outcome: its first attempt might come late, and clear cells that were written since. */
+export async function clearCells(
+  shared: ClientParts,
+  bucket: string,
+  key: string,
+  options: CellSelection,
+): Promise<void> {
+  checkRemoval("clearCells", options);
+  const { json, from } = await askForCells(shared, "DELETE", bucket, key, options, { clear: true });
+  if ((json as { cleared?: unknown }).cleared !== true) throw badAnswer("the confirmation of a clear", from.url, true);
+}
+
 const BOUNDS = ["from", "to", "prefix"] as const;
 
 /** Refuses a selection that has all cells by mistake, such as by a variable without a value. */
-function checkRemoval(call: "deleteCells" | "deleteAllCells", options: CellSelection): void {
+function checkRemoval(call: "deleteCells" | "deleteAllCells" | "clearCells", options: CellSelection): void {
   checkOptions(call, options);
   const unset = BOUNDS.find((bound) => bound in options);
   const isAll = options.from === undefined && options.to === undefined && (options.prefix ?? "") === "";
@@ -214,6 +226,7 @@ interface PageParameters {
   readonly limit?: number | undefined;
   readonly reverse?: true | undefined;
   readonly count?: true;
+  readonly clear?: true;
 }
 
 function askForCells(
@@ -234,7 +247,7 @@ function askForCells(
   const query = queryOf({ from, to, prefix: prefix || undefined, ...page, [levelName]: level });
   const path = (timeoutMs: number) => `${partitionPath(bucket, key)}?${query}&timeout=${timeoutMs}ms`;
   const owners = shared.knownNodes.ownersOf(bucket, key);
-  const hasNewParameter = Boolean(prefix || page.reverse || page.count);
+  const hasNewParameter = Boolean(prefix || page.reverse || page.count || page.clear);
   return askAny(shared, { method, path, isWrite, owners, hasNewParameter }, options);
 }
 

@@ -114,6 +114,7 @@ const TAKEN = {
   countCells: CELLS,
   deleteCells: CELL_PAGE,
   deleteAllCells: CELLS,
+  clearCells: CELLS,
   changes: CHANGES,
   watch: WATCH,
   batch: BATCH,
@@ -178,6 +179,7 @@ export const CONCERNS = {
   countCells: [...OF_READS, ...OF_SELECTIONS, "cell"],
   deleteCells: [...OF_REMOVALS, "order", "limit"],
   deleteAllCells: [...OF_REMOVALS, "order", "limit"],
+  clearCells: [...OF_REMOVALS, "order", "limit"],
   changes: [...OF_PAGES, "cell"],
   watch: [...OF_READS, ...OF_SELECTIONS, "cell"],
   batch: [],
@@ -227,7 +229,7 @@ function checkOther(call: Call, name: string, value: unknown, circumstances: Cir
   const { concerns = CONCERNS[call] as Concerns, place = call, isMet } = circumstances;
   const isOurs = OUR_NAMES.has(name);
   // When cells are deleted, a misnamed bound without a value is no less dangerous: all cells would be deleted.
-  const isOfCells = call === "deleteCells" || call === "deleteAllCells";
+  const isOfCells = call === "deleteCells" || call === "deleteAllCells" || call === "clearCells";
   const asked = value ?? (isOfCells ? true : undefined);
   const meaning = asked === undefined ? undefined : meaningOf(name, asked, isOurs);
   if (meaning !== undefined && isMet?.(name, value, meaning)) return;
@@ -306,7 +308,8 @@ function remedyOf(call: Call, name: string, meaning: Meaning | undefined): strin
   if ((call === "bucket" || call === "MurmurClient") && meaning !== "setting") {
     return `give ${ours[0] ?? name} to each call that needs it`;
   }
-  if (call === "deleteAllCells" && meaning === "limit") return "it deletes all cells, and deleteCells some of them";
+  if ((call === "deleteAllCells" || call === "clearCells") && meaning === "limit")
+    return "it deletes all cells, and deleteCells some of them";
   return WITHOUT_OPTION[meaning] ?? allOf(call);
 }
 

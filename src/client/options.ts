@@ -223,6 +223,13 @@ export interface Bucket {
    */
   deleteAllCells(key: string, options?: CellSelection): Promise<Pick<DeletedCells, "deleted">>;
   /**
+   * Clears all cells of a key, or those that `from`, `to` and `prefix` select, in one write that leaves no tombstones. A put
+   * that begins afterwards stays, and a concurrent one may be cleared. The cells must be registers, and not agreed ones.
+   *
+   *     await jobs.clearCells('mail', { to: firstOpenJob })
+   */
+  clearCells(key: string, options?: CellSelection): Promise<void>;
+  /**
    * Reads the feed of a bucket with `feed: true`. After each acknowledged write, its key comes in that state or a later one.
    * The loop waits for further changes, also through outages, until it is left or aborted.
    *

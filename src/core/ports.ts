@@ -68,7 +68,7 @@ export interface Transport {
  */
 export const ABILITIES = [
   "agreement", // core/rpc/agreement-messages.ts
-  "clear", // the marks of cleared ranges (core/crdt/clear-mark.ts), and the message `clock`
+  "clear", // the marks of cleared ranges (core/crdt/clear-mark.ts), and core/rpc/clear-messages.ts
   "clock-check", // the message of that name
   "disk-news", // the field `disk` of a sync
   "feed", // feeds of changes, and the command `alter` of the cluster log

@@ -40,6 +40,7 @@ const METERED: readonly (readonly [probe: string, isHit: (metered: Metered) => b
   ["a lost row was found", (metered) => metered("murmur_scrub_found_total", { kind: "leaf" }) > 0],
   ["a stamp was insane", (metered) => metered("murmur_insane_stamps_total") > 0],
   ["a row was forgotten", (metered) => metered("murmur_tombstones_collected_total") > 0],
+  ["a cleared cell was purged", (metered) => metered("murmur_purged_cells_total") > 0],
   ["an id was forgotten", (metered) => metered("murmur_idempotency_keys_collected_total") > 0],
   ["an old copy's row was dropped", (metered) => metered("murmur_dropped_rows_total") > 0],
   ["a stale carrier was refused", (metered) => metered("murmur_stale_entries_total") > 0],

@@ -12,6 +12,7 @@ import {
 } from "../core/config/cluster.js";
 import { DEFAULT_LIMITS, type Limits } from "../core/config/limits.js";
 import type { BatchOutcome, BatchRequest } from "../core/coordinator/batch.js";
+import type { ClearRequest } from "../core/coordinator/clear.js";
 import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../core/coordinator/coordinator.js";
 import type { FindOutcome, FindRequest } from "../core/coordinator/find.js";
 import type { ListOutcome, ListRequest } from "../core/coordinator/list.js";
@@ -283,6 +284,10 @@ export class SimCluster {
 
   find(at: NodeId, request: FindRequest): FindOutcome {
     return this.outcomeOf((done) => this.member(at).find(request, done));
+  }
+
+  clear(at: NodeId, request: ClearRequest): WriteOutcome {
+    return this.outcomeOf((done) => this.member(at).clear(request, done));
   }
 
   private outcomeOf<Outcome>(ask: (done: (outcome: Outcome) => void) => void): Outcome {

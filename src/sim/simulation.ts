@@ -12,6 +12,7 @@ import { utf8 } from "../util/bytes.js";
 import { AgreedClients } from "./agreed-clients.js";
 import { AGREED_BUCKET, addressOf, COUNTER_ROW_BUCKET, isCell, ROW_BUCKET } from "./cells.js";
 import { ModelledKeys, modelsOf } from "./checkers/all-models.js";
+import { ClearChecker } from "./checkers/clears.js";
 import { Owners } from "./checkers/owners.js";
 import { Checker } from "./checkers/registers.js";
 import { RowChecker } from "./checkers/row-checker.js";
@@ -128,6 +129,7 @@ class Simulation {
       cluster: this.cluster,
       checker: this.checker,
       rows: this.rows,
+      clears: new ClearChecker(script, this.cluster, this.checker),
       owners,
       models,
       noted,
@@ -206,6 +208,7 @@ class Simulation {
   private apply({ deed }: Step): void {
     if ("operation" in deed) this.workload.run(deed.operation);
     else if ("range" in deed) this.workload.run(deed.range);
+    else if ("clear" in deed) this.workload.run(deed.clear);
     else if ("change" in deed) this.workload.run(deed.change);
     else if ("layout" in deed) {
       this.say(`OPERATOR ${JSON.stringify(deed.layout)}`);
@@ -373,7 +376,9 @@ function clusterOf({ seed, shape, steps }: Script, onLogLine: (node: NodeId, sen
     types: [
       ...(shape.hasAgreedCell === true ? [AGREED_BUCKET] : []),
       ...(steps.some(({ deed }) => "change" in deed) ? UPDATED_TYPES : []),
-      ...(steps.some(({ deed }) => "operation" in deed && isCell(deed.operation.key)) ? [ROW_BUCKET] : []),
+      ...(steps.some(({ deed }) => "clear" in deed || ("operation" in deed && isCell(deed.operation.key)))
+        ? [ROW_BUCKET]
+        : []),
       ...(steps.some(({ deed }) => "change" in deed && isCell(deed.change.key)) ? [COUNTER_ROW_BUCKET] : []),
     ],
     place: (index) => ({ datacenter: `dc${1 + (index % datacenters)}`, rack: `r${index + 1}` }),

@@ -14,11 +14,12 @@ import { compareStamps, type Stamp } from "../core/crdt/stamp.js";
 import type { NodeId } from "../core/ports.js";
 import { utf8 } from "../util/bytes.js";
 import { addressOf } from "./cells.js";
+import type { ClearChecker } from "./checkers/clears.js";
 import type { ClientOperation, Model } from "./checkers/model.js";
 import type { Owners } from "./checkers/owners.js";
 import type { Checker, Ticket } from "./checkers/registers.js";
 import { type PageAsked, type RowChecker, requestOf } from "./checkers/row-checker.js";
-import type { Change, Operation, RangeReading, UpdatedType } from "./script/script.js";
+import type { Change, Clearing, Operation, RangeReading, UpdatedType } from "./script/script.js";
 import type { SimCluster } from "./sim-cluster.js";
 import { type Outcome, okText } from "./trace.js";
 
@@ -34,6 +35,7 @@ interface WorkloadHost {
   readonly cluster: SimCluster;
   readonly checker: Checker;
   readonly rows: RowChecker;
+  readonly clears: ClearChecker;
   readonly owners: Owners;
   readonly models: Readonly<Record<UpdatedType, Model>>;
   /** Probes that no metric counts. */
@@ -68,7 +70,7 @@ const LATE_AFTER_MS = 300;
 const DRIFT_MAX = 0.001;
 const SLACK_MS = 1;
 
-type AnyRequest = Operation | RangeReading | Change;
+type AnyRequest = Operation | RangeReading | Clearing | Change;
 
 export class Workload {
   readonly tally: Tally = { acknowledged: 0, unknown: 0, refused: 0 };
@@ -115,6 +117,7 @@ export class Workload {
       return;
     }
     if (operation.kind === "range") this.range(operation, name, node, tryNumber);
+    else if (operation.kind === "clear") this.clear(operation, name, node, tryNumber);
     else if ("type" in operation) this.attemptUpdate(operation, name, node, tryNumber);
     else if (operation.kind === "read") this.read(operation, name, node, tryNumber);
     else this.write(operation, name, node, tryNumber);
@@ -156,8 +159,11 @@ export class Workload {
     const vanishing = isLasting ? undefined : checker.onVanish(operation.key, nowMs, takesLatest ? undefined : seen);
     const request = { ...addressOf(operation.key), op, context, takesLatest, attempt, level, deadlineMs };
     const done = this.expect(operation, ticket.name, node, tryNumber);
+    const onPut =
+      op.kind === "put" && tryNumber === 0 ? this.host.clears.beginPut(operation.key, ticket.name, node) : undefined;
     cluster.member(node).write(request, (outcome) => {
       if (outcome.ok) {
+        onPut?.(lastStampOf(outcome.context));
         if (takesLatest) checker.onWritten(ticket, value, outcome.context, context);
         else checker.onTaken(ticket, outcome.context, context);
         this.see(operation, outcome.context);
@@ -188,15 +194,23 @@ export class Workload {
   }
 
   private range(reading: RangeReading, name: string, node: NodeId, tryNumber: number): void {
-    const { key, client, level, cellsMax, readRepair, from, to, isReverse } = reading;
+    const { key, client, level, cellsMax, readRepair, isReverse } = reading;
     const datacenter = this.host.cluster.member(node).ring.datacenterOf(node);
-    const bounds = {
-      from: from === undefined ? undefined : utf8(from),
-      to: to === undefined ? undefined : utf8(to),
-      isReverse,
-    };
+    const bounds = { ...boundsOf(reading), isReverse };
     const asked = { name: `${name} at ${node}`, key, client, level, cellsMax, readRepair, datacenter, ...bounds };
     this.page(reading, asked, node, tryNumber);
+  }
+
+  private clear(clearing: Clearing, name: string, node: NodeId, tryNumber: number): void {
+    const { cluster, rows, clears } = this.host;
+    const { key, level, deadlineMs } = clearing;
+    const bounds = boundsOf(clearing);
+    const onOutcome = clears.begin(rows.cellsIn({ key, ...bounds }), `${name} at ${node}`, node, level);
+    const done = this.expect(clearing, `${name} at ${node}`, node, tryNumber);
+    cluster.member(node).clear({ ...addressOf(key), ...bounds, level, deadlineMs }, (outcome) => {
+      onOutcome(outcome);
+      done(outcome);
+    });
   }
 
   private page(reading: RangeReading, asked: PageAsked, node: NodeId, tryNumber: number): void {
@@ -343,6 +357,10 @@ export class Workload {
     }
     return undefined;
   }
+}
+
+function boundsOf({ from, to }: RangeReading | Clearing): Pick<PageAsked, "from" | "to"> {
+  return { from: from === undefined ? undefined : utf8(from), to: to === undefined ? undefined : utf8(to) };
 }
 
 const sessionOf = ({ client, key }: Operation) => `${client}/${key}`;

@@ -110,6 +110,7 @@ const CALLS: Readonly<Record<string, readonly [matters: readonly Wish[], run: Ru
   countCells: [[...READ, ...SELECT, "cell"], (bucket, options) => bucket.countCells("k", options)],
   deleteCells: [[...REMOVE, "order", "limit"], (bucket, options) => bucket.deleteCells("k", options)],
   deleteAllCells: [[...REMOVE, "order", "limit"], (bucket, options) => bucket.deleteAllCells("k", options)],
+  clearCells: [[...REMOVE, "order", "limit"], (bucket, options) => bucket.clearCells("k", options)],
   changes: [[...LIST, "cell"], (bucket, options) => drain(bucket.changes(spread({ follow: false }, options)))],
   lock: [
     ["version", "condition", "fence", "cell"],
@@ -164,7 +165,12 @@ function answer({ method, path, body }: Asked, response: ServerResponse): true {
   if (method === "GET" && path.endsWith("/k") && !path.includes("partitions")) {
     return problem(response, 404, "not-found", {}, headers);
   }
-  return reply(response, 200, { value: 1, keys: [], cells: [], deleted: 0, count: 0, next: null }, headers);
+  return reply(
+    response,
+    200,
+    { value: 1, keys: [], cells: [], deleted: 0, cleared: true, count: 0, next: null },
+    headers,
+  );
 }
 
 /** What a call sends, without times and random names; or its refusal. */

@@ -14,6 +14,7 @@ import {
   SORT,
   TIMEOUT,
   TRACE,
+  WRITE_LEVEL,
   withClusterOptions,
   withListOptions,
   withWriteOptions,
@@ -130,25 +131,22 @@ function addWriteCommands(program: Command, onExit: OnExit): void {
     "murmur delete users ada",
     "murmur keys old | murmur delete old -",
     "murmur delete timelines ada --sort 2026-11-02",
-    "murmur delete timelines ada --cells",
+    "murmur delete timelines ada --cells --to 2026",
   ])
     .argument("<bucket>")
     .argument("<keys...>", "one key or several; - reads keys from stdin, in the format of murmur keys")
     .addOption(
-      new Option("--cells", "delete all cells of the key").conflicts([
-        "sort",
-        "context",
-        "idempotencyKey",
-        "trace",
-        "ifVersion",
-        "fence",
-      ]),
+      new Option(
+        "--cells",
+        "delete all cells of the key page by page, or those that --from, --to and --prefix select",
+      ).conflicts(["sort", "context", "idempotencyKey", "trace", "ifVersion", "fence"]),
     )
     .addOption(IF_VERSION())
     .addOption(FENCE());
-  withWriteOptions(remove).action(async (bucket, keys, options) =>
+  withWriteOptions(withCellOptions(remove)).action(async (bucket, keys, options) =>
     onExit(await (await import("./delete.js")).remove(bucket, keys, options)),
   );
+  addClearCommand(program, onExit);
   const resolve = declare(program, "resolve", "replace the siblings of a key (its concurrent values) with one value", [
     "murmur resolve carts ada",
     "murmur resolve carts ada --pick 2",
@@ -168,6 +166,26 @@ function addWriteCommands(program: Command, onExit: OnExit): void {
   addCounterCommand(program, onExit);
   addSetCommands(program, onExit);
   addMapCommands(program, onExit);
+}
+
+function withCellOptions(command: Command): Command {
+  return command
+    .option("--from <sort>", "the first sort key (default: the first of the key)", textOfWord)
+    .option("--to <sort>", "stop before this sort key (default: at the end)", textOfWord)
+    .option("--prefix <text>", "only cells whose sort keys begin with this text", textOfWord);
+}
+
+function addClearCommand(program: Command, onExit: OnExit): void {
+  const clear = declare(program, "clear", "clear the cells of a key in a row bucket, in one write", [
+    "murmur clear timelines ada --to 2026",
+    "murmur clear timelines ada --prefix 2026-11",
+    "murmur clear timelines ada",
+  ])
+    .argument("<bucket>")
+    .addArgument(KEY());
+  withClusterOptions(withCellOptions(clear).addOption(WRITE_LEVEL()).addOption(TIMEOUT())).action(
+    async (bucket, key, options) => onExit(await (await import("./clear.js")).clear(bucket, key, options)),
+  );
 }
 
 function addCounterCommand(program: Command, onExit: OnExit): void {

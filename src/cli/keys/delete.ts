@@ -7,6 +7,7 @@ import { askJson, type Cluster, problemFailure } from "../connection/cluster.js"
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
 import { textOfWord } from "../output/one-line.js";
 import { counted, printJson, say, shown } from "../output/terminal.js";
+import type { CellOptions } from "./clear.js";
 import {
   changeHeaders,
   conditionHeaders,
@@ -19,13 +20,15 @@ import {
 } from "./get-put.js";
 import { keyBatchesOf, keysOf } from "./given-keys.js";
 
-interface DeleteOptions extends WriteOptions {
+interface DeleteOptions extends WriteOptions, CellOptions {
   readonly cells?: boolean;
 }
 
 /** Deletes the keys in `words`. A `-` stands for keys on stdin, one a line, as `murmur keys` prints them. */
 export function remove(bucket: string, words: readonly string[], options: DeleteOptions): Promise<ExitCode> {
   const [word = ""] = words;
+  const bound = (["from", "to", "prefix"] as const).find((name) => options[name] !== undefined);
+  if (bound !== undefined && !options.cells) throw usage(`--${bound} selects cells of a row: add --cells`);
   if (words.length > 1 || word === "-") return removeMany(bucket, words, options);
   return options.cells
     ? removeAllCells(bucket, textOfWord(word), options)
@@ -91,7 +94,7 @@ async function removeKey(cluster: Cluster, bucket: string, key: string, options:
   if (answer.status >= 300) throw problemFailure(answer);
 }
 
-async function removeAllCells(bucket: string, key: string, options: KeyOptions): Promise<ExitCode> {
+async function removeAllCells(bucket: string, key: string, options: DeleteOptions): Promise<ExitCode> {
   checkBucket(bucket);
   checkKey(key);
   const deleted = await removeCells(await openForKeys(options), bucket, key, options);
@@ -101,16 +104,16 @@ async function removeAllCells(bucket: string, key: string, options: KeyOptions):
 }
 
 /**
- * Deletes all cells of a key, some with each request. A request may be sent again: it deletes the cells that are left.
+ * Deletes the selected cells of a key, some with each request. A request may be sent again: it deletes the cells that are left.
  */
-async function removeCells(cluster: Cluster, bucket: string, key: string, options: KeyOptions): Promise<number> {
-  const { consistency: w, timeout } = options;
+async function removeCells(cluster: Cluster, bucket: string, key: string, options: DeleteOptions): Promise<number> {
+  const { to, prefix, consistency: w, timeout } = options;
   const request = { method: "DELETE", isRepeatable: true, path: partitionPath(bucket, key) } as const;
   let deleted = 0;
-  let from: string | undefined;
+  let { from } = options;
   try {
     do {
-      const query = { from, w, timeout };
+      const query = { from, to, prefix, w, timeout };
       const page = await askJson<{ deleted: number; next: string | null }>(cluster, { ...request, query });
       deleted += page.deleted;
       from = page.next ?? undefined;

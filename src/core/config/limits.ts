@@ -72,6 +72,12 @@ const EDGE_LIMITS = {
     50_000,
     "how many idempotency keys one key remembers, at 30 to 41 bytes each; up to twice as many for a while",
   ),
+  clearedRangesMax: limit(
+    64,
+    1,
+    256,
+    "the most separate cleared ranges of one key of a row bucket, until they are collected like tombstones",
+  ),
   mintRepeatAfterMs: limit(
     200,
     1,

@@ -17,9 +17,10 @@ import { bytesToMapKey, compareBytes, NO_BYTES } from "../../util/bytes.js";
 import { RequestTime } from "../../util/request-time.js";
 import type { Hedge } from "../config/cluster.js";
 import type { Level } from "../config/limits.js";
+import { ClearMark } from "../crdt/clear-mark.js";
 import type { View } from "../crdt/lattice.js";
 import type { AnyLattice } from "../crdt/registry.js";
-import { type Row, rowOf } from "../crdt/row.js";
+import { type Row, type RowLattice, rowOf } from "../crdt/row.js";
 import type { NodeId } from "../ports.js";
 import { AnswerAges } from "../replica/entry-age.js";
 import { isSpan, positionAfter, positionBehindKey, rowWithSort, sortOfRow } from "../replica/rows.js";
@@ -96,6 +97,23 @@ function planOfPage(parts: CoordinatorParts, { span, isReverse, level, readRepai
   return { ...planOfAble, detail };
 }
 
+/**
+ * The lattice of pages. If the key has a mark, that is a page's first cell, so it is merged and repaired like the others. The cells
+ * that it covers are left out: an owner that has the mark is not behind for lack of them.
+ */
+function pageLatticeOf(cellLattice: AnyLattice): RowLattice<unknown> {
+  const rows = rowOf(cellLattice);
+  if (cellLattice.hasMarks !== true) return rows;
+  const merge = (a: Row<unknown>, b: Row<unknown>): Row<unknown> => {
+    const both = rows.merge(a, b);
+    const mark = both[0]?.state;
+    if (both === a || !(mark instanceof ClearMark)) return both;
+    const left = both.filter(({ sort, state }) => state === mark || !mark.covers(sort, cellLattice.lastStamp(state)));
+    return left.length === a.length && left.every((cell, index) => cell === a[index]) ? a : left;
+  };
+  return { ...rows, merge };
+}
+
 /** An owner's cells up to `next`, or to the end of the span. */
 interface OwnerPage {
   readonly cells: Row<unknown>;
@@ -120,7 +138,7 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
     const { bucket, span, cellsMax, isReverse } = request;
     const cellLattice = parts.latticeOf(bucket);
     const kind = isReverse ? "reverse-range" : "range";
-    super(parts, request, plan, { kind, cellsMax, spans: [span] }, rowOf(cellLattice), done);
+    super(parts, request, plan, { kind, cellsMax, spans: [span] }, pageLatticeOf(cellLattice), done);
     this.cellLattice = cellLattice;
     this.from = span.from;
     this.answerAges = new AnswerAges(parts.entryAges, cellLattice);
@@ -180,7 +198,10 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
     const { cut } = this;
     const bound = cut === undefined ? undefined : sortOfRow(cut);
     const isBeforeCut = (order: number) => (this.request.isReverse ? order >= 0 : order < 0);
-    const before = bound === undefined ? cells : cells.filter(({ sort }) => isBeforeCut(compareBytes(sort, bound)));
+    const before =
+      bound === undefined
+        ? cells
+        : cells.filter(({ sort, state }) => state instanceof ClearMark || isBeforeCut(compareBytes(sort, bound)));
     this.tally.onAnswered(node, before.length === cells.length ? cells : before, isReady);
   }
 

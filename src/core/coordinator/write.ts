@@ -79,6 +79,20 @@ export function write(parts: CoordinatorParts, request: WriteRequest, done: (out
   } else path.stampAndSend(highestTimeUs(request.context));
 }
 
+/** Writes a state that is stamped already, and that no owner reports as superseded: the mark of a clear. */
+export function writeState(
+  parts: CoordinatorParts,
+  request: Pick<WriteRequest, "bucket" | "key" | "level" | "deadlineMs">,
+  { state, stamp, createdAtUs }: { readonly state: unknown; readonly stamp: Stamp; readonly createdAtUs: number },
+  done: (outcome: WriteOutcome) => void,
+): void {
+  const place = locate(parts, request);
+  const plan = planFor(request.level, place.owners, hereOf(parts), place.otherLayoutOwners);
+  if (!plan.ok) return done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
+  const asDelete: WriteRequest = { ...request, op: { kind: "delete" }, context: EMPTY_CONTEXT };
+  new WritePath(parts, asDelete, place, plan, done).send(state, stamp, createdAtUs);
+}
+
 /** What an update tells its client. */
 type Result = Pick<Extract<WriteOutcome, { ok: true }>, "view" | "answers">;
 
@@ -261,7 +275,7 @@ class WritePath {
     else this.send(lattice.mutate(state, change), stamp, createdAtUs);
   }
 
-  private send(state: unknown, stamp: Stamp, createdAtUs: number): void {
+  send(state: unknown, stamp: Stamp, createdAtUs: number): void {
     this.newContext = contextUpTo(stamp);
     this.losses.begin(stamp);
     const encoded = this.parts.latticeOf(this.request.bucket).encode(state);
@@ -479,6 +493,6 @@ const TOO_LATE = "this request came late, and the value that is there may be new
 /** A repeated write reads first. This share of its time is for the read, and the rest for the write. */
 const READ_SHARE = 0.5;
 
-function cannotStamp(self: NodeId): string {
+export function cannotStamp(self: NodeId): string {
   return `${self} cannot give this write a timestamp, because its disk is full or has failed; free space there, or use another node`;
 }

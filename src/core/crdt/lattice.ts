@@ -50,6 +50,8 @@ export interface Lattice<State> {
    * and report lost updates.
    */
   readonly blind: boolean;
+  /** Whether ranges of cells can be cleared, so that a state may also be a mark: see clear-mark.ts. */
+  readonly hasMarks?: true;
   /** The state of a key that has no row. */
   readonly bottom: State;
   /** The join. Returns `a` ITSELF when `b` adds nothing new. */

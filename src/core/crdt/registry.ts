@@ -3,6 +3,7 @@
  * from here, and do not ask which type it is. To add a type, see docs/architecture.md.
  */
 import { agreed } from "./agreed.js";
+import { withMarks } from "./clear-mark.js";
 import { counter } from "./counter.js";
 import { type LatticeWithIds, withIds } from "./idempotency.js";
 import type { Lattice } from "./lattice.js";
@@ -24,6 +25,9 @@ const AGREED = withIds(agreed as Lattice<unknown>);
 
 /** The lattice of Redis' keys. Redis' clients know no sort keys, so no cell has this type. */
 const REDIS = withIds(redis as Lattice<unknown>);
+
+/** The lattice of a row bucket whose cells are registers, and not agreed ones. */
+export const CLEARABLE_CELLS = withMarks(withIds(register as Lattice<unknown>));
 
 /** The types that a row's cells may have. */
 export const CELL_TYPES: readonly string[] = BUILT.map((lattice) => lattice.name);

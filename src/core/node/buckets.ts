@@ -4,7 +4,7 @@
 
 import { assert } from "../../util/assert.js";
 import { type ClusterConfig, latticeNameOf } from "../config/cluster.js";
-import { type AnyLattice, latticeNamed } from "../crdt/registry.js";
+import { type AnyLattice, CLEARABLE_CELLS, latticeNamed } from "../crdt/registry.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
 import type { RedisPeers } from "../membership/redis-peers.js";
 import type { NodeId } from "../ports.js";
@@ -41,7 +41,9 @@ export function bucketsOf({ config, peerSettings, redisPeers, isAlive }: Buckets
 
 export function latticesOf(config: ClusterConfig): (bucket: string) => AnyLattice {
   return (bucket) => {
-    const lattice = latticeNamed(latticeNameOf(config.buckets.get(bucket) ?? config.defaults));
+    const settings = config.buckets.get(bucket) ?? config.defaults;
+    if (settings.cells === "register" && !settings.isAgreed) return CLEARABLE_CELLS;
+    const lattice = latticeNamed(latticeNameOf(settings));
     assert(lattice !== undefined, "the cluster file was checked for unknown types");
     return lattice;
   };

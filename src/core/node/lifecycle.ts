@@ -44,6 +44,7 @@ function servicesOf(parts: NodeParts, clusterLog: ClusterLog | undefined): reado
     afterTrees(background.antiEntropy),
     afterTrees(background.scrub),
     afterTrees(background.tombstoneCollection),
+    afterTrees(background.purge),
     afterTrees(background.agreementJoin),
     afterTrees(background.agreementUpkeep),
     afterTrees(background.moves),

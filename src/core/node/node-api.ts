@@ -5,6 +5,7 @@
  */
 import type { Features } from "../config/bucket-features.js";
 import type { BatchOutcome, BatchRequest } from "../coordinator/batch.js";
+import type { ClearRequest } from "../coordinator/clear.js";
 import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../coordinator/coordinator.js";
 import type { ChangesOutcome, ChangesRequest } from "../coordinator/feed-api.js";
 import type { FindOutcome, FindRequest } from "../coordinator/find.js";
@@ -57,6 +58,7 @@ export interface NodeApi {
   batch(request: BatchRequest, done: (outcome: BatchOutcome) => void): void;
   list(request: ListRequest, done: (outcome: ListOutcome) => void): void;
   range(request: RangeRequest, done: (outcome: RangeOutcome) => void): void;
+  clear(request: ClearRequest, done: (outcome: WriteOutcome) => void): void;
   find(request: FindRequest, done: (outcome: FindOutcome) => void): void;
   /** How far this node has come with each index. */
   indexStatus(): readonly IndexStatus[];

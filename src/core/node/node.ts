@@ -16,6 +16,7 @@ import type { ClusterConfig } from "../config/cluster.js";
 import { hedgeAfterMs } from "../config/hedge-policy.js";
 import type { Limits } from "../config/limits.js";
 import { type BatchOutcome, type BatchRequest, batch } from "../coordinator/batch.js";
+import { type ClearRequest, clear } from "../coordinator/clear.js";
 import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../coordinator/coordinator.js";
 import type { ChangesOutcome, ChangesRequest } from "../coordinator/feed-api.js";
 import { type FindOutcome, type FindRequest, find } from "../coordinator/find.js";
@@ -275,6 +276,14 @@ export class Node implements NodeApi {
       isWaitOver = true;
       if (endWait !== undefined) this.turn.run(endWait);
     };
+  }
+
+  /** Clears a range of one key's cells in one write; `done` comes exactly once. */
+  clear(request: ClearRequest, done: (outcome: WriteOutcome) => void): void {
+    const { coordinators, network, memberAbilities } = this.parts;
+    coordinators.hotKeys.record(keyNameOf(request.bucket, request.key), "write");
+    const parts = { ...coordinators.single, peers: network.peers, memberAbilities };
+    this.serve(request, (begun, answer) => clear(parts, begun, answer), done);
   }
 
   /** What each owner of a key holds, without any repair; `done` comes exactly once. */
@@ -543,6 +552,13 @@ export class Node implements NodeApi {
         return this.parts.feeds.answers.read(request, reply);
       case "journal-wait":
         return this.parts.feeds.answers.wait(from, request, reply);
+      case "before-clear":
+        return reply(local.replica.beforeClear(request.row, coordinators.single.refusal() === undefined));
+      case "raise-clock":
+        coordinators.single.hybridClock.raiseAbove(request.aboveUs, (isRaised) =>
+          reply({ kind: "raise-clock-reply", isRaised }),
+        );
+        return;
       case "tombstone-vote":
         return reply(local.tombstones.vote(request.rows));
       case "prepare":

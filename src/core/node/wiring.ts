@@ -38,6 +38,7 @@ import { AgreementUpkeep } from "../repair/agreement-upkeep.js";
 import { AntiEntropy } from "../repair/anti-entropy.js";
 import { DiskNewsExchange } from "../repair/disk-news.js";
 import { Flushes, HintDelivery } from "../repair/hint-delivery.js";
+import { Purge } from "../repair/purge.js";
 import { Repair } from "../repair/repair.js";
 import { RestoredRows } from "../repair/restored-rows.js";
 import { RowRepair } from "../repair/row-repair.js";
@@ -48,11 +49,13 @@ import { TokenExchange } from "../repair/token-exchange.js";
 import { TombstoneCollection } from "../repair/tombstone-collection.js";
 import { Acceptor } from "../replica/acceptor.js";
 import { UpdateApplier } from "../replica/apply-update.js";
+import { CellStamps } from "../replica/cell-stamps.js";
 import { CollectedRows } from "../replica/collected-rows.js";
 import { DerivedWrites } from "../replica/derived.js";
 import { EntryAges } from "../replica/entry-age.js";
 import { type HintListener, HintStore } from "../replica/hints.js";
 import { Incarnation } from "../replica/incarnation.js";
+import { Marks } from "../replica/marks.js";
 import { Merkle } from "../replica/merkle/tree.js";
 import { DiskQueue } from "../replica/read-ahead.js";
 import { Replica, type ReplicaListener } from "../replica/replica.js";
@@ -290,6 +293,13 @@ function openLocal({ node, incarnation }: Pick<Opened, "node" | "incarnation">) 
   });
   const reportOf = (peer: NodeId) => peers().readyPartitionsAnsweredBy(peer);
   const restoredRows = new RestoredRows({ limits, owners: ring, readiness, entryAges, latticeOf, reportOf });
+  const { requiredAbilities } = node;
+  const marks = new Marks({
+    storage: world.storage,
+    requiredAbilities,
+    onDamaged: (row): void => all().background.rowRepair.onDamaged(row),
+    onPurgeDue: (): void => all().background.purge.wake(),
+  });
   /** What replicas, scans, tombstones and hints share. */
   const shared = {
     world,
@@ -303,6 +313,9 @@ function openLocal({ node, incarnation }: Pick<Opened, "node" | "incarnation">) 
     latticeOf,
     bucketRefusal,
     restoredRows,
+    marks,
+    cellStamps: new CellStamps(world, limits),
+    requiredAbilities,
     isAlive,
   };
   const replica = new Replica(shared, replicaListenerIn(node));
@@ -323,6 +336,7 @@ function openLocal({ node, incarnation }: Pick<Opened, "node" | "incarnation">) 
     acceptor,
     pages,
     ranges,
+    marks,
     tombstones,
     hints,
   };
@@ -470,6 +484,7 @@ function openRepair(opened: Opened) {
     throttle: shared.throttle,
     antiEntropy,
     tombstoneCollection,
+    purge: new Purge({ ...shared, marks: opened.local.marks }),
     storeRebuild,
     rowRepair,
     scrub,

@@ -11,6 +11,7 @@
 
 import { bytesToMapKey, equalBytes, MalformedBytes } from "../../util/bytes.js";
 import { each } from "../../util/each.js";
+import { isMarkState } from "../crdt/clear-mark.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import { type NodeId, StorageDamage } from "../ports.js";
 import type { Entry } from "../rpc/messages.js";
@@ -30,6 +31,7 @@ import {
 } from "./hint-index.js";
 import type { HybridClock } from "./hybrid-clock.js";
 import { ownsAt } from "./readiness.js";
+import type { RequiredAbilities } from "./required-abilities.js";
 import { bucketOfRow, isRow } from "./rows.js";
 
 export interface HintParts extends SearchParts {
@@ -38,6 +40,7 @@ export interface HintParts extends SearchParts {
   readonly bucketRefusal: (bucket: string) => string | undefined;
   readonly hybridClock: Pick<HybridClock, "observe">;
   readonly entryAges: EntryAges;
+  readonly requiredAbilities: Pick<RequiredAbilities, "writesFor">;
   readonly isAlive: (node: NodeId) => boolean;
 }
 
@@ -229,7 +232,8 @@ export class HintStore {
     index.set({ mapKey, createdAtUs: hint.createdAtUs, bytes: record.length, first: before?.first ?? last, last });
     this.gauge(target);
     this.pendingBytes += record.length;
-    this.parts.world.storage.commit([{ key, value: record }], (error) => {
+    const required = isMarkState(hint.state) ? this.parts.requiredAbilities.writesFor("clear") : [];
+    this.parts.world.storage.commit([...required, { key, value: record }], (error) => {
       this.pendingBytes -= record.length;
       if (error === undefined) this.listener.onKept(target);
       else this.restore(target, mapKey);

@@ -266,6 +266,12 @@ export class HybridClock {
     if (stamp.timeUs > this.wallUs() + CLOCKS_DIFFER_MS * 1000) this.futureUs = Math.max(this.futureUs, stamp.timeUs);
   }
 
+  /** Makes all later stamps higher than this time, even after a restart. It cannot if the time is insane, or the disk fails. */
+  raiseAbove(timeUs: number, onDone: (isRaised: boolean) => void): void {
+    if (timeUs > this.latestSaneUs()) onDone(false);
+    else this.tick(timeUs, (stamp) => onDone(stamp !== undefined));
+  }
+
   /** Raises the bound for peers to remember, so that a disk restored to an earlier state is recognized. */
   advance(): void {
     const boundUs = this.nextBoundUs(0);

@@ -4,11 +4,14 @@
  * A merge joins the incoming state with the latest one, and is acknowledged when the result is durable. A merge that
  * adds nothing still waits for pending commits: the state that already contains it may be one of them. Reads return
  * durable states only and never wait, so a crash cannot take back anything that has left the node.
+ *
+ * A cell in a cleared range is read and merged as what the mark makes of it: see marks.ts.
  */
 
 import { equalBytes, MalformedBytes } from "../../util/bytes.js";
 import { each } from "../../util/each.js";
 import type { Limits } from "../config/limits.js";
+import { ClearMark, clearCell, isMarkState } from "../crdt/clear-mark.js";
 import type { Content } from "../crdt/lattice.js";
 import { StateInBytes } from "../crdt/partial-decoding.js";
 import type { AnyLattice } from "../crdt/registry.js";
@@ -19,12 +22,15 @@ import {
   type Entry,
   type MergeResult,
   type MergeStatus,
+  type MessageOf,
   type RowAnswer,
   TRY_AGAIN_LATER,
 } from "../rpc/messages.js";
+import type { CellStamps } from "./cell-stamps.js";
 import type { CollectedRows } from "./collected-rows.js";
 import type { EntryAges } from "./entry-age.js";
 import type { HybridClock } from "./hybrid-clock.js";
+import type { Marks } from "./marks.js";
 import type { Merkle } from "./merkle/tree.js";
 import { type ChangingOwners, ownsAt, type Readiness } from "./readiness.js";
 import {
@@ -34,6 +40,7 @@ import {
   isSoundRecord,
   partitionOfRow,
   placementOfRow,
+  sortOfRow,
   stateOfRecord,
 } from "./rows.js";
 import { StoredBuckets } from "./stored-buckets.js";
@@ -50,6 +57,8 @@ export interface ReplicaParts {
   readonly collectedRows: CollectedRows;
   readonly readiness: Readiness;
   readonly merkle: Merkle;
+  readonly marks: Marks;
+  readonly cellStamps: CellStamps;
   /** Decides whether an incoming state replaces an old row of a restored disk: see core/repair/restored-rows.ts. */
   readonly restoredRows: { isReplaced(row: Uint8Array, stored: StateInBytes<unknown>): boolean | undefined };
 }
@@ -118,6 +127,14 @@ export class Replica {
     return this.isOwnAndReady(row) && !this.parts.world.storage.isSlow?.(row) ? this.read([row])[0] : undefined;
   }
 
+  /** What a new clear of the key with this mark's row must know. `isClockRight` says that the bound of stamps can be trusted. */
+  beforeClear(row: Uint8Array, isClockRight: boolean): MessageOf<"before-clear-reply"> {
+    const mark = this.isOwnAndReady(row) ? this.parts.marks.of(row, "durable") : "damaged";
+    if (mark === "damaged" || !isClockRight)
+      return { kind: "before-clear-reply", isReady: false, boundUs: 0, mark: undefined };
+    return { kind: "before-clear-reply", isReady: true, boundUs: this.parts.cellStamps.boundUs, mark: mark?.encode() };
+  }
+
   /** Another reader of this replica's rows has found a damaged one. */
   onDamaged(row: Uint8Array): void {
     this.listener.onDamaged(row);
@@ -178,12 +195,19 @@ export class Replica {
       this.parts.world.meter.count("murmur_disk_refusals_total");
       return onCommitted({ kind: "full", detail: "the rest of the disk is kept for deletes" });
     }
-    this.buckets.onRow(row);
+    this.beforeCommit(row, state);
     this.pendingBytes += record.length;
     this.parts.merkle.commit(row, before, record, (error) => {
       this.pendingBytes -= record.length;
       onDone(error);
     });
+  }
+
+  /** Commits the node's own records that must be on disk before a row has this state. */
+  private beforeCommit(row: Uint8Array, state: Uint8Array): void {
+    this.buckets.onRow(row);
+    const lattice = this.parts.latticeOf(bucketOfRow(row));
+    if (lattice.hasMarks) this.parts.cellStamps.beforeCommit(lattice.lastStamp(lattice.decode(state)));
   }
 
   /** On a full disk a row may still become smaller, or a tombstone. Otherwise clients could not free any space. */
@@ -206,8 +230,13 @@ export class Replica {
       return;
     }
     const record = entry === undefined ? undefined : encodeRecord(row, entry.state);
+    if (entry !== undefined) this.beforeCommit(row, entry.state);
+    if (entry !== undefined && isMarkState(entry.state))
+      this.parts.marks.beforeMark(row, ClearMark.decode(entry.state).extent);
     this.parts.merkle.replace(row, record, (error) => {
       if (error !== undefined) return onDone("failed");
+      // The other replicas answer for a cleared cell with a tombstone. Reading the cell has that purged.
+      if (this.parts.latticeOf(bucketOfRow(row)).hasMarks) this.read([row]);
       // The disk accepted the row but returns another one for its key: the order of its keys is broken.
       onDone(this.soundness(row, "durable") === "rotten" ? "lost" : "healed");
     });
@@ -229,13 +258,30 @@ export class Replica {
     const isReady = this.isReadyFor(row);
     try {
       const record = this.parts.world.storage.durable(row);
-      const state = record === undefined ? undefined : stateOfRecord(row, record);
+      const stored = record === undefined ? undefined : stateOfRecord(row, record);
       this.listener.onSound(row);
+      const state = this.underMark(row, stored, "durable");
+      if (state === "damaged") return { status: state, isReady, state: undefined };
+      if (stored !== undefined && state !== stored) this.parts.marks.onCovered(row);
       return { status: state === undefined ? "absent" : "found", isReady, state };
     } catch (error) {
       this.reportDamage(row, error);
       return { status: "damaged", isReady, state: undefined };
     }
+  }
+
+  /** What the mark of its key makes of a row that is `stored`, or absent. That is the same state ITSELF unless it is covered. */
+  private underMark(
+    row: Uint8Array,
+    stored: Uint8Array | undefined,
+    view: "latest" | "durable",
+  ): Uint8Array | undefined | "damaged" {
+    const lattice = this.parts.latticeOf(bucketOfRow(row));
+    if (lattice.hasMarks !== true || sortOfRow(row).length === 0) return stored;
+    const mark = this.parts.marks.of(row, view);
+    if (mark === "damaged") return mark;
+    const stamp = mark?.stampAt(sortOfRow(row));
+    return stamp === undefined ? stored : clearCell(lattice, stored, stamp).state;
   }
 
   private mergeEntry(cause: Cause, entry: Entry, onResult: OnResult): void {
@@ -261,8 +307,29 @@ export class Replica {
     if (this.parts.bucketRefusal(bucket) !== undefined) return onResult(TRY_AGAIN_LATER);
     const lattice = this.parts.latticeOf(bucket);
     const stored = { record: before, state: before === undefined ? undefined : stateOfRecord(entry.row, before) };
-    if (lattice.blind) this.joinRegister(lattice, cause, entry, stored, onResult);
+    if (lattice.hasMarks) this.joinCellOrMark(lattice, cause, entry, stored, onResult);
+    else if (lattice.blind) this.joinRegister(lattice, cause, entry, stored, onResult);
     else this.joinPartlyDecoded(lattice, cause, entry, stored, onResult);
+  }
+
+  private joinCellOrMark(lattice: AnyLattice, cause: Cause, entry: Entry, stored: StoredRow, onResult: OnResult): void {
+    const isMarkRow = sortOfRow(entry.row).length === 0;
+    if (isMarkRow !== isMarkState(entry.state)) return onResult("refused");
+    if (isMarkRow) return this.joinMark(entry, stored, onResult);
+    const state = this.underMark(entry.row, stored.state, "latest");
+    if (state === "damaged") onResult("damaged");
+    else this.joinRegister(lattice, cause, entry, { record: stored.record, state }, onResult);
+  }
+
+  private joinMark({ row, state }: Entry, stored: StoredRow, onResult: OnResult): void {
+    const incoming = ClearMark.decode(state);
+    const present = stored.state === undefined ? undefined : ClearMark.decode(stored.state);
+    const merged = present?.merge(incoming) ?? incoming;
+    this.parts.hybridClock.observe(incoming.lastStamp);
+    if (merged !== present) this.parts.marks.beforeMark(row, incoming.extent);
+    this.commit(row, stored, merged === present ? undefined : merged.encode(), (error) =>
+      onResult(error === undefined ? "ok" : statusOf(error)),
+    );
   }
 
   /**

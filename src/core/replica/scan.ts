@@ -3,18 +3,21 @@
  * of their sort keys. Both return pages of durable rows only, like everything that leaves a node.
  */
 
-import { bytesToMapKey, compareBytes, copyOf, MalformedBytes } from "../../util/bytes.js";
+import { bytesToMapKey, compareBytes, copyOf, equalBytes, MalformedBytes, NO_BYTES } from "../../util/bytes.js";
 import { agreed } from "../crdt/agreed.js";
+import type { ClearMark } from "../crdt/clear-mark.js";
 import { type Cell, encodeCells } from "../crdt/row.js";
 import { type Row, type Storage, StorageDamage } from "../ports.js";
 import type { Range, RangePage, Scan, ScannedKey, ScanPage, Span } from "../rpc/messages.js";
 import { agreementKeyOf, isAheadOfRow, rowOfAgreementKey } from "./acceptor.js";
+import { markRowOf, type StoredMark } from "./marks.js";
 import { ownsAt } from "./readiness.js";
 import type { ReplicaParts } from "./replica.js";
 import {
   bucketOfRow,
   digestOfRecord,
   isPosition,
+  isRow,
   isSpan,
   partitionOfRow,
   partitionTokens,
@@ -135,9 +138,10 @@ export class KeyScanner {
 
   /** Adds the keys of `bucket` that have a value among `rows`. Returns the position behind the last row read. */
   private take(bucket: string, keysMax: number, rows: readonly Row[], keys: ScannedKey[]): Uint8Array | undefined {
+    const markOf = this.markReader(bucket);
     for (const row of rows) {
       if (bucketOfRow(row.key) !== bucket) continue;
-      const scanned = this.scanned(bucket, row);
+      const scanned = this.scanned(bucket, row, markOf(row.key));
       if (scanned !== undefined) keys.push(scanned);
       if (keys.length === keysMax) return positionAfter(row.key);
     }
@@ -145,12 +149,28 @@ export class KeyScanner {
     return last === undefined ? undefined : positionBehind(last.key, bucket);
   }
 
+  /** Returns a function that gives the mark of a row's key. It reads a mark once for all cells that follow each other. */
+  private markReader(bucket: string): (row: Uint8Array) => StoredMark {
+    if (this.parts.latticeOf(bucket).hasMarks !== true) return () => undefined;
+    let last: { readonly markRow: Uint8Array; readonly mark: StoredMark } | undefined;
+    return (row) => {
+      if (!isRow(row)) return undefined;
+      const markRow = markRowOf(row);
+      if (last === undefined || !equalBytes(last.markRow, markRow))
+        last = { markRow, mark: this.parts.marks.of(row, "durable") };
+      return last.mark;
+    };
+  }
+
   /** The entry of a row in a page, or undefined for a row without a value. */
-  private scanned(bucket: string, { key: row, value: record }: Row): ScannedKey | undefined {
+  private scanned(bucket: string, { key: row, value: record }: Row, mark: StoredMark): ScannedKey | undefined {
+    if (mark === "damaged") return { row, digest: undefined };
     const { latticeOf, hybridClock } = this.parts;
     const lattice = latticeOf(bucket);
     try {
-      const isAbsent = lattice.isAbsent(lattice.decode(stateOfRecord(row, record)), hybridClock.nowMs());
+      const state = lattice.decode(stateOfRecord(row, record));
+      const isAbsent =
+        lattice.isAbsent(state, hybridClock.nowMs()) || mark?.covers(sortOfRow(row), lattice.lastStamp(state)) === true;
       return isAbsent ? undefined : { row, digest: copyOf(digestOfRecord(record)) };
     } catch (error) {
       if (!(error instanceof StorageDamage) && !(error instanceof MalformedBytes)) throw error;
@@ -213,6 +233,8 @@ const NO_ANSWER: RangePage = { isReady: false, state: undefined, next: undefined
  * replicas' pages shows which one wins. So a page is limited by its cells, deleted ones included, and by their bytes,
  * and says where it ends. It ends before the first cell that cannot be read. If that is the first cell of all, the page
  * counts as no answer.
+ *
+ * If the key has a mark, each page begins with it, and leaves out the cells that it covers.
  */
 export class RangeReader {
   constructor(
@@ -239,20 +261,33 @@ export class RangeReader {
     const { owners, readiness } = this.parts;
     const { from, to } = span;
     if (!isSpan(from, to) || !ownsAt(owners, from)) return NO_ANSWER;
+    const { hasMarks } = this.parts.latticeOf(bucketOfRow(from));
+    const mark = hasMarks ? this.parts.marks.of(from, "durable") : undefined;
+    if (mark === "damaged") return NO_ANSWER;
+    const ofCells = mark !== undefined && sortOfRow(from).length === 0 ? { from: positionAfter(from), to } : span;
     const size: SliceSize = { rowsMax: Math.min(cellsMax, allowance.rows), bytesMax: allowance.bytes };
     const { rows, cells, next, hasDamage } =
-      kind === "range" ? this.firstCells(span, size) : this.lastCells(span, size);
+      kind === "range" ? this.firstCells(ofCells, size) : this.lastCells(ofCells, size);
     allowance.rows -= rows.length;
     for (const { value } of rows) allowance.bytes -= value.length;
     if (hasDamage) this.parts.world.meter.count("murmur_damaged_rows_total");
     if (next !== undefined && cells.length === 0) return NO_ANSWER;
     const isAtEnd =
       next === undefined || (kind === "range" ? compareBytes(next, to) >= 0 : compareBytes(next, from) <= 0);
+    const sent = mark === undefined ? cells : this.underMark(bucketOfRow(from), mark, cells);
     return {
       isReady: readiness.isReady(placementOfRow(from), partitionOfRow(from, owners.partitions)),
-      state: cells.length === 0 ? undefined : encodeCells(cells),
+      state: sent.length === 0 ? undefined : encodeCells(sent),
       next: isAtEnd ? undefined : next,
     };
+  }
+
+  /** The mark, and then the cells that it does not cover. */
+  private underMark(bucket: string, mark: ClearMark, cells: readonly Cell<Uint8Array>[]): Cell<Uint8Array>[] {
+    const lattice = this.parts.latticeOf(bucket);
+    const isCovered = ({ sort, state }: Cell<Uint8Array>) =>
+      mark.stampAt(sort) !== undefined && mark.covers(sort, lattice.lastStamp(lattice.decode(state)));
+    return [{ sort: NO_BYTES, state: mark.encode() }, ...cells.filter((cell) => !isCovered(cell))];
   }
 
   private firstCells({ from, to }: Span, size: SliceSize): ReadCells {

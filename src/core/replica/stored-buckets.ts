@@ -45,8 +45,9 @@ export class StoredBuckets {
     const bucket = bucketOfRow(row);
     if (this.noted.has(bucket) || this.noted.size >= NOTED_MAX) return;
     this.noted.add(bucket);
-    const { name } = this.latticeOf(bucket);
-    const type = sortOfRow(row).length === 0 ? name : `${ROW} of ${name}`;
+    const { name, hasMarks } = this.latticeOf(bucket);
+    // A mark has no sort key, although its bucket has cells.
+    const type = sortOfRow(row).length === 0 && !hasMarks ? name : `${ROW} of ${name}`;
     const record = new Writer().u8(RECORD_FORMAT).text(bucket).text(type).u8(placementOfRow(row));
     const key = new Writer().raw(PREFIX).text(bucket).finish();
     this.storage.commit([ownRecord(key, record.finish())], (error) => {

@@ -20,6 +20,8 @@
  * A restored disk brings nothing back either. Before a replica collects, it raises the bound of its stamps, which its
  * peers remember. So the restored store finds out that it is old, and its rows are doubtful (core/repair/restored-rows.ts).
  *
+ * The mark of cleared ranges counts as a tombstone once the replica has purged the cells that it covers (marks.ts).
+ *
  * Nothing is collected while the layout changes, or while a former owner has rows: it would hand older states over.
  *
  * Expiry is judged by a clock that never goes back, at the time of the slowest trusted clock. A replica whose own clock
@@ -30,6 +32,7 @@ import { copyOf, equalBytes, MalformedBytes, Writer } from "../../util/bytes.js"
 import { each } from "../../util/each.js";
 import { DIGEST_BYTES, hash128 } from "../../util/hash.js";
 import { agreed } from "../crdt/agreed.js";
+import { isMarkState } from "../crdt/clear-mark.js";
 import { mayHaveIds } from "../crdt/idempotency.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import type { Actor } from "../crdt/stamp.js";
@@ -169,7 +172,12 @@ export class Tombstones {
     if (!this.isReadyFor(row) || this.parts.entryAges.isClockOff) return undefined;
     if (upToUs > 0) return this.recordWithIds(toCollect);
     const isSame = (record: Uint8Array) => equalBytes(digestOfRecord(record), digest) && this.isDead(row, record);
-    return this.soleRecord(row, (record) => isSame(record) && this.isPast(row, record));
+    return this.soleRecord(row, (record) => isSame(record) && this.isPast(row, record) && this.isPurged(row, record));
+  }
+
+  /** Whether no cell would come back if this record were collected. Only a mark can hide cells. */
+  private isPurged(row: Uint8Array, record: Uint8Array): boolean {
+    return !isMarkState(record.subarray(DIGEST_BYTES)) || this.parts.marks.leftToPurge(row) === undefined;
   }
 
   /** Whether nothing older than this tombstone can be agreed on any more. */

@@ -13,6 +13,7 @@
 
 import { NO_BYTES } from "../../util/bytes.js";
 import { AGREEMENT_MESSAGES } from "./agreement-messages.js";
+import { CLEAR_MESSAGES } from "./clear-messages.js";
 import { changeId, context, digest, op, redisAnswers, rowAnswer, serial, stamp } from "./codec-fields.js";
 import { type MessageTraits, message } from "./declaration.js";
 import { FEED_MESSAGES } from "./feed-messages.js";
@@ -348,6 +349,7 @@ export const MESSAGES = {
   ...TOMBSTONE_MESSAGES,
   ...AGREEMENT_MESSAGES,
   ...INDEX_MESSAGES,
+  ...CLEAR_MESSAGES,
   ...LOG_MESSAGES,
   ...PUBSUB_MESSAGES,
   ...SURVEY_MESSAGES,

@@ -96,6 +96,8 @@ export interface KeyQuery {
   isReverse: boolean;
   /** A range answers the number of its cells. */
   isCount: boolean;
+  /** A delete of cells clears its whole range in one write. */
+  isClear: boolean;
   /** The only key whose changes are wanted. */
   key: Uint8Array | undefined;
   /** How long a request for changes waits for the first one. */
@@ -155,7 +157,8 @@ export const PARAMETERS: Readonly<Record<Operation, ReadonlyMap<string, Paramete
     ["from", takeFrom],
     ["to", takeTo],
     ["prefix", takeDeletedPrefix],
-    ["limit", takeCells],
+    ["limit", takeDeletedCells],
+    ["clear", flag("clear", "isClear")],
     ["w", takeWriteLevel],
     ["timeout", takeTimeout],
   ]),
@@ -220,6 +223,7 @@ export function defaultQuery(operation: Operation, bucket: BucketConfig, limits:
     prefix: undefined,
     isReverse: false,
     isCount: false,
+    isClear: false,
     key: undefined,
     waitMs: 0,
   };
@@ -253,6 +257,8 @@ export function parseQuery(
     if (problem !== undefined) return inWordsOf(given, name, problem);
   }
   if (query.isCount && seen.includes("limit")) return badRequest("limit: a count has none; leave one of them out");
+  if (seen.includes("clear") && seen.includes("limit"))
+    return badRequest("limit: a clear has none; leave one of them out");
   return cellRefusal(operation, query.sort, bucket) ?? query;
 }
 
@@ -364,6 +370,13 @@ function takeCells(query: KeyQuery, value: string, _bucket: BucketConfig, limits
   return takeCount(query, value, "rangeItemsMax", limits);
 }
 
+/** `limit=all` is the same as `clear=true`. Only the second is in /openapi.json, where a limit is a number. */
+function takeDeletedCells(query: KeyQuery, value: string, bucket: BucketConfig, limits: Limits): Problem | undefined {
+  if (value !== "all") return takeCells(query, value, bucket, limits);
+  query.isClear = true;
+  return undefined;
+}
+
 /** A page of changes may be shorter than its limit anyway, so a limit above that of the node is lowered. */
 function takeChangesLimit(query: KeyQuery, value: string, _bucket: BucketConfig, limits: Limits): Problem | undefined {
   if (!/^[1-9]\d{0,15}$/.test(value)) return badRequest(`limit takes a number from 1 on, not ${quoted(value)}`);
@@ -432,7 +445,7 @@ function takeDeletedPrefix(query: KeyQuery, value: string, bucket: BucketConfig,
   return badRequest("prefix is empty, and all cells would be deleted: leave it out if you mean that");
 }
 
-function flag(name: string, field: "isReverse" | "isCount"): Parameter {
+function flag(name: string, field: "isReverse" | "isCount" | "isClear"): Parameter {
   return (query, value) => {
     if (value !== "true" && value !== "false") return badRequest(`${name} takes true or false, not ${quoted(value)}`);
     query[field] = value === "true";

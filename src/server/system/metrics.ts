@@ -266,6 +266,8 @@ const TOMBSTONES: Metrics = {
     counter("Tombstones that were kept, because a replica had changed or was missing at the second vote."),
     "murmur_reap_votes_broken_total",
   ),
+  murmur_clears_total: counter("Ranges of cells that this node has cleared for clients."),
+  murmur_purged_cells_total: counter("Cells of cleared ranges that this node has removed from its store."),
   murmur_dropped_rows_total: counter(
     "Old records of a restored disk that were deleted, because no other replica has them any more.",
   ),

@@ -75,6 +75,8 @@ const UNTIMED = { nowMs: () => 0, clocksOffMs: Number.POSITIVE_INFINITY };
 
 export class Checker {
   readonly violations: string[] = [];
+  /** The cells that a clear may have reached. Its one stamp is that of all their tombstones, and outlasts later ones. */
+  readonly cleared = new Set<number>();
   private readonly keys = new Map<number, KeyHistory>();
   /** The key that each stamp belongs to; and the stamps of acknowledged writes. */
   private readonly stamped = new Map<string, number>();
@@ -167,6 +169,12 @@ export class Checker {
     this.onHeld(ticket, stamp);
   }
 
+  /** Records an acknowledged clear of one cell. `asked` is the ticket of its question to the owners, if that must see all. */
+  onCleared(ticket: Ticket, stamp: Stamp, asked: Ticket | undefined): void {
+    if (asked !== undefined && isBelow(stamp, asked.floor)) this.violate(asked, "cleared below what was there", stamp);
+    this.onHeld(ticket, stamp);
+  }
+
   /**
    * Checks a new stamp. A write that comes late must not be stamped above what was written after its client had been
    * answered.
@@ -199,7 +207,9 @@ export class Checker {
    */
   onRead(ticket: Ticket, { contents, context }: View, isRepaired: boolean, judge?: string): void {
     const stamp = lastStampOf(context);
-    const isForgotten = (stamp === undefined || this.isLate(ticket.key, stamp)) && this.mayBeForgotten(ticket);
+    const mayBeMark = contents.length === 0 && this.cleared.has(ticket.key);
+    const isForgotten =
+      (stamp === undefined || mayBeMark || this.isLate(ticket.key, stamp)) && this.mayBeForgotten(ticket);
     if (isBelow(stamp, ticket.floor) && !isForgotten) this.violate(ticket, "read less than was held", stamp);
     if (stamp === undefined) return;
     const [content] = contents;
@@ -264,8 +274,10 @@ export class Checker {
   private onValue(ticket: Ticket, stamp: Stamp, id: string, value: string): void {
     const { values, attempted, expiring } = this.historyOf(ticket.key);
     const known = values.get(id);
-    if ((this.stamped.get(id) ?? ticket.key) !== ticket.key) this.violate(ticket, "two keys have one stamp", stamp);
-    this.stamped.set(id, ticket.key);
+    if (value !== GONE || !this.cleared.has(ticket.key)) {
+      if ((this.stamped.get(id) ?? ticket.key) !== ticket.key) this.violate(ticket, "two keys have one stamp", stamp);
+      this.stamped.set(id, ticket.key);
+    }
     if (value !== GONE && (attempted.get(value) ?? 0) < 1)
       this.violate(ticket, `read what nobody wrote: ${value}`, stamp);
     if (known === undefined) {

@@ -62,11 +62,15 @@ export class RowChecker {
 
   /** Begins a page. The result is to be called with the answer. `judge`: see `Checker.onRead`. */
   begin(asked: PageAsked): (page: Page, judge: string | undefined) => void {
-    const cells = this.cellsOf(asked.key).filter((cell) => isBetween(sortOfCell(cell), asked.from, asked.to));
-    const checks = cells.map((cell) =>
+    const checks = this.cellsIn(asked).map((cell) =>
       isCounterCell(cell) ? this.checkCounter(cell, asked) : this.checkRegister(cell, asked),
     );
     return (page, judge) => this.onPage(asked, checks, page, judge);
+  }
+
+  /** The cells of the script that lie in a range. */
+  cellsIn({ key, from, to }: Pick<PageAsked, "key" | "from" | "to">): number[] {
+    return this.cellsOf(key).filter((cell) => isBetween(sortOfCell(cell), from, to));
   }
 
   /** Reads every row at ALL, page after page; returns the first failure, if any. */

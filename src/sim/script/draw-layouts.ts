@@ -104,5 +104,6 @@ function withoutCount(step: Step): Step {
   const { deed } = step;
   if ("operation" in deed) return { ...step, deed: { operation: plain(deed.operation) } };
   if ("range" in deed) return { ...step, deed: { range: plain(deed.range) } };
+  if ("clear" in deed) return { ...step, deed: { clear: plain(deed.clear) } };
   return "change" in deed ? { ...step, deed: { change: plain(deed.change) } } : step;
 }

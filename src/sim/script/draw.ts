@@ -8,7 +8,7 @@
 import type { HedgePolicy } from "../../core/config/cluster.js";
 import type { Level, Limits } from "../../core/config/limits.js";
 import { below, between, fraction, happens, pick, type Random } from "../../util/seeded-random.js";
-import { cellOf, counterCellOf } from "../cells.js";
+import { cellOf, counterCellOf, isCell } from "../cells.js";
 import { SimRandom } from "../random.js";
 import { type DrawnChanges, drawChanges, FIRST_KEY, withCoalescing, withExpiry, withIds } from "./draw-changes.js";
 import {
@@ -60,7 +60,7 @@ export function drawScript(seed: number): Script {
   const hasChanges = updates.steps.length > 0;
   const { swarm, faults } = withRottenKeys(random.fork("rotten keys"), usual, shape, durationMs, hasChanges);
   const inOrder = [...faults, ...requests, ...updates.steps].sort((a, b) => a.atMs - b.atMs);
-  const steps = withReverseRanges(random.fork("directions"), inOrder);
+  const steps = withClears(random.fork("clears"), withReverseRanges(random.fork("directions"), inOrder));
   const scrubbed = withScrubber(updates.shape, drawScrubber(random.fork("scrub"), swarm));
   const last = random.fork(changesLayout ? "layouts" : "night");
   const hedge = pick(random.fork("hedge"), HEDGES);
@@ -333,6 +333,23 @@ function withReverseRanges(random: Random, steps: Step[]): Step[] {
   return steps.map((step) => {
     if (!("range" in step.deed) || !happens(random, share)) return step;
     return { ...step, deed: { range: { ...step.deed.range, isReverse: true } } };
+  });
+}
+
+const CLEARS_CHANCE = 0.6;
+
+/** In some runs with rows, some writes of cells are clears of ranges. */
+function withClears(random: Random, steps: Step[]): Step[] {
+  if (!happens(random, CLEARS_CHANCE)) return steps;
+  // Where clears are rare, their marks are collected while the clients work.
+  const share = pick(random, [0.02, 0.1, 0.3]);
+  const bound = () => (happens(random, 0.6) ? String(below(random, Math.max(...CELLS))) : undefined);
+  return steps.map((step) => {
+    const operation = "operation" in step.deed ? step.deed.operation : undefined;
+    if (operation === undefined || operation.kind === "read" || !isCell(operation.key)) return step;
+    if (!happens(random, share)) return step;
+    const { ttlMs: _, ...request } = operation;
+    return { ...step, deed: { clear: { ...request, kind: "clear", from: bound(), to: bound() } } };
   });
 }
 

@@ -112,6 +112,14 @@ export interface Operation extends Request {
   readonly ttlMs: number | undefined;
 }
 
+/** Clears a range of a row whose cells are registers. `key` is the number of any cell of the row. */
+export interface Clearing extends Request {
+  readonly kind: "clear";
+  /** The sort keys that bound the range; undefined where it has no bound. */
+  readonly from: string | undefined;
+  readonly to: string | undefined;
+}
+
 /** Reads the cells of a row, page after page. `key` is the number of any cell of the row. */
 export interface RangeReading extends Request {
   readonly kind: "range";
@@ -165,6 +173,7 @@ export interface Step {
   readonly deed:
     | { readonly operation: Operation }
     | { readonly range: RangeReading }
+    | { readonly clear: Clearing }
     | { readonly change: Change }
     | { readonly layout: LayoutOrder }
     | { readonly fault: Fault; readonly drawnFor: string };

@@ -76,6 +76,7 @@ class Desk {
           ...parts,
           latticeOf: () => lattice,
           bucketRefusal: () => undefined,
+          requiredAbilities: { writesFor: () => [] },
           isAlive: () => false,
         },
         { onLoaded() {}, onKept() {}, onRemoved: (first, next) => this.settled.push([first, next]) },

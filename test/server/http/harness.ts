@@ -24,6 +24,7 @@ import type { ChangesOutcome, ChangesRequest } from "../../../src/core/coordinat
 import type { FindOutcome, FindRequest } from "../../../src/core/coordinator/find.js";
 import type { ListOutcome, ListRequest } from "../../../src/core/coordinator/list.js";
 import type { RangeOutcome, RangeRequest } from "../../../src/core/coordinator/range.js";
+import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { type AnyLattice, latticeNamed } from "../../../src/core/crdt/registry.js";
 import type { Condition, MemberListener, NodeApi, SharedTokens } from "../../../src/core/node/node-api.js";
 import type { Log } from "../../../src/core/ports.js";
@@ -161,6 +162,8 @@ export class FakeStore implements NodeApi, ReportSource {
     this.later(() => done(this.rangeOutcome));
   }
 
+  clear: NodeApi["clear"] = (_request, done) =>
+    this.later(() => done({ ok: true, context: EMPTY_CONTEXT, replicas: [] }));
   clusterLog: ReportSource["clusterLog"] = () => undefined;
   roomBytes: ReportSource["roomBytes"] = () => undefined;
   readonly peers: NodeApi["peers"] = { members: () => [], ask: () => {} };

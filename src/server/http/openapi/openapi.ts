@@ -78,6 +78,7 @@ const PARAMETER_SCHEMAS: Readonly<Record<string, Json>> = {
   prefix: { type: "string" },
   reverse: { type: "boolean" },
   count: { type: "boolean" },
+  clear: { type: "boolean" },
   limit: COUNT_SCHEMA,
   after: { type: "string" },
   key: { type: "string", minLength: 1 },
@@ -101,6 +102,8 @@ const PARAMETER_TEXTS: Readonly<Record<string, string>> = {
   prefix: "Only keys, or cells, whose key or sort key begins with this text. Send it again for each page.",
   reverse: "true: begin with the last cell. `next` is then the `to` of the next page.",
   count: "true: answer how many cells there are, and no cells. If there is a `next`, go on from there and add up.",
+  clear:
+    "true: clear the whole range in one write, which leaves no tombstones. Only for cells of the type register, without writes: agreed. `limit=all` is the same.",
   limit: "How many keys, cells or changes at most. Default: 100.",
   after: "The `next` of the previous page. A feed also takes `start` (a reset and all keys), and `now` (the default).",
   key: "Only the changes of this key, or of its cells.",
@@ -311,11 +314,12 @@ function rangePaths(): Json {
     responses: { 200: jsonOf("One page.", RANGE_SCHEMA), ...problems(...DATA_PROBLEMS) },
   };
   const remove = {
-    summary: "Deletes the cells of a key, a page with each request. Repeat it with `from` set to `next`.",
+    summary:
+      "Deletes the cells of a key, a page with each request. Repeat it with `from` set to `next`, or send `clear=true`.",
     parameters: queryParameters("range-delete"),
     responses: {
       200: jsonOf("How many were deleted, and where to go on.", DELETED_SCHEMA),
-      ...problems(...DATA_PROBLEMS, "forbidden", "not-built", "disk-full"),
+      ...problems(...DATA_PROBLEMS, "forbidden", "type-mismatch", "too-large", "not-built", "disk-full"),
     },
   };
   const operations = { get: ["getCells", get], delete: ["deleteCells", remove] } as const;

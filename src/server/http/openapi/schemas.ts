@@ -309,9 +309,13 @@ export const PAGE_SCHEMA = {
 export const DELETED_SCHEMA = {
   title: "Deleted",
   type: "object",
-  required: ["deleted", "next"],
+  required: ["next"],
   properties: {
-    deleted: { type: "integer", description: "How many cells. More may be left even if it is 0." },
+    deleted: {
+      type: "integer",
+      description: "How many cells. More may be left even if it is 0. Only a clear leaves it out.",
+    },
+    cleared: { type: "boolean", description: "True in the answer to a clear, which does not count its cells." },
     next: { type: ["string", "null"], description: "The `from` of the next request. Null if no cell is left." },
   },
 };

@@ -1,6 +1,6 @@
 /**
  * Ranges: `GET` and `DELETE` of `/v1/buckets/{bucket}/partitions/{key}`, for the cells of one key of a row bucket.
- * Cells come in the order of their sort keys or in reverse, a page with each request.
+ * Cells come in the order of their sort keys or in reverse, a page with each request. A clear has no pages.
  */
 import type { IncomingHttpHeaders } from "node:http";
 import type { WriteOutcome, WriteRequest } from "../../../core/coordinator/coordinator.js";
@@ -27,17 +27,19 @@ const READING_SHARE = 0.5;
 /**
  * Deletes a page of cells. Begins the request, or returns why it is refused.
  *
- * There is no tombstone for a whole key, because each read of a cell would have to read it too. Instead, a page of
+ * Unlike a clear, this works for cells of every type. A page of
  * cells is read first, at a level that sees every write that the deletes have to replace. Then each cell is deleted
  * with the context that was read, so that concurrent writes stay. If a delete fails, the request fails, and a retry
  * deletes the rest.
  */
-function deleteRange({ edge, response, address, queryText }: HttpCall): Problem | undefined {
+function deleteRange(call: HttpCall): Problem | undefined {
+  const { edge, response, address, queryText } = call;
   const bucket = edge.bucket(address.bucket);
   const query = parseQuery("range-delete", queryText, bucket, edge.limits);
   if (query instanceof Problem) return query;
   const refusal = edge.enter(0);
   if (refusal !== undefined) return refusal;
+  if (query.isClear) return clearRange(call, query);
   const startedMs = performance.now();
   const { level, hedge } = query;
   const { from, to } = boundsOf(query);
@@ -69,6 +71,20 @@ function deleteRange({ edge, response, address, queryText }: HttpCall): Problem 
     });
   });
   return undefined;
+}
+
+/** Clears the whole range in one write. The request has been admitted. */
+function clearRange({ edge, response, address }: HttpCall, query: KeyQuery): undefined {
+  const startedMs = performance.now();
+  const { level, deadlineMs } = query;
+  edge.node.clear({ ...address, ...boundsOf(query), level, deadlineMs }, (outcome) => {
+    edge.leave(0);
+    edge.record("write", address.bucket, level, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
+    if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
+    const headers: string[] = [];
+    addTiming(headers, outcome.replicas);
+    sendText(edge, response, 200, JSON_TYPE, JSON.stringify({ cleared: true, next: null }), headers);
+  });
 }
 
 /** The bounds of the cells that `from`, `to` and `prefix` select together. */

@@ -1,0 +1,109 @@
+/**
+ * The marks of cleared ranges at one replica (core/crdt/clear-mark.ts), and the work that they leave.
+ *
+ * A clear is safe by these rules:
+ *
+ * 1. Its stamp is above those of all cells at a quorum (core/coordinator/clear.ts, and cell-stamps.ts).
+ * 2. A replica answers for a covered or absent cell in a cleared range with a tombstone of that stamp, so that the answer wins
+ *    over an old value at a replica without the mark. Each page of a range has the mark (scan.ts).
+ * 3. A client's put below the mark is superseded, and is stamped again. Any other covered state is acknowledged, and not stored.
+ * 4. Each replica *purges* its covered cells: it deletes them in the background, without any vote (core/repair/purge.ts).
+ * 5. The mark is collected like a tombstone, but a replica votes for that only when it has purged (tombstones.ts).
+ *
+ * The range that is left to purge is stored before the mark, in a *purge note*, so that the work goes on after a restart.
+ */
+import { compareBytes, MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
+import { BEHIND_ALL_SORTS, ClearMark, type SortRange } from "../crdt/clear-mark.js";
+import { type Storage, StorageDamage, type Write } from "../ports.js";
+import type { RequiredAbilities } from "./required-abilities.js";
+import { ownKey, ownRecord, positionAfter, rowWithSort, sortOfRow, stateOfRecord } from "./rows.js";
+
+/** The storage keys of purge notes: `from`, followed by the row of a mark. `to` is `from` with its last letter raised. */
+export const PURGE_NOTES = { from: ownKey("purge"), to: ownKey("purgf") };
+
+const ALL_SORTS: SortRange = { from: NO_BYTES, to: BEHIND_ALL_SORTS };
+
+/** The row of the mark that belongs to a cell, or to a position among the cells of a key. */
+export function markRowOf(row: Uint8Array): Uint8Array {
+  return rowWithSort(row, NO_BYTES);
+}
+
+function purgeNoteKeyOf(markRow: Uint8Array): Uint8Array {
+  return Buffer.concat([PURGE_NOTES.from, markRow]);
+}
+
+/** The write that notes the range that is left to purge, or that deletes the note if none is left. */
+export function putPurgeNote(markRow: Uint8Array, left: SortRange | undefined): Write {
+  const key = purgeNoteKeyOf(markRow);
+  return left === undefined
+    ? { key, value: undefined }
+    : ownRecord(key, new Writer().long(left.from).long(left.to).finish());
+}
+
+/** The mark of a key, or undefined if it has none. While it is `damaged`, no cell may be read or written, since any may be covered. */
+export type StoredMark = ClearMark | undefined | "damaged";
+
+interface MarksParts {
+  readonly storage: Storage;
+  readonly requiredAbilities: RequiredAbilities;
+  /** Called for each mark that cannot be read; see core/repair/row-repair.ts. */
+  readonly onDamaged: (row: Uint8Array) => void;
+  /** Called when a purge note has become durable. */
+  readonly onPurgeDue: () => void;
+}
+
+export class Marks {
+  constructor(private readonly parts: MarksParts) {}
+
+  /** The mark of the key that this row or position belongs to, in one of the store's two views. */
+  of(row: Uint8Array, view: "latest" | "durable"): StoredMark {
+    const markRow = markRowOf(row);
+    try {
+      const record = this.parts.storage[view](markRow);
+      return record === undefined ? undefined : ClearMark.decode(stateOfRecord(markRow, record));
+    } catch (error) {
+      if (!(error instanceof StorageDamage) && !(error instanceof MalformedBytes)) throw error;
+      this.parts.onDamaged(markRow);
+      return "damaged";
+    }
+  }
+
+  /** Must be called before a mark is committed that may cover cells in this range. */
+  beforeMark(markRow: Uint8Array, range: SortRange): void {
+    this.notePurge(markRow, range, this.parts.requiredAbilities.writesFor("clear"));
+  }
+
+  /** A cell is stored although it is covered. Mostly its purge is under way; if not, as after a row repair, it begins now. */
+  onCovered(row: Uint8Array): void {
+    const sort = sortOfRow(row);
+    const left = this.leftToPurge(markRowOf(row));
+    const isAwaited = left !== undefined && compareBytes(left.from, sort) <= 0 && compareBytes(sort, left.to) < 0;
+    if (!isAwaited) this.notePurge(markRowOf(row), { from: sort, to: positionAfter(sort) }, []);
+  }
+
+  /** The range in which covered cells may still be stored, or undefined if there is none. A damaged note stands for all cells. */
+  leftToPurge(markRow: Uint8Array): SortRange | undefined {
+    const key = purgeNoteKeyOf(markRow);
+    try {
+      const record = this.parts.storage.latest(key);
+      if (record === undefined) return undefined;
+      const reader = new Reader(stateOfRecord(key, record));
+      return { from: reader.long(), to: reader.long() };
+    } catch (error) {
+      if (!(error instanceof StorageDamage)) throw error;
+      return ALL_SORTS;
+    }
+  }
+
+  private notePurge(markRow: Uint8Array, { from, to }: SortRange, others: readonly Write[]): void {
+    const left = this.leftToPurge(markRow) ?? { from, to };
+    const both = {
+      from: compareBytes(from, left.from) < 0 ? from : left.from,
+      to: compareBytes(to, left.to) > 0 ? to : left.to,
+    };
+    // If this commit fails, so do the later ones that are pending, and the mark is among them.
+    this.parts.storage.commit([...others, putPurgeNote(markRow, both)], (error) => {
+      if (error === undefined) this.parts.onPurgeDue();
+    });
+  }
+}

@@ -1,0 +1,23 @@
+/**
+ * The messages of a clear (core/coordinator/clear.ts), for peers with the ability `clear`. Its mark travels in an ordinary `merge`.
+ */
+
+import { message } from "./declaration.js";
+import { bool, bytes, bytesOrNone, u53 } from "./fields.js";
+
+export const CLEAR_MESSAGES = {
+  /** Asks an owner what a new clear of the key with this mark's row has to be stamped above. */
+  "before-clear": message({ code: 82, lane: "small", work: "read", reply: "before-clear-reply" }).of({ row: bytes }),
+  "before-clear-reply": message({ code: 83, lane: "small" }).of({
+    /** False if the answer does not count: the replica rebuilds, its mark is damaged, or its clock is far off. */
+    isReady: bool,
+    /** An upper bound of the stamps of the replica's cells, in microseconds since 1970. */
+    boundUs: u53,
+    /** The encoded mark, if the key has one. */
+    mark: bytesOrNone,
+  }),
+
+  /** Asks a member to stamp all later writes above this time, even after a restart. */
+  "raise-clock": message({ code: 84, lane: "small", work: "write", reply: "raise-clock-reply" }).of({ aboveUs: u53 }),
+  "raise-clock-reply": message({ code: 85, lane: "small" }).of({ isRaised: bool }),
+};
