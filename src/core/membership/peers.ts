@@ -167,6 +167,8 @@ export class Peers {
     this.jumps.check();
     this.skew.judge(nowMs, this.world.clock.wallMs());
     this.incarnations.tick(nowMs);
+    // A peer may have come up by a message of its own, before this node's connection to it had named any ability.
+    for (const node of this.others) this.hasHad(node, "agreement");
     this.cancelTick = this.world.clock.after(this.tickMs, () => this.tick());
   }
 

@@ -51,6 +51,17 @@ test("of two clients that create a key one succeeds, and a change needs the pres
   assert.deepEqual(lastStampOf(late.failure.context ?? EMPTY_CONTEXT), get(cluster, "n2").version);
 });
 
+test("a replica that has died does not pass for an old release, although its abilities came after it was up", () => {
+  const cluster = new SimCluster({ seed: "agreed", bucket: { isAgreed: true } });
+  cluster.network.lacking.set("n2", ["agreement"]);
+  cluster.startAll();
+  cluster.network.lacking.clear();
+  cluster.run(3000);
+  cluster.crash("n2");
+  cluster.network.lacking.set("n2", ["agreement"]);
+  assert.equal(kindOf(put(cluster, "n1", "a", ABSENT)), "ok");
+});
+
 test("a node's first write goes on without a replica that has just died, and still counts as up", () => {
   const cluster = clusterOf();
   cluster.run(3000);
