@@ -39,6 +39,7 @@ const FORWARDERS = {
  */
 const COPIES_FOR_PAGES = {
   'web/parts/words.js': 'util/words.js',
+  'web/parts/field-words.js': 'util/field-words.js',
   'web/parts/trace.js': 'util/trace.js',
   'web/parts/events.js': 'util/event-parser.js',
 }

@@ -22,7 +22,7 @@ interface Member {
 
 const ENTRY = new URL("../src/client/client.d.ts", import.meta.url);
 /** Each of their methods gets a heading, with the name of the variable that the examples use. */
-const RECEIVERS: Readonly<Record<string, string>> = { MurmurClient: "db", Bucket: "bucket" };
+const RECEIVERS: Readonly<Record<string, string>> = { MurmurClient: "db", Bucket: "bucket", Index: "index" };
 /** The type of the constructor's second parameter, which only our own tests give. */
 const FOR_TESTS = "ClientWorld";
 

@@ -19,6 +19,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
 /** The stubs in web/ that build.mjs replaces with a copy of a file of util/. Such a file may import nothing. */
 const COPIES_FOR_PAGES: Record<string, string> = {
   "web/parts/words.ts": "util/words",
+  "web/parts/field-words.ts": "util/field-words",
   "web/parts/trace.ts": "util/trace",
   "web/parts/events.ts": "util/event-parser",
 };

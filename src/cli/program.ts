@@ -15,6 +15,7 @@ import { useTokenFile } from "./connection/token.js";
 import { CommandFailure, EXIT, type ExitCode } from "./exit.js";
 import { addExportCommand } from "./export/declare.js";
 import { addImportCommand } from "./import/declare.js";
+import { addIndexCommands } from "./indexes/declare.js";
 import { invocation } from "./invocation.js";
 import { addKeyCommands } from "./keys/declare.js";
 import { addLayoutCommands } from "./layout/declare.js";
@@ -36,6 +37,7 @@ const FAMILIES = [
   addRunCommands,
   addSetupCommands,
   addKeyCommands,
+  addIndexCommands,
   addChangesCommand,
   addLockCommand,
   addMonitoringCommands,

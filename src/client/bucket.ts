@@ -22,6 +22,8 @@ import { badRequest, MurmurError, promised, SiblingsError } from "./errors.js";
 import { changesOf } from "./feed/changes.js";
 import type { Change, ChangesOptions, WatchedChange, WatchOptions } from "./feed/types.js";
 import { watchKey } from "./feed/watch.js";
+import type { Index } from "./index-types.js";
+import { ClientIndex } from "./indexes.js";
 import {
   clearCells,
   countCells,
@@ -271,6 +273,10 @@ export class ClientBucket implements Bucket {
 
   eachKey(options: KeysOptions = NO_OPTIONS): AsyncGenerator<string, void, undefined> {
     return eachKey(this.shared, this.name, options);
+  }
+
+  index<Value = unknown>(name: string): Index<Value> {
+    return new ClientIndex(this.shared, this.name, name);
   }
 
   range<Value = unknown>(key: string, options: RangeOptions = NO_OPTIONS): Promise<CellPage<Value>> {

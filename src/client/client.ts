@@ -86,6 +86,7 @@ export type {
   WatchedChange,
   WatchOptions,
 } from "./feed/types.js";
+export type { FieldValue, FindOptions, Found, FoundPage, Index } from "./index-types.js";
 export type { ClientLimits } from "./limits.js";
 export type {
   MessageListener,

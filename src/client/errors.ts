@@ -53,7 +53,7 @@ export class MurmurError extends Error {
   }
 }
 
-/** Too few replicas of the key are reachable, or no node serves requests now. */
+/** Too few replicas of the key are reachable, an index is not built yet, or no node serves requests now. */
 export class UnavailableError extends MurmurError {
   override name = "UnavailableError";
 }
@@ -121,6 +121,7 @@ const CLASS_OF: Readonly<Record<string, new (facts: ErrorFacts) => MurmurError>>
   unavailable: UnavailableError,
   "clock-skew": UnavailableError,
   draining: UnavailableError,
+  "index-building": UnavailableError,
   timeout: TimeoutError,
   connection: ConnectionError,
   overloaded: OverloadedError,

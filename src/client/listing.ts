@@ -69,7 +69,10 @@ function withPosition(options: ListingOptions, position: ListingOptions): Listin
 }
 
 /** The items of a page. After the caller has aborted, the next step throws the reason of the signal. */
-function* untilAborted<Item>(items: readonly Item[], signal: Abort | undefined): Generator<Item, void, undefined> {
+export function* untilAborted<Item>(
+  items: readonly Item[],
+  signal: Abort | undefined,
+): Generator<Item, void, undefined> {
   for (const item of items) {
     yield item;
     if (signal?.aborted) throw signal.reason;
@@ -251,12 +254,12 @@ function askForCells(
   return askAny(shared, { method, path, isWrite, owners, hasNewParameter }, options);
 }
 
-function checkLimit(limit: number | undefined, items: "keys" | "cells"): void {
+export function checkLimit(limit: number | undefined, items: "keys" | "cells" | "items"): void {
   if (limit === undefined || (Number.isSafeInteger(limit) && limit > 0)) return;
   throw badRequest(`limit is a number of ${items} from 1 on, not ${limit}`);
 }
 
-function checkTexts(texts: Readonly<Record<string, string | undefined>>): void {
+export function checkTexts(texts: Readonly<Record<string, string | undefined>>): void {
   for (const [name, text] of Object.entries(texts)) if (text !== undefined) checkText(text, name);
 }
 
@@ -267,7 +270,7 @@ export function queryOf(parameters: Readonly<Record<string, string | number | bo
     .join("&");
 }
 
-function badAnswer(expected: string, node: string, mayHaveApplied: boolean): MurmurError {
+export function badAnswer(expected: string, node: string, mayHaveApplied: boolean): MurmurError {
   const detail = `the node did not answer with ${expected}`;
   return new MurmurError({ code: "bad-answer", detail, mayHaveApplied, node });
 }

@@ -9,6 +9,7 @@ import { nearestName } from "../util/text.js";
 import type { BatchChange, BatchDelete, BatchOptions, BatchPut, BatchRead } from "./batch-types.js";
 import { badRequest } from "./errors.js";
 import type { ChangesOptions, FollowOptions, WatchOptions } from "./feed/types.js";
+import type { FindOptions } from "./index-types.js";
 import type { PublishOptions, SubscribeOptions } from "./messaging/types.js";
 import { type Meaning, meaningOf } from "./option-meanings.js";
 import type {
@@ -51,6 +52,7 @@ const CELLS: Names<CellSelection> = { from: true, to: true, prefix: true, ...CAL
 const CELL_PAGE: Names<DeleteCellsOptions> = { ...CELLS, limit: true };
 const RANGE: Names<RangeOptions> = { ...CELL_PAGE, reverse: true, single: true };
 const KEYS: Names<KeysOptions> = { ...CALL, limit: true, after: true, prefix: true };
+const FIND: Names<FindOptions> = { equal: true, ...RANGE, after: true, hedge: true };
 const ADD_MANY: Names<AddManyOptions> = { ...CALL, idempotencyKey: true };
 const FOLLOW: Names<FollowOptions> = { timeoutMs: true, signal: true, merge: true, onError: true };
 const WATCH: Names<WatchOptions> = { ...FOLLOW, sort: true };
@@ -110,6 +112,7 @@ const TAKEN = {
   editSet: CHANGE,
   editMap: CHANGE,
   keys: KEYS,
+  find: FIND,
   range: RANGE,
   countCells: CELLS,
   deleteCells: CELL_PAGE,
@@ -137,9 +140,10 @@ const OUR_NAMES: ReadonlySet<string> = new Set(Object.values(TAKEN).flatMap(Obje
 
 /**
  * The meanings on which the result of a call depends. `unknown` stands for each name that is not one of ours: a call
- * that removes something might remove more than was meant.
+ * that removes something might remove more than was meant. `any` stands for every name that the call does not take: in
+ * a query it may be meant as a field, as in `find({ email })`.
  */
-export type Concerns = readonly (Meaning | "unknown")[];
+export type Concerns = readonly (Meaning | "unknown" | "any")[];
 
 const OF_READS: Concerns = ["level", "readLevel"];
 const OF_WRITES: Concerns = ["level", "writeLevel", "condition", "absence", "fence", "idempotency", "cell"];
@@ -175,6 +179,7 @@ export const CONCERNS = {
   editSet: OF_EDITS,
   editMap: OF_EDITS,
   keys: [...OF_PAGES, "ascending"],
+  find: ["any"],
   range: [...OF_PAGES, "cell"],
   countCells: [...OF_READS, ...OF_SELECTIONS, "cell"],
   deleteCells: [...OF_REMOVALS, "order", "limit"],
@@ -238,6 +243,9 @@ function checkOther(call: Call, name: string, value: unknown, circumstances: Cir
   const isGiven = value !== undefined || isOfCells;
   const isRisky = !isOurs && meaning === undefined && isGiven && concerns.includes("unknown");
   const unknown = `unknown option ${JSON.stringify(name)}`;
+  if (concerns.includes("any") && (value !== undefined || !isOurs)) {
+    throw badRequest(`${place}: ${unknown}; ${remedyOf(call, name, meaning)}`);
+  }
   if (isNeeded || isRisky) throw badRequest(`${place}: ${unknown}; ${remedyOf(call, name, meaning)}`);
   warnOnce(`${call}: the ${unknown} does nothing`, () => `; ${remedyOf(call, name, undefined)}`);
 }
@@ -259,7 +267,7 @@ const OUR_OPTIONS: Readonly<Record<Meaning, readonly string[]>> = {
   order: ["reverse"],
   ascending: [],
   prefix: ["prefix", "pattern"],
-  filter: ["prefix", "pattern"],
+  filter: ["equal", "prefix", "pattern"],
   start: ["from", "after"],
   end: ["to"],
   limit: ["limit"],
@@ -310,11 +318,12 @@ function remedyOf(call: Call, name: string, meaning: Meaning | undefined): strin
   }
   if ((call === "deleteAllCells" || call === "clearCells") && meaning === "limit")
     return "it deletes all cells, and deleteCells some of them";
-  return WITHOUT_OPTION[meaning] ?? allOf(call);
+  return (call === "find" ? undefined : WITHOUT_OPTION[meaning]) ?? allOf(call);
 }
 
 function allOf(call: Call): string {
-  return `it takes ${[...OPTION_NAMES[call]].join(", ")}`;
+  const fields = call === "find" ? "; the values of the index's fields go into equal, as in { equal: ['ada'] }" : "";
+  return `it takes ${[...OPTION_NAMES[call]].join(", ")}${fields}`;
 }
 
 const warned = new Set<string>();

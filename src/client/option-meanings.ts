@@ -70,7 +70,10 @@ const RULES = [
   ["prefix", { names: "prefix keyprefix startswith beginswith namespace" }],
   [
     "filter",
-    { names: "filter where match pattern glob regex like", pattern: /^(filter|key_?condition|(query|scan)filter)/i },
+    {
+      names: "filter equal eq where match pattern glob regex like",
+      pattern: /^(filter|key_?condition|(query|scan)filter)/i,
+    },
   ],
   ["start", { names: "from after start startkey startat startafter since gt gte min begin cursor next" }],
   ["start", { names: "exclusivestartkey lastevaluatedkey pagestate pagingstate pagetoken continuationtoken" }],

@@ -3,8 +3,10 @@
  *
  * They use no types of any library, so that the package type-checks wherever it is installed.
  */
+
 import type { MurmurError, Sibling } from "./errors.js";
 import type { Change, ChangesOptions, WatchedChange, WatchOptions } from "./feed/types.js";
+import type { Index } from "./index-types.js";
 import type { ClientLimits } from "./limits.js";
 
 /**
@@ -200,6 +202,12 @@ export interface Bucket {
    * it meets one. `keys` returns them in `keys64`.
    */
   eachKey(options?: KeysOptions): AsyncGenerator<string, void, undefined>;
+  /**
+   * A secondary index of this bucket, by which keys are found from the fields of their values. This call sends nothing.
+   *
+   *     const { items } = await users.index('byEmail').find({ equal: ['ada@example.org'] })
+   */
+  index<Value = unknown>(name: string): Index<Value>;
   /**
    * Reads one page of the cells of a key, in a bucket of type `row`.
    *

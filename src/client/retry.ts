@@ -38,7 +38,7 @@ const REFUSED_HERE = new Set(["clock-skew", "overloaded"]);
 /** The codes of a node that serves no requests at all now. */
 const SERVES_NOBODY = new Set(["unavailable", "clock-skew", "draining"]);
 /** The codes after which it is safe to repeat a read, or a write that was certainly not applied. */
-const REPEATABLE = new Set(["failed", "timeout", "disk-full", "internal", "connection"]);
+const REPEATABLE = new Set(["failed", "timeout", "disk-full", "internal", "connection", "index-building"]);
 
 export function retryRuleFor(failure: Failure, wasUnsent: boolean, isIdempotent = false): RetryRule {
   if (wasUnsent || failure.code === "draining") return "free";

@@ -1,6 +1,7 @@
 /**
- * Changes the members of a test cluster, by the routes that `murmur layout` uses.
+ * Changes the members of a test cluster and asks for its indexes, by the routes that `murmur layout` and `murmur index` use.
  */
+import type { IndexesReport } from "../server/http/reports/index-reports.js";
 import type { LayoutReport } from "../server/http/reports/layout-reports.js";
 import { untilNone } from "./processes.js";
 
@@ -36,19 +37,29 @@ export async function complaintsUntilSeen(id: string, operator: Operator): Promi
   return members.some(({ node, state }) => node === id && state === "up") ? [] : [`the cluster does not see ${id}`];
 }
 
+/** What is missing until all members have built all indexes. */
+export async function complaintsUntilIndexed(operator: Operator): Promise<string[]> {
+  const { indexes, missing } = await ask<IndexesReport>(operator, "GET", "/v1/indexes");
+  const unbuilt = indexes.filter(({ state }) => state !== "built");
+  return [
+    ...unbuilt.map(({ bucket, name, waitsFor = "it is being built" }) => `the index ${name} of ${bucket}: ${waitsFor}`),
+    ...missing.map(({ node }) => `${node} has not told of its indexes`),
+  ];
+}
+
 /** Repeats the request while the cluster log has no leader. */
-async function ask(operator: Operator, method: string, path: string): Promise<LayoutReport> {
+async function ask<Report = LayoutReport>(operator: Operator, method: string, path: string): Promise<Report> {
   const { url, token, deadlineMs, lastLines } = operator;
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
-  let report: LayoutReport | undefined;
+  let report: Report | undefined;
   const missing = async () => {
     const response = await fetch(url + path, { method, headers, signal: AbortSignal.timeout(deadlineMs) });
-    const answer = (await response.json()) as LayoutReport & { readonly detail: string };
+    const answer = (await response.json()) as Report & { readonly detail: string };
     if (response.status === 503) return [answer.detail];
     if (!response.ok) throw new Error(answer.detail);
     report = answer;
     return [];
   };
   await untilNone(deadlineMs, missing, lastLines);
-  return report as LayoutReport;
+  return report as Report;
 }

@@ -12,7 +12,7 @@ import type { NodeId } from "../core/ports.js";
 import { defaultReplication } from "../server/cluster-file/rules.js";
 import { CleanupProcess } from "./cleanup.js";
 import { NO_FAULTS, type Slowness } from "./fault-transport.js";
-import { changeMembers, complaintsUntilSeen, type Operator } from "./layout-changes.js";
+import { changeMembers, complaintsUntilIndexed, complaintsUntilSeen, type Operator } from "./layout-changes.js";
 import type { View } from "./node-messages.js";
 import {
   type ClusterOptions,
@@ -334,7 +334,10 @@ export class TestCluster implements AsyncDisposable {
       const asked = members.filter(({ state, isPrompt }) => state === "running" && isPrompt);
       const views = new Map(await Promise.all(asked.map(async (node) => [node.id, await node.look()] as const)));
       const isWhole = asked.length === members.length && asked.every(({ cutFrom }) => cutFrom.size === 0);
-      return lackingViews(views, hear, isWhole);
+      const lacking = lackingViews(views, hear, isWhole);
+      const hasIndexes = [...this.shared.config.buckets.values()].some(({ indexes }) => indexes !== undefined);
+      if (lacking.length > 0 || !isWhole || !hasIndexes) return lacking;
+      return complaintsUntilIndexed(this.operatorBesides([]));
     };
     await untilNone(this.deadlineMs, ask, () => this.testNodes.map(({ lastLines }) => lastLines).join("\n"));
   }

@@ -28,7 +28,14 @@ const OPTIONS = {
   cell: { sort: "a", sortKey: "a" },
   order: { reverse: true, REV: true, ScanIndexForward: false, order: "desc", orderBy: "name", descending: true },
   prefix: { prefix: "a", begins_with: "a", startsWith: "a" },
-  filter: { pattern: true, MATCH: "a*", FilterExpression: "a", KeyConditionExpression: "a", filter: () => true },
+  filter: {
+    equal: ["a"],
+    pattern: true,
+    MATCH: "a*",
+    FilterExpression: "a",
+    KeyConditionExpression: "a",
+    filter: () => true,
+  },
   start: { from: "a", after: "a", ExclusiveStartKey: {}, pageState: "a", cursor: "1", offset: 5, gte: "a" },
   end: { to: "z", until: "z", lt: "z" },
   limit: { limit: 5, Limit: 5, COUNT: 5 },
@@ -222,8 +229,9 @@ test("the tables have each option and each call of the client", () => {
   );
   const methods = Object.getOwnPropertyNames(Object.getPrototypeOf(db.bucket("b")));
   const inner = "constructor lockKeys putIfVersion putValue change write start queryOf remember".split(" ");
+  // A query of an index refuses every option that it does not take: see indexes.test.ts.
   assert.deepEqual(
-    methods.filter((name) => !(name in CALLS) && !inner.includes(name)),
+    methods.filter((name) => !(name in CALLS) && name !== "index" && !inner.includes(name)),
     ["watch"],
   );
 });

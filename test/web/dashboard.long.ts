@@ -37,6 +37,7 @@ async function startScene(context: TestContext): Promise<Scene> {
         tags: { type: "set" },
         profiles: { type: "map" },
         timelines: { type: "row" },
+        orders: { indexes: { byCustomer: ["customer.id", "-createdAt"] } },
         locks: { type: "register", writes: "agreed" },
       },
       tokens: { admin: ["admin"], viewer: ["read", "metrics"], shop: ["read:users"] },
@@ -139,6 +140,35 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await page.getByRole("link", { name: "Buckets" }).click();
     await sees("both stay until somebody decides");
     await look("buckets");
+    assertQuiet();
+  },
+
+  async "an index is listed, and finds keys by their fields"({ page, db, go, sees, press, look, assertQuiet }) {
+    const orders = [
+      ["ada", "2026-11-30"],
+      ["ada", "2026-12-24"],
+      [MARKUP, "2026-12-01"],
+    ];
+    for (const [at, [id, createdAt]] of orders.entries())
+      await db.bucket("orders").put(`o${at}`, { customer: { id }, createdAt });
+    await sees(/byCustomer.*customer.id, -createdAt.*built/s);
+    await page.getByRole("link", { name: "byCustomer" }).click();
+    await sees(/o2.*onerror.*o1.*o0/s);
+    await page.getByLabel("customer.id is").fill("ada");
+    await page.getByLabel("createdAt from").fill("2026-11");
+    await page.getByLabel("Reverse").check();
+    await press("Find");
+    await sees(/o0.*o1/s);
+    await look("index");
+    await page.getByLabel("createdAt from").fill("2026");
+    await press("Find");
+    await sees("Nothing matches. 2026 was read as JSON");
+    await press("Back");
+    await page.getByRole("link", { name: "o1" }).click();
+    await sees(/The replicas are in sync.*2026-12-24/s);
+    await go("buckets", "orders", "other");
+    await sees("has no index of this name");
+    await go("buckets");
     assertQuiet();
   },
 

@@ -310,6 +310,7 @@ const LEVEL_NOT_MET = new Set([
   "draining",
   "clock-skew",
   "disk-full",
+  "index-building",
 ]);
 /** The codes with which one node refuses all requests. The node has then changed nothing. */
 const REFUSES_ALL = new Set(["draining", "clock-skew"]);

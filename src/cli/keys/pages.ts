@@ -20,7 +20,7 @@ import { say } from "../output/terminal.js";
 
 export interface Listing<Item> {
   /** The name of the list in the JSON of a page. */
-  readonly items: "keys" | "cells";
+  readonly items: "keys" | "cells" | "items";
   /** The node's limit for the items of one page. */
   readonly limitName: "listKeysMax" | "rangeItemsMax";
   /** The value of `--limit`. */

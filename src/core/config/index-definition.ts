@@ -13,7 +13,7 @@ export const INDEXES_MAX = 8;
 export const INDEX_FIELDS_MAX = 4;
 const FIELD_BYTES_MAX = 128;
 
-const INDEX_NAME = /^[A-Za-z][A-Za-z0-9_-]{0,63}$/;
+export const INDEX_NAME = /^[A-Za-z][A-Za-z0-9_-]{0,63}$/;
 const DESCENDING = "-";
 
 export interface IndexField {
@@ -34,11 +34,15 @@ function parseField(field: string): IndexField {
   return { path: field.slice(isDescending ? DESCENDING.length : 0).split("."), isDescending };
 }
 
+/** What is wrong with the name of an index, or undefined if nothing is. */
+export function indexNameFault(name: string): string | undefined {
+  if (INDEX_NAME.test(name)) return undefined;
+  return `the name of an index begins with a letter, and has at most 64 letters, digits, "_" and "-"; ${JSON.stringify(name)} does not`;
+}
+
 /** What is wrong with the name or the fields of an index, or undefined if nothing is. */
 export function indexFault(name: string, fields: readonly string[]): string | undefined {
-  if (!INDEX_NAME.test(name)) {
-    return `the name of an index begins with a letter, and has at most 64 letters, digits, "_" and "-"; ${JSON.stringify(name)} does not`;
-  }
+  if (!INDEX_NAME.test(name)) return indexNameFault(name);
   if (fields.length === 0 || fields.length > INDEX_FIELDS_MAX) {
     return `the index ${name} has ${fields.length} fields; give it 1 to ${INDEX_FIELDS_MAX}, such as customer.id or -createdAt`;
   }

@@ -156,6 +156,7 @@ class IndexScan extends QuorumRequest<"find", JoinedEntries> {
   declare protected readonly request: IndexScanRequest;
   private readonly pages = new Map<NodeId, IndexPage>();
   private readonly building: NodeId[] = [];
+  private readonly unable: NodeId[] = [];
   /** Whether a node counts in no partition, or only in some. */
   private hasUncounted = false;
   private hasPartlyReady = false;
@@ -180,6 +181,7 @@ class IndexScan extends QuorumRequest<"find", JoinedEntries> {
     const status = reply.kind === "find-reply" ? reply.status : undefined;
     const page = reply.kind === "find-reply" && reply.status === "ok" ? reply : undefined;
     if (status === "building") this.building.push(node);
+    if (status === "unable") this.unable.push(node);
     if (page?.hits.every(({ place }) => rowOfPlace(this.request.index, place) !== undefined)) {
       this.pages.set(node, page);
       if (page.ready === undefined) return;
@@ -210,6 +212,7 @@ class IndexScan extends QuorumRequest<"find", JoinedEntries> {
 
   protected override reasonOf(node: NodeId): string {
     if (this.building.includes(node)) return `is still building the index ${this.request.index.name}`;
+    if (this.unable.includes(node)) return "takes no part in consensus yet, or cannot read the index from its disk";
     return this.pages.has(node) ? "does not have all its data yet" : super.reasonOf(node);
   }
 

@@ -7,6 +7,7 @@
 import type { BucketConfig, Hedge, Replication } from "../../core/config/cluster.js";
 import { HEDGE_EXPECTED, parseHedgePolicy } from "../../core/config/hedge-policy.js";
 import { LEVEL_NAMES, type Level, type Limits, READ_LEVEL_NAMES } from "../../core/config/limits.js";
+import { type IndexQuery, isFieldValue } from "../../core/replica/terms.js";
 import { utf8 } from "../../util/bytes.js";
 import { nearestName, parseDurationMs } from "../../util/text.js";
 import { decodedQueryText, keyMistake } from "./address.js";
@@ -30,7 +31,7 @@ export function cellRefusal(
   bucket: BucketConfig,
   place = "",
 ): Problem | undefined {
-  if (operation === "list" || operation === "changes") return undefined;
+  if (operation === "list" || operation === "find" || operation === "changes") return undefined;
   if (isOfRange(operation) && bucket.cells === undefined) {
     return badRequest(`only a row bucket has cells, and this one is of type ${bucket.type}`);
   }
@@ -98,13 +99,15 @@ export interface KeyQuery {
   isCount: boolean;
   /** A delete of cells clears its whole range in one write. */
   isClear: boolean;
+  /** The values that a query of an index asks for. */
+  indexQuery: IndexQuery | undefined;
   /** The only key whose changes are wanted. */
   key: Uint8Array | undefined;
   /** How long a request for changes waits for the first one. */
   waitMs: number;
 }
 
-export type Operation = "read" | "put" | "post" | "delete" | "list" | "range" | "range-delete" | "changes";
+export type Operation = "read" | "put" | "post" | "delete" | "list" | "find" | "range" | "range-delete" | "changes";
 
 /** Parses one value into `query`, or returns what is wrong with it. */
 type Parameter = (query: KeyQuery, value: string, bucket: BucketConfig, limits: Limits) => Problem | undefined;
@@ -137,6 +140,18 @@ export const PARAMETERS: Readonly<Record<Operation, ReadonlyMap<string, Paramete
     ["limit", takeLimit],
     ["after", takeAfter],
     ["prefix", takePrefix],
+    ["r", takeReadLevel],
+    ["timeout", takeTimeout],
+    ["hedge", takeHedge],
+  ]),
+  find: new Map<string, Parameter>([
+    ["equal", fieldParameter("equal")],
+    ["from", fieldParameter("from")],
+    ["to", fieldParameter("to")],
+    ["prefix", fieldParameter("prefix")],
+    ["reverse", flag("reverse", "isReverse")],
+    ["limit", takeLimit],
+    ["after", takeAfter],
     ["r", takeReadLevel],
     ["timeout", takeTimeout],
     ["hedge", takeHedge],
@@ -206,7 +221,7 @@ function inWordsOf(given: string, name: string, problem: Problem): Problem {
 export function defaultQuery(operation: Operation, bucket: BucketConfig, limits: Limits): KeyQuery {
   const { read, write } = bucket.consistency;
   return {
-    level: operation === "read" || operation === "list" || operation === "range" ? read : write,
+    level: operation === "read" || operation === "list" || operation === "find" || operation === "range" ? read : write,
     deadlineMs: limits.requestDeadlineMs,
     hedge: bucket.hedge,
     readRepair: true,
@@ -226,6 +241,7 @@ export function defaultQuery(operation: Operation, bucket: BucketConfig, limits:
     isClear: false,
     key: undefined,
     waitMs: 0,
+    indexQuery: undefined,
   };
 }
 
@@ -251,7 +267,7 @@ export function parseQuery(
     const name = presentName(operation, given);
     const parameter = PARAMETERS[operation].get(name);
     if (parameter === undefined) return unknownParameter(operation, given);
-    if (seen.includes(name)) return badRequest(`${name} is given twice`);
+    if (seen.includes(name) && name !== "equal") return badRequest(`${name} is given twice`);
     seen.push(name);
     const problem = parameter(query, value, bucket, limits);
     if (problem !== undefined) return inWordsOf(given, name, problem);
@@ -453,7 +469,35 @@ function flag(name: string, field: "isReverse" | "isCount" | "isClear"): Paramet
   };
 }
 
-/** routes/list.ts checks the page token, because it is tied to the name of the bucket. */
+/** A parameter that has the value of a field as JSON, which keeps the number 7 apart from the text "7". */
+function fieldParameter(name: keyof IndexQuery): Parameter {
+  return (query, text) => {
+    const value = parsedOrUndefined(text);
+    if (!isFieldValue(value) || (name === "prefix" && typeof value !== "string")) {
+      const others = name === "prefix" ? "" : ", or a number, true, false or null";
+      const several = name === "equal" && Array.isArray(value) ? "; give equal once for each field" : "";
+      return badRequest(`${name} takes JSON: a text in double quotes${others}, not ${quoted(text)}${several}`);
+    }
+    if (name === "equal" && /^\s*-?\d+\s*$/.test(text) && !Number.isSafeInteger(value)) {
+      return badRequest(
+        "equal has an integer beyond 2^53-1, which would match its neighbours too: store such ids as texts",
+      );
+    }
+    const { indexQuery } = query;
+    query.indexQuery = { ...indexQuery, [name]: name === "equal" ? [...(indexQuery?.equal ?? []), value] : value };
+    return undefined;
+  };
+}
+
+function parsedOrUndefined(json: string): unknown {
+  try {
+    return JSON.parse(json);
+  } catch {
+    return undefined;
+  }
+}
+
+/** The route checks the page token, because it is tied to the name of the bucket. */
 function takeAfter(query: KeyQuery, value: string): Problem | undefined {
   query.after = value;
   return undefined;

@@ -16,7 +16,7 @@ import { type Content, key64Of, Value } from "./values.js";
 
 type Cell = Partial<Content> & { readonly sort: string; readonly siblings?: readonly Content[] };
 
-const PAGE_ITEMS = 60;
+export const PAGE_ITEMS = 60;
 
 export function Keys({
   overview,
@@ -40,7 +40,12 @@ export function Keys({
         <nav class="chips" aria-label="Buckets">${links}</nav>
       </div>`;
     }
-    if (key === "") return h(KeyList, { key: place, bucket, round });
+    if (key === "") {
+      const { indexes = [] } = settingsOf(cluster, bucket);
+      const links = indexes.map(({ name }) => html`<a href=${linkTo("buckets", bucket, name)}>find ${name}</a>`);
+      const nav = links.length > 0 && html`<nav class="chips" aria-label="Indexes">${links}</nav>`;
+      return [nav, h(KeyList, { key: place, bucket, round })];
+    }
     if (settingsOf(cluster, bucket).type === "row" && sort === undefined)
       return h(Cells, { key: place, bucket, row: key, round });
     const cell = html`<p class="quiet key">
@@ -87,7 +92,7 @@ interface Pages {
 }
 
 /** Pages through a listing. `load` gets the `next` of the page before. A new `round` loads the present page again. */
-function usePages<Page extends { readonly next: string | null }>(
+export function usePages<Page extends { readonly next: string | null }>(
   load: (start: string | undefined) => Promise<Page>,
   draw: (page: Page) => ComponentChildren,
   round: number,

@@ -1,11 +1,13 @@
 /**
  * The dashboard, which every node serves at `/`.
  */
+import type { ClusterStatus } from "#built/server/http/reports/reports.js";
 import { h, html, render, useMemo, useState, type VNode } from "../lib/preact.js";
 import { Head, remembered, type Screen, Shell } from "../parts/shell.js";
 import { hasToken, setToken } from "./api.js";
 import { Buckets } from "./buckets.js";
 import { type Headline, headlineOf } from "./headline.js";
+import { Indexes, IndexScreen } from "./indexes.js";
 import { Keys } from "./keys.js";
 import { Layout } from "./layout.js";
 import { type Live, useConnection } from "./live.js";
@@ -70,11 +72,17 @@ function screensOf(live: Live, nodes: readonly NodeView[], headline: Headline, i
     { path: "", name: "Now", draw: () => h(Now, { live, nodes, headline, isStale }) },
     { path: "nodes", name: "Nodes", draw: () => h(Nodes, { live, nodes }) },
     { path: "keys", name: "Keys", draw: (address) => h(Keys, { overview, address }) },
-    { path: "buckets", name: "Buckets", draw: () => h(Buckets, { cluster: overview.cluster }) },
+    { path: "buckets", name: "Buckets", draw: (address) => bucketsScreen(overview.cluster, address) },
     { path: "lost", name: "Lost updates", draw: ([bucket]) => h(LostUpdates, { overview, bucket }) },
     { path: "locks", name: "Locks", draw: () => h(Locks, { overview }) },
     { path: "layout", name: "Layout", draw: () => h(Layout, { nowMs: overview.at }) },
   ];
+}
+
+/** The buckets with their indexes, or the index that the address names. */
+function bucketsScreen(cluster: ClusterStatus, [bucket, name]: readonly string[]): VNode {
+  if (bucket !== undefined && name !== undefined) return h(IndexScreen, { cluster, bucket, name });
+  return html`${h(Buckets, { cluster })}${h(Indexes, {})}`;
 }
 
 /** One screen, and no word about the cluster. */

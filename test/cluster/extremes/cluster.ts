@@ -16,6 +16,7 @@ export const BUCKETS: Readonly<Record<string, Settings>> = {
   ...Object.fromEntries(BUILT_TYPES.map((type) => [type, { type }])),
   ...Object.fromEntries(CELL_TYPES.slice(-1).map((cells) => [`row-of-${cells}`, { type: "row", cells }])),
   agreed: { writes: "agreed" },
+  indexed: { indexes: { byA: ["a", "-b"] } },
   stamped: { clientStamps: true },
   coalesced: { type: "counter", coalesce: "1ms" },
 };

@@ -153,12 +153,17 @@ export function requestOf(operation: Operation, bucket: string, inputs: readonly
     Object.fromEntries(inputs.filter((input) => input.in === place).map(({ name, text }) => [name, text]));
   // A huge value would make all later requests for its key slow.
   const key = inputs.some(isHuge) ? `huge${++uniques}` : KEY;
-  const names: Record<string, string> = { bucket, key, id: "none", ...given("path") };
+  const names: Record<string, string> = { bucket, key, id: "none", index: "byA", ...given("path") };
   const encoded = (name: string) =>
     name === "key" && path.includes("64/")
       ? Buffer.from(names.key as string).toString("base64url")
       : encodeURIComponent(names[name] ?? "");
-  const usual: Record<string, string> = { id: `t${++uniques}`, role: "read", ...(isRow(bucket) && { sort: SORT }) };
+  const usual: Record<string, string> = {
+    id: `t${++uniques}`,
+    role: "read",
+    fields: "a,-b",
+    ...(isRow(bucket) && { sort: SORT }),
+  };
   const query = parameters.flatMap(({ name, in: place }) =>
     place === "query" && usual[name] !== undefined ? [[name, usual[name]]] : [],
   );

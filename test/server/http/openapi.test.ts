@@ -2,8 +2,10 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import fc from "fast-check";
+import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { PROBLEMS } from "../../../src/server/http/problem.js";
 import { type Operation, PARAMETERS } from "../../../src/server/http/query.js";
+import { NO_BYTES, utf8 } from "../../../src/util/bytes.js";
 import { Described, type Description } from "./described.js";
 import { startEdge, type TestEdge } from "./harness.js";
 
@@ -25,6 +27,7 @@ const OPERATIONS: Readonly<Record<Operation, string>> = {
   post: `post ${KEYS}`,
   delete: `delete ${KEYS}`,
   list: "get /v1/buckets/{bucket}/keys",
+  find: "get /v1/buckets/{bucket}/indexes/{index}",
   range: "get /v1/buckets/{bucket}/partitions/{key}",
   "range-delete": "delete /v1/buckets/{bucket}/partitions/{key}",
   changes: "get /v1/buckets/{bucket}/changes",
@@ -52,7 +55,11 @@ const VALUES: Readonly<Record<string, fc.Arbitrary<string>>> = {
 };
 
 test("every legal query parameter is accepted by the description, and by the node", async () => {
-  edge.store.featuresInEffect = new Map([["stamped", { feed: { number: 1, sinceMs: 0 }, indexes: [] }]]);
+  edge.store.featuresInEffect = new Map([
+    ["stamped", { feed: { number: 1, sinceMs: 0 }, indexes: [{ name: "byA", fields: ["a"], number: 1 }] }],
+  ]);
+  const view = { contents: [{ contentType: "application/json", value: utf8('{"a":1}') }], context: EMPTY_CONTEXT };
+  edge.store.findOutcome = { ok: true, items: [{ key: utf8("ada"), sort: NO_BYTES, view }], next: utf8("place") };
   const operations = fc.constantFrom(...(Object.keys(OPERATIONS) as Operation[]));
   const requests = operations.chain((operation) => {
     const names = [...PARAMETERS[operation].keys()].filter((name) => name in VALUES);
@@ -64,16 +71,18 @@ test("every legal query parameter is accepted by the description, and by the nod
       const name = OPERATIONS[operation];
       const [method, template] = name.split(" ") as [string, string];
       const { sort, ...others } = values;
+      // The bounds of a query of an index are JSON.
+      for (const bound of operation === "find" ? ["from", "to"] : []) others[bound] &&= JSON.stringify(others[bound]);
       const isRow = sort !== undefined || operation.startsWith("range");
       const bucket = isRow ? "row" : operation === "post" ? "visits" : "stamped";
       const query = Object.entries(bucket === "stamped" ? others : values).filter(
-        ([each]) => !isRow || each !== "stamp",
+        ([each, value]) => value !== undefined && (!isRow || each !== "stamp"),
       );
       if (isRow && operation === "post") return;
       for (const [each, value] of query) {
         described.checkParameter(name, each === "r" || each === "w" ? "consistency" : each, value as string);
       }
-      const path = template.replace("{bucket}", bucket).replace("{key}", "ada");
+      const path = template.replace("{bucket}", bucket).replace("{key}", "ada").replace("{index}", "byA");
       const headers = operation === "post" ? { "content-type": "application/json" } : {};
       const sent = operation === "post" || operation === "put" ? { body: '{"add":1}', headers } : {};
       const answer = await edge.ask(
@@ -203,7 +212,10 @@ test("the answers of every operation are described, refusals too", async () => {
 
 test("where several problems have one status, its description names all", async () => {
   const { paths } = (await edge.ask("GET", "/openapi.json")).json as unknown as Description;
-  const { 503: busy } = (paths[KEYS]?.get?.responses ?? {}) as Record<string, { description?: string }>;
+  const { 503: busy } = (paths[OPERATIONS.find.slice("get ".length)]?.get?.responses ?? {}) as Record<
+    string,
+    { description?: string }
+  >;
   for (const [code, { status, title }] of Object.entries(PROBLEMS)) {
     if (status === 503) assert.ok(busy?.description?.includes(`${code}: ${title}.`), code);
   }

@@ -6,6 +6,7 @@
  */
 
 import { HEDGE_EXPECTED } from "../../../core/config/hedge-policy.js";
+import { INDEX_NAME } from "../../../core/config/index-definition.js";
 import { LEVEL_NAMES, type Limits, READ_LEVEL_NAMES } from "../../../core/config/limits.js";
 import { essenceOf } from "../../../util/json-value.js";
 import { CHANGE_PAGE } from "../feed/change-json.js";
@@ -31,6 +32,7 @@ import {
   DELETED_SCHEMA,
   DURATION_SCHEMA,
   ENVELOPE_SCHEMA,
+  FOUND_SCHEMA,
   headerParameter,
   ID_PARAMETER,
   type Json,
@@ -51,7 +53,14 @@ export function openApi(version: string, limits: Limits): Json {
   return {
     openapi: "3.1.0",
     info: { title: "MurmurDB", version, description: "A leaderless, always-writable, replicated key-value store." },
-    paths: { ...keyPaths(limits), ...manyPaths(limits), ...rangePaths(), ...changesPaths(), ...adminPaths() },
+    paths: {
+      ...keyPaths(limits),
+      ...manyPaths(limits),
+      ...rangePaths(),
+      ...indexPaths(),
+      ...changesPaths(),
+      ...adminPaths(),
+    },
     // Whether a token is needed depends on the cluster file.
     security: [{ token: [] }, {}],
     components: {
@@ -341,10 +350,40 @@ function changesPaths(): Json {
   return { "/v1/buckets/{bucket}/changes": { parameters: [BUCKET], ...named("keys", { get: ["getChanges", get] }) } };
 }
 
+const INDEX = pathParameter("index", "The name of an index.", { type: "string", pattern: INDEX_NAME.source });
+
+/** The parameters that mean something else in a query of an index than in a range. */
+const FIND_PARAMETERS: Readonly<Record<string, Json>> = {
+  equal: {
+    description:
+      'The value of the first field as JSON, such as "ada" with its quotes, or 7. Give it again for each further field.',
+    schema: { type: "array", items: { type: "string" } },
+  },
+  from: { description: "The least value of the field after those of `equal`, as JSON: a text or a number." },
+  to: { description: "The value below which that field lies, as JSON: a text or a number." },
+  prefix: { description: "The text with which that field begins, as JSON: in double quotes." },
+  reverse: { description: "true: go through the index in the opposite order. `from` stays the lower bound." },
+};
+
+function indexPaths(): Json {
+  const get = {
+    summary: "The keys whose values match, with these values, in the order of a secondary index.",
+    parameters: queryParameters("find").map((each) => ({ ...each, ...FIND_PARAMETERS[each.name as string] })),
+    responses: {
+      200: jsonOf("One page.", FOUND_SCHEMA),
+      ...problems(...DATA_PROBLEMS, "no-such-index", "index-building"),
+    },
+  };
+  return {
+    "/v1/buckets/{bucket}/indexes/{index}": { parameters: [BUCKET, INDEX], ...named("keys", { get: ["find", get] }) },
+  };
+}
+
 /** The names in braces in the paths of administrative routes. */
 const PATH_PARAMETERS: Readonly<Record<string, Json>> = {
   bucket: BUCKET,
   key: KEY,
+  index: INDEX,
   id: pathParameter("id", "The name of a token.", NAME_SCHEMA),
   stream: pathParameter("stream", "The id of a stream, from its event `hello`.", NAME_SCHEMA),
 };

@@ -352,6 +352,30 @@ export const RANGE_SCHEMA = {
   },
 };
 
+export const FOUND_SCHEMA = {
+  title: "FoundPage",
+  type: "object",
+  required: ["items", "next"],
+  properties: {
+    items: {
+      type: "array",
+      description: "In the order of the index. There may be fewer than `limit`, even none, before the end.",
+      items: {
+        title: "Found",
+        type: "object",
+        required: ["context"],
+        properties: {
+          key: ENVELOPE_SCHEMA.properties.key,
+          key64: ENVELOPE_SCHEMA.properties.key64,
+          ...RANGE_SCHEMA.properties.cells.items.properties,
+          fence: BATCH_ITEM.properties.fence,
+        },
+      },
+    },
+    next: PAGE_SCHEMA.properties.next,
+  },
+};
+
 export const COUNT_SCHEMA = { type: "integer", format: "int64", minimum: 1 };
 /** The name of a bucket or of a token. */
 export const NAME_SCHEMA = { type: "string", pattern: "^[A-Za-z0-9_.-]{1,64}$" };

@@ -46,7 +46,7 @@ export const VITALS = CLUSTER.pick({
   .meta({ title: "Vitals" });
 
 export type Missing = TypeOf<typeof MISSING>[number];
-const MISSING = z
+export const MISSING = z
   .array(
     report("MissingNode", {
       node: text("Its id."),

@@ -10,6 +10,7 @@ import { withJsonSchema } from "../reports/fields.js";
 import * as reports from "../reports/reports.js";
 import { CLUSTER_LOG_ROUTES } from "./cluster-log.js";
 import { FEED_ROUTES } from "./feeds.js";
+import { INDEX_ROUTES } from "./indexes.js";
 import { LAYOUT_ROUTES } from "./layout.js";
 import { OWNER_ROUTES } from "./owners.js";
 import { PUBSUB_ROUTES } from "./pubsub.js";
@@ -70,6 +71,7 @@ export const ROUTES: readonly Route[] = [
   ...LAYOUT_ROUTES,
   ...CLUSTER_LOG_ROUTES,
   ...FEED_ROUTES,
+  ...INDEX_ROUTES,
   route({
     method: "GET",
     path: "/v1/latency",

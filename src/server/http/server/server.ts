@@ -23,6 +23,7 @@ import { handleBatch } from "../routes/batch.js";
 import { handleChanges } from "../routes/changes.js";
 import { dashboardFile, sendDashboardFile } from "../routes/dashboard.js";
 import { Events } from "../routes/events.js";
+import { handleFind } from "../routes/find.js";
 import { handleKey } from "../routes/keys.js";
 import { handleList } from "../routes/list.js";
 import { handleRange } from "../routes/range.js";
@@ -83,7 +84,7 @@ export interface HttpServer {
 }
 
 /** The handlers of data, in the order of their use. Express would cost a batch more than its parsing does. */
-const HANDLERS = [handleKey, handleBatch, handleRange, handleList, handleChanges];
+const HANDLERS = [handleKey, handleBatch, handleRange, handleFind, handleList, handleChanges];
 
 const NOT_IN_FRAMES = new Problem("not-found", "requests in frames are for data only: send this one over HTTP");
 

@@ -5,6 +5,7 @@
 import type { ZodType } from "zod";
 import type { PeerAnswer, PeerQuestion } from "../../../core/node/node-api.js";
 import type { TypeOf } from "../reports/fields.js";
+import { type IndexesReport, OWN_INDEXES } from "../reports/index-reports.js";
 import { CONFLICTS, TOP } from "../reports/reports.js";
 import {
   type ClusterConflicts,
@@ -18,11 +19,12 @@ import type { Edge, ReadableMeter } from "../server/edge.js";
 import { verdictOf } from "../verdict.js";
 import { History } from "./history.js";
 import { sumHotKeys } from "./hot-keys.js";
+import { joinIndexes, ownIndexes } from "./indexes.js";
 
 /** An overview is due each second, and a node that hangs must not hold it up for longer. */
 const PEER_TIMEOUT_MS = 900;
 const TOP_KEYS = 100;
-const SUBJECTS = { vitals: VITALS, top: TOP, conflicts: CONFLICTS };
+const SUBJECTS = { vitals: VITALS, top: TOP, conflicts: CONFLICTS, indexes: OWN_INDEXES };
 
 type Subject = keyof typeof SUBJECTS;
 type ReportOf<Of extends Subject> = TypeOf<(typeof SUBJECTS)[Of]>;
@@ -66,6 +68,12 @@ export class Survey {
     return { node: this.edge.node.self, conflicts, missing };
   }
 
+  async indexes(bucket: string | undefined): Promise<IndexesReport> {
+    const { reports, missing } = await this.askAll("indexes", 0, bucket);
+    const indexes = joinIndexes(this.edge, reports).filter((index) => bucket === undefined || index.bucket === bucket);
+    return { node: this.edge.node.self, indexes, missing };
+  }
+
   private async askAll<Of extends Subject>(subject: Of, itemsMax: number, bucket?: string) {
     const { self, peers } = this.edge.node;
     const question = { subject, bucket, itemsMax };
@@ -88,6 +96,7 @@ export class Survey {
   private own({ subject, bucket, itemsMax }: PeerQuestion): ReportOf<Subject> | undefined {
     if (subject === "vitals") return this.vitals(itemsMax);
     if (subject === "top") return this.edge.reports.top();
+    if (subject === "indexes") return ownIndexes(this.edge, bucket);
     return subject === "conflicts" ? this.edge.reports.conflicts(bucket, itemsMax) : undefined;
   }
 

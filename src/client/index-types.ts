@@ -1,0 +1,65 @@
+/**
+ * The public types of secondary indexes. Like those of options.ts, they use no library's types.
+ */
+import type { CallOptions, GetResult } from "./options.js";
+
+/** A secondary index of a bucket. `Value` is the type of the bucket's values. */
+export interface Index<Value = unknown> {
+  /** The name of the index. */
+  readonly name: string;
+  /**
+   * Finds one page of the keys whose values match, in the order of the index.
+   *
+   *     const { items, next } = await byCustomer.find({ equal: ['ada'], from: '2026-12', limit: 20 })
+   */
+  find(options?: FindOptions): Promise<FoundPage<Value>>;
+  /**
+   * Finds all keys whose values match, page after page. `limit` and `timeoutMs` are for each page.
+   *
+   *     for await (const { key, value } of byCustomer.each({ equal: ['ada'] })) console.log(key, value)
+   */
+  each(options?: FindOptions): AsyncGenerator<Found<Value>, void, undefined>;
+}
+
+/** What a field of an index can be compared with. Values of different types are never equal. */
+export type FieldValue = string | number | boolean | null;
+
+/** Options of `find` and `each`. Without `equal` and bounds, all values that have an entry match. Any other option is refused. */
+export interface FindOptions extends CallOptions {
+  /** The values of the first fields of the index, in their order. */
+  readonly equal?: readonly FieldValue[] | undefined;
+  /** The least value of the next field, also if the index orders that field downwards. */
+  readonly from?: string | number | undefined;
+  /** The end: values whose next field is this or more are left out. */
+  readonly to?: string | number | undefined;
+  /** Find only values whose next field is a text that begins with this one. */
+  readonly prefix?: string | undefined;
+  /** Go through the index in the opposite order. `from` stays the lower bound, and `to` the upper one. */
+  readonly reverse?: boolean | undefined;
+  /** The most items of one page. Default: 100. The node has its own limit, 1000 by default. */
+  readonly limit?: number | undefined;
+  /** The `next` of the previous page of the same query. */
+  readonly after?: string | undefined;
+  /** When the node asks one more replica, as for `get`: `p95`, `10ms`, `tied` or `never`. */
+  readonly hedge?: string | undefined;
+  /** Reject with a SiblingsError when a key has more than one value. */
+  readonly single?: boolean | undefined;
+}
+
+/** A key that a query has found, with what a `get` of it returns. Siblings are not merged by the bucket's merge function. */
+export interface Found<Value = unknown> extends Omit<GetResult<Value>, "found" | "replicas"> {
+  /** The key. It is empty if the key is not text: see `key64`. */
+  readonly key: string;
+  /** The key in base64url, only if it is not text. Redis' clients can write such keys. */
+  readonly key64?: string;
+  /** The sort key of the cell, in a bucket of type `row`. */
+  readonly sort?: string;
+}
+
+/** One page of a query. */
+export interface FoundPage<Value = unknown> {
+  /** The keys that match, in the order of the index. There may be fewer than `limit`, or none, before the last page. */
+  readonly items: readonly Found<Value>[];
+  /** Give this as `after` to get the next page. Undefined after the last page. */
+  readonly next: string | undefined;
+}

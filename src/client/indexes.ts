@@ -1,0 +1,111 @@
+/**
+ * The class behind `bucket.index(name)`: queries of a secondary index, page by page.
+ */
+import { hedgeOf, levelOf } from "./arguments.js";
+import { askAny } from "./cluster-call.js";
+import { badRequest, errorOf, MurmurError, SiblingsError } from "./errors.js";
+import type { FindOptions, Found, FoundPage, Index } from "./index-types.js";
+import { kindOf } from "./json.js";
+import { badAnswer, checkLimit, checkTexts, queryOf, untilAborted } from "./listing.js";
+import { checkOptions } from "./option-checks.js";
+import type { ClientParts } from "./shared.js";
+import { type Base64Value, severalOf, siblingOf, singleOf } from "./values.js";
+
+/** An item in the answer of a node. With several values, `siblings` has them all. */
+type ItemAnswer = Base64Value &
+  Partial<Pick<Found, "key" | "key64" | "sort">> & {
+    readonly context: string;
+    readonly siblings?: readonly Base64Value[];
+    readonly fence?: number;
+  };
+
+export class ClientIndex<Value> implements Index<Value> {
+  constructor(
+    private readonly shared: ClientParts,
+    private readonly bucket: string,
+    readonly name: string,
+  ) {
+    if (typeof name !== "string" || !/^[\w-]{1,64}$/.test(name)) {
+      throw badRequest(`index takes the name of an index, such as byEmail, not ${JSON.stringify(name)}`);
+    }
+  }
+
+  async find(options: FindOptions = {}): Promise<FoundPage<Value>> {
+    checkFindOptions(options);
+    return await this.page(options, options.after);
+  }
+
+  async *each(options: FindOptions = {}): AsyncGenerator<Found<Value>, void, undefined> {
+    checkFindOptions(options);
+    let { after } = options;
+    do {
+      const { items, next } = await this.page(options, after);
+      yield* untilAborted(items, options.signal);
+      after = next;
+    } while (after !== undefined);
+  }
+
+  private async page(options: FindOptions, after: string | undefined): Promise<FoundPage<Value>> {
+    const { shared, bucket } = this;
+    const query = queryTextOf(options, after, levelOf("r", options, shared.levels));
+    const path = (timeoutMs: number) => `/v1/buckets/${bucket}/indexes/${this.name}?${query}&timeout=${timeoutMs}ms`;
+    const { json, from } = await askAny(shared, { method: "GET", path, isWrite: false }, options).catch(explained);
+    const answer = json as { items?: readonly ItemAnswer[]; next?: string | null };
+    if (!Array.isArray(answer.items)) throw badAnswer("a page of a query", from.url, false);
+    const items = answer.items.map(foundOf<Value>);
+    for (const { key, sort, context } of items) shared.contexts.onSeen({ bucket, key, sort }, context);
+    const several = options.single === true ? items.find(({ siblings }) => siblings.length > 1) : undefined;
+    if (several !== undefined) throw new SiblingsError(several.siblings, several.context, from.url);
+    return { items, next: answer.next ?? undefined };
+  }
+}
+
+function checkFindOptions(options: FindOptions): void {
+  if (typeof options !== "object" || options === null || Array.isArray(options)) {
+    throw badRequest("find takes its query as an object, such as { equal: ['ada'] }");
+  }
+  checkOptions("find", options);
+  checkLimit(options.limit, "items");
+  checkTexts({ after: options.after });
+  if (options.equal !== undefined && !Array.isArray(options.equal)) {
+    throw badRequest("find: equal takes a list with one value for each of the first fields, such as ['ada']");
+  }
+}
+
+function queryTextOf(options: FindOptions, after: string | undefined, r: string | number | undefined): string {
+  const { equal = [], limit, reverse, hedge } = options;
+  const fixed = Array.from(equal, (value, at) => queryOf({ equal: fieldJson(`equal[${at}]`, value) }));
+  const [from, to, prefix] = (["from", "to", "prefix"] as const).map((name) =>
+    options[name] === undefined ? undefined : fieldJson(name, options[name]),
+  );
+  const others = { from, to, prefix, reverse: reverse || undefined, limit, after, hedge: hedgeOf(hedge), r };
+  return [...fixed, queryOf(others)].join("&");
+}
+
+/** The value of a field as JSON. A value that JSON would change is refused, since the query would find other keys. */
+function fieldJson(place: string, value: unknown): string {
+  const isField = value === null || typeof value === "string" || typeof value === "boolean" || Number.isFinite(value);
+  if (isField) return JSON.stringify(value);
+  const found = value === undefined || typeof value === "number" ? String(value) : `this ${kindOf(Object(value))}`;
+  const remedy = kindOf(Object(value)) === "Date" ? "; give it as it is stored, such as by toISOString()" : "";
+  throw badRequest(`find: ${place} takes a text, a finite number, true, false or null, not ${found}${remedy}`);
+}
+
+/** A node of an earlier release answers that there is no such path. */
+function explained(error: unknown): never {
+  if (!(error instanceof MurmurError) || error.code !== "not-found") throw error;
+  throw errorOf({ ...error, detail: `${error.node} has no indexes: all nodes need release 0.3.0 or later` });
+}
+
+function foundOf<Value>(item: ItemAnswer): Found<Value> {
+  const { key = "", key64, sort, context, siblings, fence } = item;
+  return {
+    key,
+    ...(key64 !== undefined && { key64 }),
+    ...(sort !== undefined && { sort }),
+    ...(siblings ? severalOf(siblings.map(siblingOf<Value>)) : singleOf<Value>(item)),
+    context,
+    // Only the values of agreed buckets have a fencing token. Their context names one version.
+    ...(fence !== undefined && { version: context }),
+  };
+}

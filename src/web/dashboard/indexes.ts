@@ -1,0 +1,165 @@
+/**
+ * Secondary indexes: their table on the screen of buckets, and the screen that queries one.
+ */
+import type { IndexesReport, IndexReport } from "#built/server/http/reports/index-reports.js";
+import type { ClusterStatus } from "#built/server/http/reports/reports.js";
+import { h, html, useEffect, useState, type VNode } from "../lib/preact.js";
+import { Command } from "../parts/controls.js";
+import { parametersOfTyped, type TypedQuery, wordThatIsNoText } from "../parts/field-words.js";
+import { Head, linkTo, Section } from "../parts/shell.js";
+import { grouped } from "../parts/words.js";
+import { ask, useReport } from "./api.js";
+import { settingsOf } from "./buckets.js";
+import { PAGE_ITEMS, usePages } from "./keys.js";
+import { type Column, table } from "./table.js";
+import { keyText, whenLoaded, withCode } from "./texts.js";
+import { type Content, Value } from "./values.js";
+
+const STATUS_EVERY_MS = 2000;
+
+interface Address {
+  readonly key?: string | undefined;
+  readonly key64?: string | undefined;
+  readonly sort?: string | undefined;
+}
+
+type Item = Address & Partial<Content> & { readonly siblings?: readonly Content[] };
+
+/** A query as the form has it, and the place of its page. */
+interface PageQuery extends TypedQuery {
+  readonly isReverse: boolean;
+  readonly after?: string | undefined;
+}
+
+const WHOLE_INDEX: PageQuery = { equal: [], isReverse: false };
+
+function linkToKey(bucket: string, { key, key64, sort }: Address): VNode {
+  if (key === undefined) return html`<span class="mono key">base64url:${key64}</span>`;
+  const href = linkTo("keys", bucket, key, ...(sort === undefined ? [] : [sort]));
+  return html`<a class="mono key" href=${href}>${keyText(key)}${sort !== undefined && ` / ${keyText(sort)}`}</a>`;
+}
+
+function stateOf({ state, progress, waitsFor = "" }: IndexReport) {
+  if (state === "waiting") return withCode(`not in effect yet: ${waitsFor}`);
+  return state === "built" ? "built" : `building, ${Math.floor(100 * progress)} %`;
+}
+
+function unindexedOf({ bucket, nodes }: IndexReport) {
+  const count = grouped(nodes.reduce((sum, { unindexed }) => sum + unindexed, 0));
+  const example = nodes.find((node) => node.unindexed > 0 && node.unindexedExample)?.unindexedExample;
+  return example === undefined ? count : html`${count}, such as ${linkToKey(bucket, example)}`;
+}
+
+const COLUMNS: readonly Column<IndexReport>[] = [
+  {
+    title: "Index",
+    cell: ({ bucket, name }) => html`<a class="mono key" href=${linkTo("buckets", bucket, name)}><b>${name}</b></a>`,
+  },
+  { title: "Bucket", cell: ({ bucket }) => html`<span class="mono key">${bucket}</span>` },
+  { title: "Fields", cell: ({ fields }) => html`<span class="mono key">${fields.join(", ")}</span>` },
+  { title: "State", cell: stateOf },
+  { title: "Entries", cell: ({ nodes }) => grouped(nodes.reduce((sum, { entries }) => sum + entries, 0)) },
+  { title: "Values without an entry", cell: unindexedOf },
+];
+
+export function Indexes(): VNode {
+  const content = whenLoaded(useReport<IndexesReport>("v1/indexes", STATUS_EVERY_MS), ({ indexes }) =>
+    indexes.length === 0
+      ? h(Command, { text: "murmur index create users byEmail email", why: "lets you find users by a field" })
+      : table("Indexes", indexes, COLUMNS),
+  );
+  return h(Section, { title: "Indexes", note: "each replica of a value counts, as of the last scrub" }, content);
+}
+
+interface IndexName {
+  readonly bucket: string;
+  readonly name: string;
+}
+
+export function IndexScreen({ cluster, bucket, name }: IndexName & { readonly cluster: ClusterStatus }): VNode {
+  const fields = settingsOf(cluster, bucket).indexes?.find((index) => index.name === name)?.fields;
+  const link = html`<a class="mono key" href=${linkTo("keys", bucket)}>${bucket}</a>`;
+  if (fields === undefined)
+    return h(Head, { title: "No such index" }, html`The bucket ${link} has no index of this name.`);
+  return html`<div class="stack">
+    ${h(Head, { title: name }, html`This index finds the keys of ${link} by <span class="mono key">${fields.join(", ")}</span>.`)}
+    ${h(Results, { key: JSON.stringify([bucket, name, fields]), bucket, name, fields })}
+  </div>`;
+}
+
+function Results({ bucket, name, fields }: IndexName & { readonly fields: readonly string[] }): VNode {
+  const columns: Column<Item>[] = [
+    { title: "Key", cell: (item) => linkToKey(bucket, item) },
+    {
+      title: "Value",
+      cell: (item) => (item.siblings ?? [item as Content]).map((content) => h(Value, { content, form: "short" })),
+    },
+  ];
+  const { actions, content, start, goTo } = usePages(
+    (pageStart) => itemsAt({ bucket, name }, pageQueryOf(pageStart)),
+    (page) => (page.items.length === 0 ? nothingFound(page) : table("Matches", page.items, columns)),
+    0,
+  );
+  const form = h(QueryForm, { fields, start, onQuery: (query: PageQuery) => goTo(JSON.stringify(query)) });
+  return html`${form}${h(Section, { title: "Matches", note: "in the order of the index", actions }, content)}`;
+}
+
+function nothingFound({ query, next }: { readonly query: PageQuery; readonly next: string | null }): VNode {
+  if (next !== null) return html`<p class="quiet">Nothing on this page, but more may follow.</p>`;
+  const word = wordThatIsNoText(query);
+  const hint = word !== undefined && ` ${word} was read as JSON; the text is written "${word}", with the quotes.`;
+  return html`<p class="quiet">Nothing ${query.after === undefined ? "" : "more "}matches.${hint}</p>`;
+}
+
+/** The start of a page is its whole query, so that going back also restores the form. */
+function pageQueryOf(start: string | undefined): PageQuery {
+  return start === undefined ? WHOLE_INDEX : JSON.parse(start);
+}
+
+async function itemsAt({ bucket, name }: IndexName, query: PageQuery) {
+  const parameters = new URLSearchParams(parametersOfTyped(query));
+  parameters.set("limit", String(PAGE_ITEMS));
+  parameters.set("reverse", String(query.isReverse));
+  if (query.after !== undefined) parameters.set("after", query.after);
+  const path = `v1/buckets/${encodeURIComponent(bucket)}/indexes/${encodeURIComponent(name)}?${parameters}`;
+  const { items, next } = await ask<{ items: Item[]; next: string | null }>(path);
+  return { query, items, next: next === null ? null : JSON.stringify({ ...query, after: next }) };
+}
+
+interface QueryFormProps {
+  readonly fields: readonly string[];
+  readonly start: string | undefined;
+  readonly onQuery: (query: PageQuery) => void;
+}
+
+/** The fields are filled from the first one on. The bounds belong to the first field that is left empty. */
+function QueryForm({ fields, start, onQuery }: QueryFormProps): VNode {
+  const [draft, setDraft] = useState(pageQueryOf(start));
+  useEffect(() => setDraft(pageQueryOf(start)), [start]);
+  const names = fields.map((field) => field.replace(/^-/, ""));
+  const firstEmpty = names.findIndex((_, at) => !draft.equal[at]);
+  const fixed = firstEmpty < 0 ? names.length : firstEmpty;
+  const input = (label: string, value: string | undefined, onText: (text: string) => void, isOff = false) =>
+    html`<label><span class="quiet small key">${label}</span>
+      <input value=${isOff ? "" : (value ?? "")} disabled=${isOff} spellcheck=${false} autocomplete="off" autocapitalize="off"
+        onInput=${(event: InputEvent) => onText((event.target as HTMLInputElement).value)} /></label>`;
+  const equals = names.map((name, at) => {
+    const withText = (text: string) => names.map((_, other) => (other === at ? text : (draft.equal[other] ?? "")));
+    return input(`${name} is`, draft.equal[at], (text) => setDraft({ ...draft, equal: withText(text) }), at > fixed);
+  });
+  const bound = (name: "from" | "to" | "prefix", words: string) =>
+    input(`${names[fixed]} ${words}`, draft[name], (text) => setDraft({ ...draft, [name]: text || undefined }));
+  const hasBounds = fixed < names.length;
+  const submit = (event: SubmitEvent) => {
+    event.preventDefault();
+    const { from, to, prefix, isReverse } = draft;
+    onQuery({ equal: draft.equal.slice(0, fixed), ...(hasBounds && { from, to, prefix }), isReverse });
+  };
+  return html`<form class="index-query" role="search" onSubmit=${submit}>
+    ${equals}
+    ${hasBounds && [bound("from", "from"), bound("to", "below"), bound("prefix", "begins with")]}
+    <label class="check"><input type="checkbox" checked=${draft.isReverse}
+      onChange=${() => setDraft({ ...draft, isReverse: !draft.isReverse })} /> Reverse</label>
+    <button type="submit" class="main">Find</button>
+  </form>`;
+}
