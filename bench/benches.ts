@@ -29,6 +29,10 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       purpose: "requests, bytes written and memory as the keys grow to a million, beside Cassandra",
       load: () => import("./size/size.js"),
     },
+    indexes: {
+      purpose: "queries and writes with a secondary index, beside Cassandra; queries among a million keys",
+      load: () => import("./indexes/indexes.js"),
+    },
     levels: {
       purpose: "put and get at each consistency level, beside plain node:http",
       load: () => import("./requests/consistency-levels.js"),

@@ -13,6 +13,7 @@ import { type CassandraDriver, cassandraKeyspace } from "../other-stores/clients
 import { Missing } from "../other-stores/store.js";
 import { closingAfter, type Keep } from "../shared/closing.js";
 import { benchCluster, pidsOf } from "../shared/cluster.js";
+import { perSecond } from "../shared/per-second.js";
 import { BETWEEN_TURNS, rest } from "../shared/process-usage.js";
 import type { BenchOptions, Row } from "../shared/report.js";
 import { ratioSpread, spreadOf } from "../shared/spread.js";
@@ -118,20 +119,6 @@ async function compare(stores: readonly Timelines[], request: Request, inFlight:
     Cassandra: theirs && spreadOf(theirs),
     ratio: theirs && ratioSpread(ours, theirs),
   };
-}
-
-async function perSecond(request: () => Promise<unknown>, inFlight: number, lastingMs: number): Promise<number> {
-  const startedMs = performance.now();
-  let answers = 0;
-  const loop = async () => {
-    do {
-      // A request that fails is tried once more, and counts once.
-      await request().catch(request);
-      answers++;
-    } while (performance.now() - startedMs < lastingMs);
-  };
-  await Promise.all(Array.from({ length: inFlight }, loop));
-  return (1000 * answers) / (performance.now() - startedMs);
 }
 
 async function murmur(keep: Keep): Promise<Timelines> {

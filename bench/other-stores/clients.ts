@@ -22,9 +22,10 @@ export interface CassandraDriver {
 interface CassandraClient {
   execute(
     query: string,
-    values?: readonly string[],
+    values?: readonly (string | number)[],
     options?: object,
   ): Promise<{ readonly rows: readonly Readonly<Record<string, string>>[] }>;
+  batch(statements: readonly object[], options: object): Promise<unknown>;
   shutdown(): Promise<void>;
 }
 

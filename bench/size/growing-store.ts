@@ -11,6 +11,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 import type { Durability } from "../../src/core/config/cluster.js";
 import { DEFAULT_LIMITS, type Limits } from "../../src/core/config/limits.js";
+import type { Content } from "../../src/core/crdt/lattice.js";
 import { register } from "../../src/core/crdt/register.js";
 import { encodeRecord, encodeRow, orderedToken } from "../../src/core/replica/rows.js";
 import { connect, writeStore } from "../../src/server/storage/open.js";
@@ -46,6 +47,8 @@ export interface Shape {
   readonly nodes: number;
   readonly valueBytes: number;
   readonly durability: Durability;
+  /** The value of each key, in place of a random text of `valueBytes`. */
+  readonly contentOf?: (index: number) => Content;
 }
 
 /** A node reads its whole copy before it is ready. */
@@ -82,7 +85,7 @@ export async function growingMurmur(keep: Keep, checkout: string, shape: Shape):
     pids: () => pidsOf(cluster),
     fill: async (keys) => {
       await Promise.all(cluster.nodes.map(({ id }) => cluster.kill(id)));
-      await addRows(file, filled, keys, valueBytes);
+      await addRows(file, filled, keys, valueBytes, keyOf, shape.contentOf);
       filled = keys;
       for (const folder of folders) {
         rmSync(folder, { recursive: true });
@@ -111,6 +114,7 @@ export async function addRows(
   to: number,
   valueBytes: number,
   nameOf = keyOf,
+  contentOf = (_index: number): Content => ({ contentType: TEXT_TYPE, value: Buffer.from(anyValue(valueBytes)) }),
 ): Promise<void> {
   const store = connect(file);
   try {
@@ -119,9 +123,9 @@ export async function addRows(
     const stamp = { timeUs: (Date.now() - AGE_MS) * 1000, actor: 1n };
     for (let index = from; index < to; index++) {
       const key = Buffer.from(nameOf(index));
-      const value = Buffer.from(anyValue(valueBytes));
+      const { contentType, value } = contentOf(index);
       const row = encodeRow({ placement: 0, token: orderedToken(tokenOf(key)), bucket: "values", key, sort: NO_BYTES });
-      const state = { stamp, tombstone: false, contentType: TEXT_TYPE, value, expiresAtMs: undefined };
+      const state = { stamp, tombstone: false, contentType, value, expiresAtMs: undefined };
       table.put(row, encodeRecord(row, register.encode(state)));
       if (index % ROWS_PER_TURN === 0) await nextTurn();
     }

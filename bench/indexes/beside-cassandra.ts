@@ -1,0 +1,189 @@
+/**
+ * Queries and writes at QUORUM, beside Cassandra's storage-attached index. Each store has the same users twice: with an
+ * index on their scores, and without one. Cassandra answers a write before it is on disk, so MurmurDB runs with
+ * `durability: os`.
+ */
+import { createRequire } from "node:module";
+import { join } from "node:path";
+import { MurmurClient } from "../../src/client/client.js";
+import { eventually } from "../../test/eventually.js";
+import { eachOf } from "../../test/process-cluster.js";
+import { startCassandra } from "../other-stores/cassandra.js";
+import { type CassandraDriver, cassandraKeyspace } from "../other-stores/clients.js";
+import { Missing } from "../other-stores/store.js";
+import { closingAfter, type Keep } from "../shared/closing.js";
+import { benchCluster, pidsOf } from "../shared/cluster.js";
+import { perSecond } from "../shared/per-second.js";
+import type { Row, Table } from "../shared/report.js";
+import { ratioSpread, spreadOf } from "../shared/spread.js";
+import { keyOf } from "../size/values.js";
+import { type Arm, anyBelow, type Finder, finderOf, INDEX, inTurns, QUERIES, type Rounds, userWith } from "./users.js";
+
+export interface ComparisonPlan extends Omit<Rounds, "inFlight"> {
+  readonly keys: number;
+  readonly flights: readonly number[];
+  /** How long Cassandra is under each kind of load before it is measured. MurmurDB needs a third of that. */
+  readonly warmUpMs: number;
+  readonly hasCassandra: boolean;
+}
+
+const TABLES = ["indexed", "plain"] as const;
+type TableName = (typeof TABLES)[number];
+
+interface UserStore extends Finder {
+  readonly name: string;
+  readonly pids: readonly (number | undefined)[];
+  readonly warmUpMs: number;
+  write(table: TableName, user: number, score: number): Promise<unknown>;
+  /** Writes these users in one request, with their first scores. */
+  fill(table: TableName, users: readonly number[]): Promise<unknown>;
+}
+
+type Say = (text: string) => void;
+
+const FILLED_TOGETHER = 100;
+const FILLING_AT_ONCE = 4;
+const LABELS = ["request", "in flight"].map((name) => ({ name, isLabel: true }));
+
+export function besideCassandra(plan: ComparisonPlan, say: Say): Promise<{ tables: Table[]; notes: string[] }> {
+  return closingAfter(async (keep) => {
+    const notes: string[] = [];
+    const stores = [await murmur(keep, plan)];
+    try {
+      if (plan.hasCassandra) stores.push(await cassandra(keep, plan, say));
+    } catch (error) {
+      if (!(error instanceof Missing)) throw error;
+      notes.push(`Without Cassandra: ${error.message}`);
+    }
+    say("filling the stores");
+    await Promise.all(stores.map((store) => fill(store, plan.keys)));
+    // The writes come last, because they change the scores.
+    return { tables: [await queries(stores, plan, say), await writes(stores, plan, say)], notes };
+  });
+}
+
+async function fill(store: UserStore, keys: number): Promise<void> {
+  const firsts = Array.from({ length: Math.ceil(keys / FILLED_TOGETHER) }, (_, at) => at * FILLED_TOGETHER);
+  await eachOf(firsts, FILLING_AT_ONCE, async (first) => {
+    const users = Array.from({ length: Math.min(FILLED_TOGETHER, keys - first) }, (_, at) => first + at);
+    for (const table of TABLES) {
+      // A store that has just started may be too slow for the client's timeout.
+      const write = () => store.fill(table, users);
+      await write().catch(write).catch(write);
+    }
+  });
+}
+
+async function queries(stores: readonly UserStore[], plan: ComparisonPlan, say: Say): Promise<Table> {
+  const rows: Row[] = [];
+  for (const [request, query] of Object.entries(QUERIES)) {
+    say(request);
+    const arms = stores.map((store) => armOf(store, request, () => query(store, plan.keys)));
+    await warmUp(arms, plan);
+    for (const inFlight of plan.flights) {
+      const [ours, theirs] = await inTurns(arms, { ...plan, inFlight });
+      rows.push({
+        request,
+        "in flight": String(inFlight),
+        MurmurDB: ours && spreadOf(ours.rates),
+        Cassandra: theirs && spreadOf(theirs.rates),
+        ratio: ours && theirs && ratioSpread(ours.rates, theirs.rates),
+        "MurmurDB us": ours?.micros,
+        "Cassandra us": theirs?.micros,
+      });
+    }
+  }
+  const figures = ["MurmurDB", "Cassandra", "ratio", "MurmurDB us", "Cassandra us"].map((name) => ({ name }));
+  const title = `Queries a second by an index, among ${plan.keys.toLocaleString("en-US")} keys`;
+  return { title, columns: [...LABELS, ...figures], rows };
+}
+
+async function writes(stores: readonly UserStore[], plan: ComparisonPlan, say: Say): Promise<Table> {
+  const rows: Row[] = [];
+  for (const store of stores) {
+    say(`writes to ${store.name}`);
+    const write = (table: TableName) => store.write(table, anyBelow(plan.keys), anyBelow(plan.keys));
+    const arms = TABLES.map((table) => armOf(store, `write, ${table}`, () => write(table)));
+    await warmUp(arms, plan, 1 / arms.length);
+    for (const inFlight of plan.flights) {
+      const [indexed, plain] = await inTurns(arms, { ...plan, inFlight });
+      rows.push({
+        request: `write to ${store.name}`,
+        "in flight": String(inFlight),
+        "one index": indexed && spreadOf(indexed.rates),
+        "no index": plain && spreadOf(plain.rates),
+        ratio: indexed && plain && ratioSpread(indexed.rates, plain.rates),
+        "one index us": indexed?.micros,
+        "no index us": plain?.micros,
+      });
+    }
+  }
+  const figures = ["one index", "no index", "ratio", "one index us", "no index us"].map((name) => ({ name }));
+  return { title: "Writes a second, each of which changes the indexed field", columns: [...LABELS, ...figures], rows };
+}
+
+function armOf({ name, pids, warmUpMs }: UserStore, what: string, request: Arm["request"]) {
+  return { name: `${what} (${name})`, pids, warmUpMs, request };
+}
+
+async function warmUp(arms: readonly ReturnType<typeof armOf>[], plan: ComparisonPlan, share = 1): Promise<void> {
+  for (const { request, warmUpMs } of arms) await perSecond(request, Math.max(...plan.flights), share * warmUpMs);
+}
+
+async function murmur(keep: Keep, plan: ComparisonPlan): Promise<UserStore> {
+  const buckets = { indexed: { indexes: { [INDEX.name]: INDEX.fields } }, plain: {} };
+  const cluster = await benchCluster(keep, { durability: "os", buckets });
+  const db = keep(new MurmurClient({ nodes: cluster.urls }));
+  const tables = { indexed: db.bucket("indexed"), plain: db.bucket("plain") };
+  return {
+    name: "MurmurDB",
+    pids: pidsOf(cluster),
+    warmUpMs: plan.warmUpMs / 3,
+    ...finderOf(tables.indexed.index(INDEX.name)),
+    write: (table, user, score) => tables[table].put(keyOf(user), userWith(score)),
+    fill: (bucket, users) => {
+      const writes = users.map((user) => ({ bucket, key: keyOf(user), value: userWith(user) }));
+      return db.batch({ writes, partial: false, return: "minimal" });
+    },
+  };
+}
+
+async function cassandra(keep: Keep, plan: ComparisonPlan, say: Say): Promise<UserStore> {
+  say("starting Cassandra");
+  const { access, pids } = await startCassandra(keep, say);
+  const driver = createRequire(join(access.folder, "package.json"))(access.client) as CassandraDriver;
+  const client = await cassandraKeyspace(driver, access.addresses);
+  keep({ close: () => client.shutdown() });
+  for (const table of TABLES) {
+    await client.execute(`CREATE TABLE bench.${table} (k text PRIMARY KEY, score int, name text)`);
+  }
+  await client.execute("CREATE INDEX ON bench.indexed (score) USING 'sai'");
+  const options = { prepare: true, consistency: driver.types.consistencies.quorum };
+  const found = async (condition: string, values: readonly number[]) =>
+    (await client.execute(`SELECT k, score, name FROM bench.indexed WHERE ${condition}`, values, options)).rows.length;
+  const insertOf = (table: TableName, user: number, score: number) => ({
+    query: `INSERT INTO bench.${table} (k, score, name) VALUES (?, ?, ?)`,
+    params: [keyOf(user), score, userWith(score).name],
+  });
+  const equal = (score: number) => found("score = ?", [score]);
+  // It refuses queries until its nodes have told each other that the index is built.
+  await eventually(
+    () => equal(0).catch(String),
+    (answer) => answer === 0,
+  );
+  return {
+    name: "Cassandra",
+    pids,
+    warmUpMs: plan.warmUpMs,
+    equal,
+    range: (from, to) => found("score >= ? AND score < ?", [from, to]),
+    write: (table, user, score) => {
+      const { query, params } = insertOf(table, user, score);
+      return client.execute(query, params, options);
+    },
+    fill: (table, users) => {
+      const inserts = users.map((user) => insertOf(table, user, user));
+      return client.batch(inserts, { ...options, logged: false });
+    },
+  };
+}
