@@ -160,6 +160,11 @@ export class Writer {
     this.buffer = Bytes.allocUnsafe(sizeHintBytes);
   }
 
+  /** The number of bytes so far. */
+  get written(): number {
+    return this.length;
+  }
+
   u8(value: number): this {
     this.reserve(1);
     this.buffer[this.length++] = value;
@@ -208,6 +213,25 @@ export class Writer {
     this.reserve(bytes.length);
     putBytes(this.buffer, this.length, bytes);
     this.length += bytes.length;
+    return this;
+  }
+
+  /** The bytes from `from` up to `to`, without the cost of a view if they are few. */
+  part(bytes: Uint8Array, from: number, to: number): this {
+    if (to - from > SHORT_BYTES) return this.raw(bytes.subarray(from, to));
+    this.reserve(to - from);
+    const { buffer } = this;
+    let { length } = this;
+    for (let at = from; at < to; at++) buffer[length++] = bytes[at] as number;
+    this.length = length;
+    return this;
+  }
+
+  /** A text with one byte for each character, without its length. */
+  latin1(text: string): this {
+    this.reserve(text.length);
+    putLatin1(this.buffer, this.length, text);
+    this.length += text.length;
     return this;
   }
 

@@ -14,6 +14,7 @@ import { bytesToMapKey } from "../../util/bytes.js";
 import { ExactSum } from "../../util/exact-sum.js";
 import { timeLeftMs } from "../../util/request-time.js";
 import { isEmptyContext } from "../crdt/causal-context.js";
+import { bytesOfView } from "../crdt/lattice.js";
 import {
   type CoordinatorParts,
   failureBeforeSending,
@@ -211,7 +212,7 @@ class BatchRun {
 
   private onRead(index: number, outcome: ReadOutcome): void {
     if (this.reads[index] !== undefined) return;
-    this.valueBytes += outcome.ok ? outcome.view.contents.reduce((sum, { value }) => sum + value.length, 0) : 0;
+    this.valueBytes += outcome.ok ? bytesOfView(outcome.view) : 0;
     if (this.valueBytes > this.parts.limits.batchAnswerBytesMax) return this.refuseReads();
     this.reads[index] = outcome;
     this.countDone();

@@ -40,7 +40,7 @@ interface SharedRead {
   waitingSinceMs: number;
 }
 
-interface Cached {
+interface Cached extends Pick<ReadRequest, "isInParts"> {
   readonly outcome: ReadOutcome;
   readonly askedMs: number;
 }
@@ -100,7 +100,7 @@ export class CoalescedReads {
     shared.running++;
     this.host.read(request, (outcome) => {
       shared.running--;
-      this.keep(name, request, { outcome, askedMs });
+      this.keep(name, request, { outcome, askedMs, isInParts: request.isInParts });
       for (const done of sharers) done(outcome);
       if (shared.waiting.length > 0) this.startWaiting(name, shared);
       else if (shared.running === 0) this.forget(name, shared);
@@ -118,7 +118,7 @@ export class CoalescedReads {
     const { hotKeyCacheMs } = this.host.limits;
     if (hotKeyCacheMs === 0 || request.level !== "ONE") return undefined;
     const cached = this.cached.get(name);
-    if (cached === undefined) return undefined;
+    if (cached === undefined || cached.isInParts !== request.isInParts) return undefined;
     if (this.host.clock.nowMs() - cached.askedMs <= hotKeyCacheMs) return cached.outcome;
     this.cached.delete(name);
     return undefined;
@@ -146,6 +146,7 @@ function isIdentical(a: ReadRequest, b: ReadRequest): boolean {
   return (
     a.level === b.level &&
     a.readRepair === b.readRepair &&
+    a.isInParts === b.isInParts &&
     a.deadlineMs === b.deadlineMs &&
     isSameHedge(a.hedge, b.hedge)
   );

@@ -172,6 +172,8 @@ export interface ReadRequest {
   readonly hedge: Hedge;
   /** Whether owners that are behind are repaired. If not, the read takes the first answers that the level needs. */
   readonly readRepair: boolean;
+  /** Whether the caller looks at parts of a collection only. The view is then that of `Lattice.viewInParts`. */
+  readonly isInParts?: boolean | undefined;
   /** How often the read has waited to begin again; see `Restarts` in quorum-request.ts. */
   readonly restarts?: number;
   readonly known?: KnownStates | undefined;
@@ -227,6 +229,8 @@ export interface WriteRequest {
    * repeated-write.ts.
    */
   readonly attempt?: Attempt | undefined;
+  /** Whether the caller does without the new value, so that the outcome has no view. */
+  readonly isMinimal?: boolean | undefined;
   readonly level: Level;
   readonly deadlineMs: number;
 }

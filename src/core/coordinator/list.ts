@@ -15,6 +15,7 @@ import { each } from "../../util/each.js";
 import { RequestTime } from "../../util/request-time.js";
 import type { Hedge } from "../config/cluster.js";
 import type { Level } from "../config/limits.js";
+import { hasValue } from "../crdt/lattice.js";
 import type { NodeId } from "../ports.js";
 import {
   encodeRow,
@@ -271,7 +272,7 @@ class ListPath {
       const last = candidates[over - 1] as Candidate;
       return this.resolve(candidates.slice(0, over), positionAfter(last.row));
     }
-    const rest = { bucket, level, hedge, deadlineMs: this.time.remainingMs, readRepair: true };
+    const rest = { bucket, level, hedge, deadlineMs: this.time.remainingMs, readRepair: true, isInParts: true };
     const reads = disputed.map(({ row }) => ({ ...rest, key: keyOfRow(row), sort: sortOfRow(row) }));
     batch(this.alone, { reads, writes: [] }, (outcome) => {
       const outcomes = new Map(disputed.map((candidate, index) => [candidate, outcome.reads[index] as ReadOutcome]));
@@ -288,7 +289,7 @@ class ListPath {
     for (const candidate of candidates) {
       const outcome = outcomes.get(candidate);
       if (outcome?.ok === false) return this.goOn(this.mayReadFewer(outcome.failure) ? undefined : outcome.failure);
-      const isAlive = outcome === undefined || outcome.view.contents.length > 0;
+      const isAlive = outcome === undefined || hasValue(outcome.view);
       if (isAlive) this.list(keyOfRow(candidate.row));
       this.moveTo(isAlive ? positionBehindKey(candidate.row) : positionAfter(candidate.row));
     }

@@ -49,7 +49,8 @@ export function read(
         failure: { ...failureBeforeSending("data-lost", request.level, DATA_LOST_DETAIL), replicas },
       });
     }
-    const view = lattice.view(state, parts.hybridClock.nowMs());
+    const viewOf = (request.isInParts === true && lattice.viewInParts) || lattice.view;
+    const view = viewOf(state, parts.hybridClock.nowMs());
     done({ ok: true, view, replicas, repaired });
   };
   readState(parts, request, onFound, ownAnswer);

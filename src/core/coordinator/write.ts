@@ -316,8 +316,10 @@ class WritePath {
 
   /** The new value, which an add or an edit returns to its client. */
   private viewOf(state: Uint8Array): Result | undefined {
-    const { op, bucket } = this.request;
+    const { op, bucket, isMinimal } = this.request;
     if (op.kind === "put" || op.kind === "delete") return undefined;
+    // The sum of a counter is cheap, and increments of other clients may share this write.
+    if (isMinimal === true && op.kind !== "add") return undefined;
     const lattice = this.parts.latticeOf(bucket);
     return { view: lattice.view(lattice.decode(state), this.parts.hybridClock.nowMs()) };
   }

@@ -6,12 +6,12 @@
  *   items  | their number | for each: its stamp (stamp-encoding.ts), its data
  *
  * Canonical: names and dots ascend, empty entries are left out, and the context beside a store covers its dots.
- * `PartialReader` skips entries without decoding them.
  */
 import { bytesToMapKey, MalformedBytes, Reader, textOf, utf8, Writer } from "../../util/bytes.js";
 import { type Context, covers, EMPTY_CONTEXT, isEmptyContext, joinContexts } from "./causal-context.js";
 import { type Causal, type DotStoreKind, type Entries, type Entry, subtractContext } from "./dot-store.js";
 import type { Lattice } from "./lattice.js";
+import { compareRuns, type Skimmer } from "./skimmer.js";
 import { compareStamps, type Stamp } from "./stamp.js";
 import { StampPacker, StampUnpacker } from "./stamp-encoding.js";
 
@@ -34,23 +34,33 @@ export function causalEncoding<Store>(
       const stamps = new StampPacker();
       stamps.noteContext(context);
       stores.note(stamps, store);
-      const writer = new Writer().u8(tag);
-      stamps.writeTable(writer);
-      stamps.writeContext(writer, context);
+      const writer = new Writer();
+      writeCausalHead(writer, stamps, tag, context);
       write(writer, stamps, store);
       return writer.finish();
     },
     decode(bytes) {
       const reader = new Reader(bytes);
-      if (reader.u8() !== tag) throw new MalformedBytes(`not ${noun}`);
-      const stamps = new StampUnpacker(reader);
-      const context = stamps.readContext();
-      if (isEmptyContext(context)) throw new MalformedBytes(`${noun} without a context`);
+      const { stamps, context } = readCausalHead(reader, tag, noun);
       const store = read(reader, stamps, { context, removed: EMPTY_CONTEXT });
       stamps.end();
       return { context, store };
     },
   };
+}
+
+/** Writes what comes before the store of a state. */
+export function writeCausalHead(writer: Writer, stamps: StampPacker, tag: number, context: Context): void {
+  stamps.writeTable(writer.u8(tag));
+  stamps.writeContext(writer, context);
+}
+
+export function readCausalHead(reader: Reader, tag: number, noun: string): { stamps: StampUnpacker; context: Context } {
+  if (reader.u8() !== tag) throw new MalformedBytes(`not ${noun}`);
+  const stamps = new StampUnpacker(reader);
+  const context = stamps.readContext();
+  if (isEmptyContext(context)) throw new MalformedBytes(`${noun} without a context`);
+  return { stamps, context };
 }
 
 /**
@@ -112,7 +122,7 @@ export function writeEachEntry<Inner extends readonly unknown[]>(
 ): void {
   for (const entry of entries) {
     const isPlain = isEmptyContext(entry.removed);
-    writer.varint(2 * entry.name.length + (isPlain ? 0 : HAS_REMOVED)).raw(bytesOfName(entry.name));
+    writer.varint(2 * entry.name.length + (isPlain ? 0 : HAS_REMOVED)).latin1(entry.name);
     if (!isPlain) stamps.writeContext(writer, entry.removed);
     write(entry);
   }
@@ -133,7 +143,7 @@ export function readEntries<Inner extends readonly unknown[]>(
   let last = "";
   for (let left = count; left > 0; left--) {
     const head = reader.varint();
-    const name = reader.mapKey(Math.floor(head / 2));
+    const name = reader.mapKey(nameLengthOf(head));
     if (entries.length > 0 && last >= name) throw new MalformedBytes("names out of order");
     if (!isName(name)) throw new MalformedBytes("a name that is not UTF-8");
     const isPlain = head % 2 !== HAS_REMOVED;
@@ -186,76 +196,34 @@ export function readItems<Item extends Stamp>(
   return kept;
 }
 
-/**
- * Skips the store of one entry, `depth` levels deep; `letter` is the first byte of its name. Returns its size, as
- * limits count it.
- */
-export type SkimStore = (reader: PartialReader, letter: number, depth: number) => number;
-
-/** An entry that was skipped. Its name is in the bytes from `nameAt` to `nameEnd`. */
-export interface Skimmed {
-  readonly nameAt: number;
-  readonly nameEnd: number;
-  /** The size of the entry's store, as limits count it. */
-  readonly storeBytes: number;
+/** The length of an entry's name, from the integer with which the entry begins. */
+export function nameLengthOf(prefix: number): number {
+  return Math.floor(prefix / 2);
 }
 
-/**
- * Skips encoded entries without decoding them: to find one among many takes a twentieth of the time that decoding all
- * takes.
- *
- * It does not check the entries. They are this node's own bytes, or equal to its own, or decoded as well.
- */
-export class PartialReader extends Reader {
-  /** Whether a stamp had the earliest time of the table. */
-  metEarliest = false;
-  /** Whether an entry remembered removals. */
-  metRemoved = false;
+/** Skims the store of an entry. `letter` is the first byte of its name, and `depth` counts the maps around it. */
+export type SkimStore = (skimmer: Skimmer, letter: number | undefined, depth: number) => void;
 
-  get position(): number {
-    return this.offset;
-  }
+/** Skims the rest of an entry that begins with `prefix`, and whose name the skimmer has just passed. */
+export function skimEntry(skimmer: Skimmer, prefix: number, nameAt: number, skimStore: SkimStore, depth: number): void {
+  skimmer.expect(prefix % 2 !== HAS_REMOVED);
+  skimmer.expectText(nameAt);
+  skimmer.size += skimmer.at - nameAt;
+  if (skimmer.isPlain) skimStore(skimmer, skimmer.at > nameAt ? skimmer.bytes[nameAt] : undefined, depth);
+}
 
-  moveTo(position: number): void {
-    this.offset = position;
-  }
-
-  skip(length: number): void {
-    this.take(length);
-  }
-
-  /** Skips one entry. */
-  entry(skipStore: SkimStore, depth = 1): Skimmed {
-    const head = this.varint();
-    const nameAt = this.take(Math.floor(head / 2));
-    const nameEnd = this.offset;
-    if (head % 2 === HAS_REMOVED) {
-      this.metRemoved = true;
-      this.stamps();
-      this.stamps();
-    }
-    return { nameAt, nameEnd, storeBytes: skipStore(this, this.buffer[nameAt] ?? 0, depth) };
-  }
-
-  /** Skips a list of stamps and returns their number. */
-  stamps(): number {
-    const count = this.varint();
-    for (let left = count; left > 0; left--) this.stamp();
-    return count;
-  }
-
-  stamp(): void {
-    this.varint();
-    if (this.varint() === 0) this.metEarliest = true;
-  }
-
-  /** Negative, zero or positive: whether the entry's name is before `name`, equal or after it. */
-  compareName({ nameAt, nameEnd }: Skimmed, name: string): number {
-    const length = Math.min(nameEnd - nameAt, name.length);
-    for (let index = 0; index < length; index++) {
-      const order = (this.buffer[nameAt + index] as number) - name.charCodeAt(index);
-      if (order !== 0) return order;
-    }
-    return nameEnd - nameAt - name.length;
+/** Skims a list of entries within an entry. */
+export function skimEntries(skimmer: Skimmer, skimStore: SkimStore, depth: number): void {
+  const { bytes } = skimmer;
+  const count = skimmer.count();
+  let lastAt = 0;
+  let lastEnd = 0;
+  for (let index = 0; index < count && skimmer.isPlain; index++) {
+    const prefix = skimmer.varint();
+    const nameAt = skimmer.skip(nameLengthOf(prefix));
+    skimmer.expect(index === 0 || compareRuns(bytes, lastAt, lastEnd, bytes, nameAt, skimmer.at) < 0);
+    lastAt = nameAt;
+    lastEnd = skimmer.at;
+    skimEntry(skimmer, prefix, nameAt, skimStore, depth);
   }
 }

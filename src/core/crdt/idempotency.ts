@@ -18,7 +18,7 @@ import { bytesToMapKey, MalformedBytes, NO_BYTES, Reader, Writer } from "../../u
 import { countBefore, joinSorted } from "../../util/sorted.js";
 import { type Context, contextOfDot, covers, joinContexts } from "./causal-context.js";
 import { coversAnyStampOf } from "./dot-store.js";
-import type { ChangedBytes, GrowthLimits, Lattice, MergedBytes, PackedLattice } from "./lattice.js";
+import type { GrowthLimits, Lattice } from "./lattice.js";
 import { BODY_BYTES, type Change, type ChangeId, ID_BYTES, type OpRefusal, type UnstampedChange } from "./operation.js";
 import { compareStamps, isAmong, type Renaming, type Stamp } from "./stamp.js";
 import { StampPacker, StampUnpacker } from "./stamp-encoding.js";
@@ -136,7 +136,7 @@ function writeIds(writer: Writer, ids: Ids): void {
   for (const { dots } of ids) for (const dot of dots) stamps.note(dot);
   stamps.writeTable(writer);
   for (const { name, dots } of ids) {
-    writer.raw(Buffer.from(name, "latin1")).varint(dots.length);
+    writer.latin1(name).varint(dots.length);
     for (const dot of dots) stamps.write(writer, dot);
   }
 }
@@ -213,7 +213,7 @@ export interface LatticeWithIds<State> extends Lattice<State>, Forgetting<State>
 }
 
 export function withIds<State>(inner: Lattice<State>): LatticeWithIds<WithIds<State>> {
-  const { isBlind, supersedes, answersTo } = inner;
+  const { isBlind, supersedes, answersTo, viewInParts, entriesSize } = inner;
   return {
     name: inner.name,
     tag: inner.tag,
@@ -240,7 +240,8 @@ export function withIds<State>(inner: Lattice<State>): LatticeWithIds<WithIds<St
     ...(inner.removeObserved === undefined
       ? {}
       : { removeObserved: (state, change) => removeObserved(inner, state, change) }),
-    ...(inner.packed === undefined ? {} : { packed: packedWithIds(inner.packed) }),
+    ...(viewInParts && { viewInParts: (state, nowMs) => viewInParts(innerOf(state), nowMs) }),
+    ...(entriesSize && { entriesSize: (state) => entriesSize(innerOf(state)) }),
     ...(isBlind && { isBlind }),
     ...(supersedes && { supersedes: (present, incoming) => supersedes(innerOf(present), innerOf(incoming)) }),
     ...(answersTo && { answersTo: (state, change) => answersTo(innerOf(state), change) }),
@@ -374,51 +375,6 @@ function open(bytes: Uint8Array): WithIds<Uint8Array> {
   if (floorUs === 0 && ids.length === 0) throw new MalformedBytes("a state for ids that has none");
   if (idsAfter(ids, floorUs) !== ids) throw new MalformedBytes("an id that is forgotten");
   return new Identified(floorUs, ids, reader.rest());
-}
-
-function packedWithIds(inner: PackedLattice): PackedLattice {
-  return {
-    context: (state) => inner.context(innerOf(open(state))),
-    lastStamp: (state) => inner.lastStamp(innerOf(open(state))),
-    merge: (a, b) => mergePacked(inner, a, b),
-    change: (state, change, limits) => changePacked(inner, state, change, limits),
-  };
-}
-
-function mergePacked(inner: PackedLattice, a: Uint8Array, b: Uint8Array): MergedBytes | undefined {
-  const ours = open(a);
-  const theirs = open(b);
-  if (!(ours instanceof Identified) && !(theirs instanceof Identified)) return inner.merge(a, b);
-  if (floorOf(ours) !== floorOf(theirs)) return undefined;
-  const { ids, inOurs, inTheirs } = joinIds(idsOf(ours), idsOf(theirs));
-  if (isRenamed(inner, innerOf(ours), inOurs) || isRenamed(inner, innerOf(theirs), inTheirs)) return undefined;
-  const merged = inner.merge(innerOf(ours), innerOf(theirs));
-  if (merged === undefined) return undefined;
-  const isOurs = merged.state === innerOf(ours) && ids === idsOf(ours);
-  return { ...merged, state: isOurs ? a : bytesOf(new Identified(floorOf(ours), ids, merged.state)) };
-}
-
-function isRenamed(inner: PackedLattice, state: Uint8Array, renamings: readonly Renaming[]): boolean {
-  const seen = inner.context(state);
-  return renamings.some((renaming) => coversAnyStampOf(seen, renaming));
-}
-
-function changePacked(
-  inner: PackedLattice,
-  state: Uint8Array,
-  change: Change,
-  limits: GrowthLimits,
-): OpRefusal | ChangedBytes | undefined {
-  const opened = open(state);
-  const ids = idsOf(opened);
-  const refused = refusalOfId(ids, change, limits);
-  if (refused !== undefined || isKnown(ids, change)) return refused;
-  const changed = inner.change(innerOf(opened), innerChange(opened, change), limits);
-  if (changed === undefined || "kind" in changed) return changed;
-  const { id, stamp } = change;
-  if (id === undefined && !(opened instanceof Identified)) return changed;
-  const after = id === undefined ? ids : withId(ids, id, stamp);
-  return { ...changed, state: bytesOf(new Identified(floorOf(opened), after, changed.state)) };
 }
 
 /**

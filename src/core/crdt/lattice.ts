@@ -13,7 +13,7 @@
 import type { Limits } from "../config/limits.js";
 import type { Context } from "./causal-context.js";
 import type { Change, Op, OpRefusal, UnstampedChange } from "./operation.js";
-import type { EditAnswer } from "./redis-value.js";
+import type { EditAnswer, Value } from "./redis-value.js";
 import type { Renaming, Stamp } from "./stamp.js";
 
 /** One value, as clients receive it. */
@@ -34,6 +34,36 @@ export interface View {
   readonly contents: readonly Content[];
   /** The causal context. A client sends it back to supersede everything in this view. It outlives a delete. */
   readonly context: Context;
+  /** The value, if it is a collection that is read in parts (`Lattice.viewInParts`). There are no contents then. */
+  readonly collection?: SetOrMap | RedisCollection;
+}
+
+/** Whether a view has a value, or several. */
+export function hasValue({ contents, collection }: View): boolean {
+  return contents.length > 0 || collection !== undefined;
+}
+
+/** The bytes of a view's values. */
+export function bytesOfView({ contents, collection }: View): number {
+  return contents.reduce((sum, { value }) => sum + value.length, collection?.bytes ?? 0);
+}
+
+/** A set or a map that is not empty, and whose entries are looked up one by one. */
+export interface SetOrMap {
+  /** The number of bytes that this object keeps in memory. */
+  readonly bytes: number;
+  /** The number of elements or fields. */
+  size(): number;
+  /** The value of a field as JSON, or an empty text for an element of a set. Undefined if there is no such entry. */
+  get(name: string): string | undefined;
+}
+
+/** A hash, set or sorted set of Redis' clients that has not expired. */
+export interface RedisCollection {
+  /** The number of bytes that this object keeps in memory. */
+  readonly bytes: number;
+  /** Makes a value that the caller may edit. */
+  toValue(): Value;
 }
 
 /** The limits that a client's change to one key must keep. */
@@ -116,8 +146,13 @@ export interface Lattice<State> {
   pendingUpTo?(state: State, upToUs: number): Uint8Array;
   /** Returns `state` with its pending increments up to `upToUs` added up, under the last of their stamps. */
   fold?(state: State, upToUs: number): State;
-  /** The operations with partial decoding. A lattice whose whole state is always cheap to decode has none. */
-  readonly packed?: PackedLattice;
+  /**
+   * The view for a reader that looks at parts of the value only. It may have `collection` in place of `contents`, which
+   * saves writing out all entries.
+   */
+  viewInParts?(state: State, nowMs: number): View;
+  /** The size of a collection's entries, as `stateBytesMax` counts it. */
+  entriesSize?(state: State): number;
   /** Whether this operation needs no present state, although the lattice as a whole is not `blind`. */
   isBlind?(op: Op): boolean;
   /** Whether `incoming` comes from a blind operation (`isBlind`), and needs a higher stamp to replace `present`. */
@@ -133,29 +168,5 @@ export interface ChangeAnswers {
   readonly hasLost: boolean;
 }
 
-/**
- * Partial decoding: operations on encoded states that do not decode all of them. Each returns the same as the lattice
- * itself, or undefined when the whole state has to be decoded.
- */
-export interface PackedLattice {
-  /** The state's context, without what entries remember of removals. */
-  context(state: Uint8Array): Context;
-  lastStamp(state: Uint8Array): Stamp | undefined;
-  merge(a: Uint8Array, b: Uint8Array): MergedBytes | undefined;
-  change(state: Uint8Array, change: Change, limits: GrowthLimits): OpRefusal | ChangedBytes | undefined;
-}
-
-/** The join of two encoded states. */
-export interface MergedBytes {
-  /** The joined state. It is the first argument ITSELF when the second adds nothing. */
-  readonly state: Uint8Array;
-  /** The highest stamp in the second of the two states. */
-  readonly theirLast: Stamp | undefined;
-}
-
-/** An encoded state after a change; the same bytes ITSELF if the change was known already. */
-export interface ChangedBytes {
-  readonly state: Uint8Array;
-  /** The client's context after the change, as `Lattice.seenBy` gives it. */
-  readonly seen: Context;
-}
+/** The end of each refusal of a collection that would be too large, and of the warning before it. */
+export const USE_A_ROW = "a larger collection belongs in a bucket of type row, with one cell for each element";

@@ -46,15 +46,15 @@ import {
   type EnclosingContexts,
   entryNameOf,
   noteEntries,
-  type PartialReader,
   readEntries,
   readItems,
-  type SkimStore,
+  skimEntries,
   textOfName,
   writeEachEntry,
   writeItems,
 } from "./encoding.js";
 import type { EditMap, Op } from "./operation.js";
+import { HAS_COUNTER, HAS_VALUE } from "./packed-causal.js";
 import {
   areNone,
   bytesOfElements,
@@ -67,6 +67,7 @@ import {
   skimElement,
   writeElements,
 } from "./set.js";
+import { compareRuns, type Skimmer } from "./skimmer.js";
 import type { Renaming } from "./stamp.js";
 import { compareStamps, type Stamp } from "./stamp.js";
 import type { StampPacker, StampUnpacker } from "./stamp-encoding.js";
@@ -225,7 +226,7 @@ export const maps: Kind<Fields> = {
       .filter((field) => field.store.length > 0),
   lastStamp: (store) => lastOf(shownFields(store).map(({ last }) => last)),
   json(store) {
-    const shown = shownFields(store).map((field) => `${JSON.stringify(textOfName(field.name))}:${jsonOf(field)}`);
+    const shown = shownFields(store).map((field) => `${JSON.stringify(textOfName(field.name))}:${jsonOfShown(field)}`);
     return `{${shown.join(",")}}`;
   },
   bytes: (store) =>
@@ -294,7 +295,7 @@ export function shownFields(fields: Fields): readonly ShownField[] {
   return [...shown.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-function jsonOf({ kind, parts }: ShownField): string {
+export function jsonOfShown({ kind, parts }: ShownField): string {
   const [only] = parts as [Field];
   if (kind !== COUNTER) return kindOf(only.name).json(only.store);
   return String(parts.reduce((sum, { name, store }) => sum + BigInt(kindOf(name).json(store)), 0n));
@@ -313,7 +314,7 @@ export function editJson(fields: Fields): string {
   const parts = new Map<string, string[]>();
   for (const field of shownFields(fields)) {
     const { store } = field.parts[0] as Field;
-    const json = field.kind === MAP ? editJson(store as Fields) : jsonOf(field);
+    const json = field.kind === MAP ? editJson(store as Fields) : jsonOfShown(field);
     const entry = `${JSON.stringify(textOfName(field.name))}:${field.kind === SET ? `{"add":${json}}` : json}`;
     const part = PARTS[field.kind] as string;
     const entries = parts.get(part);
@@ -370,71 +371,60 @@ function lastStampOf({ name, store }: Field): Stamp {
   return kindOf(name).lastStamp(store) as Stamp;
 }
 
-/** Skips the encoded store of a field, and returns its size, as `bytes` of its kind counts it. */
-export function skimField(reader: PartialReader, letter: number, depth: number): number {
-  return FIELD_OVERHEAD_BYTES + (SKIPS.get(letter)?.(reader, depth + 1) ?? 0);
+/** Skims the store of a field in a map that is `depth` maps deep. */
+export function skimField(skimmer: Skimmer, letter: number | undefined, depth: number): void {
+  const kind = letter === undefined ? "" : String.fromCharCode(letter);
+  skimmer.size += FIELD_OVERHEAD_BYTES;
+  if (kind === REGISTER) skimRegister(skimmer);
+  else if (kind === COUNTER) skimCounter(skimmer);
+  else if (kind === PENDING) skimPending(skimmer);
+  else if (kind === SET) skimEntries(skimmer, skimElement, depth);
+  else if (kind === MAP && depth < MAP_DEPTH_MAX) skimEntries(skimmer, skimField, depth + 1);
+  else skimmer.expect(false);
 }
 
-const INCREMENT_BYTES = 8;
-const READING_BYTES = 16;
-const ACTOR_BYTES = 8;
+/** The bytes of an actor, of a time, and of a sum. */
+const WORD_BYTES = 8;
 
-function skipRegister(reader: PartialReader): number {
-  let bytes = 0;
-  for (let left = reader.varint(); left > 0; left--) {
-    reader.stamp();
-    const jsonBytes = reader.varint();
-    reader.skip(jsonBytes);
-    bytes += jsonBytes + FIELD_OVERHEAD_BYTES;
+function skimRegister(skimmer: Skimmer): void {
+  const count = skimmer.count();
+  for (let index = 0; index < count && skimmer.isPlain; index++) {
+    skimmer.dot(index === 0);
+    const jsonBytes = skimmer.varint();
+    skimmer.expectText(skimmer.skip(jsonBytes));
+    skimmer.size += jsonBytes + FIELD_OVERHEAD_BYTES;
   }
-  return bytes;
+  skimmer.traits |= HAS_VALUE;
 }
 
-function skipCounter(reader: PartialReader): number {
-  let shards = 0;
-  for (let left = reader.varint(); left > 0; shards++) {
-    reader.skip(ACTOR_BYTES + READING_BYTES);
-    const baseBytes = reader.u8() === BASE.part ? READING_BYTES : 0;
-    reader.skip(baseBytes);
-    left -= ACTOR_BYTES + READING_BYTES + 1 + baseBytes;
+function skimCounter(skimmer: Skimmer): void {
+  const { bytes } = skimmer;
+  const isBelow = (at: number, other: number) =>
+    compareRuns(bytes, at, at + WORD_BYTES, bytes, other, other + WORD_BYTES) < 0;
+  const end = skimmer.count() + skimmer.at;
+  for (let lastActorAt = -1; skimmer.at < end && skimmer.isPlain; skimmer.size += SHARD_BYTES) {
+    const actorAt = skimmer.skip(WORD_BYTES);
+    const timeAt = skimmer.skip(2 * WORD_BYTES);
+    const base = bytes[skimmer.skip(1)];
+    const isSafeTime = bytes[timeAt] === 0 && (bytes[timeAt + 1] as number) < 0x20;
+    skimmer.expect(isSafeTime && (lastActorAt < 0 || isBelow(lastActorAt, actorAt)));
+    if (base === BASE.part) skimmer.expect(isBelow(skimmer.skip(2 * WORD_BYTES), timeAt));
+    else skimmer.expect(base === BASE.none || base === BASE.all);
+    skimmer.traits |= base === BASE.all ? HAS_COUNTER : HAS_COUNTER | HAS_VALUE;
+    lastActorAt = actorAt;
   }
-  return SHARD_BYTES * shards;
+  skimmer.expect(skimmer.at === end);
 }
 
-function skipPending(reader: PartialReader): number {
-  const count = reader.varint();
-  for (let left = count; left > 0; left--) {
-    reader.stamp();
-    reader.skip(INCREMENT_BYTES);
+function skimPending(skimmer: Skimmer): void {
+  const count = skimmer.count();
+  for (let index = 0; index < count && skimmer.isPlain; index++) {
+    skimmer.dot(index === 0);
+    skimmer.skip(WORD_BYTES);
   }
-  return FIELD_OVERHEAD_BYTES * count;
+  skimmer.size += FIELD_OVERHEAD_BYTES * count;
+  skimmer.traits |= HAS_COUNTER | HAS_VALUE;
 }
-
-function skipMap(reader: PartialReader, depth: number): number {
-  if (depth > MAP_DEPTH_MAX) throw new MalformedBytes("maps within maps, too deep");
-  return skipEntries(reader, skimField, depth);
-}
-
-function skipEntries(reader: PartialReader, skipStore: SkimStore, depth: number): number {
-  let bytes = 0;
-  for (let left = reader.varint(); left > 0; left--) {
-    const { nameAt, nameEnd, storeBytes } = reader.entry(skipStore, depth);
-    bytes += nameEnd - nameAt + storeBytes;
-  }
-  return bytes;
-}
-
-const SKIPS: ReadonlyMap<number, (reader: PartialReader, depth: number) => number> = new Map(
-  (
-    [
-      [REGISTER, skipRegister],
-      [COUNTER, skipCounter],
-      [PENDING, skipPending],
-      [SET, (reader: PartialReader, depth: number) => skipEntries(reader, skimElement, depth)],
-      [MAP, skipMap],
-    ] as const
-  ).map(([letter, skip]) => [letter.charCodeAt(0), skip]),
-);
 
 /**
  * `removeObserved` of the map: resets the counters that a change removes, as far as its client has seen them. All other

@@ -31,7 +31,7 @@ import {
   replacedContext,
 } from "./dot-store.js";
 import { causalEncoding, entryNameOf } from "./encoding.js";
-import type { GrowthLimits, Lattice, View } from "./lattice.js";
+import { type GrowthLimits, type Lattice, USE_A_ROW, type View } from "./lattice.js";
 import {
   type Assigned,
   COUNTER,
@@ -39,6 +39,7 @@ import {
   type FieldStore,
   type Fields,
   foldFields,
+  jsonOfShown,
   KINDS_OF_DOTS,
   MAP,
   MAP_DEPTH_MAX,
@@ -54,7 +55,8 @@ import {
   writeEachField,
 } from "./map-fields.js";
 import type { Change, EditMap, OpRefusal, UnstampedChange } from "./operation.js";
-import { type Packing, packedCausal } from "./partial-decoding.js";
+import { type CausalType, HAS_VALUE, packedCausal } from "./packed-causal.js";
+import type { PackedState } from "./packed-state.js";
 import { deltaOfElements, type EditingElements, type Elements, refusalOfEdit } from "./set.js";
 import type { Stamp } from "./stamp.js";
 import { StampPacker } from "./stamp-encoding.js";
@@ -96,14 +98,14 @@ function deltaOfFields(edit: EditMap, fields: Fields, editing: Editing): Fields 
   return delta.sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/**
- * The names of the fields that an edit concerns, ascending, none twice. Fields of all kinds are among them, because a
- * name may have fields of several kinds.
- */
+/** The names of all stored fields that a client's name may have: one for each kind, ascending. */
+function storedNamesOf(text: string): string[] {
+  return [COUNTER, ...KINDS_OF_DOTS].map((kind) => kind + entryNameOf(text));
+}
+
+/** The names of the stored fields that an edit concerns. */
 function namesOfEdit(edit: EditMap): string[] {
-  const texts = [...editedKinds(edit).map(([text]) => text), ...edit.remove];
-  const kinds = [COUNTER, ...KINDS_OF_DOTS];
-  return [...new Set(texts.flatMap((text) => kinds.map((kind) => kind + entryNameOf(text))))].sort();
+  return [...editedKinds(edit).map(([text]) => text), ...edit.remove].flatMap(storedNamesOf);
 }
 
 /** Whether an edit removes fields, or elements of sets, at any depth. */
@@ -198,16 +200,6 @@ const FIELDS: DotStoreKind<Fields> = {
   note: maps.note,
 };
 
-const PACKING: Packing<FieldStore> = {
-  tag: TAG,
-  stores: FIELDS,
-  skim: skimField,
-  read: (reader, stamps, place, count) => maps.read(reader, stamps, place, 1, count),
-  note: maps.note,
-  write: writeEachField,
-  namesIn: (op) => (op.kind === "edit-map" ? namesOfEdit(op) : undefined),
-};
-
 function mutate(state: FieldMap, change: Change): FieldMap {
   const { op, stamp, context, id } = change;
   // Without a context, a change removes everything that this owner has.
@@ -234,7 +226,7 @@ function refusal(state: FieldMap, change: Change, limits: GrowthLimits, elsewher
   if (refused !== undefined) return refused;
   const bytes = elsewhereBytes + maps.bytes(mutate(state, change).store);
   if (bytes <= limits.stateBytesMax || bytes <= elsewhereBytes + maps.bytes(state.store)) return undefined;
-  const detail = `the map would have ${bytes} bytes; at most ${limits.stateBytesMax} are allowed (stateBytesMax)`;
+  const detail = `the map would have ${bytes} bytes; at most ${limits.stateBytesMax} are allowed (stateBytesMax): ${USE_A_ROW}`;
   return { kind: "too-large", detail };
 }
 
@@ -301,5 +293,41 @@ export const map: Lattice<FieldMap> = {
   seenIn,
   pendingUpTo,
   fold,
-  packed: packedCausal(PACKING, { refusal, mutate }),
 };
+
+type PackedMap = PackedState<FieldMap, Field>;
+
+/** The number of fields that clients see. Several stored fields may have one name, and a reset counter has no value. */
+function countShown(packed: PackedMap): number {
+  const hasValue = (index: number) => {
+    const { isPlain, traits } = packed.skim(index);
+    return isPlain ? (traits & HAS_VALUE) !== 0 : !maps.isNone([packed.entryAt(index)]);
+  };
+  const isOneKind = packed.nameAt(0).charAt(0) === packed.nameAt(packed.count - 1).charAt(0);
+  if (isOneKind && packed.sampled.every(hasValue)) return packed.count;
+  const names = new Set<string>();
+  for (let index = 0; index < packed.count; index++) if (hasValue(index)) names.add(packed.nameAt(index, 1));
+  return names.size;
+}
+
+const PACKED_MAP: CausalType<FieldStore> = {
+  lattice: map,
+  stores: FIELDS,
+  refusal,
+  read: (reader, stamps, place, count) => maps.read(reader, stamps, place, 1, count),
+  write: writeEachField,
+  skim: skimField,
+  sizeOf: maps.bytes,
+  namesIn: (op) => (op.kind === "edit-map" ? namesOfEdit(op) : undefined),
+  count: countShown,
+  get(packed, text) {
+    const indexes = storedNamesOf(text).map((name) => packed.indexOf(name));
+    const [shown] = shownFields(packed.part(indexes.filter((index) => index >= 0)).store);
+    return shown && jsonOfShown(shown);
+  },
+};
+
+/** The map with partial decoding of states whose entries have more than `bytesMin` bytes. */
+export function packedMap(bytesMin: number): Lattice<unknown> {
+  return packedCausal(PACKED_MAP, bytesMin);
+}

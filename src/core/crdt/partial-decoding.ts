@@ -1,33 +1,167 @@
 /**
- * Partial decoding: changes and merges of encoded states that decode only the entries concerned.
+ * Partial decoding: large sets, maps and Redis collections are changed, merged and read without decoding all their
+ * entries.
  *
- * Replicas store states as bytes (`StateInBytes`). A set of 100,000 elements takes a tenth of a second to decode and
- * encode, but a change concerns one element, and two replicas differ in a few. Entries are in the order of their names,
- * and the meaning of their bytes depends on nothing but the table of stamps (stamp-encoding.ts). So the bytes of all
- * other entries are copied. The result is exactly the encoding that the whole lattice would have given.
- *
- * The whole state is decoded where other entries may change too: when the table of stamps becomes another one (the
- * first change of an actor, or the removal of the earliest stamp), while entries remember removals, and when the
- * client's context is pruned (dot-store.ts).
+ * A set of 100,000 elements takes a tenth of a second to decode and encode, but a change concerns one element, and two
+ * replicas differ in a few. So `decode` only checks and indexes the bytes of a large state (packed-state.ts). Each
+ * operation then decodes the entries that it concerns, and leaves the rules to the type's own lattice. The results are
+ * exactly those of that lattice, byte for byte, so the callers of a `Lattice` need not know of any of this.
  */
 
-import { asBuffer, MalformedBytes, Writer } from "../../util/bytes.js";
-import { type Context, EMPTY_CONTEXT, joinContexts, lastStampOf } from "./causal-context.js";
-import {
-  type Causal,
-  type DotStore,
-  type DotStoreKind,
-  type Entries,
-  type Entry,
-  entryAt,
-  isWholeWhenPruned,
-  joinContextsOf,
-} from "./dot-store.js";
-import { type EnclosingContexts, PartialReader, type Skimmed, type SkimStore } from "./encoding.js";
-import type { ChangedBytes, GrowthLimits, Lattice, MergedBytes, PackedLattice } from "./lattice.js";
-import type { Change, Op, OpRefusal } from "./operation.js";
+import { equalBytes } from "../../util/bytes.js";
+import type { Context } from "./causal-context.js";
+import type { ChangeAnswers, GrowthLimits, Lattice, View } from "./lattice.js";
+import type { Change, OpRefusal, UnstampedChange } from "./operation.js";
+import { mergePacked } from "./packed-merge.js";
+import { type Named, PackedState, type Packing, type WithContext } from "./packed-state.js";
 import type { Stamp } from "./stamp.js";
-import { StampPacker, StampUnpacker } from "./stamp-encoding.js";
+
+/** Entries with no more bytes than this in all are decoded whole, which is as quick for them. */
+export const PACKED_BYTES_MIN = 1024;
+
+export type MaybePacked<State extends WithContext, Entry extends Named> = State | PackedState<State, Entry>;
+
+/** A packed state's answer, or `WHOLE` if the whole state has to be decoded for it. */
+export type OrWhole<Result> = Result | typeof WHOLE;
+export const WHOLE: unique symbol = Symbol("whole");
+
+/** The operations of `Lattice` for which each type has its own way with a packed state. */
+export interface PackedOperations<State extends WithContext, Entry extends Named> {
+  readonly packing: Packing<State, Entry>;
+  refusal(state: PackedState<State, Entry>, change: Change, limits: GrowthLimits): OrWhole<OpRefusal | undefined>;
+  mutate(state: PackedState<State, Entry>, change: Change): OrWhole<MaybePacked<State, Entry>>;
+  seenBy(after: PackedState<State, Entry>, change: Change): OrWhole<Context>;
+  view(state: PackedState<State, Entry>, nowMs: number): OrWhole<View>;
+  viewInParts(state: MaybePacked<State, Entry>, nowMs: number): OrWhole<View>;
+  removeObserved?(state: PackedState<State, Entry>, change: UnstampedChange): MaybePacked<State, Entry> | undefined;
+  answersTo?(state: PackedState<State, Entry>, change: Change): OrWhole<ChangeAnswers>;
+}
+
+/** The lattice `inner`, in which states with more than `bytesMin` bytes of entries stay packed. */
+export function withPartialDecoding<State extends WithContext, Entry extends Named>(
+  inner: Lattice<State>,
+  operations: PackedOperations<State, Entry>,
+  bytesMin: number,
+): Lattice<MaybePacked<State, Entry>> {
+  const { packing } = operations;
+  const states = new States(inner, packing);
+  return {
+    name: inner.name,
+    tag: inner.tag,
+    blind: inner.blind,
+    bottom: inner.bottom,
+    accepts: inner.accepts,
+    readsFirst: inner.readsFirst,
+    isRepeatable: inner.isRepeatable,
+    merge: (a, b) => states.merge(a, b),
+    mutate(state, change) {
+      const after = state instanceof PackedState ? operations.mutate(state, change) : WHOLE;
+      return after === WHOLE ? states.changeWhole(state, (whole) => inner.mutate(whole, change)) : after;
+    },
+    refusal(state, change, limits) {
+      const refusal = state instanceof PackedState ? operations.refusal(state, change, limits) : WHOLE;
+      return refusal === WHOLE ? inner.refusal(states.wholeOf(state), change, limits) : refusal;
+    },
+    seenBy(after, change) {
+      const seen = after instanceof PackedState ? operations.seenBy(after, change) : WHOLE;
+      return seen === WHOLE ? inner.seenBy(states.wholeOf(after), change) : seen;
+    },
+    view(state, nowMs) {
+      const view = state instanceof PackedState ? operations.view(state, nowMs) : WHOLE;
+      return view === WHOLE ? inner.view(states.wholeOf(state), nowMs) : view;
+    },
+    viewInParts(state, nowMs) {
+      const view = state === inner.bottom ? WHOLE : operations.viewInParts(state, nowMs);
+      return view === WHOLE ? inner.view(states.wholeOf(state), nowMs) : view;
+    },
+    entriesSize: (state) => (state instanceof PackedState ? state.size : packing.sizeOf(packing.entriesOf(state))),
+    isDead: (state, nowMs) => inner.isDead(states.sampleOf(state), nowMs),
+    lastStamp: (state) => inner.lastStamp(states.sampleOf(state)),
+    encode: (state) => (state instanceof PackedState ? state.bytes : inner.encode(state)),
+    decode(bytes) {
+      const packed = bytes.length > bytesMin ? new PackedState(packing, bytes) : undefined;
+      return packed !== undefined && bytes.length - packed.start > bytesMin ? packed.check() : inner.decode(bytes);
+    },
+    ...optionalMethods(inner, operations, states),
+  };
+}
+
+/** Those optional methods of `Lattice` that `inner` has. */
+function optionalMethods<State extends WithContext, Entry extends Named>(
+  { removeObserved, answersTo, supersedes, isBlind, rename, seenIn, pendingUpTo, fold }: Lattice<State>,
+  operations: PackedOperations<State, Entry>,
+  states: States<State, Entry>,
+): Partial<Lattice<MaybePacked<State, Entry>>> {
+  return {
+    ...(isBlind && { isBlind }),
+    ...(supersedes && {
+      supersedes: (present, incoming) => supersedes(states.sampleOf(present), states.sampleOf(incoming)),
+    }),
+    ...(seenIn && { seenIn: (state) => seenIn(states.sampleOf(state)) }),
+    ...(rename && { rename: (state, renaming) => states.changeWhole(state, (whole) => rename(whole, renaming)) }),
+    ...(fold && { fold: (state, upToUs) => states.changeWhole(state, (whole) => fold(whole, upToUs)) }),
+    ...(pendingUpTo && { pendingUpTo: (state, upToUs) => pendingUpTo(states.wholeOf(state), upToUs) }),
+    ...(removeObserved && {
+      removeObserved(state, change) {
+        if (state instanceof PackedState && operations.removeObserved) return operations.removeObserved(state, change);
+        return states.changeWhole(state, (whole) => removeObserved(whole, change));
+      },
+    }),
+    ...(answersTo && {
+      answersTo(state, change) {
+        const answers = (state instanceof PackedState && operations.answersTo?.(state, change)) || WHOLE;
+        return answers === WHOLE ? answersTo(states.wholeOf(state), change) : answers;
+      },
+    }),
+  };
+}
+
+/** Converts between the two forms of a type's states: decoded whole, and packed. */
+class States<State extends WithContext, Entry extends Named> {
+  /** A state that has to be decoded whole is decoded once for all that is asked of it. */
+  private readonly decoded = new WeakMap<PackedState<State, Entry>, State>();
+
+  constructor(
+    private readonly inner: Lattice<State>,
+    private readonly packing: Packing<State, Entry>,
+  ) {}
+
+  sampleOf(state: MaybePacked<State, Entry>): State {
+    return state instanceof PackedState ? state.sample : state;
+  }
+
+  wholeOf(state: MaybePacked<State, Entry>): State {
+    if (!(state instanceof PackedState)) return state;
+    const whole = this.decoded.get(state) ?? this.inner.decode(state.bytes);
+    this.decoded.set(state, whole);
+    return whole;
+  }
+
+  /** Changes the whole state. Returns `state` ITSELF when nothing changes. */
+  changeWhole<After extends State | undefined>(
+    state: MaybePacked<State, Entry>,
+    change: (whole: State) => After,
+  ): MaybePacked<State, Entry> | After {
+    const before = this.wholeOf(state);
+    const after = change(before);
+    return after === before ? state : after;
+  }
+
+  merge(a: MaybePacked<State, Entry>, b: MaybePacked<State, Entry>): MaybePacked<State, Entry> {
+    const { inner } = this;
+    if (!(a instanceof PackedState) && !(b instanceof PackedState)) return inner.merge(a, b);
+    if (a === b || b === inner.bottom) return a;
+    if (a === inner.bottom) return b;
+    const ours = this.packedOf(a);
+    const theirs = this.packedOf(b);
+    const both = mergePacked(ours, theirs, inner.merge);
+    return both === ours ? a : both === theirs ? b : both;
+  }
+
+  private packedOf(state: MaybePacked<State, Entry>): PackedState<State, Entry> {
+    return state instanceof PackedState ? state : new PackedState(this.packing, this.inner.encode(state));
+  }
+}
 
 interface MergedStates<State> {
   /** The joined state. It is our state ITSELF when theirs adds nothing. */
@@ -43,10 +177,7 @@ interface ChangedState<State> {
   readonly seen: Context;
 }
 
-/**
- * A state that is encoded and decoded only when needed. Merges and changes use partial decoding where the lattice has
- * it.
- */
+/** A state that is encoded and decoded only when needed. */
 export class StateInBytes<State> {
   private encoded: Uint8Array | undefined;
   private decoded: { readonly state: State } | undefined;
@@ -80,19 +211,14 @@ export class StateInBytes<State> {
   }
 
   get lastStamp(): Stamp | undefined {
-    return this.packedLast ?? this.lattice.lastStamp(this.state);
+    return this.lattice.lastStamp(this.state);
   }
 
-  /**
-   * Joins both states. Throws MalformedBytes when `theirs` is not a valid state, but entries that both sides have are
-   * not checked.
-   */
+  /** Joins both states. Throws MalformedBytes when `theirs` is not a valid state. */
   merge(theirs: StateInBytes<State>): MergedStates<State> {
-    const { lattice } = this;
-    const packed = this.isPacked && theirs.isPacked ? lattice.packed?.merge(this.bytes, theirs.bytes) : undefined;
-    if (packed !== undefined) {
-      const { state, theirLast } = packed;
-      return { both: state === this.bytes ? this : StateInBytes.of(lattice, state), theirLast };
+    const { lattice, encoded } = this;
+    if (encoded !== undefined && theirs.encoded !== undefined && equalBytes(encoded, theirs.encoded)) {
+      return { both: this, theirLast: this.lastStamp };
     }
     const merged = lattice.merge(this.state, theirs.state);
     const both =
@@ -102,322 +228,10 @@ export class StateInBytes<State> {
 
   change(change: Change, limits: GrowthLimits): OpRefusal | ChangedState<State> {
     const { lattice } = this;
-    const packed = this.isPacked ? lattice.packed?.change(this.bytes, change, limits) : undefined;
-    if (packed !== undefined) {
-      return "kind" in packed ? packed : { after: StateInBytes.of(lattice, packed.state), seen: packed.seen };
-    }
     const refusal = lattice.refusal(this.state, change, limits);
     if (refusal !== undefined) return refusal;
     const after = lattice.mutate(this.state, change);
     const seen = lattice.seenBy(after, change);
     return { after: after === this.state ? this : StateInBytes.ofState(lattice, after), seen };
   }
-
-  private get packedLast(): Stamp | undefined {
-    return this.isPacked ? this.lattice.packed?.lastStamp(this.bytes) : undefined;
-  }
-
-  /** True while the state is not decoded: once it is, partial decoding saves nothing. */
-  private get isPacked(): boolean {
-    return this.encoded !== undefined && this.decoded === undefined;
-  }
-}
-
-/** The parts of a lattice (set, map) that partial decoding needs. */
-export interface Packing<Inner extends DotStore> {
-  readonly tag: number;
-  readonly stores: DotStoreKind<Entries<Inner>>;
-  readonly skim: SkimStore;
-  read(reader: PartialReader, stamps: StampUnpacker, place: EnclosingContexts, count: number): Entries<Inner>;
-  note(stamps: StampPacker, entries: Entries<Inner>): void;
-  write(writer: Writer, stamps: StampPacker, entries: Entries<Inner>): void;
-  /** The names of the entries that a change concerns, ascending, none twice. Returns undefined if it concerns all. */
-  namesIn(op: Op): readonly string[] | undefined;
-}
-
-/** The position of an entry's bytes. For an absent entry `from` and `to` are equal: it would be inserted there. */
-interface Slot {
-  readonly from: number;
-  readonly to: number;
-}
-
-/** The new content of a slot. An undefined `entry` leaves the slot empty. */
-interface Patch<Inner extends DotStore> {
-  readonly slot: Slot;
-  readonly entry: Entry<Inner> | undefined;
-}
-
-/** The space for patches when a state is encoded again: most changes add less. */
-const PATCH_BYTES = 256;
-
-/** An encoded state whose context is decoded, and whose entries are not. */
-class Packed<Inner extends DotStore> {
-  readonly context: Context;
-  /** The position of the first entry. */
-  readonly start: number;
-  /** The number of entries. */
-  readonly count: number;
-  readonly reader: PartialReader;
-  readonly stamps: StampUnpacker;
-
-  constructor(
-    readonly packing: Packing<Inner>,
-    readonly bytes: Uint8Array,
-  ) {
-    this.reader = new PartialReader(bytes);
-    if (this.reader.u8() !== packing.tag) throw new MalformedBytes("a state of another type");
-    this.stamps = new StampUnpacker(this.reader);
-    this.context = this.stamps.readContext();
-    this.count = this.reader.varint();
-    this.start = this.reader.position;
-  }
-
-  get end(): number {
-    return this.bytes.length;
-  }
-
-  read({ from, to }: Slot): Entry<Inner> | undefined {
-    if (from === to) return undefined;
-    this.reader.moveTo(from);
-    const { context } = this;
-    return this.packing.read(this.reader, this.stamps, { context, removed: EMPTY_CONTEXT }, 1)[0];
-  }
-
-  /**
-   * The encoding with another context and with patches, which ascend. `keepsEarliest` says whether an entry that is
-   * copied has the earliest time. Returns undefined when the table of stamps would change, and with it all other
-   * entries.
-   */
-  patched(context: Context, patches: readonly Patch<Inner>[], keepsEarliest: boolean): Uint8Array | undefined {
-    const { packing, bytes } = this;
-    const added = patches.flatMap(({ entry }) => entry ?? []);
-    const stamps = new StampPacker();
-    stamps.noteContext(context);
-    packing.note(stamps, added);
-    if (keepsEarliest) stamps.noteTime(this.stamps.earliestUs);
-    if (!stamps.hasTableOf(this.stamps)) return undefined;
-    const writer = new Writer(bytes.length + PATCH_BYTES).u8(packing.tag);
-    stamps.writeTable(writer);
-    stamps.writeContext(writer, context);
-    writer.varint(this.count + added.length - patches.filter(({ slot }) => slot.from < slot.to).length);
-    let at = this.start;
-    for (const { slot, entry } of patches) {
-      writer.raw(bytes.subarray(at, slot.from));
-      if (entry !== undefined) packing.write(writer, stamps, [entry]);
-      at = slot.to;
-    }
-    return writer.raw(bytes.subarray(at)).finish();
-  }
-}
-
-/** The slots of an entry that differs between two states. */
-interface Differing {
-  readonly ours: Slot;
-  readonly theirs: Slot;
-}
-
-interface Difference {
-  /** The entries that differ, in the order of their names. */
-  readonly entries: readonly Differing[];
-  /** Whether an entry that is equal in both has a stamp of the earliest time. */
-  readonly keepsEarliest: boolean;
-}
-
-/**
- * Finds the entries in which two states with the same table of stamps differ, by comparing bytes. Undefined when
- * `theirs` is malformed, or when entries remember removals: then a join may also change entries that are equal.
- */
-function differenceOf<Inner extends DotStore>(ours: Packed<Inner>, theirs: Packed<Inner>): Difference | undefined {
-  const left = new Walk(ours);
-  const right = new Walk(theirs);
-  const entries: Differing[] = [];
-  let keepsEarliest = false;
-  let wasSame = true;
-  while (!left.isOver || !right.isOver) {
-    const isSame = left.isSameAs(right);
-    // Entries that are equal to ours are in order, as ours are.
-    if (!isSame || !wasSame) right.checkOrder();
-    wasSame = isSame;
-    if (isSame) keepsEarliest ||= left.metEarliest;
-    const order = isSame ? 0 : left.compare(right);
-    if (!isSame) entries.push({ ours: left.slot(order <= 0), theirs: right.slot(order >= 0) });
-    if (order <= 0) left.next();
-    if (order >= 0) right.next();
-  }
-  const isMalformed = right.isOutOfOrder || theirs.reader.remaining > 0;
-  const isOpaque = isMalformed || ours.reader.metRemoved || theirs.reader.metRemoved;
-  return isOpaque ? undefined : { entries, keepsEarliest };
-}
-
-/** Goes through the entries of one state. */
-class Walk<Inner extends DotStore> {
-  metEarliest = false;
-  isOutOfOrder = false;
-  private before: Skimmed | undefined;
-  private entry: Skimmed | undefined;
-  private from: number;
-  private left: number;
-
-  constructor(private readonly packed: Packed<Inner>) {
-    this.from = packed.start;
-    this.left = packed.count;
-    this.next();
-  }
-
-  get isOver(): boolean {
-    return this.entry === undefined;
-  }
-
-  next(): void {
-    const { reader, packing } = this.packed;
-    this.before = this.entry;
-    this.from = reader.position;
-    reader.metEarliest = false;
-    this.entry = this.left-- > 0 ? reader.entry(packing.skim) : undefined;
-    this.metEarliest = reader.metEarliest;
-  }
-
-  checkOrder(): void {
-    const { packed, before, entry } = this;
-    if (before !== undefined && entry !== undefined && compareNames(packed.bytes, before, packed.bytes, entry) >= 0) {
-      this.isOutOfOrder = true;
-    }
-  }
-
-  /**
-   * The slot of the current entry. `isHere` is false for a name that this state does not have: then the slot is empty.
-   */
-  slot(isHere: boolean): Slot {
-    return { from: this.from, to: isHere ? this.packed.reader.position : this.from };
-  }
-
-  /** Whether the current entries of both have the same bytes. */
-  isSameAs(other: Walk<Inner>): boolean {
-    const a = this.packed.bytes;
-    const b = other.packed.bytes;
-    const from = this.from;
-    const to = this.packed.reader.position;
-    const otherFrom = other.from;
-    if (this.isOver || other.isOver || to - from !== other.packed.reader.position - otherFrom) return false;
-    for (let index = from; index < to; index++) if (a[index] !== b[otherFrom + index - from]) return false;
-    return true;
-  }
-
-  /** Compares the names of the current entries. The end of a state is after all names. */
-  compare(other: Walk<Inner>): number {
-    if (this.entry === undefined) return 1;
-    return other.entry === undefined
-      ? -1
-      : compareNames(this.packed.bytes, this.entry, other.packed.bytes, other.entry);
-  }
-}
-
-function compareNames(a: Uint8Array, ours: Skimmed, b: Uint8Array, theirs: Skimmed): number {
-  return asBuffer(a).compare(b, theirs.nameAt, theirs.nameEnd, ours.nameAt, ours.nameEnd);
-}
-
-/** `refusal` and `mutate` of a lattice, for some of its entries. `elsewhereBytes` is the size of all others. */
-interface ChangingPart<Inner extends DotStore> {
-  refusal(
-    part: Causal<Entries<Inner>>,
-    change: Change,
-    limits: GrowthLimits,
-    elsewhereBytes: number,
-  ): OpRefusal | undefined;
-  mutate(part: Causal<Entries<Inner>>, change: Change): Causal<Entries<Inner>>;
-}
-
-/** Partial decoding for a lattice whose states are entries beside a context: the set and the map. */
-export function packedCausal<Inner extends DotStore>(
-  packing: Packing<Inner>,
-  changing: ChangingPart<Inner>,
-): PackedLattice {
-  return {
-    context: (state) => new Packed(packing, state).context,
-    lastStamp: (state) => lastStampOfAll(new Packed(packing, state)),
-    merge: (a, b) => merge(new Packed(packing, a), new Packed(packing, b)),
-    change: (state, change, limits) => {
-      const names = packing.namesIn(change.op);
-      return names && changeSome(new Packed(packing, state), names, change, limits, changing);
-    },
-  };
-}
-
-/**
- * The highest stamp of a state. Returns undefined when entries remember removals: then the whole state has to be
- * decoded.
- */
-function lastStampOfAll<Inner extends DotStore>({ packing, reader, context, count }: Packed<Inner>): Stamp | undefined {
-  for (let left = count; left > 0; left--) reader.entry(packing.skim);
-  return reader.metRemoved ? undefined : lastStampOf(context);
-}
-
-/** Applies a change that concerns only the entries of these names. */
-function changeSome<Inner extends DotStore>(
-  packed: Packed<Inner>,
-  names: readonly string[],
-  change: Change,
-  limits: GrowthLimits,
-  { refusal, mutate }: ChangingPart<Inner>,
-): OpRefusal | ChangedBytes | undefined {
-  const found = isWholeWhenPruned(packed.context) ? find(packed, names) : undefined;
-  if (found === undefined) return undefined;
-  const store = found.slots.flatMap((slot) => packed.read(slot) ?? []);
-  const before = { context: packed.context, store };
-  const refused = refusal(before, change, limits, found.elsewhereBytes);
-  if (refused !== undefined) return refused;
-  const after = mutate(before, change);
-  const patches = found.slots.map((slot, index) => ({ slot, entry: entryAt(after.store, names[index] as string) }));
-  const bytes = packed.patched(after.context, patches, found.keepsEarliest);
-  const seen = joinContexts(after.context, change.context);
-  return bytes === undefined || !isWholeWhenPruned(seen) ? undefined : { state: bytes, seen };
-}
-
-/** Finds the slots of the entries with these names; undefined when entries remember removals. */
-function find<Inner extends DotStore>({ packing, reader, count, start, end }: Packed<Inner>, names: readonly string[]) {
-  const slots: Slot[] = [];
-  let elsewhereBytes = 0;
-  let keepsEarliest = false;
-  let from = start;
-  for (let left = count; left > 0; left--, from = reader.position) {
-    reader.metEarliest = false;
-    const entry = reader.entry(packing.skim);
-    let order = 1;
-    while (slots.length < names.length && order > 0) {
-      order = reader.compareName(entry, names[slots.length] as string);
-      if (order > 0) slots.push({ from, to: from });
-    }
-    if (order === 0) {
-      slots.push({ from, to: reader.position });
-      continue;
-    }
-    keepsEarliest ||= reader.metEarliest;
-    elsewhereBytes += entry.nameEnd - entry.nameAt + entry.storeBytes;
-  }
-  while (slots.length < names.length) slots.push({ from: end, to: end });
-  return reader.metRemoved ? undefined : { slots, elsewhereBytes, keepsEarliest };
-}
-
-function merge<Inner extends DotStore>(ours: Packed<Inner>, theirs: Packed<Inner>): MergedBytes | undefined {
-  const difference = isSameTable(ours.stamps, theirs.stamps) ? differenceOf(ours, theirs) : undefined;
-  if (difference === undefined) return undefined;
-  const differing = difference.entries.map((each) => {
-    const left = ours.read(each.ours);
-    const right = theirs.read(each.theirs);
-    return { slot: each.ours, left, right, name: left?.name ?? right?.name ?? "" };
-  });
-  const left = differing.flatMap((each) => each.left ?? []);
-  const right = differing.flatMap((each) => each.right ?? []);
-  const contexts = joinContextsOf(ours.context, theirs.context);
-  const joined = ours.packing.stores.join(left, right, contexts);
-  const theirLast = lastStampOf(theirs.context);
-  if (contexts.both === ours.context && joined === left) return { state: ours.bytes, theirLast };
-  const patches = differing.map(({ slot, name }) => ({ slot, entry: entryAt(joined, name) }));
-  const state = ours.patched(contexts.both, patches, difference.keepsEarliest);
-  return state === undefined ? undefined : { state, theirLast };
-}
-
-function isSameTable(ours: StampUnpacker, theirs: StampUnpacker): boolean {
-  const isSame = ours.actors.length === theirs.actors.length && ours.earliestUs === theirs.earliestUs;
-  return isSame && ours.actors.every((actor, number) => actor === theirs.actors[number]);
 }

@@ -4,7 +4,8 @@
  * A merged key may change between a read and a write. So the owner that makes such an edit looks at the value itself,
  * and turns it into a plain edit in the same step. Owners know these edits with the ability `redis-databases`.
  */
-import { inRange, type Range, sortedByScore } from "./redis-range.js";
+import { rankingOf } from "./redis-entries.js";
+import { inRange, type Range } from "./redis-range.js";
 import { type Edit, type EditAnswer, scoreText, type Value } from "./redis-value.js";
 
 export type DependentEdit =
@@ -39,7 +40,7 @@ export function resolveEdit(value: Value | undefined, edit: DependentEdit): Reso
     return resolved(value && { kind: "expire", atMs, when: atMs === undefined ? "some" : "always" }, present.get(""));
   }
   if (edit.kind === "remove-range") {
-    const entries = inRange(sortedByScore(present), edit).map(([name, score]) => [name, scoreText(score)] as const);
+    const entries = inRange(rankingOf(present), edit).map(([name, score]) => [name, scoreText(score)] as const);
     return resolved(entries.length === 0 ? undefined : { kind: "remove", type: "zset", entries }, `${entries.length}`);
   }
   const scores = new Map<string, string>();

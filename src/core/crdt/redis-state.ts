@@ -9,7 +9,8 @@
  */
 import { MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
 import { type Context, covers, EMPTY_CONTEXT, isEmptyContext } from "./causal-context.js";
-import { bytesOfText, isInteger, isScore, isTextOf, type ValueType } from "./redis-value.js";
+import type { Head } from "./packed-state.js";
+import { bytesOfText, isDecimal, isInteger, isScore, isTextOf, type ValueType } from "./redis-value.js";
 import { type Register, register } from "./register.js";
 import { compareStamps, type Stamp } from "./stamp.js";
 import { StampPacker, StampUnpacker } from "./stamp-encoding.js";
@@ -70,25 +71,42 @@ export const BOTTOM: RedisState = {
   entries: [],
 };
 
-export function encode({ base, context, sinceUs, entries }: RedisState): Uint8Array {
+export function encode(state: RedisState): Uint8Array {
+  const { base, context, entries } = state;
   if (base === undefined && isEmptyContext(context)) throw new TypeError("bottom is not encoded");
-  const baseBytes = base === undefined ? NO_BYTES : register.encode(base);
-  const writer = new Writer(64 + baseBytes.length).u8(TAG).varint(baseBytes.length).raw(baseBytes);
-  if (isEmptyContext(context)) return writer.finish();
+  const writer = new Writer(128 + (base?.value.length ?? 0));
   const stamps = new StampPacker();
   stamps.noteContext(context);
-  for (const { items } of entries) {
-    for (const { dot, life, sums } of items) for (const stamp of [dot, life, ...sums]) stamps.note(stamp);
-  }
+  noteEntries(stamps, entries);
+  writeHead(writer, stamps, state);
+  for (const entry of entries) writeEntry(writer, stamps, entry);
+  return writer.finish();
+}
+
+/** Writes what comes before the entries. */
+export function writeHead(writer: Writer, stamps: StampPacker, { base, context, sinceUs }: RedisState): void {
+  const baseBytes = base === undefined ? NO_BYTES : register.encode(base);
+  writer.u8(TAG).varint(baseBytes.length).raw(baseBytes);
+  if (isEmptyContext(context)) return;
   stamps.writeTable(writer);
   stamps.writeContext(writer, context);
   writer.varint(sinceUs);
-  for (const { name, items } of entries) {
-    writeText(writer, name);
-    writer.varint(items.length);
-    for (const item of items) writeItem(writer, stamps, item);
+}
+
+export function noteEntries(stamps: StampPacker, entries: readonly Entry[]): void {
+  for (const { items } of entries) {
+    for (const { dot, life, sums } of items) {
+      stamps.note(dot);
+      stamps.note(life);
+      for (const sum of sums) stamps.note(sum);
+    }
   }
-  return writer.finish();
+}
+
+export function writeEntry(writer: Writer, stamps: StampPacker, { name, items }: Entry): void {
+  writeText(writer, name);
+  writer.varint(items.length);
+  for (const item of items) writeItem(writer, stamps, item);
 }
 
 function writeItem(writer: Writer, stamps: StampPacker, { dot, life, text, sums }: Item): void {
@@ -105,7 +123,7 @@ function writeItem(writer: Writer, stamps: StampPacker, { dot, life, text, sums 
 /** Writes a text behind its length plus 1. A length of 0 stands for undefined. */
 function writeText(writer: Writer, text: string | undefined): void {
   writer.varint(text === undefined ? 0 : text.length + 1);
-  if (text) writer.raw(bytesOfText(text));
+  if (text) writer.latin1(text);
 }
 
 function readText(reader: Reader): string | undefined {
@@ -119,33 +137,44 @@ function expect(isRight: boolean, fault: string): asserts isRight {
 
 export function decode(bytes: Uint8Array): RedisState {
   const reader = new Reader(bytes);
+  const { state, stamps } = readHead(reader);
+  if (stamps === undefined) return state;
+  const entries: Entry[] = [];
+  while (reader.remaining > 0) {
+    const entry = readEntry(reader, stamps, state);
+    expect(entry.name > (entries.at(-1)?.name ?? ""), "names out of order");
+    entries.push(entry);
+  }
+  stamps.end();
+  return { ...state, entries };
+}
+
+/** Reads what comes before the entries. A key that was never edited has no table of stamps. */
+export function readHead(reader: Reader): Head<RedisState> {
   expect(reader.u8() === TAG, "not a key of the type redis");
   const baseLength = reader.varint();
   const base = baseLength === 0 ? undefined : register.decode(reader.raw(baseLength));
-  if (base !== undefined && reader.remaining === 0) return { ...BOTTOM, base };
+  if (base !== undefined && reader.remaining === 0) return { state: { ...BOTTOM, base }, stamps: undefined };
   const stamps = new StampUnpacker(reader);
   const context = stamps.readContext();
   expect(context.vector.length > 0 && context.dots.length === 0, "edits without a version vector");
-  const sinceUs = reader.varint();
-  const entries: Entry[] = [];
-  while (reader.remaining > 0) {
-    const name = readText(reader) ?? "";
-    expect(name > (entries.at(-1)?.name ?? ""), "names out of order");
-    const items: Item[] = [];
-    for (let left = reader.varint(); left > 0; left--) {
-      const item = readItem(reader, stamps, context);
-      const last = items.at(-1);
-      expect(last === undefined || compareStamps(last.dot, item.dot) < 0, "dots out of order");
-      expect(base === undefined || compareStamps(item.life, base.stamp) >= 0, "an item of a life that is over");
-      expect(item.dot.timeUs >= sinceUs, "an item from before the first edit");
-      expect(fits(name, item), "an item that does not fit its entry");
-      items.push(item);
-    }
-    expect(items.length > 0, "an entry of nothing");
-    entries.push({ name, items });
+  return { state: { base, context, sinceUs: reader.varint(), entries: [] }, stamps };
+}
+
+export function readEntry(reader: Reader, stamps: StampUnpacker, { base, context, sinceUs }: RedisState): Entry {
+  const name = readText(reader) ?? "";
+  const items: Item[] = [];
+  for (let left = reader.varint(); left > 0; left--) {
+    const item = readItem(reader, stamps, context);
+    const last = items.at(-1);
+    expect(last === undefined || compareStamps(last.dot, item.dot) < 0, "dots out of order");
+    expect(base === undefined || compareStamps(item.life, base.stamp) >= 0, "an item of a life that is over");
+    expect(item.dot.timeUs >= sinceUs, "an item from before the first edit");
+    expect(fits(name, item), "an item that does not fit its entry");
+    items.push(item);
   }
-  stamps.end();
-  return { base, context, sinceUs, entries };
+  expect(items.length > 0, "an entry of nothing");
+  return { name, items };
 }
 
 export const NO_SUMS: readonly Sum[] = [];
@@ -168,9 +197,11 @@ function fits(name: string, { text, sums }: Item): boolean {
   if (name === EXPIRY) return sums.length === 0 && (text === undefined || /^[1-9][0-9]{0,14}$/.test(text));
   const type = typeOfEntry(name);
   if (type === undefined) return false;
-  if (!sums.every((sum) => isSum(type, sum.text))) return false;
+  // Skimming accepts any decimal number as a score, and what it has accepted must be decodable.
+  const isDecimalScore = (score: string) => type === "zset" && isDecimal(bytesOfText(score), 0, score.length, true);
+  if (!sums.every((sum) => isSum(type, sum.text) || isDecimalScore(sum.text))) return false;
   if (type === "string") return name.length === 1 && text === undefined;
-  return text === undefined ? type !== "set" : isTextOf(type, text);
+  return text === undefined ? type !== "set" : isTextOf(type, text) || isDecimalScore(text);
 }
 
 /**

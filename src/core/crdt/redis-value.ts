@@ -4,7 +4,7 @@
  * All texts are binary strings, with one character for each byte, because names and values may be any bytes.
  */
 import { unreachable } from "../../util/assert.js";
-import { bytesToMapKey, textOf, utf8 } from "../../util/bytes.js";
+import { bytesToMapKey, type NativeBuffer, textOf, utf8 } from "../../util/bytes.js";
 import { entryNameOf } from "./encoding.js";
 import type { Content } from "./lattice.js";
 
@@ -12,13 +12,26 @@ export const COLLECTIONS = ["hash", "set", "zset"] as const;
 export type Collection = (typeof COLLECTIONS)[number];
 export type ValueType = "string" | Collection;
 
+/** The texts of entries by their names. This is a `Map`, or for a large value an `EditedEntries`, which acts like one. */
+export interface ValueEntries extends Iterable<[name: string, text: string]> {
+  readonly size: number;
+  get(name: string): string | undefined;
+  has(name: string): boolean;
+  set(name: string, text: string): void;
+  delete(name: string): void;
+  keys(): Iterable<string>;
+  values(): Iterable<string>;
+}
+
+export type ReadonlyEntries = Omit<ValueEntries, "set" | "delete">;
+
 export interface Value {
   readonly type: ValueType;
   /**
    * The value's entries, of which there is at least one. A string is one entry without a name, the members of a set
    * have no text, and a score is written by `scoreText`.
    */
-  readonly entries: Map<string, string>;
+  readonly entries: ValueEntries;
   /** When the key expires, in milliseconds since 1970, or undefined if it never does. */
   expiresAtMs: number | undefined;
 }
@@ -157,6 +170,41 @@ export function isScore(text: string): boolean {
   return text !== "NaN" && scoreText(Number(text)) === text;
 }
 
+/** The most characters of a number that `scoreText` writes without an exponent. */
+const DECIMAL_BYTES_MAX = 25;
+const MINUS = 0x2d;
+const POINT = 0x2e;
+const ZERO = 0x30;
+
+/**
+ * Whether the bytes from `from` up to `to` are a decimal number without needless zeros or signs. Nearly all scores are.
+ * This is far quicker than `isScore`, but does not notice more digits than a double has.
+ */
+export function isDecimal(bytes: Uint8Array, from: number, to: number, mayHaveFraction: boolean): boolean {
+  const first = bytes[from] === MINUS ? from + 1 : from;
+  if (first >= to || to - from > DECIMAL_BYTES_MAX) return false;
+  let point = to;
+  for (let at = first; at < to; at++) {
+    const digit = (bytes[at] as number) - ZERO;
+    if (bytes[at] === POINT && point === to) point = at;
+    else if (digit < 0 || digit > 9) return false;
+  }
+  if (point === first || (bytes[first] === ZERO && point > first + 1)) return false;
+  if (point === to) return bytes[first] !== ZERO || first === from;
+  return mayHaveFraction && point < to - 1 && bytes[to - 1] !== ZERO;
+}
+
+/** The number in the bytes from `from` up to `to`. Short integers are read without making a text of them. */
+export function numberIn(bytes: NativeBuffer, from: number, to: number): number {
+  let number = 0;
+  for (let at = from; at < to; at++) {
+    const digit = (bytes[at] as number) - ZERO;
+    if (digit < 0 || digit > 9 || to - from > 15) return Number(bytes.latin1Slice(from, to));
+    number = 10 * number + digit;
+  }
+  return number;
+}
+
 /** Whether an entry of a collection can have this text. */
 export function isTextOf(type: Collection, text: string): boolean {
   return type === "hash" || (type === "set" ? text === "" : isScore(text));
@@ -194,7 +242,8 @@ export function jsonOf({ type, entries, expiresAtMs }: Value): Content {
 
 const ASCII = /^[^\u0080-\uffff]*$/;
 
-function toJson(text: string): string | { base64: string } {
+/** A name or a text as it stands in `VALUE_JSON`. */
+export function toJson(text: string): string | { base64: string } {
   if (ASCII.test(text)) return text;
   const bytes = Buffer.from(text, "latin1");
   return textOf(bytes) ?? { base64: bytes.toString("base64") };
@@ -226,7 +275,8 @@ function parseJsonOrNull(json: Uint8Array): Readonly<Record<string, unknown>> | 
   }
 }
 
-function fromJson(shown: unknown): string | undefined {
+/** The reverse of `toJson`. Returns undefined for anything that is no name or text. */
+export function fromJson(shown: unknown): string | undefined {
   if (typeof shown === "string") return entryNameOf(shown);
   const base64 = (shown as { base64?: unknown } | null)?.base64;
   return typeof base64 === "string" ? Buffer.from(base64, "base64").toString("latin1") : undefined;

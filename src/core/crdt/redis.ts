@@ -15,7 +15,7 @@
 import { bytesToMapKey, NO_BYTES } from "../../util/bytes.js";
 import { joinSorted } from "../../util/sorted.js";
 import { contextUpTo, covers, EMPTY_CONTEXT, isEmptyContext, joinContexts, lastStampOf } from "./causal-context.js";
-import type { ChangeAnswers, Content, GrowthLimits, Lattice, View } from "./lattice.js";
+import { type ChangeAnswers, type Content, type GrowthLimits, type Lattice, USE_A_ROW, type View } from "./lattice.js";
 import type { Change, EditRedis, Op, OpRefusal } from "./operation.js";
 import { type AnyEdit, dependsOnValue, resolveEdit, withoutRepeats } from "./redis-dependent-edits.js";
 import {
@@ -45,6 +45,7 @@ import {
   sumOf,
   VALUE_JSON,
   type Value,
+  type ValueEntries,
   type ValueType,
   valueIn,
 } from "./redis-value.js";
@@ -55,7 +56,7 @@ const byName = (a: Entry, b: Entry) => (a.name < b.name ? -1 : a.name > b.name ?
 const byDot = (a: Item, b: Item) => compareStamps(a.dot, b.dot);
 const byActor = (a: Stamp, b: Stamp) => (a.actor < b.actor ? -1 : a.actor > b.actor ? 1 : 0);
 
-function merge(a: RedisState, b: RedisState): RedisState {
+export function merge(a: RedisState, b: RedisState): RedisState {
   if (a === b || b === BOTTOM) return a;
   if (a === BOTTOM) return b;
   const base = register.merge(a.base, b.base);
@@ -82,7 +83,7 @@ function merge(a: RedisState, b: RedisState): RedisState {
  * because an owner that has collected an expired key covers its own old edits with its next one. That would take the
  * expiry from the state of another owner.
  */
-function hasSeen({ context, sinceUs }: RedisState, { dot }: Item): boolean {
+export function hasSeen({ context, sinceUs }: RedisState, { dot }: Pick<Item, "dot">): boolean {
   return dot.timeUs >= sinceUs && covers(context, dot);
 }
 
@@ -117,7 +118,7 @@ function expiryOf({ base, entries: [first] }: RedisState, upTo?: Stamp): number 
 }
 
 /** The state without the lives that have expired: by now, or before the next one began. */
-function withoutExpired(state: RedisState, nowMs: number): RedisState {
+export function withoutExpired(state: RedisState, nowMs: number): RedisState {
   if (state.base?.expiresAtMs === undefined && state.entries[0]?.name !== EXPIRY) return state;
   const lives = livesOf(state);
   return lives.reduce((left, life, index) => {
@@ -147,7 +148,7 @@ function winnerOf(items: readonly Item[]): Item | undefined {
   return items.findLast(({ text }) => text !== undefined);
 }
 
-function textOfItems(type: ValueType, items: readonly Item[], baseText = "0"): string {
+export function textOfItems(type: ValueType, items: readonly Item[], baseText = "0"): string {
   const winner = winnerOf(items);
   let text = winner?.text ?? baseText;
   for (const item of items) {
@@ -159,7 +160,7 @@ function textOfItems(type: ValueType, items: readonly Item[], baseText = "0"): s
 }
 
 /** The value of a state from which `withoutExpired` has removed the expired lives. */
-function valueOfState(state: RedisState): Value | undefined {
+export function valueOfState(state: RedisState): Value | undefined {
   const { base } = state;
   const type = typeOf(state);
   if (type === undefined) return undefined;
@@ -172,6 +173,18 @@ function valueOfState(state: RedisState): Value | undefined {
   const entries = new Map<string, string>();
   for (const { name, items } of own) entries.set(name.slice(1), textOfItems(type, items));
   return { type, entries, expiresAtMs };
+}
+
+/** The entries of a large collection that an edit starts without, because they are not decoded: see redis-packed.ts. */
+export interface Undecoded {
+  /** All entries of the value, decoded or not. */
+  readonly entries: ValueEntries;
+  /** The items of an entry that is still undecoded, if there is one. */
+  itemsOf(name: string): readonly Item[] | undefined;
+  /** Notes that the edit has replaced or removed this entry. */
+  drop(name: string): void;
+  /** Notes that the edit has removed all entries. */
+  dropAll(): void;
 }
 
 /**
@@ -190,10 +203,12 @@ class Editing implements Editable {
     private readonly before: RedisState,
     private readonly stamp: Stamp,
     private readonly nowMs: number,
+    private readonly undecoded: Undecoded | undefined,
   ) {
     const state = withoutExpired(before, nowMs);
     this.base = state.base;
-    this.value = valueOfState(state);
+    const value = valueOfState(state);
+    this.value = value && undecoded ? { ...value, entries: undecoded.entries } : value;
     this.life = (this.value && livesOf(state).at(-1)) ?? stamp;
     const type = this.value?.type;
     const kept = type === undefined ? [] : state.entries.filter(({ name }) => (typeOfEntry(name) ?? type) === type);
@@ -223,12 +238,13 @@ class Editing implements Editable {
       // A collection that loses its last entry keeps its life, so that concurrent additions stay.
       if (!("type" in edit)) this.base = value === undefined ? tombstone(stamp) : baseOf(contentOf(value), stamp);
       this.items.clear();
+      this.undecoded?.dropAll();
       this.life = stamp;
     } else if (edit.kind === "expire") this.write(EXPIRY, value.expiresAtMs?.toString());
     else if (edit.kind === "add") return { status: "done", text: this.add(edit, answer.text as string) };
     else if (edit.kind !== "delete") {
       for (const [name] of edit.entries) {
-        if (!value.entries.has(name)) this.items.delete(LETTERS[edit.type] + name);
+        if (!value.entries.has(name)) this.remove(LETTERS[edit.type] + name);
         else if (edit.kind === "put") this.write(LETTERS[edit.type] + name, value.entries.get(name));
       }
     }
@@ -236,14 +252,26 @@ class Editing implements Editable {
   }
 
   private write(name: string, text: string | undefined): void {
-    this.items.set(name, [{ dot: this.stamp, life: this.life, text, sums: NO_SUMS }]);
+    this.replace(name, [{ dot: this.stamp, life: this.life, text, sums: NO_SUMS }]);
+  }
+
+  private replace(name: string, items: readonly Item[]): void {
+    this.items.set(name, items);
+    this.undecoded?.drop(name);
+  }
+
+  private remove(name: string): void {
+    this.items.delete(name);
+    this.undecoded?.drop(name);
   }
 
   /** Adds to this owner's sum in an entry, and returns the total as reads will show it. */
   private add({ type, name: ownName, by }: Extract<Edit, { kind: "add" }>, total: string): string {
     const { timeUs, actor } = this.stamp;
     const name = LETTERS[type] + ownName;
-    if (!this.items.has(name)) this.write(name, undefined);
+    const present = this.items.get(name) ?? this.undecoded?.itemsOf(name);
+    if (present === undefined) this.write(name, undefined);
+    else this.replace(name, present);
     const items = this.items.get(name) as readonly Item[];
     const item = winnerOf(items) ?? (items.at(-1) as Item);
     const text = sumOf(type, item.sums.find((sum) => sum.actor === actor)?.text ?? "0", by);
@@ -278,7 +306,7 @@ function isBlind(op: Op): boolean {
 }
 
 /** The edits of any change; undefined for JSON that is no value. */
-function editsOf(state: RedisState, { op, context, stamp }: Change): Omit<EditRedis, "kind"> | undefined {
+export function editsOf(state: RedisState, { op, context, stamp }: Change): Omit<EditRedis, "kind"> | undefined {
   if (op.kind === "edit-redis") return op;
   const nowMs = Math.floor(stamp.timeUs / 1000);
   if (op.kind !== "put") {
@@ -298,7 +326,7 @@ function editsOf(state: RedisState, { op, context, stamp }: Change): Omit<EditRe
   return { nowMs, edits: [{ kind: "delete" }, put, { kind: "expire", atMs: expiresAtMs, when: "none" }] };
 }
 
-interface Changed extends ChangeAnswers {
+export interface Changed extends ChangeAnswers {
   readonly before: RedisState;
   readonly after: RedisState;
 }
@@ -312,15 +340,23 @@ const CHANGED = new WeakMap<Change, Changed>();
 function changed(before: RedisState, change: Change): Changed {
   const known = CHANGED.get(change);
   if (known?.before === before) return known;
-  const { nowMs, edits } = editsOf(before, change) ?? { nowMs: 0, edits: [] };
-  const editing = new Editing(before, change.stamp, nowMs);
+  const made = applyEdits(before, editsOf(before, change) ?? { nowMs: 0, edits: [] }, change.stamp, undefined);
+  CHANGED.set(change, made);
+  return made;
+}
+
+export function applyEdits(
+  before: RedisState,
+  { nowMs, edits }: Omit<EditRedis, "kind">,
+  stamp: Stamp,
+  undecoded: Undecoded | undefined,
+): Changed {
+  const editing = new Editing(before, stamp, nowMs, undecoded);
   const answers = withoutRepeats(
     edits,
     edits.map((edit) => editing.apply(edit)),
   );
-  const made = { before, after: editing.state, answers, hasLost: editing.hasLost };
-  CHANGED.set(change, made);
-  return made;
+  return { before, after: editing.state, answers, hasLost: editing.hasLost };
 }
 
 function mutate(state: RedisState, change: Change): RedisState {
@@ -331,9 +367,10 @@ function mutate(state: RedisState, change: Change): RedisState {
 }
 
 /** About the bytes of an item's stamps and lengths. */
-const ITEM_BYTES = 16;
+export const ITEM_BYTES = 16;
 
-function bytesOf({ base, entries }: RedisState): number {
+/** The size of a key, as limits count it. */
+export function bytesOf({ base, entries }: Pick<RedisState, "base" | "entries">): number {
   let bytes = base?.value.length ?? 0;
   for (const { name, items } of entries) {
     for (const { text = "", sums } of items) bytes += name.length + text.length + ITEM_BYTES * (1 + sums.length);
@@ -341,15 +378,24 @@ function bytesOf({ base, entries }: RedisState): number {
   return bytes;
 }
 
-function refusal(state: RedisState, change: Change, { stateBytesMax }: GrowthLimits): OpRefusal | undefined {
+function refusal(state: RedisState, change: Change, limits: GrowthLimits): OpRefusal | undefined {
   if (isBlind(change.op)) return undefined;
   if (editsOf(state, change) === undefined) {
     return { kind: "type-mismatch", detail: `${VALUE_JSON} is JSON such as {"type":"hash","entries":[["a","b"]]}` };
   }
-  const bytes = bytesOf(changed(state, change).after);
+  return sizeRefusal(change.op, bytesOf(state), bytesOf(changed(state, change).after), limits);
+}
+
+/** Why an operation may not take a key from `bytesBefore` to `bytes`. */
+export function sizeRefusal(
+  op: Op,
+  bytesBefore: number,
+  bytes: number,
+  { stateBytesMax }: GrowthLimits,
+): OpRefusal | undefined {
   // A full key may still get an expiry.
-  if (bytes <= stateBytesMax || bytes <= bytesOf(state) + (isExpire(change.op) ? 2 * ITEM_BYTES : 0)) return undefined;
-  const detail = `the key would have ${bytes} bytes; at most ${stateBytesMax} are allowed (stateBytesMax)`;
+  if (bytes <= stateBytesMax || bytes <= bytesBefore + (isExpire(op) ? 2 * ITEM_BYTES : 0)) return undefined;
+  const detail = `the key would have ${bytes} bytes; at most ${stateBytesMax} are allowed (stateBytesMax): ${USE_A_ROW}`;
   return { kind: "too-large", detail };
 }
 

@@ -7,24 +7,29 @@ import { withMarks } from "./clear-mark.js";
 import { counter } from "./counter.js";
 import { type LatticeWithIds, withIds } from "./idempotency.js";
 import type { Lattice } from "./lattice.js";
-import { map } from "./map.js";
-import { redis } from "./redis.js";
+import { packedMap } from "./map.js";
+import { PACKED_BYTES_MIN } from "./partial-decoding.js";
+import { packedRedis } from "./redis-packed.js";
 import { register } from "./register.js";
-import { set } from "./set.js";
+import { packedSet } from "./set.js";
 import { siblings } from "./siblings.js";
 
 /** A lattice of which callers do not know the type of its states. */
 export type AnyLattice = LatticeWithIds<unknown>;
 
-const BUILT: readonly AnyLattice[] = [register, siblings, counter, set, map].map((each) =>
-  withIds(each as Lattice<unknown>),
-);
+const BUILT: readonly AnyLattice[] = [
+  register,
+  siblings,
+  counter,
+  packedSet(PACKED_BYTES_MIN),
+  packedMap(PACKED_BYTES_MIN),
+].map((each) => withIds(each as Lattice<unknown>));
 
 /** The register of buckets with `writes: agreed`. It is no type of its own for users. */
 const AGREED = withIds(agreed as Lattice<unknown>);
 
 /** The lattice of Redis' keys. Redis' clients know no sort keys, so no cell has this type. */
-const REDIS = withIds(redis as Lattice<unknown>);
+const REDIS = withIds(packedRedis(PACKED_BYTES_MIN));
 
 /** The lattice of a row bucket whose cells are registers, and not agreed ones. */
 export const CLEARABLE_CELLS = withMarks(withIds(register as Lattice<unknown>));

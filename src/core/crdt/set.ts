@@ -38,16 +38,17 @@ import {
   type EnclosingContexts,
   entryNameOf,
   noteEntries,
-  type PartialReader,
   readEntries,
   readItems,
   textOfName,
   writeEachEntry,
   writeItems,
 } from "./encoding.js";
-import type { GrowthLimits, Lattice, View } from "./lattice.js";
+import { type Content, type GrowthLimits, type Lattice, USE_A_ROW, type View } from "./lattice.js";
 import type { Change, EditSet, OpRefusal } from "./operation.js";
-import { type Packing, packedCausal } from "./partial-decoding.js";
+import { type CausalType, HAS_VALUE, packedCausal } from "./packed-causal.js";
+import type { PackedState } from "./packed-state.js";
+import type { Skimmer } from "./skimmer.js";
 import type { Renaming, Stamp } from "./stamp.js";
 import type { StampPacker, StampUnpacker } from "./stamp-encoding.js";
 
@@ -125,7 +126,7 @@ export function refusalOfEdit(
   if (more === 0 || bytes + more <= limits.stateBytesMax) return undefined;
   return {
     kind: "too-large",
-    detail: `the set would have ${bytes + more} bytes; at most ${limits.stateBytesMax} are allowed (stateBytesMax)`,
+    detail: `the set would have ${bytes + more} bytes; at most ${limits.stateBytesMax} are allowed (stateBytesMax): ${USE_A_ROW}`,
   };
 }
 
@@ -137,7 +138,11 @@ export function bytesOfElements(elements: Elements): number {
 /** A JSON array of texts, in the order of their UTF-8 bytes. */
 export function jsonOfElements(elements: Elements): string {
   const present = elements.filter(({ store }) => store.length > 0);
-  return `[${present.map(({ name }) => JSON.stringify(textOfName(name))).join(",")}]`;
+  return jsonOfNames(present.map(({ name }) => name));
+}
+
+function jsonOfNames(names: readonly string[]): string {
+  return JSON.stringify(names.map(textOfName));
 }
 
 export function noteElements(stamps: StampPacker, elements: Elements): void {
@@ -166,14 +171,12 @@ export function readElements(
   return readEntries(reader, stamps, place, (_name, within) => readItems(reader, stamps, within, (dot) => dot), count);
 }
 
-/** Skips the dots of one element, and returns their size. */
-export function skimElement(reader: PartialReader): number {
-  return DOT_BYTES * Math.max(1, reader.stamps());
-}
-
-/** The names of the elements that an edit concerns, ascending, none twice. */
-function namesOfEdit({ add, remove }: EditSet): string[] {
-  return [...new Set([...add, ...remove].map(entryNameOf))].sort();
+/** Skims the dots of one element. */
+export function skimElement(skimmer: Skimmer): void {
+  const count = skimmer.count();
+  for (let index = 0; index < count && skimmer.isPlain; index++) skimmer.dot(index === 0);
+  skimmer.size += DOT_BYTES * count;
+  skimmer.traits |= HAS_VALUE;
 }
 
 export type TextSet = Causal<Elements>;
@@ -186,16 +189,6 @@ const ELEMENTS: DotStoreKind<Elements> = {
   rename: renameElements,
   isNone: areNone,
   note: noteElements,
-};
-
-const PACKING: Packing<readonly Stamp[]> = {
-  tag: TAG,
-  stores: ELEMENTS,
-  skim: skimElement,
-  read: readElements,
-  note: noteElements,
-  write: (writer, stamps, elements) => writeEachElement(writer, stamps, elements),
-  namesIn: (op) => (op.kind === "edit-set" ? namesOfEdit(op) : undefined),
 };
 
 function mutate(state: TextSet, change: Change): TextSet {
@@ -226,10 +219,11 @@ function view(state: TextSet): View {
   const { store } = state;
   const context = contextAfterRead(ELEMENTS, state);
   if (areNone(store)) return { contents: [], context };
-  return {
-    contents: [{ contentType: "application/json", value: utf8(`{"value":${jsonOfElements(store)}}`) }],
-    context,
-  };
+  return { contents: [contentOf(jsonOfElements(store))], context };
+}
+
+function contentOf(json: string): Content {
+  return { contentType: "application/json", value: utf8(`{"value":${json}}`) };
 }
 
 function seenIn({ context, store }: TextSet): Context {
@@ -258,11 +252,44 @@ export const set: Lattice<TextSet> = {
   ...causalEncoding(TAG, "a set", ELEMENTS, { write: writeElements, read: readElements }),
   rename: (state, renaming) => renameCausal(ELEMENTS, state, renaming),
   seenIn,
-  packed: packedCausal(PACKING, { refusal, mutate }),
 };
 
 /** Whether a change must read a quorum first. A removal needs a context: the client's, or else that of a quorum. */
 function readsFirst(op: Change["op"], context: Context): boolean {
   const removes = op.kind === "delete" || (op.kind === "edit-set" && op.remove.length > 0);
   return removes && isEmptyContext(context);
+}
+
+type PackedSet = PackedState<TextSet, Entry<Dots>>;
+
+/** The indexes of the entries that only remember removals. */
+function absentIn(packed: PackedSet): number[] {
+  return packed.irregular.filter((index) => packed.entryAt(index).store.length === 0);
+}
+
+const PACKED_SET: CausalType<Dots> = {
+  lattice: set,
+  stores: ELEMENTS,
+  refusal,
+  read: readElements,
+  write: writeEachElement,
+  skim: skimElement,
+  sizeOf: bytesOfElements,
+  namesIn: (op) => (op.kind === "edit-set" ? [...op.add, ...op.remove].map(entryNameOf) : undefined),
+  count: (packed) => packed.count - absentIn(packed).length,
+  get(packed, text) {
+    const index = packed.indexOf(entryNameOf(text));
+    return index >= 0 && packed.entryAt(index).store.length > 0 ? "" : undefined;
+  },
+  content(packed) {
+    const absent = new Set(absentIn(packed));
+    const names: string[] = [];
+    for (let index = 0; index < packed.count; index++) if (!absent.has(index)) names.push(packed.nameAt(index));
+    return contentOf(jsonOfNames(names));
+  },
+};
+
+/** The set with partial decoding of states whose entries have more than `bytesMin` bytes. */
+export function packedSet(bytesMin: number): Lattice<unknown> {
+  return packedCausal(PACKED_SET, bytesMin);
 }

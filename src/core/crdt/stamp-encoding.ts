@@ -12,10 +12,29 @@ import { type Actor, compareStamps, type Stamp } from "./stamp.js";
 
 const ACTOR_BYTES = 8;
 
+export interface StampTable {
+  /** The actors, ascending. */
+  readonly actors: readonly Actor[];
+  readonly earliestUs: number;
+}
+
+const compareActors = (a: Actor, b: Actor) => (a < b ? -1 : 1);
+
+export function isSameTable(ours: StampTable, theirs: StampTable): boolean {
+  const isSame = ours.actors.length === theirs.actors.length && ours.earliestUs === theirs.earliestUs;
+  return isSame && ours.actors.every((actor, number) => actor === theirs.actors[number]);
+}
+
+/** The table in which the stamps of both can be written. */
+export function joinTables(ours: StampTable, theirs: StampTable): StampTable {
+  const actors = [...new Set([...ours.actors, ...theirs.actors])].sort(compareActors);
+  return { actors, earliestUs: Math.min(ours.earliestUs, theirs.earliestUs) };
+}
+
 /** Writes stamps. First `note` every stamp, then write the table, then the stamps. */
 export class StampPacker {
   private readonly numbers = new Map<Actor, number>();
-  private earliestUs: number = Number.MAX_SAFE_INTEGER;
+  earliestUs: number = Number.MAX_SAFE_INTEGER;
   private lastActor: Actor | undefined;
 
   note({ timeUs, actor }: Stamp): void {
@@ -37,16 +56,13 @@ export class StampPacker {
     return this.numbers.has(actor);
   }
 
-  /** Whether the table would be the same as the one that an unpacker has read. */
-  hasTableOf({ actors, earliestUs }: StampUnpacker): boolean {
-    const { numbers } = this;
-    return (
-      earliestUs === this.earliestUs && actors.length === numbers.size && actors.every((each) => numbers.has(each))
-    );
+  /** The table for the stamps that were noted. */
+  table(): StampTable {
+    return { actors: [...this.numbers.keys()].sort(compareActors), earliestUs: this.earliestUs };
   }
 
   writeTable(writer: Writer): void {
-    const actors = [...this.numbers.keys()].sort((a, b) => (a < b ? -1 : 1));
+    const { actors } = this.table();
     writer.varint(actors.length);
     actors.forEach((actor, number) => {
       writer.u64(actor);
@@ -68,7 +84,7 @@ export class StampPacker {
 }
 
 /** Reads stamps that a StampPacker wrote, in the same order. */
-export class StampUnpacker {
+export class StampUnpacker implements StampTable {
   readonly actors: Actor[] = [];
   readonly earliestUs: number;
   private readonly isUsed: boolean[];
@@ -105,6 +121,11 @@ export class StampUnpacker {
     const upTo: Context = { vector, dots: [] };
     if (dots.some((dot) => covers(upTo, dot))) throw new MalformedBytes("a dot that its vector covers");
     return { vector, dots };
+  }
+
+  /** Notes that a stamp which was not read here has the earliest time. */
+  noteEarliestUsed(): void {
+    this.isEarliestUsed = true;
   }
 
   /** Fails unless everything was read and the whole table was used. */

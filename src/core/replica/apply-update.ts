@@ -25,11 +25,12 @@ import { bytesOfRowChange } from "../rpc/codec-fields.js";
 import { type NotUpdated, type RowChange, TRY_AGAIN_LATER, type UpdateResult } from "../rpc/messages.js";
 import type { EntryAges } from "./entry-age.js";
 import type { HybridClock } from "./hybrid-clock.js";
+import { LargeKeyWarnings, WARNED_SHARE } from "./large-keys.js";
 import type { Replica, StoredRow } from "./replica.js";
-import { bucketOfRow } from "./rows.js";
+import { bucketOfRow, keyOfRow } from "./rows.js";
 
 export interface UpdateApplierParts {
-  readonly world: Pick<World, "meter">;
+  readonly world: Pick<World, "meter" | "log" | "clock">;
   readonly limits: Limits;
   readonly latticeOf: (bucket: string) => AnyLattice;
   /** Why a bucket cannot be used now: a running node takes it for another type; undefined when it can. */
@@ -46,7 +47,11 @@ export interface UpdateApplierParts {
 type OnResult = (result: UpdateResult) => void;
 
 export class UpdateApplier {
-  constructor(private readonly parts: UpdateApplierParts) {}
+  private readonly largeKeys: LargeKeyWarnings;
+
+  constructor(private readonly parts: UpdateApplierParts) {
+    this.largeKeys = new LargeKeyWarnings(parts.world);
+  }
 
   /**
    * Makes these changes, or as many of the first ones as fit into one message. `onDone` is called when each is durable
@@ -90,7 +95,7 @@ export class UpdateApplier {
       return onResult({ status: "stale" });
     const bucket = bucketOfRow(request.row);
     if (bucketRefusal(bucket) !== undefined) return onResult({ status: TRY_AGAIN_LATER });
-    new RowUpdate(this.parts, latticeOf(bucket), request, onResult).stamp();
+    new RowUpdate(this.parts, this.largeKeys, latticeOf(bucket), request, onResult).stamp();
   }
 }
 
@@ -111,6 +116,7 @@ class RowUpdate {
 
   constructor(
     private readonly parts: UpdateApplierParts,
+    private readonly largeKeys: LargeKeyWarnings,
     private readonly lattice: AnyLattice,
     private readonly request: RowChange,
     private readonly onResult: OnResult,
@@ -140,6 +146,7 @@ class RowUpdate {
     const { after, seen } = changed;
     // Not bottom: it contains the stamp of this update.
     const state = after.bytes;
+    this.checkSize(after, state.length);
     const answered = lattice.answersTo?.(base.state.state, change);
     if (answered?.hasLost) this.parts.world.meter.count("murmur_lost_updates_total", { kind: "type" });
     this.commit(base, after === base.storedState ? undefined : state, (isReady) => {
@@ -147,6 +154,14 @@ class RowUpdate {
       if (answered === undefined) this.onResult({ status: "updated", isReady, state, createdAtUs, seen });
       else this.onResult({ status: "answered", isReady, state, createdAtUs, seen, answers: answered.answers });
     });
+  }
+
+  private checkSize(after: StateInBytes<unknown>, encodedBytes: number): void {
+    const { stateBytesMax: bytesMax } = this.parts.limits;
+    if (encodedBytes * COUNTED_PER_ENCODED_MAX < WARNED_SHARE * bytesMax) return;
+    const { row } = this.request;
+    const bytes = this.lattice.entriesSize?.(after.state) ?? 0;
+    this.largeKeys.check({ bucket: bucketOfRow(row), key: keyOfRow(row), bytes, limitName: "stateBytesMax", bytesMax });
   }
 
   /** The latest state, or why it cannot be changed. Decodes it again only if the row has changed. */
@@ -195,6 +210,9 @@ class RowUpdate {
     this.onResult({ status });
   }
 }
+
+/** Limits count the entries of a state as at most so many times their encoded bytes. */
+const COUNTED_PER_ENCODED_MAX = 4;
 
 const MISMATCH = { kind: "type-mismatch", detail: "the type of this bucket does not support this operation" } as const;
 

@@ -7,6 +7,7 @@ import {
   type Edit,
   type EditAnswer,
   type Editable,
+  type ReadonlyEntries,
   type Value,
   type ValueType,
 } from "../../core/crdt/redis-value.js";
@@ -14,7 +15,7 @@ import { NOT_AN_INTEGER } from "./arguments.js";
 import { Refusal, type Reply, unsupported } from "./reply.js";
 
 const WRONG_TYPE = new Refusal("WRONGTYPE Operation against a key holding the wrong kind of value");
-const NO_ENTRIES: ReadonlyMap<string, string> = new Map();
+const NO_ENTRIES: ReadonlyEntries = new Map<string, string>();
 
 /** A reply, or one that is known when the edits are stored. */
 export type DeferredReply = Reply | (() => Reply);
@@ -47,7 +48,7 @@ export class Draft implements Editable {
   }
 
   /** The entries of the value, which are empty if the key has none. Throws a refusal if the value has another type. */
-  entries(type: ValueType): ReadonlyMap<string, string> {
+  entries(type: ValueType): ReadonlyEntries {
     if (this.value !== undefined && this.value.type !== type) throw WRONG_TYPE;
     return this.value?.entries ?? NO_ENTRIES;
   }

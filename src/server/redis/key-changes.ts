@@ -8,16 +8,19 @@
 import type { Level } from "../../core/config/limits.js";
 import { failureBeforeSending } from "../../core/coordinator/coordinator.js";
 import { EMPTY_CONTEXT, highestTimeUs, lastStampOf } from "../../core/crdt/causal-context.js";
-import type { Content, View } from "../../core/crdt/lattice.js";
+import { bytesOfView, type Content, USE_A_ROW, type View } from "../../core/crdt/lattice.js";
 import type { Op } from "../../core/crdt/operation.js";
 import { withRepeats } from "../../core/crdt/redis-dependent-edits.js";
-import { contentOf, jsonOf, stringValue, unlessExpired, type Value, valueIn } from "../../core/crdt/redis-value.js";
+import { contentOf, stringValue, unlessExpired, VALUE_JSON, type Value } from "../../core/crdt/redis-value.js";
+import { LargeKeyWarnings } from "../../core/replica/large-keys.js";
 import type { Edge } from "../http/server/edge.js";
 import type { Step } from "./command.js";
 import { type DeferredReply, Draft } from "./draft.js";
+import { editedJsonOf, lazyValueIn } from "./json-entries.js";
 import type { Target } from "./keyspace.js";
 import { FailureRefusal, type NodeRequests } from "./node-requests.js";
-import { asRefusal, Refusal, type Reply } from "./reply.js";
+import { asRefusal, Refusal, type Reply, sizeOf } from "./reply.js";
+import { TimeSlices } from "./time-slices.js";
 
 /** The steps of a command or a transaction on one key. */
 export interface Job {
@@ -38,27 +41,41 @@ export interface Job {
 const UNREAD: View = { contents: [], context: EMPTY_CONTEXT };
 /** The longest pause before the first retry after another node has changed the key first. It grows with each try. */
 const PAUSE_MS = 2;
+/** The commands on a collection with more bytes than this run in time slices. */
+const LARGE_BYTES = 16 * 1024;
+/** No further job on a large collection joins those whose replies have so many bytes, since all are encoded in one turn. */
+const REPLIES_BYTES_MAX = 1024 * 1024;
+
+/** A draft, and for each job that has worked on it the replies of its steps. See `KeyChanges.make`. */
+interface Worked {
+  readonly draft: Draft;
+  readonly replies: (DeferredReply[] | undefined)[];
+}
 
 export class KeyChanges {
+  private readonly slices = new TimeSlices();
+  private readonly largeKeys: LargeKeyWarnings;
+
   constructor(
     private readonly requests: NodeRequests,
-    private readonly edge: Pick<Edge, "limits" | "wallMs" | "node">,
-  ) {}
+    private readonly edge: Pick<Edge, "limits" | "wallMs" | "node" | "meter" | "log">,
+  ) {
+    const { meter, log } = edge;
+    this.largeKeys = new LargeKeyWarnings({ meter, log, clock: { nowMs: () => performance.now() } });
+  }
 
   /**
    * Runs jobs that all have the same levels. Returns for each job the replies of its steps, or undefined if its watched
-   * key has changed.
+   * key has changed. If the replies are large, only the first jobs are run, and the result is shorter than `jobs`.
    */
   async make(target: Target, jobs: readonly Job[]): Promise<(Reply[] | undefined)[]> {
     const { read, write } = jobs[0] as Job;
     const untilMs = performance.now() + this.edge.limits.requestDeadlineMs;
     for (let tries = 1; ; tries++) {
       const view = read === undefined ? UNREAD : await this.requests.read(target, read);
-      const draft = this.draftOf(target, view);
-      const replies = jobs.map(({ steps, watched }) => {
-        const hasChanged = watched !== undefined && (draft.changes.length > 0 || watched !== versionIn(view, draft));
-        return hasChanged ? undefined : steps.map((step) => runStep(step, draft));
-      });
+      const { draft, replies } = isLargeCollection(view)
+        ? await this.workInSlices(target, view, jobs)
+        : this.work(target, view, jobs);
       try {
         if (write !== undefined && draft.needsWrite) await this.save(target, write, draft, view);
         return replies.map((later) => later?.map((reply) => (typeof reply === "function" ? reply() : reply)));
@@ -70,15 +87,40 @@ export class KeyChanges {
     }
   }
 
+  private work(target: Target, view: View, jobs: readonly Job[]): Worked {
+    const draft = this.draftOf(target, view);
+    const run = (job: Job) =>
+      hasChanged(job, view, draft) ? undefined : job.steps.map((step) => runStep(step, draft));
+    return { draft, replies: jobs.map(run) };
+  }
+
+  /** Works as `work` does, but lets other clients be served in between. The draft is private, so they cannot disturb it. */
+  private async workInSlices(target: Target, view: View, jobs: readonly Job[]): Promise<Worked> {
+    const draft = await this.slices.run(() => this.draftOf(target, view));
+    const replies: Worked["replies"] = [];
+    let bytes = 0;
+    for (const job of jobs) {
+      if (bytes > REPLIES_BYTES_MAX) break;
+      const own: DeferredReply[] | undefined = hasChanged(job, view, draft) ? undefined : [];
+      for (const step of own === undefined ? [] : job.steps) {
+        const reply = await this.slices.run(() => runStep(step, draft));
+        if (typeof reply !== "function") bytes += sizeOf(reply);
+        own?.push(reply);
+      }
+      replies.push(own);
+    }
+    return { draft, replies };
+  }
+
   /** Reads the version of a key in an agreed bucket, for WATCH. */
   async versionOf(target: Target): Promise<string> {
     const view = await this.requests.read(target, "QUORUM");
     return versionIn(view, this.draftOf(target, view));
   }
 
-  private draftOf({ kind }: Target, { contents: [content] }: View): Draft {
+  private draftOf({ kind }: Target, { contents: [content], collection }: View): Draft {
     const nowMs = Math.floor(this.edge.wallMs());
-    const value = content && valueIn(content);
+    const value = collection && "toValue" in collection ? collection.toValue() : content && lazyValueIn(content);
     if (content !== undefined && value === undefined) {
       throw new Refusal(`WRONGTYPE this key was written over HTTP, and is no valid ${content.contentType}`);
     }
@@ -114,11 +156,16 @@ export class KeyChanges {
   private saveAgreed(target: Target, level: Level, { value }: Draft, { contents, context }: View): Promise<unknown> {
     const { valueBytesMax } = this.edge.limits;
     const isPlain = (value: Value) => value.type === "string" && value.expiresAtMs === undefined;
-    const op = value === undefined ? DELETE : put(isPlain(value) ? contentOf(value) : jsonOf(value));
-    if (op.kind === "put" && op.value.length > valueBytesMax) {
-      const detail = `the key would have ${op.value.length} bytes; an agreed one has at most ${valueBytesMax} (valueBytesMax)`;
+    const op = value === undefined ? DELETE : put(isPlain(value) ? contentOf(value) : editedJsonOf(value));
+    const bytes = op.kind === "put" ? op.value.length : 0;
+    const isCollection = value !== undefined && value.type !== "string";
+    if (bytes > valueBytesMax) {
+      const remedy = isCollection ? `: ${USE_A_ROW}` : "";
+      const detail = `the key would have ${bytes} bytes; an agreed one has at most ${valueBytesMax} (valueBytesMax)${remedy}`;
       throw new FailureRefusal(failureBeforeSending("too-large", level, detail));
     }
+    const { bucket, key } = target;
+    if (isCollection) this.largeKeys.check({ bucket, key, bytes, limitName: "valueBytesMax", bytesMax: valueBytesMax });
     const version = contents.length === 0 ? undefined : lastStampOf(context);
     const condition = version === undefined ? ABSENT : { kind: "versions" as const, versions: [version] };
     return this.requests.write(target, level, { op, context, condition });
@@ -149,6 +196,16 @@ const ABSENT = { kind: "absent" } as const;
 
 function put({ contentType, value, expiresAtMs }: Content): Op {
   return { kind: "put", contentType, value, expiresAtMs };
+}
+
+function isLargeCollection(view: View): boolean {
+  const isCollection = view.collection !== undefined || view.contents[0]?.contentType === VALUE_JSON;
+  return isCollection && bytesOfView(view) > LARGE_BYTES;
+}
+
+/** Whether the key that a job watches has changed, be it by an earlier job on the same draft. */
+function hasChanged({ watched }: Job, view: View, draft: Draft): boolean {
+  return watched !== undefined && (draft.changes.length > 0 || watched !== versionIn(view, draft));
 }
 
 function runStep({ work }: Step, draft: Draft): DeferredReply {

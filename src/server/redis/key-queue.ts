@@ -71,16 +71,23 @@ export class KeyQueue {
   }
 
   private async run(target: Target, together: readonly Waiting[]): Promise<void> {
+    for (let left = together; left.length > 0; ) left = await this.runFirst(target, left);
+  }
+
+  /** Runs all jobs, or the first ones if their replies are large. Returns those that are left. */
+  private async runFirst(target: Target, together: readonly Waiting[]): Promise<readonly Waiting[]> {
     try {
       const jobs = together.map(({ job }) => job);
       const replies = await this.changes.make(target, jobs);
-      for (const [index, { resolve }] of together.entries()) resolve(replies[index]);
+      for (const [index, own] of replies.entries()) together[index]?.resolve(own);
+      return together.slice(replies.length);
     } catch (thrown) {
       const refusal = asRefusal(thrown);
       const isTooLarge = refusal instanceof FailureRefusal && refusal.failure.kind === "too-large";
       // No command is refused for the size of the others.
       if (isTooLarge && together.length > 1) for (const waiting of together) await this.run(target, [waiting]);
       else for (const { reject } of together) reject(refusal);
+      return [];
     }
   }
 }

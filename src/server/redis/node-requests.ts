@@ -103,7 +103,8 @@ export class NodeRequests {
   async read({ bucket, key, settings: { hedge } }: Target, level: Level): Promise<View> {
     const { edge } = this;
     const startedMs = performance.now();
-    const request = { bucket, key, level, deadlineMs: edge.limits.requestDeadlineMs, hedge, readRepair: true };
+    const deadlineMs = edge.limits.requestDeadlineMs;
+    const request = { bucket, key, level, deadlineMs, hedge, readRepair: true, isInParts: true };
     let outcome = await this.reads.ask(request);
     // The value had no room beside the others of its batch.
     if (!outcome.ok && outcome.failure.kind === "too-large") {

@@ -175,6 +175,7 @@ const READS_AND_WRITES: Metrics = {
   murmur_siblings_warned_total: counter("Reads and writes that met a key with siblingsWarn siblings or more.", {
     bucket: "as in the cluster file; * for all others",
   }),
+  murmur_large_keys_warned_total: counter("Changes of a collection that has half of its largest size or more."),
   murmur_user_merges_total: counter("Reads that called the merge function of a bucket.", {
     result: "merged, failed, timeout, busy",
   }),

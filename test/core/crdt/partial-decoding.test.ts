@@ -1,20 +1,26 @@
-/** Partial decoding of large states, and malformed bytes from outside. */
+/** Partial decoding of large states: it gives the bytes of whole decoding, avoids it, and refuses the same bytes. */
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { type TestContext, test } from "node:test";
 import fc from "fast-check";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
-import { withIds } from "../../../src/core/crdt/idempotency.js";
+import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Lattice } from "../../../src/core/crdt/lattice.js";
 import { map } from "../../../src/core/crdt/map.js";
 import { MAP_DEPTH_MAX } from "../../../src/core/crdt/map-fields.js";
 import type { EditMap, EditSet, Op } from "../../../src/core/crdt/operation.js";
-import { StateInBytes } from "../../../src/core/crdt/partial-decoding.js";
+import { redis } from "../../../src/core/crdt/redis.js";
+import type { AnyEdit } from "../../../src/core/crdt/redis-dependent-edits.js";
+import type { Collection } from "../../../src/core/crdt/redis-value.js";
+import { latticeNamed } from "../../../src/core/crdt/registry.js";
 import { set } from "../../../src/core/crdt/set.js";
 import { equalBytes, MalformedBytes } from "../../../src/util/bytes.js";
+import { SEED } from "../../seed.js";
 import { at, changeOf } from "./arbitraries.js";
+import { alwaysPacked, checkChangeInBytes, checkMergeInBytes } from "./partial-decoding.js";
 
-const NAMES = Array.from({ length: 200 }, (_, index) => `name ${String(index).padStart(3, "0")}`);
+const NAMES = Array.from({ length: 300 }, (_, index) => `name ${String(index).padStart(3, "0")}`);
 const NOTHING: EditMap = { kind: "edit-map", set: [], counters: [], sets: [], maps: [], remove: [] };
+const DELETE: Op = { kind: "delete" };
 
 const elements = (add: readonly string[], remove: readonly string[] = []): EditSet => ({
   kind: "edit-set",
@@ -24,118 +30,200 @@ const elements = (add: readonly string[], remove: readonly string[] = []): EditS
 const fields = (edit: Partial<EditMap>): EditMap => ({ ...NOTHING, ...edit });
 const registers = (names: readonly string[], json = "1") => fields({ set: names.map((name) => [name, json]) });
 const count = (name: string) => fields({ counters: [[name, { kind: "add", by: 1 }]] });
-
-/** Fields of all kinds. */
-const MIXED: readonly EditMap[] = [
-  registers(NAMES),
-  count("counted"),
-  fields({ sets: [["many", elements(NAMES)]] }),
-  fields({ maps: [["within", registers(NAMES)]] }),
-];
+const edits = (...all: AnyEdit[]): Op => ({ kind: "edit-redis", nowMs: 0, edits: all });
+const expire = (atMs: number | undefined): AnyEdit => ({ kind: "expire", atMs, when: "always" });
 
 interface Subject {
+  readonly name: string;
   readonly lattice: Lattice<unknown>;
+  /** These make a large state. The first adds "oldest", which so has the earliest stamp. */
   readonly grow: readonly Op[];
-  /** Each changes a few of many entries. */
+  /** Each changes a few of many entries, or removes many. */
   readonly changes: readonly Op[];
+}
+
+function redisSubject(type: Collection): Subject {
+  const textOf = (index: number) => (type === "set" ? "" : String((index % 7) / (type === "zset" ? 3 : 1)));
+  const put = (...names: string[]): AnyEdit => ({
+    kind: "put",
+    type,
+    entries: names.map((name, index) => [name, textOf(index)]),
+  });
+  const remove = (...names: string[]): AnyEdit => ({
+    kind: "remove",
+    type,
+    entries: names.map((name) => [name, undefined]),
+  });
+  const add = (name: string): AnyEdit => (type === "set" ? put(name) : { kind: "add", type, name, by: "3" });
+  const ranges: AnyEdit[] = [
+    { kind: "remove-range", by: "RANK", min: "0", max: "2" },
+    { kind: "remove-range", by: "BYSCORE", min: "(1", max: "1.5" },
+    { kind: "put-scores", entries: [["name 010", "Infinity"]] },
+  ];
+  return {
+    name: type,
+    lattice: redis as Lattice<unknown>,
+    grow: [edits(put("oldest")), edits(put(...NAMES), expire(5000)), edits(add("name 020"))],
+    changes: [
+      edits(put("a first one", "name 100", "zuletzt \xff")),
+      edits(add("name 020"), add("name 021"), add("new"), add("name 021")),
+      edits(remove("name 000", "name 077", "nobody has it"), add("name 077")),
+      edits(remove("oldest")),
+      edits(expire(9000)),
+      edits(expire(undefined)),
+      edits(add("name 030"), ...ranges, put("name 000"), ...ranges),
+      edits({ kind: "add", type: "string", name: "", by: "1" }),
+      edits(remove(...NAMES, "oldest"), put("again")),
+      edits({ kind: "delete" }, add("name 020")),
+      { kind: "put", contentType: "text/plain", value: Buffer.from("a string"), expiresAtMs: undefined },
+      DELETE,
+    ],
+  };
 }
 
 const SUBJECTS: readonly Subject[] = [
   {
-    lattice: withIds(set) as Lattice<unknown>,
-    grow: [elements(NAMES), elements(["of the second"])],
+    name: "a set",
+    lattice: set as Lattice<unknown>,
+    grow: [elements(["oldest"]), elements(NAMES), elements(["of the second, ä € 😀"])],
     changes: [
       elements(["a first one"]),
       elements(["name 100a", "name 100"]),
       elements(["zuletzt ä"]),
-      elements([], ["name 000", "name 077", "name 199"]),
+      elements([], ["name 000", "name 077", "name 299"]),
+      elements([], ["oldest"]),
       elements(["name 001"], ["name 002", "nobody has it"]),
+      DELETE,
     ],
   },
   {
-    lattice: withIds(map) as Lattice<unknown>,
-    grow: MIXED,
+    name: "a map",
+    lattice: map as Lattice<unknown>,
+    grow: [
+      registers(["oldest"]),
+      registers(NAMES, '"ä"'),
+      count("counted"),
+      fields({ sets: [["many", elements(NAMES.slice(0, 20))]] }),
+      fields({ maps: [["within", { ...registers(NAMES.slice(0, 20)), counters: count("inner").counters }]] }),
+    ],
     changes: [
       registers(["a first one", "name 100", "zuletzt ä"], '"other"'),
       count("counted"),
       count("new"),
       fields({ sets: [["many", elements(["one more"], ["name 003"])]] }),
       fields({ maps: [["within", registers(["name 004"])]] }),
-      fields({ remove: ["name 005", "many", "nobody has it"] }),
+      fields({ remove: ["oldest"] }),
+      fields({ remove: ["name 005", "many", "counted", "nobody has it"] }),
+      DELETE,
     ],
   },
+  ...(["hash", "set", "zset"] as const).map(redisSubject),
 ];
 
-/** A state that two owners have changed in turn, after a third. */
+/** A state that two owners have changed in turn. */
 function grown({ lattice, grow }: Subject): unknown {
   return grow.reduce<unknown>(
-    (state, op, index) => lattice.mutate(state, changeOf(op, at(10 + index, BigInt(1 + (index % 2))))),
-    lattice.mutate(lattice.bottom, changeOf(grow[0] as Op, at(5, 3n))),
+    (state, op, index) => lattice.mutate(state, changeOf(op, at(200 * (index + 1), BigInt(2 + (index % 2))))),
+    lattice.bottom,
   );
 }
 
+/** The bytes of the largest state that was decoded whole since the call. */
+function watchDecoding(context: TestContext, lattice: Lattice<unknown>): () => number {
+  const { mock } = context.mock.method(lattice, "decode");
+  return () => Math.max(0, ...mock.calls.map((call) => call.arguments[0].length));
+}
+
 for (const subject of SUBJECTS) {
-  const { lattice, changes } = subject;
-  const { packed } = lattice;
+  const { name, lattice, changes } = subject;
   const before = grown(subject);
   const bytes = lattice.encode(before);
 
-  test(`${lattice.name}: a change of a few entries does not decode the others`, () => {
+  test(`${name}: a change, also by a new owner, and its merge do not decode the whole state`, (context) => {
+    const stored = latticeNamed(lattice.name) as Lattice<unknown>;
+    const largestDecoded = watchDecoding(context, lattice);
     for (const [index, op] of changes.entries()) {
-      const change = changeOf(op, at(100 + index, 1n));
-      const changed = packed?.change(bytes, change, DEFAULT_LIMITS);
-      assert.ok(changed !== undefined && "state" in changed, `change ${index}`);
-      const after = lattice.encode(lattice.mutate(before, change));
-      assert.ok(equalBytes(changed.state, after), `change ${index}`);
-      assert.ok(equalBytes(packed?.merge(bytes, after)?.state ?? bytes, after), `merge ${index}`);
-      assert.equal(packed?.merge(after, bytes)?.state, after, `stale ${index}`);
+      const change = changeOf(op, at(5000, BigInt(1 + (index % 2))));
+      const state = stored.decode(bytes);
+      assert.equal(stored.refusal(state, change, DEFAULT_LIMITS), undefined);
+      const after = stored.encode(stored.mutate(state, change));
+      assert.ok(equalBytes(after, lattice.encode(lattice.mutate(before, change))), `change ${index}`);
+      const newer = stored.decode(after);
+      assert.ok(equalBytes(stored.encode(stored.merge(state, newer)), after), `merge ${index}`);
+      assert.equal(stored.merge(newer, state), newer, `stale ${index}`);
+      stored.viewInParts?.(newer, 1);
+      stored.isDead(newer, 1);
     }
+    assert.ok(largestDecoded() < bytes.length / 4, `${largestDecoded()} of ${bytes.length} bytes`);
   });
 
-  test(`${lattice.name}: concurrent changes of two owners merge without decoding the other entries`, () => {
-    const [one, two] = [1n, 2n].map((actor) =>
-      changes.reduce((state, op, index) => {
-        const isMine = index % 2 === Number(actor % 2n);
-        return isMine ? lattice.mutate(state, changeOf(op, at(100 + index, actor))) : state;
-      }, before),
-    );
-    const merged = packed?.merge(lattice.encode(one), lattice.encode(two));
-    assert.deepEqual(merged?.theirLast, lattice.lastStamp(two));
-    assert.ok(equalBytes(merged?.state ?? bytes, lattice.encode(lattice.merge(one, two))));
-  });
-
-  test(`${lattice.name}: damaged bytes are refused, or merge into a valid state`, () => {
-    const theirs = lattice.encode(
-      changes.reduce((state, op) => lattice.mutate(state, changeOf(op, at(200, 2n))), before),
-    );
-    const damage = fc.record({ at: fc.nat(theirs.length - 1), byte: fc.nat(255), cut: fc.boolean() });
-    fc.assert(
-      fc.property(fc.array(damage, { minLength: 1, maxLength: 3 }), (damages) => {
-        const broken = Buffer.from(theirs);
-        for (const { at, byte } of damages) broken[at] = byte;
-        const end = damages[0]?.cut === true ? damages[0].at : broken.length;
-        try {
-          const { both } = StateInBytes.of(lattice, bytes).merge(StateInBytes.of(lattice, broken.subarray(0, end)));
-          assert.ok(equalBytes(lattice.encode(lattice.decode(both.bytes)), both.bytes));
-        } catch (error) {
-          assert.ok(error instanceof MalformedBytes, `${error}`);
+  test(`${name}: three owners that change and merge at random get the bytes of whole decoding`, () => {
+    const change = fc.record({
+      op: fc.constantFrom(...changes, ...changes.slice(0, 6), ...subject.grow),
+      /** The owner from which the client has read its context. */
+      readAt: fc.option(fc.nat(2)),
+      nowMs: fc.constantFrom(0, 0, 0, 0, 0, 6000),
+      stateBytesMax: fc.constantFrom(2000, 1e6, 1e6, 1e6),
+    });
+    const steps = fc.array(fc.tuple(fc.nat(2), fc.oneof(change, fc.nat(2))), { maxLength: 12, size: "max" });
+    const property = fc.property(fc.boolean(), steps, (isThirdEmpty, all) => {
+      const states = [before, before, isThirdEmpty ? lattice.bottom : before];
+      for (const [index, [owner, step]] of all.entries()) {
+        const own = states[owner];
+        if (typeof step === "number") {
+          checkMergeInBytes(lattice, own, states[step]);
+          states[owner] = lattice.merge(own, states[step]);
+          continue;
         }
-      }),
-      { numRuns: 3000, includeErrorInReport: true },
+        const { op, readAt, nowMs, stateBytesMax } = step;
+        const context = readAt === null ? EMPTY_CONTEXT : lattice.view(states[readAt], 0).context;
+        const stamp = at(5000 + 1000 * index, BigInt(owner === 2 ? 1 : 2 + owner));
+        const made = { op: "nowMs" in op ? { ...op, nowMs } : op, stamp, context };
+        checkChangeInBytes(lattice, own, made, { ...DEFAULT_LIMITS, stateBytesMax });
+        states[owner] = lattice.mutate(own, made);
+      }
+    });
+    fc.assert(property, { seed: SEED, numRuns: 25, includeErrorInReport: true });
+  });
+
+  test(`${name}: damaged bytes are refused exactly if whole decoding refuses them`, () => {
+    const packed = alwaysPacked(lattice);
+    const few = subject.changes.slice(0, 6).concat(subject.grow.slice(2));
+    const small = lattice.encode(
+      few.reduce(
+        (state, op, index) => lattice.mutate(state, changeOf(op, at(99 * index + 1, BigInt(1 + (index % 2))))),
+        lattice.bottom,
+      ),
     );
+    const accepts = (decoding: Lattice<unknown>, broken: Uint8Array) => {
+      try {
+        decoding.decode(broken);
+        return true;
+      } catch (error) {
+        assert.ok(error instanceof MalformedBytes, `${error}`);
+        return false;
+      }
+    };
+    const byte = fc.oneof(fc.nat(255), fc.nat(4), fc.constantFrom(0x2d, 0x2e, 0x30, 0x80, 0xa0, 0xe0, 0xed, 0xf4));
+    const damages = fc.array(fc.tuple(fc.nat(small.length - 1), byte), { minLength: 1, maxLength: 2 });
+    const end = fc.oneof({ weight: 9, arbitrary: fc.constant(small.length) }, fc.nat(small.length));
+    const property = fc.property(damages, end, (all, length) => {
+      const broken = Buffer.from(small.subarray(0, length));
+      for (const [position, value] of all) broken[position] = value;
+      assert.equal(accepts(packed, broken), accepts(lattice, broken));
+    });
+    fc.assert(property, { seed: SEED, numRuns: 2000, includeErrorInReport: true });
   });
 }
 
 test("entries that are out of order, repeated, or not as many as announced are refused", () => {
-  const headUpTo = (dot: string) => `040100000000000000010000000000000001${"01"}${dot}${"00"}`;
+  const head = `040100000000000000010000000000000001${"01"}${"0005"}${"00"}`;
   const element = (name: string, dot: string) => `02${name}01${dot}`;
-  const ours = `${headUpTo("0001")}02${element("62", "0000")}${element("64", "0001")}`;
-  const merge = (theirs: string) =>
-    StateInBytes.of(set, Buffer.from(ours, "hex")).merge(StateInBytes.of(set, Buffer.from(theirs, "hex")));
-  const more = [element("61", "0002"), element("63", "0003"), element("65", "0004")] as const;
+  const decode = (entries: string) => alwaysPacked(set).decode(Buffer.from(head + entries, "hex"));
+  const more = [element("61", "0002"), element("63", "0003")] as const;
   const first = element("62", "0000");
   const last = element("64", "0001");
-  assert.equal(merge(`${headUpTo("0005")}03${first}${more[1]}${last}`).both.state.store.length, 3);
+  assert.equal(alwaysPacked(set).entriesSize?.(decode(`03${first}${more[1]}${last}`)), 33);
   for (const entries of [
     `03${first}${more[0]}${last}`,
     `03${more[1]}${first}${last}`,
@@ -145,20 +233,19 @@ test("entries that are out of order, repeated, or not as many as announced are r
     `03${first}${last}`,
     `01${first}${last}`,
   ]) {
-    assert.throws(() => merge(headUpTo("0005") + entries), MalformedBytes, entries);
+    assert.throws(() => decode(entries), MalformedBytes, entries);
   }
 });
 
 test("endless maps within maps are refused before they exhaust the stack", () => {
+  const packed = alwaysPacked(map);
   const head = `0501${"0000000000000001".repeat(2)}01000000`;
-  const ours = Buffer.from(`${head}010472610100000131`, "hex");
-  const theirs = Buffer.from(head + "01026d".repeat(300_000), "hex");
+  const ours = packed.decode(Buffer.from(`${head}010472610100000131`, "hex"));
   const deepest = Array.from({ length: MAP_DEPTH_MAX - 1 }).reduce<EditMap>(
     (inner) => fields({ maps: [["", inner]] }),
     fields({ sets: [["s", elements(["x"])]] }),
   );
-  const changed = map.packed?.change(ours, changeOf(deepest, at(2)), DEFAULT_LIMITS);
-  assert.ok(changed !== undefined && "state" in changed);
-  assert.equal(map.packed?.merge(changed.state, ours)?.state, changed.state);
-  assert.throws(() => StateInBytes.of(map, ours).merge(StateInBytes.of(map, theirs)), MalformedBytes);
+  const changed = packed.decode(packed.encode(packed.mutate(ours, changeOf(deepest, at(2)))));
+  assert.equal(packed.merge(changed, ours), changed);
+  assert.throws(() => packed.decode(Buffer.from(head + "01026d".repeat(300_000), "hex")), MalformedBytes);
 });

@@ -1,10 +1,22 @@
 /**
- * Checks that operations on encoded states (src/core/crdt/partial-decoding.ts) give the same bytes as those on decoded ones.
+ * Checks that partial decoding (src/core/crdt/partial-decoding.ts) gives the same results as whole decoding, byte for
+ * byte. The laws and the histories of each type call these checks with all their random states.
  */
 import assert from "node:assert/strict";
-import type { GrowthLimits, Lattice } from "../../../src/core/crdt/lattice.js";
+import { withIds } from "../../../src/core/crdt/idempotency.js";
+import type { GrowthLimits, Lattice, SetOrMap } from "../../../src/core/crdt/lattice.js";
+import { packedMap } from "../../../src/core/crdt/map.js";
 import type { Change } from "../../../src/core/crdt/operation.js";
 import { StateInBytes } from "../../../src/core/crdt/partial-decoding.js";
+import { packedRedis } from "../../../src/core/crdt/redis-packed.js";
+import { packedSet } from "../../../src/core/crdt/set.js";
+
+/** The lattices that leave even the smallest states packed. */
+const ALWAYS_PACKED = new Map([packedSet(0), packedMap(0), packedRedis(0)].map((each) => [each.name, withIds(each)]));
+
+export function alwaysPacked<State>(lattice: Lattice<State>): Lattice<unknown> {
+  return ALWAYS_PACKED.get(lattice.name) ?? (lattice as Lattice<unknown>);
+}
 
 export function checkChangeInBytes<State>(
   lattice: Lattice<State>,
@@ -12,8 +24,15 @@ export function checkChangeInBytes<State>(
   change: Change,
   limits: GrowthLimits,
 ): void {
+  const packed = alwaysPacked(lattice);
   const encoded = inBytes(lattice, before);
-  const changed = encoded.change(change, limits);
+  const left = lattice.removeObserved?.(before, change);
+  const packedLeft = packed.removeObserved?.(encoded.state, change);
+  if (left === undefined || left === before) assert.equal(packedLeft, left && encoded.state);
+  else assertSame(packed.encode(packedLeft), lattice.encode(left));
+  // Each has its own copy of the change, because results are remembered by the change.
+  const own = { ...change };
+  const changed = encoded.change(own, limits);
   const refusal = lattice.refusal(before, change, limits);
   if (refusal !== undefined) return assert.deepEqual(changed, refusal);
   assert.ok("after" in changed);
@@ -21,20 +40,52 @@ export function checkChangeInBytes<State>(
   if (after === before) assert.equal(changed.after, encoded);
   assertSame(changed.after.bytes, lattice.encode(after));
   assert.deepEqual(changed.seen, lattice.seenBy(after, change));
+  assert.deepEqual(packed.answersTo?.(encoded.state, own).answers, lattice.answersTo?.(before, change).answers);
+  assert.equal(packed.answersTo?.(encoded.state, own).hasLost, lattice.answersTo?.(before, change).hasLost);
+  checkReads(lattice, after, changed.after.state, change.stamp.timeUs / 1000);
 }
 
 export function checkMergeInBytes<State>(lattice: Lattice<State>, a: State, b: State): void {
   const ours = inBytes(lattice, a);
-  const { both, theirLast } = ours.merge(inBytes(lattice, b));
+  const theirs = inBytes(lattice, b);
+  const { both, theirLast } = ours.merge(theirs);
   const join = lattice.merge(a, b);
   if (join === a) assert.equal(both, ours);
   else assertSame(both.bytes, lattice.encode(join));
   assert.deepEqual(theirLast, lattice.lastStamp(b));
-  assert.deepEqual(inBytes(lattice, a).lastStamp, lattice.lastStamp(a));
+  assert.equal(alwaysPacked(lattice).supersedes?.(ours.state, theirs.state), lattice.supersedes?.(a, b));
+  checkReads(lattice, join, both.state, (theirLast?.timeUs ?? 0) / 1000);
 }
 
-function inBytes<State>(lattice: Lattice<State>, state: State): StateInBytes<State> {
-  return StateInBytes.of(lattice, state === lattice.bottom ? undefined : lattice.encode(state));
+/** Checks all that can be read of a state. `state` is the same as `whole`, with partial decoding. */
+function checkReads<State>(lattice: Lattice<State>, whole: State, state: unknown, nowMs: number): void {
+  const packed = alwaysPacked(lattice);
+  if (packed === lattice) return;
+  const view = lattice.view(whole, nowMs);
+  assert.deepEqual(packed.view(state, nowMs), view);
+  assert.deepEqual(packed.lastStamp(state), lattice.lastStamp(whole));
+  assert.equal(packed.isDead(state, nowMs), lattice.isDead(whole, nowMs));
+  assert.equal(packed.entriesSize?.(state), packed.entriesSize?.(whole));
+  if (lattice.name === "redis") return;
+  const { collection, context } = packed.viewInParts?.(state, nowMs) ?? assert.fail("a set or a map has parts");
+  const [content] = view.contents;
+  assert.deepEqual(context, view.context);
+  assert.equal(collection === undefined, content === undefined);
+  if (content !== undefined)
+    checkParts(collection as SetOrMap, JSON.parse(Buffer.from(content.value).toString()).value);
+}
+
+function checkParts(collection: SetOrMap, value: string[] | Record<string, unknown>): void {
+  const entries = new Map(Array.isArray(value) ? value.map((name) => [name, ""]) : Object.entries(value));
+  assert.equal(collection.size(), entries.size);
+  for (const name of [...entries.keys(), "a", "b", "c", "", "nobody has it"]) {
+    const json = collection.get(name);
+    assert.deepEqual(json && JSON.parse(json), entries.get(name));
+  }
+}
+
+function inBytes<State>(lattice: Lattice<State>, state: State): StateInBytes<unknown> {
+  return StateInBytes.of(alwaysPacked(lattice), state === lattice.bottom ? undefined : lattice.encode(state));
 }
 
 function assertSame(bytes: Uint8Array, expected: Uint8Array): void {

@@ -105,7 +105,7 @@ export class Edge {
     readonly config: ClusterConfig,
     readonly limits: Limits,
     readonly meter: Meter,
-    log: Log,
+    readonly log: Log,
     readonly wallMs: () => number,
     readonly mergers: Mergers = NO_MERGERS,
   ) {

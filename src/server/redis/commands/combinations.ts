@@ -1,7 +1,7 @@
 /**
  * Unions, intersections and differences of sets and sorted sets. Each key is read by itself, and they are combined here.
  */
-import { byScore } from "../../../core/crdt/redis-range.js";
+import { byScore } from "../../../core/crdt/redis-ranking.js";
 import { integer, parseDouble, SYNTAX } from "../arguments.js";
 import { type Commands, type KeyCommand, onEachKey, READS, type StepWork } from "../command.js";
 import { Refusal, type Reply, setOf } from "../reply.js";

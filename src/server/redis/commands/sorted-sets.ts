@@ -1,7 +1,9 @@
 /**
- * Commands on sorted sets. These are stored by member, and sorted when they are read.
+ * Commands on sorted sets. These are stored by member, and sorted only as far as a command needs it.
  */
-import { inRange, type Range, type Scored, sortedByScore } from "../../../core/crdt/redis-range.js";
+import { rankingOf } from "../../../core/crdt/redis-entries.js";
+import { countInRange, inRange, type Range } from "../../../core/crdt/redis-range.js";
+import type { Scored } from "../../../core/crdt/redis-ranking.js";
 import { scoreText } from "../../../core/crdt/redis-value.js";
 import { int64, integer, oneOf, options, type Pairs, pairs, parseDouble, SYNTAX } from "../arguments.js";
 import {
@@ -21,10 +23,7 @@ import { cardinalityOf, popCount, randomOf, removeFrom, scanOf } from "./collect
 
 const type = "zset";
 
-function sorted(draft: Draft, isReversed = false): Scored[] {
-  const all = sortedByScore(draft.entries(type));
-  return isReversed ? all.reverse() : all;
-}
+const rankingIn = (draft: Draft) => rankingOf(draft.entries(type));
 
 const scoreOrNull = (text: string | undefined) => (text === undefined ? null : double(Number(text)));
 
@@ -101,12 +100,6 @@ function rangeIn(by: By, min: string, max: string): Range {
   return { by, min: boundIn(by, min), max: boundIn(by, max) };
 }
 
-/** Reads the entries from `first` to `last`, in that direction. */
-function rangeOf(by: By, first: string, last: string, isReversed = false): (draft: Draft) => Scored[] {
-  const range = isReversed && by !== "RANK" ? rangeIn(by, last, first) : rangeIn(by, first, last);
-  return (draft) => inRange(sorted(draft, isReversed), range);
-}
-
 /** ZRANGE takes the kind and the direction of its range as options. The older commands have them in their names. */
 const range = (named?: By, isNamedReversed = false) =>
   onKey(-4, READS, ([first, last, ...rest]) => {
@@ -121,18 +114,20 @@ const range = (named?: By, isNamedReversed = false) =>
     if (by === "BYLEX" && given.WITHSCORES) {
       throw new Refusal(`${SYNTAX.text}, WITHSCORES not supported in combination with BYLEX`);
     }
-    const read = rangeOf(by, first, last, isNamedReversed || given.REV !== undefined);
+    const isReversed = isNamedReversed || given.REV !== undefined;
+    const bounds = isReversed && by !== "RANK" ? rangeIn(by, last, first) : rangeIn(by, first, last);
+    const countMax = offset < 0 ? 0 : count < 0 ? Number.POSITIVE_INFINITY : count;
+    const page = by === "RANK" ? { isReversed } : { isReversed, offset, countMax };
     return (draft) => {
-      const all = read(draft);
-      const taken = by === "RANK" ? all : offset < 0 ? [] : all.slice(offset, count < 0 ? undefined : offset + count);
+      const taken = inRange(rankingIn(draft), bounds, page);
       return given.WITHSCORES ? withScores(taken) : taken.map(([member]) => member);
     };
   });
 
 const count = (by: By) =>
   onKey(4, READS, ([min, max]) => {
-    const read = rangeOf(by, min, max);
-    return (draft) => read(draft).length;
+    const range = rangeIn(by, min, max);
+    return (draft) => countInRange(rankingIn(draft), range);
   });
 
 function remove(draft: Draft, entries: readonly Scored[], toReply: () => Reply): DeferredReply {
@@ -148,14 +143,20 @@ const removeRange = (by: By) =>
 
 const rank = (isReversed: boolean) =>
   reading(3, (draft, [member]) => {
-    return draft.entries(type).has(member) ? sorted(draft, isReversed).findIndex(([each]) => each === member) : null;
+    const score = draft.entries(type).get(member);
+    if (score === undefined) return null;
+    const ranking = rankingIn(draft);
+    const below = ranking.rankOf([member, Number(score)]);
+    return isReversed ? ranking.size - 1 - below : below;
   });
+
+const ALL_RANKS: Range = { by: "RANK", min: "0", max: "-1" };
 
 const pop = (isReversed: boolean) =>
   onKey(-2, DECIDES, (args) => {
     const count = popCount(args);
     return (draft) => {
-      const taken = sorted(draft, isReversed).slice(0, count ?? 1);
+      const taken = inRange(rankingIn(draft), ALL_RANKS, { isReversed, countMax: count ?? 1 });
       const flat = () => taken.flatMap(([member, score]) => [member, double(score)]);
       return remove(draft, taken, count === undefined ? flat : () => withScores(taken));
     };

@@ -1,0 +1,417 @@
+/**
+ * A packed state: a collection whose entries stay in their encoded bytes, with an index of where each begins.
+ *
+ * Entries are in the order of their names, so one is found by binary search, and only that one is decoded. The meaning
+ * of an entry's bytes depends on nothing but the table of stamps (stamp-encoding.ts). So a new state is put together
+ * from a few decoded entries and from *runs* of entries that are copied: see `assemble`.
+ */
+import { asBuffer, MalformedBytes, type NativeBuffer, Reader, Writer } from "../../util/bytes.js";
+import type { Context } from "./causal-context.js";
+import { compareRuns, Skimmer } from "./skimmer.js";
+import { isSameTable, StampPacker, type StampTable, type StampUnpacker } from "./stamp-encoding.js";
+
+export interface WithContext {
+  readonly context: Context;
+}
+
+export interface Named {
+  readonly name: string;
+}
+
+/** What comes before the entries of an encoded state. */
+export interface Head<State> {
+  /** The state without any entry. */
+  readonly state: State;
+  /** The table of stamps. A state that cannot have entries may lack it. */
+  readonly stamps: StampUnpacker | undefined;
+  /** The number of entries, if the encoding announces it. */
+  readonly count?: number;
+}
+
+/** How a type encodes its entries, and what is around them. */
+export interface Packing<State, Entry> {
+  readHead(reader: Reader): Head<State>;
+  writeHead(writer: Writer, stamps: StampPacker, state: State, count: number): void;
+  entriesOf(state: State): readonly Entry[];
+  withEntries(state: State, entries: readonly Entry[]): State;
+  /** Reads one entry of `head`. Throws MalformedBytes. */
+  read(reader: Reader, stamps: StampUnpacker, head: State): Entry;
+  note(stamps: StampPacker, entries: readonly Entry[]): void;
+  write(writer: Writer, stamps: StampPacker, entry: Entry): void;
+  /** The size of entries, as limits count it. */
+  sizeOf(entries: readonly Entry[]): number;
+  /** The length of an entry's name, from the integer with which the entry begins. */
+  nameLength(prefix: number): number;
+  /** Skims the rest of an entry that begins with `prefix`, and whose name the skimmer has just passed. */
+  skim(skimmer: Skimmer, prefix: number, nameAt: number, head: State): void;
+  /**
+   * Whether a merge with `other`, which lacks the plain entry that was just skimmed, removes that entry or leaves it as
+   * it is. The result is undefined if the entry has to be decoded for that.
+   */
+  isRemovedBy(other: State, skimmed: Skimmer): boolean | undefined;
+}
+
+/** The entries of a packed state from the index `from` up to `to`, which is not included. All of them are plain. */
+export interface Run<State extends WithContext, Entry extends Named> {
+  readonly source: PackedState<State, Entry>;
+  readonly from: number;
+  to: number;
+}
+
+/** Encoded entries, and the position of each. The last position is the end of the last entry. */
+export interface EntryBytes {
+  readonly bytes: NativeBuffer;
+  readonly offsets: readonly number[];
+}
+
+interface Index {
+  readonly offsets: readonly number[];
+  /** The indexes of the entries that are not plain, ascending. */
+  readonly irregular: readonly number[];
+  /** These, and the index of one plain entry of each combination of traits and life, ascending. */
+  readonly sampled: readonly number[];
+  readonly size: number;
+}
+
+/** A reader that can be moved to any entry. */
+class MovableReader extends Reader {
+  get position(): number {
+    return this.offset;
+  }
+
+  moveTo(position: number): void {
+    this.offset = position;
+  }
+}
+
+const NO_TABLE: StampTable = { actors: [], earliestUs: Number.MAX_SAFE_INTEGER };
+
+export class PackedState<State extends WithContext, Entry extends Named> {
+  /** The state without its entries. */
+  readonly head: State;
+  readonly table: StampTable;
+  /** The position of the first entry. */
+  readonly start: number;
+  readonly bytes: NativeBuffer;
+  private readonly announced: Head<State>;
+  private readonly reader: MovableReader;
+  private readonly skimmer: Skimmer;
+  private knownIndex: Index | undefined;
+  private knownSample: State | undefined;
+
+  /** Reads the head alone. Bytes from outside must pass `check` too. */
+  constructor(
+    readonly packing: Packing<State, Entry>,
+    bytes: Uint8Array,
+  ) {
+    this.bytes = asBuffer(bytes);
+    this.reader = new MovableReader(bytes);
+    this.announced = packing.readHead(this.reader);
+    this.head = this.announced.state;
+    this.table = this.announced.stamps ?? NO_TABLE;
+    this.start = this.reader.position;
+    this.skimmer = new Skimmer(this.bytes, this.table, this.head.context);
+  }
+
+  /** Throws MalformedBytes for exactly those bytes that the type's whole decoding refuses. */
+  check(): this {
+    this.knownIndex ??= this.makeIndex();
+    return this;
+  }
+
+  private get index(): Index {
+    this.knownIndex ??= this.makeIndex();
+    return this.knownIndex;
+  }
+
+  get offsets(): readonly number[] {
+    return this.index.offsets;
+  }
+
+  get count(): number {
+    return this.offsets.length - 1;
+  }
+
+  /** The size of all entries, as limits count it. */
+  get size(): number {
+    return this.index.size;
+  }
+
+  /** The indexes of the entries that are not plain, ascending. No run has them, so every change decodes them. */
+  get irregular(): readonly number[] {
+    return this.index.irregular;
+  }
+
+  /** The indexes of the entries of `sample`, ascending. */
+  get sampled(): readonly number[] {
+    return this.index.sampled;
+  }
+
+  /**
+   * The state with its irregular entries, and with one plain entry of each sort. It answers for the whole state all
+   * questions that depend only on which sorts of entries there are, such as whether there is a value.
+   */
+  get sample(): State {
+    this.knownSample ??= this.part(this.sampled);
+    return this.knownSample;
+  }
+
+  /** The state with only the entries of these indexes, which ascend. */
+  part(indexes: readonly number[]): State {
+    return this.packing.withEntries(
+      this.head,
+      indexes.map((index) => this.entryAt(index)),
+    );
+  }
+
+  entryAt(index: number): Entry {
+    return this.read(this.offsets[index] as number);
+  }
+
+  /** The name of an entry, without its first `skipped` bytes. */
+  nameAt(index: number, skipped = 0): string {
+    const nameAt = this.passName(this.offsets[index] as number);
+    return this.bytes.latin1Slice(nameAt + skipped, this.skimmer.at);
+  }
+
+  /** The skimmer behind the name of an entry. It is valid until the next call of any method. */
+  behindName(index: number): Skimmer {
+    this.passName(this.offsets[index] as number);
+    return this.skimmer;
+  }
+
+  /** The skimmer at the end of an entry, with all that it has found. It is valid until the next call of any method. */
+  skim(index: number): Skimmer {
+    this.skimFrom(this.offsets[index] as number);
+    return this.skimmer;
+  }
+
+  /** The index of the entry with this name, or -1. */
+  indexOf(name: string): number {
+    const index = this.placeOf(name);
+    return index < this.count && this.compareName(index, name) === 0 ? index : -1;
+  }
+
+  /** The first index from `from` up to `to` whose name is not before `name`, or else `to`. */
+  placeOf(name: string, from = 0, to = this.count): number {
+    let low = from;
+    for (let high = to; low < high; ) {
+      const middle = (low + high) >>> 1;
+      if (this.compareName(middle, name) < 0) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  /** Compares the name of an entry with that of an entry of another state. */
+  compareNames(index: number, other: PackedState<State, Entry>, otherIndex: number): number {
+    const from = this.passName(this.offsets[index] as number);
+    const to = this.skimmer.at;
+    const otherFrom = other.passName(other.offsets[otherIndex] as number);
+    return compareRuns(this.bytes, from, to, other.bytes, otherFrom, other.skimmer.at);
+  }
+
+  /** The runs of all entries but those of these indexes, which ascend and include the irregular ones. */
+  runsWithout(indexes: readonly number[]): Run<State, Entry>[] {
+    const runs: Run<State, Entry>[] = [];
+    let from = 0;
+    for (const to of [...indexes, this.count]) {
+      if (from < to) runs.push({ source: this, from, to });
+      from = to + 1;
+    }
+    return runs;
+  }
+
+  /** The earliest time among the stamps of these entries, or `beforeUs` if none is before that. */
+  earliestIn(from: number, to: number, beforeUs: number): number {
+    const { earliestUs } = this.table;
+    let foundUs = beforeUs;
+    for (let index = from; index < to && foundUs > earliestUs; index++) {
+      foundUs = Math.min(foundUs, earliestUs + this.skim(index).leastUs);
+    }
+    return foundUs;
+  }
+
+  /** Writes plain entries for a table of stamps, which has all their actors and no later time than theirs. */
+  copy(writer: Writer, table: StampTable, from: number, to: number): void {
+    const { offsets, bytes, skimmer } = this;
+    let copiedTo = offsets[from] as number;
+    if (!isSameTable(table, this.table)) {
+      const numbers = this.table.actors.map((actor) => table.actors.indexOf(actor));
+      const restamping = { writer, numbers, shiftUs: this.table.earliestUs - table.earliestUs, copiedTo };
+      skimmer.restamping = restamping;
+      for (let index = from; index < to; index++) this.skim(index);
+      skimmer.restamping = undefined;
+      copiedTo = restamping.copiedTo;
+    }
+    writer.part(bytes, copiedTo, offsets[to] as number);
+  }
+
+  /** The plain entries as they are written for a wider table of stamps. Irregular ones have no bytes there. */
+  bytesFor(table: StampTable): EntryBytes {
+    if (isSameTable(table, this.table)) return this;
+    const { skimmer, bytes } = this;
+    const writer = new Writer(bytes.length + this.count);
+    const numbers = this.table.actors.map((actor) => table.actors.indexOf(actor));
+    const restamping = { writer, numbers, shiftUs: this.table.earliestUs - table.earliestUs, copiedTo: 0 };
+    const irregular = new Set(this.irregular);
+    const offsets = [0];
+    skimmer.restamping = restamping;
+    for (let index = 0; index < this.count; index++) {
+      if (!irregular.has(index)) {
+        restamping.copiedTo = this.offsets[index] as number;
+        this.skim(index);
+        writer.part(bytes, restamping.copiedTo, skimmer.at);
+      }
+      offsets.push(writer.written);
+    }
+    skimmer.restamping = undefined;
+    return { bytes: asBuffer(writer.finish()), offsets };
+  }
+
+  private makeIndex(): Index {
+    const { bytes, skimmer, packing } = this;
+    const { stamps, count } = this.announced;
+    const offsets: number[] = [];
+    const irregular: number[] = [];
+    const samples = new Samples();
+    let size = 0;
+    let lastNameAt = -1;
+    let lastNameEnd = -1;
+    let at = this.start;
+    while (at < bytes.length) {
+      const index = offsets.push(at) - 1;
+      skimmer.begin(at);
+      const prefix = skimmer.varint();
+      const nameAt = skimmer.skip(packing.nameLength(prefix));
+      const nameEnd = skimmer.at;
+      packing.skim(skimmer, prefix, nameAt, this.head);
+      if (skimmer.isPlain) {
+        samples.note(skimmer, index);
+        if (skimmer.leastUs === 0) stamps?.noteEarliestUsed();
+        size += skimmer.size;
+        at = skimmer.at;
+      } else {
+        irregular.push(index);
+        size += packing.sizeOf([this.read(at)]);
+        at = this.reader.position;
+      }
+      if (index > 0 && compareRuns(bytes, lastNameAt, lastNameEnd, bytes, nameAt, nameEnd) >= 0) {
+        throw new MalformedBytes("names out of order");
+      }
+      lastNameAt = nameAt;
+      lastNameEnd = nameEnd;
+    }
+    if (count !== undefined && count !== offsets.length) throw new MalformedBytes("not as many entries as announced");
+    stamps?.endOfStamps();
+    offsets.push(at);
+    return { offsets, irregular, sampled: ascending([...irregular, ...samples.indexes.values()]), size };
+  }
+
+  private read(at: number): Entry {
+    this.reader.moveTo(at);
+    return this.packing.read(this.reader, this.announced.stamps as StampUnpacker, this.head);
+  }
+
+  /** Moves the skimmer behind the name of the entry at `at`, and returns where the name begins. */
+  private passName(at: number): number {
+    const { skimmer } = this;
+    skimmer.begin(at);
+    return skimmer.skip(this.packing.nameLength(skimmer.varint()));
+  }
+
+  private skimFrom(at: number): void {
+    const { skimmer, packing } = this;
+    skimmer.begin(at);
+    const prefix = skimmer.varint();
+    packing.skim(skimmer, prefix, skimmer.skip(packing.nameLength(prefix)), this.head);
+  }
+
+  private compareName(index: number, name: string): number {
+    const nameAt = this.passName(this.offsets[index] as number);
+    const length = this.skimmer.at - nameAt;
+    for (let at = 0; at < length && at < name.length; at++) {
+      const order = (this.bytes[nameAt + at] as number) - name.charCodeAt(at);
+      if (order !== 0) return order;
+    }
+    return length - name.length;
+  }
+}
+
+/** Finds the first plain entry of each combination of traits and life. Most entries are like the one before. */
+class Samples {
+  readonly indexes = new Map<string, number>();
+  private traits = -1;
+  private lifeActor = 0;
+  private lifeUs = 0;
+
+  note({ traits, lifeActor, lifeUs }: Skimmer, index: number): void {
+    if (traits === this.traits && lifeActor === this.lifeActor && lifeUs === this.lifeUs) return;
+    this.traits = traits;
+    this.lifeActor = lifeActor;
+    this.lifeUs = lifeUs;
+    const sort = `${traits} ${lifeActor} ${lifeUs}`;
+    if (!this.indexes.has(sort)) this.indexes.set(sort, index);
+  }
+}
+
+/** Indexes in ascending order, none twice. */
+export function ascending(indexes: Iterable<number>): number[] {
+  return [...new Set(indexes)].sort((a, b) => a - b);
+}
+
+/** Appends entries to a list of runs. They prolong the last run if they follow it. */
+export function addRun<State extends WithContext, Entry extends Named>(
+  runs: Run<State, Entry>[],
+  source: PackedState<State, Entry>,
+  from: number,
+  to: number,
+): void {
+  const last = runs.at(-1);
+  if (last?.source === source && last.to === from) last.to = to;
+  else runs.push({ source, from, to });
+}
+
+/** The room for decoded entries when a state is assembled: most changes add less. */
+const SPARE_BYTES = 256;
+
+/**
+ * The state that has the entries of `part` and those of `runs`, which are in the order of their names, and have no name
+ * of `part`. Its bytes are exactly those that the type's whole encoding gives.
+ */
+export function assemble<State extends WithContext, Entry extends Named>(
+  part: State,
+  runs: readonly Run<State, Entry>[],
+): State | PackedState<State, Entry> {
+  const packing = runs[0]?.source.packing;
+  if (packing === undefined) return part;
+  const entries = packing.entriesOf(part);
+  const stamps = new StampPacker();
+  // The context has the actors of all plain entries.
+  stamps.noteContext(part.context);
+  packing.note(stamps, entries);
+  let count = entries.length;
+  let bytes = SPARE_BYTES;
+  for (const { source, from, to } of runs) {
+    stamps.noteTime(source.earliestIn(from, to, stamps.earliestUs));
+    count += to - from;
+    bytes += (source.offsets[to] as number) - (source.offsets[from] as number);
+  }
+  const writer = new Writer(bytes);
+  packing.writeHead(writer, stamps, part, count);
+  const table = stamps.table();
+  let next = 0;
+  for (const { source, from, to } of runs) {
+    let copiedTo = from;
+    for (let entry = entries[next]; entry !== undefined; entry = entries[++next]) {
+      const place = source.placeOf(entry.name, copiedTo, to);
+      if (place === to) break;
+      if (place > copiedTo) source.copy(writer, table, copiedTo, place);
+      packing.write(writer, stamps, entry);
+      copiedTo = place;
+    }
+    source.copy(writer, table, copiedTo, to);
+  }
+  for (const entry of entries.slice(next)) packing.write(writer, stamps, entry);
+  return new PackedState(packing, writer.finish());
+}

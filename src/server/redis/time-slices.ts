@@ -1,0 +1,26 @@
+/**
+ * Time slices for the commands on large collections. A pipeline or a transaction may have hundreds of them, on one key or
+ * on many. Each is quick, but all in one turn of the event loop would keep the node from its other clients and its peers.
+ */
+import { setImmediate as nextTurn } from "node:timers/promises";
+
+/** No further command on a large collection begins in a turn that has spent so long on them. */
+const SLICE_MS = 10;
+
+export class TimeSlices {
+  /** When the first work of this turn began, or undefined if there was none. */
+  private begunMs: number | undefined;
+  private turnEnded: Promise<void> = Promise.resolve();
+
+  /** Does `work` at once if this turn has time left, and otherwise in a later one. */
+  async run<Result>(work: () => Result): Promise<Result> {
+    while (this.begunMs !== undefined && performance.now() - this.begunMs > SLICE_MS) await this.turnEnded;
+    if (this.begunMs === undefined) {
+      this.begunMs = performance.now();
+      this.turnEnded = nextTurn().then(() => {
+        this.begunMs = undefined;
+      });
+    }
+    return work();
+  }
+}
