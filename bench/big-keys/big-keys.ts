@@ -1,11 +1,12 @@
 /** What very large keys cost, beside small ones. The parts run one after the other. */
 import type { BenchOptions, Result, Table } from "../shared/report.js";
+import { collections } from "./collections.js";
 import type { Part, PartResult } from "./part.js";
 import { timelines } from "./timelines.js";
 import { wideRows } from "./wide-rows.js";
 
 /** The picture shows the first table of the first part. */
-const PARTS: readonly Part[] = [wideRows, timelines];
+const PARTS: readonly Part[] = [wideRows, timelines, collections];
 
 export async function run(options: BenchOptions): Promise<Result> {
   const results: PartResult[] = [];
