@@ -91,6 +91,18 @@ function declarations(): Map<string, Declaration> {
   return all;
 }
 
+/** Joins each method with its further signatures, which follow it without a comment of their own. */
+function withOverloads(members: readonly Member[]): Member[] {
+  const nameOf = ({ code }: Member) => /\w+/.exec(code)?.[0];
+  const joined: Member[] = [];
+  for (const member of members) {
+    const last = joined.at(-1);
+    if (last === undefined || nameOf(last) !== nameOf(member)) joined.push(member);
+    else joined[joined.length - 1] = { ...last, code: `${last.code}\n${member.code}` };
+  }
+  return joined;
+}
+
 export function clientReference(): string {
   const all = declarations();
   const linksOf = (code: string, own: string): string => {
@@ -99,7 +111,7 @@ export function clientReference(): string {
   };
   const withMethods = ([name, receiver]: [string, string]): string[] => {
     const { comment, members } = all.get(name) as Declaration;
-    const sections = members.flatMap(({ comment, code }) => {
+    const sections = withOverloads(members).flatMap(({ comment, code }) => {
       const heading = code.startsWith("constructor") ? `new ${name}` : `${receiver}.${/\w+/.exec(code)?.[0]}`;
       return [`### ${heading}`, fenced(code), comment, linksOf(code, name)];
     });

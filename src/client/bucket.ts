@@ -16,6 +16,8 @@ import {
 } from "./arguments.js";
 import { countdown, learnBuckets, learnNow } from "./cluster-call.js";
 import { addMany, IncrementCoalescer } from "./coalesced-increments.js";
+import { type ReadKey, readField, readHas, readSize } from "./collection-parts.js";
+import type { EditOptions, HasResult } from "./collection-types.js";
 import type { HttpAnswer, HttpRequest } from "./connection/messages.js";
 import { timeUsOf } from "./contexts.js";
 import { badRequest, MurmurError, promised, SiblingsError } from "./errors.js";
@@ -107,9 +109,14 @@ export class ClientBucket implements Bucket {
   }
 
   get<Value = unknown>(key: string, options: GetOptions = NO_OPTIONS): Promise<GetResult<Value>> {
+    return this.read(key, "", options);
+  }
+
+  /** `parameters` may ask for a part of the value: see collection-parts.ts. */
+  private read<Value>(key: string, parameters: string, options: GetOptions): Promise<GetResult<Value>> {
     return promised((resolve, reject) => {
       checkOptions("get", options);
-      const query = this.queryOf("r", options) + readOptions(options);
+      const query = this.queryOf("r", options) + readOptions(options) + parameters;
       this.start("GET", key, query, GET_HEADERS, undefined, options, reject, (answer, node) => {
         const result = resultOf<Value>(answer, node);
         this.remember(key, options, result.context);
@@ -235,24 +242,24 @@ export class ClientBucket implements Bucket {
     return refusalOf("addMany", options) ?? addMany(this.shared, this.name, increments, options);
   }
 
-  addTo(key: string, elements: string | readonly string[], options?: ChangeOptions): Promise<ChangeResult<string[]>> {
+  addTo(key: string, elements: string | readonly string[], options?: EditOptions): Promise<ChangeResult<string[]>> {
     return this.editSet(key, { add: listOf(elements) }, options);
   }
 
   removeFrom(
     key: string,
     elements: string | readonly string[],
-    options?: ChangeOptions,
+    options?: EditOptions,
   ): Promise<ChangeResult<string[]>> {
     return this.editSet(key, { remove: listOf(elements) }, options);
   }
 
-  editSet(key: string, edit: SetEdit, options: ChangeOptions = NO_OPTIONS): Promise<ChangeResult<string[]>> {
-    return this.change(key, () => checkedEdit("editSet", edit, options), options);
+  editSet(key: string, edit: SetEdit, options: EditOptions = NO_OPTIONS): Promise<ChangeResult<string[]>> {
+    return this.change(key, () => checkedEdit("editSet", edit, options), options, options?.return === "minimal");
   }
 
-  editMap(key: string, edit: MapEdit, options: ChangeOptions = NO_OPTIONS): Promise<ChangeResult<MapFields>> {
-    return this.change(key, () => checkedEdit("editMap", edit, options), options);
+  editMap(key: string, edit: MapEdit, options: EditOptions = NO_OPTIONS): Promise<ChangeResult<MapFields>> {
+    return this.change(key, () => checkedEdit("editMap", edit, options), options, options?.return === "minimal");
   }
 
   async count(key: string, options?: GetOptions): Promise<ReadResult<number>> {
@@ -265,6 +272,27 @@ export class ClientBucket implements Bucket {
 
   async fields(key: string, options?: GetOptions): Promise<ReadResult<MapFields>> {
     return readOf<MapFields>(await this.get(key, options), {});
+  }
+
+  async has<Elements extends string | readonly string[]>(
+    key: string,
+    elements: Elements,
+    options?: GetOptions,
+  ): Promise<HasResult<Elements>> {
+    const answers = await readHas(this.readerOf(key, options), listOf(elements));
+    return (typeof elements === "string" ? answers[0] : answers) as HasResult<Elements>;
+  }
+
+  size(key: string, options?: GetOptions): Promise<number> {
+    return readSize(this.readerOf(key, options));
+  }
+
+  field<Value = unknown>(key: string, name: string, options?: GetOptions): Promise<Value | undefined> {
+    return readField(this.readerOf(key, options), name) as Promise<Value | undefined>;
+  }
+
+  private readerOf(key: string, options: GetOptions = NO_OPTIONS): ReadKey {
+    return (parameters) => this.read(key, parameters, options);
   }
 
   keys(options: KeysOptions = NO_OPTIONS): Promise<KeyPage> {
@@ -317,11 +345,19 @@ export class ClientBucket implements Bucket {
     return watchKey(this.shared, this.name, key, options);
   }
 
-  private change<Value>(key: string, opOf: () => object, options: ChangeOptions): Promise<ChangeResult<Value>> {
+  /** With `isMinimal` the result has no `value`, even if a node of an earlier release has sent one. */
+  private change<Value>(
+    key: string,
+    opOf: () => object,
+    options: ChangeOptions,
+    isMinimal = false,
+  ): Promise<ChangeResult<Value>> {
     return promised((resolve, reject) => {
       const body = encodeOp(opOf());
       const headers = ["Content-Type", "application/json", "Content-Length", String(body.length)];
-      const onAnswer = (answer: HttpAnswer, node: string) => resolve(changeOf(answer, node));
+      if (isMinimal) headers.push("Prefer", "return=minimal");
+      const onAnswer = (answer: HttpAnswer, node: string) =>
+        resolve(isMinimal ? ({ context: contextOf(answer) } as ChangeResult<Value>) : changeOf(answer, node));
       this.write("POST", key, this.queryOf("w", options), headers, body, options, reject, onAnswer);
     });
   }
@@ -480,8 +516,12 @@ function refusalOf(call: "put" | "add" | "addMany", options: object): Promise<ne
   }
 }
 
-function checkedEdit<Edit extends object>(call: "editSet" | "editMap", edit: Edit, options: object): Edit {
+function checkedEdit<Edit extends object>(call: "editSet" | "editMap", edit: Edit, options: EditOptions): Edit {
   checkOptions(call, options, { concerns: concernsOfEdit(isRemoving(edit), isAdding(edit)) });
+  const returned = options?.return ?? "representation";
+  if (returned !== "minimal" && returned !== "representation") {
+    throw badRequest(`${call}: return takes minimal or representation, not ${JSON.stringify(String(returned))}`);
+  }
   return edit;
 }
 

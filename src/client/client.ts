@@ -63,6 +63,7 @@ export type {
   BatchResult,
   BatchWriteResult,
 } from "./batch-types.js";
+export type { EditOptions, HasResult } from "./collection-types.js";
 export {
   BadRequestError,
   ClosedError,

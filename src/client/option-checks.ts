@@ -7,6 +7,7 @@
 
 import { nearestName } from "../util/text.js";
 import type { BatchChange, BatchDelete, BatchOptions, BatchPut, BatchRead } from "./batch-types.js";
+import type { EditOptions } from "./collection-types.js";
 import { badRequest } from "./errors.js";
 import type { ChangesOptions, FollowOptions, WatchOptions } from "./feed/types.js";
 import type { FindOptions } from "./index-types.js";
@@ -40,6 +41,7 @@ const LEVELS: Names<LevelOptions> = { consistency: true, r: true, w: true };
 const CALL: Names<CallOptions> = { ...LEVELS, timeoutMs: true, signal: true };
 const CELL: Names<CellOptions> = { ...CALL, sort: true };
 const CHANGE: Names<ChangeOptions> = { ...CELL, context: true, idempotencyKey: true };
+const EDIT: Names<EditOptions> = { ...CHANGE, return: true };
 const DELETE: Names<DeleteOptions> = { ...CHANGE, stamp: true, version: true, ifVersion: true, fence: true };
 const READING = { hedge: true, readRepair: true, mend: true, merge: true, single: true } as const;
 const GET: Names<GetOptions> = { ...CELL, ...READING };
@@ -109,8 +111,8 @@ const TAKEN = {
   lock: LOCK,
   add: CHANGE,
   addMany: ADD_MANY,
-  editSet: CHANGE,
-  editMap: CHANGE,
+  editSet: EDIT,
+  editMap: EDIT,
   keys: KEYS,
   find: FIND,
   range: RANGE,

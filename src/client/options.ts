@@ -4,6 +4,7 @@
  * They use no types of any library, so that the package type-checks wherever it is installed.
  */
 
+import type { EditOptions, HasResult, WithValue } from "./collection-types.js";
 import type { MurmurError, Sibling } from "./errors.js";
 import type { Change, ChangesOptions, WatchedChange, WatchOptions } from "./feed/types.js";
 import type { Index } from "./index-types.js";
@@ -170,27 +171,41 @@ export interface Bucket {
    *
    *     await tags.addTo('ada', ['new', 'red'])
    */
-  addTo(key: string, elements: string | readonly string[], options?: ChangeOptions): Promise<ChangeResult<string[]>>;
+  addTo(key: string, elements: string | readonly string[], options?: WithValue): Promise<ChangeResult<string[]>>;
+  addTo(key: string, elements: string | readonly string[], options: EditOptions): Promise<WriteResult>;
   /** Removes one or more elements from a set. */
-  removeFrom(
-    key: string,
-    elements: string | readonly string[],
-    options?: ChangeOptions,
-  ): Promise<ChangeResult<string[]>>;
+  removeFrom(key: string, elements: string | readonly string[], options?: WithValue): Promise<ChangeResult<string[]>>;
+  removeFrom(key: string, elements: string | readonly string[], options: EditOptions): Promise<WriteResult>;
   /** Adds elements to a set and removes others, in one change. */
-  editSet(key: string, edit: SetEdit, options?: ChangeOptions): Promise<ChangeResult<string[]>>;
+  editSet(key: string, edit: SetEdit, options?: WithValue): Promise<ChangeResult<string[]>>;
+  editSet(key: string, edit: SetEdit, options: EditOptions): Promise<WriteResult>;
   /**
    * Changes several fields of a map, all or none.
    *
    *     await profiles.editMap('ada', { set: { name: 'Ada' }, counters: { logins: 1 }, remove: ['draft'] })
    */
-  editMap(key: string, edit: MapEdit, options?: ChangeOptions): Promise<ChangeResult<MapFields>>;
+  editMap(key: string, edit: MapEdit, options?: WithValue): Promise<ChangeResult<MapFields>>;
+  editMap(key: string, edit: MapEdit, options: EditOptions): Promise<WriteResult>;
   /** Reads a counter. A key that does not exist counts as 0. */
   count(key: string, options?: GetOptions): Promise<ReadResult<number>>;
   /** Reads the elements of a set, in the order of their UTF-8 bytes. */
   elements(key: string, options?: GetOptions): Promise<ReadResult<string[]>>;
   /** Reads the fields of a map. */
   fields(key: string, options?: GetOptions): Promise<ReadResult<MapFields>>;
+  /**
+   * Tells whether a set has an element, or each of several, without fetching the set.
+   *
+   *     if (await tags.has('ada', 'red')) …
+   */
+  has<Elements extends string | readonly string[]>(
+    key: string,
+    elements: Elements,
+    options?: GetOptions,
+  ): Promise<HasResult<Elements>>;
+  /** Counts the elements of a set, or the fields of a map, without fetching them. A key that does not exist has 0. */
+  size(key: string, options?: GetOptions): Promise<number>;
+  /** Reads one field of a map, without fetching the others. The result is undefined if there is no such field. */
+  field<Value = unknown>(key: string, name: string, options?: GetOptions): Promise<Value | undefined>;
   /** Lists one page of the keys, in the order of their hashes. Keys that are not text are in `keys64` of the page. */
   keys(options?: KeysOptions): Promise<KeyPage>;
   /**

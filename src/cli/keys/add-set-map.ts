@@ -3,7 +3,7 @@
  * map. It is sent only once, because an increment without an answer may have been applied.
  *
  * `add` prints the new value. Sets and maps may be large: only their size is printed, and
- * `--json` prints all of them.
+ * `--json` prints all of them. With `--return minimal` they are not fetched at all.
  */
 
 import { jsonAt, tryParseJson } from "../../util/exact-json.js";
@@ -15,7 +15,11 @@ import { inJsonLine, jsonLine } from "../output/one-line.js";
 import { counted, print, say, shellWord } from "../output/terminal.js";
 import { changeHeaders, openForKey, traceHeader, type WriteOptions } from "./get-put.js";
 
-/** The answer to an update. */
+interface EditOptions extends WriteOptions {
+  readonly return?: "minimal" | "representation";
+}
+
+/** The answer to an update. It has no value with `--return minimal`. */
 interface Updated {
   readonly value: unknown;
   readonly context: string;
@@ -32,10 +36,10 @@ export async function editSet(
   bucket: string,
   key: string,
   items: readonly string[],
-  options: WriteOptions,
+  options: EditOptions,
 ): Promise<ExitCode> {
   const { value, name } = await update("set", bucket, key, JSON.stringify({ [change]: items }), options);
-  if (!options.json) say(`${name}: ${counted(Array.isArray(value) ? value.length : 0, "element")}`);
+  if (!options.json) say(`${name}: ${sizeText(value, "element")}`);
   return EXIT.ok;
 }
 
@@ -44,7 +48,7 @@ export async function setFields(
   bucket: string,
   key: string,
   pairs: readonly string[],
-  options: WriteOptions,
+  options: EditOptions,
 ): Promise<ExitCode> {
   const members = Object.entries(fieldsOf(pairs, jsonFor)).map(([name, json]) => `${JSON.stringify(name)}:${json}`);
   return editMap(bucket, key, `{"set":{${members.join(",")}}}`, options);
@@ -55,7 +59,7 @@ export async function addToFields(
   bucket: string,
   key: string,
   pairs: readonly string[],
-  options: WriteOptions,
+  options: EditOptions,
 ): Promise<ExitCode> {
   const counters = fieldsOf(pairs, (text, pair) => integerOf(pair, text));
   return editMap(bucket, key, JSON.stringify({ counters }), options);
@@ -65,21 +69,25 @@ export async function removeFields(
   bucket: string,
   key: string,
   fields: readonly string[],
-  options: WriteOptions,
+  options: EditOptions,
 ): Promise<ExitCode> {
   return editMap(bucket, key, JSON.stringify({ remove: fields }), options);
 }
 
 /** `json` is an update of a map, in the format of the HTTP interface. */
-export async function editFields(bucket: string, key: string, json: string, options: WriteOptions): Promise<ExitCode> {
+export async function editFields(bucket: string, key: string, json: string, options: EditOptions): Promise<ExitCode> {
   expectObject(json);
   return editMap(bucket, key, json, options);
 }
 
-async function editMap(bucket: string, key: string, edit: string, options: WriteOptions): Promise<ExitCode> {
+async function editMap(bucket: string, key: string, edit: string, options: EditOptions): Promise<ExitCode> {
   const { value, name } = await update("map", bucket, key, edit, options);
-  if (!options.json) say(`${name}: ${counted(Object.keys(value as object).length, "field")}`);
+  if (!options.json) say(`${name}: ${sizeText(value, "field")}`);
   return EXIT.ok;
+}
+
+function sizeText(value: unknown, noun: string): string {
+  return value === undefined ? "changed" : counted(Object.keys(value as object).length, noun);
 }
 
 /** Sends an update. `json` is sent as it is, because JSON.parse would change the digits of its numbers. */
@@ -88,23 +96,30 @@ async function update(
   bucket: string,
   key: string,
   json: string,
-  options: WriteOptions,
+  options: EditOptions,
 ): Promise<Updated & { readonly name: string }> {
   const { cluster, name } = await openForKey(bucket, key, options);
+  const isMinimal = options.return === "minimal";
   const answer = await cluster.ask({
     method: "POST",
     path: keyPath(bucket, key),
     query: { w: options.consistency, timeout: options.timeout, sort: options.sort },
-    headers: { "Content-Type": "application/json", ...changeHeaders(options) },
+    headers: {
+      "Content-Type": "application/json",
+      ...changeHeaders(options),
+      ...(isMinimal && { Prefer: "return=minimal" }),
+    },
     body: Buffer.from(json),
   });
   if (options.trace) traceHeader(`change ${name}`, answer);
   if (answer.status === 400) await expectType(type, cluster, bucket);
-  if (answer.status !== 200) throw problemFailure(answer);
-  const { value, context } = jsonOf(answer) as Updated;
+  if (answer.status !== 200 && !(isMinimal && answer.status === 204)) throw problemFailure(answer);
+  const { value, context } = isMinimal
+    ? { value: undefined, context: answer.header("murmur-context") }
+    : (jsonOf(answer) as Updated);
   // The value is taken from the text of the answer, where the numbers of a map have all their digits.
-  const exact = () => inJsonLine(jsonAt(answer.body.toString(), ["value"]));
-  if (options.json) print(`{"ok":true,"value":${exact()},${jsonLine({ context, node: answer.url }).slice(1)}`);
+  const exact = () => (isMinimal ? "" : `"value":${inJsonLine(jsonAt(answer.body.toString(), ["value"]))},`);
+  if (options.json) print(`{"ok":true,${exact()}${jsonLine({ context, node: answer.url }).slice(1)}`);
   else if (options.context !== undefined) say(`context: ${context}`);
   return { value, context, name };
 }

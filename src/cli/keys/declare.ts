@@ -201,8 +201,28 @@ function addCounterCommand(program: Command, onExit: OnExit): void {
   );
 }
 
+function withEditOptions(command: Command): Command {
+  const description = "minimal: do not fetch the new value, which saves most of the work if it is large";
+  return withWriteOptions(
+    command.addOption(new Option("--return <what>", description).choices(["minimal", "representation"])),
+  );
+}
+
+/** Declares a command that reads a part of a set or a map. */
+function declarePart(parent: Command, name: string, description: string, ...lines: string[]): Command {
+  return withListOptions(
+    declare(parent, name, description, lines).argument("<bucket>").addArgument(KEY()).addOption(SORT()),
+  );
+}
+
+function addSizeCommand(parent: Command, description: string, line: string, onExit: OnExit): void {
+  declarePart(parent, "size", description, line).action(async (bucket, key, options) =>
+    onExit(await (await import("./collection-parts.js")).size(bucket, key, options)),
+  );
+}
+
 function addSetCommands(program: Command, onExit: OnExit): void {
-  const set = declare(program, "set", "add elements to a set, or remove them", [
+  const set = declare(program, "set", "add elements to a set, remove them, or look them up", [
     "murmur set add tags ada red blue",
     "murmur set remove tags ada red",
   ]).helpCommand(false);
@@ -215,14 +235,25 @@ function addSetCommands(program: Command, onExit: OnExit): void {
       .argument("<bucket>")
       .addArgument(KEY())
       .argument("<items...>");
-    withWriteOptions(command).action(async (bucket, key, items, options) =>
+    withEditOptions(command).action(async (bucket, key, items, options) =>
       onExit(await (await import("./add-set-map.js")).editSet(change, bucket, key, items, options)),
     );
   }
+  declarePart(
+    set,
+    "has",
+    "print true or false for each element; succeed if the set has all of them",
+    "murmur set has tags ada red",
+  )
+    .argument("<items...>")
+    .action(async (bucket, key, items, options) =>
+      onExit(await (await import("./collection-parts.js")).has(bucket, key, items, options)),
+    );
+  addSizeCommand(set, "print the number of elements", "murmur set size tags ada", onExit);
 }
 
 function addMapCommands(program: Command, onExit: OnExit): void {
-  const map = declare(program, "map", "change fields of a map: all of them, or none", [
+  const map = declare(program, "map", "change fields of a map, all or none, or read one", [
     "murmur map set profiles ada name=Ada age=36",
     "murmur map add profiles ada logins=1",
     "murmur map remove profiles ada age",
@@ -234,18 +265,18 @@ function addMapCommands(program: Command, onExit: OnExit): void {
     "FIELD=VALUE; a VALUE that is valid JSON, such as 36, 1.10 or true, is stored as JSON, and any other as text; " +
       "so are 2e73600 and '\"36\"'",
   );
-  withWriteOptions(set).action(async (bucket, key, pairs, options) =>
+  withEditOptions(set).action(async (bucket, key, pairs, options) =>
     onExit(await (await import("./add-set-map.js")).setFields(bucket, key, pairs, options)),
   );
   const add = declareEdit("add", "add to counters in a map", "murmur map add profiles ada logins=1 credit=-5").argument(
     "<pairs...>",
     "FIELD=N",
   );
-  withWriteOptions(add).action(async (bucket, key, pairs, options) =>
+  withEditOptions(add).action(async (bucket, key, pairs, options) =>
     onExit(await (await import("./add-set-map.js")).addToFields(bucket, key, pairs, options)),
   );
   const remove = declareEdit("remove", "remove fields", "murmur map remove profiles ada age").argument("<fields...>");
-  withWriteOptions(remove).action(async (bucket, key, fields, options) =>
+  withEditOptions(remove).action(async (bucket, key, fields, options) =>
     onExit(await (await import("./add-set-map.js")).removeFields(bucket, key, fields, options)),
   );
   const edit = declareEdit(
@@ -253,7 +284,13 @@ function addMapCommands(program: Command, onExit: OnExit): void {
     "apply several changes at once, as JSON with set, counters, sets, maps or remove",
     'murmur map edit profiles ada \'{"set":{"name":"Ada"},"sets":{"tags":{"add":["new"]}}}\'',
   ).argument("<json>");
-  withWriteOptions(edit).action(async (bucket, key, json, options) =>
+  withEditOptions(edit).action(async (bucket, key, json, options) =>
     onExit(await (await import("./add-set-map.js")).editFields(bucket, key, json, options)),
   );
+  declarePart(map, "field", "print the value of one field, as JSON", "murmur map field profiles ada name")
+    .argument("<field>")
+    .action(async (bucket, key, name, options) =>
+      onExit(await (await import("./collection-parts.js")).field(bucket, key, name, options)),
+    );
+  addSizeCommand(map, "print the number of fields", "murmur map size profiles ada", onExit);
 }

@@ -11,6 +11,7 @@ import { type IndexQuery, isFieldValue } from "../../core/replica/terms.js";
 import { utf8 } from "../../util/bytes.js";
 import { nearestName, parseDurationMs } from "../../util/text.js";
 import { decodedQueryText, keyMistake } from "./address.js";
+import { type CollectionPart, withPart } from "./collection-parts.js";
 import { ONLY_AGREED } from "./preconditions.js";
 import { badRequest, limitProblem, Problem } from "./problem.js";
 
@@ -105,6 +106,10 @@ export interface KeyQuery {
   key: Uint8Array | undefined;
   /** How long a request for changes waits for the first one. */
   waitMs: number;
+  /** The part of a set or a map that a read answers in place of the whole. */
+  part: CollectionPart | undefined;
+  /** A change does not answer the new value. */
+  isMinimal: boolean;
 }
 
 export type Operation = "read" | "put" | "post" | "delete" | "list" | "find" | "range" | "range-delete" | "changes";
@@ -121,6 +126,9 @@ export const PARAMETERS: Readonly<Record<Operation, ReadonlyMap<string, Paramete
     ["merge", takeMerge],
     ["hedge", takeHedge],
     ["sort", takeSort],
+    ["has", (query, element, bucket) => takePart(query, { kind: "has", elements: [element] }, bucket)],
+    ["size", takeSize],
+    ["field", (query, name, bucket) => takePart(query, { kind: "field", name }, bucket)],
   ]),
   put: new Map<string, Parameter>([
     ["w", takeWriteLevel],
@@ -135,6 +143,7 @@ export const PARAMETERS: Readonly<Record<Operation, ReadonlyMap<string, Paramete
     ["w", takeWriteLevel],
     ["timeout", takeTimeout],
     ["sort", takeSort],
+    ["return", takeReturn],
   ]),
   list: new Map<string, Parameter>([
     ["limit", takeLimit],
@@ -242,6 +251,8 @@ export function defaultQuery(operation: Operation, bucket: BucketConfig, limits:
     key: undefined,
     waitMs: 0,
     indexQuery: undefined,
+    part: undefined,
+    isMinimal: false,
   };
 }
 
@@ -267,7 +278,7 @@ export function parseQuery(
     const name = presentName(operation, given);
     const parameter = PARAMETERS[operation].get(name);
     if (parameter === undefined) return unknownParameter(operation, given);
-    if (seen.includes(name) && name !== "equal") return badRequest(`${name} is given twice`);
+    if (seen.includes(name) && name !== "equal" && name !== "has") return badRequest(`${name} is given twice`);
     seen.push(name);
     const problem = parameter(query, value, bucket, limits);
     if (problem !== undefined) return inWordsOf(given, name, problem);
@@ -467,6 +478,24 @@ function flag(name: string, field: "isReverse" | "isCount" | "isClear"): Paramet
     query[field] = value === "true";
     return undefined;
   };
+}
+
+function takePart(query: KeyQuery, added: CollectionPart, bucket: BucketConfig): Problem | undefined {
+  const part = withPart(query.part, added, bucket);
+  if (part instanceof Problem) return part;
+  query.part = part;
+  return undefined;
+}
+
+function takeSize(query: KeyQuery, value: string, bucket: BucketConfig): Problem | undefined {
+  if (value === "true") return takePart(query, { kind: "size" }, bucket);
+  return value === "false" ? undefined : badRequest(`size takes true or false, not ${quoted(value)}`);
+}
+
+function takeReturn(query: KeyQuery, value: string): Problem | undefined {
+  query.isMinimal = value === "minimal";
+  if (query.isMinimal || value === "representation") return undefined;
+  return badRequest(`return takes minimal or representation, not ${quoted(value)}`);
 }
 
 /** A parameter that has the value of a field as JSON, which keeps the number 7 apart from the text "7". */

@@ -88,6 +88,10 @@ const PARAMETER_SCHEMAS: Readonly<Record<string, Json>> = {
   reverse: { type: "boolean" },
   count: { type: "boolean" },
   clear: { type: "boolean" },
+  has: { type: "array", items: { type: "string" } },
+  size: { type: "boolean" },
+  field: { type: "string" },
+  return: { type: "string", enum: ["minimal", "representation"] },
   limit: COUNT_SCHEMA,
   after: { type: "string" },
   key: { type: "string", minLength: 1 },
@@ -113,6 +117,10 @@ const PARAMETER_TEXTS: Readonly<Record<string, string>> = {
   count: "true: answer how many cells there are, and no cells. If there is a `next`, go on from there and add up.",
   clear:
     "true: clear the whole range in one write, which leaves no tombstones. Only for cells of the type register, without writes: agreed. `limit=all` is the same.",
+  has: "An element of a set, once for each. The answer is JSON, whose `value` has true or false for each element.",
+  size: "true: the answer is JSON, whose `value` is the number of the elements of a set, or of the fields of a map.",
+  field: "The name of a field of a map. The answer is JSON, whose `value` is that of the field, if `found` is true.",
+  return: "minimal: answer 204 without the new value. The header `Prefer: return=minimal` does the same.",
   limit: "How many keys, cells or changes at most. Default: 100.",
   after: "The `next` of the previous page. A feed also takes `start` (a reset and all keys), and `now` (the default).",
   key: "Only the changes of this key, or of its cells.",
@@ -189,7 +197,7 @@ function read(summary: string): Json {
         ...PROBLEM_CONTENT,
         [ENVELOPE_TYPE]: ENVELOPE,
       }),
-      ...problems(...DATA_PROBLEMS, "precondition-failed"),
+      ...problems(...DATA_PROBLEMS, "precondition-failed", "type-mismatch"),
     },
   };
 }
@@ -228,6 +236,7 @@ function change(limits: Limits): Json {
     },
     responses: {
       200: answer("The new value, and the context.", { [JSON_TYPE]: { schema: CHANGED_SCHEMA } }),
+      204: answer("The change is made, and the request has asked for a minimal answer."),
       ...problems(
         ...WRITE_PROBLEMS,
         "type-mismatch",

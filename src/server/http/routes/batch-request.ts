@@ -239,6 +239,7 @@ class BatchParser {
       reads: reads.map((item, index) => this.read(item, `reads[${index}]`)),
       writes: writes.map((item, index) => this.increments.like(item) ?? this.write(item, `writes[${index}]`)),
     };
+    if (isMinimal) request.writes = request.writes.map(withoutNewValue);
     checkOnce(request.writes, this.headerOptions.idKey !== undefined);
     return { request, partial, merge: this.queryFor("read", undefined).merge, isMinimal, hasDetails };
   }
@@ -459,4 +460,9 @@ function bytesOfBase64(text: unknown, place: string): Uint8Array {
   const bytes = typeof text === "string" ? base64urlDecoded(text) : undefined;
   if (bytes === undefined) throw refusal(place, "takes the key's bytes in base64url without padding");
   return bytes;
+}
+
+/** The write, with the note that nobody needs the set or map that it makes. */
+function withoutNewValue(write: WriteRequest): WriteRequest {
+  return write.op.kind === "edit-set" || write.op.kind === "edit-map" ? { ...write, isMinimal: true } : write;
 }

@@ -8,9 +8,10 @@ import { hash } from "node:crypto";
 import { performance } from "node:perf_hooks";
 import type { Failure, ReadOutcome } from "../../../core/coordinator/coordinator.js";
 import type { ContextKey } from "../../../core/crdt/causal-context.js";
-import type { Content } from "../../../core/crdt/lattice.js";
+import { type Content, hasValue } from "../../../core/crdt/lattice.js";
 import { asBuffer, textOf } from "../../../util/bytes.js";
 import type { Address } from "../address.js";
+import { viewOfPart } from "../collection-parts.js";
 import {
   acceptsEnvelope,
   addTiming,
@@ -75,16 +76,17 @@ export function read(call: HttpCall): Problem | undefined {
   if (query instanceof Problem) return query;
   const refusal = edge.enter(0);
   if (refusal !== undefined) return refusal;
-  const { level, deadlineMs, hedge, readRepair, sort } = query;
+  const { level, deadlineMs, hedge, readRepair, sort, part } = query;
+  const isInParts = part === undefined ? undefined : true;
   const startedMs = performance.now();
   const finish = (outcome: MergedOutcome): void => {
     edge.leave(0);
     edge.record("read", address.bucket, level, resultOf(outcome), startedMs);
-    if (outcome.ok) answer(call, query, outcome);
-    else sendFailure(edge, response, outcome.failure);
+    if (!outcome.ok) sendFailure(edge, response, outcome.failure);
+    else answer(call, query, part === undefined ? outcome : { ...outcome, view: viewOfPart(outcome.view, part) });
   };
   edge.node.read(
-    { bucket: address.bucket, key: address.key, sort, level, deadlineMs, hedge, readRepair },
+    { bucket: address.bucket, key: address.key, sort, level, deadlineMs, hedge, readRepair, isInParts },
     (outcome) => {
       if (outcome.ok) edge.siblingWarnings.check(address.bucket, address.key, outcome.view);
       if (query.merge) mergeSiblings(edge.mergers, address, outcome, finish);
@@ -107,7 +109,7 @@ export function sendFailure(edge: Edge, response: HttpResponse, failure: Failure
 
 export function resultOf(outcome: ReadOutcome): string {
   if (!outcome.ok) return outcome.failure.kind;
-  return outcome.view.contents.length > 0 ? "ok" : "not-found";
+  return hasValue(outcome.view) ? "ok" : "not-found";
 }
 
 function answer({ edge, request, response, address }: HttpCall, query: KeyQuery, outcome: Found): void {

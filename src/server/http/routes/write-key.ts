@@ -68,6 +68,9 @@ export function put(call: HttpCall): Problem | undefined {
   return undefined;
 }
 
+/** The header `Prefer: return=minimal` (RFC 7240). Nodes of earlier releases ignore it, and refuse the parameter `return`. */
+const PREFERS_MINIMAL = /(^|,)\s*return\s*=\s*"?minimal"?\s*($|[,;])/i;
+
 /** Begins the request, or returns why it is refused. */
 export function post(call: HttpCall): Problem | undefined {
   const { edge, request, response, address, queryText } = call;
@@ -80,6 +83,7 @@ export function post(call: HttpCall): Problem | undefined {
   if (unsupported !== undefined) return unsupported;
   const query = parseQuery("post", queryText, bucket, edge.limits);
   if (query instanceof Problem) return query;
+  query.isMinimal ||= PREFERS_MINIMAL.test(String(headers.prefer ?? ""));
   const options = headerOptionsOf(edge, address, query, headers);
   if (options instanceof Problem) return options;
   const bytesMax = edge.limits.valueBytesMax;
@@ -121,7 +125,7 @@ function write(
   op: Op,
   bodyBytes: number,
 ): void {
-  const { level, deadlineMs, stampUs, sort, fence } = query;
+  const { level, deadlineMs, stampUs, sort, fence, isMinimal } = query;
   const { bucket, key } = address;
   const owner = { bucket, key, sort };
   const startedMs = performance.now();
@@ -140,6 +144,7 @@ function write(
     fence,
     id,
     stampUs,
+    isMinimal,
     level,
     deadlineMs,
   };
@@ -148,7 +153,7 @@ function write(
     edge.record("write", address.bucket, level, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
     if (!outcome.ok) return sendFailure(edge, response, outcome.failure, owner);
     edge.siblingWarnings.check(address.bucket, address.key, outcome.view);
-    if (isPostKind(op.kind)) answerChanged(edge, response, owner, op.kind, outcome);
+    if (isPostKind(op.kind) && !isMinimal) answerChanged(edge, response, owner, op.kind, outcome);
     else answerStored(edge, response, owner, outcome);
   });
 }

@@ -1,0 +1,68 @@
+/**
+ * `murmur set has`, `set size`, `map size` and `map field`: reads of a part of a set or a map.
+ */
+
+import { jsonAt } from "../../util/exact-json.js";
+import { keyPath } from "../../util/network.js";
+import { jsonOf, problemFailure } from "../connection/cluster.js";
+import { EXIT, type ExitCode } from "../exit.js";
+import { inJsonLine, jsonLine } from "../output/one-line.js";
+import { print, say, shown } from "../output/terminal.js";
+import { openForKey, type ReadOptions } from "./get-put.js";
+
+/** Prints `true` or `false` for each element. The exit code says whether the set has all of them. */
+export async function has(
+  bucket: string,
+  key: string,
+  items: readonly string[],
+  options: ReadOptions,
+): Promise<ExitCode> {
+  const { json } = await readPart(
+    bucket,
+    key,
+    items.map((item) => ["has", item]),
+    options,
+  );
+  const answers = JSON.parse(json as string) as boolean[];
+  if (!options.json) for (const answer of answers) print(String(answer));
+  return answers.includes(false) ? EXIT.notFound : EXIT.ok;
+}
+
+export async function size(bucket: string, key: string, options: ReadOptions): Promise<ExitCode> {
+  const { json } = await readPart(bucket, key, [["size", "true"]], options);
+  if (!options.json) print(json as string);
+  return EXIT.ok;
+}
+
+/** Prints the value of a field as JSON. */
+export async function field(bucket: string, key: string, fieldName: string, options: ReadOptions): Promise<ExitCode> {
+  const { json, name } = await readPart(bucket, key, [["field", fieldName]], options);
+  if (json === undefined) {
+    say(`${name}: the field ${shown(fieldName)} is not found`);
+    return EXIT.notFound;
+  }
+  if (!options.json) print(json);
+  return EXIT.ok;
+}
+
+/** Asks for a part, and prints the answer if `--json` is given. `json` is its value, in which numbers have all their digits. */
+async function readPart(
+  bucket: string,
+  key: string,
+  parameters: readonly (readonly [name: string, value: string])[],
+  options: ReadOptions,
+): Promise<{ readonly json: string | undefined; readonly name: string }> {
+  const { cluster, name } = await openForKey(bucket, key, options);
+  const question = parameters.map(([parameter, value]) => `${parameter}=${encodeURIComponent(value)}`).join("&");
+  const answer = await cluster.ask({
+    method: "GET",
+    path: `${keyPath(bucket, key)}?${question}`,
+    query: { r: options.consistency, timeout: options.timeout, sort: options.sort },
+  });
+  if (answer.status !== 200) throw problemFailure(answer);
+  const { found, value } = jsonOf(answer) as { found: boolean; value?: unknown };
+  const json = value === undefined ? undefined : inJsonLine(jsonAt(answer.body.toString(), ["value"]));
+  const rest = jsonLine({ context: answer.header("murmur-context"), node: answer.url }).slice(1);
+  if (options.json) print(`{"found":${found},${json === undefined ? "" : `"value":${json},`}${rest}`);
+  return { json, name };
+}
