@@ -24,6 +24,7 @@ import {
   contextAfterRead,
   contextAfterShownChange,
   contextAfterUnshownChange,
+  type DotStore,
   type DotStoreKind,
   entryAt,
   mergeCausal,
@@ -55,9 +56,16 @@ import {
   writeEachField,
 } from "./map-fields.js";
 import type { Change, EditMap, OpRefusal, UnstampedChange } from "./operation.js";
-import { type CausalType, HAS_VALUE, packedCausal } from "./packed-causal.js";
+import { type CausalType, type Concern, type Concerns, HAS_VALUE, packedCausal } from "./packed-causal.js";
 import type { PackedState } from "./packed-state.js";
-import { deltaOfElements, type EditingElements, type Elements, refusalOfEdit } from "./set.js";
+import {
+  concernsOfSetEdit,
+  deltaOfElements,
+  type EditingElements,
+  type Elements,
+  PACKED_SET,
+  refusalOfEdit,
+} from "./set.js";
 import type { Stamp } from "./stamp.js";
 import { StampPacker } from "./stamp-encoding.js";
 
@@ -98,14 +106,29 @@ function deltaOfFields(edit: EditMap, fields: Fields, editing: Editing): Fields 
   return delta.sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/** The names of all stored fields that a client's name may have: one for each kind, ascending. */
-function storedNamesOf(text: string): string[] {
-  return [COUNTER, ...KINDS_OF_DOTS].map((kind) => kind + entryNameOf(text));
-}
+/** A name may have a stored field of each of these kinds. They ascend. */
+const ALL_KINDS = [COUNTER, ...KINDS_OF_DOTS];
 
-/** The names of the stored fields that an edit concerns. */
-function namesOfEdit(edit: EditMap): string[] {
-  return [...editedKinds(edit).map(([text]) => text), ...edit.remove].flatMap(storedNamesOf);
+/** The stored fields that an edit concerns: those of all kinds under each of its names. */
+function concernsOfEdit({ set, counters, sets, maps, remove }: EditMap): Concerns {
+  return (list) => {
+    const kinds = ALL_KINDS.filter((kind) => list.hasLetter(kind));
+    const concerns = new Map<number, Concern>();
+    const note = (text: string, concernOf: (kind: string, isOnly: boolean) => Concern) => {
+      const indexes = kinds.map((kind) => list.indexOf(kind + entryNameOf(text)));
+      const isOnly = indexes.filter((index) => index >= 0).length === 1;
+      for (const [at, index] of indexes.entries())
+        if (index >= 0) concerns.set(index, concernOf(kinds[at] as string, isOnly));
+    };
+    // Which of several kinds is shown depends on all their entries.
+    const within = (own: string, inner: Concerns) => (kind: string, isOnly: boolean) =>
+      kind === own && isOnly ? inner : "whole";
+    for (const [text] of [...set, ...counters]) note(text, () => "whole");
+    for (const [text, inner] of sets) note(text, within(SET, concernsOfSetEdit(inner)));
+    for (const [text, inner] of maps) note(text, within(MAP, concernsOfEdit(inner)));
+    for (const text of remove) note(text, () => "removed");
+    return concerns;
+  };
 }
 
 /** Whether an edit removes fields, or elements of sets, at any depth. */
@@ -126,7 +149,7 @@ function refusalOfFields(
     return { kind: "too-large", detail: `maps within maps are at most ${MAP_DEPTH_MAX} deep` };
   }
   const edited = editedKinds(edit);
-  const shown = new Map(shownFields(fields).map(({ name, kind }) => [name, kind]));
+  const shown = new Map(edited.length === 0 ? [] : shownFields(fields).map(({ name, kind }) => [name, kind]));
   return (
     firstRefusal(edited, ([text]) => refusalOfName(text, limits)) ??
     firstRefusal(edited, ([text, kind]) => refusalOfKind(text, kind, shown)) ??
@@ -134,8 +157,9 @@ function refusalOfFields(
       const pending = sumPending(storeAt<Pending>(fields, PENDING, text));
       return refusalOfAdd(storeAt<Shards>(fields, COUNTER, text), dot, by, pending);
     }) ??
-    firstRefusal(edit.sets, ([text, inner]) => {
-      return refusalOfEdit(inner, storeAt<Elements>(fields, SET, text), limits);
+    firstRefusal(edit.sets, ([, inner]) => {
+      // The size is checked for the map as a whole.
+      return refusalOfEdit(inner, [], { ...limits, stateBytesMax: Number.POSITIVE_INFINITY });
     }) ??
     firstRefusal(edit.maps, ([text, inner]) =>
       refusalOfFields(inner, storeAt<Fields>(fields, MAP, text), dot, limits, depth + 1),
@@ -318,10 +342,14 @@ const PACKED_MAP: CausalType<FieldStore> = {
   write: writeEachField,
   skim: skimField,
   sizeOf: maps.bytes,
-  namesIn: (op) => (op.kind === "edit-map" ? namesOfEdit(op) : undefined),
+  concernOf: (op) => (op.kind === "edit-map" ? concernsOfEdit(op) : "removed"),
+  typeWithin(name) {
+    if (name.startsWith(SET)) return PACKED_SET as CausalType<DotStore> as CausalType<FieldStore>;
+    return name.startsWith(MAP) ? PACKED_MAP : undefined;
+  },
   count: countShown,
   get(packed, text) {
-    const indexes = storedNamesOf(text).map((name) => packed.indexOf(name));
+    const indexes = ALL_KINDS.map((kind) => packed.indexOf(kind + entryNameOf(text)));
     const [shown] = shownFields(packed.part(indexes.filter((index) => index >= 0)).store);
     return shown && jsonOfShown(shown);
   },

@@ -19,10 +19,12 @@ import {
   type SkimStore,
   skimEntry,
   writeCausalHead,
+  writeEachEntry,
 } from "./encoding.js";
 import type { Content, GrowthLimits, Lattice, View } from "./lattice.js";
 import type { Change, Op, OpRefusal } from "./operation.js";
-import { addRun, ascending, assemble, PackedState, type Packing, type Run } from "./packed-state.js";
+import { assemble, Rest } from "./packed-assembly.js";
+import { ascending, PackedState, type Packing } from "./packed-state.js";
 import { type MaybePacked, type OrWhole, WHOLE, withPartialDecoding } from "./partial-decoding.js";
 import type { Skimmer } from "./skimmer.js";
 import type { StampPacker, StampUnpacker } from "./stamp-encoding.js";
@@ -35,6 +37,12 @@ export const HAS_COUNTER = 2;
 type State<Inner extends DotStore> = Causal<Entries<Inner>>;
 type Packed<Inner extends DotStore> = PackedState<State<Inner>, Entry<Inner>>;
 
+/** Finds the entries of a list that an edit concerns, and says for each, by its index, what is needed of it. */
+export type Concerns = (list: Pick<Packed<DotStore>, "indexOf" | "hasLetter">) => Map<number, Concern>;
+
+/** An edit needs an entry `whole`, or has `removed` what its client has seen of it, or concerns some entries within it. */
+export type Concern = "whole" | "removed" | Concerns;
+
 /** What partial decoding needs of a type, besides its lattice. */
 export interface CausalType<Inner extends DotStore> {
   readonly lattice: Lattice<State<Inner>>;
@@ -45,8 +53,10 @@ export interface CausalType<Inner extends DotStore> {
   write(writer: Writer, stamps: StampPacker, entries: Entries<Inner>): void;
   readonly skim: SkimStore;
   sizeOf(entries: Entries<Inner>): number;
-  /** The names of the entries that an operation concerns. Returns undefined for a delete, which concerns all. */
-  namesIn(op: Op): readonly string[] | undefined;
+  /** What an operation needs of the state's entries. */
+  concernOf(op: Op): Concerns | "removed";
+  /** The type of the list within an entry of this name, if there is such a list. */
+  typeWithin?(name: string): CausalType<Inner> | undefined;
   /** Implements `SetOrMap.size`. */
   count(packed: Packed<Inner>): number;
   /** Implements `SetOrMap.get`. */
@@ -57,12 +67,12 @@ export interface CausalType<Inner extends DotStore> {
 
 export function packedCausal<Inner extends DotStore>(type: CausalType<Inner>, bytesMin: number): Lattice<unknown> {
   const { lattice, stores } = type;
-  const packing = packingOf(type);
+  const packing = packingOf(type, bytesMin);
 
-  /** The indexes of the entries that an edit has to decode; undefined for a delete. */
-  function concerned(packed: Packed<Inner>, op: Op): number[] | undefined {
-    const found = type.namesIn(op)?.map((name) => packed.indexOf(name));
-    return found && ascending([...packed.irregular, ...found.filter((index) => index >= 0)]);
+  /** Splits a state into the part that an operation needs and the rest. Entries that `seen` covers may be in neither. */
+  function split(packed: Packed<Inner>, op: Op, seen: Context) {
+    const { entries, rest } = splitList(packed, type.concernOf(op), seen, false);
+    return { part: packing.withEntries(packed.head, entries), rest };
   }
 
   /** The context that a reader gets. One that is pruned depends on all entries. */
@@ -84,19 +94,26 @@ export function packedCausal<Inner extends DotStore>(type: CausalType<Inner>, by
     {
       packing,
       refusal(packed, change, limits) {
-        const part = packed.part(concerned(packed, change.op) ?? []);
-        return type.refusal(part, change, limits, packed.size - type.sizeOf(part.store));
+        if (change.op.kind === "delete") return undefined;
+        const { part } = split(packed, change.op, EMPTY_CONTEXT);
+        const refusal = type.refusal(part, change, limits, packed.size - type.sizeOf(part.store));
+        // A removed field that was not decoded whole was counted as if it stayed.
+        const mayBeWrong = refusal?.kind === "too-large" && lattice.readsFirst(change.op, change.context);
+        return mayBeWrong ? WHOLE : refusal;
       },
       mutate(packed, change) {
-        const indexes = concerned(packed, change.op);
-        if (indexes === undefined) return deleteFrom(lattice, packed, change);
-        return assemble(lattice.mutate(packed.part(indexes), change), packed.runsWithout(indexes));
+        // Without a context, a change removes everything that this owner has.
+        const { part, rest } = split(
+          packed,
+          change.op,
+          isEmptyContext(change.context) ? packed.head.context : change.context,
+        );
+        return assemble(lattice.mutate(part, change), rest);
       },
       removeObserved(packed, change) {
-        const indexes = concerned(packed, change.op) ?? withCounters(packed);
-        const before = packed.part(indexes);
-        const after = lattice.removeObserved?.(before, change);
-        return after === before ? packed : after && assemble(after, packed.runsWithout(indexes));
+        const { part, rest } = split(packed, change.op, EMPTY_CONTEXT);
+        const after = lattice.removeObserved?.(part, change);
+        return after === part ? packed : after && assemble(after, rest);
       },
       seenBy({ head }, change) {
         const seen = joinContexts(head.context, change.context);
@@ -114,7 +131,10 @@ export function packedCausal<Inner extends DotStore>(type: CausalType<Inner>, by
   ) as Lattice<unknown>;
 }
 
-function packingOf<Inner extends DotStore>(type: CausalType<Inner>): Packing<State<Inner>, Entry<Inner>> {
+function packingOf<Inner extends DotStore>(
+  type: CausalType<Inner>,
+  bytesMin: number,
+): Packing<State<Inner>, Entry<Inner>> {
   const { tag, name } = type.lattice;
   return {
     readHead(reader) {
@@ -135,6 +155,22 @@ function packingOf<Inner extends DotStore>(type: CausalType<Inner>): Packing<Sta
     nameLength: nameLengthOf,
     skim: (skimmer, prefix, nameAt) => skimEntry(skimmer, prefix, nameAt, type.skim, 1),
     isRemovedBy: ({ context }, skimmed) => isCovered(skimmed, context),
+    nesting: type.typeWithin && {
+      bytesMin,
+      packingWithin(entryName) {
+        const inner = type.typeWithin?.(entryName);
+        return inner && packingOf(inner, bytesMin);
+      },
+      entryWith: (entryName, entries) => ({
+        name: entryName,
+        store: entries as DotStore as Inner,
+        removed: EMPTY_CONTEXT,
+      }),
+      writeStart(writer, stamps, entry) {
+        writeEachEntry(writer, stamps, [entry], () => {});
+        return entry.store as Entries<Inner>;
+      },
+    },
   };
 }
 
@@ -144,29 +180,60 @@ function isCovered(skimmed: Skimmer, seen: Context): boolean | undefined {
   return isSingle ? covers(seen, skimmed.lastDot) : undefined;
 }
 
-/** The indexes of the irregular entries, and of those with counters. */
-function withCounters<Inner extends DotStore>(packed: Packed<Inner>): number[] {
-  const indexes: number[] = [];
-  for (let index = 0; index < packed.count; index++) {
-    const { isPlain, traits } = packed.skim(index);
-    if (!isPlain || (traits & HAS_COUNTER) !== 0) indexes.push(index);
-  }
-  return indexes;
+interface Split<Inner extends DotStore> {
+  readonly entries: Entry<Inner>[];
+  readonly rest: Rest<State<Inner>, Entry<Inner>>;
 }
 
-/** Applies a delete. It removes what its client has seen, or without a context everything. */
-function deleteFrom<Inner extends DotStore>(
-  lattice: Lattice<State<Inner>>,
-  packed: Packed<Inner>,
-  change: Change,
-): MaybePacked<State<Inner>, Entry<Inner>> {
-  const seen = isEmptyContext(change.context) ? packed.head.context : change.context;
-  const indexes: number[] = [];
-  const runs: Run<State<Inner>, Entry<Inner>>[] = [];
-  for (let index = 0; index < packed.count; index++) {
-    const isRemoved = isCovered(packed.skim(index), seen);
-    if (isRemoved === undefined) indexes.push(index);
-    else if (!isRemoved) addRun(runs, packed, index, index + 1);
+const NOTHING_WITHIN: Concerns = () => new Map();
+
+/**
+ * Decodes the entries of a list that an operation needs. `seen` is what a removal takes away. A list within an entry
+ * `needsWitness`: see `Rest`.
+ */
+function splitList<Inner extends DotStore>(
+  list: Packed<Inner>,
+  concern: Concerns | "removed",
+  seen: Context,
+  needsWitness: boolean,
+): Split<Inner> {
+  if (concern === "removed") return splitRemoved(list, seen, needsWitness);
+  const concerns = concern(list);
+  for (const index of list.irregular) concerns.set(index, "whole");
+  let witness = 0;
+  while (concerns.has(witness)) witness++;
+  if (needsWitness && witness < list.count) concerns.set(witness, NOTHING_WITHIN);
+  const indexes = ascending(concerns.keys());
+  const split: Split<Inner> = { entries: [], rest: Rest.without(list, indexes) };
+  for (const index of indexes) decodeInto(split, list, index, concerns.get(index) as Concern, seen);
+  return split;
+}
+
+/** Splits a list from which all is removed that `seen` covers. For most entries a look at their dot is enough. */
+function splitRemoved<Inner extends DotStore>(list: Packed<Inner>, seen: Context, needsWitness: boolean): Split<Inner> {
+  const split: Split<Inner> = { entries: [], rest: new Rest(list.packing) };
+  let lacksWitness = needsWitness;
+  for (let index = 0; index < list.count; index++) {
+    const isRemoved = isCovered(list.skim(index), seen);
+    if (isRemoved === true) continue;
+    if (isRemoved === undefined || lacksWitness) decodeInto(split, list, index, "removed", seen);
+    else split.rest.add(list, index, index + 1);
+    if (isRemoved === false) lacksWitness = false;
   }
-  return assemble(lattice.mutate(packed.part(indexes), change), runs);
+  return split;
+}
+
+function decodeInto<Inner extends DotStore>(
+  { entries, rest }: Split<Inner>,
+  list: Packed<Inner>,
+  index: number,
+  concern: Concern,
+  seen: Context,
+): void {
+  const inner = concern !== "whole" && list.isLarge(index) ? list.listWithin(index) : undefined;
+  if (inner === undefined || concern === "whole") return void entries.push(list.entryAt(index));
+  const name = list.nameAt(index);
+  const within = splitList(inner, concern, seen, true);
+  entries.push(list.entryWith(name, within.entries));
+  rest.addWithin(name, within.rest);
 }

@@ -3,12 +3,12 @@
  *
  * Entries are in the order of their names, so one is found by binary search, and only that one is decoded. The meaning
  * of an entry's bytes depends on nothing but the table of stamps (stamp-encoding.ts). So a new state is put together
- * from a few decoded entries and from *runs* of entries that are copied: see `assemble`.
+ * from a few decoded entries and from *runs* of entries that are copied (packed-assembly.ts).
  */
 import { asBuffer, MalformedBytes, type NativeBuffer, Reader, Writer } from "../../util/bytes.js";
 import type { Context } from "./causal-context.js";
 import { compareRuns, Skimmer } from "./skimmer.js";
-import { isSameTable, StampPacker, type StampTable, type StampUnpacker } from "./stamp-encoding.js";
+import { isSameTable, type StampPacker, type StampTable, type StampUnpacker } from "./stamp-encoding.js";
 
 export interface WithContext {
   readonly context: Context;
@@ -49,13 +49,18 @@ export interface Packing<State, Entry> {
    * it is. The result is undefined if the entry has to be decoded for that.
    */
   isRemovedBy(other: State, skimmed: Skimmer): boolean | undefined;
+  readonly nesting?: Nesting<State, Entry> | undefined;
 }
 
-/** The entries of a packed state from the index `from` up to `to`, which is not included. All of them are plain. */
-export interface Run<State extends WithContext, Entry extends Named> {
-  readonly source: PackedState<State, Entry>;
-  readonly from: number;
-  to: number;
+/** How the entries of a type have lists of entries within them, as a map has sets and maps. */
+export interface Nesting<State, Entry> {
+  /** An entry with no more bytes than this is decoded whole. */
+  readonly bytesMin: number;
+  /** The packing of the list within an entry of this name, if there is such a list. */
+  packingWithin(name: string): Packing<State, Entry> | undefined;
+  entryWith(name: string, entries: readonly Entry[]): Entry;
+  /** Writes what comes before the length of the list within an entry, and returns that list. */
+  writeStart(writer: Writer, stamps: StampPacker, entry: Entry): readonly Entry[];
 }
 
 /** Encoded entries, and the position of each. The last position is the end of the last entry. */
@@ -99,14 +104,20 @@ export class PackedState<State extends WithContext, Entry extends Named> {
   private knownIndex: Index | undefined;
   private knownSample: State | undefined;
 
-  /** Reads the head alone. Bytes from outside must pass `check` too. */
+  private readonly listsWithin = new Map<number, PackedState<State, Entry>>();
+
+  /**
+   * Reads the head alone. Bytes from outside must pass `check` too. With `outer`, this is the list within an entry of that
+   * state: it begins where the reader of `outer` is, ends with `bytes`, and has the head of `outer`.
+   */
   constructor(
     readonly packing: Packing<State, Entry>,
     bytes: Uint8Array,
+    outer?: PackedState<State, Entry>,
   ) {
     this.bytes = asBuffer(bytes);
-    this.reader = new MovableReader(bytes);
-    this.announced = packing.readHead(this.reader);
+    this.reader = outer?.reader ?? new MovableReader(bytes);
+    this.announced = outer ? { ...outer.announced, count: this.reader.varint() } : packing.readHead(this.reader);
     this.head = this.announced.state;
     this.table = this.announced.stamps ?? NO_TABLE;
     this.start = this.reader.position;
@@ -152,7 +163,11 @@ export class PackedState<State extends WithContext, Entry extends Named> {
    * questions that depend only on which sorts of entries there are, such as whether there is a value.
    */
   get sample(): State {
-    this.knownSample ??= this.part(this.sampled);
+    const sampleAt = (index: number) => {
+      const inner = this.isLarge(index) ? this.listWithin(index) : undefined;
+      return inner ? this.entryWith(this.nameAt(index), inner.packing.entriesOf(inner.sample)) : this.entryAt(index);
+    };
+    this.knownSample ??= this.packing.withEntries(this.head, this.sampled.map(sampleAt));
     return this.knownSample;
   }
 
@@ -166,6 +181,38 @@ export class PackedState<State extends WithContext, Entry extends Named> {
 
   entryAt(index: number): Entry {
     return this.read(this.offsets[index] as number);
+  }
+
+  /** Whether an entry is so large that a list within it should not be decoded whole. */
+  isLarge(index: number): boolean {
+    const { offsets, packing } = this;
+    return (
+      packing.nesting !== undefined &&
+      (offsets[index + 1] as number) - (offsets[index] as number) > packing.nesting.bytesMin
+    );
+  }
+
+  /** The list within an entry, if the entry is plain and has one. */
+  listWithin(index: number): PackedState<State, Entry> | undefined {
+    const known = this.listsWithin.get(index);
+    if (known !== undefined || this.irregular.includes(index)) return known;
+    const packing = this.packing.nesting?.packingWithin(this.nameAt(index));
+    if (packing === undefined) return undefined;
+    this.reader.moveTo(this.behindName(index).at);
+    const list = new PackedState(packing, this.bytes.subarray(0, this.offsets[index + 1]), this);
+    this.listsWithin.set(index, list);
+    return list;
+  }
+
+  /** The entry of this name whose list has these entries. */
+  entryWith(name: string, entries: readonly Entry[]): Entry {
+    return (this.packing.nesting as Nesting<State, Entry>).entryWith(name, entries);
+  }
+
+  /** Whether any name begins with this letter. */
+  hasLetter(letter: string): boolean {
+    const index = this.placeOf(letter);
+    return index < this.count && this.nameAt(index).startsWith(letter);
   }
 
   /** The name of an entry, without its first `skipped` bytes. */
@@ -209,17 +256,6 @@ export class PackedState<State extends WithContext, Entry extends Named> {
     const to = this.skimmer.at;
     const otherFrom = other.passName(other.offsets[otherIndex] as number);
     return compareRuns(this.bytes, from, to, other.bytes, otherFrom, other.skimmer.at);
-  }
-
-  /** The runs of all entries but those of these indexes, which ascend and include the irregular ones. */
-  runsWithout(indexes: readonly number[]): Run<State, Entry>[] {
-    const runs: Run<State, Entry>[] = [];
-    let from = 0;
-    for (const to of [...indexes, this.count]) {
-      if (from < to) runs.push({ source: this, from, to });
-      from = to + 1;
-    }
-    return runs;
   }
 
   /** The earliest time among the stamps of these entries, or `beforeUs` if none is before that. */
@@ -358,60 +394,4 @@ class Samples {
 /** Indexes in ascending order, none twice. */
 export function ascending(indexes: Iterable<number>): number[] {
   return [...new Set(indexes)].sort((a, b) => a - b);
-}
-
-/** Appends entries to a list of runs. They prolong the last run if they follow it. */
-export function addRun<State extends WithContext, Entry extends Named>(
-  runs: Run<State, Entry>[],
-  source: PackedState<State, Entry>,
-  from: number,
-  to: number,
-): void {
-  const last = runs.at(-1);
-  if (last?.source === source && last.to === from) last.to = to;
-  else runs.push({ source, from, to });
-}
-
-/** The room for decoded entries when a state is assembled: most changes add less. */
-const SPARE_BYTES = 256;
-
-/**
- * The state that has the entries of `part` and those of `runs`, which are in the order of their names, and have no name
- * of `part`. Its bytes are exactly those that the type's whole encoding gives.
- */
-export function assemble<State extends WithContext, Entry extends Named>(
-  part: State,
-  runs: readonly Run<State, Entry>[],
-): State | PackedState<State, Entry> {
-  const packing = runs[0]?.source.packing;
-  if (packing === undefined) return part;
-  const entries = packing.entriesOf(part);
-  const stamps = new StampPacker();
-  // The context has the actors of all plain entries.
-  stamps.noteContext(part.context);
-  packing.note(stamps, entries);
-  let count = entries.length;
-  let bytes = SPARE_BYTES;
-  for (const { source, from, to } of runs) {
-    stamps.noteTime(source.earliestIn(from, to, stamps.earliestUs));
-    count += to - from;
-    bytes += (source.offsets[to] as number) - (source.offsets[from] as number);
-  }
-  const writer = new Writer(bytes);
-  packing.writeHead(writer, stamps, part, count);
-  const table = stamps.table();
-  let next = 0;
-  for (const { source, from, to } of runs) {
-    let copiedTo = from;
-    for (let entry = entries[next]; entry !== undefined; entry = entries[++next]) {
-      const place = source.placeOf(entry.name, copiedTo, to);
-      if (place === to) break;
-      if (place > copiedTo) source.copy(writer, table, copiedTo, place);
-      packing.write(writer, stamps, entry);
-      copiedTo = place;
-    }
-    source.copy(writer, table, copiedTo, to);
-  }
-  for (const entry of entries.slice(next)) packing.write(writer, stamps, entry);
-  return new PackedState(packing, writer.finish());
 }

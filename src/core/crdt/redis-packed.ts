@@ -9,8 +9,9 @@
  */
 import type { Lattice, RedisCollection, View } from "./lattice.js";
 import type { Change } from "./operation.js";
+import { assemble, Rest } from "./packed-assembly.js";
 import { mergePacked } from "./packed-merge.js";
-import { ascending, assemble, PackedState, type Packing } from "./packed-state.js";
+import { ascending, PackedState, type Packing } from "./packed-state.js";
 import { type OrWhole, type PackedOperations, WHOLE, withPartialDecoding } from "./partial-decoding.js";
 import {
   applyEdits,
@@ -228,7 +229,7 @@ class Untouched implements Undecoded {
 
   /** The state that has these entries and those of `part`. */
   joinedWith(part: RedisState): RedisState | Packed {
-    return this.touched === undefined ? part : assemble(part, this.packed.runsWithout(ascending(this.touched)));
+    return this.touched === undefined ? part : assemble(part, Rest.without(this.packed, ascending(this.touched)));
   }
 }
 

@@ -46,7 +46,7 @@ import {
 } from "./encoding.js";
 import { type Content, type GrowthLimits, type Lattice, USE_A_ROW, type View } from "./lattice.js";
 import type { Change, EditSet, OpRefusal } from "./operation.js";
-import { type CausalType, HAS_VALUE, packedCausal } from "./packed-causal.js";
+import { type CausalType, type Concerns, HAS_VALUE, packedCausal } from "./packed-causal.js";
 import type { PackedState } from "./packed-state.js";
 import type { Skimmer } from "./skimmer.js";
 import type { Renaming, Stamp } from "./stamp.js";
@@ -267,7 +267,15 @@ function absentIn(packed: PackedSet): number[] {
   return packed.irregular.filter((index) => packed.entryAt(index).store.length === 0);
 }
 
-const PACKED_SET: CausalType<Dots> = {
+/** The elements that an edit concerns. */
+export function concernsOfSetEdit({ add, remove }: EditSet): Concerns {
+  return (list) => {
+    const indexes = [...add, ...remove].map((text) => list.indexOf(entryNameOf(text)));
+    return new Map(indexes.filter((index) => index >= 0).map((index) => [index, "whole"]));
+  };
+}
+
+export const PACKED_SET: CausalType<Dots> = {
   lattice: set,
   stores: ELEMENTS,
   refusal,
@@ -275,7 +283,7 @@ const PACKED_SET: CausalType<Dots> = {
   write: writeEachElement,
   skim: skimElement,
   sizeOf: bytesOfElements,
-  namesIn: (op) => (op.kind === "edit-set" ? [...op.add, ...op.remove].map(entryNameOf) : undefined),
+  concernOf: (op) => (op.kind === "edit-set" ? concernsOfSetEdit(op) : "removed"),
   count: (packed) => packed.count - absentIn(packed).length,
   get(packed, text) {
     const index = packed.indexOf(entryNameOf(text));

@@ -103,17 +103,31 @@ const SUBJECTS: readonly Subject[] = [
       registers(["oldest"]),
       registers(NAMES, '"ä"'),
       count("counted"),
-      fields({ sets: [["many", elements(NAMES.slice(0, 20))]] }),
-      fields({ maps: [["within", { ...registers(NAMES.slice(0, 20)), counters: count("inner").counters }]] }),
+      fields({ sets: [["many", elements(NAMES.slice(0, 150))]] }),
+      fields({
+        maps: [
+          [
+            "within",
+            {
+              ...registers(NAMES.slice(0, 150)),
+              counters: count("inner").counters,
+              sets: [["deep", elements(NAMES.slice(0, 150))]],
+            },
+          ],
+        ],
+      }),
     ],
     changes: [
       registers(["a first one", "name 100", "zuletzt ä"], '"other"'),
       count("counted"),
       count("new"),
       fields({ sets: [["many", elements(["one more"], ["name 003"])]] }),
-      fields({ maps: [["within", registers(["name 004"])]] }),
+      fields({ maps: [["within", { ...registers(["name 004"]), sets: [["deep", elements(["x"], ["name 000"])]] }]] }),
       fields({ remove: ["oldest"] }),
       fields({ remove: ["name 005", "many", "counted", "nobody has it"] }),
+      fields({ maps: [["within", fields({ remove: ["deep", "inner"] })]], remove: ["many"] }),
+      fields({ remove: ["within"], set: [["name 006", "2"]] }),
+      registers(["many"]),
       DELETE,
     ],
   },
@@ -145,7 +159,7 @@ for (const subject of SUBJECTS) {
     for (const [index, op] of changes.entries()) {
       const change = changeOf(op, at(5000, BigInt(1 + (index % 2))));
       const state = stored.decode(bytes);
-      assert.equal(stored.refusal(state, change, DEFAULT_LIMITS), undefined);
+      assert.deepEqual(stored.refusal(state, change, DEFAULT_LIMITS), lattice.refusal(before, change, DEFAULT_LIMITS));
       const after = stored.encode(stored.mutate(state, change));
       assert.ok(equalBytes(after, lattice.encode(lattice.mutate(before, change))), `change ${index}`);
       const newer = stored.decode(after);
@@ -188,7 +202,7 @@ for (const subject of SUBJECTS) {
 
   test(`${name}: damaged bytes are refused exactly if whole decoding refuses them`, () => {
     const packed = alwaysPacked(lattice);
-    const few = subject.changes.slice(0, 6).concat(subject.grow.slice(2));
+    const few = subject.changes.slice(0, 6).concat(subject.grow.slice(2, 3));
     const small = lattice.encode(
       few.reduce(
         (state, op, index) => lattice.mutate(state, changeOf(op, at(99 * index + 1, BigInt(1 + (index % 2))))),
