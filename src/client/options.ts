@@ -4,7 +4,7 @@
  * They use no types of any library, so that the package type-checks wherever it is installed.
  */
 
-import type { EditOptions, HasResult, WithValue } from "./collection-types.js";
+import type { EditOptions, HasResult, MapEdit, MapFields, SetEdit, WithValue } from "./collection-types.js";
 import type { MurmurError, Sibling } from "./errors.js";
 import type { Change, ChangesOptions, WatchedChange, WatchOptions } from "./feed/types.js";
 import type { Index } from "./index-types.js";
@@ -458,30 +458,7 @@ export interface BatchFailed {
 /** The result of one increment of `addMany`. `value` is the counter after all increments of its key. */
 export type AddResult = ({ readonly ok: true } & ChangeResult<number>) | BatchFailed;
 
-/** A change of a set. No element may be in both lists. */
-export interface SetEdit {
-  /** The elements to add. */
-  readonly add?: readonly string[] | undefined;
-  /** The elements to remove. */
-  readonly remove?: readonly string[] | undefined;
-}
-
-/** A change of the fields of a map. No field may come twice. */
-export interface MapEdit {
-  /** Fields to set, with any JSON values. */
-  readonly set?: Readonly<Record<string, unknown>> | undefined;
-  /** Counters, and what to add to each. */
-  readonly counters?: Readonly<Record<string, number>> | undefined;
-  /** Sets, and the change of each. */
-  readonly sets?: Readonly<Record<string, SetEdit>> | undefined;
-  /** Maps in this map, and the change of each. */
-  readonly maps?: Readonly<Record<string, MapEdit>> | undefined;
-  /** Names of fields to remove. */
-  readonly remove?: readonly string[] | undefined;
-}
-
-/** The fields of a map by name: a counter is a number, a set an array of strings, a map an object. */
-export type MapFields = Readonly<Record<string, unknown>>;
+export type { MapEdit, MapFields, SetEdit } from "./collection-types.js";
 
 /** The result of `count`, `elements` and `fields`. */
 export interface ReadResult<Value> {
