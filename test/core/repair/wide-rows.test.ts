@@ -248,6 +248,20 @@ test("a new owner's copy goes on where it was, and the hand-over sends only what
   assert.equal(row.rowsAt("n4"), CELLS + 1);
 });
 
+test("a node that has missed a clear loses the cleared cells, and gets the one that was put after it", () => {
+  const row = new WideRow();
+  const { cluster } = row;
+  row.missAtN3([sortOf(CELLS - 1)]);
+  row.awaitEqual();
+  cluster.network.partition([["n1", "n2"], ["n3"]]);
+  const range = { from: undefined, to: utf8(sortOf(CELLS - 100)) };
+  assert.ok(cluster.clear("n1", { bucket: "b", key: KEY, ...range, level: "QUORUM", deadlineMs: 5000 }).ok);
+  row.missAtN3([sortOf(5)]);
+  row.awaitEqual();
+  const cellsAndMark = 100 + 1 + 1;
+  assert.equal(row.rowsAt("n3"), cellsAndMark);
+});
+
 test("a damaged cell is repaired, and the segments of its leaf are made anew", () => {
   const row = new WideRow({ limits: { scrubIntervalMs: 2000 } });
   row.missAtN3([sortOf(CELLS - 1)]);
