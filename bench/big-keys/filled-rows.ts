@@ -14,6 +14,8 @@ import { benchCluster } from "../shared/cluster.js";
 
 export const BUCKET = "rows";
 export const VALUE = "v".repeat(100);
+/** The timeout of requests is long, so that a stall shows in the figures and does not end the bench. */
+export const TIMEOUT_MS = 20_000;
 
 const DEADLINE_MS = 600_000;
 /** The cells are so old that anti-entropy does not take them for writes on their way. */

@@ -17,7 +17,7 @@ import { perSecond } from "../shared/per-second.js";
 import { BETWEEN_TURNS, rest } from "../shared/process-usage.js";
 import type { BenchOptions, Row } from "../shared/report.js";
 import { ratioSpread, spreadOf } from "../shared/spread.js";
-import { BUCKET, sortOf, VALUE } from "./filled-rows.js";
+import { BUCKET, sortOf, TIMEOUT_MS, VALUE } from "./filled-rows.js";
 import type { PartResult } from "./part.js";
 
 interface Plan {
@@ -123,7 +123,7 @@ async function compare(stores: readonly Timelines[], request: Request, inFlight:
 
 async function murmur(keep: Keep): Promise<Timelines> {
   const cluster = await benchCluster(keep, { durability: "os", buckets: { [BUCKET]: { type: "row" } } });
-  const rows = keep(new MurmurClient({ nodes: cluster.urls })).bucket(BUCKET);
+  const rows = keep(new MurmurClient({ nodes: cluster.urls, timeoutMs: TIMEOUT_MS })).bucket(BUCKET);
   return {
     name: "MurmurDB",
     pids: pidsOf(cluster),

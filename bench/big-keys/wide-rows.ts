@@ -9,7 +9,7 @@ import { pidsOf } from "../shared/cluster.js";
 import { cpuMicros } from "../shared/process-usage.js";
 import type { BenchOptions, Row, Table } from "../shared/report.js";
 import { ratioSpread, spreadOf } from "../shared/spread.js";
-import { BUCKET, clusterWithRows, recordsOf, sortOf, VALUE } from "./filled-rows.js";
+import { BUCKET, clusterWithRows, recordsOf, sortOf, TIMEOUT_MS, VALUE } from "./filled-rows.js";
 import type { PartResult } from "./part.js";
 
 interface Plan {
@@ -57,7 +57,8 @@ export function wideRows(options: BenchOptions): Promise<PartResult> {
   return closingAfter(async (keep) => {
     say(`filling three stores with a row of ${plan.cells.wide} cells`);
     const cluster = await clusterWithRows(keep, plan.cells);
-    const rows = keep(new MurmurClient({ nodes: cluster.urls.slice(0, 1), onlyGivenNodes: true })).bucket(BUCKET);
+    const client = new MurmurClient({ nodes: cluster.urls.slice(0, 1), onlyGivenNodes: true, timeoutMs: TIMEOUT_MS });
+    const rows = keep(client).bucket(BUCKET);
     const repairs = await repairTable(cluster, rows, plan, say);
     say("requests");
     return {
