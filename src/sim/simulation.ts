@@ -17,6 +17,7 @@ import { Owners } from "./checkers/owners.js";
 import { Checker } from "./checkers/registers.js";
 import { RowChecker } from "./checkers/row-checker.js";
 import { Faults } from "./faults.js";
+import { IndexClients, indexedBuckets } from "./index-clients.js";
 import {
   clocksOffMs,
   convergeMsMax,
@@ -36,7 +37,7 @@ import { SimRandom } from "./random.js";
 import { LOSING_KINDS, ROTTEN_KEYS } from "./script/draw-faults.js";
 import { hasOtherReplications } from "./script/draw-layouts.js";
 import { scrubsSoon } from "./script/draw-rot.js";
-import { type Fault, faultText, type Script, type Step, UPDATED_TYPES } from "./script/script.js";
+import { type Fault, faultText, type IndexedBucket, type Script, type Step, UPDATED_TYPES } from "./script/script.js";
 import { collectsWithinSeconds, forgetMsMax } from "./script/short-limits.js";
 import { datacentersOf, SimCluster } from "./sim-cluster.js";
 import { Trace } from "./trace.js";
@@ -68,6 +69,8 @@ const CHECKS_MAX = 1000;
 const BOUNDS_EVERY = 16;
 /** The time for a change of the layout to end. A replica waits for a minute before it agrees with a new disk. */
 const CHANGE_MS_MAX = 180_000;
+/** The time for all nodes to build or check an index, once their rows are equal. */
+const INDEX_MS_MAX = 60_000;
 const LAST_DEADLINE_MS = 2000;
 /** A key that no script uses. */
 const NEW_KEY = 1_000_000;
@@ -94,6 +97,7 @@ class Simulation {
   private operator: Operator | undefined;
   private ambush: LeaderAmbush | undefined;
   private agreedClients: AgreedClients | undefined;
+  private indexClients: IndexClients | undefined;
   /** Virtual time that the final checks took; it does not count as time that the cluster needed. */
   private checkingMs = 0;
 
@@ -142,8 +146,11 @@ class Simulation {
     this.faults = new Faults(
       this.cluster,
       script.seed,
-      () => this.workload.isQuiet,
-      (node) => this.workload.onGone(node),
+      () => this.workload.isQuiet && this.indexClients?.isQuiet !== false,
+      (node) => {
+        this.workload.onGone(node);
+        this.indexClients?.onGone(node);
+      },
     );
   }
 
@@ -174,6 +181,7 @@ class Simulation {
     const { cluster, script } = this;
     cluster.startAll(START_MS + ROUND_TRIPS_TO_START * 2 * script.shape.distanceMs);
     if (script.shape.spares !== undefined) this.beginLayoutChanges();
+    if (script.shape.indexed !== undefined) this.beginIndexClients(script.shape.indexed);
     const fromMs = cluster.clock.nowMs();
     for (const [index, step] of script.steps.entries()) {
       cluster.clock.runUntil(Math.max(cluster.clock.nowMs(), fromMs + step.atMs));
@@ -198,6 +206,23 @@ class Simulation {
       say: (line) => this.say(line),
     });
     this.agreedClients.tick();
+  }
+
+  private beginIndexClients(bucket: IndexedBucket): void {
+    const { cluster, script, owners } = this;
+    const host = {
+      cluster,
+      owners,
+      random: new SimRandom(`${script.seed}/indexed`),
+      hedge: { after: script.hedge, budgetPercent: HEDGE_BUDGET_PERCENT },
+      violations: this.checker.violations,
+      clocksOffMs: clocksOffMs(script),
+      serves: (node: NodeId) => this.serves(node),
+      isAwake: (node: NodeId) => this.faults.isAwake(node),
+      say: (line: string) => this.say(line),
+    };
+    this.indexClients = new IndexClients(host, bucket);
+    this.indexClients.start();
   }
 
   /** Whether clients may use a node, which they do only while it takes itself for a member. */
@@ -239,6 +264,7 @@ class Simulation {
     this.say("all faults end");
     this.faults.heal();
     this.agreedClients?.stop();
+    this.indexClients?.stop();
     const whyUnsettled = () => this.operator?.whyUnsettled() ?? this.agreedClients?.whyUnreadable();
     const unsettled = this.failureAfter(cluster.clock.nowMs(), CHANGE_MS_MAX, whyUnsettled);
     if (unsettled !== undefined) return this.checker.violations[0] ?? unsettled;
@@ -247,7 +273,11 @@ class Simulation {
     const convergeMs = convergeMsMax(script.shape);
     const forgetMs = collectsWithinSeconds(script.shape)
       ? forgetTimesMax(script.shape) *
-        forgetMsMax(cluster.config.limits, script.shape, this.keys.size + this.modelledKeys.size)
+        forgetMsMax(
+          cluster.config.limits,
+          script.shape,
+          this.keys.size + this.modelledKeys.size + (this.indexClients?.keys.length ?? 0),
+        )
       : 0;
     const wrong =
       this.failureAfter(fromMs, convergeMs, () => this.whyNotConverged()) ??
@@ -258,7 +288,8 @@ class Simulation {
       );
     if (wrong !== undefined) return wrong;
     this.say(`all replicas are equal after ${Math.round(cluster.clock.nowMs() - fromMs)} ms`);
-    return this.checker.violations[0] ?? overBound(cluster);
+    const wrongIndex = this.failureAfter(cluster.clock.nowMs(), INDEX_MS_MAX, () => this.indexClients?.whyWrong());
+    return this.checker.violations[0] ?? wrongIndex ?? overBound(cluster);
   }
 
   /**
@@ -329,6 +360,7 @@ class Simulation {
       if (outcome.ok) this.checker.onRead(ticket, outcome.view, true);
       else failure ??= `${ticket.name}: ${outcome.failure.kind}: ${outcome.failure.detail}`;
     }
+    this.indexClients?.readAll();
     // A range ends before a cell that cannot be read. A read of the cell itself repairs it, so rows come last.
     failure = this.modelledKeys.readAll(hedge) ?? failure;
     return this.rows.readAll(this.cluster, hedge, LAST_DEADLINE_MS) ?? failure;
@@ -373,6 +405,7 @@ function clusterOf({ seed, shape, steps }: Script, onLogLine: (node: NodeId, sen
     ...sizes,
     seed,
     onLog: onLogLine,
+    buckets: shape.indexed === undefined ? {} : indexedBuckets(shape.indexed),
     types: [
       ...(shape.hasAgreedCell === true ? [AGREED_BUCKET] : []),
       ...(steps.some(({ deed }) => "change" in deed) ? UPDATED_TYPES : []),

@@ -21,6 +21,7 @@ import {
   SECOND_MS,
   stepsOf,
 } from "./draw-faults.js";
+import { withIndex } from "./draw-indexes.js";
 import { LAYOUT_SEEDS_FROM, withLayoutChanges } from "./draw-layouts.js";
 import { drawScrubber, withRottenKeys, withScrubber } from "./draw-rot.js";
 import { withSmallSegments } from "./draw-segments.js";
@@ -65,7 +66,8 @@ export function drawScript(seed: number): Script {
   const last = random.fork(changesLayout ? "layouts" : "night");
   const hedge = pick(random.fork("hedge"), HEDGES);
   const script = withSmallSegments(random.fork("segments"), { seed, shape: scrubbed, hedge, swarm, steps });
-  return changesLayout ? withLayoutChanges(last, script, durationMs) : withNight(last, script);
+  const whole = changesLayout ? withLayoutChanges(last, script, durationMs) : withNight(last, script);
+  return withIndex(random.fork("secondary index"), whole, durationMs);
 }
 
 const HEDGES: readonly HedgePolicy[] = [

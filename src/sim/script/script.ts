@@ -26,6 +26,8 @@ export interface Shape {
   readonly hasAmbush?: boolean;
   /** Whether a run that changes the layout has clients of an agreed cell too (agreed-clients.ts). */
   readonly hasAgreedCell?: boolean;
+  /** The bucket with a secondary index, in runs that have one (index-clients.ts). */
+  readonly indexed?: IndexedBucket;
   readonly datacenters: number;
   /** The minimum delay between two datacenters. */
   readonly distanceMs: number;
@@ -39,6 +41,14 @@ export interface Shape {
   readonly coalesceMs: number | undefined;
   /** For each node, how far its wall clock is ahead, and how fast it runs. */
   readonly clocks: readonly NodeTime[];
+}
+
+export interface IndexedBucket {
+  readonly kind: "register" | "siblings" | "row" | "agreed";
+  /** When the index is created. It is undefined in runs that change the layout, where the cluster file declares it. */
+  readonly createdAtMs: number | undefined;
+  /** The mean time between two requests. */
+  readonly gapMs: number;
 }
 
 export interface NodeTime {

@@ -1,13 +1,14 @@
-/** Each mutant of changes of the layout fails the test that it names. `npm test` runs those tests without a defect. */
+/** Each mutant of changes of the layout or of indexes fails the test that it names. `npm test` runs those tests without a defect. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { makeBuild, removeBuild, SOUND_BUILD } from "./build.js";
+import { DIRECTED_INDEX_MUTANTS } from "./index-mutants.js";
 import { LAYOUT_MUTANTS } from "./layout-mutants.js";
 
-for (const mutant of LAYOUT_MUTANTS) {
+for (const mutant of [...LAYOUT_MUTANTS, ...DIRECTED_INDEX_MUTANTS]) {
   test(`a test kills the mutant ${mutant.name}`, (context) => {
     const [file, words] = mutant.killedBy;
     const folder = makeBuild(mutant);

@@ -2,6 +2,7 @@
  * All mutants, in the order of the docs.
  */
 import { ASK_MUTANTS, DATACENTER_MUTANTS, READ_MUTANTS, WRITE_MUTANTS } from "./coordinator-mutants.js";
+import { INDEX_MUTANTS } from "./index-mutants.js";
 import type { Mutant } from "./mutant.js";
 import { RANGE_MUTANTS } from "./range-mutants.js";
 import { HEAL_MUTANTS, SYNC_MUTANTS } from "./repair-mutants.js";
@@ -25,4 +26,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...REAPER_MUTANTS,
   ...LATTICE_MUTANTS,
   ...MINTING_MUTANTS,
+  ...INDEX_MUTANTS,
 ];

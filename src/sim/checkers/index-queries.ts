@@ -1,0 +1,68 @@
+/**
+ * What a query of an index over the field `n` promises. Every item matches. A key whose last write was acknowledged before
+ * the query began, and that is not written meanwhile, comes with those values, once for each matching `n`.
+ */
+import type { FoundItem } from "../../core/coordinator/find.js";
+import type { Context } from "../../core/crdt/causal-context.js";
+import { textOf } from "../../util/bytes.js";
+
+interface WrittenValue {
+  readonly text: string;
+  readonly n: number | undefined;
+  readonly expiresAtMs: number | undefined;
+}
+
+/** A key or a cell of the indexed bucket, as its one client knows it. */
+export interface IndexedKey {
+  /** The number of the key, as in cells.ts. */
+  readonly number: number;
+  /** The key, a slash, and the sort key. */
+  readonly name: string;
+  readonly key: Uint8Array;
+  readonly sort: Uint8Array | undefined;
+  /** What the acknowledged writes have left, and their joined context. */
+  values: readonly WrittenValue[];
+  context: Context;
+  /** How many writes have begun. */
+  writes: number;
+  /** Whether a write has no answer yet. */
+  isBusy: boolean;
+  /** Whether a write may or may not have happened, or may still happen. */
+  isUnknown: boolean;
+}
+
+export interface Query {
+  readonly from: number;
+  readonly to: number;
+  readonly isReverse: boolean;
+  /** The keys for which the promise held when the query began, each with its number of writes then. */
+  readonly settled: ReadonlyMap<IndexedKey, number>;
+}
+
+export function settledKeys(keys: readonly IndexedKey[]): Query["settled"] {
+  return new Map(keys.flatMap((key) => (key.isBusy ? [] : [[key, key.writes] as const])));
+}
+
+/** What is wrong with the items of all pages of a query; undefined if nothing is. No clock is ahead of `latestMs`. */
+export function wrongItems(query: Query, items: readonly FoundItem[], latestMs: number): string | undefined {
+  const isMatch = (n: number | undefined): n is number => n !== undefined && n >= query.from && n < query.to;
+  const found = items.map(({ key, sort, view }) => {
+    const texts = view.contents.map(({ value }) => textOf(value) as string).sort();
+    const terms = texts.map((text) => (JSON.parse(text) as { n?: number }).n);
+    return { name: `${textOf(key)}/${textOf(sort)}`, texts, terms };
+  });
+  const stale = found.find(({ terms }) => !terms.some(isMatch));
+  if (stale !== undefined) return `an item does not match (${stale.name})`;
+  const order = found.flatMap(({ terms }) => (terms.length === 1 ? (query.isReverse ? -1 : 1) * Number(terms[0]) : []));
+  if (order.some((n, at) => at > 0 && n < (order[at - 1] as number))) return "the items are out of order";
+  for (const [{ name, values, writes }, writesBefore] of query.settled) {
+    if (writes !== writesBefore || values.some(({ expiresAtMs = latestMs + 1 }) => expiresAtMs <= latestMs)) continue;
+    const expected = new Set(values.map(({ n }) => n).filter(isMatch)).size;
+    const own = found.filter((item) => item.name === name);
+    if (own.length < expected) return `a key was missed (${name})`;
+    if (own.length > expected) return `a key came too often (${name})`;
+    const texts = values.map(({ text }) => text).sort();
+    if (own.some((item) => item.texts.join() !== texts.join())) return `a key came with other values (${name})`;
+  }
+  return undefined;
+}

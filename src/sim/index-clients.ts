@@ -1,0 +1,247 @@
+/**
+ * Clients of a bucket with a secondary index. They write values `{ n }` at QUORUM, one write of a key at a time, and query
+ * ranges of `n` page by page. checkers/index-queries.ts judges the answers.
+ */
+import { altered, type FeatureChange } from "../core/cluster-log/alter.js";
+import type { BucketConfig, Hedge } from "../core/config/cluster.js";
+import type { Level } from "../core/config/limits.js";
+import type { FindRequest, FoundItem } from "../core/coordinator/find.js";
+import { EMPTY_CONTEXT, joinContexts } from "../core/crdt/causal-context.js";
+import type { NodeId } from "../core/ports.js";
+import { firstTopology, type Topology } from "../core/ring/topology.js";
+import { utf8 } from "../util/bytes.js";
+import { below, between, happens, pick, type Random } from "../util/seeded-random.js";
+import { keyOf } from "./cells.js";
+import { wrongEntryAt } from "./checkers/index-entries.js";
+import { type IndexedKey, type Query, settledKeys, wrongItems } from "./checkers/index-queries.js";
+import type { Owners } from "./checkers/owners.js";
+import type { IndexedBucket } from "./script/script.js";
+import type { SimCluster } from "./sim-cluster.js";
+
+const BUCKET = "indexed";
+const INDEX = { bucket: BUCKET, name: "byN", fields: ["n"] };
+/** Numbers of keys that no other client uses. */
+const FIRST_KEY = 500_000;
+const KEYS = 24;
+const ROWS = 3;
+const TERMS = 6;
+const SIBLINGS_MAX = 3;
+const DEADLINE_MS = 2000;
+const PAGE_TRIES = 3;
+const RETRY_MS = 200;
+/** The longest that a node takes to learn of an index, where no cluster log tells it. */
+const LEARN_MS_MAX = 500;
+const LEVELS: readonly Level[] = ["QUORUM", "QUORUM", "QUORUM", "ALL", "ONE", "LOCAL_QUORUM", "EACH_QUORUM"];
+
+const SETTINGS: Readonly<Record<IndexedBucket["kind"], Partial<BucketConfig>>> = {
+  register: {},
+  siblings: { type: "siblings" },
+  row: { type: "row", cells: "register" },
+  agreed: { isAgreed: true },
+};
+
+/** The bucket for `SimClusterOptions.buckets`. */
+export function indexedBuckets({ kind, createdAtMs }: IndexedBucket): Record<string, Partial<BucketConfig>> {
+  const declared = createdAtMs === undefined ? { indexes: { [INDEX.name]: INDEX.fields } } : {};
+  return { [BUCKET]: { ...SETTINGS[kind], ...declared } };
+}
+
+interface IndexClientsHost {
+  readonly cluster: SimCluster;
+  readonly random: Random;
+  readonly owners: Owners;
+  readonly hedge: Hedge;
+  readonly violations: string[];
+  /** How far a node's clock may be off. */
+  readonly clocksOffMs: number;
+  serves(node: NodeId): boolean;
+  isAwake(node: NodeId): boolean;
+  say(line: string): void;
+}
+
+export class IndexClients {
+  /** All keys so far. One whose write got no answer is never written again, and a new one takes its turn. */
+  readonly keys: IndexedKey[] = [];
+  /** The node at which each key is being written. */
+  private readonly writing = new Map<IndexedKey, NodeId>();
+  private topology: Topology;
+  private begun = 0;
+  private isStopped = false;
+
+  constructor(
+    private readonly host: IndexClientsHost,
+    private readonly bucket: IndexedBucket,
+  ) {
+    this.topology = firstTopology(host.cluster.layout);
+    for (let count = 0; count < KEYS; count++) this.addKey();
+  }
+
+  /** Whether no write is under way. */
+  get isQuiet(): boolean {
+    return this.writing.size === 0;
+  }
+
+  start(): void {
+    const { cluster, random } = this.host;
+    const { createdAtMs } = this.bucket;
+    this.tick();
+    if (createdAtMs === undefined) return;
+    const create: FeatureChange = { kind: "create-index", ...INDEX };
+    cluster.clock.after(createdAtMs, () => this.alter([create]));
+    const anew: FeatureChange[] = [{ kind: "drop-index", ...INDEX }, create];
+    if (happens(random, 0.3)) cluster.clock.after(2 * createdAtMs + 1, () => this.alter(anew));
+  }
+
+  stop(): void {
+    this.isStopped = true;
+  }
+
+  /** A process died, with all requests that it had. */
+  onGone(node: NodeId): void {
+    for (const [key, at] of this.writing) if (at === node) this.giveUp(key);
+  }
+
+  /** Reads every key, which makes its owners find any damage. */
+  readAll(): void {
+    const { cluster, hedge } = this.host;
+    const asked = { bucket: BUCKET, level: "ALL", deadlineMs: DEADLINE_MS, hedge, readRepair: true } as const;
+    const reads = this.keys.map(({ key, sort }) => ({ ...asked, key, sort }));
+    cluster.batch(cluster.members[0] as NodeId, { reads, writes: [] });
+  }
+
+  /** What is still wrong with the entries of a member, or with a query of everything; undefined if nothing is. */
+  whyWrong(): string | undefined {
+    const { cluster, hedge } = this.host;
+    const wrong = cluster.members.map((node) => wrongEntryAt(cluster, node)).find((each) => each !== undefined);
+    if (wrong !== undefined) return wrong;
+    const query = { from: 0, to: TERMS, isReverse: false, settled: settledKeys(this.keys) };
+    const outcome = cluster.find(
+      cluster.members[0] as NodeId,
+      requestOf(query, "ALL", hedge, this.keys.length * TERMS),
+    );
+    if (!outcome.ok) return `last query: ${outcome.failure.kind}: ${outcome.failure.detail}`;
+    if (outcome.next === undefined) this.check("last query", query, outcome.items);
+    return undefined;
+  }
+
+  private tick(): void {
+    const { cluster, random } = this.host;
+    if (this.isStopped) return;
+    cluster.clock.after(between(random, 0, Math.ceil(2 * this.bucket.gapMs)), () => this.tick());
+    const node = pick(random, cluster.ids);
+    if (!this.host.serves(node)) return;
+    const key = pick(
+      random,
+      this.keys.filter(({ isUnknown }) => !isUnknown),
+    );
+    if (happens(random, 0.4)) this.query(node);
+    else if (!this.writing.has(key)) this.write(node, key);
+  }
+
+  /** Each node learns of the change at its own time. The step stays, because no log would bring a node to the next one. */
+  private alter(changes: readonly FeatureChange[]): void {
+    const { cluster, random } = this.host;
+    this.host.say(`INDEX ${changes.map(({ kind }) => kind).join(", ")}`);
+    this.topology = { ...altered(this.topology, changes, 0), step: this.topology.step };
+    const tell = (node: NodeId) =>
+      cluster.clock.after(between(random, 0, LEARN_MS_MAX), () => {
+        if (cluster.runs(node) && !this.host.isAwake(node)) tell(node);
+        else cluster.follow(this.topology, [node]);
+      });
+    for (const node of cluster.ids) tell(node);
+  }
+
+  private write(node: NodeId, key: IndexedKey): void {
+    const { cluster, random } = this.host;
+    const { kind } = this.bucket;
+    const name = `indexed write ${++this.begun} at ${node}`;
+    const n = happens(random, 0.1) ? undefined : below(random, TERMS);
+    const text = JSON.stringify({ n, write: this.begun });
+    // The tombstones of agreed buckets stay for longer than a run lasts.
+    const isDelete = kind !== "agreed" && key.values.length > 0 && happens(random, 0.15);
+    const isSibling = kind === "siblings" && !isDelete && key.values.length < SIBLINGS_MAX && happens(random, 0.4);
+    const expires = kind !== "agreed" && happens(random, 0.1);
+    const expiresAtMs = expires ? Math.floor(cluster.clock.wallMs()) + between(random, 100, 5000) : undefined;
+    const put = { kind: "put", contentType: "application/json", value: utf8(text), expiresAtMs } as const;
+    const op = isDelete ? ({ kind: "delete" } as const) : put;
+    const context = isSibling || kind === "agreed" ? EMPTY_CONTEXT : key.context;
+    const address = { bucket: BUCKET, key: key.key, sort: key.sort };
+    key.writes++;
+    key.isBusy = true;
+    this.writing.set(key, node);
+    cluster.member(node).write({ ...address, op, context, level: "QUORUM", deadlineMs: DEADLINE_MS }, (outcome) => {
+      this.host.say(`${name}: ${key.name} ${isDelete ? "deleted" : text}: ${outcome.ok ? "ok" : outcome.failure.kind}`);
+      if (!outcome.ok && outcome.failure.mayHaveApplied) return this.giveUp(key);
+      this.writing.delete(key);
+      key.isBusy = false;
+      if (!outcome.ok) return;
+      key.values = [...(isSibling ? key.values : []), ...(isDelete ? [] : [{ text, n, expiresAtMs }])];
+      key.context = joinContexts(key.context, outcome.context);
+    });
+  }
+
+  private giveUp(key: IndexedKey): void {
+    this.writing.delete(key);
+    key.isUnknown = true;
+    this.addKey();
+  }
+
+  private addKey(): void {
+    const { length } = this.keys;
+    const isCell = this.bucket.kind === "row";
+    const number = FIRST_KEY + (isCell ? length % ROWS : length);
+    const sort = isCell ? `${length}` : "";
+    const address = {
+      number,
+      name: `key ${number}/${sort}`,
+      key: keyOf(number),
+      sort: isCell ? utf8(sort) : undefined,
+    };
+    this.keys.push({ ...address, values: [], context: EMPTY_CONTEXT, writes: 0, isBusy: false, isUnknown: false });
+  }
+
+  private query(node: NodeId): void {
+    const { cluster, random, owners, hedge } = this.host;
+    const level = pick(random, LEVELS);
+    const name = `query ${++this.begun} ${level} at ${node}`;
+    const datacenter = cluster.member(node).ring.datacenterOf(node);
+    // Below a majority, a read of an agreed bucket does not look at accepted states.
+    const mayMeet = this.bucket.kind !== "agreed" || level === "QUORUM" || level === "ALL";
+    const meets = ({ number }: IndexedKey) =>
+      mayMeet &&
+      owners.mustMeet(number, owners.partsOf(number, "QUORUM", undefined), owners.partsOf(number, level, datacenter));
+    const from = below(random, TERMS);
+    const to = between(random, from + 1, TERMS);
+    const query = { from, to, isReverse: happens(random, 0.3), settled: settledKeys(this.keys.filter(meets)) };
+    const request = requestOf(query, level, hedge, pick(random, [1, 2, 5, 100]));
+    const items: FoundItem[] = [];
+    const page = (at: NodeId, after: Uint8Array | undefined, tries: number): void => {
+      if (this.isStopped || !this.host.serves(at)) return;
+      cluster.member(at).find({ ...request, after }, (outcome) => {
+        // A position means the same to all nodes, but a local level does not.
+        const next = level === "LOCAL_QUORUM" ? at : pick(random, cluster.ids);
+        if (!outcome.ok) {
+          this.host.say(`${name}: ${outcome.failure.kind}`);
+          if (tries < PAGE_TRIES) cluster.clock.after(RETRY_MS, () => page(next, after, tries + 1));
+          return;
+        }
+        items.push(...outcome.items);
+        if (outcome.next === undefined) this.check(name, query, items);
+        else cluster.clock.after(0, () => page(this.host.serves(next) ? next : at, outcome.next, 1));
+      });
+    };
+    page(node, undefined, 1);
+  }
+
+  private check(name: string, query: Query, items: readonly FoundItem[]): void {
+    const { cluster, clocksOffMs, violations } = this.host;
+    this.host.say(`${name}: ${items.length} items from ${query.from} to ${query.to}`);
+    const wrong = wrongItems(query, items, cluster.clock.wallMs() + clocksOffMs);
+    if (wrong !== undefined) violations.push(`${name}: ${wrong}`);
+  }
+}
+
+function requestOf({ from, to, isReverse }: Query, level: Level, hedge: Hedge, itemsMax: number): FindRequest {
+  const asked = { bucket: BUCKET, index: INDEX.name, level, hedge, deadlineMs: DEADLINE_MS };
+  return { ...asked, query: { from, to }, isReverse, after: undefined, itemsMax };
+}

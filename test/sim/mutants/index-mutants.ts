@@ -1,0 +1,78 @@
+/** Defects of secondary indexes. */
+import type { Script } from "../../../src/sim/script/script.js";
+import type { LayoutMutant } from "./layout-mutants.js";
+import type { Mutant } from "./mutant.js";
+
+const FIND = "core/coordinator/find.js";
+const SCAN = "core/coordinator/index-scan.js";
+const PAGES = "core/replica/index-pages.js";
+const ENTRIES = "core/replica/index-entries.js";
+const WALK = "core/repair/index-walk.js";
+
+const QUERIES = "core/coordinator/find.test";
+const UPKEEP = "core/repair/index-upkeep.test";
+
+const withIndex = ({ shape }: Script) => shape.indexed !== undefined;
+
+export const INDEX_MUTANTS: readonly Mutant[] = [
+  {
+    name: "query-trusts-entries",
+    defect: "a query returns each key that has an entry, whatever its value is now",
+    edits: [{ file: FIND, find: "view.contents.some((content) => this.hasTerm(content, term))", replace: "true" }],
+    needs: withIndex,
+  },
+  {
+    name: "query-asks-one-owner",
+    defect: "a query takes the entries of one owner of each partition",
+    edits: [{ file: SCAN, find: "Math.max(0, needed - counted)", replace: "Math.max(0, 1 - counted)" }],
+    needs: withIndex,
+  },
+];
+
+/** Few seeds kill these, so each names a directed test that fails with it, in place of a seed. */
+export const DIRECTED_INDEX_MUTANTS: readonly LayoutMutant[] = [
+  {
+    name: "query-goes-on-past-the-shortest",
+    defect: "a page of a query ends where the longest answer ends",
+    edits: [{ file: SCAN, find: ".sort(compare);", replace: ".sort(compare).reverse();" }],
+    killedBy: [QUERIES, "a page ends where the shortest answer ends"],
+  },
+  {
+    name: "accepted-state-has-no-entry",
+    defect: "the values of agreed buckets get entries only when they are in a row",
+    edits: [{ file: ENTRIES, find: "if (!isRow(row))", replace: "if (!isRow(row) || isAccepted)" }],
+    killedBy: [QUERIES, "while it is only accepted"],
+  },
+  {
+    name: "query-counts-rebuilding-owner",
+    defect: "the entries of an owner that is not ready count",
+    edits: [{ file: PAGES, find: "ready: this.readyPartitions(request)", replace: "ready: undefined" }],
+    killedBy: [QUERIES, "counts only where it is ready"],
+  },
+  {
+    name: "query-of-half-an-index",
+    defect: "a node answers queries while it builds the index",
+    edits: [{ file: PAGES, find: " || !isBuilt(index)", replace: "" }],
+    killedBy: [QUERIES, "refused until a majority has built the index"],
+  },
+  {
+    name: "index-built-without-barrier",
+    defect: "the building reads the rows while earlier commits are pending",
+    edits: [
+      {
+        file: WALK,
+        find: "start() {\n        this.save(this.progress);",
+        replace: `start() {
+          if (!this.isBuilt) this.progress = { ...this.progress, position: Uint8Array.of(1, 0) };
+          this.goOn();`,
+      },
+    ],
+    killedBy: [UPKEEP, "a write that is pending when the index is created"],
+  },
+  {
+    name: "index-outlives-incarnation",
+    defect: "an index stays built when its store may have lost entries",
+    edits: [{ file: WALK, find: "stored?.actor === hybridClock.actor && stored.", replace: "stored?." }],
+    killedBy: [UPKEEP, "a copied store builds its index again"],
+  },
+];
