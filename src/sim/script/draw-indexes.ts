@@ -1,4 +1,6 @@
-/** Draws whether a run has a bucket with a secondary index, and of which kind. index-clients.ts does the rest. */
+/**
+ * Draws whether a run has a bucket with a secondary index, and of which kind. index-clients.ts does the rest.
+ */
 import { between, happens, pick, type Random } from "../../util/seeded-random.js";
 import { ROTTEN_KEYS } from "./draw-faults.js";
 import type { IndexedBucket, Script } from "./script.js";

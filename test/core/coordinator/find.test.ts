@@ -190,6 +190,21 @@ test("siblings come once for each of their terms, with all values", () => {
   );
 });
 
+test("cleared cells are not found, also at a replica that has missed the clear, and their entries go", () => {
+  const cluster = new IndexedCluster({ limits: NO_REPAIRS }, { type: "row", cells: "register" }).build();
+  for (const n of [1, 2, 3, 4]) cluster.put("k", { n }, { sort: utf8(`${n}`), level: "ALL" });
+  cluster.crash("n3");
+  const range = { bucket: BUCKET, key: utf8("k"), from: undefined, to: utf8("4") };
+  cluster.run(10_000);
+  assert.ok(cluster.clear("n1", { ...range, level: "QUORUM", deadlineMs: 20_000 }).ok);
+  assert.deepEqual(cluster.items().map(nameOf), ["k/4"]);
+  cluster.put("k", { n: 2 }, { sort: utf8("2") });
+  cluster.startAll(100);
+  assert.deepEqual(cluster.items({ at: "n3" }).map(nameOf), ["k/2", "k/4"]);
+  cluster.runUntil(() => cluster.ids.every((id) => cluster.entriesAt(id).length === 2));
+  cluster.awaitRightEntries();
+});
+
 test("expired values are not found, and a page reads a limited number of their entries", () => {
   const cluster = new IndexedCluster({ limits: { scanRowsMax: 16, listRowsMax: 32 } }).build();
   const expiresAtMs = cluster.clock.wallMs() + 5000;
