@@ -116,7 +116,8 @@ function useSlowly(value: number): number {
   const [shown, setShown] = useState({ value, atMs: 0 });
   useEffect(() => {
     if (value === shown.value) return;
-    const timer = setTimeout(() => setShown({ value, atMs: Date.now() }), shown.atMs + RELOAD_MS - Date.now());
+    const waitMs = Math.max(0, shown.atMs + RELOAD_MS - Date.now());
+    const timer = setTimeout(() => setShown({ value, atMs: Date.now() }), waitMs);
     return () => clearTimeout(timer);
   }, [value, shown]);
   return shown.value;
