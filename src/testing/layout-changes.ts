@@ -1,8 +1,9 @@
 /**
- * Changes the members of a test cluster and asks for its indexes, by the routes that `murmur layout` and `murmur index` use.
+ * Changes the members of a test cluster and asks for its indexes and feeds, by the routes that the command `murmur` uses.
  */
 import type { IndexesReport } from "../server/http/reports/index-reports.js";
 import type { LayoutReport } from "../server/http/reports/layout-reports.js";
+import type { ClusterStatus } from "../server/http/reports/reports.js";
 import { untilNone } from "./processes.js";
 
 export interface Operator {
@@ -45,6 +46,14 @@ export async function complaintsUntilIndexed(operator: Operator): Promise<string
     ...unbuilt.map(({ bucket, name, waitsFor = "it is being built" }) => `the index ${name} of ${bucket}: ${waitsFor}`),
     ...missing.map(({ node }) => `${node} has not told of its indexes`),
   ];
+}
+
+/** What is missing until a node knows that these buckets have feeds. */
+export async function complaintsUntilFeedsAreOn(operator: Operator, names: readonly string[]): Promise<string[]> {
+  if (names.length === 0) return [];
+  const { self, buckets } = await ask<ClusterStatus>(operator, "GET", "/v1/cluster");
+  const off = names.filter((name) => !buckets.some(({ bucket, feed }) => bucket === name && feed));
+  return off.map((name) => `the feed of ${name} is not on at ${self}`);
 }
 
 /** Repeats the request while the cluster log has no leader. */

@@ -14,7 +14,7 @@ const ATTEMPTS_MAX = 3;
 const PORT_TAKEN = /EADDRINUSE|the port is in use/;
 
 /**
- * Starts a cluster, and waits until all nodes are ready and have built the indexes that its buckets declare.
+ * Starts a cluster, and waits until all nodes are ready and have the feeds and indexes that its buckets declare.
  *
  *     const cluster = await startCluster({ nodes: 3 })
  *     const db = new MurmurClient({ nodes: cluster.urls })

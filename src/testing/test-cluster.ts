@@ -12,7 +12,13 @@ import type { NodeId } from "../core/ports.js";
 import { defaultReplication } from "../server/cluster-file/rules.js";
 import { CleanupProcess } from "./cleanup.js";
 import { NO_FAULTS, type Slowness } from "./fault-transport.js";
-import { changeMembers, complaintsUntilIndexed, complaintsUntilSeen, type Operator } from "./layout-changes.js";
+import {
+  changeMembers,
+  complaintsUntilFeedsAreOn,
+  complaintsUntilIndexed,
+  complaintsUntilSeen,
+  type Operator,
+} from "./layout-changes.js";
 import type { View } from "./node-messages.js";
 import {
   type ClusterOptions,
@@ -335,11 +341,20 @@ export class TestCluster implements AsyncDisposable {
       const views = new Map(await Promise.all(asked.map(async (node) => [node.id, await node.look()] as const)));
       const isWhole = asked.length === members.length && asked.every(({ cutFrom }) => cutFrom.size === 0);
       const lacking = lackingViews(views, hear, isWhole);
-      const hasIndexes = [...this.shared.config.buckets.values()].some(({ indexes }) => indexes !== undefined);
-      if (lacking.length > 0 || !isWhole || !hasIndexes) return lacking;
-      return complaintsUntilIndexed(this.operatorBesides([]));
+      return lacking.length > 0 || !isWhole ? lacking : this.lackingFeatures(members);
     };
     await untilNone(this.deadlineMs, ask, () => this.testNodes.map(({ lastLines }) => lastLines).join("\n"));
+  }
+
+  /** What is missing until all members have the feeds and indexes that the buckets declare. */
+  private async lackingFeatures(members: readonly TestNode[]): Promise<string[]> {
+    const buckets = [...this.shared.config.buckets];
+    const withFeed = buckets.flatMap(([name, { feed }]) => (feed ? name : []));
+    const hasIndexes = buckets.some(([, { indexes }]) => indexes !== undefined);
+    if (withFeed.length === 0 && !hasIndexes) return [];
+    const operator = this.operatorBesides([]);
+    const ofFeeds = members.map(({ url }) => complaintsUntilFeedsAreOn({ ...operator, url }, withFeed));
+    return (await Promise.all([...ofFeeds, hasIndexes ? complaintsUntilIndexed(operator) : []])).flat();
   }
 
   /** Tells the cleanup process which processes to kill. */

@@ -4,10 +4,13 @@
  */
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import type { Context } from "../../../src/core/crdt/causal-context.js";
+import { orderedToken } from "../../../src/core/replica/rows.js";
+import { listingCursor } from "../../../src/server/http/feed/listing.js";
 import { contextText } from "../../../src/server/http/headers.js";
 import { openApi } from "../../../src/server/http/openapi/openapi.js";
 import { postKindOf } from "../../../src/server/http/operations.js";
 import { NO_BYTES, utf8 } from "../../../src/util/bytes.js";
+import { tokenOf } from "../../../src/util/hash.js";
 import { pageToken } from "../../../src/util/page-token.js";
 import { HEADERS } from "../../../src/util/request-frames.js";
 import { BUCKETS } from "./cluster.js";
@@ -132,6 +135,11 @@ function tokensOf(bucket: string): string[] {
   const owner = { bucket, key: utf8(KEY), sort: isRow(bucket) ? utf8(SORT) : undefined };
   return [
     ...contexts.map((context) => contextText(owner, context)).flatMap((text) => [text, `"${text}"`]),
+    "start",
+    ...[NO_BYTES, Uint8Array.of(0xff), new Uint8Array(4096).fill(0xfe)].map((sort) => {
+      const after = { token: orderedToken(tokenOf(owner.key)), key: owner.key, sort };
+      return listingCursor(bucket, { feedCursor: "A", beganMs: 36 ** 9 - 1, after });
+    }),
     ...[0n, 2n ** 64n - 1n].flatMap((token) =>
       [NO_BYTES, new Uint8Array(4096).fill(0xff)].map((sort) => pageToken(bucket, { token, key: NO_BYTES, sort })),
     ),
