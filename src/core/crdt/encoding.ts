@@ -206,7 +206,7 @@ export type SkimStore = (skimmer: Skimmer, letter: number | undefined, depth: nu
 
 /** Skims the rest of an entry that begins with `prefix`, and whose name the skimmer has just passed. */
 export function skimEntry(skimmer: Skimmer, prefix: number, nameAt: number, skimStore: SkimStore, depth: number): void {
-  skimmer.expect(prefix % 2 !== HAS_REMOVED);
+  skimmer.expect((prefix & HAS_REMOVED) === 0);
   skimmer.expectText(nameAt);
   skimmer.size += skimmer.at - nameAt;
   if (skimmer.isPlain) skimStore(skimmer, skimmer.at > nameAt ? skimmer.bytes[nameAt] : undefined, depth);

@@ -149,7 +149,7 @@ function refusalOfFields(
     return { kind: "too-large", detail: `maps within maps are at most ${MAP_DEPTH_MAX} deep` };
   }
   const edited = editedKinds(edit);
-  const shown = new Map(edited.length === 0 ? [] : shownFields(fields).map(({ name, kind }) => [name, kind]));
+  const shown = new Map(shownFields(fields).map(({ name, kind }) => [name, kind]));
   return (
     firstRefusal(edited, ([text]) => refusalOfName(text, limits)) ??
     firstRefusal(edited, ([text, kind]) => refusalOfKind(text, kind, shown)) ??
@@ -245,7 +245,8 @@ function mutate(state: FieldMap, change: Change): FieldMap {
  */
 function refusal(state: FieldMap, change: Change, limits: GrowthLimits, elsewhereBytes = 0): OpRefusal | undefined {
   const { op, stamp } = change;
-  if (op.kind !== "edit-map") return undefined;
+  // A full map can always be made smaller.
+  if (op.kind !== "edit-map" || editedKinds(op).length === 0) return undefined;
   const refused = refusalOfFields(op, state.store, stamp, limits);
   if (refused !== undefined) return refused;
   const bytes = elsewhereBytes + maps.bytes(mutate(state, change).store);

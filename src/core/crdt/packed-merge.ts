@@ -5,12 +5,13 @@
  * copied or left out by a look at its dot, so that the merge with a delete is quick too. Large sets and maps within a
  * map are compared in the same way. Only the other entries are decoded, and go through the merge of the type itself.
  */
+import { includes } from "./causal-context.js";
 import { assemble, Rest } from "./packed-assembly.js";
 import type { EntryBytes, Named, PackedState, Packing, WithContext } from "./packed-state.js";
 import { compareRuns } from "./skimmer.js";
 import { joinTables } from "./stamp-encoding.js";
 
-/** Returns `a` ITSELF when `b` adds nothing, and otherwise `b` ITSELF when `a` adds nothing. */
+/** Returns `a` ITSELF when `b` adds nothing, and `b` ITSELF when it is `a` with further changes. */
 export function mergePacked<State extends WithContext, Entry extends Named>(
   a: PackedState<State, Entry>,
   b: PackedState<State, Entry>,
@@ -22,10 +23,13 @@ export function mergePacked<State extends WithContext, Entry extends Named>(
   const rest = new Comparison(packing, ours, theirs, false).run();
   const ourPart = packing.withEntries(a.head, ours.decoded);
   const theirPart = packing.withEntries(b.head, theirs.decoded);
+  // A merge tells only whether the result is its first argument, and a state with more in its context is never the other.
+  if (!includes(a.head.context, b.head.context)) {
+    const joined = merge(theirPart, ourPart);
+    return joined === theirPart && !theirs.fate.hasLost && !ours.fate.hasAdded ? b : assemble(joined, rest);
+  }
   const joined = merge(ourPart, theirPart);
-  if (joined === ourPart && !ours.fate.hasLost && !theirs.fate.hasAdded) return a;
-  if (!theirs.fate.hasLost && !ours.fate.hasAdded && merge(theirPart, ourPart) === theirPart) return b;
-  return assemble(joined, rest);
+  return joined === ourPart && !ours.fate.hasLost && !theirs.fate.hasAdded ? a : assemble(joined, rest);
 }
 
 /** So many entries are compared at once by native code, before they are compared one by one. */

@@ -101,6 +101,8 @@ export class PackedState<State extends WithContext, Entry extends Named> {
   private readonly announced: Head<State>;
   private readonly reader: MovableReader;
   private readonly skimmer: Skimmer;
+  private lastName: string | undefined;
+  private lastIndex = -1;
   private knownIndex: Index | undefined;
   private knownSample: State | undefined;
 
@@ -235,8 +237,13 @@ export class PackedState<State extends WithContext, Entry extends Named> {
 
   /** The index of the entry with this name, or -1. */
   indexOf(name: string): number {
-    const index = this.placeOf(name);
-    return index < this.count && this.compareName(index, name) === 0 ? index : -1;
+    // An edit asks for each of its names several times in a row.
+    if (name !== this.lastName) {
+      const index = this.placeOf(name);
+      this.lastName = name;
+      this.lastIndex = index < this.count && this.compareName(index, name) === 0 ? index : -1;
+    }
+    return this.lastIndex;
   }
 
   /** The first index from `from` up to `to` whose name is not before `name`, or else `to`. */

@@ -82,17 +82,28 @@ export class Skimmer {
   }
 
   varint(): number {
+    const byte = this.bytes[this.at] as number;
+    if (!(byte <= 0x7f)) return this.longVarint();
+    this.at++;
+    return byte;
+  }
+
+  /** An integer of several bytes, or the end of the bytes. It is kept apart, so that V8 inlines `varint`. */
+  private longVarint(): number {
     const { bytes, at: from } = this;
-    let at = from;
-    let byte = bytes[at++] as number;
-    let value = byte & 0x7f;
-    for (let unit = 128; byte > 0x7f; unit *= 128) {
-      byte = bytes[at++] as number;
+    const end = Math.min(bytes.length, from + VARINT_BYTES_MAX);
+    let value = 0;
+    for (let at = from, unit = 1; at < end; unit *= 128) {
+      const byte = bytes[at++] as number;
       value += (byte & 0x7f) * unit;
+      if (byte > 0x7f) continue;
+      this.at = at;
+      this.expect(byte !== 0);
+      return value;
     }
-    this.at = at;
-    if (at > bytes.length || (at - from > 1 && (byte === 0 || at - from > VARINT_BYTES_MAX))) this.isPlain = false;
-    return value;
+    // The entry may still be valid, but only the decoder can tell.
+    this.isPlain = false;
+    return 0;
   }
 
   /** Reads the length of a list, which a plain entry never has empty. */
@@ -105,7 +116,7 @@ export class Skimmer {
   /** Skips bytes, and returns the position of the first. It never goes beyond the end. */
   skip(length: number): number {
     const { at } = this;
-    if (length >= 0 && at + length <= this.bytes.length) this.at += length;
+    if (length >= 0 && at + length <= this.bytes.length) this.at = (at + length) | 0;
     else this.isPlain = false;
     return at;
   }
