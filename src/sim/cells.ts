@@ -20,7 +20,7 @@ export const ROW_BUCKET = ROW;
 export const COUNTER_ROW_BUCKET = `${ROW} of counter`;
 /** The bucket of registers with agreed writes. */
 export const AGREED_BUCKET = "agreed";
-const BUCKET = "b";
+export const BUCKET = "b";
 
 export interface Address {
   readonly bucket: string;

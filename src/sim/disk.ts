@@ -156,6 +156,12 @@ export class SimDisk {
     return row;
   }
 
+  /** A stored value for the checkers, to whom no read fails. */
+  peek(key: Uint8Array): Uint8Array | undefined {
+    const mapKey = bytesToMapKey(key);
+    return this.unreadable.has(mapKey) ? undefined : this.rows.get(mapKey)?.value;
+  }
+
   /** The keys of a range, also those of rows that cannot be read. */
   keys(from: Uint8Array, to: Uint8Array, rowsMax: number): Uint8Array[] {
     return this.rows.range(bytesToMapKey(from), bytesToMapKey(to), rowsMax).map(({ row }) => row.key);

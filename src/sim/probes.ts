@@ -9,6 +9,7 @@ import { BESIDE_DELETE } from "./checkers/counter-model.js";
 import { ADD_WON, FIELD_HIDDEN } from "./checkers/map-model.js";
 import { RANGE_CUT, RANGE_GAP } from "./checkers/row-checker.js";
 import { SIBLING_EXPIRED } from "./checkers/siblings-model.js";
+import { CLEAR_DELIVERED, CURSOR_EXPIRED } from "./feed-reader.js";
 import { FAULT_KINDS } from "./script/draw-faults.js";
 import type { SimCluster } from "./sim-cluster.js";
 import { MINTER_SILENT, READ_FIRST } from "./workload.js";
@@ -68,6 +69,7 @@ const METERED: readonly (readonly [probe: string, isHit: (metered: Metered) => b
   ],
   ["a write was repeated", (metered) => metered("murmur_writes_repeated_total") > 0],
   ["a silent minter was stood in for", (metered) => metered("murmur_updates_repeated_total") > 0],
+  ["a feed read a key again", (metered) => metered("murmur_feed_keys_read_total", { from: "replicas" }) > 0],
   ["a hint expired", (metered) => metered("murmur_hints_expired_total") > 0],
 ];
 
@@ -90,6 +92,8 @@ const NOTED: readonly string[] = [
   RANGE_CUT,
   RANGE_GAP,
   SIBLING_EXPIRED,
+  CURSOR_EXPIRED,
+  CLEAR_DELIVERED,
 ];
 
 /** All probes. */

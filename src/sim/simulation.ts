@@ -10,7 +10,7 @@ import { EMPTY_CONTEXT, highestTimeUs } from "../core/crdt/causal-context.js";
 import type { NodeId } from "../core/ports.js";
 import { utf8 } from "../util/bytes.js";
 import { AgreedClients } from "./agreed-clients.js";
-import { AGREED_BUCKET, addressOf, COUNTER_ROW_BUCKET, isCell, ROW_BUCKET } from "./cells.js";
+import { AGREED_BUCKET, addressOf, BUCKET, COUNTER_ROW_BUCKET, isCell, ROW_BUCKET } from "./cells.js";
 import { ModelledKeys, modelsOf } from "./checkers/all-models.js";
 import { ClearChecker } from "./checkers/clears.js";
 import { Owners } from "./checkers/owners.js";
@@ -18,6 +18,7 @@ import { Checker } from "./checkers/registers.js";
 import { RowChecker } from "./checkers/row-checker.js";
 import { Faults } from "./faults.js";
 import { IndexClients, indexedBuckets } from "./index-clients.js";
+import { type FeedReader, startFeedReaders } from "./feed-reader.js";
 import {
   clocksOffMs,
   convergeMsMax,
@@ -71,6 +72,8 @@ const BOUNDS_EVERY = 16;
 const CHANGE_MS_MAX = 180_000;
 /** The time for all nodes to build or check an index, once their rows are equal. */
 const INDEX_MS_MAX = 60_000;
+/** The time for the readers of feeds to catch up, once all replicas are equal. */
+const FEED_MS_MAX = 60_000;
 const LAST_DEADLINE_MS = 2000;
 /** A key that no script uses. */
 const NEW_KEY = 1_000_000;
@@ -98,6 +101,7 @@ class Simulation {
   private ambush: LeaderAmbush | undefined;
   private agreedClients: AgreedClients | undefined;
   private indexClients: IndexClients | undefined;
+  private feedReaders: readonly FeedReader[] = [];
   /** Virtual time that the final checks took; it does not count as time that the cluster needed. */
   private checkingMs = 0;
 
@@ -182,6 +186,7 @@ class Simulation {
     cluster.startAll(START_MS + ROUND_TRIPS_TO_START * 2 * script.shape.distanceMs);
     if (script.shape.spares !== undefined) this.beginLayoutChanges();
     if (script.shape.indexed !== undefined) this.beginIndexClients(script.shape.indexed);
+    this.beginFeedReaders();
     const fromMs = cluster.clock.nowMs();
     for (const [index, step] of script.steps.entries()) {
       cluster.clock.runUntil(Math.max(cluster.clock.nowMs(), fromMs + step.atMs));
@@ -190,6 +195,22 @@ class Simulation {
       if (wrong !== undefined) return wrong;
     }
     return undefined;
+  }
+
+  private beginFeedReaders(): void {
+    const { cluster, script, noted } = this;
+    const host = {
+      cluster,
+      noted,
+      random: new SimRandom(`${script.seed}/feeds`),
+      hedge: { after: script.hedge, budgetPercent: HEDGE_BUDGET_PERCENT },
+      violations: this.checker.violations,
+      clocksOffMs: clocksOffMs(script),
+      isHarmed: () => this.faults.harmed.size > 0,
+      serves: (node: NodeId) => this.serves(node),
+      say: (line: string) => this.say(line),
+    };
+    this.feedReaders = startFeedReaders(host, script);
   }
 
   private beginLayoutChanges(): void {
@@ -263,6 +284,7 @@ class Simulation {
     const { cluster, script } = this;
     this.say("all faults end");
     this.faults.heal();
+    for (const reader of this.feedReaders) reader.calmDown();
     this.agreedClients?.stop();
     this.indexClients?.stop();
     const whyUnsettled = () => this.operator?.whyUnsettled() ?? this.agreedClients?.whyUnreadable();
@@ -289,7 +311,16 @@ class Simulation {
     if (wrong !== undefined) return wrong;
     this.say(`all replicas are equal after ${Math.round(cluster.clock.nowMs() - fromMs)} ms`);
     const wrongIndex = this.failureAfter(cluster.clock.nowMs(), INDEX_MS_MAX, () => this.indexClients?.whyWrong());
-    return this.checker.violations[0] ?? wrongIndex ?? overBound(cluster);
+    const wrongMirror = this.wrongMirror();
+    return this.checker.violations[0] ?? wrongIndex ?? wrongMirror ?? overBound(cluster);
+  }
+
+  /** Waits until the mirror of each feed has what reads find. Returns the difference that stays, if any. */
+  private wrongMirror(): string | undefined {
+    const { clock } = this.cluster;
+    const sinceMs = clock.wallMs();
+    const whyBehind = () => this.feedReaders.flatMap((reader) => reader.whyBehind(sinceMs) ?? [])[0];
+    return this.failureAfter(clock.nowMs(), FEED_MS_MAX, whyBehind);
   }
 
   /**
@@ -405,7 +436,9 @@ function clusterOf({ seed, shape, steps }: Script, onLogLine: (node: NodeId, sen
     ...sizes,
     seed,
     onLog: onLogLine,
-    buckets: shape.indexed === undefined ? {} : indexedBuckets(shape.indexed),
+    bucket: shape.feeds === undefined ? {} : { feed: true },
+    // Only a bucket that is declared has a feed.
+    buckets: { ...(shape.feeds && { [BUCKET]: {} }), ...(shape.indexed && indexedBuckets(shape.indexed)) },
     types: [
       ...(shape.hasAgreedCell === true ? [AGREED_BUCKET] : []),
       ...(steps.some(({ deed }) => "change" in deed) ? UPDATED_TYPES : []),

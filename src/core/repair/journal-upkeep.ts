@@ -3,8 +3,8 @@
  *
  * A reader cannot move its mark while a node is away. So that it does not expire for that reason, nothing is forgotten
  * right after an outage: a node trims only when it has been connected for `carrierAgeMaxMs`, and the tombstones of a feed
- * are collected only when all members have been up and ready for that time. A journal that outgrows `feedBytesMax` is
- * trimmed in any case.
+ * are collected only when all members have been up and ready for that time. A journal that outgrows `feedBytesMax`, or
+ * lies on a full disk, is trimmed in any case: writes come before readers.
  */
 
 import type { Limits } from "../config/limits.js";
@@ -39,6 +39,8 @@ interface JournalUpkeepParts {
 /** The most records of one journal that one turn deletes, and the rest between two such turns. */
 const PIECE_ROWS = 256;
 const PIECE_REST_MS = 2;
+/** How long entries are kept while the disk is full. That is enough for the readers that keep up. */
+const KEPT_ON_FULL_DISK_MS = 60_000;
 
 export class JournalUpkeep {
   private connectedSinceMs: number | undefined;
@@ -135,7 +137,7 @@ export class JournalUpkeep {
   private trimmed(journal: Journal): Row[] {
     const { limits, entryAges, world } = this.parts;
     const end = journal.durable;
-    const keptSinceUs = this.hasLasted(this.connectedSinceMs) ? entryAges.nowUs() - limits.feedKeptMs * 1000 : 0;
+    const keptSinceUs = Math.max(0, entryAges.nowUs() - this.keptMs() * 1000);
     const isKept = (entry: JournalEntry | undefined) =>
       entry !== undefined &&
       (entry.position >= end.position ||
@@ -156,6 +158,12 @@ export class JournalUpkeep {
       this.readableAfter.set(journal, Math.max(after, keptSinceUs));
       return [];
     }
+  }
+
+  private keptMs(): number {
+    const { limits, world } = this.parts;
+    const usualMs = this.hasLasted(this.connectedSinceMs) ? limits.feedKeptMs : Number.POSITIVE_INFINITY;
+    return world.storage.claimRoom(1) ? usualMs : Math.min(usualMs, KEPT_ON_FULL_DISK_MS);
   }
 
   private dropGauges(): void {

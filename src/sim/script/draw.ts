@@ -22,6 +22,7 @@ import {
   stepsOf,
 } from "./draw-faults.js";
 import { withIndex } from "./draw-indexes.js";
+import { withFeeds } from "./draw-feed.js";
 import { LAYOUT_SEEDS_FROM, withLayoutChanges } from "./draw-layouts.js";
 import { drawScrubber, withRottenKeys, withScrubber } from "./draw-rot.js";
 import { withSmallSegments } from "./draw-segments.js";
@@ -67,7 +68,7 @@ export function drawScript(seed: number): Script {
   const hedge = pick(random.fork("hedge"), HEDGES);
   const script = withSmallSegments(random.fork("segments"), { seed, shape: scrubbed, hedge, swarm, steps });
   const whole = changesLayout ? withLayoutChanges(last, script, durationMs) : withNight(last, script);
-  return withIndex(random.fork("secondary index"), whole, durationMs);
+  return withFeeds(random.fork("feed readers"), withIndex(random.fork("secondary index"), whole, durationMs));
 }
 
 const HEDGES: readonly HedgePolicy[] = [

@@ -28,6 +28,8 @@ export interface Shape {
   readonly hasAgreedCell?: boolean;
   /** The bucket with a secondary index, in runs that have one (index-clients.ts). */
   readonly indexed?: IndexedBucket;
+  /** Set if all buckets have feeds, which readers follow (feed-reader.ts). */
+  readonly feeds?: FeedReading;
   readonly datacenters: number;
   /** The minimum delay between two datacenters. */
   readonly distanceMs: number;
@@ -49,6 +51,13 @@ export interface IndexedBucket {
   readonly createdAtMs: number | undefined;
   /** The mean time between two requests. */
   readonly gapMs: number;
+}
+
+/** The habits of the readers of feeds. */
+export interface FeedReading {
+  /** The longest time for which a reader stays away. With 0 it keeps up. */
+  readonly awayMsMax: number;
+  readonly pageSize: number;
 }
 
 export interface NodeTime {

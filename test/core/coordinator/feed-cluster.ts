@@ -6,8 +6,10 @@ import type { WriteRequest } from "../../../src/core/coordinator/coordinator.js"
 import type { ChangesOutcome, ChangesPage, ChangesRequest } from "../../../src/core/coordinator/feed-api.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
+import { readMessage } from "../../../src/core/rpc/codec.js";
+import type { Message } from "../../../src/core/rpc/messages.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
-import { textOf, utf8 } from "../../../src/util/bytes.js";
+import { Reader, textOf, utf8 } from "../../../src/util/bytes.js";
 
 export const BUCKET = "register";
 export const CARRIER_MS = 2000;
@@ -20,6 +22,8 @@ export const SHORT_LIMITS = {
   feedKeptMs: 30_000,
 };
 const PAGES_MAX = 1000;
+/** The bytes of a frame before its message. */
+const HEADER_BYTES = 12;
 
 export const put = (text: string): Op => ({
   kind: "put",
@@ -28,10 +32,27 @@ export const put = (text: string): Op => ({
   expiresAtMs: undefined,
 });
 
+/** Whether a message belongs to anti-entropy or to hints, which would make the replicas equal. */
+export function isBackground(message: Message): boolean {
+  return message.kind.startsWith("sync-") || (message.kind === "merge" && message.cause === "hint");
+}
+
 export class FeedCluster extends SimCluster {
+  /** The network loses the messages for which this is true. */
+  loses: ((message: Message, to: string) => boolean) | undefined;
+
   constructor(options: Partial<SimClusterOptions> = {}) {
     const limits = { ...SHORT_LIMITS, ...options.limits };
     super({ seed: 1, partitions: 4, types: [BUCKET], bucket: { feed: true }, ...options, limits });
+    const depart = this.network.depart.bind(this.network);
+    this.network.depart = (from, to, frames) => {
+      const isLost = (frame: Uint8Array) => this.loses?.(readMessage(new Reader(frame.subarray(HEADER_BYTES))), to);
+      depart(
+        from,
+        to,
+        frames.filter((frame) => !isLost(frame)),
+      );
+    };
     this.startAll(2000);
   }
 
@@ -54,12 +75,15 @@ export class FeedCluster extends SimCluster {
     this.change(name, { kind: "delete" }, { context: found.view.context, level: "ALL" });
   }
 
-  replaceDisk(node: string): void {
-    this.crash(node);
-    this.wipe(node);
-    this.start(node);
-    this.runUntil(() => this.member(node).waitsFor() === undefined);
-    this.run(500);
+  /** Gives these nodes empty disks, one after the other, and lets each become ready. */
+  replaceDisks(nodes = this.ids): void {
+    for (const node of nodes) {
+      if (this.runs(node)) this.crash(node);
+      this.wipe(node);
+      this.start(node);
+      this.runUntil(() => this.member(node).describe().rebuilding === 0);
+      this.run(500);
+    }
   }
 
   /** The sum of a counter over all nodes. */

@@ -1,4 +1,4 @@
-/** Each mutant of changes of the layout or of indexes fails the test that it names. `npm test` runs those tests without a defect. */
+/** Each mutant of changes of the layout, of indexes or of feeds fails the test that it names. `npm test` runs those tests without a defect. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { cpSync } from "node:fs";
@@ -6,9 +6,10 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { makeBuild, removeBuild, SOUND_BUILD } from "./build.js";
 import { DIRECTED_INDEX_MUTANTS } from "./index-mutants.js";
+import { FEED_MUTANTS } from "./feed-mutants.js";
 import { LAYOUT_MUTANTS } from "./layout-mutants.js";
 
-for (const mutant of [...LAYOUT_MUTANTS, ...DIRECTED_INDEX_MUTANTS]) {
+for (const mutant of [...LAYOUT_MUTANTS, ...DIRECTED_INDEX_MUTANTS, ...FEED_MUTANTS]) {
   test(`a test kills the mutant ${mutant.name}`, (context) => {
     const [file, words] = mutant.killedBy;
     const folder = makeBuild(mutant);

@@ -1,0 +1,237 @@
+/**
+ * The mirror that a reader keeps of a bucket by its feed, and the checks of the feed's promise:
+ *
+ * - A key never goes back.
+ * - When the mark moves, the mirror has what the disks had before that time.
+ * - In the end the mirror has what a read finds.
+ *
+ * The truth is taken from the disks, which are looked at now and then. Only the states of registers have an order that a
+ * reader can see. For other types the second check concerns the keys that have not changed since.
+ */
+
+import type { FeedChange } from "../../core/coordinator/feed-api.js";
+import { lastStampOf } from "../../core/crdt/causal-context.js";
+import type { View } from "../../core/crdt/lattice.js";
+import type { AnyLattice } from "../../core/crdt/registry.js";
+import { compareStamps, type Stamp } from "../../core/crdt/stamp.js";
+import { latticesOf } from "../../core/node/buckets.js";
+import { StorageDamage } from "../../core/ports.js";
+import { ownsAt } from "../../core/replica/readiness.js";
+import { ALL_ROWS, bucketOfRow, keyOfRow, sortOfRow, stateOfRecord } from "../../core/replica/rows.js";
+import { bytesToMapKey, compareBytes, equalBytes, NO_BYTES, textOf } from "../../util/bytes.js";
+import { SIM_ROWS_MAX } from "../invariants.js";
+import type { SimCluster } from "../sim-cluster.js";
+
+export interface Cell {
+  readonly key: Uint8Array;
+  readonly sort: Uint8Array;
+}
+
+/** The sound states that the owners of a cell store. */
+interface Stored extends Cell {
+  readonly states: Uint8Array[];
+}
+
+interface Snapshot {
+  readonly atMs: number;
+  readonly cells: ReadonlyMap<string, Stored>;
+}
+
+interface Mirrored extends Cell {
+  readonly view: View;
+  /** Whether a clear has removed the cell since it was delivered. */
+  isCleared: boolean;
+}
+
+interface MirrorHost {
+  readonly cluster: SimCluster;
+  readonly violations: string[];
+  readonly clocksOffMs: number;
+  /** Whether a disk may have lost something so far. */
+  isHarmed(): boolean;
+}
+
+const SNAPSHOT_EVERY_MS = 400;
+
+export class FeedMirror {
+  private readonly cells = new Map<string, Mirrored>();
+  /** The keys that have had a mark of cleared ranges. */
+  private readonly marked = new Set<string>();
+  private readonly lattice: AnyLattice;
+  /** What the disks had when the reader began. A listing may miss what only a minority had. */
+  private readonly first: Snapshot;
+  /** The later snapshots that no mark has passed yet, the oldest first. */
+  private snapshots: Snapshot[] = [];
+
+  /** The mirror is empty, and the reader has just got its first cursor. It follows the keys that begin with `prefix`. */
+  constructor(
+    private readonly host: MirrorHost,
+    private readonly bucket: string,
+    private readonly prefix: Uint8Array,
+  ) {
+    this.lattice = latticesOf(host.cluster.config)(bucket);
+    this.first = this.snapshot();
+  }
+
+  /** All cells that any disk had when the reader began. */
+  get listed(): Cell[] {
+    return [...this.first.cells.values()];
+  }
+
+  /** All cells that a disk or the mirror has now. */
+  get all(): Cell[] {
+    return [...new Map<string, Cell>([...this.snapshot().cells, ...this.cells]).values()];
+  }
+
+  apply(change: FeedChange): void {
+    const { key } = change;
+    if (!this.isFollowed(key)) this.fail({ key, sort: NO_BYTES }, "a key without the prefix was delivered");
+    if (change.kind === "clear") {
+      const { from, to } = change;
+      for (const cell of this.cells.values()) {
+        const isInRange = compareBytes(cell.sort, from) >= 0 && (to === undefined || compareBytes(cell.sort, to) < 0);
+        if (equalBytes(cell.key, key) && isInRange) cell.isCleared = true;
+      }
+      return;
+    }
+    const cell = { key, sort: change.sort ?? NO_BYTES, view: change.view, isCleared: false };
+    const before = this.cells.get(nameOf(cell));
+    // A key whose tombstone is collected has no stamp, and a tombstone that comes again may be an earlier one.
+    const isOrdered = this.hasOrder && before !== undefined && (hasValue(cell) || (hasValue(before) && stampOf(cell)));
+    if (isOrdered && isBelow(stampOf(cell), stampOf(before))) this.fail(cell, "a key went back");
+    this.cells.set(nameOf(cell), cell);
+  }
+
+  /** Looks at the disks, unless that was done a moment ago. */
+  watch(): void {
+    const lastMs = (this.snapshots.at(-1) ?? this.first).atMs;
+    if (this.host.cluster.clock.wallMs() - lastMs >= SNAPSHOT_EVERY_MS) this.snapshots.push(this.snapshot());
+  }
+
+  /** The feed says that all from before this time has been delivered. */
+  onMark(markMs: number): void {
+    const isPassed = ({ atMs }: Snapshot) => atMs < markMs - this.host.clocksOffMs;
+    const then = this.snapshots.filter(isPassed).at(-1);
+    if (then === undefined) return;
+    this.snapshots = this.snapshots.filter((each) => !isPassed(each));
+    const now = this.snapshot();
+    for (const [name, stored] of then.cells) {
+      if (this.isMissed(stored, now.cells.get(name))) this.fail(stored, "a change from before the mark was missed");
+    }
+  }
+
+  /** Why the mirror differs from what a read has found; undefined if it does not. */
+  differenceFrom(cell: Cell, view: View): string | undefined {
+    const has = lastingText(this.viewOf(cell));
+    return has === lastingText(view)
+      ? undefined
+      : `${this.nameFor(cell)}: the mirror has ${has}, not ${lastingText(view)}`;
+  }
+
+  private isMissed(then: Stored, now: Stored | undefined): boolean {
+    const [state] = then.states;
+    // A cell in a cleared range may be stored, and count as deleted all the same.
+    if (state === undefined || now === undefined || this.marked.has(bytesToMapKey(then.key))) return false;
+    const atFirst = this.first.cells.get(nameOf(then));
+    const isSame = (each: Uint8Array) => equalBytes(each, state);
+    const isUnchanged = now.states.length > 0 && then.states.every(isSame) && now.states.every(isSame);
+    const view = this.joinedView(then);
+    if (!this.hasOrder) return isUnchanged && !atFirst?.states.some(isSame) && !!this.differenceFrom(then, view);
+    // What a single disk had may have been lost with it.
+    if (!isUnchanged && this.host.isHarmed()) return false;
+    const stamp = lastStampOf(view.context);
+    if (!isBelow(lastStampOf(this.joinedView(atFirst).context), stamp)) return false;
+    const mirrored = this.cells.get(nameOf(then));
+    const isValue = view.contents.length > 0;
+    if (mirrored === undefined) return isValue;
+    if (hasValue(mirrored)) return isBelow(stampOf(mirrored), stamp);
+    // A delete without a stamp is that of a later tombstone, which was collected.
+    return isValue && stampOf(mirrored) !== undefined && isBelow(stampOf(mirrored), stamp);
+  }
+
+  private get hasOrder(): boolean {
+    return this.lattice.blind || this.lattice.name === "agreed";
+  }
+
+  private viewOf(cell: Cell): View | undefined {
+    const mirrored = this.cells.get(nameOf(cell));
+    return mirrored?.isCleared ? undefined : mirrored?.view;
+  }
+
+  private joinedView(stored: Stored | undefined): View {
+    const { lattice } = this;
+    const states = (stored?.states ?? []).map((each) => lattice.decode(each));
+    return lattice.view(
+      states.reduce((a, b) => lattice.merge(a, b), lattice.bottom),
+      0,
+    );
+  }
+
+  /** The cells on all disks, with the states of those owners that run and are ready. */
+  private snapshot(): Snapshot {
+    const { cluster } = this.host;
+    const hasCells = cluster.config.buckets.get(this.bucket)?.cells !== undefined;
+    const cells = new Map<string, Stored>();
+    for (const node of cluster.ids) {
+      const member = cluster.runs(node) ? cluster.member(node) : undefined;
+      const counts = member?.ring.step === cluster.topology.step && member.describe().rebuilding === 0;
+      for (const row of cluster.disk(node).keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ROWS_MAX)) {
+        const state = bucketOfRow(row) === this.bucket ? this.stateAt(node, row) : undefined;
+        if (state === undefined || !this.isFollowed(keyOfRow(row))) continue;
+        const cell = { key: keyOfRow(row), sort: sortOfRow(row) };
+        if (hasCells && cell.sort.length === 0) {
+          this.marked.add(bytesToMapKey(cell.key));
+          continue;
+        }
+        const stored = cells.get(nameOf(cell)) ?? { ...cell, states: [] };
+        cells.set(nameOf(cell), stored);
+        if (counts && member.ring.phase === "stable" && ownsAt(member.ring, row)) stored.states.push(state);
+      }
+    }
+    return { atMs: cluster.clock.wallMs(), cells };
+  }
+
+  private stateAt(node: string, row: Uint8Array): Uint8Array | undefined {
+    const record = this.host.cluster.disk(node).peek(row);
+    try {
+      return record && stateOfRecord(row, record);
+    } catch (error) {
+      if (error instanceof StorageDamage) return undefined;
+      throw error;
+    }
+  }
+
+  private isFollowed(key: Uint8Array): boolean {
+    return equalBytes(key.subarray(0, this.prefix.length), this.prefix);
+  }
+
+  private nameFor({ key, sort }: Cell): string {
+    return `feed of ${this.bucket}, ${textOf(key)}${sort.length > 0 ? ` cell ${textOf(sort)}` : ""}`;
+  }
+
+  private fail(cell: Cell, what: string): void {
+    this.host.violations.push(`${this.nameFor(cell)}: ${what}`);
+  }
+}
+
+function nameOf({ key, sort }: Cell): string {
+  return `${key.length} ${bytesToMapKey(key)}${bytesToMapKey(sort)}`;
+}
+
+function stampOf({ view }: Mirrored): Stamp | undefined {
+  return lastStampOf(view.context);
+}
+
+function hasValue({ view }: Mirrored): boolean {
+  return view.contents.length > 0;
+}
+
+function isBelow(a: Stamp | undefined, b: Stamp | undefined): boolean {
+  return b !== undefined && (a === undefined || compareStamps(a, b) < 0);
+}
+
+/** The values of a view that never expire: expiry is no change, so the others may be gone from one side. */
+function lastingText(view: View | undefined): string {
+  const lasting = (view?.contents ?? []).filter(({ expiresAtMs }) => expiresAtMs === undefined);
+  return JSON.stringify(lasting.map(({ value }) => textOf(value)));
+}

@@ -1,0 +1,208 @@
+/**
+ * A reader of a bucket's feed in a simulated cluster. It keeps a mirror (checkers/feed-mirror.ts) through whichever node
+ * answers. Now and then it stays away, or goes back to an earlier cursor as after a restart of its own. When its cursor
+ * has expired, it reads all keys again.
+ */
+
+import type { Hedge } from "../core/config/cluster.js";
+import type { ChangesOutcome, ChangesPage } from "../core/coordinator/feed-api.js";
+import type { NodeId } from "../core/ports.js";
+import { NO_BYTES, utf8 } from "../util/bytes.js";
+import { between, happens, pick, type Random, shuffled } from "../util/seeded-random.js";
+import { type Cell, FeedMirror } from "./checkers/feed-mirror.js";
+import { ROTTEN_KEYS } from "./script/draw-faults.js";
+import type { FeedReading, Script } from "./script/script.js";
+import { collectsWithinSeconds } from "./script/short-limits.js";
+import type { SimCluster } from "./sim-cluster.js";
+
+interface FeedReaderHost {
+  readonly cluster: SimCluster;
+  readonly random: Random;
+  readonly hedge: Hedge;
+  readonly violations: string[];
+  /** Probes that no metric counts. */
+  readonly noted: Set<string>;
+  readonly clocksOffMs: number;
+  /** Whether a disk may have lost something so far. */
+  isHarmed(): boolean;
+  serves(node: NodeId): boolean;
+  say(line: string): void;
+}
+
+export const CURSOR_EXPIRED = "the cursor of a feed expired";
+export const CLEAR_DELIVERED = "a feed delivered a clear";
+
+const DEADLINE_MS = 2000;
+const RETRY_AFTER_MS = 100;
+/** The most keys in one batch of a listing. */
+const LISTED_MAX = 50;
+
+/** The most buckets of one run that have a reader. */
+const READERS_MAX = 3;
+/** Faults after which entries may be missing, or after which replicas become ready without enough ready owners. */
+const EXPIRING_KINDS: readonly string[] = [
+  "power loss",
+  "old copy",
+  "failing reads",
+  "damage",
+  "clock jump",
+  ROTTEN_KEYS,
+];
+
+/** Starts the readers of a run, for some of its buckets. */
+export function startFeedReaders(host: FeedReaderHost, script: Script): FeedReader[] {
+  const { feeds } = script.shape;
+  if (feeds === undefined) return [];
+  const buckets = [...host.cluster.config.buckets].flatMap(([name, { feed }]) => (feed ? name : []));
+  const mayExpire = mayCursorsExpire(script, host);
+  return shuffled(host.random, buckets)
+    .slice(0, READERS_MAX)
+    .map((bucket) => new FeedReader(host, bucket, feeds, mayExpire));
+}
+
+/** Whether a run gives a feed a reason to let a cursor expire. Kills, new disks and changes of the layout are none. */
+function mayCursorsExpire({ shape, swarm }: Script, { cluster, clocksOffMs }: FeedReaderHost): boolean {
+  const { feedKeptMs, feedBytesMax } = shape.limits;
+  const forgets = collectsWithinSeconds(shape) || feedKeptMs !== undefined || feedBytesMax !== undefined;
+  const areClocksWrong = clocksOffMs >= cluster.config.limits.clockSkewMsMax;
+  return forgets || areClocksWrong || swarm.some((kind) => EXPIRING_KINDS.includes(kind));
+}
+
+export class FeedReader {
+  private readonly prefix: Uint8Array;
+  private mirror: FeedMirror | undefined;
+  private cursor: string | undefined;
+  /** An earlier cursor, as a reader would have saved it. */
+  private saved: string | undefined;
+  /** The cells that are still to be read since the first cursor was taken. */
+  private unlisted: Cell[] = [];
+  private markMs = 0;
+  private isCalm = false;
+
+  constructor(
+    private readonly host: FeedReaderHost,
+    private readonly bucket: string,
+    private readonly habits: FeedReading,
+    private readonly mayExpire: boolean,
+  ) {
+    this.prefix = happens(host.random, 0.2) ? utf8(bucket.startsWith("row") ? "row 1" : "key 1") : NO_BYTES;
+    this.next(0);
+  }
+
+  /** From now on the reader keeps up. */
+  calmDown(): void {
+    this.isCalm = true;
+  }
+
+  /** Why the mirror is not yet what reads find, in a cluster in which nothing has been written since `sinceMs`. */
+  whyBehind(sinceMs: number): string | undefined {
+    const { cluster, hedge } = this.host;
+    const { mirror, bucket } = this;
+    if (mirror === undefined || this.markMs <= sinceMs) return `feed of ${bucket}: the mark does not move`;
+    for (const cell of mirror.all) {
+      const read = { bucket, ...cell, level: "QUORUM", deadlineMs: DEADLINE_MS, hedge, readRepair: true } as const;
+      const outcome = cluster.read(cluster.members[0] as NodeId, read);
+      const wrong = outcome.ok ? mirror.differenceFrom(cell, outcome.view) : outcome.failure.detail;
+      if (wrong !== undefined) return wrong;
+    }
+    return undefined;
+  }
+
+  private next(afterMs: number): void {
+    const { cluster, random, serves } = this.host;
+    cluster.clock.after(afterMs, () => {
+      this.mirror?.watch();
+      const nodes = cluster.ids.filter(serves);
+      if (nodes.length === 0) this.next(RETRY_AFTER_MS);
+      else if (this.unlisted.length > 0) this.list(pick(random, nodes));
+      else this.ask(pick(random, nodes));
+    });
+  }
+
+  /** Returns the callback for a request. If the node dies or stands still, the reader goes on without its answer. */
+  private within<Outcome>(timeoutMs: number, onOutcome: (outcome: Outcome) => void): (outcome: Outcome) => void {
+    let isOver = false;
+    const cancel = this.host.cluster.clock.after(timeoutMs + RETRY_AFTER_MS, () => {
+      isOver = true;
+      this.next(0);
+    });
+    return (outcome) => {
+      cancel();
+      if (!isOver) onOutcome(outcome);
+    };
+  }
+
+  private list(node: NodeId): void {
+    const { cluster, hedge } = this.host;
+    const { bucket } = this;
+    const cells = this.unlisted.slice(0, LISTED_MAX);
+    const how = { level: "QUORUM", deadlineMs: DEADLINE_MS, hedge, readRepair: true } as const;
+    const reads = cells.map(({ key, sort }) => ({ bucket, key, sort, ...how }));
+    cluster.member(node).batch(
+      { reads, writes: [] },
+      this.within(DEADLINE_MS, (outcomes) => {
+        const failed = cells.filter(({ key, sort }, index) => {
+          const outcome = outcomes.reads[index];
+          if (outcome?.ok) this.mirror?.apply({ kind: "state", key, sort, view: outcome.view });
+          return !outcome?.ok;
+        });
+        this.unlisted = [...this.unlisted.slice(cells.length), ...failed];
+        this.next(failed.length > 0 ? RETRY_AFTER_MS : 0);
+      }),
+    );
+  }
+
+  private ask(node: NodeId): void {
+    const { cluster, random, hedge } = this.host;
+    const { bucket, prefix, cursor: after } = this;
+    const waitMs = pick(random, [0, 300, 1500]);
+    const limit = this.isCalm ? LISTED_MAX : this.habits.pageSize;
+    cluster.member(node).changes(
+      { bucket, after, prefix, limit, waitMs, deadlineMs: DEADLINE_MS, hedge },
+      this.within(waitMs + DEADLINE_MS, (outcome: ChangesOutcome) => {
+        const result = outcome.ok ? `${outcome.changes.length} changes, mark ${outcome.markMs}` : detailOf(outcome);
+        this.host.say(`feed of ${bucket} at ${node}: ${result}`);
+        if (outcome.ok && outcome.changes.length > limit) this.fail(`a page has more than ${limit} changes`);
+        if (outcome.ok) return this.onPage(outcome);
+        if ("refusal" in outcome && outcome.refusal.kind !== "no-feed") this.onRefused(outcome.refusal);
+        this.next(RETRY_AFTER_MS);
+      }),
+    );
+  }
+
+  private onPage({ changes, next, markMs, hasMore }: ChangesPage): void {
+    const { random, noted } = this.host;
+    if (this.mirror === undefined) {
+      this.mirror = new FeedMirror(this.host, this.bucket, this.prefix);
+      this.unlisted = this.mirror.listed;
+    } else {
+      for (const change of changes) this.mirror.apply(change);
+      if (changes.some(({ kind }) => kind === "clear")) noted.add(CLEAR_DELIVERED);
+      if (markMs > this.markMs) this.mirror.onMark(markMs);
+      this.markMs = markMs;
+    }
+    this.cursor = next;
+    if (this.saved === undefined || happens(random, 0.3)) this.saved = next;
+    const isErratic = !this.isCalm && this.habits.awayMsMax > 0;
+    if (isErratic && happens(random, 0.02)) this.cursor = this.saved;
+    const isAway = isErratic && happens(random, 0.03);
+    this.next(isAway ? between(random, 0, this.habits.awayMsMax) : between(random, 0, hasMore ? 2 : 100));
+  }
+
+  private onRefused({ kind, detail }: { kind: string; detail: string }): void {
+    if (kind !== "cursor-expired" || !this.mayExpire) this.fail(`a reader was refused without a reason (${detail})`);
+    this.host.noted.add(CURSOR_EXPIRED);
+    this.mirror = undefined;
+    this.cursor = undefined;
+    this.saved = undefined;
+    this.markMs = 0;
+  }
+
+  private fail(what: string): void {
+    this.host.violations.push(`feed of ${this.bucket}: ${what}`);
+  }
+}
+
+function detailOf(outcome: Exclude<ChangesOutcome, ChangesPage>): string {
+  return "refusal" in outcome ? outcome.refusal.detail : `${outcome.failure.kind}: ${outcome.failure.detail}`;
+}

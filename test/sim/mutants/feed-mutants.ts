@@ -1,0 +1,140 @@
+/**
+ * Defects of feeds. Each lacks one guard of the promise that a reader misses nothing, and names a directed test that
+ * fails with it.
+ */
+import type { LayoutMutant } from "./layout-mutants.js";
+
+const ANSWERS = "core/replica/journal-answers.js";
+const CURSOR = "core/coordinator/feed-cursor.js";
+const JOURNALS = "core/replica/journals.js";
+const PAGE = "core/coordinator/feed-page.js";
+const UPKEEP = "core/repair/journal-upkeep.js";
+
+const FAULTS = "core/coordinator/feed-faults.test";
+const PAGES = "core/coordinator/feed.test";
+
+export const FEED_MUTANTS: readonly LayoutMutant[] = [
+  {
+    name: "feed-without-repairs",
+    defect: "what anti-entropy or a read repair stores gets no entry",
+    edits: [
+      {
+        file: "core/replica/replica.js",
+        find: "if (!this.owns(entry.row))",
+        replace: 'globalThis.isRepair = cause !== "write"; if (!this.owns(entry.row))',
+      },
+      { file: JOURNALS, find: "after !== undefined", replace: "after !== undefined && !globalThis.isRepair" },
+    ],
+    killedBy: [FAULTS, "that anti-entropy has brought it to"],
+  },
+  {
+    name: "feed-without-accepts",
+    defect: "an accepted state of an agreed bucket gets no entry",
+    edits: [{ file: JOURNALS, find: "after !== undefined", replace: "after !== undefined && !change.isAccepted" }],
+    killedBy: [FAULTS, "while it is only accepted"],
+  },
+  {
+    name: "feed-of-one-time",
+    defect: "a cursor has one time for all journals, and not a place in each",
+    edits: [
+      {
+        file: "core/coordinator/feed.js",
+        find: "place: cursor && placeOf(cursor, node)",
+        replace:
+          "place: cursor && { ...placeOf(cursor, node), position: Math.max(...cursor.places.map((each) => each.position)) }",
+      },
+      { file: ANSWERS, find: "position: place.position, isExact: true", replace: "position: place.position" },
+    ],
+    killedBy: [FAULTS, "is read from where the reader left it"],
+  },
+  {
+    name: "feed-without-incarnations",
+    defect: "a place in a journal is used for the node's next store too",
+    edits: [{ file: ANSWERS, find: " && place.incarnation === hybridClock.actor", replace: "" }],
+    killedBy: [FAULTS, "new disks repeat the changes since the mark"],
+  },
+  {
+    name: "feed-over-gaps",
+    defect: "nobody notices that entries are missing",
+    edits: [{ file: ANSWERS, find: "if (!follows(entry.before))", replace: "if (false)" }],
+    killedBy: [PAGES, "trimmed by age and by size"],
+  },
+  {
+    name: "feed-from-one-replica",
+    defect: "a key is taken from the node with the entry, and not read at QUORUM",
+    edits: [{ file: PAGE, find: "holders.length < quorumOf(owners.length)", replace: "false" }],
+    killedBy: [FAULTS, "the entry of an earlier value comes late"],
+  },
+  {
+    name: "feed-without-own-state",
+    defect: "the read of a key does not include the state of the node with the entry",
+    edits: [{ file: "core/coordinator/read.js", find: "this.tally.include(state)", replace: "undefined" }],
+    killedBy: [FAULTS, "a write that only one replica has"],
+  },
+  {
+    name: "feed-counts-unready",
+    defect: "the state of a node that was not ready counts toward the quorum",
+    edits: [{ file: PAGE, find: "answers.get(node)?.isReady === true", replace: "answers.has(node)" }],
+    killedBy: [FAULTS, "only with a replica that is not ready"],
+  },
+  {
+    name: "feed-skips-copies",
+    defect: "no value that a new disk has copied is delivered",
+    edits: [{ file: ANSWERS, find: " || copiedUs >= deliveredUs", replace: "" }],
+    killedBy: [FAULTS, "new disks repeat the changes since the mark"],
+  },
+  {
+    name: "feed-skips-old-tombstones",
+    defect: "a copied tombstone is skipped if its timestamp is old",
+    edits: [{ file: JOURNALS, find: "isDeleted ? undefined : ", replace: "" }],
+    killedBy: [FAULTS, "new disks repeat the changes since the mark"],
+  },
+  {
+    name: "feed-trusts-client-stamps",
+    defect: "a copied value is skipped by a timestamp that its client has chosen",
+    edits: [{ file: JOURNALS, find: "this.parts.hasClientStamps(bucket)", replace: "false" }],
+    killedBy: [FAULTS, "whose clients set the timestamps"],
+  },
+  {
+    name: "feed-mark-by-majority",
+    defect: "the mark moves when the journals of a majority are read",
+    edits: [{ file: CURSOR, find: "pages.size === nodes.length", replace: "2 * pages.size > nodes.length" }],
+    killedBy: [FAULTS, "the mark has waited for it"],
+  },
+  {
+    name: "collection-below-horizon",
+    defect: "collecting a tombstone does not raise the horizon",
+    edits: [{ file: "core/replica/tombstones.js", find: "rows.some(isInFeed)", replace: "false" }],
+    killedBy: [FAULTS, "a reader is told if these are gone"],
+  },
+  {
+    name: "horizon-stays-on-its-disk",
+    defect: "anti-entropy does not pass the horizon on",
+    edits: [{ file: "core/repair/disk-news.js", find: "this.parts.horizon.hear(horizonUs);", replace: "" }],
+    killedBy: [FAULTS, "a reader is told if these are gone"],
+  },
+  {
+    name: "restore-below-horizon",
+    defect: "becoming ready without enough ready owners does not raise the horizon",
+    edits: [{ file: "core/replica/readiness.js", find: "this.host.onUnvouched();", replace: ";" }],
+    killedBy: [FAULTS, "set back to copies"],
+  },
+  {
+    name: "late-journal-below-horizon",
+    defect: "a node that has written without entries does not raise the horizon when it hears of the feed",
+    edits: [{ file: JOURNALS, find: "!this.isBlank", replace: "false" }],
+    killedBy: [PAGES, "has written without entries"],
+  },
+  {
+    name: "journal-trimmed-after-outage",
+    defect: "a node trims its journal as soon as it is back",
+    edits: [{ file: UPKEEP, find: "this.hasLasted(this.connectedSinceMs)", replace: "true" }],
+    killedBy: [FAULTS, "does not trim them before they are read"],
+  },
+  {
+    name: "collection-during-outage",
+    defect: "the tombstones of a feed are collected while a member is down",
+    edits: [{ file: UPKEEP, find: "this.hasLasted(this.wholeSinceMs)", replace: "true" }],
+    killedBy: [FAULTS, "is collected while a member is down"],
+  },
+];
