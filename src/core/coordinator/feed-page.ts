@@ -6,11 +6,12 @@
  * the read.
  */
 
-import { bytesToMapKey, equalBytes, MalformedBytes, NO_BYTES } from "../../util/bytes.js";
+import { bytesToMapKey, compareBytes, equalBytes, MalformedBytes, NO_BYTES } from "../../util/bytes.js";
+import { containsRange, type SortRange } from "../crdt/clear-mark.js";
 import type { View } from "../crdt/lattice.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import type { NodeId } from "../ports.js";
-import type { JournalItem, SortRange } from "../rpc/feed-messages.js";
+import type { JournalItem } from "../rpc/feed-messages.js";
 import type { RowAnswer } from "../rpc/messages.js";
 import { isAgreed } from "./agreement.js";
 import { batch } from "./batch.js";
@@ -38,6 +39,11 @@ export interface Delivery {
   readonly positions: ReadonlyMap<NodeId, number>;
   /** Why a read has failed, if one has. Its entries, and those behind them, are left for a later page. */
   readonly failure: Failure | undefined;
+}
+
+interface ClearItem {
+  readonly item: JournalItem;
+  readonly cleared: SortRange;
 }
 
 type PageRequest = Pick<ChangesRequest, "bucket" | "limit" | "deadlineMs" | "hedge">;
@@ -81,27 +87,35 @@ function readAll(parts: CoordinatorParts, reads: ReadRequest[], done: (all: read
 
 /** What each item is about. Items that are about the same have the same object. */
 function changedIn({ pages }: Round): Map<JournalItem, Changed> {
-  const answersByRow = new Map<string, Changed["answers"]>();
-  const byName = new Map<string, Changed>();
+  const byRow = new Map<string, Changed>();
   const byItem = new Map<JournalItem, Changed>();
+  const clearsByRow = new Map<Changed, ClearItem[]>();
   for (const [node, { items }] of pages) {
     for (const item of items) {
       const { key, sort, cleared, present } = item;
-      const row = nameOf(key, sort);
-      const answers = answersByRow.get(row) ?? new Map();
-      answersByRow.set(row, answers);
-      if (present !== undefined) answers.set(node, present);
-      const name = cleared === undefined ? row : `clear ${row.length} ${row}${nameOf(cleared.from, cleared.to)}`;
-      const changed = byName.get(name) ?? { key, sort, cleared, answers, view: undefined };
-      byName.set(name, changed);
-      byItem.set(item, changed);
+      const name = `${key.length} ${bytesToMapKey(key)}${bytesToMapKey(sort)}`;
+      const row = byRow.get(name) ?? { key, sort, cleared: undefined, answers: new Map(), view: undefined };
+      byRow.set(name, row);
+      byItem.set(item, row);
+      if (present !== undefined) row.answers.set(node, present);
+      if (cleared === undefined) continue;
+      const clears = clearsByRow.get(row) ?? [];
+      clearsByRow.set(row, clears);
+      clears.push({ item, cleared });
     }
   }
+  for (const [row, clears] of clearsByRow) joinClears(row, clears, byItem);
   return byItem;
 }
 
-function nameOf(first: Uint8Array, second: Uint8Array): string {
-  return `${first.length} ${bytesToMapKey(first)}${bytesToMapKey(second)}`;
+/** A clear stands for all that lie within its range. So a queue that was trimmed many times is delivered as trimmed once. */
+function joinClears(row: Changed, clears: ClearItem[], byItem: Map<JournalItem, Changed>): void {
+  clears.sort((a, b) => compareBytes(a.cleared.from, b.cleared.from) || compareBytes(b.cleared.to, a.cleared.to));
+  let outer = row;
+  for (const { item, cleared } of clears) {
+    if (outer.cleared === undefined || !containsRange(outer.cleared, cleared)) outer = { ...row, cleared };
+    byItem.set(item, outer);
+  }
 }
 
 /**

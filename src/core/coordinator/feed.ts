@@ -9,6 +9,7 @@
 
 import { equalBytes, NO_BYTES } from "../../util/bytes.js";
 import { RequestTime } from "../../util/request-time.js";
+import { BEHIND_ALL_SORTS } from "../crdt/clear-mark.js";
 import type { Cancel, NodeId } from "../ports.js";
 import { skewMsMax } from "../replica/entry-age.js";
 import type { Ring } from "../ring/ring.js";
@@ -50,8 +51,6 @@ const PATIENCE_SHARE = 0.25;
 const RESERVE_SHARE = 0.05;
 /** The pause before a node that has not heard of a new feed is asked again. */
 const UNHEARD_PAUSE_MS = 20;
-/** The `to` of a range without an end: sort keys are UTF-8, which never has this byte. */
-const NO_END = Uint8Array.of(0xff);
 
 const START_AGAIN = "read all keys, and follow the feed from a new cursor that was taken before";
 
@@ -234,7 +233,12 @@ class Reader {
     this.parts.many.meter.time("murmur_feed_round_seconds", this.time.elapsedMs);
     if (survivors !== undefined) {
       const { from, to } = survivors.range;
-      this.changes.push({ kind: "clear", key: survivors.key, from, to: equalBytes(to, NO_END) ? undefined : to });
+      this.changes.push({
+        kind: "clear",
+        key: survivors.key,
+        from,
+        to: equalBytes(to, BEHIND_ALL_SORTS) ? undefined : to,
+      });
       this.readSurvivors(cursor, survivors);
     } else this.goOn(cursor, [...round.pages.keys()]);
   }
@@ -244,7 +248,11 @@ class Reader {
     const { bucket, limit, hedge } = this.request;
     const cellsMax = limit - this.changes.length;
     if (cellsMax === 0) return this.answer();
-    const bounds = { key, from: from.length > 0 ? from : undefined, to: equalBytes(to, NO_END) ? undefined : to };
+    const bounds = {
+      key,
+      from: from.length > 0 ? from : undefined,
+      to: equalBytes(to, BEHIND_ALL_SORTS) ? undefined : to,
+    };
     const how = { level: "QUORUM", deadlineMs: this.readingMs, hedge, readRepair: true } as const;
     range(this.parts.lists, { bucket, ...bounds, cellsMax, ...how }, (outcome) => {
       if (this.isDone) return;

@@ -98,6 +98,10 @@ export class ClearMark {
   }
 }
 
+export function containsRange(outer: SortRange, inner: SortRange): boolean {
+  return compareBytes(outer.from, inner.from) <= 0 && compareBytes(inner.to, outer.to) <= 0;
+}
+
 /** Whether an encoded state is a mark. */
 export function isMarkState(state: Uint8Array): boolean {
   return state[0] === TAG;

@@ -12,8 +12,8 @@
  */
 
 import { asBuffer, MalformedBytes, Reader, Writer } from "../../util/bytes.js";
+import type { SortRange } from "../crdt/clear-mark.js";
 import { type Row, type Storage, StorageDamage, type Write } from "../ports.js";
-import type { SortRange } from "../rpc/feed-messages.js";
 import { ownRecord, SPACE, stateOfRecord } from "./rows.js";
 
 /** The storage keys of all journals; `to` is the first key behind them. */

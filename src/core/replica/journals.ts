@@ -2,11 +2,13 @@
  * The journals of this node, one for each feed (journal.ts). Every change of a row or of an accepted state gets an
  * entry in its own batch, whatever has caused it.
  *
- * The removal of a record is no change: the row was handed over, or its tombstone has had an entry long ago.
+ * The removal of a record is no change: the row was handed over, or its tombstone or its clear has had an entry before.
  */
 
 import { MalformedBytes } from "../../util/bytes.js";
+import { type ClearedRange, ClearMark, containsRange, isMarkState, type SortRange } from "../crdt/clear-mark.js";
 import type { AnyLattice } from "../crdt/registry.js";
+import { compareStamps } from "../crdt/stamp.js";
 import type { Clock, Storage, StorageError, Write } from "../ports.js";
 import type { Ring } from "../ring/ring.js";
 import type { Deriver, RecordChange } from "./derived.js";
@@ -71,13 +73,18 @@ export class Journals implements Deriver {
 
   derive(change: RecordChange, batch: Write[]): void {
     const { row, bucket, after } = change;
+    const { replica, entryAges } = this.parts;
     const journal = this.byBucket.get(bucket) as Journal;
     const key = keyOfRow(row);
+    const sort = sortOfRow(row);
     let end: JournalEnd | undefined;
-    if (after !== undefined) {
-      const copiedUs = this.parts.replica.isOwnAndReady(row) ? undefined : this.timeOfValue(bucket, after);
-      const journaled = { key, sort: sortOfRow(row), cleared: undefined, copiedUs };
-      end = journal.append(journaled, this.parts.entryAges.nowUs(), batch);
+    if (after !== undefined && isMarkState(after)) {
+      for (const cleared of newlyCleared(change.before(), after)) {
+        end = journal.append({ key, sort, cleared, copiedUs: undefined }, entryAges.nowUs(), batch);
+      }
+    } else if (after !== undefined) {
+      const copiedUs = replica.isOwnAndReady(row) ? undefined : this.timeOfValue(bucket, after);
+      end = journal.append({ key, sort, cleared: undefined, copiedUs }, entryAges.nowUs(), batch);
     }
     this.pending.push({ batch, journal, key, end });
   }
@@ -127,4 +134,12 @@ export class Journals implements Deriver {
       throw error;
     }
   }
+}
+
+/** The ranges of a mark that the mark before it did not have with the same stamp. */
+function newlyCleared(before: Uint8Array | undefined, after: Uint8Array): SortRange[] {
+  const known = before !== undefined && isMarkState(before) ? ClearMark.decode(before).ranges : [];
+  const isKnown = (range: ClearedRange) =>
+    known.some((each) => compareStamps(each.stamp, range.stamp) === 0 && containsRange(each, range));
+  return ClearMark.decode(after).ranges.filter((range) => !isKnown(range));
 }

@@ -93,7 +93,6 @@ export const FEED_MESSAGES = {
   "journal-wait-reply": message({ code: 91, lane: "small" }).of({ hasEntries: bool }),
 };
 
-export type SortRange = TypeOf<typeof sortRange>;
 export type KeyFilter = TypeOf<typeof keyFilter>;
 export type JournalItem = TypeOf<typeof journalItem>;
 export type JournalPage = TypeOf<ReturnType<typeof struct<typeof journalPage>>>;

@@ -75,6 +75,12 @@ export class FeedCluster extends SimCluster {
     this.change(name, { kind: "delete" }, { context: found.view.context, level: "ALL" });
   }
 
+  /** Clears a range of the cells of the key `k`, in the bucket `row`. */
+  clearCells(from: string | undefined, to: string | undefined, at = "n1", level: Level = "ALL"): void {
+    const bounds = { from: from === undefined ? undefined : utf8(from), to: to === undefined ? undefined : utf8(to) };
+    assert.ok(this.clear(at, { bucket: "row", key: utf8("k"), ...bounds, level, deadlineMs: 2000 }).ok);
+  }
+
   /** Gives these nodes empty disks, one after the other, and lets each become ready. */
   replaceDisks(nodes = this.ids): void {
     for (const node of nodes) {

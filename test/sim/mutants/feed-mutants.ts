@@ -11,6 +11,7 @@ const PAGE = "core/coordinator/feed-page.js";
 const UPKEEP = "core/repair/journal-upkeep.js";
 
 const FAULTS = "core/coordinator/feed-faults.test";
+const CLEARS = "core/coordinator/feed-clears.test";
 const PAGES = "core/coordinator/feed.test";
 
 export const FEED_MUTANTS: readonly LayoutMutant[] = [
@@ -23,14 +24,24 @@ export const FEED_MUTANTS: readonly LayoutMutant[] = [
         find: "if (!this.owns(entry.row))",
         replace: 'globalThis.isRepair = cause !== "write"; if (!this.owns(entry.row))',
       },
-      { file: JOURNALS, find: "after !== undefined", replace: "after !== undefined && !globalThis.isRepair" },
+      {
+        file: JOURNALS,
+        find: "else if (after !== undefined",
+        replace: "else if (after !== undefined && !globalThis.isRepair",
+      },
     ],
     killedBy: [FAULTS, "that anti-entropy has brought it to"],
   },
   {
     name: "feed-without-accepts",
     defect: "an accepted state of an agreed bucket gets no entry",
-    edits: [{ file: JOURNALS, find: "after !== undefined", replace: "after !== undefined && !change.isAccepted" }],
+    edits: [
+      {
+        file: JOURNALS,
+        find: "else if (after !== undefined",
+        replace: "else if (after !== undefined && !change.isAccepted",
+      },
+    ],
     killedBy: [FAULTS, "while it is only accepted"],
   },
   {
@@ -136,5 +147,23 @@ export const FEED_MUTANTS: readonly LayoutMutant[] = [
     defect: "the tombstones of a feed are collected while a member is down",
     edits: [{ file: UPKEEP, find: "this.hasLasted(this.wholeSinceMs)", replace: "true" }],
     killedBy: [FAULTS, "is collected while a member is down"],
+  },
+  {
+    name: "feed-without-clears",
+    defect: "a cleared range gets no entry",
+    edits: [{ file: JOURNALS, find: "!isKnown(range)", replace: "false" }],
+    killedBy: [CLEARS, "arrives as one change"],
+  },
+  {
+    name: "feed-without-survivors",
+    defect: "a clear is not followed by the cells that survive it",
+    edits: [{ file: "core/coordinator/feed.js", find: "of outcome.cells)", replace: "of [])" }],
+    killedBy: [CLEARS, "survivors follow a clear"],
+  },
+  {
+    name: "mark-before-survivors",
+    defect: "the mark of a cursor moves while the survivors of a clear are still to come",
+    edits: [{ file: CURSOR, find: " || survivors !== undefined", replace: "" }],
+    killedBy: [CLEARS, "survivors follow a clear"],
   },
 ];
