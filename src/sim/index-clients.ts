@@ -2,7 +2,7 @@
  * Clients of a bucket with a secondary index. They write values `{ n }` at QUORUM, one write of a key at a time, and query
  * ranges of `n` page by page. checkers/index-queries.ts judges the answers.
  */
-import { altered, type FeatureChange } from "../core/cluster-log/alter.js";
+import { altered, type FeatureChange, withDeclaredFeatures } from "../core/cluster-log/alter.js";
 import type { BucketConfig, Hedge } from "../core/config/cluster.js";
 import type { Level } from "../core/config/limits.js";
 import type { FindRequest, FoundItem } from "../core/coordinator/find.js";
@@ -72,7 +72,7 @@ export class IndexClients {
     private readonly host: IndexClientsHost,
     private readonly bucket: IndexedBucket,
   ) {
-    this.topology = firstTopology(host.cluster.layout);
+    this.topology = withDeclaredFeatures(firstTopology(host.cluster.layout), host.cluster.config);
     for (let count = 0; count < KEYS; count++) this.addKey();
   }
 

@@ -17,8 +17,8 @@ import { Owners } from "./checkers/owners.js";
 import { Checker } from "./checkers/registers.js";
 import { RowChecker } from "./checkers/row-checker.js";
 import { Faults } from "./faults.js";
-import { IndexClients, indexedBuckets } from "./index-clients.js";
 import { type FeedReader, startFeedReaders } from "./feed-reader.js";
+import { IndexClients, indexedBuckets } from "./index-clients.js";
 import {
   clocksOffMs,
   convergeMsMax,

@@ -21,8 +21,8 @@ import {
   SECOND_MS,
   stepsOf,
 } from "./draw-faults.js";
-import { withIndex } from "./draw-indexes.js";
 import { withFeeds } from "./draw-feed.js";
+import { withIndex } from "./draw-indexes.js";
 import { LAYOUT_SEEDS_FROM, withLayoutChanges } from "./draw-layouts.js";
 import { drawScrubber, withRottenKeys, withScrubber } from "./draw-rot.js";
 import { withSmallSegments } from "./draw-segments.js";

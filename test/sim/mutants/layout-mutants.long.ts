@@ -5,8 +5,8 @@ import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { makeBuild, removeBuild, SOUND_BUILD } from "./build.js";
-import { DIRECTED_INDEX_MUTANTS } from "./index-mutants.js";
 import { FEED_MUTANTS } from "./feed-mutants.js";
+import { DIRECTED_INDEX_MUTANTS } from "./index-mutants.js";
 import { LAYOUT_MUTANTS } from "./layout-mutants.js";
 
 for (const mutant of [...LAYOUT_MUTANTS, ...DIRECTED_INDEX_MUTANTS, ...FEED_MUTANTS]) {
