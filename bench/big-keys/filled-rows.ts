@@ -55,3 +55,13 @@ export async function clusterWithRows(keep: Keep, rows: Readonly<Record<string, 
   await cluster.start();
   return cluster;
 }
+
+/** The sum of a counter over all running nodes and all labels. */
+export async function sumOfMetric({ nodes }: TestCluster, name: string): Promise<number> {
+  let sum = 0;
+  for (const { url } of nodes.filter(({ pid }) => pid !== undefined)) {
+    const metrics = await (await fetch(`${url}/metrics`)).text();
+    for (const [, value] of metrics.matchAll(new RegExp(`^${name}(?:\\{\\S*)? (\\S+)`, "gm"))) sum += Number(value);
+  }
+  return sum;
+}

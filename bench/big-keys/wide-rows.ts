@@ -9,7 +9,7 @@ import { pidsOf } from "../shared/cluster.js";
 import { cpuMicros } from "../shared/process-usage.js";
 import type { BenchOptions, Row, Table } from "../shared/report.js";
 import { ratioSpread, spreadOf } from "../shared/spread.js";
-import { BUCKET, clusterWithRows, recordsOf, sortOf, TIMEOUT_MS, VALUE } from "./filled-rows.js";
+import { BUCKET, clusterWithRows, recordsOf, sortOf, sumOfMetric, TIMEOUT_MS, VALUE } from "./filled-rows.js";
 import type { PartResult } from "./part.js";
 
 interface Plan {
@@ -121,13 +121,13 @@ async function repairTable(cluster: TestCluster, rows: Rows, plan: Plan, say: (t
     say(name);
     const begin = await REPAIRS[name](cluster, rows, plan.cells.wide);
     const records = await recordsAt(cluster, "n1");
-    const bytesBefore = await sentBytes(cluster);
+    const bytesBefore = await sumOfMetric(cluster, "murmur_sent_bytes_total");
     const microsBefore = cpuMicros(pidsOf(cluster));
     const startedMs = performance.now();
     await begin();
     while (!(await isRepaired(cluster, records))) await sleep(LOOK_EVERY_MS);
     const seconds = (performance.now() - startedMs) / 1000;
-    const bytes = (await sentBytes(cluster)) - bytesBefore;
+    const bytes = (await sumOfMetric(cluster, "murmur_sent_bytes_total")) - bytesBefore;
     const micros = microsBefore === undefined ? undefined : cpuMicros(pidsOf(cluster));
     const cpuMs = micros === undefined ? undefined : (micros - (microsBefore ?? 0)) / 1000;
     lines.push({ case: name, "kB sent": bytes / 1000, "of the row": bytes / rowBytes, seconds, "CPU ms": cpuMs });
@@ -168,14 +168,4 @@ async function isRepaired(cluster: TestCluster, records: number): Promise<boolea
 
 async function recordsAt(cluster: TestCluster, id: string): Promise<number> {
   return ((await (await fetch(`${cluster.node(id).url}/v1/cluster`)).json()) as { rows: number }).rows;
-}
-
-/** The bytes that the running nodes have sent to their peers since their starts. */
-async function sentBytes({ nodes }: TestCluster): Promise<number> {
-  let bytes = 0;
-  for (const { url } of nodes.filter(({ pid }) => pid !== undefined)) {
-    const metrics = await (await fetch(`${url}/metrics`)).text();
-    for (const [, value] of metrics.matchAll(/^murmur_sent_bytes_total\S* (\S+)/gm)) bytes += Number(value);
-  }
-  return bytes;
 }

@@ -154,6 +154,38 @@ test("deleteAllCells deletes all cells of each type, and deleteCells one page", 
   }
 });
 
+test("ranges of registers are cleared by the client, the command and HTTP, and other cells refuse that", async () => {
+  const queue = db.bucket("registers");
+  await fill("registers", "queue", ["a", "b1", "b2", "c", "d", "e", "f", "g", "h"]);
+  await queue.clearCells("queue", { prefix: "b" });
+  assert.deepEqual(await linesOf("clear", "registers", "queue", "--from", "c", "--to", "e"), []);
+  assert.deepEqual(await linesOf("delete", "registers", "queue", "--cells", "--from", "f", "--to", "g"), []);
+  const clearBy = (query: string) =>
+    fetch(`${node.httpUrl}/v1/buckets/registers/partitions/queue?${query}`, { method: "DELETE" });
+  assert.deepEqual(await (await clearBy("from=h&limit=all")).json(), { cleared: true, next: null });
+  for (const query of [
+    "limit=all&prefix=",
+    "limit=all&to=",
+    "clear=true&limit=5",
+    "limit=all&clear=false",
+    "limit=all&stamp=1",
+  ])
+    assert.equal((await clearBy(query)).status, 400, query);
+  for (const words of [
+    ["clear", "registers", "queue", "--to", ""],
+    ["delete", "registers", "queue", "--to", "z"],
+  ])
+    assert.equal((await murmur([...words, "--node", node.httpUrl])).code, 2, words.join(" "));
+  await assert.rejects(queue.clearCells("queue", { to: undefined }), /to is undefined, and all cells would be deleted/);
+  assert.deepEqual(await sortsOf("registers", "queue"), ["a", "e", "g"]);
+  await queue.clearCells("queue");
+  await queue.put("queue", 1, { sort: "b1" });
+  assert.deepEqual(await sortsOf("registers", "queue"), ["b1"]);
+  for (const name of ["agreed", "siblings", "counters", "sets", "maps"])
+    await assert.rejects(db.bucket(name).clearCells("queue"), { code: "type-mismatch", message: /page by page/ }, name);
+  await assert.rejects(db.bucket("hits").clearCells("queue"), /only a row bucket has cells/);
+});
+
 test("counters, sets and maps have their plain value in ranges and batches, and registers have none", async () => {
   const plainValues = { counters: 5, sets: ["a"], maps: { a: 5 }, registers: undefined };
   for (const [bucket, plain] of Object.entries(plainValues)) {

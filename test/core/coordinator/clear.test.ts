@@ -1,6 +1,6 @@
 /** Clears of ranges in simulated clusters: what they cover, what survives them, and what is left on the disks. */
 import assert from "node:assert/strict";
-import { describe, test } from "node:test";
+import { test } from "node:test";
 import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
 import type { Level } from "../../../src/core/config/limits.js";
 import type { WriteOutcome, WriteRequest } from "../../../src/core/coordinator/coordinator.js";
@@ -96,191 +96,187 @@ class Queue {
   }
 }
 
-describe("a clear", () => {
-  test("removes its range from reads, ranges in both directions, counts and listings, and leaves one record", () => {
-    const queue = new Queue();
-    queue.put("n1", "abcdefg");
-    queue.clear("n2", "b", "f");
-    assert.deepEqual([queue.sorts("n3"), queue.sorts("n3", "QUORUM", true)], ["afg", "gfa"]);
-    assert.deepEqual([queue.has("n1", "b"), queue.has("n1", "f"), queue.isListed("n1")], [false, true, true]);
-    const all = { ...READING, from: undefined, to: undefined, cellsMax: 100, level: "ALL", isCount: true } as const;
-    const counted = queue.cluster.range("n1", all);
-    assert.equal(counted.ok && counted.count, 3);
-    queue.clear("n2");
-    assert.deepEqual([queue.sorts("n3"), queue.isListed("n1")], ["", false]);
-    queue.put("n3", "c");
-    queue.cluster.run(100);
-    for (const node of queue.cluster.ids) assert.deepEqual(queue.stored(node), [MARK, "c"]);
-    assert.deepEqual(
-      [queue.sorts("n1"), queue.isListed("n1"), queue.cluster.member("n1").treeFault()],
-      ["c", true, undefined],
-    );
-  });
+test("a clear removes its range from reads, ranges in both directions, counts and listings, and leaves one record", () => {
+  const queue = new Queue();
+  queue.put("n1", "abcdefg");
+  queue.clear("n2", "b", "f");
+  assert.deepEqual([queue.sorts("n3"), queue.sorts("n3", "QUORUM", true)], ["afg", "gfa"]);
+  assert.deepEqual([queue.has("n1", "b"), queue.has("n1", "f"), queue.isListed("n1")], [false, true, true]);
+  const all = { ...READING, from: undefined, to: undefined, cellsMax: 100, level: "ALL", isCount: true } as const;
+  const counted = queue.cluster.range("n1", all);
+  assert.equal(counted.ok && counted.count, 3);
+  queue.clear("n2");
+  assert.deepEqual([queue.sorts("n3"), queue.isListed("n1")], ["", false]);
+  queue.put("n3", "c");
+  queue.cluster.run(100);
+  for (const node of queue.cluster.ids) assert.deepEqual(queue.stored(node), [MARK, "c"]);
+  assert.deepEqual(
+    [queue.sorts("n1"), queue.isListed("n1"), queue.cluster.member("n1").treeFault()],
+    ["c", true, undefined],
+  );
+});
 
-  test("hides the cells of a replica that has missed it, from a read of one cell", () => {
+test("a clear hides the cells of a replica that has missed it, from a read of one cell", () => {
+  const queue = new Queue({ limits: NO_REPAIR });
+  queue.put("n1", "ab");
+  queue.without("n3", () => queue.clear("n1"));
+  assert.deepEqual(queue.stored("n3"), ["a", "b"]);
+  assert.deepEqual([queue.has("n3", "a"), queue.isListed("n3")], [false, false]);
+});
+
+for (const isReverse of [false, true]) {
+  test(`a clear hides the cells of a replica that has missed it, from ${isReverse ? "a reverse" : "a forward"} range, which repairs it`, () => {
     const queue = new Queue({ limits: NO_REPAIR });
-    queue.put("n1", "ab");
-    queue.without("n3", () => queue.clear("n1"));
-    assert.deepEqual(queue.stored("n3"), ["a", "b"]);
-    assert.deepEqual([queue.has("n3", "a"), queue.isListed("n3")], [false, false]);
-  });
-
-  for (const isReverse of [false, true]) {
-    test(`hides the cells of a replica that has missed it, from ${isReverse ? "a reverse" : "a forward"} range, which repairs it`, () => {
-      const queue = new Queue({ limits: NO_REPAIR });
-      queue.put("n1", "abcdefgh");
-      queue.without("n3", () => queue.clear("n1", "b", "h"));
-      assert.equal(queue.stored("n3").length, 8);
-      assert.equal(queue.sorts("n3", "QUORUM", isReverse), isReverse ? "ha" : "ah");
-      queue.cluster.run(100);
-      assert.deepEqual(queue.stored("n3"), [MARK, "a", "h"]);
-    });
-  }
-
-  test("covers cells from a clock that is ahead, also after their replicas have restarted", () => {
-    const queue = new Queue({ clock: (index) => ({ offsetMs: index === 0 ? 9000 : 0 }) });
-    queue.put("n1", "a");
-    for (const node of queue.cluster.ids) queue.cluster.crash(node);
-    for (const node of queue.cluster.ids) queue.cluster.start(node, 0);
-    queue.cluster.run(1000);
-    queue.clear("n2");
-    assert.equal(queue.sorts("n3", "ALL"), "");
-  });
-
-  test("is survived by a put at ONE through a replica that is cut off, and whose clock is behind", () => {
-    const queue = new Queue({ clock: (index) => ({ offsetMs: index === 2 ? -1000 : 0 }) });
-    queue.cluster.run(2000);
-    for (const other of ["n1", "n2"]) {
-      queue.cluster.network.cut(other, "n3");
-      queue.cluster.network.cut("n3", other);
-    }
-    queue.clear("n1");
-    queue.put("n3", "a", "ONE");
-    queue.cluster.network.heal();
-    queue.cluster.run(10_000);
-    assert.equal(queue.sorts("n1", "ALL"), "a");
-  });
-
-  test("does not wait for a member whose clock is behind but who answers, and is survived by its put after a restart", () => {
-    const queue = new Queue({ nodes: 4, clock: (index) => ({ offsetMs: index === 0 ? 9000 : 0 }) });
-    const { cluster } = queue;
-    queue.clear("n1", undefined, undefined, { deadlineMs: 100 });
-    const stranger = cluster.ids.find((node) => queue.stored(node).length === 0) as string;
-    assert.notEqual(stranger, "n1");
-    cluster.crash(stranger);
-    cluster.start(stranger);
-    cluster.run(1000);
-    for (const other of cluster.ids) cluster.network.cut(stranger, other);
-    queue.put(stranger, "a", "ANY");
-    cluster.network.heal();
-    cluster.run(5000);
-    assert.equal(queue.sorts("n1", "ALL"), "a");
-  });
-
-  test("is survived by a put at QUORUM with an earlier timestamp, which is stamped again", () => {
-    const queue = new Queue({ nodes: 4 });
-    const { cluster } = queue;
-    queue.clear("n1");
-    const stranger = cluster.ids.find((node) => queue.stored(node).length === 0) as string;
-    cluster.crash(stranger);
-    cluster.wipe(stranger);
-    cluster.start(stranger, -8000);
-    cluster.run(1000);
-    queue.put(stranger, "a", "QUORUM");
-    assert.equal(queue.sorts("n1", "ALL"), "a");
-  });
-
-  test("is refused, with the remedy, if a member is down whose clock is further behind than the timeout", () => {
-    const queue = new Queue({ clock: (index) => ({ offsetMs: index === 2 ? -5000 : 0 }) });
-    queue.put("n1", "a");
-    queue.without("n3", () => {
-      const outcome = queue.tryClear("n1");
-      assert.ok(!outcome.ok && !outcome.failure.mayHaveApplied);
-      assert.match(outcome.failure.detail, /a put through n3.* give the clear a timeout that is longer/);
-      assert.equal(queue.sorts("n1"), "a");
-      queue.clear("n1", undefined, undefined, { deadlineMs: 8000 });
-    });
-  });
-
-  test("keeps the idempotency keys of its cells, so that a repeated put brings nothing back", () => {
-    const queue = new Queue();
-    const id = changeIdOf("first", { kind: "delete" });
-    queue.put("n1", "a", "ALL", { id });
-    queue.clear("n1");
+    queue.put("n1", "abcdefgh");
+    queue.without("n3", () => queue.clear("n1", "b", "h"));
+    assert.equal(queue.stored("n3").length, 8);
+    assert.equal(queue.sorts("n3", "QUORUM", isReverse), isReverse ? "ha" : "ah");
     queue.cluster.run(100);
-    queue.put("n2", "a", "ALL", { id });
-    assert.deepEqual([queue.sorts("n1"), areEqual(queue.cluster)], ["", true]);
-    queue.put("n2", "a", "ALL", { id: changeIdOf("second", { kind: "delete" }) });
+    assert.deepEqual(queue.stored("n3"), [MARK, "a", "h"]);
+  });
+}
+
+test("a clear covers cells from a clock that is ahead, also after their replicas have restarted", () => {
+  const queue = new Queue({ clock: (index) => ({ offsetMs: index === 0 ? 9000 : 0 }) });
+  queue.put("n1", "a");
+  for (const node of queue.cluster.ids) queue.cluster.crash(node);
+  for (const node of queue.cluster.ids) queue.cluster.start(node, 0);
+  queue.cluster.run(1000);
+  queue.clear("n2");
+  assert.equal(queue.sorts("n3", "ALL"), "");
+});
+
+test("a clear is survived by a put at ONE through a replica that is cut off, and whose clock is behind", () => {
+  const queue = new Queue({ clock: (index) => ({ offsetMs: index === 2 ? -1000 : 0 }) });
+  queue.cluster.run(2000);
+  for (const other of ["n1", "n2"]) {
+    queue.cluster.network.cut(other, "n3");
+    queue.cluster.network.cut("n3", other);
+  }
+  queue.clear("n1");
+  queue.put("n3", "a", "ONE");
+  queue.cluster.network.heal();
+  queue.cluster.run(10_000);
+  assert.equal(queue.sorts("n1", "ALL"), "a");
+});
+
+test("a clear does not wait for a member whose clock is behind but who answers, and is survived by its put after a restart", () => {
+  const queue = new Queue({ nodes: 4, clock: (index) => ({ offsetMs: index === 0 ? 9000 : 0 }) });
+  const { cluster } = queue;
+  queue.clear("n1", undefined, undefined, { deadlineMs: 100 });
+  const stranger = cluster.ids.find((node) => queue.stored(node).length === 0) as string;
+  assert.notEqual(stranger, "n1");
+  cluster.crash(stranger);
+  cluster.start(stranger);
+  cluster.run(1000);
+  for (const other of cluster.ids) cluster.network.cut(stranger, other);
+  queue.put(stranger, "a", "ANY");
+  cluster.network.heal();
+  cluster.run(5000);
+  assert.equal(queue.sorts("n1", "ALL"), "a");
+});
+
+test("a clear is survived by a put at QUORUM with an earlier timestamp, which is stamped again", () => {
+  const queue = new Queue({ nodes: 4 });
+  const { cluster } = queue;
+  queue.clear("n1");
+  const stranger = cluster.ids.find((node) => queue.stored(node).length === 0) as string;
+  cluster.crash(stranger);
+  cluster.wipe(stranger);
+  cluster.start(stranger, -8000);
+  cluster.run(1000);
+  queue.put(stranger, "a", "QUORUM");
+  assert.equal(queue.sorts("n1", "ALL"), "a");
+});
+
+test("a clear is refused, with the remedy, if a member is down whose clock is further behind than the timeout", () => {
+  const queue = new Queue({ clock: (index) => ({ offsetMs: index === 2 ? -5000 : 0 }) });
+  queue.put("n1", "a");
+  queue.without("n3", () => {
+    const outcome = queue.tryClear("n1");
+    assert.ok(!outcome.ok && !outcome.failure.mayHaveApplied);
+    assert.match(outcome.failure.detail, /a put through n3.* give the clear a timeout that is longer/);
     assert.equal(queue.sorts("n1"), "a");
-  });
-
-  test("is refused for other cells, beyond the limit of ranges, and until all members can", () => {
-    const queue = new Queue({ limits: { clearedRangesMax: 2 } });
-    assert.equal(kindOf(queue.tryClear("n1", "a", "b", { bucket: "row of counter" })), "type-mismatch");
-    const ranges = [
-      ["a", "b"],
-      ["c", "d"],
-      ["e", "f"],
-      [undefined, "f"],
-      ["g", "h"],
-    ];
-    const kinds = ranges.map(([from, to]) => kindOf(queue.tryClear("n1", from, to)));
-    assert.deepEqual(kinds, ["ok", "ok", "too-large", "ok", "ok"]);
-    const mixed = new SimCluster({ seed: "clear", types: ["row"] });
-    mixed.network.lacking.set("n3", ["clear"]);
-    mixed.startAll();
-    const outcome = mixed.clear("n1", { ...ROW, from: undefined, to: undefined, level: "ONE" });
-    assert.match(outcome.ok ? "" : outcome.failure.detail, /start n3 with 0\.3\.0 or later/);
-    assert.deepEqual(requiredAbilitiesIn(mixed.storage("n1")), []);
-  });
-
-  test("makes the stores require its ability, and notes its bucket as one of rows", () => {
-    const queue = new Queue();
-    queue.clear("n1", undefined, undefined, { level: "ALL" });
-    const storage = queue.cluster.storage("n2");
-    assert.deepEqual([requiredAbilitiesIn(storage), storedBuckets(storage)[0]?.type], [["clear"], "row of register"]);
+    queue.clear("n1", undefined, undefined, { deadlineMs: 8000 });
   });
 });
 
-describe("the mark of a clear", () => {
-  const MANY = Array.from({ length: 60 }, (_, index) => `${100 + index}`);
+test("a clear keeps the idempotency keys of its cells, so that a repeated put brings nothing back", () => {
+  const queue = new Queue();
+  const id = changeIdOf("first", { kind: "delete" });
+  queue.put("n1", "a", "ALL", { id });
+  queue.clear("n1");
+  queue.cluster.run(100);
+  queue.put("n2", "a", "ALL", { id });
+  assert.deepEqual([queue.sorts("n1"), areEqual(queue.cluster)], ["", true]);
+  queue.put("n2", "a", "ALL", { id: changeIdOf("second", { kind: "delete" }) });
+  assert.equal(queue.sorts("n1"), "a");
+});
 
-  test("has its cells purged after a crash too", () => {
-    const queue = new Queue({ limits: { scanRowsMax: 16 } });
-    queue.put("n1", MANY);
-    queue.clear("n1", undefined, "159", { level: "ALL" });
-    queue.cluster.crash("n2");
-    assert.ok(queue.stored("n2").length > 30);
-    queue.cluster.start("n2");
-    queue.cluster.run(1000);
-    assert.deepEqual(queue.stored("n2"), [MARK, "159"]);
-  });
+test("a clear is refused for other cells, beyond the limit of ranges, and until all members can", () => {
+  const queue = new Queue({ limits: { clearedRangesMax: 2 } });
+  assert.equal(kindOf(queue.tryClear("n1", "a", "b", { bucket: "row of counter" })), "type-mismatch");
+  const ranges = [
+    ["a", "b"],
+    ["c", "d"],
+    ["e", "f"],
+    [undefined, "f"],
+    ["g", "h"],
+  ];
+  const kinds = ranges.map(([from, to]) => kindOf(queue.tryClear("n1", from, to)));
+  assert.deepEqual(kinds, ["ok", "ok", "too-large", "ok", "ok"]);
+  const mixed = new SimCluster({ seed: "clear", types: ["row"] });
+  mixed.network.lacking.set("n3", ["clear"]);
+  mixed.startAll();
+  const outcome = mixed.clear("n1", { ...ROW, from: undefined, to: undefined, level: "ONE" });
+  assert.match(outcome.ok ? "" : outcome.failure.detail, /start n3 with 0\.3\.0 or later/);
+  assert.deepEqual(requiredAbilitiesIn(mixed.storage("n1")), []);
+});
 
-  test("is collected, but only when every replica has purged", () => {
-    const queue = new Queue({ limits: COLLECTS_SOON });
-    const { cluster } = queue;
-    queue.put("n1", "ab");
-    // An unreadable cell that cannot be repaired holds up the purge.
-    const key = queue.rows("n1")[0] as Uint8Array;
-    const readable = new Map([[bytesToMapKey(key), { key, value: cluster.storage("n1").durable(key) }]]);
-    for (const node of cluster.ids) cluster.disk(node).damage(key);
-    queue.clear("n1", undefined, undefined, { level: "ALL" });
-    cluster.run(10_000);
-    for (const node of cluster.ids) cluster.disk(node).write(readable);
-    assert.equal(queue.sorts("n1", "ALL"), "");
-    cluster.runUntil(() => cluster.ids.every((node) => queue.stored(node).length === 0));
-  });
+test("a clear makes the stores require its ability, and notes its bucket as one of rows", () => {
+  const queue = new Queue();
+  queue.clear("n1", undefined, undefined, { level: "ALL" });
+  const storage = queue.cluster.storage("n2");
+  assert.deepEqual([requiredAbilitiesIn(storage), storedBuckets(storage)[0]?.type], [["clear"], "row of register"]);
+});
 
-  test("fails the reads of its replica while it is damaged, and is repaired", () => {
-    const queue = new Queue();
-    queue.put("n1", "ab");
-    queue.clear("n1", "a", "b", { level: "ALL" });
-    const { cluster } = queue;
-    cluster.run(100);
-    cluster.disk("n1").damage(markRowOf(queue.rows("n1")[0] as Uint8Array));
-    const damagedBefore = cluster.meter("n1").sum("murmur_repaired_rows_total");
-    assert.deepEqual([queue.has("n1", "b", "ALL"), queue.has("n1", "a")], ["failed", false]);
-    cluster.runUntil(() => cluster.meter("n1").sum("murmur_repaired_rows_total") > damagedBefore);
-    assert.deepEqual([queue.sorts("n1", "ALL"), areEqual(cluster)], ["b", true]);
-  });
+const MANY = Array.from({ length: 60 }, (_, index) => `${100 + index}`);
+
+test("a mark has its cells purged after a crash too", () => {
+  const queue = new Queue({ limits: { scanRowsMax: 16 } });
+  queue.put("n1", MANY);
+  queue.clear("n1", undefined, "159", { level: "ALL" });
+  queue.cluster.crash("n2");
+  assert.ok(queue.stored("n2").length > 30);
+  queue.cluster.start("n2");
+  queue.cluster.run(1000);
+  assert.deepEqual(queue.stored("n2"), [MARK, "159"]);
+});
+
+test("a mark is collected, but only when every replica has purged", () => {
+  const queue = new Queue({ limits: COLLECTS_SOON });
+  const { cluster } = queue;
+  queue.put("n1", "ab");
+  // An unreadable cell that cannot be repaired holds up the purge.
+  const key = queue.rows("n1")[0] as Uint8Array;
+  const readable = new Map([[bytesToMapKey(key), { key, value: cluster.storage("n1").durable(key) }]]);
+  for (const node of cluster.ids) cluster.disk(node).damage(key);
+  queue.clear("n1", undefined, undefined, { level: "ALL" });
+  cluster.run(10_000);
+  for (const node of cluster.ids) cluster.disk(node).write(readable);
+  assert.equal(queue.sorts("n1", "ALL"), "");
+  cluster.runUntil(() => cluster.ids.every((node) => queue.stored(node).length === 0));
+});
+
+test("a mark fails the reads of its replica while it is damaged, and is repaired", () => {
+  const queue = new Queue();
+  queue.put("n1", "ab");
+  queue.clear("n1", "a", "b", { level: "ALL" });
+  const { cluster } = queue;
+  cluster.run(100);
+  cluster.disk("n1").damage(markRowOf(queue.rows("n1")[0] as Uint8Array));
+  const damagedBefore = cluster.meter("n1").sum("murmur_repaired_rows_total");
+  assert.deepEqual([queue.has("n1", "b", "ALL"), queue.has("n1", "a")], ["failed", false]);
+  cluster.runUntil(() => cluster.meter("n1").sum("murmur_repaired_rows_total") > damagedBefore);
+  assert.deepEqual([queue.sorts("n1", "ALL"), areEqual(cluster)], ["b", true]);
 });

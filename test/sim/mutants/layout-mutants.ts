@@ -1,7 +1,8 @@
 /**
  * Defects of changes of the layout and of the cluster log; cluster-log/raft-mutants.ts has those of Raft itself. Most
- * need several rare things to meet, so each names a directed test that fails with it, in place of a seed.
+ * need several rare things to meet, so each names a directed test that fails with it, in place of a seed. So do most defects of clears.
  */
+import { DIRECTED_CLEAR_MUTANTS } from "./clear-mutants.js";
 import type { Mutant } from "./mutant.js";
 import { SEGMENT_MUTANTS } from "./segment-mutants.js";
 
@@ -259,4 +260,5 @@ export const LAYOUT_MUTANTS: readonly LayoutMutant[] = [
     edits: [{ file: LEADER, find: "givenUp.length > 0", replace: "false" }],
     killedBy: [GUARDS, "above those of every new owner"],
   },
+  ...DIRECTED_CLEAR_MUTANTS,
 ];

@@ -1,6 +1,7 @@
 /**
  * All mutants, in the order of the docs.
  */
+import { CLEAR_MUTANTS } from "./clear-mutants.js";
 import { ASK_MUTANTS, DATACENTER_MUTANTS, READ_MUTANTS, WRITE_MUTANTS } from "./coordinator-mutants.js";
 import { INDEX_MUTANTS } from "./index-mutants.js";
 import type { Mutant } from "./mutant.js";
@@ -17,6 +18,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...STAMP_MUTANTS,
   ...READ_MUTANTS,
   ...RANGE_MUTANTS,
+  ...CLEAR_MUTANTS,
   ...WRITE_MUTANTS,
   ...DATACENTER_MUTANTS,
   ...ASK_MUTANTS,
