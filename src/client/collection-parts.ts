@@ -40,7 +40,8 @@ export async function readField(read: ReadKey, name: string): Promise<unknown> {
 async function readPart<Part>(read: ReadKey, parameters: string, partOf: (whole: GetResult) => Part): Promise<Part> {
   if (parameters.length <= PARAMETERS_LENGTH_MAX) {
     try {
-      return innerValue<Part>((await read(parameters)).value) as Part;
+      const result = await read(parameters);
+      return result.found ? (innerValue<Part>(result.value) as Part) : partOf(result);
     } catch (error) {
       const isUnknown = error instanceof MurmurError && /unknown parameter "(has|size|field)"/.test(error.message);
       if (!isUnknown) throw error;

@@ -95,6 +95,9 @@ const CALLS: Readonly<Record<string, readonly [matters: readonly Wish[], run: Ru
   count: [[...READ, "cell"], (bucket, options) => bucket.count("k", options)],
   elements: [[...READ, "cell"], (bucket, options) => bucket.elements("k", options)],
   fields: [[...READ, "cell"], (bucket, options) => bucket.fields("k", options)],
+  has: [[...READ, "cell"], (bucket, options) => bucket.has("k", "a", options)],
+  size: [[...READ, "cell"], (bucket, options) => bucket.size("k", options)],
+  field: [[...READ, "cell"], (bucket, options) => bucket.field("k", "a", options)],
   put: [PUT, (bucket, options) => bucket.put("k", 1, options)],
   create: [CONDITIONAL_PUT.filter((wish) => wish !== "absence"), (bucket, options) => bucket.create("k", 1, options)],
   compareAndSet: [
@@ -228,7 +231,9 @@ test("the tables have each option and each call of the client", () => {
     [],
   );
   const methods = Object.getOwnPropertyNames(Object.getPrototypeOf(db.bucket("b")));
-  const inner = "constructor lockKeys putIfVersion putValue change write start queryOf remember".split(" ");
+  const inner = "constructor lockKeys putIfVersion putValue change read readerOf write start queryOf remember".split(
+    " ",
+  );
   // A query of an index refuses every option that it does not take: see indexes.test.ts.
   assert.deepEqual(
     methods.filter((name) => !(name in CALLS) && name !== "index" && !inner.includes(name)),
