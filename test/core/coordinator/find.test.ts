@@ -129,8 +129,8 @@ test("a key that one replica has missed is found, since every partition needs a 
 });
 
 test("a page ends where the shortest answer ends", () => {
-  const cluster = new IndexedCluster({ limits: NO_REPAIRS }).build();
-  // n2 alone has entries that no longer match, and so comes less far than n3 with the same number of them.
+  const cluster = new IndexedCluster({ limits: { ...NO_REPAIRS, rangeBytesMax: 1 } }).build();
+  // Each answer has one entry. n2 alone has entries that no longer match, so it comes less far than n3.
   for (const n of [0, 1]) cluster.put(`old${n}`, { n }, { level: "ALL" });
   cluster.put("last", { n: 9 }, { level: "ALL" });
   cluster.without("n2", () => {
@@ -138,7 +138,7 @@ test("a page ends where the shortest answer ends", () => {
   });
   cluster.without("n3", () => cluster.put("missed", { n: 5 }));
   cluster.crash("n1");
-  assert.deepEqual(cluster.keys({ at: "n3", itemsMax: 2 }), ["missed", "last", "old0", "old1"]);
+  assert.deepEqual(cluster.keys({ at: "n3" }), ["missed", "last", "old0", "old1"]);
 });
 
 test("a node with a new disk counts only where it is ready", () => {
