@@ -61,8 +61,9 @@ export class Table {
     const rows = this.large === undefined ? "rows" : JOINED;
     this.getValue = connection.prepare<[Uint8Array], Uint8Array>(`SELECT value FROM ${rows} WHERE key = ?`).pluck();
     const range = `SELECT key, ${scanned} AS value FROM ${rows} WHERE key >= ? AND key < ? ORDER BY key`;
-    this.getRange = connection.prepare<[Uint8Array, Uint8Array, number], Row>(`${range} LIMIT ?`);
-    this.getReverseRange = connection.prepare<[Uint8Array, Uint8Array, number], Row>(`${range} DESC LIMIT ?`);
+    // With a bare parameter as its limit, SQLite compiles the statement anew for each scan. That takes about 40 us.
+    this.getRange = connection.prepare<[Uint8Array, Uint8Array, number], Row>(`${range} LIMIT +?`);
+    this.getReverseRange = connection.prepare<[Uint8Array, Uint8Array, number], Row>(`${range} DESC LIMIT +?`);
     this.replace = connection.prepare<[Uint8Array, Uint8Array]>("REPLACE INTO rows (key, value) VALUES (?, ?)");
     this.remove = connection.prepare<[Uint8Array]>("DELETE FROM rows WHERE key = ?");
     this.touch = connection.prepare<[]>("SELECT 1 FROM sqlite_schema");
