@@ -34,7 +34,7 @@ export async function run({ quick, tiny, onProgress }: BenchOptions): Promise<Re
       ? { rounds: 2, keys: 4000, probes: 50 }
       : { rounds: 5, keys: 20_000, probes: 300 };
   const { rates, delivery } = await closingAfter(async (keep) => {
-    const cluster = await benchCluster(keep, { buckets: { plain: {}, fed: { feed: true } } });
+    const cluster = await benchCluster(keep, { buckets: { plain: {}, fed: { feed: true } }, deadlineMs: 120_000 });
     const db = new MurmurClient({ nodes: cluster.urls, timeoutMs: 30_000 });
     keep({ close: () => db.close() });
     const fed = db.bucket("fed");

@@ -189,6 +189,19 @@ test("the watch of a row gets all its cells, and that of a cell only this one", 
   await Promise.all([row.return(), cell.return()]);
 });
 
+test("a cleared range comes as one change with its bounds, then its later cells; and a watch of a cell hears of it", async () => {
+  const rows = node.db.bucket("rows");
+  for (const sort of ["a1", "a2", "b"]) await rows.put("c", 1, { sort });
+  const watch = rows.watch("c", { sort: "a1" });
+  assert.equal((await watch.next()).value?.kind, "put");
+  const after = await cursorOf(rows);
+  await rows.clearCells("c", { prefix: "a" });
+  await rows.put("c", 2, { sort: "a2" });
+  assert.deepEqual(briefly(await allChanges(rows, { after })), ["clear c a..b", "put c a2 2"]);
+  assert.equal((await watch.next()).value?.kind, "delete");
+  await watch.return();
+});
+
 test("murmur changes prints values as they are stored, and goes on from its cursor file", async () => {
   assert.equal((await run("bucket", "create", "printed", "--feed")).code, 0);
   const file = join(temporaryFolder(), "cursor");
