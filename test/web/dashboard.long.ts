@@ -364,19 +364,19 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
   },
 
   async "the changes of a bucket with a feed are shown as they come"({ db, ask, go, sees, look, assertQuiet }) {
-    assert.equal((await ask("PUT", "/v1/feeds/orders")).status, 200);
-    const orders = db.bucket("orders");
-    await orders.put("16", { teas: 1 });
-    await go("keys", "orders");
+    assert.equal((await ask("PUT", "/v1/feeds/sales")).status, 200);
+    const sales = db.bucket("sales");
+    await sales.put("16", { teas: 1 });
+    await go("keys", "sales");
     await sees("None since you opened this screen.");
-    await orders.put("17", { teas: 2 });
-    await orders.put("18", MARKUP);
-    await orders.delete("16");
+    await sales.put("17", { teas: 2 });
+    await sales.put("18", MARKUP);
+    await sales.delete("16");
     for (const text of ['{"teas":2}', MARKUP, /16\s*deleted/, /hashes\s*(17\s*18|18\s*17)\s*Changes/]) await sees(text);
     await look("changes");
-    await go("keys", "orders", "17");
-    await sees("None since you opened this screen.");
-    await orders.put("17", { teas: 3 });
+    await go("keys", "sales", "17");
+    await sees(/"teas": 2.*None since you opened this screen/s);
+    await sales.put("17", { teas: 3 });
     await sees('{"teas":3}');
     await look("changes-of-a-key");
     assertQuiet();

@@ -122,15 +122,13 @@ export function Changes({ bucket, only, followed: { changes, state, hasSkipped }
   const note = `${shown}as they come${hasSkipped ? "; some were skipped, because so many come" : ""}`;
   const none = state === "beginning" ? "Asking…" : "None since you opened this screen.";
   const words = [shellWord(bucket), ...(only === undefined ? [] : [`--key=${shellWord(only)}`])].join(" ");
-  return h(
-    Section,
-    { title: "Changes", note },
+  const content = [
     state instanceof Error && html`<p class="quiet">The feed cannot be read: ${withCode(state.message)}.</p>`,
-    changes.length > 0
-      ? table("Changes", changes, columns)
-      : !(state instanceof Error) && html`<p class="quiet">${none}</p>`,
+    changes.length > 0 && table("Changes", changes, columns),
+    changes.length === 0 && !(state instanceof Error) && html`<p class="quiet">${none}</p>`,
     h(Command, { text: `murmur changes ${words} --follow --after now`, why: "prints them in a terminal" }),
-  );
+  ];
+  return h(Section, { title: "Changes", note }, html`<div class="stack">${content}</div>`);
 }
 
 function nameOf(bucket: string, { key, sort }: ChangeJson): VNode {

@@ -14,9 +14,9 @@ export type Settings = Record<string, unknown>;
 
 export const BUCKETS: Readonly<Record<string, Settings>> = {
   ...Object.fromEntries(BUILT_TYPES.map((type) => [type, { type }])),
-  ...Object.fromEntries(CELL_TYPES.slice(-1).map((cells) => [`row-of-${cells}`, { type: "row", cells }])),
+  ...Object.fromEntries(CELL_TYPES.slice(-1).map((cells) => [`row-of-${cells}`, { type: "row", cells, feed: true }])),
   agreed: { writes: "agreed" },
-  indexed: { indexes: { byA: ["a", "-b"] } },
+  indexed: { indexes: { byA: ["a", "-b"] }, feed: true },
   stamped: { clientStamps: true },
   coalesced: { type: "counter", coalesce: "1ms" },
 };
