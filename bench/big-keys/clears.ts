@@ -22,7 +22,8 @@ type Rows = ReturnType<MurmurClient["bucket"]>;
 const PAGE = 20;
 /** The cells of the usual row, and those that the clear leaves of the queue. */
 const LEFT = 1000;
-const LOOK_EVERY_MS = 100;
+/** Each look at the metrics costs the nodes CPU time, which counts as that of the purge. */
+const LOOK_EVERY_MS = 500;
 const PURGE_MS_MAX = 600_000;
 
 export function clears(options: BenchOptions): Promise<PartResult> {
