@@ -42,7 +42,7 @@ export function collections(options: BenchOptions): Promise<PartResult> {
     const cluster = await benchCluster(keep, {
       buckets: { sets: { type: "set" }, maps: { type: "map" }, exact: { writes: "agreed" } },
       redis: { rules: [{ keys: "agreed:*", bucket: "exact" }] },
-      limits: { valueBytesMax: VALUE_BYTES_MAX, requestDeadlineMs: PATIENCE_MS },
+      limits: { valueBytesMax: VALUE_BYTES_MAX, requestDeadlineMs: PATIENCE_MS, peerSilenceMsMax: PATIENCE_MS },
     });
     const db = keep(new MurmurClient({ nodes: cluster.urls, timeoutMs: PATIENCE_MS, hedge: "never" }));
     const redis = new Redis(cluster.redisUrl);
