@@ -176,7 +176,8 @@ export class SyncSession {
       this.next();
     };
     // The timeout is short, because the reply takes no time: a peer that is down must not delay the syncs with others.
-    this.call({ kind: "sync-shared", digest, disk, scope: this.scope }, onCompared, limits.peerSilenceMsMax);
+    const timeoutMs = Math.min(limits.peerSilenceMsMax, limits.syncDeadlineMs);
+    this.call({ kind: "sync-shared", digest, disk, scope: this.scope }, onCompared, timeoutMs);
   }
 
   report(): SessionReport {
