@@ -90,3 +90,24 @@ test("a key that stays ends the command with an error, whether its delete was ac
   });
   await Promise.all(runs);
 });
+
+test("batches that time out become smaller until they succeed", async (context) => {
+  const fake = await FakeNode.start();
+  context.after(() => fake.stop());
+  const keys = new Set(Array.from({ length: 20 }, (_, at) => `k${at}`));
+  const sizes: number[] = [];
+  fake.instead = ({ path, body }, response) => {
+    const defaults = { type: "set", replication: 3 };
+    if (path === "/v1/cluster") return reply(response, 200, { cluster: "demo", buckets: [], defaults });
+    if (path !== "/v1/batch") return reply(response, 200, { keys: [...keys], next: null });
+    const { writes } = JSON.parse(String(body)) as { writes: readonly { key: string }[] };
+    sizes.push(writes.length);
+    if (writes.length > 6)
+      return reply(response, 200, { results: writes.map(() => ({ status: 504, code: "timeout" })) });
+    for (const { key } of writes) keys.delete(key);
+    return reply(response, 200, { results: writes.map(() => ({ status: 204 })) });
+  };
+  const { code, stderr } = await murmur(["bucket", "clear", "b", "--yes", "--node", fake.url]);
+  assert.deepEqual([code, stderr], [0, "b: 20 keys deleted\n"]);
+  assert.deepEqual(sizes, [20, 10, 5, 5, 5, 5]);
+});

@@ -93,6 +93,8 @@ class Clearing {
   leftExample: string | undefined;
   /** The share of the ring that is done. */
   share = 0;
+  /** The most deletes of the next batch. It is halved when the cluster fails to serve a batch, and doubled with each page. */
+  private batchDeletes = BATCH_DELETES_MAX;
 
   constructor(
     private readonly requests: PatientRequests,
@@ -106,6 +108,7 @@ class Clearing {
     do {
       const page = await this.requests.keys(this.bucket, after, this.level);
       await this.clearPage(after, page);
+      this.batchDeletes = Math.min(2 * this.batchDeletes, BATCH_DELETES_MAX);
       this.share = Number(this.tokenAt(page.next)) / Number(TOKENS);
       after = page.next ?? undefined;
     } while (after !== undefined);
@@ -148,13 +151,18 @@ class Clearing {
     return next === null ? TOKENS : (positionIn(this.bucket, Buffer.from(next, "base64url"))?.token ?? 0n);
   }
 
-  /** Deletes the keys in batches. Returns the failure of one delete, if any has failed. */
+  /**
+   * Deletes the keys in batches. Returns the failure of one delete, if any has failed.
+   *
+   * The deletes of large values may time out together and succeed apart, so a batch with a server error is sent again in
+   * halves. If even a single delete gets one, the try ends: each further key might take a whole deadline.
+   */
   private async deleteKeys(keys: readonly Key[]): Promise<CommandFailure | undefined> {
     const { bucket, level } = this;
     let failure: CommandFailure | undefined;
     for (let first = 0; first < keys.length; ) {
       const request = (limit: string) => {
-        const some = keys.slice(first, first + Math.min(Number(limit), BATCH_DELETES_MAX));
+        const some = keys.slice(first, first + Math.min(Number(limit), this.batchDeletes));
         const writes = some.map((key) => ({ bucket, ...key, delete: true }));
         const body = Buffer.from(JSON.stringify({ writes, w: level, return: "minimal" }));
         const headers = { "Content-Type": "application/json" };
@@ -162,6 +170,13 @@ class Clearing {
       };
       type Result = { readonly status: number; readonly code?: string; readonly detail?: string };
       const { results } = await this.requests.ask<{ results: readonly Result[] }>(request, "batchItemsMax");
+      const unserved = results.find(({ status }) => status >= 500);
+      if (unserved !== undefined) {
+        const sent = Math.min(results.length, this.batchDeletes);
+        if (sent === 1) return failureOf(unserved, unserved.status);
+        this.batchDeletes = Math.ceil(sent / 2);
+        continue;
+      }
       const failed = results.find(({ status }) => status >= 400);
       if (failed !== undefined) failure = failureOf(failed, failed.status);
       first += results.length;
