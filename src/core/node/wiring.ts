@@ -414,7 +414,7 @@ function sharedByRepair({ node, incarnation, local, network }: Opened) {
   const { world, limits, ring, host, isAlive, latticeOf, all } = node;
   const { clock, random, meter, log, storage } = world;
   const { hybridClock, readiness } = incarnation;
-  const { replica, merkle, entryAges, restoredRows, tombstones, hints, acceptor } = local;
+  const { replica, marks, merkle, entryAges, restoredRows, tombstones, hints, acceptor } = local;
   const { peers, rpc, diskNews } = network;
   const onDisorder = (): void => all().background.storeRebuild.begin();
   return {
@@ -431,6 +431,7 @@ function sharedByRepair({ node, incarnation, local, network }: Opened) {
     hybridClock,
     readiness,
     replica,
+    marks,
     acceptor,
     merkle,
     entryAges,
@@ -484,7 +485,7 @@ function openRepair(opened: Opened) {
     throttle: shared.throttle,
     antiEntropy,
     tombstoneCollection,
-    purge: new Purge({ ...shared, marks: opened.local.marks }),
+    purge: new Purge(shared),
     storeRebuild,
     rowRepair,
     scrub,

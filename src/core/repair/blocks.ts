@@ -13,6 +13,7 @@ import type { Limits } from "../config/limits.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import type { Clock, Log, Meter, NodeId, Row, Storage } from "../ports.js";
 import type { EntryAges } from "../replica/entry-age.js";
+import type { Marks } from "../replica/marks.js";
 import { addRecord, countOf, digestOfSum, newSum, type Sum } from "../replica/merkle/leaves.js";
 import { type Segment, sumOfSegments } from "../replica/merkle/segments.js";
 import type { Merkle } from "../replica/merkle/tree.js";
@@ -35,6 +36,7 @@ import type { Tombstones } from "../replica/tombstones.js";
 import type { PartitionSet, Ring } from "../ring/ring.js";
 import type { BlockSum, ListedRow, Span, SummedBlock, TokenBlock } from "../rpc/messages.js";
 import type { Rpc } from "../rpc/rpc.js";
+import { CoveredCells } from "./covered-cells.js";
 import type { DiskNewsExchange } from "./disk-news.js";
 import type { RestoredRows } from "./restored-rows.js";
 import type { Throttle } from "./throttle.js";
@@ -50,6 +52,7 @@ export interface SyncParts {
   readonly rpc: Rpc;
   readonly ring: Ring;
   readonly replica: Replica;
+  readonly marks: Marks;
   readonly merkle: Merkle;
   readonly readiness: Readiness;
   readonly entryAges: EntryAges;
@@ -253,24 +256,31 @@ export class Blocks {
     look(false);
   }
 
-  /** Lists the first rows of a span, as many as fit into one message. */
+  /** Lists the first rows of a span, as many as fit into one message. Covered cells are left out. */
   list({ from, to }: Span, onListed: (listing: BlockListing) => void): void {
     const { scanRowsMax, syncBatchBytesMax } = this.parts.limits;
     const placement = placementOfRow(from);
     const rows: ListedRow[] = [];
     let bytes = 0;
+    // These count toward the size of the page, or one request would read a whole cleared range.
+    let leftOut = 0;
     let next: Uint8Array | undefined;
     const take = (slice: Slice) => {
+      const covered = new CoveredCells(this.parts);
       for (const { key, value } of slice.rows) {
         if (bytes >= syncBatchBytesMax) {
           next = key;
           return false;
         }
         if (!this.isShared(placement, key)) continue;
+        if (covered.leavesOut(key, value.subarray(DIGEST_BYTES))) {
+          leftOut++;
+          continue;
+        }
         rows.push(this.listed(key, value));
         bytes += bytesOfListed(key);
       }
-      if (rows.length < scanRowsMax) return true;
+      if (rows.length + leftOut < scanRowsMax) return true;
       next = slice.next;
       return false;
     };

@@ -1,7 +1,8 @@
 /**
  * The answering side of a fetch: a page of stored rows, for a peer that lacks most of them (transfer.ts).
  *
- * Rows that cannot be read are left out without a word: the comparison that follows each fetch finds them.
+ * Rows that cannot be read are left out without a word: the comparison that follows each fetch finds them. Cells that a
+ * mark covers are left out too (covered-cells.ts).
  */
 
 import { compareBytes } from "../../util/bytes.js";
@@ -12,6 +13,7 @@ import { ALL_ROWS, isRow, isSoundRecord } from "../replica/rows.js";
 import { readSlice } from "../replica/slice.js";
 import type { MessageOf, Refused } from "../rpc/messages.js";
 import type { SyncParts } from "./blocks.js";
+import { CoveredCells } from "./covered-cells.js";
 
 export function answerFetch(
   parts: SyncParts,
@@ -25,8 +27,10 @@ export function answerFetch(
   const size = { rowsMax: limits.syncBatchRowsMax, bytesMax: limits.syncBatchBytesMax };
   const answer = () => {
     const slice = readSlice(storage, from, to, size);
+    const covered = new CoveredCells(parts);
     const rows = slice.rows
       .filter(({ key, value }) => isRow(key) && ownsAt(ring, key) && isSoundRecord(key, value))
+      .filter(({ key, value }) => !covered.leavesOut(key, value.subarray(DIGEST_BYTES)))
       .map(({ key, value }) => ({
         row: key,
         state: value.subarray(DIGEST_BYTES),

@@ -12,6 +12,7 @@ import { assert } from "../../util/assert.js";
 import { compareBytes, equalBytes } from "../../util/bytes.js";
 import type { NodeId } from "../ports.js";
 import { writtenAtUs } from "../replica/entry-age.js";
+import { markRowOf } from "../replica/marks.js";
 import { bucketOfRow, isRow } from "../replica/rows.js";
 import {
   type Entry,
@@ -24,6 +25,7 @@ import {
   TRY_AGAIN_LATER,
 } from "../rpc/messages.js";
 import type { SyncParts } from "./blocks.js";
+import { CoveredCells } from "./covered-cells.js";
 import type { Move } from "./exchange.js";
 
 /** What a transfer needs from its `SyncSession` (exchange.ts). */
@@ -97,11 +99,30 @@ export class Transfer {
           goOn();
         });
         position = next;
-        isAsking = false;
-        goOn();
+        this.pushMissedMarks(entries, () => {
+          isAsking = false;
+          goOn();
+        });
       });
     };
     goOn();
+  }
+
+  /**
+   * A peer that sends covered cells has missed a clear. It gets the mark before the fetch goes on, so that it leaves the
+   * rest of the cleared range out.
+   */
+  private pushMissedMarks(fetched: readonly Entry[], onPushed: () => void): void {
+    const covered = new CoveredCells(this.parts);
+    let last: Uint8Array | undefined;
+    for (const { row, state } of fetched) {
+      if (!covered.isCovered(row, state)) continue;
+      const markRow = markRowOf(row);
+      if (last === undefined || !equalBytes(last, markRow)) this.push(markRow);
+      last = markRow;
+    }
+    if (last === undefined) onPushed();
+    else this.run(onPushed);
   }
 
   /** Asks for one page of a fetch. The peer reads each page in a throttled turn, which sets the pace here too. */

@@ -5,11 +5,12 @@ import type { Limits } from "../../../src/core/config/limits.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { register } from "../../../src/core/crdt/register.js";
 import type { NodeId, Row } from "../../../src/core/ports.js";
+import { PURGE_NOTES } from "../../../src/core/replica/marks.js";
 import { ALL_ROWS, encodeRecord, encodeRow, orderedToken } from "../../../src/core/replica/rows.js";
 import { firstTopology } from "../../../src/core/ring/topology.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { topologiesOfChange } from "../../../src/sim/topologies.js";
-import { bytesToMapKey, utf8 } from "../../../src/util/bytes.js";
+import { bytesToMapKey, equalBytes, utf8 } from "../../../src/util/bytes.js";
 import { tokenOf } from "../../../src/util/hash.js";
 
 const CELLS = 4000;
@@ -260,6 +261,31 @@ test("a node that has missed a clear loses the cleared cells, and gets the one t
   row.awaitEqual();
   const cellsAndMark = 100 + 1 + 1;
   assert.equal(row.rowsAt("n3"), cellsAndMark);
+});
+
+test("the cleared cells of a node that has missed the clear are not sent, however slowly it purges them", () => {
+  const row = new WideRow();
+  const { cluster } = row;
+  cluster.network.partition([["n1", "n2"], ["n3"]]);
+  const range = { from: undefined, to: utf8(sortOf(CELLS)) };
+  assert.ok(cluster.clear("n1", { bucket: "b", key: KEY, ...range, level: "QUORUM", deadlineMs: 5000 }).ok);
+  row.put("n3", "only at n3");
+  cluster.run(6000);
+  // The purge at n3 stands still, because it finds no notes.
+  const storage = cluster.storage("n3");
+  const scan = storage.scan.bind(storage);
+  storage.scan = (from, to, ...rest) => (equalBytes(to, PURGE_NOTES.to) ? [] : scan(from, to, ...rest));
+  cluster.network.heal();
+  const cellAndMark = 2;
+  const cost = row.costOf(() =>
+    cluster.runUntil(() => row.rowsAt("n1") === cellAndMark && row.rowsAt("n2") === cellAndMark),
+  );
+  assertBelow(cost, 0.25);
+  assert.equal(row.rowsAt("n3"), CELLS + cellAndMark);
+  storage.scan = scan;
+  cluster.crash("n3");
+  cluster.start("n3");
+  row.awaitEqual();
 });
 
 test("a damaged cell is repaired, and the segments of its leaf are made anew", () => {

@@ -1,0 +1,54 @@
+/**
+ * Keeps the cells that a mark covers out of a sync (core/replica/marks.ts).
+ *
+ * A replica stores such cells until it has purged them, and no peer needs them, because the mark says all about them. So
+ * fetches and listings treat them as if they were purged already.
+ */
+
+import { equalBytes, MalformedBytes } from "../../util/bytes.js";
+import { clearCell } from "../crdt/clear-mark.js";
+import type { AnyLattice } from "../crdt/registry.js";
+import { type Marks, markRowOf, type StoredMark } from "../replica/marks.js";
+import { bucketOfRow, isRow, sortOfRow } from "../replica/rows.js";
+
+interface CoveredCellsParts {
+  readonly marks: Marks;
+  readonly latticeOf: (bucket: string) => AnyLattice;
+}
+
+/** Judges the rows of one page. It remembers the last mark that it has read, so it must not be kept for a later turn. */
+export class CoveredCells {
+  private last: { readonly markRow: Uint8Array; readonly mark: StoredMark } | undefined;
+
+  constructor(private readonly parts: CoveredCellsParts) {}
+
+  /** Whether this node's mark leaves nothing of a cell in this state. A covered cell with idempotency keys is still needed. */
+  isCovered(row: Uint8Array, state: Uint8Array): boolean {
+    if (!isRow(row)) return false;
+    const lattice = this.parts.latticeOf(bucketOfRow(row));
+    if (lattice.hasMarks !== true || sortOfRow(row).length === 0) return false;
+    const mark = this.markOf(row);
+    const stamp = mark === "damaged" ? undefined : mark?.stampAt(sortOfRow(row));
+    try {
+      return stamp !== undefined && clearCell(lattice, state, stamp).isImplied;
+    } catch (error) {
+      if (error instanceof MalformedBytes) return false;
+      throw error;
+    }
+  }
+
+  /** Whether a cell of this node's store is left out of the page. If so, this makes sure that the purge will come to it. */
+  leavesOut(row: Uint8Array, state: Uint8Array): boolean {
+    if (!this.isCovered(row, state)) return false;
+    this.parts.marks.onCovered(row);
+    return true;
+  }
+
+  private markOf(row: Uint8Array): StoredMark {
+    const markRow = markRowOf(row);
+    if (this.last === undefined || !equalBytes(this.last.markRow, markRow)) {
+      this.last = { markRow, mark: this.parts.marks.of(row, "durable") };
+    }
+    return this.last.mark;
+  }
+}
