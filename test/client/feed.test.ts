@@ -30,7 +30,7 @@ before(async () => {
   const buckets = Object.entries(TYPES).map(([name, [settings]]) => `${name}: { ${settings}, feed: true }`);
   const others =
     "redis: { type: redis, feed: true }, wide: { type: row, feed: true }, carts: { type: siblings, feed: true }";
-  const limits = "limits: { feedReadersPendingMax: 4, pingIntervalMs: 100 }";
+  const limits = "limits: { feedReadersPendingMax: 4, pingIntervalMs: 100, batchAnswerBytesMax: 1048576 }";
   node = await startOneNode(`buckets: { ${others}, ${buckets.join(", ")} }\n${limits}`);
   await cursorOf(node.db.bucket("registers"));
 });
@@ -94,6 +94,18 @@ test("siblings, an expiry, and a key of Redis' clients that is not text come who
     const binary = (await allChanges(node.db.bucket("redis"), { after })).find((change) => change.kind === "put");
     assert.ok(binary?.key === "" && binary.key64 !== undefined && binary.value !== undefined, JSON.stringify(binary));
   }
+});
+
+test("keys that are larger than the answer to a batch are listed and watched", async () => {
+  const carts = node.db.bucket("carts");
+  const keys = ["large:1", "large:2"];
+  for (const key of keys) for (const letter of "ab") await carts.put(key, letter.repeat(600_000));
+  const puts = (await allChanges(carts, { prefix: "large:" })).filter((change) => change.kind === "put");
+  assert.deepEqual(puts.map(({ key, values }) => `${key} ${values.length}`).sort(), ["large:1 2", "large:2 2"]);
+  const watch = carts.watch("large:1");
+  const { value: change } = await watch.next();
+  assert.equal(change?.kind === "put" && change.values.length, 2);
+  await watch.return();
 });
 
 test("a reader that stops after any change of a listing goes on from its cursor, and misses nothing", async () => {

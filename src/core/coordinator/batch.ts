@@ -213,7 +213,9 @@ class BatchRun {
   private onRead(index: number, outcome: ReadOutcome): void {
     if (this.reads[index] !== undefined) return;
     this.valueBytes += outcome.ok ? bytesOfView(outcome.view) : 0;
-    if (this.valueBytes > this.parts.limits.batchAnswerBytesMax) return this.refuseReads();
+    // A single key may be larger than a batch. It takes no more memory here than in a read by itself.
+    const isAlone = this.request.reads.length === 1;
+    if (!isAlone && this.valueBytes > this.parts.limits.batchAnswerBytesMax) return this.refuseReads();
     this.reads[index] = outcome;
     this.countDone();
   }

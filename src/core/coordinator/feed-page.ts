@@ -79,7 +79,7 @@ export function deliver(
   });
 }
 
-/** A single key is read by itself, because a batch refuses a value that is larger than a whole batch may be. */
+/** A single key, which is the usual page of a reader that keeps up, needs no batch. */
 function readAll(parts: CoordinatorParts, reads: ReadRequest[], done: (all: readonly ReadOutcome[]) => void): void {
   if (reads.length === 1) read(parts, reads[0] as ReadRequest, (outcome) => done([outcome]));
   else batch(parts, { reads, writes: [] }, (outcome) => done(outcome.reads));

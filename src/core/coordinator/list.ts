@@ -300,12 +300,13 @@ class ListPath {
   /**
    * Whether a read that failed may be tried with fewer keys. That is so if the values did not fit into one batch,
    * perhaps those of the first keys: the next try reads only as many keys as fit even with the largest values.
+   * Sets, maps and siblings may be larger still, and are then read one at a time.
    */
   private mayReadFewer({ kind }: Failure): boolean {
     const { batchAnswerBytesMax, valueBytesMax } = this.parts.limits;
     const fitting = Math.max(1, Math.floor(batchAnswerBytesMax / valueBytesMax));
-    const mayRead = kind === "too-large" && this.disputedMax > fitting;
-    if (mayRead) this.disputedMax = fitting;
+    const mayRead = kind === "too-large" && this.disputedMax > 1;
+    if (mayRead) this.disputedMax = this.disputedMax > fitting ? fitting : 1;
     return mayRead;
   }
 

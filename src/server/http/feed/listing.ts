@@ -100,10 +100,11 @@ export class ListingPage {
     for (const [index, key] of keys.entries()) {
       const outcome = outcomes[index] as ReadOutcome;
       if (!outcome.ok) {
-        // The values of later keys may have filled the batch. So many keys have room even with the largest values.
-        const fitting = Math.max(1, Math.floor(edge.limits.batchAnswerBytesMax / edge.limits.valueBytesMax));
-        if (index > 0 || outcome.failure.kind !== "too-large" || keys.length <= fitting) return outcome;
-        const end = await this.readKeys(keys.slice(0, fitting));
+        // The values of later keys may have filled the batch. A single key always has room.
+        if (index > 0 || outcome.failure.kind !== "too-large" || keys.length === 1) return outcome;
+        const { batchAnswerBytesMax, valueBytesMax, stateBytesMax } = edge.limits;
+        const fitting = Math.max(1, Math.floor(batchAnswerBytesMax / Math.max(valueBytesMax, stateBytesMax)));
+        const end = await this.readKeys(keys.slice(0, keys.length > fitting ? fitting : 1));
         return end === "all" ? "some" : end;
       }
       if (outcome.view.contents.length > 0) this.add({ kind: "state", key, sort: undefined, view: outcome.view });
