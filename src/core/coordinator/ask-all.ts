@@ -28,6 +28,11 @@ export interface Question<Kind extends Request["kind"]> {
   readonly patienceMs: number;
   /** Whether the replies so far are enough, so that there is no need to wait for the others. */
   isEnough(replies: ReadonlyMap<NodeId, ReplyTo[Kind]>): boolean;
+  /**
+   * The nodes that have missed the patience of an earlier question, and have answered none in time since. The question
+   * keeps this set up to date. It asks these nodes too, but does not wait for them once most nodes have answered.
+   */
+  readonly stalled?: Set<NodeId> | undefined;
 }
 
 export interface AllReplies<Kind extends Request["kind"]> {
@@ -38,6 +43,9 @@ export interface AllReplies<Kind extends Request["kind"]> {
   /** Why each other node has no reply, as words that follow its name: "is down". */
   readonly missing: ReadonlyMap<NodeId, string>;
 }
+
+/** The reason in `missing` for a node that was not asked. */
+export const IS_DOWN = "is down";
 
 /** The first wait for a node that is at another step. It doubles each time. */
 const PAUSE_MS = 5;
@@ -98,7 +106,7 @@ class AskAll<Kind extends Request["kind"]> {
     this.round = round;
     for (const node of round.nodes) {
       if (node === ring.self || isAlive(node)) this.ask(round, node, PAUSE_MS);
-      else round.missing.set(node, "is down");
+      else round.missing.set(node, IS_DOWN);
     }
     if (round.awaited.size === 0) this.finish(round);
   }
@@ -107,6 +115,8 @@ class AskAll<Kind extends Request["kind"]> {
     const { rpc, ring, clock } = this.parts;
     round.awaited.add(node);
     rpc.call<Kind>(node, this.question.requestFor(node), this.time.remainingMs, (reply) => {
+      const { stalled, patienceMs } = this.question;
+      if (reply !== undefined && this.time.elapsedMs < patienceMs) stalled?.delete(node);
       if (this.round !== round) return;
       if (ring.step !== round.step) return this.askRound();
       if (reply === undefined || rpc.stepOf(node) === round.step || node === ring.self) {
@@ -126,11 +136,17 @@ class AskAll<Kind extends Request["kind"]> {
       round.missing.delete(node);
       round.replies.set(node, reply);
     }
-    if (round.awaited.size === 0 || this.question.isEnough(round.replies)) this.finish(round);
+    if (!this.isWorthWaiting(round) || this.question.isEnough(round.replies)) this.finish(round);
+  }
+
+  private isWorthWaiting({ nodes, replies, awaited }: Round<Kind>): boolean {
+    const hasMajority = 2 * replies.size > nodes.length;
+    return [...awaited].some((node) => !(hasMajority && this.question.stalled?.has(node)));
   }
 
   private onOutOfPatience(): void {
     const { round } = this;
+    for (const node of round?.awaited ?? []) this.question.stalled?.add(node);
     this.finish(round?.step === this.parts.ring.step ? round : this.newRound());
   }
 

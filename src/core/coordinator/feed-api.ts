@@ -43,7 +43,7 @@ export interface ChangesPage {
   readonly next: string;
   /** All that was on any disk before this time has been delivered, in milliseconds since 1970. */
   readonly markMs: number;
-  /** Whether more changes may be waiting already. */
+  /** Whether more changes may be waiting already, also at a node that is up but could not be read. */
   readonly hasMore: boolean;
 }
 

@@ -114,6 +114,16 @@ export function isBelowHorizon(before: Cursor, round: Round, skewUs: number): bo
   return horizonUs > before.mark.horizonUs && horizonUs > before.mark.timeUs - skewUs;
 }
 
+/**
+ * Whether the cursor seems to be from another cluster, such as the original of a restored copy: it knows none of these
+ * stores, and they have another horizon. Stores that have replaced the known ones have taken over theirs, or have none yet.
+ */
+export function isForeign(before: Cursor, round: Round): boolean {
+  if ([...round.pages].some(([node, page]) => placeOf(before, node)?.incarnation === page.incarnation)) return false;
+  const { horizonUs } = markOf(round);
+  return horizonUs > 0 && horizonUs !== before.mark.horizonUs;
+}
+
 /** The cursor when all has been delivered up to these positions, of which there is one for each page of the round. */
 export function advanced(before: Cursor, round: Round, positions: ReadonlyMap<NodeId, number>): Cursor {
   const { topology, nodes, pages } = round;

@@ -14,7 +14,7 @@ import type { Cancel, NodeId } from "../ports.js";
 import { skewMsMax } from "../replica/entry-age.js";
 import type { Ring } from "../ring/ring.js";
 import { HOLD_MS_MAX, type JournalPage, type KeyFilter } from "../rpc/feed-messages.js";
-import { type AllReplies, type AskAllParts, askAll } from "./ask-all.js";
+import { type AllReplies, type AskAllParts, askAll, IS_DOWN } from "./ask-all.js";
 import {
   type CoordinatorParts,
   type Failure,
@@ -29,6 +29,7 @@ import {
   cursorIn,
   firstCursor,
   isBelowHorizon,
+  isForeign,
   placeOf,
   type Round,
   settled,
@@ -51,6 +52,8 @@ const PATIENCE_SHARE = 0.25;
 const RESERVE_SHARE = 0.05;
 /** The pause before a node that has not heard of a new feed is asked again. */
 const UNHEARD_PAUSE_MS = 20;
+/** How long an empty page is held back if a node was not read, because its reader will ask again at once. */
+const UNREAD_PAUSE_MS = 100;
 
 const START_AGAIN = "read all keys, and follow the feed from a new cursor that was taken before";
 
@@ -58,6 +61,11 @@ export class Feeds {
   /** The requests that run or wait, by their numbers. The lowest free number is used again. */
   private readonly readers: (Reader | undefined)[] = [];
   private count = 0;
+  /**
+   * The nodes for which rounds do not wait. A short wait for all nodes would not do instead: while writes go on, a node
+   * that is merely far away would never be read.
+   */
+  private readonly stalled = new Set<NodeId>();
 
   constructor(private readonly parts: FeedParts) {}
 
@@ -77,7 +85,7 @@ export class Feeds {
     }
     const free = this.readers.indexOf(undefined);
     const number = free < 0 ? this.readers.length : free;
-    const reader = new Reader(this.parts, request, number, (outcome) => {
+    const reader = new Reader(this.parts, this.stalled, request, number, (outcome) => {
       this.readers[number] = undefined;
       meter.gauge("murmur_feed_readers", --this.count);
       answer(outcome);
@@ -100,6 +108,8 @@ class Reader {
   private cursor: Cursor | undefined;
   private limit: number;
   private hasMore = false;
+  /** Whether the last round lacked a node that is not down. It may have acknowledged a write that no other node has. */
+  private hasUnreadNode = false;
   private waitUntilMs: number;
   /** The time of the present round. */
   private time: RequestTime;
@@ -111,6 +121,7 @@ class Reader {
 
   constructor(
     private readonly parts: FeedParts,
+    private readonly stalled: Set<NodeId>,
     private readonly request: ChangesRequest,
     private readonly number: number,
     private readonly done: (outcome: ChangesOutcome) => void,
@@ -173,6 +184,8 @@ class Reader {
         timeoutMs: deadlineMs,
         patienceMs: deadlineMs * PATIENCE_SHARE,
         isEnough: () => false,
+        // A first cursor should have a place in each journal.
+        stalled: cursor && this.stalled,
       },
       (all) => this.isDone || this.onReplies(feed, begunUs, all),
     );
@@ -196,12 +209,22 @@ class Reader {
       this.cursor = firstCursor(feed, round);
       return isCutOff(round) ? this.fail(cutOffFailure(round, missing)) : this.answer();
     }
+    this.hasUnreadNode = [...missing.values()].some((reason) => reason !== IS_DOWN);
     if (isBelowHorizon(cursor, round, skewMsMax(many.limits) * 1000)) {
       return this.expire(
         "disks or members have changed, and the present ones cannot tell all that happened since then",
       );
     }
+    if (isForeign(cursor, round)) return this.refuseForeign(round, missing);
     this.readKeys(cursor, round, isCutOff(round) ? cutOffFailure(round, missing) : undefined);
+  }
+
+  /** The cursor must not move, or it would seem to be of this cluster. But a node that was not read may yet know it. */
+  private refuseForeign(round: Round, missing: ReadonlyMap<NodeId, string>): void {
+    if (isCutOff(round)) this.fail(cutOffFailure(round, missing));
+    else if (this.hasUnreadNode)
+      this.abort("unavailable", `no node that has answered knows this cursor, and ${reasonsIn(missing)}`);
+    else this.expire("it is from another cluster, or all disks have been replaced since");
   }
 
   /** `cutOff` is the failure of a round that has no changes, if that may be because most nodes have not answered. */
@@ -270,7 +293,11 @@ class Reader {
   private goOn(cursor: Cursor, nodes: readonly NodeId[]): void {
     const { many, everyNode } = this.parts;
     const leftMs = this.waitUntilMs - many.clock.nowMs();
-    if (this.changes.length > 0 || leftMs <= 0) return this.answer();
+    if (this.changes.length > 0) return this.answer();
+    if (leftMs <= 0) {
+      if (this.hasMore || !this.hasUnreadNode) return this.answer();
+      return this.after(Math.min(UNREAD_PAUSE_MS, this.readingMs), () => this.answer());
+    }
     const waiting = {};
     this.waiting = waiting;
     // Rounds go on without entries too: they move the mark, and find nodes that have come back.
@@ -299,7 +326,7 @@ class Reader {
     const { changes } = this;
     const cursor = this.cursor as Cursor;
     const next = textOfCursor(this.request.bucket, cursor);
-    const hasMore = this.hasMore || cursor.survivors !== undefined;
+    const hasMore = this.hasMore || this.hasUnreadNode || cursor.survivors !== undefined;
     this.finish({ ok: true, changes, next, markMs: Math.floor(cursor.mark.timeUs / 1000), hasMore });
   }
 
@@ -331,9 +358,12 @@ function isCutOff({ pages, nodes }: Round): boolean {
   return 2 * pages.size <= nodes.length;
 }
 
+function reasonsIn(missing: ReadonlyMap<NodeId, string>): string {
+  return [...missing].map(([node, reason]) => `${node} ${reason}`).join(", ");
+}
+
 function cutOffFailure({ pages, nodes }: Round, missing: ReadonlyMap<NodeId, string>): Failure {
-  const reasons = [...missing].map(([node, reason]) => `${node} ${reason}`).join(", ");
-  const detail = `a feed needs more than half of the ${nodes.length} nodes, but ${reasons}`;
+  const detail = `a feed needs more than half of the ${nodes.length} nodes, but ${reasonsIn(missing)}`;
   return failureBeforeSending("unavailable", "QUORUM", detail, {
     required: (nodes.length >> 1) + 1,
     alive: pages.size,

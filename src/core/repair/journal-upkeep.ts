@@ -36,8 +36,9 @@ interface JournalUpkeepParts {
   readonly isReady: (node: NodeId) => boolean;
 }
 
-/** The most records of one journal that one turn deletes, and the rest between two such turns. */
+/** How many records of one journal a turn deletes, usually and at most, and the rest between two such turns. */
 const PIECE_ROWS = 256;
+const PIECE_ROWS_MAX = 16_384;
 const PIECE_REST_MS = 2;
 /** How long entries are kept while the disk is full. That is enough for the readers that keep up. */
 const KEPT_ON_FULL_DISK_MS = 60_000;
@@ -49,6 +50,8 @@ export class JournalUpkeep {
   private readonly measured = new Set<string>();
   /** For each journal with entries that cannot be read, the position behind which it is trimmed. */
   private readonly readableAfter = new WeakMap<Journal, number>();
+  /** For each journal whose last piece was full, how many entries had been appended by then. */
+  private readonly appendedAtFullPiece = new WeakMap<Journal, number>();
   private cancel: Cancel | undefined;
   /** `idle`: there is no journal, so nothing runs until the topology changes. */
   private state: "stopped" | "idle" | "running" = "stopped";
@@ -88,7 +91,7 @@ export class JournalUpkeep {
       if (this.state === "running") this.cancel = world.clock.after(restMs, () => this.tick());
     };
     if (deletes.length > 0) {
-      const hasMore = pieces.some((rows) => rows.length === PIECE_ROWS);
+      const hasMore = pieces.some((rows) => rows.length >= PIECE_ROWS);
       world.storage.commit(deletes, (error) => goOn(hasMore && !error ? PIECE_REST_MS : limits.reapIntervalMs));
     } else if (journals.all.length > 0) goOn(limits.reapIntervalMs);
     else {
@@ -143,14 +146,18 @@ export class JournalUpkeep {
       (entry.position >= end.position ||
         (entry.position >= keptSinceUs && end.offset - entry.offset <= limits.feedBytesMax));
     const after = this.readableAfter.get(journal) ?? 0;
+    // A piece waits for its commit. It grows by what was appended meanwhile, or bulk writes would outrun the trimming.
+    const appendedSince = journal.appended - (this.appendedAtFullPiece.get(journal) ?? journal.appended);
+    this.appendedAtFullPiece.delete(journal);
     try {
       const [first] = journal.rowsAfter(after, 1).map(entryUnlessDamaged);
       this.measured.add(journal.bucket);
       const bytes = Math.max(0, end.offset - (first?.offset ?? end.offset));
       world.meter.gauge("murmur_feed_journal_bytes", bytes, { bucket: journal.bucket });
       if (isKept(first)) return [];
-      const rows = journal.rowsAfter(after, PIECE_ROWS);
+      const rows = journal.rowsAfter(after, Math.min(PIECE_ROWS + appendedSince, PIECE_ROWS_MAX));
       const kept = rows.findIndex((row) => isKept(entryUnlessDamaged(row)));
+      if (kept < 0) this.appendedAtFullPiece.set(journal, journal.appended);
       return kept < 0 ? rows : rows.slice(0, kept);
     } catch (error) {
       if (!(error instanceof StorageDamage)) throw error;

@@ -66,6 +66,8 @@ export function feedOfKey(key: Uint8Array): number | undefined {
 export class Journal {
   /** Where the entries on the disk end. Readers see no more than these. */
   durable: JournalEnd;
+  /** How many entries this process has added. */
+  appended = 0;
   /** Where the entries end, pending commits included. */
   private latest: JournalEnd;
 
@@ -106,6 +108,7 @@ export class Journal {
     if (copiedUs !== undefined) writer.u53(copiedUs);
     if (cleared !== undefined) writer.long(cleared.from).long(cleared.to);
     batch.push(ownRecord(journalKey(this.feed, position), writer.raw(sort).finish()));
+    this.appended++;
     this.latest = { position, offset: offset + sizeOf(key, sort) };
     return this.latest;
   }

@@ -1,6 +1,8 @@
 /** The promise of a feed under faults. Each mutant of test/sim/mutants/feed-mutants.ts fails one of these tests. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { altered } from "../../../src/core/cluster-log/alter.js";
+import type { ChangesPage } from "../../../src/core/coordinator/feed-api.js";
 import { ALL_JOURNALS } from "../../../src/core/replica/journal.js";
 import { AGREED_BUCKET } from "../../../src/sim/cells.js";
 import { BUCKET, CARRIER_MS, FeedCluster, Follower, isBackground, put } from "./feed-cluster.js";
@@ -91,6 +93,55 @@ test("a node that is cut off from most others does not let its reader think that
   assert.deepEqual(reader.catchUp(), ["unavailable"]);
   reader.at = "n2";
   assert.deepEqual(reader.catchUp(), ["k=1"]);
+});
+
+test("a reader has not caught up while a node that is up is unread", () => {
+  const cluster = new FeedCluster();
+  const reader = new Follower(cluster);
+  putAtN3Alone(cluster, "k", "lone");
+  cluster.loses = (message, to) => isBackground(message) || (message.kind === "journal-read" && to === "n3");
+  for (let pages = 0; pages < 2; pages++) {
+    const beganMs = cluster.clock.nowMs();
+    const { changes, hasMore } = reader.ask() as ChangesPage;
+    assert.deepEqual([changes, hasMore], [[], true]);
+    assert.ok(cluster.clock.nowMs() - beganMs >= 100, "a reader that asks again at once does not spin");
+  }
+  cluster.loses = isBackground;
+  assert.deepEqual(unique(reader.catchUp()), ["k=lone"]);
+});
+
+test("a stalled node delays one page, and is waited for again when it has answered in time", () => {
+  const cluster = new FeedCluster();
+  const reader = new Follower(cluster);
+  cluster.loses = (message, to) => message.kind === "journal-read" && to === "n3";
+  const wereDelayed = ["a", "b", "c"].map((key) => {
+    cluster.put(key, "1", "n1", "ALL");
+    const beganMs = cluster.clock.nowMs();
+    assert.deepEqual(reader.page(), [`${key}=1`]);
+    return cluster.clock.nowMs() - beganMs > 50;
+  });
+  assert.deepEqual(wereDelayed, [true, false, false]);
+  const { markMs } = reader;
+  cluster.loses = undefined;
+  reader.catchUp();
+  assert.ok(reader.markMs > markMs);
+});
+
+test("the cursor of another cluster expires, though its mark is above the horizon", () => {
+  const [original, standby] = [1, 2].map((seed) => {
+    const cluster = new FeedCluster({ seed, bucket: {} });
+    cluster.run(seed * 100);
+    cluster.follow(altered(cluster.topology, [{ kind: "feed-on", bucket: BUCKET }], 0));
+    cluster.run(5000);
+    return cluster;
+  }) as [FeedCluster, FeedCluster];
+  const reader = new Follower(standby);
+  reader.cursor = new Follower(original).cursor;
+  standby.loses = (message, to) => message.kind === "journal-read" && to === "n3";
+  assert.deepEqual(reader.catchUp(), ["unavailable"]);
+  standby.crash("n3");
+  standby.run(5000);
+  assert.deepEqual(reader.catchUp(), ["cursor-expired"]);
 });
 
 test("new disks repeat the changes since the mark, deletes of old values among them, but no old values", () => {

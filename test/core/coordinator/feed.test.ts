@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { altered } from "../../../src/core/cluster-log/alter.js";
 import type { ChangesOutcome, ChangesPage } from "../../../src/core/coordinator/feed-api.js";
+import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { ALL_JOURNALS } from "../../../src/core/replica/journal.js";
 import { requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
 import { AGREED_BUCKET } from "../../../src/sim/cells.js";
@@ -171,7 +172,7 @@ test("a reader begins when the nodes that are up have heard of the feed, and is 
   cluster.clock.after(100, () => cluster.follow(topology, ["n2"]));
   const reader = new Follower(cluster);
   for (const key of "abcdefgh") cluster.put(key, "1", "n3");
-  reader.catchUp();
+  reader.page();
   assert.ok(reader.mirror.size > 0 && reader.mirror.size < 8, "n2 has journaled its keys, and n3 has not");
   cluster.follow(topology, ["n3"]);
   assert.deepEqual(reader.catchUp(), ["cursor-expired"]);
@@ -195,4 +196,19 @@ test("a journal is trimmed by age and by size, and readers that needed those ent
   assert.ok(bytes > 1900 && bytes <= 2000, `${bytes} bytes`);
   assert.ok(recordsOf(cluster, "n2") < 45);
   assert.deepEqual(reader.catchUp(), ["cursor-expired"]);
+});
+
+test("trimming keeps up with bulk writes", () => {
+  const cluster = new FeedCluster({ nodes: 1, limits: { feedBytesMax: 2000, reapIntervalMs: 1 } });
+  const how = { bucket: BUCKET, op: put("v"), context: EMPTY_CONTEXT, level: "ONE", deadlineMs: 2000 } as const;
+  const writes = Array.from({ length: 1000 }, (_, index) => ({ ...how, key: utf8(`k${index}`) }));
+  for (let batches = 0; batches < 15; batches++) {
+    let isWritten = false;
+    cluster.member("n1").batch({ reads: [], writes }, (outcome) => {
+      isWritten = outcome.writes.every(({ ok }) => ok);
+    });
+    cluster.runUntil(() => isWritten);
+  }
+  const records = recordsOf(cluster, "n1");
+  assert.ok(records < 6 * writes.length, `${records} records`);
 });

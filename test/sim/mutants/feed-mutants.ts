@@ -149,6 +149,30 @@ export const FEED_MUTANTS: readonly LayoutMutant[] = [
     killedBy: [FAULTS, "is collected while a member is down"],
   },
   {
+    name: "feed-takes-foreign-cursors",
+    defect: "the cursor of another cluster is read from its mark on",
+    edits: [{ file: "core/coordinator/feed.js", find: "if (isForeign(cursor, round))", replace: "if (false)" }],
+    killedBy: [FAULTS, "the cursor of another cluster"],
+  },
+  {
+    name: "feed-ends-before-late-nodes",
+    defect: "a reader has caught up although a node that is up was not read",
+    edits: [{ file: "core/coordinator/feed.js", find: "reason !== IS_DOWN", replace: "false" }],
+    killedBy: [FAULTS, "a node that is up is unread"],
+  },
+  {
+    name: "feed-waits-for-stalled-nodes",
+    defect: "every page waits for a node that does not answer",
+    edits: [{ file: "core/coordinator/feed.js", find: "cursor && this.stalled", replace: "undefined" }],
+    killedBy: [FAULTS, "a stalled node delays one page"],
+  },
+  {
+    name: "journal-outruns-trimming",
+    defect: "the pieces in which a journal is trimmed do not grow with the writes",
+    edits: [{ file: UPKEEP, find: "PIECE_ROWS + appendedSince", replace: "PIECE_ROWS" }],
+    killedBy: [PAGES, "keeps up with bulk writes"],
+  },
+  {
     name: "feed-without-clears",
     defect: "a cleared range gets no entry",
     edits: [{ file: JOURNALS, find: "!isKnown(range)", replace: "false" }],
