@@ -195,6 +195,7 @@ function soundBytes<Bytes extends Uint8Array | undefined>(found: Bytes): Bytes {
 /** The changes of the table `large`. OR FAIL spares SQLite a journal for each statement: an error ends the transaction. */
 class LargeValues {
   private readonly putUnlessLarge;
+  private readonly deleteUnlessLarge;
   private readonly update;
   private readonly insert;
   private readonly refer;
@@ -206,6 +207,9 @@ class LargeValues {
       `INSERT OR FAIL INTO rows (key, value) VALUES (?, ?)
         ON CONFLICT (key) DO UPDATE SET value = excluded.value WHERE typeof(value) <> 'integer'`,
     );
+    this.deleteUnlessLarge = connection.prepare<[Uint8Array]>(
+      "DELETE FROM rows WHERE key = ? AND typeof(value) <> 'integer'",
+    );
     this.update = connection.prepare<[Uint8Array, Uint8Array, Uint8Array]>(
       `UPDATE OR FAIL large SET value = ? WHERE ${ofKey}`,
     );
@@ -215,8 +219,7 @@ class LargeValues {
   }
 
   /**
-   * Writes a row, or returns false if the caller has yet to write it into `rows` or to delete it. Its large value is
-   * gone then.
+   * Writes or deletes a row, or returns false if the caller has yet to do that in `rows`. Its large value is gone then.
    */
   take(key: Uint8Array, value: Uint8Array | undefined): boolean {
     if (value !== undefined && value.length > SMALL_BYTES_MAX) {
@@ -225,7 +228,8 @@ class LargeValues {
       this.refer.run(key);
       return true;
     }
-    if (value !== undefined && this.putUnlessLarge.run(key, value).changes > 0) return true;
+    const { changes } = value === undefined ? this.deleteUnlessLarge.run(key) : this.putUnlessLarge.run(key, value);
+    if (changes > 0) return true;
     this.delete.run(key, key);
     return false;
   }
