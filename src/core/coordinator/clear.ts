@@ -169,12 +169,22 @@ class ClearPath {
       calls.finish();
       this.refuse("timeout", `the disk of ${parts.self} is too slow to give this clear a timestamp in time`);
     });
-    parts.hybridClock.tick(found.boundUs, (stamp) => {
+    const aboveUs = Math.max(found.boundUs, found.mark?.lastTimeUsIn(this.range) ?? 0);
+    parts.hybridClock.tick(aboveUs, (stamp) => {
       if (calls.isFinished) return;
       calls.finish();
       if (stamp === undefined) this.refuse("disk-full", cannotStamp(parts.self));
+      else if (stamp.timeUs > parts.hybridClock.latestSaneUs()) this.refuseAhead(aboveUs);
       else this.write(found.mark, stamp, createdAtUs);
     });
+  }
+
+  /** No member would raise its clock above an insane mark, so that mark would cover puts that come after the clear. */
+  private refuseAhead(aboveUs: number): void {
+    const seconds = Math.max(1, Math.ceil((aboveUs - this.parts.hybridClock.latestSaneUs()) / 1e6));
+    const cause = "a replica has a cell or a cleared range whose timestamp is more than clockSkewMsMax ahead";
+    const remedy = `check the clocks, and try again in ${seconds} s or delete the cells page by page`;
+    this.refuse("unavailable", `${cause}: ${remedy}`);
   }
 
   private write(present: ClearMark | undefined, stamp: Stamp, createdAtUs: number): void {

@@ -12,8 +12,9 @@
 import { compareBytes, equalBytes, MalformedBytes, Reader, Writer } from "../../util/bytes.js";
 import { countBefore } from "../../util/sorted.js";
 import { EMPTY_CONTEXT } from "./causal-context.js";
+import { mayHaveIds } from "./idempotency.js";
 import type { AnyLattice } from "./registry.js";
-import { compareStamps, readStamp, type Stamp, writeStamp } from "./stamp.js";
+import { CLIENT, compareStamps, readStamp, type Stamp, writeStamp } from "./stamp.js";
 
 /** The sort keys from `from`, which may be empty, up to `to`, which is not included. */
 export interface SortRange {
@@ -48,6 +49,14 @@ export class ClearMark {
 
   get lastStamp(): Stamp {
     return this.ranges.map(({ stamp }) => stamp).reduce((a, b) => higherOf(a, b) as Stamp);
+  }
+
+  /** The time of the last clear of any sort key in this range, or 0 if none was cleared. */
+  lastTimeUsIn({ from, to }: SortRange): number {
+    const overlapping = this.ranges.filter(
+      (each) => compareBytes(each.from, to) < 0 && compareBytes(from, each.to) < 0,
+    );
+    return Math.max(0, ...overlapping.map(({ stamp }) => stamp.timeUs));
   }
 
   /** The smallest range that contains all cleared ones. */
@@ -157,8 +166,37 @@ export function clearCell(lattice: AnyLattice, stored: Uint8Array | undefined, s
   if (stored !== undefined && changed !== undefined && compareStamps(changed, stamp) > 0) {
     return { state: stored, isImplied: false };
   }
-  const tombstone = lattice.mutate(lattice.bottom, { op: { kind: "delete" }, stamp, context: EMPTY_CONTEXT });
+  const tombstone = tombstoneAt(lattice, stamp);
   const after = lattice.merge(before, tombstone);
   if (lattice.isDead(after, 0)) return { state: lattice.encode(tombstone), isImplied: true };
   return { state: after === before && stored !== undefined ? stored : lattice.encode(after), isImplied: false };
+}
+
+/**
+ * What a replica stores of a cell when it has purged the clear with this stamp: nothing, a tombstone with the cell's idempotency
+ * keys, or `stored` ITSELF if there is nothing to do.
+ *
+ * Such a tombstone is written only once, however many clears follow. It is stamped right above the value that it replaces, so
+ * replicas store the same bytes although they purge after different clears.
+ */
+export function purgedCell(lattice: AnyLattice, stored: Uint8Array, stamp: Stamp): Uint8Array | undefined {
+  const before = lattice.decode(stored);
+  const changed = lattice.lastStamp(before);
+  if (changed !== undefined && compareStamps(changed, stamp) > 0) return stored;
+  if (changed === undefined || !mayHaveIds(stored) || lattice.isDead(before, 0)) return undefined;
+  if (lattice.isAbsent(before, 0)) return stored;
+  const deleted = changed.timeUs + 1 < stamp.timeUs ? { timeUs: changed.timeUs + 1, actor: CLIENT } : stamp;
+  const after = lattice.merge(before, tombstoneAt(lattice, deleted));
+  return lattice.isDead(after, 0) ? undefined : lattice.encode(after);
+}
+
+/** Whether a cell is a tombstone that has idempotency keys. The purge leaves such a cell as it is. */
+export function isTombstoneWithIds(lattice: AnyLattice, encoded: Uint8Array | undefined): boolean {
+  if (encoded === undefined || !mayHaveIds(encoded)) return false;
+  const state = lattice.decode(encoded);
+  return lattice.isAbsent(state, 0) && !lattice.isDead(state, 0);
+}
+
+function tombstoneAt(lattice: AnyLattice, stamp: Stamp): unknown {
+  return lattice.mutate(lattice.bottom, { op: { kind: "delete" }, stamp, context: EMPTY_CONTEXT });
 }

@@ -5,9 +5,9 @@
  * queue. Each turn takes some of them in their order, and deletes a slice of cells for each.
  */
 import { equalBytes, MalformedBytes } from "../../util/bytes.js";
-import { type ClearMark, clearCell, type SortRange } from "../crdt/clear-mark.js";
+import { type ClearMark, purgedCell } from "../crdt/clear-mark.js";
 import { type Cancel, type Row, type Storage, StorageDamage } from "../ports.js";
-import { type Marks, PURGE_NOTES, putPurgeNote } from "../replica/marks.js";
+import { type Marks, PURGE_NOTES, type PurgeNote, putPurgeNote } from "../replica/marks.js";
 import { whenCached } from "../replica/read-ahead.js";
 import {
   bucketOfRow,
@@ -122,7 +122,7 @@ export class Purge {
 
   /** Purges the next slice of the key with this note, and notes what is left. Returns the rows that it has read. */
   private purgeSome(noteKey: Uint8Array, size: SliceSize): readonly Row[] {
-    const { storage, marks } = this.parts;
+    const { storage, marks, merkle } = this.parts;
     const markRow = noteKey.subarray(PURGE_NOTES.from.length);
     const left = marks.leftToPurge(markRow);
     // A flipped bit may have changed the key of the note.
@@ -132,36 +132,42 @@ export class Purge {
       this.advance(markRow, undefined);
       return [];
     }
-    const from = left.from.length === 0 ? positionAfter(markRow) : rowWithSort(markRow, left.from);
-    const { rows, next, gapFrom } = readSlice(storage, from, rowWithSort(markRow, left.to), size);
-    const unpurged = rows.filter((row) => !this.purgeCell(row, mark))[0]?.key;
+    const { present } = left;
+    const from = present.from.length === 0 ? positionAfter(markRow) : rowWithSort(markRow, present.from);
+    const { rows, next, gapFrom } = readSlice(storage, from, rowWithSort(markRow, present.to), size);
+    const mayBeOutdated = rows.length > 0 && merkle.hasPendingBeside(markRow);
+    const unpurged = rows.filter((row) => !this.purgeCell(row, mark, mayBeOutdated))[0]?.key;
     // While the mark is pending, so may be cells that it covers, and a scan does not show those.
     if (gapFrom !== undefined || isPending(storage, markRow)) {
       this.hasAdvanced ||= gapFrom === undefined;
     } else if (unpurged === undefined || unpurged !== rows[0]?.key) {
       const position = unpurged ?? next;
-      this.advance(markRow, position === undefined ? undefined : { from: sortOfRow(position), to: left.to });
+      if (position === undefined) this.advance(markRow, left.next && { present: left.next });
+      else this.advance(markRow, { ...left, present: { from: sortOfRow(position), to: present.to } });
     }
     return rows;
   }
 
-  private advance(markRow: Uint8Array, left: SortRange | undefined): void {
+  private advance(markRow: Uint8Array, left: PurgeNote | undefined): void {
     this.hasAdvanced = true;
     this.parts.storage.commit([putPurgeNote(markRow, left)], () => {});
   }
 
-  /** Deletes a cell if it is covered. Returns false if that cannot be decided now. */
-  private purgeCell({ key: row, value: record }: Row, mark: ClearMark): boolean {
+  /**
+   * Deletes a cell if it is covered. Returns false if that cannot be decided now. The cell is read again only if a pending commit
+   * may have outdated its scanned record, because that read costs about as much as the delete.
+   */
+  private purgeCell({ key: row, value: record }: Row, mark: ClearMark, mayBeOutdated: boolean): boolean {
     const { storage, merkle, meter, latticeOf } = this.parts;
     const stamp = mark.stampAt(sortOfRow(row));
     if (stamp === undefined) return true;
     try {
       const stored = stateOfRecord(row, record);
-      const { state, isImplied } = clearCell(latticeOf(bucketOfRow(row)), stored, stamp);
+      const state = purgedCell(latticeOf(bucketOfRow(row)), stored, stamp);
       if (state === stored) return true;
-      const latest = storage.latest(row);
+      const latest = mayBeOutdated ? storage.latest(row) : record;
       if (latest === undefined || !equalBytes(latest, record)) return false;
-      merkle.commit(row, record, isImplied ? undefined : encodeRecord(row, state), (error) => {
+      merkle.commit(row, record, state && encodeRecord(row, state), (error) => {
         if (error === undefined) meter.count("murmur_purged_cells_total");
       });
       return true;

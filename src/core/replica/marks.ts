@@ -13,7 +13,7 @@
  * The range that is left to purge is stored before the mark, in a *purge note*, so that the work goes on after a restart.
  */
 import { compareBytes, MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
-import { BEHIND_ALL_SORTS, ClearMark, type SortRange } from "../crdt/clear-mark.js";
+import { BEHIND_ALL_SORTS, ClearMark, containsRange, type SortRange } from "../crdt/clear-mark.js";
 import { type Storage, StorageDamage, type Write } from "../ports.js";
 import type { RequiredAbilities } from "./required-abilities.js";
 import { ownKey, ownRecord, positionAfter, rowWithSort, sortOfRow, stateOfRecord } from "./rows.js";
@@ -32,12 +32,31 @@ function purgeNoteKeyOf(markRow: Uint8Array): Uint8Array {
   return Buffer.concat([PURGE_NOTES.from, markRow]);
 }
 
-/** The write that notes the range that is left to purge, or that deletes the note if none is left. */
-export function putPurgeNote(markRow: Uint8Array, left: SortRange | undefined): Write {
+/** The ranges in which covered cells may still be stored. */
+export interface PurgeNote {
+  /** What is left of the range that is being purged. It never grows, so frequent clears cannot keep the purge from its end. */
+  readonly present: SortRange;
+  /** The range to purge afterwards, for the clears that have come meanwhile. */
+  readonly next?: SortRange | undefined;
+}
+
+/** The write that notes what is left to purge, or that deletes the note if nothing is left. */
+export function putPurgeNote(markRow: Uint8Array, left: PurgeNote | undefined): Write {
   const key = purgeNoteKeyOf(markRow);
-  return left === undefined
-    ? { key, value: undefined }
-    : ownRecord(key, new Writer().long(left.from).long(left.to).finish());
+  if (left === undefined) return { key, value: undefined };
+  const writer = new Writer().long(left.present.from).long(left.present.to);
+  if (left.next !== undefined) writer.long(left.next.from).long(left.next.to);
+  return ownRecord(key, writer.finish());
+}
+
+/** The note that also has this range. Returns `note` ITSELF if it has the range already. */
+function withRange(note: PurgeNote | undefined, range: SortRange): PurgeNote {
+  if (note === undefined) return { present: range };
+  const { present, next } = note;
+  if (containsRange(present, range) || (next !== undefined && containsRange(next, range))) return note;
+  const from = next === undefined || compareBytes(range.from, next.from) < 0 ? range.from : next.from;
+  const to = next === undefined || compareBytes(range.to, next.to) > 0 ? range.to : next.to;
+  return { present, next: { from, to } };
 }
 
 /** The mark of a key, or undefined if it has none. While it is `damaged`, no cell may be read or written, since any may be covered. */
@@ -70,39 +89,36 @@ export class Marks {
 
   /** Must be called before a mark is committed that may cover cells in this range. */
   beforeMark(markRow: Uint8Array, range: SortRange): void {
-    this.notePurge(markRow, range, this.parts.requiredAbilities.writesFor("clear"));
+    const note = withRange(this.leftToPurge(markRow), range);
+    this.notePurge(markRow, note, this.parts.requiredAbilities.writesFor("clear"));
   }
 
   /** A cell is stored although it is covered. Mostly its purge is under way; if not, as after a row repair, it begins now. */
   onCovered(row: Uint8Array): void {
     const sort = sortOfRow(row);
     const left = this.leftToPurge(markRowOf(row));
-    const isAwaited = left !== undefined && compareBytes(left.from, sort) <= 0 && compareBytes(sort, left.to) < 0;
-    if (!isAwaited) this.notePurge(markRowOf(row), { from: sort, to: positionAfter(sort) }, []);
+    const note = withRange(left, { from: sort, to: positionAfter(sort) });
+    if (note !== left) this.notePurge(markRowOf(row), note, []);
   }
 
-  /** The range in which covered cells may still be stored, or undefined if there is none. A damaged note stands for all cells. */
-  leftToPurge(markRow: Uint8Array): SortRange | undefined {
+  /** The purge note of a key, or undefined if no covered cells are left. A damaged note stands for all cells. */
+  leftToPurge(markRow: Uint8Array): PurgeNote | undefined {
     const key = purgeNoteKeyOf(markRow);
     try {
       const record = this.parts.storage.latest(key);
       if (record === undefined) return undefined;
       const reader = new Reader(stateOfRecord(key, record));
-      return { from: reader.long(), to: reader.long() };
+      const readRange = () => ({ from: reader.long(), to: reader.long() });
+      return { present: readRange(), next: reader.remaining > 0 ? readRange() : undefined };
     } catch (error) {
       if (!(error instanceof StorageDamage)) throw error;
-      return ALL_SORTS;
+      return { present: ALL_SORTS };
     }
   }
 
-  private notePurge(markRow: Uint8Array, { from, to }: SortRange, others: readonly Write[]): void {
-    const left = this.leftToPurge(markRow) ?? { from, to };
-    const both = {
-      from: compareBytes(from, left.from) < 0 ? from : left.from,
-      to: compareBytes(to, left.to) > 0 ? to : left.to,
-    };
+  private notePurge(markRow: Uint8Array, note: PurgeNote, others: readonly Write[]): void {
     // If this commit fails, so do the later ones that are pending, and the mark is among them.
-    this.parts.storage.commit([...others, putPurgeNote(markRow, both)], (error) => {
+    this.parts.storage.commit([...others, putPurgeNote(markRow, note)], (error) => {
       if (error === undefined) this.parts.onPurgeDue();
     });
   }

@@ -11,7 +11,7 @@
 import { equalBytes, MalformedBytes } from "../../util/bytes.js";
 import { each } from "../../util/each.js";
 import type { Limits } from "../config/limits.js";
-import { ClearMark, clearCell, isMarkState } from "../crdt/clear-mark.js";
+import { ClearMark, clearCell, isMarkState, isTombstoneWithIds } from "../crdt/clear-mark.js";
 import type { Content } from "../crdt/lattice.js";
 import { StateInBytes } from "../crdt/partial-decoding.js";
 import type { AnyLattice } from "../crdt/registry.js";
@@ -262,7 +262,9 @@ export class Replica {
       this.listener.onSound(row);
       const state = this.underMark(row, stored, "durable");
       if (state === "damaged") return { status: state, isReady, state: undefined };
-      if (stored !== undefined && state !== stored) this.parts.marks.onCovered(row);
+      const isCovered = stored !== undefined && state !== stored;
+      if (isCovered && !isTombstoneWithIds(this.parts.latticeOf(bucketOfRow(row)), stored))
+        this.parts.marks.onCovered(row);
       return { status: state === undefined ? "absent" : "found", isReady, state };
     } catch (error) {
       this.reportDamage(row, error);
@@ -317,7 +319,10 @@ export class Replica {
     if (isMarkRow !== isMarkState(entry.state)) return onResult("refused");
     if (isMarkRow) return this.joinMark(entry, stored, onResult);
     const state = this.underMark(entry.row, stored.state, "latest");
-    if (state === "damaged") onResult("damaged");
+    if (state === "damaged") return onResult("damaged");
+    // The purge keeps these tombstones. Under the mark two of them look the same, so replicas would differ in them for good.
+    const areBothKept = isTombstoneWithIds(lattice, stored.state) && isTombstoneWithIds(lattice, entry.state);
+    if (areBothKept) this.joinRegister(lattice, cause, entry, stored, onResult);
     else this.joinRegister(lattice, cause, entry, { record: stored.record, state }, onResult);
   }
 

@@ -5,7 +5,7 @@ import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
 import type { Level } from "../../../src/core/config/limits.js";
 import type { WriteOutcome, WriteRequest } from "../../../src/core/coordinator/coordinator.js";
 import { changeIdOf } from "../../../src/core/coordinator/update.js";
-import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
+import { contextUpTo, EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { markRowOf } from "../../../src/core/replica/marks.js";
 import { requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
 import { ALL_ROWS, sortOfRow } from "../../../src/core/replica/rows.js";
@@ -213,6 +213,33 @@ test("a clear keeps the idempotency keys of its cells, so that a repeated put br
   assert.equal(queue.sorts("n1"), "a");
 });
 
+test("a clear is refused while a cell of any key is so far ahead that no clock could be raised above the clear", () => {
+  const queue = new Queue();
+  queue.put("n1", "a");
+  const aheadUs = Math.floor(queue.cluster.member("n1").describe().clockMs + 15_000) * 1000;
+  queue.put("n1", "a", "ALL", { key: utf8("other"), context: contextUpTo({ timeUs: aheadUs, actor: 1n }) });
+  const outcome = queue.tryClear("n1");
+  assert.ok(!outcome.ok && !outcome.failure.mayHaveApplied);
+  assert.match(outcome.failure.detail, /try again in 5 s/);
+  assert.equal(queue.sorts("n1", "ALL"), "a");
+  queue.cluster.run(6000);
+  queue.clear("n1");
+  assert.equal(queue.sorts("n1", "ALL"), "");
+});
+
+test("a clear is refused where an earlier one has a timestamp from clocks that were far ahead, and only there", () => {
+  const queue = new Queue({ clock: () => ({ offsetMs: 3_600_000 }) });
+  const { cluster } = queue;
+  queue.clear("n1", "a", "c", { level: "ALL" });
+  for (const node of cluster.ids) cluster.crash(node);
+  for (const node of cluster.ids) cluster.start(node, 0);
+  cluster.run(5000);
+  queue.put("n1", "bd");
+  assert.equal(kindOf(queue.tryClear("n1")), "unavailable");
+  queue.clear("n1", "c");
+  assert.equal(queue.sorts("n1", "ALL"), "b");
+});
+
 test("a clear is refused for other cells, beyond the limit of ranges, and until all members can", () => {
   const queue = new Queue({ limits: { clearedRangesMax: 2 } });
   assert.equal(kindOf(queue.tryClear("n1", "a", "b", { bucket: "row of counter" })), "type-mismatch");
@@ -251,6 +278,40 @@ test("a mark has its cells purged after a crash too", () => {
   queue.cluster.start("n2");
   queue.cluster.run(1000);
   assert.deepEqual(queue.stored("n2"), [MARK, "159"]);
+});
+
+const WITH_ID = { id: changeIdOf("first", { kind: "delete" }) };
+
+test("a mark leaves the tombstones alone that earlier clears have kept for their idempotency keys", () => {
+  const queue = new Queue();
+  const { cluster } = queue;
+  queue.put("n1", "abc", "ALL", WITH_ID);
+  for (const to of "bcd") {
+    queue.clear("n1", undefined, to, { level: "ALL" });
+    cluster.run(100);
+    assert.equal(queue.has("n1", "a", "ALL"), false);
+  }
+  cluster.run(100);
+  assert.deepEqual([cluster.meter("n1").sum("murmur_purged_cells_total"), areEqual(cluster)], [3, true]);
+});
+
+test("a mark's kept tombstones become equal at replicas that had different values", () => {
+  const queue = new Queue({ limits: { hintBytesMax: 1 } });
+  queue.put("n1", "a", "ALL", WITH_ID);
+  queue.without("n3", () => {
+    queue.put("n1", "a", "QUORUM");
+    queue.clear("n1");
+  });
+  queue.cluster.runUntil(() => areEqual(queue.cluster));
+  assert.equal(queue.sorts("n3", "ALL"), "");
+});
+
+test("a mark has its last cells purged although each new clear begins at the first cell again", () => {
+  const queue = new Queue({ limits: { scanRowsMax: 16 } });
+  queue.put("n1", MANY, "ALL", WITH_ID);
+  queue.put("n1", "a");
+  for (let count = 0; count < 100 && queue.stored("n1").includes("a"); count++) queue.clear("n1");
+  assert.equal(queue.stored("n1").includes("a"), false);
 });
 
 test("a mark is collected, but only when every replica has purged", () => {

@@ -57,7 +57,7 @@ export const DIRECTED_CLEAR_MUTANTS: readonly LayoutMutant[] = [
     name: "clear-by-own-clock",
     defect: "a clear is stamped by the clock of its coordinator alone",
     killedBy: [TESTS, "from a clock that is ahead"],
-    edits: [{ file: CLEAR, find: "tick(found.boundUs,", replace: "tick(0," }],
+    edits: [{ file: CLEAR, find: "tick(aboveUs,", replace: "tick(0," }],
   },
   {
     name: "clear-answers-at-once",

@@ -261,6 +261,11 @@ export class Merkle {
     return this.treeRebuild.unreadableLeaves;
   }
 
+  /** Whether any row in the partition of this one has a commit pending. If none has, a scan shows their latest records. */
+  hasPendingBeside(row: Uint8Array): boolean {
+    return this.recordStateOf(placementOfRow(row), partitionOfRow(row, this.owners.partitions)).pendingRows > 0;
+  }
+
   /** Replaces a row's latest record `before` by `after`. Undefined means that there is no record. */
   commit(row: Uint8Array, before: Uint8Array | undefined, after: Uint8Array | undefined, onDone: OnCommitted): void {
     this.write(row, after, (error) => {
