@@ -294,15 +294,19 @@ test("the API's description has every query parameter", async () => {
     readRepair: "never",
     merge: "never",
     hedge: "never",
+    return: "minimal",
   };
   const key = "/v1/buckets/{bucket}/keys/{key}";
   const operations = Object.entries((await describedPaths())[key] ?? {}).filter(([name]) => name !== "parameters");
   for (const [method, { parameters = [] }] of operations) {
     const names = parameters.filter((parameter) => parameter.in === "query").map(({ name }) => name);
     assert.ok(names.length >= 2, method);
-    // Only row buckets have cells, and only agreed ones take a fencing token. They have tests of their own.
-    const plain = names.filter((name) => name !== "sort" && name !== "fence");
+    // Only row buckets have cells, only agreed ones take a fencing token, and only sets and maps are read in parts.
+    // They have tests of their own.
+    const parts = ["has", "size", "field"];
+    const plain = names.filter((name) => !["sort", "fence", ...parts].includes(name));
     assert.ok(names.includes("sort"), method);
+    if (method === "get") for (const part of parts) assert.ok(names.includes(part), part);
     const query = plain.map((name) => `${name}=${values[name]}`).join("&");
     const [bucket, sent] = method === "post" ? ["visits", ADD] : ["stamped", { headers: { "murmur-began": "1" } }];
     const got = await edge.ask(method.toUpperCase(), `/v1/buckets/${bucket}/keys/b?${query}`, sent);

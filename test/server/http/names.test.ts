@@ -150,6 +150,7 @@ test("parameters reach the store", async () => {
     deadlineMs: 500,
     readRepair: false,
     hedge,
+    isInParts: undefined,
   });
   const expiries: [path: string, expiresAtMs: number | undefined][] = [
     ["users/keys/a", undefined],
@@ -189,7 +190,7 @@ test("an unknown or wrong parameter is refused by name", async () => {
     [
       "GET",
       "w=ONE",
-      /unknown parameter "w": a read takes r, timeout, readRepair, merge, hedge, sort; did you mean r\?/,
+      /unknown parameter "w": a read takes r, timeout, readRepair, merge, hedge, sort, has, size, field; did you mean r\?/,
     ],
     [
       "PUT",
