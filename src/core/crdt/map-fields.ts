@@ -54,7 +54,7 @@ import {
   writeItems,
 } from "./encoding.js";
 import type { EditMap, Op } from "./operation.js";
-import { HAS_COUNTER, HAS_VALUE } from "./packed-causal.js";
+import { HAS_COUNTER, HAS_PENDING, HAS_VALUE } from "./packed-causal.js";
 import {
   areNone,
   bytesOfElements,
@@ -423,7 +423,7 @@ function skimPending(skimmer: Skimmer): void {
     skimmer.skip(WORD_BYTES);
   }
   skimmer.size += FIELD_OVERHEAD_BYTES * count;
-  skimmer.traits |= HAS_COUNTER | HAS_VALUE;
+  skimmer.traits |= HAS_COUNTER | HAS_PENDING | HAS_VALUE;
 }
 
 /**

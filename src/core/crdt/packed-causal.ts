@@ -2,7 +2,7 @@
  * Partial decoding (partial-decoding.ts) for the types whose state is a list of entries beside a causal context: the
  * set and the map.
  */
-import type { Reader, Writer } from "../../util/bytes.js";
+import { NO_BYTES, type Reader, type Writer } from "../../util/bytes.js";
 import { type Context, covers, EMPTY_CONTEXT, isEmptyContext, joinContexts } from "./causal-context.js";
 import {
   type Causal,
@@ -33,12 +33,16 @@ import type { StampPacker, StampUnpacker } from "./stamp-encoding.js";
 export const HAS_VALUE = 1;
 /** The trait of an entry with a counter in it. A removal resets a counter, so its dots do not say what becomes of it. */
 export const HAS_COUNTER = 2;
+/** The trait of an entry with pending increments (counter.ts) in it. Forgetting ids changes no other entry. */
+export const HAS_PENDING = 4;
 
 type State<Inner extends DotStore> = Causal<Entries<Inner>>;
 type Packed<Inner extends DotStore> = PackedState<State<Inner>, Entry<Inner>>;
 
 /** Finds the entries of a list that an edit concerns, and says for each, by its index, what is needed of it. */
-export type Concerns = (list: Pick<Packed<DotStore>, "indexOf" | "hasLetter">) => Map<number, Concern>;
+export type Concerns = (
+  list: Pick<Packed<DotStore>, "indexOf" | "hasLetter" | "count" | "skim">,
+) => Map<number, Concern>;
 
 /** An edit needs an entry `whole`, or has `removed` what its client has seen of it, or concerns some entries within it. */
 export type Concern = "whole" | "removed" | Concerns;
@@ -70,8 +74,8 @@ export function packedCausal<Inner extends DotStore>(type: CausalType<Inner>, by
   const packing = packingOf(type, bytesMin);
 
   /** Splits a state into the part that an operation needs and the rest. Entries that `seen` covers may be in neither. */
-  function split(packed: Packed<Inner>, op: Op, seen: Context) {
-    const { entries, rest } = splitList(packed, type.concernOf(op), seen, false);
+  function split(packed: Packed<Inner>, concern: Concerns | "removed", seen: Context) {
+    const { entries, rest } = splitList(packed, concern, seen, false);
     return { part: packing.withEntries(packed.head, entries), rest };
   }
 
@@ -95,7 +99,7 @@ export function packedCausal<Inner extends DotStore>(type: CausalType<Inner>, by
       packing,
       refusal(packed, change, limits) {
         if (change.op.kind === "delete") return undefined;
-        const { part } = split(packed, change.op, EMPTY_CONTEXT);
+        const { part } = split(packed, type.concernOf(change.op), EMPTY_CONTEXT);
         const refusal = type.refusal(part, change, limits, packed.size - type.sizeOf(part.store));
         // A removed field that was not decoded whole was counted as if it stayed.
         const mayBeWrong = refusal?.kind === "too-large" && lattice.readsFirst(change.op, change.context);
@@ -105,16 +109,23 @@ export function packedCausal<Inner extends DotStore>(type: CausalType<Inner>, by
         // Without a context, a change removes everything that this owner has.
         const { part, rest } = split(
           packed,
-          change.op,
+          type.concernOf(change.op),
           isEmptyContext(change.context) ? packed.head.context : change.context,
         );
         return assemble(lattice.mutate(part, change), rest);
       },
       removeObserved(packed, change) {
-        const { part, rest } = split(packed, change.op, EMPTY_CONTEXT);
+        const { part, rest } = split(packed, type.concernOf(change.op), EMPTY_CONTEXT);
         const after = lattice.removeObserved?.(part, change);
         return after === part ? packed : after && assemble(after, rest);
       },
+      fold(packed, upToUs) {
+        const { part, rest } = split(packed, entriesWithPending, EMPTY_CONTEXT);
+        const after = lattice.fold?.(part, upToUs) ?? part;
+        return after === part ? packed : assemble(after, rest);
+      },
+      pendingUpTo: (packed, upToUs) =>
+        lattice.pendingUpTo?.(split(packed, entriesWithPending, EMPTY_CONTEXT).part, upToUs) ?? NO_BYTES,
       seenBy({ head }, change) {
         const seen = joinContexts(head.context, change.context);
         return change.op.kind !== "delete" && isWholeWhenPruned(seen) ? lattice.seenBy(head, change) : WHOLE;
@@ -186,6 +197,15 @@ interface Split<Inner extends DotStore> {
 }
 
 const NOTHING_WITHIN: Concerns = () => new Map();
+
+/** Finds the entries that have pending increments, at any depth. */
+const entriesWithPending: Concerns = (list) => {
+  const concerns = new Map<number, Concern>();
+  for (let index = 0; index < list.count; index++) {
+    if ((list.skim(index).traits & HAS_PENDING) !== 0) concerns.set(index, entriesWithPending);
+  }
+  return concerns;
+};
 
 /**
  * Decodes the entries of a list that an operation needs. `seen` is what a removal takes away. A list within an entry

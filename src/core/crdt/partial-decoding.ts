@@ -35,6 +35,8 @@ export interface PackedOperations<State extends WithContext, Entry extends Named
   viewInParts(state: MaybePacked<State, Entry>, nowMs: number): OrWhole<View>;
   removeObserved?(state: PackedState<State, Entry>, change: UnstampedChange): MaybePacked<State, Entry> | undefined;
   answersTo?(state: PackedState<State, Entry>, change: Change): OrWhole<ChangeAnswers>;
+  fold?(state: PackedState<State, Entry>, upToUs: number): MaybePacked<State, Entry>;
+  pendingUpTo?(state: PackedState<State, Entry>, upToUs: number): Uint8Array;
 }
 
 /** The lattice `inner`, in which states with more than `bytesMin` bytes of entries stay packed. */
@@ -99,8 +101,18 @@ function optionalMethods<State extends WithContext, Entry extends Named>(
     }),
     ...(seenIn && { seenIn: (state) => seenIn(states.sampleOf(state)) }),
     ...(rename && { rename: (state, renaming) => states.changeWhole(state, (whole) => rename(whole, renaming)) }),
-    ...(fold && { fold: (state, upToUs) => states.changeWhole(state, (whole) => fold(whole, upToUs)) }),
-    ...(pendingUpTo && { pendingUpTo: (state, upToUs) => pendingUpTo(states.wholeOf(state), upToUs) }),
+    ...(fold && {
+      fold(state, upToUs) {
+        if (state instanceof PackedState && operations.fold) return operations.fold(state, upToUs);
+        return states.changeWhole(state, (whole) => fold(whole, upToUs));
+      },
+    }),
+    ...(pendingUpTo && {
+      pendingUpTo(state, upToUs) {
+        if (state instanceof PackedState && operations.pendingUpTo) return operations.pendingUpTo(state, upToUs);
+        return pendingUpTo(states.wholeOf(state), upToUs);
+      },
+    }),
     ...(removeObserved && {
       removeObserved(state, change) {
         if (state instanceof PackedState && operations.removeObserved) return operations.removeObserved(state, change);

@@ -4,10 +4,12 @@ import { type TestContext, test } from "node:test";
 import fc from "fast-check";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
+import { withIds } from "../../../src/core/crdt/idempotency.js";
 import type { Lattice } from "../../../src/core/crdt/lattice.js";
-import { map } from "../../../src/core/crdt/map.js";
+import { map, packedMap } from "../../../src/core/crdt/map.js";
 import { MAP_DEPTH_MAX } from "../../../src/core/crdt/map-fields.js";
-import type { EditMap, EditSet, Op } from "../../../src/core/crdt/operation.js";
+import { BODY_BYTES, type EditMap, type EditSet, ID_BYTES, type Op } from "../../../src/core/crdt/operation.js";
+import { PACKED_BYTES_MIN } from "../../../src/core/crdt/partial-decoding.js";
 import { redis } from "../../../src/core/crdt/redis.js";
 import type { AnyEdit } from "../../../src/core/crdt/redis-dependent-edits.js";
 import type { Collection } from "../../../src/core/crdt/redis-value.js";
@@ -229,6 +231,36 @@ for (const subject of SUBJECTS) {
     fc.assert(property, { seed: SEED, numRuns: 2000, includeErrorInReport: true });
   });
 }
+
+test("a map forgets ids, and merges with one that has not, without decoding the whole state", (context) => {
+  const whole = withIds(map);
+  const packed = withIds(packedMap(PACKED_BYTES_MIN));
+  const within = (edit: EditMap) => fields({ maps: [["within", edit]] });
+  const ops = [
+    count("a"),
+    registers(NAMES),
+    within(registers(NAMES)),
+    count("a"),
+    within(count("b")),
+    count("a"),
+    within(count("b")),
+  ];
+  const largestDecoded = watchDecoding(context, map as Lattice<unknown>);
+  for (const edited of [ops, ops.slice(1, 3)]) {
+    const before = edited.reduce((state, op, index) => {
+      const id = { id: Buffer.alloc(ID_BYTES, index), body: Buffer.alloc(BODY_BYTES) };
+      return whole.mutate(state, { ...changeOf(op, at(100 * (index + 1), BigInt(1 + (index % 2)))), id });
+    }, whole.bottom);
+    const state = packed.decode(whole.encode(before));
+    for (const upToUs of [50, 100, 400, 600, 700]) {
+      assert.ok(equalBytes(packed.forgettable(state, upToUs), whole.forgettable(before, upToUs)), `up to ${upToUs}`);
+      const expected = whole.encode(whole.forget(before, upToUs));
+      assert.ok(equalBytes(packed.encode(packed.forget(state, upToUs)), expected), `forgotten up to ${upToUs}`);
+      assert.ok(equalBytes(packed.encode(packed.merge(state, packed.decode(expected))), expected), `merge ${upToUs}`);
+    }
+  }
+  assert.ok(largestDecoded() <= PACKED_BYTES_MIN, `${largestDecoded()} bytes`);
+});
 
 test("entries that are out of order, repeated, or not as many as announced are refused", () => {
   const head = `040100000000000000010000000000000001${"01"}${"0005"}${"00"}`;

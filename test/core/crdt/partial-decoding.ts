@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { withIds } from "../../../src/core/crdt/idempotency.js";
 import type { GrowthLimits, Lattice, SetOrMap } from "../../../src/core/crdt/lattice.js";
-import { packedMap } from "../../../src/core/crdt/map.js";
+import { map, packedMap } from "../../../src/core/crdt/map.js";
 import type { Change } from "../../../src/core/crdt/operation.js";
 import { StateInBytes } from "../../../src/core/crdt/partial-decoding.js";
 import { packedRedis } from "../../../src/core/crdt/redis-packed.js";
@@ -67,12 +67,23 @@ function checkReads<State>(lattice: Lattice<State>, whole: State, state: unknown
   assert.equal(packed.isDead(state, nowMs), lattice.isDead(whole, nowMs));
   assert.equal(packed.entriesSize?.(state), packed.entriesSize?.(whole));
   if (lattice.name === "redis") return;
+  if (lattice.name === "map" && whole !== lattice.bottom) checkFolding(lattice.encode(whole), Math.round(nowMs * 1000));
   const { collection, context } = packed.viewInParts?.(state, nowMs) ?? assert.fail("a set or a map has parts");
   const [content] = view.contents;
   assert.deepEqual(context, view.context);
   assert.equal(collection === undefined, content === undefined);
   if (content !== undefined)
     checkParts(collection as SetOrMap, JSON.parse(Buffer.from(content.value).toString()).value);
+}
+
+/** Checks what forgetting ids does to the pending increments of a map. */
+function checkFolding(bytes: Uint8Array, upToUs: number): void {
+  const expected = withIds(map);
+  const packed = withIds(packedMap(0));
+  const decoded = expected.decode(bytes);
+  const encoded = packed.decode(bytes);
+  assertSame(packed.forgettable(encoded, upToUs), expected.forgettable(decoded, upToUs));
+  assertSame(packed.encode(packed.forget(encoded, upToUs)), expected.encode(expected.forget(decoded, upToUs)));
 }
 
 function checkParts(collection: SetOrMap, value: string[] | Record<string, unknown>): void {
