@@ -1,11 +1,14 @@
 /** Secondary indexes through the client, HTTP and the commands, with a real node in this process. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
+import type { AskClusterLog } from "../../src/cli/cluster-log/requests.js";
+import { untilBuilt } from "../../src/cli/indexes/indexes.js";
 import { type FindOptions, SiblingsError } from "../../src/client/client.js";
 import type { IndexesReport } from "../../src/server/http/reports/index-reports.js";
 import { murmur } from "../cli/harness.js";
 import { eventually } from "../eventually.js";
 import { type OneNode, startOneNode } from "../one-node.js";
+import { startEdge } from "../server/http/harness.js";
 
 const BUCKETS = `buckets:
   orders: { indexes: { byCustomer: [customer.id, -at] } }
@@ -155,4 +158,21 @@ test("murmur index creates an index on data, counts the values without an entry,
   }
   assert.equal((await run("index", "drop", "towns", "byHeight")).code, 0);
   assert.match((await run("find", "towns", "byHeight")).stderr, /no-such-index/);
+});
+
+test("the wait for an index goes on when a node answers that has not learned of it yet", async () => {
+  const answers = [[{ name: "byN", state: "building" }], [], [{ name: "byN", state: "built" }]];
+  const askInTurn = (async () => ({ indexes: answers.shift(), missing: [] })) as AskClusterLog;
+  assert.equal((await untilBuilt(askInTurn, "orders", "byN")).index.state, "built");
+});
+
+test("a query is refused if the bucket has since got a type that cannot have an index", async (t) => {
+  const edge = await startEdge();
+  t.after(() => edge.stop());
+  edge.store.featuresInEffect = new Map([
+    ["rows-of-counters", { indexes: [{ name: "byA", fields: ["a"], number: 1 }] }],
+  ]);
+  const { status, json } = await edge.ask("GET", "/v1/buckets/rows-of-counters/indexes/byA");
+  assert.equal(status, 400);
+  assert.match(JSON.stringify(json), /cannot have an index.*murmur index drop rows-of-counters byA/);
 });

@@ -52,8 +52,9 @@ export async function createIndex(
 }
 
 /** Waits until all nodes that are up have built the index. The building goes on if the command is interrupted. */
-async function untilBuilt(ask: AskClusterLog, bucket: string, name: string) {
+export async function untilBuilt(ask: AskClusterLog, bucket: string, name: string) {
   let index: IndexReport | undefined;
+  let lastSeenMs = 0;
   let silent: readonly string[] = [];
   const line = new ProgressLine(() => {
     const building = [...(index?.nodes ?? []).flatMap(({ node, built }) => (built ? [] : node)), ...silent];
@@ -62,10 +63,10 @@ async function untilBuilt(ask: AskClusterLog, bucket: string, name: string) {
   try {
     for (;;) {
       const { indexes, missing } = await ask<IndexesReport>("GET", "/v1/indexes", { bucket });
-      const wasSeen = index !== undefined;
       // The node that answers may be another one than before, which has not learned of the index yet.
       index = indexes.find((each) => each.name === name && each.state !== "waiting");
-      if (index === undefined && (wasSeen || line.elapsedMs > UNKNOWN_MS_MAX)) {
+      if (index !== undefined) lastSeenMs = line.elapsedMs;
+      else if (line.elapsedMs - lastSeenMs > UNKNOWN_MS_MAX) {
         throw new CommandFailure(EXIT.failure, `the index ${name} of ${bucket} was dropped meanwhile`);
       }
       silent = missing.flatMap(({ node, why }) => (why === "silent" ? node : []));

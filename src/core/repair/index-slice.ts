@@ -1,8 +1,10 @@
 /**
  * One slice of the walk over an index (index-walk.ts): compares entries and rows, and returns the writes that mend them.
  *
- * The walk first reads the entries, to find those that no value has. Then it reads the acceptor's records and the rows,
- * to find the entries that are missing. A scan returns durable records only, so each one is read again in the latest
+ * The walk first reads the entries, to find those that no value has. Then it reads the rows, and before them the
+ * acceptor's records if the bucket is agreed, to find the entries that are missing.
+ *
+ * A scan returns durable records only, so each one is read again in the latest
  * view, which the writes will follow.
  */
 
@@ -26,7 +28,7 @@ import { isPossibleRow } from "./scrub.js";
 
 export interface SliceParts extends Pick<SyncParts, "storage" | "limits" | "ring" | "onDisorder"> {
   readonly hybridClock: { nowMs(): number };
-  readonly indexEntries: Pick<IndexEntries, "all" | "valuesOf">;
+  readonly indexEntries: Pick<IndexEntries, "all" | "isAgreed" | "valuesOf">;
   readonly onDamaged: (row: Uint8Array) => void;
 }
 
@@ -67,13 +69,13 @@ export class IndexSlice {
     from: Uint8Array,
     readonly counts: ValueCounts,
   ) {
-    const { limits, ring } = parts;
+    const { limits, ring, indexEntries } = parts;
     const rows = rowBounds(ring.placementOf(index.bucket), 0n, TOKEN_MAX);
     const size = { rowsMax: Math.min(limits.scanRowsMax, SLICE_ROWS_MAX), bytesMax: limits.scrubBytesMax };
     if (from[0] === SPACE.indexes) {
       // Any key of the index is read, because a damaged one may lie behind all places.
       this.scan = { from, to: keyAt(index.number + 1), ...size };
-      this.nextSpace = ALL_AGREEMENTS.from;
+      this.nextSpace = indexEntries.isAgreed(index.bucket) ? ALL_AGREEMENTS.from : rows.from;
     } else if (from[0] === SPACE.agreements) {
       this.scan = { from, to: ALL_AGREEMENTS.to, ...size };
       this.nextSpace = rows.from;

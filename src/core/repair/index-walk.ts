@@ -50,7 +50,7 @@ const storedProgress = struct({
   /** Where the running walk goes on, or undefined between two walks. */
   position: bytesOrNone,
   counted: valueCounts,
-  /** What the last complete walk has counted, and when it ended, in milliseconds since 1970. */
+  /** What the last complete walk has counted, and when the last one that mended has ended, in milliseconds since 1970. */
   lastCounted: valueCounts,
   endedAtMs: u53,
   /** Whether the next walk must not wait for its time. */
@@ -180,7 +180,9 @@ export class IndexWalk {
     const mayWrite = this.order?.isCheck !== true && (bytes === 0 || storage.claimRoom(bytes));
     if (!mayWrite && this.order === undefined) return this.wait("the disk has room");
     this.isDue ||= slice.hasDamage || (!mayWrite && writes.length > 0 && this.order?.isCheck === false);
-    const ended = { isBuilt: true, lastCounted: counts, endedAtMs: Math.floor(clock.wallMs()) };
+    // A check mends nothing, so it must not postpone the next walk that does.
+    const endedAtMs = this.order?.isCheck === true ? this.progress.endedAtMs : Math.floor(clock.wallMs());
+    const ended = { isBuilt: true, lastCounted: counts, endedAtMs };
     const next = { ...this.progress, position, counted: counts, ...(position === undefined ? ended : {}) };
     this.save(next, mayWrite ? writes : [], writes.length);
   }

@@ -12,7 +12,9 @@ import { equalBytes, MalformedBytes, NO_BYTES, Reader, Writer } from "../../util
 import { type Features, type Index, NO_FEATURES } from "../config/bucket-features.js";
 import { type IndexField, parseFields } from "../config/index-definition.js";
 import { agreed } from "../crdt/agreed.js";
+import { register } from "../crdt/register.js";
 import type { AnyLattice } from "../crdt/registry.js";
+import { siblings } from "../crdt/siblings.js";
 import { type Row, StorageDamage, type World, type Write } from "../ports.js";
 import { agreementKeyOf } from "./acceptor.js";
 import { type Deriver, type RecordChange, stateInRecord } from "./derived.js";
@@ -56,6 +58,8 @@ interface IndexEntriesParts {
 }
 
 const NONE: readonly never[] = [];
+/** The types whose values have entries. An index may meet another, because cluster.yaml can change an empty bucket's type. */
+const INDEXED_TAGS: readonly number[] = [register.tag, siblings.tag, agreed.tag];
 
 export class IndexEntries implements Deriver {
   private features = NO_FEATURES;
@@ -84,7 +88,11 @@ export class IndexEntries implements Deriver {
   }
 
   concerns(bucket: string): boolean {
-    return this.indexesOf(bucket).length > 0;
+    return this.indexesOf(bucket).length > 0 && INDEXED_TAGS.includes(this.parts.latticeOf(bucket).tag);
+  }
+
+  isAgreed(bucket: string): boolean {
+    return this.parts.latticeOf(bucket).tag === agreed.tag;
   }
 
   derive(change: RecordChange, batch: Write[]): void {
@@ -126,7 +134,7 @@ export class IndexEntries implements Deriver {
 
   /** The latest values of a row, and those that are only accepted. Throws StorageDamage. */
   valuesOf(row: Uint8Array): { readonly stored: readonly Value[]; readonly accepted: readonly Value[] } {
-    const isAgreed = this.parts.latticeOf(bucketOfRow(row)).tag === agreed.tag;
+    const isAgreed = this.isAgreed(bucketOfRow(row));
     return { stored: this.latestValues(row), accepted: isAgreed ? this.latestValues(agreementKeyOf(row)) : NONE };
   }
 
@@ -154,7 +162,7 @@ export class IndexEntries implements Deriver {
 
 /** All values of an encoded state, also the expired ones: the entries must not depend on a clock. */
 function valuesIn(lattice: AnyLattice, state: Uint8Array | undefined): readonly Value[] {
-  if (state === undefined) return NONE;
+  if (state === undefined || !INDEXED_TAGS.includes(lattice.tag)) return NONE;
   try {
     return lattice.view(lattice.decode(state), Number.NEGATIVE_INFINITY).contents.map((content) => {
       const { value, expiresAtMs = Number.POSITIVE_INFINITY } = content;

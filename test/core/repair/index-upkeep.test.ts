@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Write } from "../../../src/core/ports.js";
 import { ALL_INDEXES, expiryOfEntry } from "../../../src/core/replica/index-entries.js";
-import { ALL_ROWS } from "../../../src/core/replica/rows.js";
+import { ALL_ROWS, SPACE } from "../../../src/core/replica/rows.js";
 import { wrongEntryAt } from "../../../src/sim/checkers/index-entries.js";
 import { bytesToMapKey, textOf, utf8 } from "../../../src/util/bytes.js";
 import { BUCKET, IndexedCluster, putOf } from "../indexed-cluster.js";
@@ -102,6 +102,33 @@ test("the scrubber finds and mends a surplus, a missing and a damaged entry", ()
   cluster.awaitRightEntries();
   cluster.run(100);
   assert.equal(cluster.meter("n1").sum("murmur_scrub_found_total", { kind: "entry" }), 3);
+});
+
+test("a check does not postpone the scrub that mends what it has found", () => {
+  const cluster = withWrongEntries(new IndexedCluster({ limits: { scrubIntervalMs: 10_000 } }).fill(20).build());
+  cluster.run(7000);
+  assert.equal(repair(cluster, true), 3);
+  cluster.awaitRightEntries(5000);
+});
+
+test("the building reads the acceptor's records only for an agreed bucket", (t) => {
+  for (const isAgreed of [false, true]) {
+    const cluster = new IndexedCluster({}, { isAgreed });
+    const scan = t.mock.method(cluster.storage("n1"), "scan");
+    cluster.build();
+    const scans = scan.mock.calls.map(({ arguments: [from, , rowsMax] }) => ({ space: from[0], rowsMax }));
+    assert.equal(
+      scans.some(({ space, rowsMax }) => space === SPACE.agreements && rowsMax === 256),
+      isAgreed,
+    );
+  }
+});
+
+test("writes to a bucket whose type cannot have an index do no work for one", () => {
+  const cluster = new IndexedCluster({}, { type: "counter" }).build();
+  cluster.put("k", undefined, { op: { kind: "add", by: 1 }, level: "ALL" });
+  assert.deepEqual(cluster.entriesAt("n1"), []);
+  assert.equal(cluster.meter("n1").sum("murmur_unindexed_values_total"), 0);
 });
 
 test("a repair mends wrong entries, and a check only counts them", () => {

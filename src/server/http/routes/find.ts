@@ -2,7 +2,7 @@
  * `GET /v1/buckets/{bucket}/indexes/{index}`: the keys whose values match a query of a secondary index, page by page.
  */
 import { declaredFields, type Index } from "../../../core/config/bucket-features.js";
-import { parseFields } from "../../../core/config/index-definition.js";
+import { indexRefusal, parseFields } from "../../../core/config/index-definition.js";
 import type { FoundItem } from "../../../core/coordinator/find.js";
 import { highestTimeUs } from "../../../core/crdt/causal-context.js";
 import { queryFault } from "../../../core/replica/terms.js";
@@ -54,6 +54,10 @@ function beginFind(
   if (parameters instanceof Problem) return parameters;
   const index = edge.unknownBucket(bucket) ?? indexNamed(edge, bucket, name);
   if (index instanceof Problem) return index;
+  // The type of a bucket that has held no key can be changed in cluster.yaml, after the index was created.
+  const typeFault = indexRefusal(settings);
+  if (typeFault !== undefined)
+    return badRequest(`${typeFault}, or remove the index with \`murmur index drop ${bucket} ${name}\``);
   const { indexQuery: query = {}, isReverse, keysMax: itemsMax, level, deadlineMs, hedge } = parameters;
   const fault = queryFault(parseFields(index.fields), query);
   if (fault !== undefined) return badRequest(fault);
