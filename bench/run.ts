@@ -41,7 +41,8 @@ async function main(words: readonly string[]): Promise<number> {
   let exitCode: number = EXIT.ok;
   for (const name of asked) {
     try {
-      await runOne(name, options, profile);
+      const result = await runOne(name, options, profile);
+      if (result?.hasFailed) exitCode = EXIT.failure;
     } catch (error) {
       if (!(error instanceof Missing)) throw error;
       say(`${name} cannot run: ${error.message}`);
@@ -81,19 +82,20 @@ function listText(): string {
   ].join("\n");
 }
 
-async function runOne(name: string, given: BenchOptions, withProfile: boolean): Promise<void> {
+async function runOne(name: string, given: BenchOptions, withProfile: boolean): Promise<Result | undefined> {
   const startedMs = performance.now();
   const onProgress = (text: string) => say(`${name} ${((performance.now() - startedMs) / 1000).toFixed(0)} s: ${text}`);
   const measured = circumstances(given);
   const onStep = (step: Result) => process.stdout.write(`\n${tableText(step, measured)}\n`);
   const bench = await BENCHES.get(name)?.load();
-  if (bench === undefined) return;
+  if (bench === undefined) return undefined;
   const run = () => bench.run({ ...given, onProgress, onStep });
   const result = await (withProfile ? runProfiled(run) : run());
-  if (isInterrupted) return;
+  if (isInterrupted) return undefined;
   process.stdout.write(`\n${tableText(result, measured)}`);
   const files = save(result, measured, RESULTS_FOLDER).map((path) => relative(process.cwd(), path));
   process.stdout.write(`files: ${files.join(", ")}\n\n`);
+  return result;
 }
 
 async function runProfiled(run: () => Promise<Result>): Promise<Result> {

@@ -4,11 +4,11 @@ import { MurmurClient } from "../../src/client/client.js";
 import type { TestCluster } from "../../src/testing/start-cluster.js";
 import { closingAfter } from "../shared/closing.js";
 import { pidsOf } from "../shared/cluster.js";
+import type { Findings } from "../shared/findings.js";
 import { cpuMicros } from "../shared/process-usage.js";
 import type { BenchOptions, Table } from "../shared/report.js";
 import { ratioSpread, spreadOf } from "../shared/spread.js";
 import { BUCKET, clusterWithRows, sortOf, sumOfMetric, TIMEOUT_MS } from "./filled-rows.js";
-import type { PartResult } from "./part.js";
 
 interface Plan {
   /** How many cells are cleared. */
@@ -24,9 +24,9 @@ const PAGE = 20;
 const LEFT = 1000;
 /** Each look at the metrics costs the nodes CPU time, which counts as that of the purge. */
 const LOOK_EVERY_MS = 500;
-const PURGE_MS_MAX = 600_000;
+const PURGE_MS_MAX = 120_000;
 
-export function clears(options: BenchOptions): Promise<PartResult> {
+export function clears(options: BenchOptions, findings: Findings): Promise<void> {
   const plan = planOf(options);
   const say = options.onProgress ?? (() => {});
   return closingAfter(async (keep) => {
@@ -35,12 +35,11 @@ export function clears(options: BenchOptions): Promise<PartResult> {
     const client = new MurmurClient({ nodes: cluster.urls.slice(0, 1), onlyGivenNodes: true, timeoutMs: TIMEOUT_MS });
     const rows = keep(client).bucket(BUCKET);
     say("clearing and purging");
-    return {
-      tables: [await clearTable(cluster, rows, plan), await headTable(rows, plan)],
-      notes: [
-        "Clear: three nodes at QUORUM. The purge is timed until each node has removed all cleared cells, and its CPU time and bytes are those of all three nodes.",
-      ],
-    };
+    findings.note(
+      "Clear: three nodes at QUORUM. The purge is timed until each node has removed all cleared cells, and its CPU time and bytes are those of all three nodes.",
+    );
+    findings.add(await clearTable(cluster, rows, plan));
+    findings.add(await headTable(rows, plan));
   });
 }
 

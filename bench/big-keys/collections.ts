@@ -4,10 +4,10 @@ import { MurmurClient } from "../../src/client/client.js";
 import type { TestCluster } from "../../src/testing/start-cluster.js";
 import { closingAfter } from "../shared/closing.js";
 import { benchCluster, pidsOf } from "../shared/cluster.js";
+import type { Findings } from "../shared/findings.js";
 import { cpuMicros } from "../shared/process-usage.js";
 import type { BenchOptions, Row } from "../shared/report.js";
 import { ratioSpread, spreadOf } from "../shared/spread.js";
-import type { PartResult } from "./part.js";
 
 interface Plan {
   readonly sizes: readonly number[];
@@ -33,9 +33,17 @@ const FILLED_AT_ONCE = 10_000;
 const PATIENCE_MS = 30_000;
 const MINIMAL = { return: "minimal" } as const;
 
+const COLUMNS = [
+  { name: "request", isLabel: true },
+  { name: "elements", isLabel: true },
+  { name: "CPU ms", digits: 1 },
+  { name: "for the string", digits: 1 },
+  { name: "ratio", digits: 2 },
+];
+
 const nameOf = (index: number) => `player:${index}`;
 
-export function collections(options: BenchOptions): Promise<PartResult> {
+export function collections(options: BenchOptions, findings: Findings): Promise<void> {
   const plan = planOf(options);
   const say = options.onProgress ?? (() => {});
   return closingAfter(async (keep) => {
@@ -47,7 +55,9 @@ export function collections(options: BenchOptions): Promise<PartResult> {
     const db = keep(new MurmurClient({ nodes: cluster.urls, timeoutMs: PATIENCE_MS, hedge: "never" }));
     const redis = new Redis(cluster.redisUrl);
     keep({ close: async () => redis.disconnect() });
-    const rows: Row[] = [];
+    findings.note(
+      `Collections: the CPU time of all three nodes for one request at QUORUM, in ${plan.rounds} alternating rounds. Changes are compared with a SET or a put, and reads with a STRLEN or a get.`,
+    );
     for (const size of plan.sizes) {
       say(`collections of ${size} elements`);
       const pairs = [
@@ -56,21 +66,14 @@ export function collections(options: BenchOptions): Promise<PartResult> {
         ...(await setPairs(db, size)),
         ...(await mapPairs(db, size)),
       ];
+      const rows: Row[] = [];
       for (const pair of pairs) rows.push(await compare(cluster, pair, size, plan));
+      findings.add({
+        title: "One element of a collection, and a string as large as the collection",
+        columns: COLUMNS,
+        rows,
+      });
     }
-    const columns = [
-      { name: "request", isLabel: true },
-      { name: "elements", isLabel: true },
-      { name: "CPU ms", digits: 1 },
-      { name: "for the string", digits: 1 },
-      { name: "ratio", digits: 2 },
-    ];
-    return {
-      tables: [{ title: "One element of a collection, and a string as large as the collection", columns, rows }],
-      notes: [
-        `Collections: the CPU time of all three nodes for one request at QUORUM, in ${plan.rounds} alternating rounds. Changes are compared with a SET or a put, and reads with a STRLEN or a get.`,
-      ],
-    };
   });
 }
 

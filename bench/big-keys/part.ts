@@ -1,9 +1,5 @@
-/** The bench `big-keys` consists of parts, each of which starts and stops the clusters that it needs. */
-import type { BenchOptions, Table } from "../shared/report.js";
+/** A part of the bench `big-keys`. It starts the clusters that it needs, and adds each table as soon as it is finished. */
+import type { Findings } from "../shared/findings.js";
+import type { BenchOptions } from "../shared/report.js";
 
-export interface PartResult {
-  readonly tables: readonly Table[];
-  readonly notes: readonly string[];
-}
-
-export type Part = (options: BenchOptions) => Promise<PartResult>;
+export type Part = (options: BenchOptions, findings: Findings) => Promise<void>;

@@ -10,21 +10,20 @@ import { MurmurClient } from "../../src/client/client.js";
 import { eachOf } from "../../test/process-cluster.js";
 import { startCassandra } from "../other-stores/cassandra.js";
 import { type CassandraDriver, cassandraKeyspace } from "../other-stores/clients.js";
-import { Missing } from "../other-stores/store.js";
 import { closingAfter, type Keep } from "../shared/closing.js";
 import { benchCluster, pidsOf } from "../shared/cluster.js";
+import { type Findings, patiently } from "../shared/findings.js";
 import { perSecond } from "../shared/per-second.js";
 import { BETWEEN_TURNS, rest } from "../shared/process-usage.js";
 import type { BenchOptions, Row } from "../shared/report.js";
 import { ratioSpread, spreadOf } from "../shared/spread.js";
 import { BUCKET, sortOf, TIMEOUT_MS, VALUE } from "./filled-rows.js";
-import type { PartResult } from "./part.js";
 
 interface Plan {
   readonly cells: number;
   readonly rounds: number;
   readonly roundMs: number;
-  /** How long each store is under load before it is measured. */
+  /** How long Cassandra is under load before it is measured. MurmurDB needs a third of that. */
   readonly warmUpMs: number;
   readonly flights: readonly number[];
 }
@@ -33,6 +32,8 @@ interface Timelines {
   readonly name: string;
   readonly pids: readonly (number | undefined)[];
   append(key: string, sort: string): Promise<unknown>;
+  /** Appends these cells in one request. */
+  appendAll(key: string, sorts: readonly string[]): Promise<unknown>;
   /** The sort keys of the latest cells, the newest first. */
   latest(key: string): Promise<readonly string[]>;
 }
@@ -40,33 +41,34 @@ interface Timelines {
 type Request = (store: Timelines) => Promise<unknown>;
 
 const PAGE = 20;
-const FILLING_AT_ONCE = 64;
+const FILLED_TOGETHER = 200;
+const FILLING_AT_ONCE = 4;
 
-export function timelines(options: BenchOptions): Promise<PartResult> {
+export function timelines(options: BenchOptions, findings: Findings): Promise<void> {
   const plan = planOf(options);
   const say = options.onProgress ?? (() => {});
   return closingAfter(async (keep) => {
-    const notes = [
+    findings.note(
       `Timelines: requests a second in ${plan.rounds} alternating rounds of ${plan.roundMs} ms. Neither store waits for its disk.`,
-    ];
-    const stores = [await murmur(keep)];
-    try {
-      if (options.tiny !== true) stores.push(await cassandra(keep, say));
-    } catch (error) {
-      if (!(error instanceof Missing)) throw error;
-      notes.push(`Without Cassandra: ${error.message}`);
-    }
+    );
     let appended = 0;
     const requests: Record<string, Request> = {
       [`the latest ${PAGE}`]: (store) => store.latest("read"),
       append: (store) => store.append("appended", sortOf(appended++)),
     };
-    for (const store of stores) {
+    const prepared = async (store: Timelines, warmUpMs: number) => {
       say(`filling and warming up ${store.name}`);
       await fill(store, plan.cells);
       for (const request of Object.values(requests)) {
-        await perSecond(() => request(store), Math.max(...plan.flights), plan.warmUpMs / 2);
+        await perSecond(() => request(store), Math.max(...plan.flights), warmUpMs / 2);
       }
+      return store;
+    };
+    const stores = [await prepared(await murmur(keep), plan.warmUpMs / 3)];
+    if (options.tiny !== true) {
+      await findings.attempt("Cassandra", async () =>
+        stores.push(await prepared(await cassandra(keep, say), plan.warmUpMs)),
+      );
     }
     const rows: Row[] = [];
     for (const [name, request] of Object.entries(requests)) {
@@ -75,13 +77,13 @@ export function timelines(options: BenchOptions): Promise<PartResult> {
         rows.push({
           request: name,
           "in flight": String(inFlight),
-          ...(await compare(stores, request, inFlight, plan)),
+          ...(await findings.sideBySide(name, stores, () => compare(stores, request, inFlight, plan))),
         });
       }
     }
     const labels = ["request", "in flight"].map((name) => ({ name, isLabel: true }));
     const columns = [...labels, { name: "MurmurDB" }, { name: "Cassandra" }, { name: "ratio", digits: 2 }];
-    return { tables: [{ title: `A timeline of ${plan.cells.toLocaleString("en-US")} cells`, columns, rows }], notes };
+    findings.add({ title: `A timeline of ${plan.cells.toLocaleString("en-US")} cells`, columns, rows });
   });
 }
 
@@ -93,10 +95,9 @@ function planOf({ quick, tiny }: BenchOptions): Plan {
 
 async function fill(store: Timelines, cells: number): Promise<void> {
   const sorts = Array.from({ length: cells }, (_, index) => sortOf(index));
-  await eachOf(sorts, FILLING_AT_ONCE, async (sort) => {
-    // A store that has just started may be too slow for the client's timeout.
-    const append = () => store.append("read", sort);
-    await append().catch(append).catch(append);
+  const firsts = Array.from({ length: Math.ceil(cells / FILLED_TOGETHER) }, (_, at) => at * FILLED_TOGETHER);
+  await eachOf(firsts, FILLING_AT_ONCE, async (first) => {
+    await patiently(() => store.appendAll("read", sorts.slice(first, first + FILLED_TOGETHER)));
   });
   const latest = await store.latest("read");
   if (latest.join() !== sorts.slice(-PAGE).reverse().join()) {
@@ -123,11 +124,16 @@ async function compare(stores: readonly Timelines[], request: Request, inFlight:
 
 async function murmur(keep: Keep): Promise<Timelines> {
   const cluster = await benchCluster(keep, { durability: "os", buckets: { [BUCKET]: { type: "row" } } });
-  const rows = keep(new MurmurClient({ nodes: cluster.urls, timeoutMs: TIMEOUT_MS })).bucket(BUCKET);
+  const db = keep(new MurmurClient({ nodes: cluster.urls, timeoutMs: TIMEOUT_MS }));
+  const rows = db.bucket(BUCKET);
   return {
     name: "MurmurDB",
     pids: pidsOf(cluster),
     append: (key, sort) => rows.put(key, VALUE, { sort }),
+    appendAll: (key, sorts) => {
+      const writes = sorts.map((sort) => ({ bucket: BUCKET, key, sort, value: VALUE }));
+      return db.batch({ writes, partial: false, return: "minimal" });
+    },
     latest: async (key) => (await rows.range(key, { reverse: true, limit: PAGE })).cells.map(({ sort }) => sort),
   };
 }
@@ -142,12 +148,16 @@ async function cassandra(keep: Keep, say: (text: string) => void): Promise<Timel
     "CREATE TABLE bench.timelines (k text, s text, v text, PRIMARY KEY (k, s)) WITH CLUSTERING ORDER BY (s DESC)",
   );
   const options = { prepare: true, consistency: driver.types.consistencies.quorum };
+  const insert = "INSERT INTO bench.timelines (k, s, v) VALUES (?, ?, ?)";
   const select = `SELECT s, v FROM bench.timelines WHERE k = ? LIMIT ${PAGE}`;
   return {
     name: "Cassandra",
     pids,
-    append: (key, sort) =>
-      client.execute("INSERT INTO bench.timelines (k, s, v) VALUES (?, ?, ?)", [key, sort, VALUE], options),
+    append: (key, sort) => client.execute(insert, [key, sort, VALUE], options),
+    appendAll: (key, sorts) => {
+      const inserts = sorts.map((sort) => ({ query: insert, params: [key, sort, VALUE] }));
+      return client.batch(inserts, { ...options, logged: false });
+    },
     latest: async (key) => (await client.execute(select, [key], options)).rows.map(({ s }) => s ?? ""),
   };
 }

@@ -6,11 +6,11 @@ import type { TestCluster } from "../../src/testing/start-cluster.js";
 import type { TestNode } from "../../src/testing/test-node.js";
 import { closingAfter } from "../shared/closing.js";
 import { pidsOf } from "../shared/cluster.js";
+import type { Findings } from "../shared/findings.js";
 import { cpuMicros } from "../shared/process-usage.js";
 import type { BenchOptions, Row, Table } from "../shared/report.js";
 import { ratioSpread, spreadOf } from "../shared/spread.js";
 import { BUCKET, clusterWithRows, recordsOf, sortOf, sumOfMetric, TIMEOUT_MS, VALUE } from "./filled-rows.js";
-import type { PartResult } from "./part.js";
 
 interface Plan {
   /** The number of cells by key. */
@@ -24,6 +24,7 @@ type Rows = ReturnType<MurmurClient["bucket"]>;
 
 const PAGE = 20;
 const LOOK_EVERY_MS = 50;
+const REPAIR_MS_MAX = 120_000;
 const REPAIRED = "n3";
 /** The share of the row that the node has when its refill is interrupted. */
 const INTERRUPTED_AT = 0.4;
@@ -44,14 +45,14 @@ const REPAIRS = {
     const start = await emptyDisk(cluster);
     return async () => {
       await start();
-      while ((await recordsAt(cluster, REPAIRED)) < INTERRUPTED_AT * records) await sleep(LOOK_EVERY_MS);
+      await until(async () => (await recordsAt(cluster, REPAIRED)) >= INTERRUPTED_AT * records);
       await cluster.kill(REPAIRED);
       await start();
     };
   },
 };
 
-export function wideRows(options: BenchOptions): Promise<PartResult> {
+export function wideRows(options: BenchOptions, findings: Findings): Promise<void> {
   const plan = planOf(options);
   const say = options.onProgress ?? (() => {});
   return closingAfter(async (keep) => {
@@ -59,15 +60,13 @@ export function wideRows(options: BenchOptions): Promise<PartResult> {
     const cluster = await clusterWithRows(keep, plan.cells);
     const client = new MurmurClient({ nodes: cluster.urls.slice(0, 1), onlyGivenNodes: true, timeoutMs: TIMEOUT_MS });
     const rows = keep(client).bucket(BUCKET);
-    const repairs = await repairTable(cluster, rows, plan, say);
+    findings.note(
+      `Rows: three nodes, cells of ${VALUE.length} bytes. Requests go to random cells at QUORUM, one at a time, in ${plan.rounds} alternating rounds of ${plan.requestsPerRound}.`,
+      "Repair: the bytes are all that the nodes sent each other. The seconds include the wait for the next round of anti-entropy.",
+    );
+    findings.add(await repairTable(cluster, rows, plan, findings, say));
     say("requests");
-    return {
-      tables: [await requestTable(rows, plan), repairs],
-      notes: [
-        `Rows: three nodes, cells of ${VALUE.length} bytes. Requests go to random cells at QUORUM, one at a time, in ${plan.rounds} alternating rounds of ${plan.requestsPerRound}.`,
-        "Repair: the bytes are all that the nodes sent each other. The seconds include the wait for the next round of anti-entropy.",
-      ],
-    };
+    findings.add(await requestTable(rows, plan), { isPictured: true });
   });
 }
 
@@ -113,11 +112,17 @@ async function requestTable(rows: Rows, { cells, rounds, requestsPerRound }: Pla
   };
 }
 
-async function repairTable(cluster: TestCluster, rows: Rows, plan: Plan, say: (text: string) => void): Promise<Table> {
+async function repairTable(
+  cluster: TestCluster,
+  rows: Rows,
+  plan: Plan,
+  findings: Findings,
+  say: (text: string) => void,
+): Promise<Table> {
   const [record] = recordsOf("wide", 1);
   const rowBytes = plan.cells.wide * ((record?.key.length ?? 0) + (record?.value.length ?? 0));
   const lines: Row[] = [];
-  for (const name of plan.repairs) {
+  const measure = async (name: keyof typeof REPAIRS): Promise<Row> => {
     say(name);
     const begin = await REPAIRS[name](cluster, rows, plan.cells.wide);
     const records = await recordsAt(cluster, "n1");
@@ -125,13 +130,16 @@ async function repairTable(cluster: TestCluster, rows: Rows, plan: Plan, say: (t
     const microsBefore = cpuMicros(pidsOf(cluster));
     const startedMs = performance.now();
     await begin();
-    while (!(await isRepaired(cluster, records))) await sleep(LOOK_EVERY_MS);
+    await until(() => isRepaired(cluster, records));
     const seconds = (performance.now() - startedMs) / 1000;
     const bytes = (await sumOfMetric(cluster, "murmur_sent_bytes_total")) - bytesBefore;
     const micros = microsBefore === undefined ? undefined : cpuMicros(pidsOf(cluster));
     const cpuMs = micros === undefined ? undefined : (micros - (microsBefore ?? 0)) / 1000;
-    lines.push({ case: name, "kB sent": bytes / 1000, "of the row": bytes / rowBytes, seconds, "CPU ms": cpuMs });
-  }
+    return { case: name, "kB sent": bytes / 1000, "of the row": bytes / rowBytes, seconds, "CPU ms": cpuMs };
+  };
+  await findings.attempt("repairs", async () => {
+    for (const name of plan.repairs) lines.push(await measure(name));
+  });
   return {
     title: `The repair of a row of ${plan.cells.wide.toLocaleString("en-US")} cells, which take ${(rowBytes / 1e6).toFixed(1)} MB`,
     columns: [
@@ -158,6 +166,14 @@ async function emptyDisk(cluster: TestCluster): Promise<() => Promise<unknown>> 
   await cluster.wipe(REPAIRED);
   // The cluster's own `start` would wait until the node is ready.
   return () => (cluster.node(REPAIRED) as TestNode).start();
+}
+
+async function until(isReached: () => Promise<boolean>): Promise<void> {
+  const startedMs = performance.now();
+  while (!(await isReached())) {
+    if (performance.now() - startedMs > REPAIR_MS_MAX) throw new Error("the row was not repaired in time");
+    await sleep(LOOK_EVERY_MS);
+  }
 }
 
 async function isRepaired(cluster: TestCluster, records: number): Promise<boolean> {

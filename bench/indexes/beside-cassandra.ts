@@ -5,14 +5,18 @@
  */
 import { createRequire } from "node:module";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { MurmurClient } from "../../src/client/client.js";
+import { orderedToken } from "../../src/core/replica/rows.js";
+import { utf8 } from "../../src/util/bytes.js";
+import { tokenOf } from "../../src/util/hash.js";
 import { eventually } from "../../test/eventually.js";
 import { eachOf } from "../../test/process-cluster.js";
 import { startCassandra } from "../other-stores/cassandra.js";
 import { type CassandraDriver, cassandraKeyspace } from "../other-stores/clients.js";
-import { Missing } from "../other-stores/store.js";
 import { closingAfter, type Keep } from "../shared/closing.js";
 import { benchCluster, pidsOf } from "../shared/cluster.js";
+import { type Findings, patiently } from "../shared/findings.js";
 import { perSecond } from "../shared/per-second.js";
 import type { Row, Table } from "../shared/report.js";
 import { ratioSpread, spreadOf } from "../shared/spread.js";
@@ -41,48 +45,55 @@ interface UserStore extends Finder {
 
 type Say = (text: string) => void;
 
-const FILLED_TOGETHER = 100;
+/** Cassandra refuses a batch of several partitions above 50 KiB, and a user takes some 150 bytes there. */
+const FILLED_TOGETHER = 200;
 const FILLING_AT_ONCE = 4;
+const POLL_MS = 200;
 const LABELS = ["request", "in flight"].map((name) => ({ name, isLabel: true }));
 
-export function besideCassandra(plan: ComparisonPlan, say: Say): Promise<{ tables: Table[]; notes: string[] }> {
+export function besideCassandra(plan: ComparisonPlan, findings: Findings, say: Say): Promise<void> {
   return closingAfter(async (keep) => {
-    const notes: string[] = [];
-    const stores = [await murmur(keep, plan)];
-    try {
-      if (plan.hasCassandra) stores.push(await cassandra(keep, plan, say));
-    } catch (error) {
-      if (!(error instanceof Missing)) throw error;
-      notes.push(`Without Cassandra: ${error.message}`);
+    const users = inOrderOfTokens(plan.keys);
+    const stores = [await filled(await murmur(keep, plan), users, say)];
+    if (plan.hasCassandra) {
+      await findings.attempt("Cassandra", async () =>
+        stores.push(await filled(await cassandra(keep, plan, say), users, say)),
+      );
     }
-    say("filling the stores");
-    await Promise.all(stores.map((store) => fill(store, plan.keys)));
+    findings.add(await queries(stores, plan, findings, say));
     // The writes come last, because they change the scores.
-    return { tables: [await queries(stores, plan, say), await writes(stores, plan, say)], notes };
+    findings.add(await writes(stores, plan, findings, say));
   });
 }
 
-async function fill(store: UserStore, keys: number): Promise<void> {
-  const firsts = Array.from({ length: Math.ceil(keys / FILLED_TOGETHER) }, (_, at) => at * FILLED_TOGETHER);
+/** The numbers of the users in the order of MurmurDB's stores, in which a batch changes the fewest pages. */
+function inOrderOfTokens(keys: number): number[] {
+  const placed = Array.from({ length: keys }, (_, user) => ({
+    user,
+    token: Number(orderedToken(tokenOf(utf8(keyOf(user))))),
+  }));
+  return placed.sort((a, b) => a.token - b.token).map(({ user }) => user);
+}
+
+async function filled(store: UserStore, users: readonly number[], say: Say): Promise<UserStore> {
+  say(`filling ${store.name}`);
+  const firsts = Array.from({ length: Math.ceil(users.length / FILLED_TOGETHER) }, (_, at) => at * FILLED_TOGETHER);
   await eachOf(firsts, FILLING_AT_ONCE, async (first) => {
-    const users = Array.from({ length: Math.min(FILLED_TOGETHER, keys - first) }, (_, at) => first + at);
-    for (const table of TABLES) {
-      // A store that has just started may be too slow for the client's timeout.
-      const write = () => store.fill(table, users);
-      await write().catch(write).catch(write);
-    }
+    for (const table of TABLES) await patiently(() => store.fill(table, users.slice(first, first + FILLED_TOGETHER)));
   });
+  return store;
 }
 
-async function queries(stores: readonly UserStore[], plan: ComparisonPlan, say: Say): Promise<Table> {
+async function queries(stores: UserStore[], plan: ComparisonPlan, findings: Findings, say: Say): Promise<Table> {
   const rows: Row[] = [];
-  for (const [request, query] of Object.entries(QUERIES)) {
+  const measure = async (request: string, query: (typeof QUERIES)[string]) => {
+    const measured: Row[] = [];
     say(request);
     const arms = stores.map((store) => armOf(store, request, () => query(store, plan.keys)));
     await warmUp(arms, plan);
     for (const inFlight of plan.flights) {
       const [ours, theirs] = await inTurns(arms, { ...plan, inFlight });
-      rows.push({
+      measured.push({
         request,
         "in flight": String(inFlight),
         MurmurDB: ours && spreadOf(ours.rates),
@@ -92,15 +103,24 @@ async function queries(stores: readonly UserStore[], plan: ComparisonPlan, say: 
         "Cassandra us": theirs?.micros,
       });
     }
+    return measured;
+  };
+  for (const [request, query] of Object.entries(QUERIES)) {
+    rows.push(...(await findings.sideBySide(request, stores, () => measure(request, query))));
   }
   const figures = ["MurmurDB", "Cassandra", "ratio", "MurmurDB us", "Cassandra us"].map((name) => ({ name }));
   const title = `Queries a second by an index, among ${plan.keys.toLocaleString("en-US")} keys`;
   return { title, columns: [...LABELS, ...figures], rows };
 }
 
-async function writes(stores: readonly UserStore[], plan: ComparisonPlan, say: Say): Promise<Table> {
+async function writes(
+  stores: readonly UserStore[],
+  plan: ComparisonPlan,
+  findings: Findings,
+  say: Say,
+): Promise<Table> {
   const rows: Row[] = [];
-  for (const store of stores) {
+  const measure = async (store: UserStore) => {
     say(`writes to ${store.name}`);
     const write = (table: TableName) => store.write(table, anyBelow(plan.keys), anyBelow(plan.keys));
     const arms = TABLES.map((table) => armOf(store, `write, ${table}`, () => write(table)));
@@ -117,7 +137,8 @@ async function writes(stores: readonly UserStore[], plan: ComparisonPlan, say: S
         "no index us": plain?.micros,
       });
     }
-  }
+  };
+  for (const store of stores) await findings.attempt(`writes to ${store.name}`, () => measure(store));
   const figures = ["one index", "no index", "ratio", "one index us", "no index us"].map((name) => ({ name }));
   return { title: "Writes a second, each of which changes the indexed field", columns: [...LABELS, ...figures], rows };
 }
@@ -168,7 +189,7 @@ async function cassandra(keep: Keep, plan: ComparisonPlan, say: Say): Promise<Us
   const equal = (score: number) => found("score = ?", [score]);
   // It refuses queries until its nodes have told each other that the index is built.
   await eventually(
-    () => equal(0).catch(String),
+    () => equal(0).catch((error) => sleep(POLL_MS, String(error))),
     (answer) => answer === 0,
   );
   return {

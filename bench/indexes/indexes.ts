@@ -7,6 +7,7 @@ import { JSON_TYPE } from "../../src/util/json-value.js";
 import { grouped } from "../../src/util/words.js";
 import { NODES } from "../other-stores/store.js";
 import { closingAfter, type Keep } from "../shared/closing.js";
+import { Findings } from "../shared/findings.js";
 import { perSecond } from "../shared/per-second.js";
 import type { BenchOptions, Result, Row, Table } from "../shared/report.js";
 import { ratioSpread, spreadOf } from "../shared/spread.js";
@@ -22,21 +23,24 @@ interface Plan extends ComparisonPlan {
 const THIS_CHECKOUT = fileURLToPath(new URL("../../../", import.meta.url));
 /** The bucket that `growingMurmur` fills. */
 const BUCKET = "values";
-const POLL_MS = 100;
+const POLL_MS = 250;
+const BUILDING_MS_MAX = 300_000;
 
 export async function run(options: BenchOptions): Promise<Result> {
   const plan = planOf(options);
   const say = options.onProgress ?? (() => {});
-  const comparison = await besideCassandra(plan, say);
-  const growth = await closingAfter((keep) => asTheBucketGrows(keep, plan, say));
-  const [first, ...more] = [...comparison.tables, growth.table];
-  const notes = [
+  const findings = new Findings("indexes", options);
+  findings.note(
     `${NODES} nodes that hold every key, at QUORUM, with values of about 100 bytes. Neither store waits for its disk.`,
     `${plan.rounds} alternating rounds of ${plan.roundMs} ms; median (least - most). us: CPU time per request, of all nodes.`,
-    growth.note,
-    ...comparison.notes,
-  ];
-  return { ...(first as Table), name: "indexes", command: "npm run bench -- indexes", more, notes };
+  );
+  await findings.attempt("queries and writes", () => besideCassandra(plan, findings, say));
+  await findings.attempt("the growing bucket", async () => {
+    const { table, note } = await closingAfter((keep) => asTheBucketGrows(keep, plan, say));
+    findings.add(table);
+    findings.note(note);
+  });
+  return findings.result();
 }
 
 function planOf({ quick, tiny }: BenchOptions): Plan {
@@ -88,6 +92,7 @@ async function indexedBucket(keep: Keep, keys: number) {
   const startedMs = performance.now();
   for (let isBuilt = false; !isBuilt; await sleep(POLL_MS)) {
     const { indexes, missing } = (await (await fetch(`${nodes[0]}/v1/indexes`)).json()) as IndexesReport;
+    if (performance.now() - startedMs > BUILDING_MS_MAX) throw new Error("the index was not built in time");
     isBuilt = indexes[0]?.state === "built" && missing.length === 0;
   }
   const finder = finderOf(keep(new MurmurClient({ nodes })).bucket(BUCKET).index(INDEX.name));

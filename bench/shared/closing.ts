@@ -22,6 +22,7 @@ export type Keep = <Kept extends Closable>(thing: Kept) => Kept;
 const open = new Set<() => Promise<void>>();
 
 let onInterrupt: (() => void) | undefined;
+let hasClosedAll = false;
 let working = 0;
 let offSignals: (() => void) | undefined;
 
@@ -51,7 +52,13 @@ export async function closingAfter<Result>(work: (keep: Keep) => Promise<Result>
 
 /** Closes everything that is still open, and waits for it. */
 export async function closeAll(): Promise<void> {
+  hasClosedAll = true;
   await Promise.all([...open].map((close) => close()));
+}
+
+/** Whether the bench has been interrupted, so that it must start nothing more. */
+export function isClosingAll(): boolean {
+  return hasClosedAll;
 }
 
 /** A temporary folder; closing removes it. */

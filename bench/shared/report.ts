@@ -51,6 +51,8 @@ export interface Result extends Table {
   /** Further tables, below the first. */
   readonly more?: readonly Table[];
   readonly notes: readonly string[];
+  /** A step has failed, so figures are missing. A note says which. */
+  readonly hasFailed?: boolean;
   /** Curves, shown in the picture in place of bars. */
   readonly panels?: readonly CurvePanel[];
   /** The column that the picture shows; by default the first measure. */
