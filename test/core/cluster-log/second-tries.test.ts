@@ -2,9 +2,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { indispensable, type ProgressReports } from "../../../src/core/cluster-log/next-command.js";
-import { ALL_ROWS } from "../../../src/core/replica/rows.js";
+import { ALL_ROWS, ownKey, ownRecord } from "../../../src/core/replica/rows.js";
 import type { Phase } from "../../../src/core/ring/topology.js";
 import type { SimCluster } from "../../../src/sim/sim-cluster.js";
+import { bytesToMapKey, Writer } from "../../../src/util/bytes.js";
 import { putOf, readOf, write } from "../replica/tombstone-cluster.js";
 import { clusterLogOf, founded, planOf, propose, resultOf, settle, stateOf, votersOf } from "./logged-cluster.js";
 
@@ -200,13 +201,12 @@ test("a dead node is removed though another owner is killed, and misses a row be
 test("a cancel waits for a missing replica if a wrong clock would otherwise stop the agreed buckets", () => {
   const cluster = founded({ nodes: 4, spares: 1, bucket: { isAgreed: true } });
   writeKeys(cluster, "before");
-  // Alone, n2 cannot tell that its clock is an hour ahead, and raises the floor of its ballots.
-  cluster.network.partition([["n2"], ["n1", "n3", "n4"]]);
-  cluster.run(15_000);
-  cluster.nodeClock("n2").jump(3_600_000);
-  cluster.run(15_000);
-  cluster.nodeClock("n2").jump(-3_600_000);
-  cluster.network.heal();
+  // n2 has raised the floor of its ballots by a clock that was an hour ahead.
+  cluster.crash("n2", "kept");
+  const floorUs = (cluster.clock.wallMs() + 3_600_000) * 1000;
+  const floor = ownRecord(ownKey("agreement-floor"), new Writer(8).u53(floorUs).finish());
+  cluster.disk("n2").write(new Map([[bytesToMapKey(floor.key), floor]]));
+  cluster.start("n2");
   cluster.run(10_000);
   cluster.crash("n3", "kept");
   change(cluster, cluster.ids);
