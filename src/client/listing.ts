@@ -157,7 +157,7 @@ export async function deleteCells(
   return deletePage(shared, bucket, key, options);
 }
 
-/** Ranges show a change of an agreed cell only a moment after it was acknowledged, and the last cells must go too. */
+/** Nodes of 0.2.0 show a change of an agreed cell in ranges only a moment after it was acknowledged, and the last cells must go too. */
 const AGREED_DELAY_MS = 200;
 
 export async function deleteAllCells(

@@ -9,6 +9,9 @@
  * A reverse range begins with the last cell. No position lies just before a sort key, so it goes on with a lower `to`, where a
  * forward range goes on with a higher `from`.
  *
+ * In an agreed bucket the owners name the cells whose last write may be in no row yet. At a level of a majority these are read
+ * one by one, so that the range has every write that was acknowledged before it began.
+ *
  * The work is bounded: after half of the deadline, or `listRowsMax` cells, the range answers with what it has, and says where
  * to go on.
  */
@@ -37,7 +40,8 @@ import {
   type RestartOptions,
   refusalOf,
 } from "./coordinator.js";
-import { countedAnswers, type NoPlan, type Plan, planFor } from "./quorum.js";
+import { countedAnswers, type NoPlan, type Plan, planFor, quorumOf } from "./quorum.js";
+import { read } from "./read.js";
 import { type Repaired, RepairingRead } from "./read-repair.js";
 
 interface RangePageRequest {
@@ -58,6 +62,8 @@ interface MergedPage extends Repaired {
   readonly createdAtUs: number;
   /** Where the page ends, or undefined if it reaches the end of the span. */
   readonly next: Uint8Array | undefined;
+  /** The sort keys of the page's cells for which `cells` may lack an acknowledged write. */
+  readonly unsettled: readonly Uint8Array[];
 }
 
 type RangePageOutcome = MergedPage | Failed;
@@ -126,6 +132,7 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
   private readonly from: Uint8Array;
   private readonly answerAges: AnswerAges;
   private readonly answers = new Map<NodeId, OwnerPage>();
+  private readonly unsettled = new Map<string, Uint8Array>();
   private isCut = false;
   private cut: Uint8Array | undefined;
 
@@ -147,6 +154,8 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
   protected onReply(node: NodeId, reply: RangeReply | Refused): void {
     const sent = reply.kind === "range-reply" ? reply.pages[0] : undefined;
     const page = sent?.next === undefined || this.mayEndAt(sent.next) ? sent : undefined;
+    if (reply.kind === "range-reply")
+      for (const row of reply.unsettled ?? []) this.unsettled.set(bytesToMapKey(row), row);
     if (page !== undefined) this.take(node, page);
     if (!page?.isReady) {
       if (page?.state === undefined) this.calls.setState(node, "failed");
@@ -207,7 +216,25 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
 
   protected answer(): void {
     const { oldestUs: createdAtUs } = this.answerAges;
-    this.done({ ...this.report(), cells: this.tally.merged, createdAtUs, next: this.cut });
+    this.done({
+      ...this.report(),
+      cells: this.tally.merged,
+      createdAtUs,
+      next: this.cut,
+      unsettled: this.unsettledSorts(),
+    });
+  }
+
+  private unsettledSorts(): Uint8Array[] {
+    const { cut, plan, unsettled } = this;
+    if (unsettled.size === 0) return [];
+    const { span, isReverse } = this.request;
+    if (plan.required < quorumOf(locateRow(this.parts, span.from).owners.length)) return [];
+    const from = (isReverse ? cut : undefined) ?? span.from;
+    const to = (isReverse ? undefined : cut) ?? span.to;
+    return [...unsettled.values()]
+      .filter((row) => compareBytes(from, row) <= 0 && compareBytes(row, to) < 0)
+      .map(sortOfRow);
   }
 
   protected beginAgain(again: RestartOptions): void {
@@ -328,10 +355,32 @@ class RangePath {
       readRepair,
       deadlineMs: this.time.remainingMs,
     };
-    rangePage(this.parts, page, (outcome) => this.onPage(outcome));
+    rangePage(this.parts, page, (outcome) => {
+      if (outcome.ok && outcome.unsettled.length > 0) this.readUnsettled(outcome);
+      else this.onPage(outcome, []);
+    });
   }
 
-  private onPage(outcome: RangePageOutcome): void {
+  private readUnsettled(page: MergedPage): void {
+    const { bucket, key, level, hedge, readRepair } = this.request;
+    const settled: LivingCell[] = [];
+    let hasFailed = false;
+    for (const sort of page.unsettled) {
+      read(
+        this.parts,
+        { bucket, key, sort, level, hedge, readRepair, deadlineMs: this.time.remainingMs },
+        (outcome) => {
+          if (hasFailed) return;
+          hasFailed = !outcome.ok;
+          if (!outcome.ok) this.onPage(outcome, []);
+          else if (settled.push({ sort, view: outcome.view }) === page.unsettled.length) this.onPage(page, settled);
+        },
+      );
+    }
+  }
+
+  /** `settled` has what the reads of the page's unsettled cells have found. */
+  private onPage(outcome: RangePageOutcome, settled: readonly LivingCell[]): void {
     const { from, to } = this.span;
     const { isReverse } = this.request;
     if (!outcome.ok) {
@@ -343,7 +392,7 @@ class RangePath {
     this.replicas = outcome.replicas;
     for (const node of outcome.repaired) this.repaired.add(node);
     const { next } = outcome;
-    const last = this.takeUntilFull(outcome);
+    const last = this.takeUntilFull(this.cellsOf(outcome, settled));
     if (last !== undefined) {
       const row = rowWithSort(from, last);
       return this.answer(isReverse ? row : positionAfter(row));
@@ -356,17 +405,28 @@ class RangePath {
     this.parts.clock.after(0, () => this.nextPage());
   }
 
-  /** Takes the cells that exist; returns the last sort key if there is no room for more. */
-  private takeUntilFull({ cells, createdAtUs }: MergedPage): Uint8Array | undefined {
+  /** The cells of a page in ascending order, deleted ones included. */
+  private cellsOf({ cells, createdAtUs }: MergedPage, settled: readonly LivingCell[]): LivingCell[] {
     const lattice = this.parts.latticeOf(this.request.bucket);
     const nowMs = this.parts.hybridClock.nowMs();
-    for (const { sort, state } of this.request.isReverse ? cells.toReversed() : cells) {
+    const merged = cells.map(({ sort, state }): LivingCell => {
+      const found = { state, encoded: () => lattice.encode(state), createdAtUs };
+      return { sort, view: lattice.view(state, nowMs), found };
+    });
+    if (settled.length === 0) return merged;
+    const bySort = new Map([...merged, ...settled].map((cell) => [bytesToMapKey(cell.sort), cell]));
+    return [...bySort.values()].sort((a, b) => compareBytes(a.sort, b.sort));
+  }
+
+  /** Takes the cells that exist; returns the last sort key if there is no room for more. */
+  private takeUntilFull(cells: readonly LivingCell[]): Uint8Array | undefined {
+    for (const cell of this.request.isReverse ? cells.toReversed() : cells) {
+      const { sort, view } = cell;
       this.cellsSeen++;
-      const view = lattice.view(state, nowMs);
       if (view.contents.length === 0) continue;
       this.count++;
       if (this.request.isCount) continue;
-      this.cells.push({ sort, view, found: { state, encoded: () => lattice.encode(state), createdAtUs } });
+      this.cells.push(cell);
       for (const { value } of view.contents) this.valueBytes += value.length;
       if (this.cells.length >= this.request.cellsMax || this.valueBytes >= this.parts.limits.rangeBytesMax) return sort;
     }

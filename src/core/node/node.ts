@@ -545,7 +545,9 @@ export class Node implements NodeApi {
         return reply({ kind: "scan-reply", pages: local.pages.scan(request) });
       case "range":
       case "reverse-range":
-        return reply({ kind: "range-reply", pages: local.ranges.range(request) });
+        return reply(
+          local.ranges.range(request, from === this.self || this.parts.network.peers.can(from, "unsettled-cells")),
+        );
       case "find":
         return reply(this.parts.indexes.pages.find(request));
       case "journal-read":

@@ -7,9 +7,9 @@ import { bytesToMapKey, compareBytes, copyOf, equalBytes, MalformedBytes, NO_BYT
 import { agreed } from "../crdt/agreed.js";
 import type { ClearMark } from "../crdt/clear-mark.js";
 import { type Cell, encodeCells } from "../crdt/row.js";
-import { type Row, type Storage, StorageDamage } from "../ports.js";
-import type { Range, RangePage, Scan, ScannedKey, ScanPage, Span } from "../rpc/messages.js";
-import { agreementKeyOf, isAheadOfRow, rowOfAgreementKey } from "./acceptor.js";
+import { type Row, StorageDamage } from "../ports.js";
+import type { Range, RangePage, RangeReply, Scan, ScannedKey, ScanPage, Span } from "../rpc/messages.js";
+import { agreementKeyOf, rowOfAgreementKey } from "./acceptor.js";
 import { markRowOf, type StoredMark } from "./marks.js";
 import { ownsAt } from "./readiness.js";
 import type { ReplicaParts } from "./replica.js";
@@ -31,6 +31,7 @@ import {
   tokenOfRow,
 } from "./rows.js";
 import { readReverseSlice, readSlice, type SliceSize } from "./slice.js";
+import { isUnsettled, unsettledIn } from "./unsettled.js";
 
 /** Rows and bytes that one message may still read. */
 interface Allowance {
@@ -127,7 +128,7 @@ export class KeyScanner {
       allowance.rows--;
       allowance.bytes -= record.value.length;
       const row = rowOfAgreementKey(record.key);
-      if (bucketOfRow(row) !== bucket || !mayBeAheadOfRow(world.storage, record)) continue;
+      if (bucketOfRow(row) !== bucket || !isUnsettled(world.storage, record)) continue;
       keys.set(bytesToMapKey(row), { row, digest: undefined });
     }
     const last = slice.next === undefined ? undefined : slice.rows.at(-1);
@@ -192,16 +193,6 @@ export class KeyScanner {
   }
 }
 
-function mayBeAheadOfRow(storage: Storage, agreement: Row): boolean {
-  try {
-    return isAheadOfRow(storage, agreement);
-  } catch (error) {
-    if (!(error instanceof StorageDamage) && !(error instanceof MalformedBytes)) throw error;
-    // The other owners can tell.
-    return true;
-  }
-}
-
 /**
  * The next position where `bucket` may have rows, behind a row of any bucket. It does not reveal a key of another
  * bucket: it is the start of this bucket's rows for the same token, or for the next one.
@@ -243,18 +234,38 @@ export class RangeReader {
     private readonly onDamaged: (row: Uint8Array) => void,
   ) {}
 
-  /** One page of each span, or of as many of the first ones as one message may read. */
-  range({ kind, cellsMax, spans }: Range): RangePage[] {
+  /**
+   * One page of each span, or of as many of the first ones as one message may read. `wantsUnsettled` says that the
+   * coordinator knows the reply's field of that name.
+   */
+  range({ kind, cellsMax, spans }: Range, wantsUnsettled: boolean): RangeReply {
     const { scanRowsMax, rangeBytesMax } = this.parts.limits;
     const allowance = { rows: scanRowsMax, bytes: rangeBytesMax };
     const pages: RangePage[] = [];
+    const unsettled: Uint8Array[] = [];
     for (const span of spans) {
       if (allowance.rows <= 0 || allowance.bytes <= 0) break;
-      pages.push(this.page(kind, span, Math.max(1, cellsMax), allowance));
+      const page = this.page(kind, span, Math.max(1, cellsMax), allowance);
+      const isAgreed = page.isReady && this.parts.latticeOf(bucketOfRow(span.from)).tag === agreed.tag;
+      pages.push(isAgreed && wantsUnsettled ? this.searched(kind, span, page, unsettled) : page);
       // An empty page costs something too.
       allowance.rows--;
     }
-    return pages;
+    return unsettled.length === 0 ? { kind: "range-reply", pages } : { kind: "range-reply", pages, unsettled };
+  }
+
+  /** Adds the unsettled cells of a page to `unsettled`. Returns the page, which ends where that search has ended. */
+  private searched(kind: Range["kind"], { from, to }: Span, page: RangePage, unsettled: Uint8Array[]): RangePage {
+    const { world, limits } = this.parts;
+    const isReverse = kind === "reverse-range";
+    const span = isReverse ? { from: page.next ?? from, to } : { from, to: page.next ?? to };
+    const size = { rowsMax: limits.scanRowsMax, bytesMax: limits.rangeBytesMax };
+    const found = unsettledIn(world.storage, span, isReverse, size);
+    if (found === undefined) return NO_ANSWER;
+    unsettled.push(...found.rows);
+    const { next } = found;
+    const isShorter = next !== undefined && compareBytes(next, span.from) > 0 && compareBytes(next, span.to) < 0;
+    return isShorter ? { ...page, next } : page;
   }
 
   private page(kind: Range["kind"], span: Span, cellsMax: number, allowance: Allowance): RangePage {

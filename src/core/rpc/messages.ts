@@ -18,6 +18,7 @@ import { changeId, context, digest, op, redisAnswers, rowAnswer, serial, stamp }
 import { type MessageTraits, message } from "./declaration.js";
 import { FEED_MESSAGES } from "./feed-messages.js";
 import {
+  added,
   bool,
   byHand,
   bytes,
@@ -117,7 +118,11 @@ const READ_MESSAGES = {
     cellsMax: u32,
     spans: list(span),
   }),
-  "range-reply": message({ code: 29, lane: "bulk", items: "pages" }).of({ pages: list(rangePage) }),
+  "range-reply": message({ code: 29, lane: "bulk", items: "pages" }).of({
+    pages: list(rangePage),
+    /** The rows of the pages' unsettled cells, if they have any: see core/replica/unsettled.ts. */
+    unsettled: added(list(bytes)),
+  }),
 
   /** Asks an owner whether all stamps above this time were made after it; see core/coordinator/repeated-write.ts. */
   "clock-check": message({ code: 39, lane: "small", work: "read", reply: "clock-check-reply" }).of({ sinceUs: u53 }),

@@ -22,6 +22,7 @@ import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster
 import { bytesToMapKey, compareBytes, utf8 } from "../../../src/util/bytes.js";
 import { tokenOf } from "../../../src/util/hash.js";
 import { below, happens, pick, SeededRandom } from "../../../src/util/seeded-random.js";
+import { messageIn } from "./datacenter-cluster.js";
 
 const DEADLINE_MS = 1000;
 const DELETE: Op = { kind: "delete" };
@@ -400,4 +401,38 @@ test("a reverse page is cut at the highest end of its owners' pages: below it on
   cluster.network.heal();
   // The first page of n1 has the tombstones of d and c. Those of the others have b, which n1 has deleted.
   assert.deepEqual(rangeAll(cluster, "n2", { level: "ALL", cellsMax: 2, isReverse: true }), asCells(["a"]));
+});
+
+test("a range of an agreed row has the acknowledged writes and deletes that are in no row yet", () => {
+  const cluster = clusterOf({ bucket: { type: "row", isAgreed: true }, limits: { scanRowsMax: 16 } });
+  const sorts = sortsNamed(40);
+  // The nodes crash before the decided states have reached their rows.
+  const afterCrash = (options: RowChange) => {
+    for (const id of cluster.ids) cluster.crash(id);
+    cluster.startAll();
+    return rangeAll(cluster, "n2", options);
+  };
+  put(cluster, "n1", sorts);
+  assert.deepEqual(afterCrash({ cellsMax: 7 }), asCells(sorts));
+  put(cluster, "n1", ["t"]);
+  assert.deepEqual(afterCrash({ isReverse: true }), asCells([...sorts, "t"].toReversed()));
+  write(cluster, "n1", "t", DELETE);
+  assert.deepEqual(afterCrash({ from: "s039" }), asCells(["s039"]));
+});
+
+test("a replica does not name unsettled cells to a coordinator of an earlier release", () => {
+  const cluster = clusterOf({ bucket: { type: "row", isAgreed: true } });
+  put(cluster, "n1", ["a"]);
+  for (const id of cluster.ids) cluster.crash(id);
+  cluster.network.lacking.set("n2", ["unsettled-cells"]);
+  cluster.startAll();
+  const named: boolean[] = [];
+  const depart = cluster.network.depart.bind(cluster.network);
+  cluster.network.depart = (from, to, frames) => {
+    for (const { message } of frames.map((frame) => messageIn({ frame })))
+      if (message.kind === "range-reply") named.push(message.unsettled !== undefined);
+    depart(from, to, frames);
+  };
+  page(cluster, "n2", { level: "ALL" });
+  assert.deepEqual(named, [false, false]);
 });

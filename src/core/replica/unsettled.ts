@@ -1,0 +1,39 @@
+/**
+ * Unsettled cells: those of an agreed bucket whose accepted state is ahead of their row at this replica. Such a write may
+ * have been acknowledged, so listings and ranges name these cells, and the coordinator reads them by consensus.
+ */
+
+import { MalformedBytes } from "../../util/bytes.js";
+import { type Row, type Storage, StorageDamage } from "../ports.js";
+import type { Span } from "../rpc/messages.js";
+import { agreementKeyOf, isAheadOfRow, rowOfAgreementKey } from "./acceptor.js";
+import { readReverseSlice, readSlice, type SliceSize } from "./slice.js";
+
+export interface Unsettled {
+  readonly rows: readonly Uint8Array[];
+  /** The bound up to which the span was searched, or undefined if that is all of it. */
+  readonly next: Uint8Array | undefined;
+}
+
+/** The unsettled cells of a span. Returns undefined if the disk cannot read the acceptor's records there. */
+export function unsettledIn(storage: Storage, span: Span, isReverse: boolean, size: SliceSize): Unsettled | undefined {
+  const from = agreementKeyOf(span.from);
+  const to = agreementKeyOf(span.to);
+  const forward = isReverse ? undefined : readSlice(storage, from, to, size);
+  const slice = forward ?? readReverseSlice(storage, from, to, size);
+  if (slice === undefined || forward?.gapFrom !== undefined) return undefined;
+  return {
+    rows: slice.rows.filter((record) => isUnsettled(storage, record)).map(({ key }) => rowOfAgreementKey(key)),
+    next: slice.next === undefined ? undefined : rowOfAgreementKey(slice.next),
+  };
+}
+
+export function isUnsettled(storage: Storage, agreement: Row): boolean {
+  try {
+    return isAheadOfRow(storage, agreement);
+  } catch (error) {
+    if (!(error instanceof StorageDamage) && !(error instanceof MalformedBytes)) throw error;
+    // The other owners can tell.
+    return true;
+  }
+}
