@@ -163,6 +163,8 @@ const NO_SHARDS: Shards = [];
 const VALUE_MAX = BigInt(Number.MAX_SAFE_INTEGER);
 /** The most bytes that one shard takes. */
 export const SHARD_BYTES = 41;
+/** The bytes of a shard's total, and of its base. */
+const READING_BYTES = 16;
 /**
  * The values of the byte before a shard's base. With `none` the shard has no base, with `all` the base equals the
  * total, and with `part` the base follows.
@@ -263,17 +265,29 @@ export function writeShards(writer: Writer, shards: Shards): void {
   }
 }
 
-/** Reads shards until `reader` ends. Throws MalformedBytes for bytes that `writeShards` cannot have written. */
-export function readShards(reader: Reader): Shards {
+/** The number of bytes that `writeShards` writes. */
+export function lengthOfShards(shards: Shards): number {
+  let length = 0;
+  for (const shard of shards) {
+    length += shard.base === undefined || isResetShard(shard) ? SHARD_BYTES - READING_BYTES : SHARD_BYTES;
+  }
+  return length;
+}
+
+/** Reads `length` bytes of shards. Throws MalformedBytes for bytes that `writeShards` cannot have written. */
+export function readShards(reader: Reader, length = reader.remaining): Shards {
   const shards: Shard[] = [];
-  while (reader.remaining > 0) {
+  const bytesAfter = reader.remaining - length;
+  while (reader.remaining > bytesAfter) {
     const actor = reader.u64();
     const last = shards.at(-1);
     if (last !== undefined && last.actor >= actor) throw new MalformedBytes("shards out of order");
     const total = readReading(reader);
     shards.push({ actor, total, base: readBase(reader, total) });
   }
-  return shards;
+  if (reader.remaining !== bytesAfter) throw new MalformedBytes("shards that are longer than announced");
+  // An array that has grown keeps spare room, which a copy lacks. That matters in a map of many counters.
+  return shards.slice();
 }
 
 function readBase(reader: Reader, total: Reading): Reading | undefined {

@@ -11,7 +11,7 @@
  * and the one changed last is shown. Likewise a register shows the last of the
  * values that were set concurrently.
  */
-import { MalformedBytes, Reader, utf8, Writer } from "../../util/bytes.js";
+import { MalformedBytes, type Reader, utf8, type Writer } from "../../util/bytes.js";
 import { type Context, EMPTY_CONTEXT, joinContexts } from "./causal-context.js";
 import {
   areReset,
@@ -22,6 +22,7 @@ import {
   isMixedPending,
   isResetShard,
   joinPending,
+  lengthOfShards,
   mergeShards,
   type Pending,
   pendingUpTo,
@@ -137,13 +138,8 @@ const counters: Kind<Shards> = {
   json: (store) => String(valueOfShards(store)),
   bytes: (store) => SHARD_BYTES * store.length,
   note: () => {},
-  write(writer, _stamps, store) {
-    const shards = new Writer(SHARD_BYTES * store.length);
-    writeShards(shards, store);
-    const bytes = shards.finish();
-    writer.varint(bytes.length).raw(bytes);
-  },
-  read: (reader) => readShards(new Reader(reader.raw(reader.varint()))),
+  write: (writer, _stamps, store) => writeShards(writer.varint(lengthOfShards(store)), store),
+  read: (reader) => readShards(reader, reader.varint()),
 };
 
 const pendingIncrements: Kind<Pending> = {
@@ -416,6 +412,20 @@ function skimCounter(skimmer: Skimmer): void {
   skimmer.expect(skimmer.at === end);
 }
 
+/** Whether one plain counter is another with all its shards reset. Both skimmers must be behind the counter's name. */
+export function isResetOf(reset: Skimmer, other: Skimmer): boolean {
+  const end = reset.count() + reset.at;
+  const otherEnd = other.count() + other.at;
+  while (reset.at < end && other.at < otherEnd) {
+    const actorAt = reset.skip(3 * WORD_BYTES);
+    const otherActorAt = other.skip(3 * WORD_BYTES);
+    const isSameTotal = compareRuns(reset.bytes, actorAt, reset.at, other.bytes, otherActorAt, other.at) === 0;
+    if (!isSameTotal || reset.bytes[reset.skip(1)] !== BASE.all) return false;
+    if (other.bytes[other.skip(1)] === BASE.part) other.skip(2 * WORD_BYTES);
+  }
+  return reset.at === end && other.at === otherEnd;
+}
+
 function skimPending(skimmer: Skimmer): void {
   const count = skimmer.count();
   for (let index = 0; index < count && skimmer.isPlain; index++) {
@@ -423,7 +433,7 @@ function skimPending(skimmer: Skimmer): void {
     skimmer.skip(WORD_BYTES);
   }
   skimmer.size += FIELD_OVERHEAD_BYTES * count;
-  skimmer.traits |= HAS_COUNTER | HAS_PENDING | HAS_VALUE;
+  skimmer.traits |= HAS_PENDING | HAS_VALUE;
 }
 
 /**

@@ -7,9 +7,10 @@
  * as in counter.ts, so every removal reads a quorum first.
  */
 import { NO_BYTES, utf8, Writer } from "../../util/bytes.js";
-import { type Context, EMPTY_CONTEXT, isEmptyContext, joinContexts, lastStampOf } from "./causal-context.js";
+import { type Context, EMPTY_CONTEXT, includes, isEmptyContext, joinContexts, lastStampOf } from "./causal-context.js";
 import {
   addToShards,
+  lengthOfShards,
   NOTHING_PENDING,
   type Pending,
   refusalOfAdd,
@@ -17,6 +18,7 @@ import {
   type Shards,
   sumPending,
   withIncrement,
+  writeShards,
 } from "./counter.js";
 import {
   type Causal,
@@ -40,6 +42,7 @@ import {
   type FieldStore,
   type Fields,
   foldFields,
+  isResetOf,
   jsonOfShown,
   KINDS_OF_DOTS,
   MAP,
@@ -55,9 +58,16 @@ import {
   skimField,
   writeEachField,
 } from "./map-fields.js";
-import type { Change, EditMap, OpRefusal, UnstampedChange } from "./operation.js";
-import { type CausalType, type Concern, type Concerns, HAS_VALUE, packedCausal } from "./packed-causal.js";
-import type { PackedState } from "./packed-state.js";
+import type { Change, EditMap, Op, OpRefusal, UnstampedChange } from "./operation.js";
+import {
+  type CausalType,
+  type Concern,
+  type Concerns,
+  HAS_VALUE,
+  hasOnlyResetCounters,
+  packedCausal,
+} from "./packed-causal.js";
+import { ascending, PackedState } from "./packed-state.js";
 import {
   concernsOfSetEdit,
   deltaOfElements,
@@ -95,15 +105,22 @@ function deltaOfFields(edit: EditMap, fields: Fields, editing: Editing): Fields 
   for (const [text, inner] of edit.maps) {
     bring(MAP, text, deltaOfFields(inner, storeAt<Fields>(fields, MAP, text), editing));
   }
+  const removedKinds = edit.remove.length === 0 ? [] : kindsToRemove(fields, editing);
   for (const text of edit.remove) {
     bring(COUNTER, text, resetShards(storeAt<Shards>(fields, COUNTER, text), seen));
-    // The client may have seen a field of any kind that this owner does not have yet.
-    for (const kind of KINDS_OF_DOTS) {
+    for (const kind of removedKinds) {
       const store = kind === MAP ? maps.emptied(storeAt<Fields>(fields, MAP, text), seen) : [];
       bring(kind, text, store, seen);
     }
   }
   return delta.sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+/** The kinds with dots that a removal from these fields has to take away. */
+function kindsToRemove(fields: Fields, { held, seen }: Editing): readonly string[] {
+  // A client that has seen more than this owner may have seen a field of any kind.
+  if (!includes(held, seen)) return KINDS_OF_DOTS;
+  return KINDS_OF_DOTS.filter((kind) => fields.some(({ name }) => name.startsWith(kind)));
 }
 
 /** A name may have a stored field of each of these kinds. They ascend. */
@@ -126,7 +143,13 @@ function concernsOfEdit({ set, counters, sets, maps, remove }: EditMap): Concern
     for (const [text] of [...set, ...counters]) note(text, () => "whole");
     for (const [text, inner] of sets) note(text, within(SET, concernsOfSetEdit(inner)));
     for (const [text, inner] of maps) note(text, within(MAP, concernsOfEdit(inner)));
-    for (const text of remove) note(text, () => "removed");
+    for (const text of remove) {
+      for (const kind of kinds) {
+        const index = list.indexOf(kind + entryNameOf(text));
+        if (index < 0 || (kind === COUNTER && hasOnlyResetCounters(list.skim(index)))) continue;
+        concerns.set(index, "removed");
+      }
+    }
     return concerns;
   };
 }
@@ -239,14 +262,18 @@ function mutate(state: FieldMap, change: Change): FieldMap {
   return changeCausal(FIELDS, state, stamp, EMPTY_CONTEXT, edit);
 }
 
+/** A change that only removes fields is never refused, so that a full map can always be made smaller. */
+function isNeverRefused(op: Op): boolean {
+  return op.kind !== "edit-map" || editedKinds(op).length === 0;
+}
+
 /**
  * Why a change is refused. `elsewhereBytes` is the size of fields that are not in `state`, because they were not
  * decoded.
  */
 function refusal(state: FieldMap, change: Change, limits: GrowthLimits, elsewhereBytes = 0): OpRefusal | undefined {
   const { op, stamp } = change;
-  // A full map can always be made smaller.
-  if (op.kind !== "edit-map" || editedKinds(op).length === 0) return undefined;
+  if (op.kind !== "edit-map" || isNeverRefused(op)) return undefined;
   const refused = refusalOfFields(op, state.store, stamp, limits);
   if (refused !== undefined) return refused;
   const bytes = elsewhereBytes + maps.bytes(mutate(state, change).store);
@@ -335,10 +362,46 @@ function countShown(packed: PackedMap): number {
   return names.size;
 }
 
+/**
+ * Resets the counters that a change removes from the outermost map, one at a time. To hold them all decoded at once
+ * takes several times as long. Shards have no stamps of the table, so all other bytes stay as they are.
+ */
+function resetCounters(packed: PackedMap, { op, context }: UnstampedChange): PackedMap {
+  const { bytes, offsets } = packed;
+  const irregular = new Set(packed.irregular);
+  let writer: Writer | undefined;
+  let copiedTo = 0;
+  for (const index of removedCounters(packed, op)) {
+    if (irregular.has(index)) continue;
+    const shards = packed.entryAt(index).store as Shards;
+    const reset = resetShards(shards, context);
+    if (reset === shards) continue;
+    writer ??= new Writer(bytes.length);
+    writer.part(bytes, copiedTo, packed.behindName(index).at);
+    writeShards(writer.varint(lengthOfShards(reset)), reset);
+    copiedTo = offsets[index + 1] as number;
+  }
+  if (writer === undefined) return packed;
+  return new PackedState(packed.packing, writer.part(bytes, copiedTo, bytes.length).finish());
+}
+
+/** The indexes of the counters that an operation removes from the outermost map, ascending. */
+function removedCounters(packed: PackedMap, op: Op): Iterable<number> {
+  // Counters come first among the fields, and pending increments next.
+  const count = packed.placeOf(PENDING);
+  if (op.kind === "delete") return new Array(count).keys();
+  if (op.kind !== "edit-map" || count === 0) return [];
+  return ascending(op.remove.map((text) => packed.indexOf(COUNTER + entryNameOf(text))).filter((index) => index >= 0));
+}
+
 const PACKED_MAP: CausalType<FieldStore> = {
   lattice: map,
   stores: FIELDS,
   refusal,
+  isNeverRefused,
+  resetCounters,
+  absorbs: (list, index, other, otherIndex) =>
+    list.nameAt(index).startsWith(COUNTER) && isResetOf(list.behindName(index), other.behindName(otherIndex)),
   read: (reader, stamps, place, count) => maps.read(reader, stamps, place, 1, count),
   write: writeEachField,
   skim: skimField,

@@ -22,16 +22,16 @@ import {
   writeEachEntry,
 } from "./encoding.js";
 import type { Content, GrowthLimits, Lattice, View } from "./lattice.js";
-import type { Change, Op, OpRefusal } from "./operation.js";
+import type { Change, Op, OpRefusal, UnstampedChange } from "./operation.js";
 import { assemble, Rest } from "./packed-assembly.js";
-import { ascending, PackedState, type Packing } from "./packed-state.js";
+import { type Absorbs, ascending, PackedState, type Packing } from "./packed-state.js";
 import { type MaybePacked, type OrWhole, WHOLE, withPartialDecoding } from "./partial-decoding.js";
 import type { Skimmer } from "./skimmer.js";
 import type { StampPacker, StampUnpacker } from "./stamp-encoding.js";
 
 /** The trait of an entry that clients see. */
 export const HAS_VALUE = 1;
-/** The trait of an entry with a counter in it. A removal resets a counter, so its dots do not say what becomes of it. */
+/** The trait of an entry with a counter's shards in it. A removal resets them, so dots do not say what becomes of it. */
 export const HAS_COUNTER = 2;
 /** The trait of an entry with pending increments (counter.ts) in it. Forgetting ids changes no other entry. */
 export const HAS_PENDING = 4;
@@ -53,6 +53,11 @@ export interface CausalType<Inner extends DotStore> {
   readonly stores: DotStoreKind<Entries<Inner>>;
   /** The lattice's `refusal` for a part of a state. `elsewhereBytes` is the size of all other entries. */
   refusal(part: State<Inner>, change: Change, limits: GrowthLimits, elsewhereBytes: number): OpRefusal | undefined;
+  /** Whether an edit is accepted whatever the state is, so that no entry has to be decoded to check it. */
+  isNeverRefused?(op: Op): boolean;
+  readonly absorbs?: Absorbs;
+  /** Does any part of `removeObserved` ahead, in a cheaper way. Returns `packed` ITSELF when it changes nothing. */
+  resetCounters?(packed: Packed<Inner>, change: UnstampedChange): Packed<Inner>;
   read(reader: Reader, stamps: StampUnpacker, place: EnclosingContexts, count: number): Entries<Inner>;
   write(writer: Writer, stamps: StampPacker, entries: Entries<Inner>): void;
   readonly skim: SkimStore;
@@ -98,7 +103,7 @@ export function packedCausal<Inner extends DotStore>(type: CausalType<Inner>, by
     {
       packing,
       refusal(packed, change, limits) {
-        if (change.op.kind === "delete") return undefined;
+        if (change.op.kind === "delete" || type.isNeverRefused?.(change.op)) return undefined;
         const { part } = split(packed, type.concernOf(change.op), EMPTY_CONTEXT);
         const refusal = type.refusal(part, change, limits, packed.size - type.sizeOf(part.store));
         // A removed field that was not decoded whole was counted as if it stayed.
@@ -114,7 +119,8 @@ export function packedCausal<Inner extends DotStore>(type: CausalType<Inner>, by
         );
         return assemble(lattice.mutate(part, change), rest);
       },
-      removeObserved(packed, change) {
+      removeObserved(before, change) {
+        const packed = type.resetCounters?.(before, change) ?? before;
         const { part, rest } = split(packed, type.concernOf(change.op), EMPTY_CONTEXT);
         const after = lattice.removeObserved?.(part, change);
         return after === part ? packed : after && assemble(after, rest);
@@ -126,9 +132,12 @@ export function packedCausal<Inner extends DotStore>(type: CausalType<Inner>, by
       },
       pendingUpTo: (packed, upToUs) =>
         lattice.pendingUpTo?.(split(packed, entriesWithPending, EMPTY_CONTEXT).part, upToUs) ?? NO_BYTES,
-      seenBy({ head }, change) {
+      seenBy(after, change) {
+        const { head } = after;
         const seen = joinContexts(head.context, change.context);
-        return change.op.kind !== "delete" && isWholeWhenPruned(seen) ? lattice.seenBy(head, change) : WHOLE;
+        // The context after a delete depends on the values that are left, if there are any.
+        const needsEntries = change.op.kind === "delete" && !stores.isNone(after.sample.store);
+        return !needsEntries && isWholeWhenPruned(seen) ? lattice.seenBy(head, change) : WHOLE;
       },
       view(packed) {
         const context = contextOf(packed);
@@ -166,6 +175,7 @@ function packingOf<Inner extends DotStore>(
     nameLength: nameLengthOf,
     skim: (skimmer, prefix, nameAt) => skimEntry(skimmer, prefix, nameAt, type.skim, 1),
     isRemovedBy: ({ context }, skimmed) => isCovered(skimmed, context),
+    absorbs: type.absorbs,
     nesting: type.typeWithin && {
       bytesMin,
       packingWithin(entryName) {
@@ -185,8 +195,17 @@ function packingOf<Inner extends DotStore>(
   };
 }
 
-/** Whether `seen` covers the entry that was just skimmed; undefined unless the entry is plain and has just one dot. */
+/** Whether the entry that was just skimmed has nothing but reset counters, which no removal changes. */
+export function hasOnlyResetCounters({ isPlain, traits }: Skimmer): boolean {
+  return isPlain && traits === HAS_COUNTER;
+}
+
+/**
+ * Whether a removal of what `seen` covers takes away the entry that was just skimmed, or leaves it as it is. The result
+ * is undefined if the entry has to be decoded for that.
+ */
 function isCovered(skimmed: Skimmer, seen: Context): boolean | undefined {
+  if (hasOnlyResetCounters(skimmed)) return false;
   const isSingle = skimmed.isPlain && skimmed.dots === 1 && (skimmed.traits & HAS_COUNTER) === 0;
   return isSingle ? covers(seen, skimmed.lastDot) : undefined;
 }

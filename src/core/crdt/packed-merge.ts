@@ -2,8 +2,9 @@
  * The merge of two packed states (packed-state.ts).
  *
  * Two replicas mostly differ in a few entries. Entries with equal bytes are copied. An entry that only one side has is
- * copied or left out by a look at its dot, so that the merge with a delete is quick too. Large sets and maps within a
- * map are compared in the same way. Only the other entries are decoded, and go through the merge of the type itself.
+ * copied or left out by a look at its dot, so that the merge with a delete is quick too. For the same reason a counter
+ * that one side has reset is copied. Large sets and maps within a map are compared in the same way. Only the other
+ * entries are decoded, and go through the merge of the type itself.
  */
 import { includes } from "./causal-context.js";
 import { assemble, Rest } from "./packed-assembly.js";
@@ -74,10 +75,24 @@ class Comparison<State extends WithContext, Entry extends Named> {
         nextLeapAt = ours.index + count;
       } else {
         const order = ours.list.compareNames(ours.index, theirs.list, theirs.index);
-        if (order === 0) this.decode([ours, theirs]);
-        else this.takeAlone(order < 0 ? ours : theirs);
+        if (order !== 0) this.takeAlone(order < 0 ? ours : theirs);
+        else if (plain > 0 && this.absorbs(theirs, ours)) this.keepInsteadOf(theirs, ours);
+        else if (plain > 0 && this.absorbs(ours, theirs)) this.keepInsteadOf(ours, theirs);
+        else this.decode([ours, theirs]);
       }
     }
+  }
+
+  private absorbs(side: Side<State, Entry>, other: Side<State, Entry>): boolean {
+    return !this.needsWitness && this.packing.absorbs?.(side.list, side.index, other.list, other.index) === true;
+  }
+
+  /** Takes the entry of one side, and drops the different entry that the other side has under the same name. */
+  private keepInsteadOf(side: Side<State, Entry>, other: Side<State, Entry>): void {
+    side.fate.hasAdded = true;
+    other.fate.hasLost = true;
+    this.keep([side], 1);
+    other.index++;
   }
 
   /** Takes an entry that the other side lacks. */

@@ -49,8 +49,16 @@ export interface Packing<State, Entry> {
    * it is. The result is undefined if the entry has to be decoded for that.
    */
   isRemovedBy(other: State, skimmed: Skimmer): boolean | undefined;
+  /**
+   * Whether the merge of two plain entries with one name is the first of them, whatever the contexts are. It may be
+   * false in any case: then both are decoded.
+   */
+  readonly absorbs?: Absorbs | undefined;
   readonly nesting?: Nesting<State, Entry> | undefined;
 }
+
+type EntryList = Pick<PackedState<WithContext, Named>, "nameAt" | "behindName">;
+export type Absorbs = (list: EntryList, index: number, other: EntryList, otherIndex: number) => boolean;
 
 /** How the entries of a type have lists of entries within them, as a map has sets and maps. */
 export interface Nesting<State, Entry> {

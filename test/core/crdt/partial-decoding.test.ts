@@ -6,8 +6,8 @@ import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { withIds } from "../../../src/core/crdt/idempotency.js";
 import type { Lattice } from "../../../src/core/crdt/lattice.js";
-import { map, packedMap } from "../../../src/core/crdt/map.js";
-import { MAP_DEPTH_MAX } from "../../../src/core/crdt/map-fields.js";
+import { type FieldMap, map, packedMap } from "../../../src/core/crdt/map.js";
+import { MAP_DEPTH_MAX, maps } from "../../../src/core/crdt/map-fields.js";
 import { BODY_BYTES, type EditMap, type EditSet, ID_BYTES, type Op } from "../../../src/core/crdt/operation.js";
 import { PACKED_BYTES_MIN } from "../../../src/core/crdt/partial-decoding.js";
 import { redis } from "../../../src/core/crdt/redis.js";
@@ -31,7 +31,7 @@ const elements = (add: readonly string[], remove: readonly string[] = []): EditS
 });
 const fields = (edit: Partial<EditMap>): EditMap => ({ ...NOTHING, ...edit });
 const registers = (names: readonly string[], json = "1") => fields({ set: names.map((name) => [name, json]) });
-const count = (name: string) => fields({ counters: [[name, { kind: "add", by: 1 }]] });
+const count = (...names: string[]) => fields({ counters: names.map((name) => [name, { kind: "add", by: 1 }]) });
 const edits = (...all: AnyEdit[]): Op => ({ kind: "edit-redis", nowMs: 0, edits: all });
 const expire = (atMs: number | undefined): AnyEdit => ({ kind: "expire", atMs, when: "always" });
 
@@ -131,6 +131,23 @@ const SUBJECTS: readonly Subject[] = [
       fields({ remove: ["within"], set: [["name 006", "2"]] }),
       registers(["many"]),
       DELETE,
+    ],
+  },
+  {
+    name: "a map of counters",
+    lattice: map as Lattice<unknown>,
+    grow: [
+      count("oldest", ...NAMES.slice(0, 60)),
+      count(...NAMES.slice(30, 90)),
+      fields({ maps: [["within", count(...NAMES.slice(0, 60))]] }),
+    ],
+    changes: [
+      count("name 001", "name 040", "new"),
+      DELETE,
+      fields({ remove: [...NAMES.slice(0, 50), "within"] }),
+      fields({ maps: [["within", fields({ remove: NAMES.slice(0, 40) })]] }),
+      fields({ maps: [["within", count("name 000", "name 020")]] }),
+      registers(["name 001", "a register"]),
     ],
   },
   ...(["hash", "set", "zset"] as const).map(redisSubject),
@@ -260,6 +277,42 @@ test("a map forgets ids, and merges with one that has not, without decoding the 
     }
   }
   assert.ok(largestDecoded() <= PACKED_BYTES_MIN, `${largestDecoded()} bytes`);
+});
+
+test("counters that are reset already are not decoded for a removal, nor for its merge", (context) => {
+  const packed = packedMap(PACKED_BYTES_MIN);
+  const first = map.mutate(map.bottom, changeOf(count(...NAMES), at(100, 1n)));
+  const before = map.mutate(first, changeOf(count(...NAMES.slice(100)), at(200, 2n)));
+  const { mock } = context.mock.method(maps, "read");
+  for (const op of [DELETE, fields({ remove: NAMES })]) {
+    const change = { op, stamp: at(300, 1n), context: before.context };
+    const observed = map.removeObserved?.(before, change) as FieldMap;
+    const expected = map.mutate(observed, change);
+    const older = packed.decode(map.encode(before));
+    const state = packed.decode(map.encode(observed));
+    assert.equal(packed.merge(state, older), state);
+    assert.ok(equalBytes(packed.encode(packed.merge(older, state)), map.encode(observed)));
+    assert.equal(packed.refusal(state, change, DEFAULT_LIMITS), undefined);
+    const after = packed.mutate(state, change);
+    assert.ok(equalBytes(packed.encode(after), map.encode(expected)));
+    assert.deepEqual(packed.seenBy(after, change), map.seenBy(expected, change));
+    assert.equal(packed.merge(older, after), after);
+  }
+  const decoded = mock.calls.reduce((sum, { result }) => sum + (result?.length ?? 0), 0);
+  assert.ok(decoded < 10, `${decoded} fields were decoded`);
+});
+
+test("a delete, and its merge, do not decode counters that have one pending increment", (context) => {
+  const packed = packedMap(PACKED_BYTES_MIN);
+  const id = { id: Buffer.alloc(ID_BYTES), body: Buffer.alloc(BODY_BYTES) };
+  const before = map.mutate(map.bottom, { ...changeOf(count(...NAMES), at(100, 1n)), id });
+  const change = { op: DELETE, stamp: at(300, 1n), context: before.context };
+  const { mock } = context.mock.method(maps, "read");
+  const state = packed.decode(map.encode(before));
+  assert.equal(packed.removeObserved?.(state, change), state);
+  const merged = packed.merge(state, packed.mutate(state, change));
+  assert.ok(equalBytes(packed.encode(merged), map.encode(map.mutate(before, change))));
+  assert.ok(mock.callCount() < 10, `${mock.callCount()} fields were decoded`);
 });
 
 test("entries that are out of order, repeated, or not as many as announced are refused", () => {
