@@ -7,6 +7,7 @@ import type { Failure, ReadOutcome, WriteOutcome } from "../../../src/core/coord
 import { type Context, EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { ALL_ROWS, encodeRow, orderedToken } from "../../../src/core/replica/rows.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
+import { CALM } from "../../../src/sim/transport.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { tokenOf } from "../../../src/util/hash.js";
 
@@ -433,6 +434,23 @@ test("an acknowledged QUORUM write survives the crash of all nodes", () => {
     cluster.startAll();
     assert.equal(textOf(get(cluster, "n1", "QUORUM")), `round ${round}`);
   }
+});
+
+test("an acknowledgement that arrives twice counts as one owner", () => {
+  const cluster = clusterOf();
+  cluster.network.weather = { ...CALM, duplicateRate: 1 };
+  cluster.network.pause("n3");
+  const failure = failureOf(put(cluster, "n1", "x", "ALL"));
+  assert.deepEqual([failure.kind, failure.required, failure.received], ["timeout", 3, 2]);
+});
+
+test("a write that arrives twice is acknowledged only when its first copy is durable", () => {
+  const cluster = clusterOf();
+  cluster.network.weather = { ...CALM, duplicateRate: 1 };
+  // The second copy changes nothing, and arrives long before the commit of the first one ends.
+  cluster.storage("n2").commitMs = 100;
+  assert.ok(put(cluster, "n1", "x", "ALL").ok);
+  assert.ok(isStoredAt(cluster, "n2"));
 });
 
 test("loss, duplication and reorder change no answer", () => {

@@ -116,6 +116,15 @@ test("the slow walk finds a key that was damaged in a running node, and a row th
   assert.ok(isWhole(cluster));
 });
 
+test("the slow walk reports a row that the disk cannot read, and it is repaired though no client asks for it", () => {
+  const cluster = filled("gap", { scrubIntervalMs: 10_000 });
+  cluster.disk("n2").damage(rowsOf(cluster, "n2")[250] as Uint8Array);
+  cluster.run(30_000);
+  assert.ok(foundAt(cluster, "n2", "gap") > 0);
+  assert.equal(cluster.disk("n2").unreadable.size, 0);
+  assert.ok(isWhole(cluster));
+});
+
 test("a row that has disappeared comes back, even if its leaf takes several turns to check", () => {
   const cluster = filled("long leaves", { treeLeavesMax: 1, scanRowsMax: 16, scrubIntervalMs: 1000 });
   const row = rowsOf(cluster, "n2")[250] as Uint8Array;

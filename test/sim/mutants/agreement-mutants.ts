@@ -11,7 +11,7 @@ const ACCEPTOR = "core/replica/acceptor.js";
 const COORDINATOR = "core/coordinator/agreement.js";
 const JOIN = "core/repair/agreement-join.js";
 
-export interface AgreementMutant extends Mutant {
+export interface AgreementMutant extends Omit<Mutant, "killedBy"> {
   /** A walk that kills it. Undefined: no walk of the record does. */
   readonly killedBy: { readonly nodes: number; readonly seed: number } | undefined;
 }

@@ -11,7 +11,7 @@ const ROOT = fileURLToPath(new URL("../../../../", import.meta.url));
 export const SOUND_BUILD = join(ROOT, "dist");
 
 /** The changed files of a mutant by name, with their new text. Throws if an edit no longer applies. */
-export function changedFiles({ name, edits }: Mutant): Map<string, string> {
+export function changedFiles({ name, edits }: Omit<Mutant, "killedBy">): Map<string, string> {
   const changed = new Map<string, string>();
   for (const edit of edits) {
     const before = changed.get(edit.file) ?? readFileSync(join(SOUND_BUILD, "src", edit.file), "utf8");
@@ -25,7 +25,7 @@ export function changedFiles({ name, edits }: Mutant): Map<string, string> {
 }
 
 /** Copies the build and applies the mutant's edits; returns the folder. Remove it with `removeBuild`. */
-export function makeBuild(mutant: Mutant): string {
+export function makeBuild(mutant: Omit<Mutant, "killedBy">): string {
   const changed = changedFiles(mutant);
   const folder = mkdtempSync(join(tmpdir(), "murmur-mutant-"));
   cpSync(join(SOUND_BUILD, "src"), join(folder, "src"), { recursive: true });

@@ -178,6 +178,7 @@ export const ASK_MUTANTS: readonly Mutant[] = [
     name: "repeated-ack-counts-twice",
     defect: "an acknowledgement that arrives twice counts as two owners",
     needs: withFault("duplication"),
+    killedBy: ["core/coordinator/paths.test", "an acknowledgement that arrives twice"],
     edits: [
       {
         file: RPC,

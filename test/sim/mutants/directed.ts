@@ -5,9 +5,7 @@ import { cpSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { changedFiles, makeBuild, removeBuild, SOUND_BUILD } from "./build.js";
-import type { Mutant } from "./mutant.js";
-
-type DirectedMutant = Mutant & { readonly killedBy: readonly [file: string, words: string] };
+import type { DirectedMutant } from "./mutant.js";
 
 export function testDirected(mutants: readonly DirectedMutant[]): void {
   // A copy of the build takes longer than most of the tests, so all mutants share one.

@@ -26,6 +26,14 @@ export interface Mutant {
   readonly needs?: (script: Script) => boolean;
   /** Each run passes alone, but two runs of one seed differ. So each seed is run twice. */
   readonly isErratic?: boolean;
+  /** A test that fails with the defect: its file below `test`, and words of its name. Such a mutant has no recorded seed. */
+  readonly killedBy?: readonly [file: string, words: string];
+}
+
+export type DirectedMutant = Mutant & Required<Pick<Mutant, "killedBy">>;
+
+export function isDirected(mutant: Mutant): mutant is DirectedMutant {
+  return mutant.killedBy !== undefined;
 }
 
 /** The text after the edits. Throws if one no longer applies. */

@@ -4,11 +4,15 @@
  * The recorded seeds are tried first. After a change of the store they may pass, and then other seeds are tried,
  * which takes minutes per mutant on a slow machine. So this test has a time limit, and takes only mutants of the record;
  * `npm run mutants` tries all and writes it.
+ *
+ * A few mutants that seeds seldom kill are not in the record. They name a test that must fail instead.
  */
 import assert from "node:assert/strict";
 import { availableParallelism } from "node:os";
 import { test } from "node:test";
+import { testDirected } from "./directed.js";
 import { hunt, SEEDS_MAX, SoundBuild } from "./hunt.js";
+import { isDirected } from "./mutant.js";
 import { MUTANTS } from "./mutants.js";
 import { readKills } from "./record.js";
 
@@ -39,3 +43,5 @@ test(`mutants are killed within ${SEEDS_MAX} seeds that pass without a defect`, 
     await sound.close();
   }
 });
+
+testDirected(MUTANTS.filter(isDirected));

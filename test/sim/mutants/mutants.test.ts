@@ -9,7 +9,7 @@ import { FEED_MUTANTS } from "./feed-mutants.js";
 import { checkerOf, SEEDS_MAX } from "./hunt.js";
 import { DIRECTED_INDEX_MUTANTS } from "./index-mutants.js";
 import { LAYOUT_MUTANTS } from "./layout-mutants.js";
-import { edited } from "./mutant.js";
+import { edited, isDirected } from "./mutant.js";
 import { MUTANTS } from "./mutants.js";
 import { readKills } from "./record.js";
 
@@ -43,18 +43,13 @@ test("a mutant whose text is not found exactly once is an error", () => {
 
 /**
  * No seed is known that kills them: the simulation seldom draws their faults. coordinator/range.test.ts,
- * coordinator/repeated-writes.test.ts, repair/hints.test.ts and replica/old-copies.test.ts fail with them.
+ * coordinator/repeated-writes.test.ts and repair/hints.test.ts fail with them.
  */
-const UNKILLED = new Set([
-  "page-goes-on-past-the-shortest",
-  "late-write-is-new",
-  "hint-given-up-at-once",
-  "old-copy-lives-on",
-]);
+const UNKILLED = new Set(["page-goes-on-past-the-shortest", "late-write-is-new", "hint-given-up-at-once"]);
 
-test("the record has a seed that kills each mutant, and the docs have the same table", () => {
+test("the record has a seed that kills each mutant that names no test", () => {
   const kills = readKills();
-  const known = MUTANTS.map(({ name }) => name).filter((name) => !UNKILLED.has(name));
+  const known = MUTANTS.filter((mutant) => !isDirected(mutant) && !UNKILLED.has(mutant.name)).map(({ name }) => name);
   assert.deepEqual([...kills.keys()], known);
   for (const [name, { seed }] of kills) assert.ok(seed >= 1 && seed <= SEEDS_MAX, name);
 });

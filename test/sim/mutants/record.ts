@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { Kill } from "./hunt.js";
-import type { Mutant } from "./mutant.js";
+import { isDirected, type Mutant } from "./mutant.js";
 
 const ROOT = fileURLToPath(new URL("../../../../", import.meta.url));
 const RECORD_FILE = join(ROOT, "test", "sim", "mutants", "killed.json");
@@ -14,11 +14,11 @@ export function readKills(): Kills {
   return new Map(Object.entries(JSON.parse(readFileSync(RECORD_FILE, "utf8")) as Record<string, Kill>));
 }
 
-/** Writes the record, in the order of the mutants. */
+/** Writes the record, in the order of the mutants. Those that name a test are left out. */
 export function writeKills(kills: Kills, mutants: readonly Mutant[]): void {
-  const kept = mutants.flatMap(({ name }) => {
-    const kill = kills.get(name);
-    return kill === undefined ? [] : [[name, kill] as const];
+  const kept = mutants.flatMap((mutant) => {
+    const kill = kills.get(mutant.name);
+    return kill === undefined || isDirected(mutant) ? [] : [[mutant.name, kill] as const];
   });
   writeFileSync(RECORD_FILE, `${JSON.stringify(Object.fromEntries(kept), undefined, 2)}\n`);
 }

@@ -72,6 +72,7 @@ export const HEAL_MUTANTS: readonly Mutant[] = [
     name: "scrubber-passes-over-gaps",
     defect: "the scrubber skips rows that the disk cannot read, and does not report them",
     needs: scrubs,
+    killedBy: ["core/repair/scrub.test", "a row that the disk cannot read"],
     edits: [{ file: SCRUB, find: 'this.note("gap");', replace: "return;" }],
   },
   {

@@ -151,6 +151,7 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     name: "reads-nothing-first",
     defect: "a delete removes what one owner has, without reading the others first",
     needs: withChangesOf("counter", "set"),
+    killedBy: ["core/coordinator/deletes.test", "a delete with the older context is refused"],
     edits: [
       {
         file: COORDINATOR,
