@@ -160,12 +160,13 @@ async function compare(cluster: TestCluster, pair: Pair, size: number, plan: Pla
     stringMs.push(await cpuMsOf(pair.string));
     elementMs.push(await cpuMsOf(pair.element));
   }
+  // The system counts CPU time in steps of 10 ms, and not at all where it has no /proc.
+  const isCounted = !elementMs.includes(0) && !stringMs.includes(0);
   return {
     request: pair.name,
     elements: size.toLocaleString("en-US"),
-    "CPU ms": spreadOf(elementMs),
-    "for the string": spreadOf(stringMs),
-    // The system counts CPU time in steps of 10 ms, and not at all where it has no /proc.
-    ratio: stringMs.includes(0) ? undefined : ratioSpread(elementMs, stringMs),
+    "CPU ms": isCounted ? spreadOf(elementMs) : undefined,
+    "for the string": isCounted ? spreadOf(stringMs) : undefined,
+    ratio: isCounted ? ratioSpread(elementMs, stringMs) : undefined,
   };
 }

@@ -12,6 +12,9 @@ export const MEASURED = circumstances(OPTIONS);
 /** Those that start no processes are run with every test, the others in bench.long.ts. */
 export const ALONE: readonly string[] = ["layout", "detection", "fan-out", "lattices", "transport"];
 
+/** These start several clusters, one after the other, and so take longest. */
+export const IN_PARTS: readonly string[] = ["big-keys", "indexes", "feed"];
+
 /** Runs a bench tiny and looks at what it says. */
 export async function assertRuns(name: string): Promise<void> {
   const load = BENCHES.get(name)?.load;

@@ -1,0 +1,50 @@
+/** The benches that need more than one kind of process or cluster, each run tiny; the profile; the end by a signal. */
+import assert from "node:assert/strict";
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { readdirSync, readFileSync } from "node:fs";
+import { test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { profiled } from "../../bench/profile/profile.js";
+import { closingAfter, temporaryFolder } from "../../bench/shared/closing.js";
+import { eventually } from "../eventually.js";
+import { assertRuns, IN_PARTS } from "./shape.js";
+
+const REDIS = "redis";
+const RUN = fileURLToPath(new URL("../../bench/run.js", import.meta.url));
+const skip = spawnSync("redis-benchmark", ["--version"]).status === 0 ? false : "redis-benchmark is not installed";
+
+for (const name of IN_PARTS) test(`bench ${name}`, () => assertRuns(name));
+
+test("bench redis, with a profile for each command", { skip }, async () => {
+  const { tables } = await profiled(() => assertRuns(REDIS));
+  const parts = tables.find(({ title }) => title.startsWith("Profile of INCR:"))?.rows.map(({ part }) => part);
+  for (const part of ["SQLite", "system calls", "core/coordinator"]) assert.ok(parts?.includes(part), `${parts}`);
+});
+
+test("a bench that is killed leaves no process and no folder behind", { skip }, () =>
+  closingAfter(async (keep) => {
+    const { path } = keep(temporaryFolder());
+    const bench = spawn(process.execPath, [RUN, REDIS], { env: { ...process.env, TMPDIR: path } });
+    keep({ close: async () => void bench.kill("SIGKILL") });
+    await once(bench.stderr, "data");
+    const processes = descendantsOf(bench.pid as number);
+    assert.ok(processes.length >= 6, "three nodes and three servers of Redis run");
+    bench.kill("SIGKILL");
+    await eventually(() => readdirSync(path).length === 0 && !processes.some(isRunning));
+  }),
+);
+
+function descendantsOf(pid: number): number[] {
+  const children = readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").split(" ").filter(Boolean).map(Number);
+  return children.flatMap((child) => [child, ...descendantsOf(child)]);
+}
+
+/** A process that has ended stays listed, in the state Z, until its new parent has collected it. */
+function isRunning(pid: number): boolean {
+  try {
+    return !/\) Z /.test(readFileSync(`/proc/${pid}/stat`, "utf8"));
+  } catch {
+    return false;
+  }
+}
