@@ -7,12 +7,18 @@ import { Nodes, type Settings } from "./cluster.js";
 import { bucketsOf, operations, requestOf } from "./requests.js";
 import { Sender } from "./sender.js";
 
+/** With more partitions, each of these requests keeps the nodes busy for seconds, and together they take minutes. */
+const MANY_PARTITIONS = 4096;
+const TAKES_EACH_PARTITION = /^\/v1\/(layout|feeds|indexes)\b/;
+
 const nodes = new Nodes(JSON.parse(process.argv[2] as string) as Settings);
 
 async function askAll(index: number): Promise<void> {
   const sender = new Sender(nodes.config.nodes[index]?.http as number, nodes.config.limits.connectionsPendingMax);
   // A flush waits for the node that is stopped.
-  const asked = operations().filter(({ path }) => !path.includes("64/") && !path.endsWith("/flush"));
+  const asked = operations()
+    .filter(({ path }) => !path.includes("64/") && !path.endsWith("/flush"))
+    .filter(({ path }) => nodes.config.partitions <= MANY_PARTITIONS || !TAKES_EACH_PARTITION.test(path));
   const timeout = { in: "query", name: "timeout", text: "500ms" } as const;
   for (const operation of asked) {
     const hasTimeout = operation.parameters.some(({ name }) => name === timeout.name);

@@ -82,6 +82,15 @@ export function sampled(random: Random, all: readonly Extreme[], count: number):
   });
 }
 
+/** Nodes that compare more partitions than this in a millisecond do nothing else, and their test does not end in time. */
+const PARTITIONS_PER_MS_MAX = 500;
+
+/** Whether a file is valid, and its settings leave the nodes time for requests. One extreme alone always runs. */
+function isBearable(config: ClusterConfig | undefined, others: readonly Line[]): boolean {
+  if (config === undefined) return false;
+  return others.length === 0 || config.partitions / config.limits.syncIntervalMs <= PARTITIONS_PER_MS_MAX;
+}
+
 /** The extremes in groups of up to `size`, each of which makes a valid file of `file`. */
 export function grouped(file: Settings, all: readonly Extreme[], size: number): Line[][] {
   const groups: Line[][] = [];
@@ -90,7 +99,7 @@ export function grouped(file: Settings, all: readonly Extreme[], size: number): 
     const fits = (group: Line[]) =>
       group.length < size &&
       !extreme.some((line) => isIn(group, line)) &&
-      configOf(withSettings(file, [...group, ...extreme])) !== undefined;
+      isBearable(configOf(withSettings(file, [...group, ...extreme])), group);
     const group = groups.find(fits);
     if (group !== undefined) group.push(...extreme);
     else if (fits([])) groups.push([...extreme]);
