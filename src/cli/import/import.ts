@@ -71,6 +71,8 @@ class ImportRun {
   private failures = 0;
   /** A write was sent with an idempotency key, so a later run needs the name of this import. */
   hasSentIdempotencyKey = false;
+  /** How many records have been read from the file, with those of earlier runs. */
+  recordsRead = 0;
 
   constructor(
     private readonly plan: ImportPlan,
@@ -124,6 +126,7 @@ class ImportRun {
 
   private async *recordsFrom(place: number, records: AsyncIterable<ImportRecord>): AsyncGenerator<ImportRecord> {
     for await (const record of records) {
+      this.recordsRead++;
       if ("write" in record) this.seen?.add(idOf(record.write), record.place);
       if (record.place >= place) yield record;
     }
@@ -287,7 +290,7 @@ async function runImport(preparation: Preparation): Promise<ExitCode> {
       );
     }
   });
-  const line = new ProgressLine(() => progressState(identity.fileBytes, source, begin, run.settled, line.elapsedMs));
+  const line = new ProgressLine(() => progressState(identity.fileBytes, source, begin, run, line.elapsedMs));
   const saving = setInterval(save, CHECKPOINT_EVERY_MS);
   const offSignals = onStopSignals(
     () => run.stop(),
@@ -331,11 +334,13 @@ function progressState(
   bytes: number,
   source: Source,
   begin: Progress,
-  { stored: records, failed }: ImportProgress,
+  { settled: { stored: records, failed }, recordsRead }: ImportRun,
   elapsedMs: number,
 ) {
   const perSecond = ((records - begin.records) / elapsedMs) * 1000;
-  const share = bytes === 0 ? undefined : source.bytesRead() / bytes;
+  // The file is read up to two windows ahead of what is stored.
+  const doneOfRead = Math.min(1, (records + failed) / Math.max(1, recordsRead));
+  const share = bytes === 0 ? undefined : (source.bytesRead() / bytes) * doneOfRead;
   const left = share === undefined || share === 0 ? "" : `, ${span((elapsedMs * (1 - share)) / share)} left`;
   const failures = failed > 0 ? `, ${grouped(failed)} failed` : "";
   return { share, text: `${grouped(records)} records, ${grouped(perSecond)}/s${left}${failures}` };
