@@ -22,7 +22,7 @@ export type Keep = <Kept extends Closable>(thing: Kept) => Kept;
 const open = new Set<() => Promise<void>>();
 
 let onInterrupt: (() => void) | undefined;
-let hasClosedAll = false;
+let hasSignal = false;
 let working = 0;
 let offSignals: (() => void) | undefined;
 
@@ -31,7 +31,10 @@ let offSignals: (() => void) | undefined;
  * bench that only computes would never come to run a handler.
  */
 export function interruptWith(interrupt: () => void): void {
-  onInterrupt = interrupt;
+  onInterrupt = () => {
+    hasSignal = true;
+    interrupt();
+  };
 }
 
 /** Runs `work`, and then closes what it has kept, the last first. */
@@ -52,13 +55,12 @@ export async function closingAfter<Result>(work: (keep: Keep) => Promise<Result>
 
 /** Closes everything that is still open, and waits for it. */
 export async function closeAll(): Promise<void> {
-  hasClosedAll = true;
   await Promise.all([...open].map((close) => close()));
 }
 
 /** Whether the bench has been interrupted, so that it must start nothing more. */
-export function isClosingAll(): boolean {
-  return hasClosedAll;
+export function wasInterrupted(): boolean {
+  return hasSignal;
 }
 
 /** A temporary folder; closing removes it. */

@@ -1,7 +1,7 @@
 /** Collects the figures of a long bench, so that neither a failure nor an interruption loses those that are there. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Missing } from "../other-stores/store.js";
-import { isClosingAll } from "./closing.js";
+import { wasInterrupted } from "./closing.js";
 import type { BenchOptions, Result, Table } from "./report.js";
 
 const FILL_TRIES = 8;
@@ -32,7 +32,7 @@ export class Findings {
     try {
       return await work();
     } catch (error) {
-      if (this.options.tiny === true || isClosingAll()) throw error;
+      if (this.options.tiny === true || wasInterrupted()) throw error;
       const isMissing = error instanceof Missing;
       const note = isMissing ? `Without ${step}: ${error.message}` : `FAILED: ${step}: ${error}`;
       this.hasFailed ||= !isMissing;
@@ -68,7 +68,7 @@ export async function patiently(write: () => Promise<unknown>): Promise<unknown>
     try {
       return await write();
     } catch (error) {
-      if (tries === FILL_TRIES || isClosingAll()) throw error;
+      if (tries === FILL_TRIES || wasInterrupted()) throw error;
       await sleep(FILL_PAUSE_MS);
     }
   }
