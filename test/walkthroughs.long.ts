@@ -68,7 +68,8 @@ class Reader {
 
   private async run(commands: string): Promise<void> {
     const { NODE_TEST_CONTEXT: _context, FORCE_COLOR: _color, ...inherited } = process.env;
-    const env = { ...inherited, MURMUR_CONFIG: this.cluster?.file };
+    // The command names itself by this variable in its hints, and npx sets it.
+    const env = { ...inherited, MURMUR_CONFIG: this.cluster?.file, npm_lifecycle_event: "npx" };
     const script = commands.replaceAll("npx murmur", `node "${MAIN_FILE}"`);
     const options = { cwd: this.folder, env, timeout: COMMAND_MS_MAX };
     const { stdout } = await promisify(execFile)("sh", ["-ec", `exec 2>&1\n${script}`], options).catch((error) =>
