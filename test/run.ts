@@ -28,6 +28,9 @@ const SHORT_MINUTES_MAX = 15;
 const LONG_FILE_MINUTES_MAX = 8;
 const LONG_MINUTES_MAX = 60;
 const MS_PER_MINUTE = 60_000;
+/** A failed test with its error, in the Test Anything Protocol. */
+const FAILURE = /^ *not ok .*?^ *\.\.\.$/gms;
+const FAILURE_LENGTH_MAX = 3000;
 /**
  * The folders that share a process, because they run much the same code. Any other folder has its own. Those that take
  * longest start first, so that no core is idle at the end.
@@ -109,35 +112,39 @@ function runShort(): Promise<number> {
 
 async function runLong(): Promise<number> {
   const failed: string[] = [];
+  const failures: string[] = [];
   const endMs = performance.now() + LONG_MINUTES_MAX * MS_PER_MINUTE;
-  const runInTurn = async (queue: string[], runner: typeof run) => {
+  const runInTurn = async (queue: string[]) => {
     while (queue.length > 0 && !isInterrupted) {
       const name = queue.shift() as string;
       const startedMs = performance.now();
       const minutesMax = Math.min(LONG_FILE_MINUTES_MAX, (endMs - startedMs) / MS_PER_MINUTE);
-      const code = minutesMax > 0 ? await runner([compiled(name)], minutesMax, () => [name]) : 1;
+      const { code, output } = minutesMax > 0 ? await runAndShow(name, minutesMax) : { code: 1, output: "" };
       const seconds = Math.round((performance.now() - startedMs) / 1000);
       if (code !== 0) failed.push(name);
+      failures.push(...(output.match(FAILURE) ?? []));
       process.stderr.write(`${code === 0 ? "ok" : "FAILED"} ${name} (${seconds} s)\n`);
     }
   };
   const alone = sources.filter((name) => ALONE.some((start) => name.startsWith(start)));
   const patient = sources.filter((name) => !alone.includes(name));
-  if (patient.length === 1) await runInTurn(patient, run);
-  else await Promise.all([runInTurn(patient, runAndShow), runInTurn(patient, runAndShow)]);
-  await runInTurn(alone, run);
+  await Promise.all([runInTurn(patient), runInTurn(patient)]);
+  await runInTurn(alone);
+  // The end of a long output is what one reads, and often all that is kept.
+  for (const failure of failures) process.stdout.write(`${failure.slice(0, FAILURE_LENGTH_MAX)}\n`);
   if (failed.length > 0) process.stderr.write(`failed: ${failed.join(", ")}\n`);
   return failed.length === 0 && !isInterrupted ? 0 : 1;
 }
 
 /** Shows the output only at the end, so that it is not mixed with that of another run. */
-async function runAndShow(files: readonly string[], minutesMax: number, running: () => string[]): Promise<number> {
+async function runAndShow(name: string, minutesMax: number): Promise<{ code: number; output: string }> {
   const file = join(mkdtempSync(join(scratch, "run-")), "output");
-  const output = openSync(file, "w");
-  const code = await run(files, minutesMax, running, output);
-  closeSync(output);
-  process.stdout.write(readFileSync(file));
-  return code;
+  const descriptor = openSync(file, "w");
+  const code = await run([compiled(name)], minutesMax, () => [name], descriptor);
+  closeSync(descriptor);
+  const output = readFileSync(file, "utf8");
+  process.stdout.write(output);
+  return { code, output };
 }
 
 /** `running` names the tests that are not over. */

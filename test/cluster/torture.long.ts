@@ -8,6 +8,6 @@ import { torture } from "./torture/torture.js";
 test("five nodes lose no acknowledged write in a minute of faults", async () => {
   const said: string[] = [];
   const report = await torture({ minutes: 1, nodes: 5, seed: SEED, say: (sentence) => said.push(sentence) });
-  assert.ok(report.ok, `${said.join("\n")}\n${textOf(report)}`);
+  assert.ok(report.ok, [...report.violations, ...said, textOf(report)].join("\n"));
   assert.ok(report.operations.safe > 100, textOf(report));
 });
