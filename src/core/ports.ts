@@ -100,7 +100,12 @@ export interface Write {
 }
 
 /** The reason why a commit failed. Errors after which a node cannot continue are not reported: they end the process. */
-export type StorageError = { readonly kind: "full" | "io"; readonly detail: string };
+export type StorageError = {
+  readonly kind: "full" | "io";
+  readonly detail: string;
+  /** Whether the commit has met a damaged page, so that the same writes will fail until the store is rebuilt. */
+  readonly isDamage?: boolean;
+};
 
 /** A stored row. The reader must not change its bytes. */
 export interface Row {
@@ -167,7 +172,7 @@ export interface Storage {
    */
   claimRoom(bytes: number): boolean;
   /**
-   * Rebuilds a store whose keys are out of order, from all rows that can still be read. `onDone` gets their number, or
+   * Rebuilds a store whose structure is damaged, from all rows that can still be read. `onDone` gets their number, or
    * undefined if the rebuild failed. Until then commits wait, and reads may throw `StorageDamage`.
    */
   rebuild(onDone: (rows: number | undefined) => void): void;

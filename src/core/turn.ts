@@ -18,6 +18,7 @@ export class Turn {
   private running = false;
   private readonly localQueue: Array<() => void> = [];
   private readonly answers: Array<() => void> = [];
+  private readonly damageListeners: Array<() => void> = [];
 
   /** The ports for the parts of the node: each callback runs as a turn of its own. */
   readonly world: World;
@@ -56,6 +57,16 @@ export class Turn {
     this.answers.push(callback);
   }
 
+  /** Calls `listener` after each commit of any part of the node that has failed on a damaged page. */
+  onDamagedCommit(listener: () => void): void {
+    this.damageListeners.push(listener);
+  }
+
+  private onCommitted(onDone: (error?: StorageError) => void, error: StorageError | undefined): void {
+    onDone(error);
+    if (error?.isDamage) for (const listener of this.damageListeners) listener();
+  }
+
   private turningClock(): Clock {
     const { clock } = this.raw;
     return {
@@ -84,7 +95,7 @@ export class Turn {
       isSlow: (read) => storage.isSlow?.(read) === true,
       readAhead: (reads, onCached) => storage.readAhead?.(reads, () => this.run(onCached)) === true,
       commit: (batch: readonly Write[], onDone: (error?: StorageError) => void) =>
-        storage.commit(batch, (error) => this.run(() => onDone(error))),
+        storage.commit(batch, (error) => this.run(() => this.onCommitted(onDone, error))),
       rebuild: (onDone) => storage.rebuild((rows) => this.run(() => onDone(rows))),
       file: storage.file,
       identity: () => storage.identity(),

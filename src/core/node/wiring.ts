@@ -464,6 +464,7 @@ function openRepair(opened: Opened) {
   const antiEntropy = new AntiEntropy(shared, others);
   const tombstoneCollection = new TombstoneCollection(shared);
   const storeRebuild = new StoreRebuild(shared);
+  node.turn.onDamagedCommit(() => storeRebuild.begin("a page cannot be written"));
   const rowRepair = new RowRepair(shared);
   const scrub = new Scrub(shared);
   const checkIndexes: IndexParts["upkeep"]["run"] = (order, onEnd) => all().indexes.upkeep.run(order, onEnd);

@@ -1,8 +1,9 @@
 /**
- * Store rebuild: replaces a store whose keys are out of order.
+ * Store rebuild: replaces a store whose structure is damaged.
  *
  * A flipped bit can break the order of SQLite's tree. Then a search for one row may find another one, or none, so rows
- * cannot be repaired one by one, and "absent" means nothing. The node does this:
+ * cannot be repaired one by one, and "absent" means nothing. A flipped bit can also leave a page that is still read
+ * correctly, but fails each commit that changes it. In both cases the node does this:
  *
  * 1. It renews its incarnation, and is not ready from now on.
  * 2. It copies all readable records into a new file, which replaces the old one.
@@ -11,7 +12,7 @@
  *
  * Without enough space for a new file, the node takes writes but is not ready until a later attempt succeeds.
  *
- * If keys are out of order again within `salvageIntervalMs`, the store is not rebuilt again: its disk is broken.
+ * If the store is damaged again within `salvageIntervalMs`, the store is not rebuilt again: its disk is broken.
  */
 
 import type { Limits } from "../config/limits.js";
@@ -29,27 +30,29 @@ interface StoreRebuildParts extends Pick<World, "clock" | "storage" | "meter" | 
   readonly onRebuilt: () => void;
 }
 
+/** How often the new incarnation is committed. Each try fails if it shares its group with a write to the damaged page. */
+const RENEWAL_TRIES_MAX = 100;
+
 export class StoreRebuild {
   private notBeforeMs = Number.NEGATIVE_INFINITY;
   private cancel: Cancel | undefined;
   private isStopped = false;
+  private hasWarned = false;
 
   constructor(private readonly parts: StoreRebuildParts) {}
 
-  /** Keys were found out of order. */
-  begin(): void {
-    const { clock, limits, log, hybridClock, storage, readiness } = this.parts;
+  /** Begins a rebuild. `damage` says for the log what was found. */
+  begin(damage = "its keys are out of order"): void {
+    const { clock, limits, log, hybridClock, readiness } = this.parts;
     const nowMs = clock.nowMs();
-    if (nowMs < this.notBeforeMs) return;
+    if (this.isStopped) return;
+    if (nowMs < this.notBeforeMs) return this.warnOfBrokenDisk(damage);
+    this.hasWarned = false;
     this.notBeforeMs = nowMs + limits.salvageIntervalMs;
-    log.warn("the store is damaged (its keys are out of order); copying all readable records into a new file");
+    log.warn(`the store is damaged (${damage}); copying all readable records into a new file`);
     readiness.isBlocked = true;
     hybridClock.renew("the store is damaged and is being rebuilt");
-    // A file with missing rows must never lie on disk together with an incarnation that was ready.
-    storage.commit([], (error) => {
-      if (error === undefined) storage.rebuild((rows) => this.onRebuilt(rows));
-      else this.onRebuilt(undefined);
-    });
+    this.copyAfterRenewal(damage, RENEWAL_TRIES_MAX);
   }
 
   stop(): void {
@@ -60,14 +63,32 @@ export class StoreRebuild {
     if (readiness.isBlocked) hybridClock.isUnchecked = true;
   }
 
-  private onRebuilt(rows: number | undefined): void {
+  /** A file with missing rows must never lie on disk together with an incarnation that was ready. */
+  private copyAfterRenewal(damage: string, triesLeft: number): void {
+    const { storage, hybridClock } = this.parts;
+    storage.commit([], (error) => {
+      if (error === undefined) return storage.rebuild((rows) => this.onRebuilt(damage, rows));
+      if (!error.isDamage || triesLeft === 1 || this.isStopped) return this.onRebuilt(damage, undefined);
+      // This commits the new incarnation again.
+      hybridClock.advance();
+      this.copyAfterRenewal(damage, triesLeft - 1);
+    });
+  }
+
+  private warnOfBrokenDisk(damage: string): void {
+    if (this.hasWarned || this.parts.readiness.isBlocked) return;
+    this.hasWarned = true;
+    this.parts.log.warn(`the store is damaged again soon after its rebuild (${damage}): replace this node's disk`);
+  }
+
+  private onRebuilt(damage: string, rows: number | undefined): void {
     const { clock, limits, log, merkle, meter, hybridClock, readiness, onRebuilt } = this.parts;
     meter.count("murmur_store_rebuilds_total", { end: rows === undefined ? "failed" : "complete" });
     if (rows === undefined) {
       log.warn(
         "the store could not be rebuilt, and this node counts towards no quorum. Either free disk space for a second copy of the store: it is tried again. Or stop this node, move its data directory away and start it: it gets its records from the other nodes",
       );
-      if (!this.isStopped) this.cancel = clock.after(limits.salvageIntervalMs, () => this.begin());
+      if (!this.isStopped) this.cancel = clock.after(limits.salvageIntervalMs, () => this.begin(damage));
       return;
     }
     log.info("the store was rebuilt; missing records come from the other nodes", { rows });

@@ -46,7 +46,8 @@ export function commitErrorOf(file: string, error: unknown): StorageError {
     );
   }
   if (!code.startsWith("SQLITE_")) throw error;
-  return { kind: hasNoRoom(code) ? "full" : "io", detail: `${code}: ${messageOf(error)}` };
+  const detail = `${code}: ${messageOf(error)}`;
+  return { kind: hasNoRoom(code) ? "full" : "io", detail, isDamage: code.startsWith("SQLITE_CORRUPT") };
 }
 
 /**

@@ -125,7 +125,7 @@ export class Table {
   apply(rows: Iterable<Write>): StorageError | undefined {
     const writes = [...rows];
     const error = this.transact(() => this.putAll(writes, this.large));
-    if (this.large === undefined || !error?.detail.startsWith("SQLITE_CORRUPT")) return error;
+    if (this.large === undefined || error?.isDamage !== true) return error;
     // A repair must not fail because the old value cannot be read. So the rows are written once more, as in format 1.
     // The large values that they had stay in the file until a rebuild.
     return this.transact(() => this.putAll(writes, undefined));

@@ -9,8 +9,8 @@ import { ALL_ROWS, keyOfRow } from "../../../src/core/replica/rows.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { equalBytes, utf8 } from "../../../src/util/bytes.js";
 
-function counters(seed: string): SimCluster {
-  const limits = { syncIntervalMs: 3_000_000, hintRowsMax: 0, healRetryMs: 100 };
+function counters(seed: string, syncIntervalMs = 3_000_000): SimCluster {
+  const limits = { syncIntervalMs, hintRowsMax: 0, healRetryMs: 100 };
   const cluster = new SimCluster({ seed, nodes: 3, bucket: { type: "counter" }, limits });
   cluster.startAll();
   return cluster;
@@ -101,6 +101,28 @@ test("a row that the disk does not store renews the incarnation only once, howev
   assert.equal(incarnationsOf(cluster, "n1"), 1);
   add(cluster, "n1", utf8("ada"), 1);
   assert.equal(countAt(cluster, "n2", utf8("ada"), "ALL"), 6);
+});
+
+test("a page that can be read but not written makes the node rebuild its store, and get the writes that failed", () => {
+  const cluster = counters("unwritable page", 1000);
+  add(cluster, "n1", utf8("ada"), 5, "ALL");
+  const storage = cluster.storage("n3");
+  const commit = storage.commit.bind(storage);
+  // The first commits of the new incarnation fail too, as they do in one group with a write to that page.
+  cluster.disk("n3").fail(4, "io");
+  storage.commit = (batch, onDone) => commit(batch, (error) => onDone(error && { ...error, isDamage: true }));
+  add(cluster, "n1", utf8("ada"), 1);
+  const rebuilds = (end: string) => cluster.meter("n3").sum("murmur_store_rebuilds_total", { end });
+  cluster.runUntil(() => rebuilds("complete") === 1);
+  assert.equal(rebuilds("failed"), 0);
+  cluster.run(10_000);
+  assert.equal(countAt(cluster, "n3", utf8("ada"), "ALL"), 6);
+
+  cluster.disk("n3").fail(2, "io");
+  for (const by of [1, 2]) add(cluster, "n1", utf8("ada"), by);
+  cluster.run(1000);
+  assert.equal(cluster.logLines.filter((line) => line.includes("replace this node's disk")).length, 1);
+  assert.equal(rebuilds("complete"), 1);
 });
 
 test("the log names the first damaged row with its place, and sums up the others once a minute", () => {

@@ -211,7 +211,7 @@ describe("a store in its directory", () => {
         assert.throws(() => damaged.latest(text(key)), StorageDamage);
         const outcome = commit(damaged, [put(key, "new")]);
         await barrier(damaged);
-        failures += outcome.error?.kind === "io" ? 1 : 0;
+        failures += outcome.error?.kind === "io" && outcome.error.isDamage ? 1 : 0;
       }
     }
     assert.ok(failures > 0 && failures < keys.length, `${failures} of ${keys.length}`);
