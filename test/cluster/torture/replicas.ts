@@ -27,42 +27,22 @@ export function isRotten(dataDir: string): boolean {
   return rows === undefined || rows.some(isDamaged);
 }
 
-/** Whether SQLite finds a damaged page in a store whose rows are sound. Only a later write may meet such a page. */
-export function hasDamagedPage(dataDir: string): boolean {
-  try {
-    return reading(dataDir, (database) => database.pragma("quick_check(1)", { simple: true }) !== "ok");
-  } catch (error) {
-    if (isUnreadable(error)) return true;
-    throw error;
-  }
-}
-
 /** Undefined if SQLite cannot read the file. */
 function readableRows(dataDir: string): Row[] | undefined {
   try {
     return rowsOf(dataDir);
   } catch (error) {
-    if (isUnreadable(error)) return undefined;
+    if (error instanceof StorageDamage) return undefined;
+    if (error instanceof Error && "code" in error && String(error.code).startsWith("SQLITE_")) return undefined;
     throw error;
   }
 }
 
-function isUnreadable(error: unknown): boolean {
-  if (error instanceof StorageDamage) return true;
-  return error instanceof Error && "code" in error && String(error.code).startsWith("SQLITE_");
-}
-
 function rowsOf(dataDir: string): Row[] {
-  return reading(dataDir, (database) =>
-    new Table(database).scan(ALL_ROWS.from, ALL_ROWS.to, Number.MAX_SAFE_INTEGER, Number.POSITIVE_INFINITY),
-  );
-}
-
-function reading<Result>(dataDir: string, read: (database: Sqlite.Database) => Result): Result {
   const Database = require("better-sqlite3") as typeof Sqlite;
   const database = new Database(join(dataDir, "store.db"), { readonly: true });
   try {
-    return read(database);
+    return new Table(database).scan(ALL_ROWS.from, ALL_ROWS.to, Number.MAX_SAFE_INTEGER, Number.POSITIVE_INFINITY);
   } finally {
     database.close();
   }

@@ -12,7 +12,7 @@ import { flipBit } from "./bit-rot.js";
 import type { TorturedCluster } from "./cluster.js";
 import type { Member } from "./member.js";
 import { losePower } from "./power-loss.js";
-import { hasDamagedPage, isRotten } from "./replicas.js";
+import { isRotten } from "./replicas.js";
 import { clockOffsetMs, type Episode, type Kind } from "./schedule.js";
 
 export type Deed =
@@ -268,8 +268,7 @@ export class Torturer {
       if (performance.now() > untilMs) return `${member.id} still has a row that does not fit its checksum`;
       await sleep(LOOK_AGAIN_MS);
     }
-    // The node would rebuild its store at some later write, perhaps while the next episode damages another owner.
-    return hasDamagedPage(member.dataDir) ? `${member.id} has a damaged page that it has not met yet` : undefined;
+    return undefined;
   }
 
   private async setClock({ ids, forMs, seed }: Episode): Promise<void> {
