@@ -40,6 +40,10 @@ buckets:
   locks: { type: register, writes: agreed }
   redis: { type: redis }
 
+# This line makes the cluster behave as one Redis server, as locks, rate limiters and most frameworks need (docs/redis.md).
+# Turn it on before Redis' clients write their first key.
+# redis: { keys: exact }
+
 # For buckets that are not named above.
 defaults: { type: register }
 

@@ -21,3 +21,7 @@ security:
 # makes `redis` an ordinary bucket for good, and a node that has rows of it does not start with these lines.
 # buckets:
 #   redis: { type: redis }
+
+# This line makes the cluster behave as one Redis server, as locks, rate limiters and most frameworks need (docs/redis.md).
+# Turn it on before Redis' clients write their first key.
+# redis: { keys: exact }

@@ -21,6 +21,7 @@ import {
 } from "../core/ring/layout.js";
 import { layoutSpecOf, replicationText } from "../core/ring/ring.js";
 import { equalBytes, MalformedBytes, utf8 } from "../util/bytes.js";
+import { hiddenRedisKeys } from "./hidden-redis-keys.js";
 
 const RECORD_KEY = ownKey("layout");
 
@@ -127,7 +128,11 @@ export function bucketMismatch(
   first: Layout,
 ): string | undefined {
   const state = readStateRecord(storage)?.state;
-  return (state && contradiction(file, first, state)) ?? changedBucket(storage, asAtFirst(file, first, state), first);
+  return (
+    (state && contradiction(file, first, state)) ??
+    hiddenRedisKeys(storage, file) ??
+    changedBucket(storage, asAtFirst(file, first, state), first)
+  );
 }
 
 /** The first layout of the cluster, as the store has it. */

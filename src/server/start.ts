@@ -37,6 +37,7 @@ import {
   noteSpelling,
   openLayout,
 } from "./data-directory.js";
+import { noteRedisKeys } from "./hidden-redis-keys.js";
 import { createHttpServer, type HttpServer } from "./http/server/server.js";
 import { loadWebFiles } from "./http/web-files.js";
 import { askForState } from "./joining.js";
@@ -253,8 +254,9 @@ class Starting {
     const storage = this.storage as SqliteStorage;
     openLayout(storage, layoutSpecOf(this.config), (opened) => {
       const refusal = opened.ok ? bucketMismatch(storage, this.config, opened.layout) : opened.message;
-      if (opened.ok && refusal === undefined) this.listen(node, opened.layout, mayAsk);
-      else this.fail(`${refusal} (data directory ${this.options.dataDir})`);
+      if (!opened.ok || refusal !== undefined) return this.fail(`${refusal} (data directory ${this.options.dataDir})`);
+      noteRedisKeys(storage, this.config);
+      this.listen(node, opened.layout, mayAsk);
     });
   }
 

@@ -134,8 +134,11 @@ export interface ClusterSettings {
   readonly buckets?: Readonly<Record<string, BucketSettings>> | undefined;
   /** The options of all other buckets. */
   readonly defaults?: BucketSettings | undefined;
-  /** Adds the bucket `redis` of type `redis`, for Redis clients: `true`, or settings such as `{ multi: 'ordered' }`. */
-  readonly redis?: boolean | RedisSettings | undefined;
+  /**
+   * Prepares the cluster for Redis clients. With `'exact'` it behaves as one Redis server. `true`, or settings such as
+   * `{ multi: 'ordered' }`, add the bucket `redis`, whose keys are merged.
+   */
+  readonly redis?: boolean | "exact" | RedisSettings | undefined;
   /** When a write counts as durable. Default: `os`, which is faster; killing a node loses nothing with either value. */
   readonly durability?: Durability | undefined;
   /**
@@ -194,6 +197,7 @@ export function writeClusterFile(
 
 function withRedis({ redis, ...others }: ClusterSettings): object {
   if (redis === undefined || redis === false) return others;
+  if (redis === "exact") return { ...others, redis: { keys: "exact" } };
   const buckets = { [REDIS_BUCKET]: { type: "redis" }, ...others.buckets };
   return { ...others, buckets, redis: redis === true ? undefined : redis };
 }

@@ -2,19 +2,25 @@
  * `murmur init`: writes the project's default cluster to a cluster file. The cluster's data stay where they are.
  */
 import { writeFileSync } from "node:fs";
+import { EXACT_LINE } from "../../core/config/cluster.js";
 import { configPath, loadConfig } from "../connection/cluster.js";
 import { expectNoDataInPackage } from "../connection/project.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
 import { print, printJson, shown } from "../output/terminal.js";
 import { defaultFileForData } from "../run/default-cluster.js";
 
-export async function init(options: { readonly json?: boolean }): Promise<ExitCode> {
+/** Applies `--redis` to the text of a new cluster file, which has the line for exact keys as a comment. */
+export function withRedisKeys(text: string, keys: "exact" | undefined): string {
+  return keys === undefined ? text : text.replace(`# ${EXACT_LINE}`, EXACT_LINE);
+}
+
+export async function init(options: { readonly redis?: "exact"; readonly json?: boolean }): Promise<ExitCode> {
   const existing = configPath(undefined);
   if (existing !== undefined) throw usage(`there is a cluster file already: ${existing}; murmur config check reads it`);
   expectNoDataInPackage(undefined, loadConfig(undefined).data);
   const { path, text } = defaultFileForData();
   try {
-    writeFileSync(path, text, { flag: "wx" });
+    writeFileSync(path, withRedisKeys(text, options.redis), { flag: "wx" });
   } catch (error) {
     throw new CommandFailure(EXIT.failure, `cannot write the cluster file: ${(error as Error).message}`);
   }

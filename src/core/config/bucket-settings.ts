@@ -53,6 +53,8 @@ export interface BucketSettings {
 
 /** Where the keys of Redis' clients lie. */
 export interface RedisSettings {
+  /** With `exact`, all keys that no rule places are agreed, and behave as on a single Redis server. */
+  readonly keys?: OneOf<"exact"> | undefined;
   /**
    * The rules that give keys their buckets, such as `{ keys: "lock:*", bucket: "locks" }` or `{ db: 1, bucket: "cache"
    * }`. The first rule that matches counts.

@@ -114,6 +114,9 @@ export interface ClusterConfig {
 
 /** The bucket for keys of Redis' clients that no rule places. */
 export const REDIS_BUCKET = "redis";
+/** The agreed bucket that takes the place of `REDIS_BUCKET` if the cluster file has `EXACT_LINE`. */
+export const EXACT_BUCKET = "redis-exact";
+export const EXACT_LINE = "redis: { keys: exact }";
 
 /** A rule that puts the keys of database `db` that begin with `prefix` into `bucket`. */
 export interface RedisRule {
@@ -127,6 +130,8 @@ export interface RedisConfig {
   readonly rules: readonly RedisRule[];
   /** Whether a MULTI over several keys runs as a pipeline, instead of being refused. */
   readonly isMultiOrdered: boolean;
+  /** Set if the keys that no rule places lie in `EXACT_BUCKET`. */
+  readonly isExact?: true;
 }
 
 /** Absolute paths of PEM files. `{id}` in a path stands for the node's id. */

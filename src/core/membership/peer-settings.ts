@@ -10,6 +10,7 @@ import type { Ability, Log, NodeId } from "../ports.js";
 import {
   type Departure,
   differencesOf,
+  hasExactKeys,
   isBarred,
   isUnknownTo,
   type NodeAddress,
@@ -38,6 +39,8 @@ export class PeerSettings {
   private readonly logged = new Map<NodeId, ReadonlySet<string>>();
   /** The nodes that do not know a bucket, by bucket; mostly empty. */
   private lacking: ReadonlyMap<string, readonly NodeId[]> = new Map();
+  /** The peers whose cluster files differ from that of this node in whether Redis' keys are exact; mostly empty. */
+  withOtherRedisKeys: readonly NodeId[] = [];
 
   constructor(
     readonly self: NodeId,
@@ -94,6 +97,9 @@ export class PeerSettings {
     if (settings === undefined) this.settingsOf.delete(peer);
     else this.settingsOf.set(peer, settings);
     this.lacking = this.findLacking();
+    this.withOtherRedisKeys = [...this.settingsOf].flatMap(([node, theirs]) =>
+      hasExactKeys(theirs) === hasExactKeys(this.own) ? [] : node,
+    );
     // A node that asks for the state announces its file, and has the cluster's settings at its next connection.
     const differences = settings === undefined || this.isAdopting(settings) ? [] : differencesOf(this.own, settings);
     const known = this.logged.get(peer);

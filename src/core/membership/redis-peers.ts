@@ -5,6 +5,7 @@
  *   redis             rows of the type `redis`, which earlier releases cannot read
  *   redis-databases   keys that are not UTF-8, which earlier releases would list and export as other keys
  */
+import { EXACT_LINE } from "../config/cluster.js";
 import type { Ability, NodeId } from "../ports.js";
 
 /** Keeps the knowledge that all members have had an ability, for restarts and for nodes that have not met them all. */
@@ -24,10 +25,12 @@ interface RedisPeersParts {
   readonly common: CommonAbilities | undefined;
   /** Whether the cluster has its log. It gets one only when all members have the ability `redis`, and that outlasts restarts. */
   hasLog(): boolean;
+  /** The running members whose cluster files differ from that of this node in `EXACT_LINE`. */
+  withOtherKeys(): readonly NodeId[];
 }
 
 /** What servers for clients ask. */
-export type RedisPeersApi = Pick<RedisPeers, "keysRefusal" | "knowLookingEdits">;
+export type RedisPeersApi = Pick<RedisPeers, "keysRefusal" | "knowLookingEdits" | "filesRefusal">;
 
 export class RedisPeers {
   /** Once true it stays so: keys that were written must not become unreadable. */
@@ -59,6 +62,13 @@ export class RedisPeers {
     this.haveDatabases = true;
     common?.note("redis-databases");
     return undefined;
+  }
+
+  /** Why Redis' clients can use no key now: nodes would look for it in different buckets. Undefined if they can. */
+  filesRefusal(): string | undefined {
+    const nodes = this.parts.withOtherKeys();
+    if (nodes.length === 0) return undefined;
+    return `the cluster files of this node and of ${nodes.join(", ")} differ in the line ${EXACT_LINE}: restart all nodes with the same file`;
   }
 
   /** Whether any owner can make the edits that look at the value. A member may have gone back to an earlier release. */

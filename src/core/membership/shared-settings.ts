@@ -89,6 +89,13 @@ const NONE = "none";
 /** The value of a bucket that a node does not know, so that it would take it for one with the default settings. */
 export const UNKNOWN = "unknown";
 
+const REDIS_KEYS = "redis.keys";
+
+/** Whether a node's cluster file makes the keys of Redis' clients exact. Earlier releases have no such setting. */
+export function hasExactKeys({ node }: SharedSettings): boolean {
+  return node.get(REDIS_KEYS) === "exact";
+}
+
 export function sharedSettingsOf(config: ClusterConfig, self?: NodeAddress): SharedSettings {
   const { durability, limits, defaults, buckets } = config;
   const shared = SHARED_LIMITS.map((name) => [`limits.${name}`, String(limits[name])] as const);
@@ -96,7 +103,12 @@ export function sharedSettingsOf(config: ClusterConfig, self?: NodeAddress): Sha
   const isReached = self !== undefined && self.http > 0 && self.peer > 0;
   return {
     address: isReached ? { host: self.host, http: self.http, peer: self.peer } : undefined,
-    node: new Map([["durability", durability], ...shared, ["redis.rules", rulesText(config)]]),
+    node: new Map([
+      ["durability", durability],
+      ...shared,
+      ["redis.rules", rulesText(config)],
+      [REDIS_KEYS, config.redis?.isExact ? "exact" : NONE],
+    ]),
     defaults: fieldsOf(defaults),
     buckets: new Map([...buckets].map(([name, bucket]) => [name, fieldsOf(bucket)])),
   };

@@ -167,7 +167,12 @@ export function openParts(turn: Turn, ring: Ring, options: NodeOptions, host: No
     can: (peer: NodeId, ability: Ability): boolean => network.peers.can(peer, ability),
     hasHad: (peer: NodeId, ability: Ability): boolean => network.peers.hasHad(peer, ability),
   };
-  const redisPeers = new RedisPeers({ ...abilities, hasLog: () => hasClusterLog(ring.topology) });
+  const redisPeers = new RedisPeers({
+    ...abilities,
+    hasLog: () => hasClusterLog(ring.topology),
+    withOtherKeys: () =>
+      peerSettings?.withOtherRedisKeys.filter((peer) => others.includes(peer) && isAlive(peer)) ?? [],
+  });
   const memberAbilities = new MemberAbilities(abilities);
   const requiredAbilities = new RequiredAbilities(world.storage, (ability) =>
     peerSettings?.requiredAbilities.add(ability),

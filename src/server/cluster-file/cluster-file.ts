@@ -23,6 +23,7 @@ import {
   type ClusterConfig,
   type Consistency,
   DEFAULT_HEDGE,
+  EXACT_BUCKET,
   type Hedge,
   type NodeConfig,
   type RedisConfig,
@@ -389,7 +390,7 @@ function filledIn(cluster: ClusterShape, secret: Uint8Array | undefined, path: s
     data: resolve(homeOf(dirname(path)), "data"),
     durability: cluster.durability ?? "group",
     nodes: cluster.nodes.map(nodeConfig),
-    buckets: new Map(Object.entries(cluster.buckets ?? {}).map(([name, shape]) => [name, bucket(shape)])),
+    buckets: new Map(Object.entries(bucketsOf(cluster)).map(([name, shape]) => [name, bucket(shape)])),
     defaults: bucket(cluster.defaults),
     limits: { ...DEFAULT_LIMITS, ...cluster.limits } as Limits,
     security: securityOf(cluster.security, secret, dirname(path)),
@@ -397,10 +398,17 @@ function filledIn(cluster: ClusterShape, secret: Uint8Array | undefined, path: s
   };
 }
 
-function redisOf({ rules, multi }: NonNullable<ClusterShape["redis"]>): RedisConfig {
+/** The buckets of the file. Exact keys bring their bucket with them, unless the file declares it with more settings. */
+function bucketsOf({ buckets, redis }: ClusterShape): NonNullable<ClusterShape["buckets"]> {
+  if (redis?.keys !== "exact") return buckets ?? {};
+  return { ...buckets, [EXACT_BUCKET]: buckets?.[EXACT_BUCKET] ?? { writes: "agreed" } };
+}
+
+function redisOf({ keys, rules, multi }: NonNullable<ClusterShape["redis"]>): RedisConfig {
   return {
     rules: (rules ?? []).map(({ db = 0, keys = "*", bucket }) => ({ db, prefix: keys.slice(0, -1), bucket })),
     isMultiOrdered: multi === "ordered",
+    ...(keys === "exact" ? { isExact: true } : {}),
   };
 }
 

@@ -6,7 +6,7 @@
  */
 
 import { isIP } from "node:net";
-import { REDIS_BUCKET, type Replication } from "../../core/config/cluster.js";
+import { EXACT_BUCKET, EXACT_LINE, REDIS_BUCKET, type Replication } from "../../core/config/cluster.js";
 import { indexesFault } from "../../core/config/index-definition.js";
 import { LIMITS } from "../../core/config/limits.js";
 import { latticeNamed, ROW } from "../../core/crdt/registry.js";
@@ -265,7 +265,12 @@ function checkUse(bucket: BucketDraft, path: Path, refuse: Refuse): void {
 /** A bucket that the file does not name may be made later, by `murmur bucket create`. */
 function checkRedis({ redis, buckets }: ClusterDraft, refuse: Refuse): void {
   const rules = redis?.rules ?? [];
-  const dbOf = new Map([[REDIS_BUCKET, 0]]);
+  const isExact = redis?.keys === "exact";
+  const exact = isExact ? buckets?.[EXACT_BUCKET] : undefined;
+  if (exact && (exact.writes !== "agreed" || exact.type === ROW)) {
+    refuse(["buckets", EXACT_BUCKET], `expected a register with writes: agreed, which ${EXACT_LINE} needs`);
+  }
+  const dbOf = new Map([[isExact ? EXACT_BUCKET : REDIS_BUCKET, 0]]);
   for (const [index, rule] of rules.entries()) {
     const { db = 0, keys = "*", bucket } = rule ?? {};
     if (bucket === undefined) continue;
@@ -273,6 +278,9 @@ function checkRedis({ redis, buckets }: ClusterDraft, refuse: Refuse): void {
     const { type = "register" } = buckets?.[bucket] ?? {};
     if (type !== "redis" && type !== "register") {
       refuse([...path, "bucket"], `expected a bucket of type redis or register, found ${type}`);
+    }
+    if (isExact && bucket === REDIS_BUCKET) {
+      refuse([...path, "bucket"], `expected another bucket, since ${EXACT_LINE} needs ${REDIS_BUCKET} to be empty`);
     }
     if ((dbOf.get(bucket) ?? db) !== db) {
       const found = `found one of database ${dbOf.get(bucket)}; the two would share their keys`;

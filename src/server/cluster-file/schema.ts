@@ -242,7 +242,8 @@ const redisRule = section('a map such as { keys: "lock:*", bucket: locks }', {
   bucket: name("a bucket name"),
 });
 
-const redis = section("a map with rules or multi", {
+const redis = section("a map such as { keys: exact }, or with rules or multi", {
+  keys: word("exact (or no such line)", ["exact"]).optional(),
   rules: list("a list of rules", redisRule).nullish(),
   multi: word("ordered (or no such line)", ["ordered"]).optional(),
 } satisfies Record<keyof RedisSettings, unknown>).nullish();

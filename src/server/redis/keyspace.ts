@@ -3,7 +3,13 @@
  * util/redis-keys.ts has the name that it gets there.
  */
 import { isUtf8 } from "node:buffer";
-import { type BucketConfig, REDIS_BUCKET, type RedisRule } from "../../core/config/cluster.js";
+import {
+  type BucketConfig,
+  EXACT_BUCKET,
+  EXACT_LINE,
+  REDIS_BUCKET,
+  type RedisRule,
+} from "../../core/config/cluster.js";
 import { entryNameOf } from "../../core/crdt/encoding.js";
 import { bytesOfText } from "../../core/crdt/redis-value.js";
 import { bytesToMapKey, textOf } from "../../util/bytes.js";
@@ -40,13 +46,19 @@ export class DatabaseNotReady extends Refusal {}
 
 export class Keyspace {
   readonly isMultiOrdered: boolean;
+  /** Whether the cluster file has `EXACT_LINE`. */
+  readonly isExact: boolean;
+  /** The bucket of all keys that no rule places. */
+  readonly sharedBucket: string;
   /** The rules, with their prefixes as binary strings. The first rule that matches a key counts. */
   private readonly rules: readonly RedisRule[];
 
   constructor(private readonly edge: Pick<Edge, "config" | "limits" | "bucket" | "unknownBucket" | "node">) {
-    const { rules = [], isMultiOrdered = false } = edge.config.redis ?? {};
+    const { rules = [], isMultiOrdered = false, isExact = false } = edge.config.redis ?? {};
     this.isMultiOrdered = isMultiOrdered;
-    const defaults = Array.from({ length: DATABASES }, (_, db) => ({ db, prefix: "", bucket: REDIS_BUCKET }));
+    this.isExact = isExact;
+    this.sharedBucket = isExact ? EXACT_BUCKET : REDIS_BUCKET;
+    const defaults = Array.from({ length: DATABASES }, (_, db) => ({ db, prefix: "", bucket: this.sharedBucket }));
     this.rules = [...rules, ...defaults].map((rule) => ({ ...rule, prefix: entryNameOf(rule.prefix) }));
   }
 
@@ -63,7 +75,7 @@ export class Keyspace {
     const db = integer(text);
     const first = this.rules.find((rule) => rule.db === db);
     if (first === undefined) throw new Refusal(NO_DATABASE);
-    const tooEarly = markOf(db, first.bucket) === 0 ? undefined : this.edge.node.redisPeers.keysRefusal();
+    const tooEarly = this.markOf(db, first.bucket) === 0 ? undefined : this.edge.node.redisPeers.keysRefusal();
     if (tooEarly !== undefined) throw new DatabaseNotReady(`${NO_DATABASE}: ${entryNameOf(tooEarly)}`);
     return db;
   }
@@ -84,6 +96,8 @@ export class Keyspace {
 
   /** Returns the kind of a bucket. Throws a refusal if the bucket cannot hold keys of Redis' clients. */
   kindOf(bucket: string): BucketKind {
+    const differing = bucket === this.sharedBucket ? this.edge.node.redisPeers.filesRefusal() : undefined;
+    if (differing !== undefined) throw refusalWith("NOREPLICAS", differing);
     const unknown = this.edge.unknownBucket(bucket);
     if (unknown !== undefined) throw refusalWith("NOREPLICAS", unknown.detail);
     const { type, isAgreed } = this.edge.bucket(bucket);
@@ -102,7 +116,7 @@ export class Keyspace {
   /** The name in database `db` of a key that is stored in this bucket; undefined if it is no key of that database. */
   nameIn(db: number, bucket: string, key: Uint8Array): string | undefined {
     const parsed = parseStoredName(bytesToMapKey(key));
-    const isOwn = parsed?.db === markOf(db, bucket) && this.bucketOf(db, parsed.name) === bucket;
+    const isOwn = parsed?.db === this.markOf(db, bucket) && this.bucketOf(db, parsed.name) === bucket;
     return isOwn ? parsed.name : undefined;
   }
 
@@ -114,14 +128,15 @@ export class Keyspace {
     }
     const bucket = this.bucketOf(db, name);
     if (bucket === undefined) throw unsupported(`no rule of redis in cluster.yaml has this key of database ${db}`);
-    const stored = storedName(markOf(db, bucket), name);
+    const stored = storedName(this.markOf(db, bucket), name);
     const key = bytesOfText(stored);
     const tooEarly = this.edge.node.redisPeers.keysRefusal();
     if (tooEarly !== undefined && !isUtf8(key)) throw refusalWith(UNSUPPORTED, tooEarly);
     const kind = this.kindOf(bucket);
     if (needs === "agreement" && kind !== "agreed") {
       const rule = db === 0 ? "a rule of redis" : `a rule of redis with db: ${db}`;
-      const remedy = `give this key a bucket with writes: agreed, by ${rule} in cluster.yaml`;
+      const forOne = `give this key a bucket with writes: agreed, by ${rule} in cluster.yaml`;
+      const remedy = bucket === REDIS_BUCKET ? `make all keys exact with the line ${EXACT_LINE}, or ${forOne}` : forOne;
       throw unsupported(`${command} needs an agreed bucket, or two clients could both succeed: ${remedy}`);
     }
     if (needs === "merges" && kind === "register") {
@@ -133,12 +148,12 @@ export class Keyspace {
     }
     return { bucket, kind, settings: this.edge.bucket(bucket), key, id: `${bucket}/${stored}` };
   }
-}
 
-/**
- * The database number that is part of a key's stored name. It is 0 outside the bucket `redis`, which alone holds the
- * keys of several databases.
- */
-function markOf(db: number, bucket: string): number {
-  return bucket === REDIS_BUCKET ? db : 0;
+  /**
+   * The database number that is part of a key's stored name. It is 0 outside the shared bucket, which alone holds the
+   * keys of several databases.
+   */
+  private markOf(db: number, bucket: string): number {
+    return bucket === this.sharedBucket ? db : 0;
+  }
 }

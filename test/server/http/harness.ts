@@ -304,7 +304,7 @@ export class FakeStore implements NodeApi, ReportSource {
     return true;
   }
 
-  readonly redisPeers = { keysRefusal: () => undefined, knowLookingEdits: () => true };
+  readonly redisPeers = { keysRefusal: () => undefined, knowLookingEdits: () => true, filesRefusal: () => undefined };
 
   featuresInEffect: Features = new Map();
   readonly features = () => this.featuresInEffect;

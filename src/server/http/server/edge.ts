@@ -4,7 +4,7 @@
  */
 
 import { performance } from "node:perf_hooks";
-import { type BucketConfig, type ClusterConfig, REDIS_BUCKET } from "../../../core/config/cluster.js";
+import { type BucketConfig, type ClusterConfig, EXACT_BUCKET, REDIS_BUCKET } from "../../../core/config/cluster.js";
 import type { Level, Limits } from "../../../core/config/limits.js";
 import type { View } from "../../../core/crdt/lattice.js";
 import type { NodeApi } from "../../../core/node/node-api.js";
@@ -137,7 +137,10 @@ export class Edge {
     const unknown = this.unknownBucket(bucket);
     if (unknown !== undefined || isBinary !== true) return unknown;
     const { type } = this.bucket(bucket);
-    const isNamed = bucket === REDIS_BUCKET || this.config.redis?.rules.some((rule) => rule.bucket === bucket);
+    const isNamed =
+      bucket === REDIS_BUCKET ||
+      bucket === EXACT_BUCKET ||
+      this.config.redis?.rules.some((rule) => rule.bucket === bucket);
     if (type !== "redis" && !(type === "register" && isNamed)) {
       return badRequest("the key is not valid UTF-8");
     }

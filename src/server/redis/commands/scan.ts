@@ -6,7 +6,6 @@
  * double keep all its digits.
  */
 
-import { REDIS_BUCKET } from "../../../core/config/cluster.js";
 import type { ListPosition } from "../../../core/coordinator/list.js";
 import { orderedToken } from "../../../core/replica/rows.js";
 import { NO_BYTES } from "../../../util/bytes.js";
@@ -48,10 +47,11 @@ async function pageOf(session: Session, bucket: string, cursor: number, keysMax:
 /** The buckets that may have keys which match. */
 function bucketsFor(session: Session, pattern: string): string[] {
   const { db, node } = session;
+  const { sharedBucket } = node.keyspace;
   const all = node.keyspace.bucketsWith(db, /^[^*?[\\]*/.exec(pattern)?.[0] ?? "");
   // A token for the buckets that the rules give to a database can scan it, without a role for the shared bucket.
-  const isOnlyRuled = db !== 0 && all.length > 1 && session.refusalOf("read", REDIS_BUCKET) !== undefined;
-  return isOnlyRuled ? all.filter((bucket) => bucket !== REDIS_BUCKET) : all;
+  const isOnlyRuled = db !== 0 && all.length > 1 && session.refusalOf("read", sharedBucket) !== undefined;
+  return isOnlyRuled ? all.filter((bucket) => bucket !== sharedBucket) : all;
 }
 
 async function scan(session: Session, [cursorText, ...rest]: Args): Promise<Reply> {

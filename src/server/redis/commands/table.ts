@@ -10,6 +10,7 @@ import { HASH_COMMANDS } from "./hashes.js";
 import { KEY_COMMANDS } from "./keys.js";
 import { PUBSUB_COMMANDS } from "./pubsub.js";
 import { SCAN } from "./scan.js";
+import { SENTINEL } from "./sentinel.js";
 import { SET_COMMANDS } from "./sets.js";
 import { SORTED_SET_COMMANDS } from "./sorted-sets.js";
 import { STRING_COMMANDS } from "./strings.js";
@@ -27,6 +28,7 @@ const COMMANDS: ReadonlyMap<string, Command> = new Map(
     ...PUBSUB_COMMANDS,
     ...TRANSACTION_COMMANDS,
     ...CONNECTION_COMMANDS,
+    SENTINEL,
     COMMAND: { arity: -1, run: (_session: unknown, args: Args) => describe(args) },
   }),
 );
@@ -70,10 +72,10 @@ const REFUSED: Readonly<Record<string, string>> = {
 const REASONS = new Map(Object.entries(REFUSED).flatMap(([why, names]) => names.split(" ").map((name) => [name, why])));
 
 /**
- * The commands of Redis Cluster and Sentinel. A single Redis refuses them too, and clients that try them while they
+ * The commands of Redis Cluster. A single Redis refuses them too, and clients that try them while they
  * connect expect its error code.
  */
-const OF_OTHER_MODES: ReadonlySet<string> = new Set(["CLUSTER", "ASKING", "SENTINEL"]);
+const OF_OTHER_MODES: ReadonlySet<string> = new Set(["CLUSTER", "ASKING"]);
 /** The commands of the modules that Redis 8 comes with. */
 const OF_MODULE = /^(JSON|FT|TS|BF|CF|CMS|TOPK|TDIGEST)\.[A-Z_]{1,20}$/;
 

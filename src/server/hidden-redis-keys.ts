@@ -1,0 +1,68 @@
+/**
+ * The check at a node's start that `redis: { keys: exact }` hides no keys. With that line, Redis' clients use the bucket
+ * `redis-exact`, and would no longer find what they have written to the bucket `redis`. The reverse holds too.
+ */
+import { type ClusterConfig, EXACT_BUCKET, EXACT_LINE, REDIS_BUCKET } from "../core/config/cluster.js";
+import { type AnyLattice, latticeNamed } from "../core/crdt/registry.js";
+import type { Row, Storage } from "../core/ports.js";
+import {
+  ALL_ROWS,
+  bucketOfRow,
+  isSoundRecord,
+  ownKey,
+  ownRecord,
+  readOwnRecord,
+  stateOfRecord,
+} from "../core/replica/rows.js";
+import { readSlice, type Slice, type SliceSize } from "../core/replica/slice.js";
+import { storedBuckets } from "../core/replica/stored-buckets.js";
+
+type Readable = Pick<Storage, "durable" | "scan">;
+
+/** A store has this record if its node last ran with exact keys. The check reads all rows, so it runs only at a change. */
+const EXACT_KEY: Uint8Array = ownKey("redis-exact");
+const SLICE: SliceSize = { rowsMax: 4096, bytesMax: 16 * 1024 * 1024 };
+
+/** Says which keys of this store the cluster file would hide from Redis' clients, or returns undefined if none. */
+export function hiddenRedisKeys(storage: Readable, { redis }: ClusterConfig): string | undefined {
+  const isExact = redis?.isExact === true;
+  if (isExact === wasExact(storage) || !holdsValues(storage, isExact ? REDIS_BUCKET : EXACT_BUCKET)) return undefined;
+  if (!isExact) {
+    return `the bucket ${EXACT_BUCKET} has keys, which Redis' clients find only with ${EXACT_LINE}: put that line back into the cluster file`;
+  }
+  return (
+    `the bucket ${REDIS_BUCKET} has keys, which ${EXACT_LINE} would hide. Start without that line, and run ` +
+    `\`murmur export ${REDIS_BUCKET} > keys.ndjson\` and \`murmur bucket clear ${REDIS_BUCKET} --consistency ALL\`; then start with it, ` +
+    `and run \`murmur import keys.ndjson --bucket ${EXACT_BUCKET}\` (docs/redis.md)`
+  );
+}
+
+/** Records whether keys are exact, once `hiddenRedisKeys` has found nothing. */
+export function noteRedisKeys(storage: Storage, { redis }: ClusterConfig): void {
+  const isExact = redis?.isExact === true;
+  if (isExact === wasExact(storage)) return;
+  storage.commit([isExact ? ownRecord(EXACT_KEY, Uint8Array.of(1)) : { key: EXACT_KEY, value: undefined }], () => {});
+  storage.release();
+}
+
+function wasExact(storage: Readable): boolean {
+  return readOwnRecord(storage, EXACT_KEY) !== undefined;
+}
+
+function holdsValues(storage: Readable, bucket: string): boolean {
+  const stored = storedBuckets(storage).find((each) => each.bucket === bucket);
+  const lattice: AnyLattice | undefined = stored && latticeNamed(stored.type);
+  if (lattice === undefined) return false;
+  const nowMs = Date.now();
+  // A damaged row is left to the checks of its other replicas.
+  const hasValue = ({ key, value }: Row): boolean =>
+    bucketOfRow(key) === bucket &&
+    isSoundRecord(key, value) &&
+    !lattice.isAbsent(lattice.decode(stateOfRecord(key, value)), nowMs);
+  for (let from: Uint8Array | undefined = ALL_ROWS.from; from !== undefined; ) {
+    const { rows, next }: Slice = readSlice(storage, from, ALL_ROWS.to, SLICE);
+    if (rows.some(hasValue)) return true;
+    from = next;
+  }
+  return false;
+}
