@@ -149,7 +149,10 @@ export class RowRepair {
     const placement = placementOfRow(damaged.row);
     const partition = partitionOfRow(damaged.row, ring.partitions);
     readOthers(this.parts, damaged.row, limits.syncDeadlineMs, (answers, ready) => {
-      const isCovered = readiness.isCovered(placement, partition, { synced: new Set(answers.keys()), ready });
+      // The operator has given up what only the dead members had, and their removal waits for this row.
+      const givenUp = ready.size > 0 ? (ring.topology.dead ?? []) : [];
+      const synced = new Set([...answers.keys(), ...givenUp]);
+      const isCovered = readiness.isCovered(placement, partition, { synced, ready });
       // If there is no other owner, the row stays an error: "absent" would be wrong.
       if (answers.size > 0 && isCovered && this.isWaiting(damaged)) this.replace(damaged, answers, answerAges);
       else this.done(damaged);

@@ -157,6 +157,23 @@ test("a dead node is replaced, and its successor takes part in agreements", () =
   assert.ok(write(it.cluster, "n4", "new", putOf("new")).ok);
 });
 
+test("a damaged record does not hold up the replacement of a dead node", () => {
+  const it = new Changing({});
+  it.cluster.crash("n3");
+  const disk = it.cluster.disk("n2");
+  const [row] = disk.keys(ALL_ROWS.from, ALL_ROWS.to, 1);
+  disk.flip(row as Uint8Array, 9);
+  // While n3 may come back, it may have a write that n1 lacks.
+  for (const key of KEYS) readOf(it.cluster, "n2", key, "ONE");
+  it.cluster.run(30_000);
+  assert.equal(it.sumOf("murmur_repaired_rows_total", {}), 0);
+  it.plan(REPLACED).goTo("write-both");
+  for (const key of KEYS) readOf(it.cluster, "n2", key, "ONE");
+  it.cluster.run(30_000);
+  assert.equal(it.sumOf("murmur_repaired_rows_total", {}), 1);
+  it.finish().assertComplete();
+});
+
 test("one old owner of three is too few to copy from", () => {
   const it = new Changing({}).plan(REPLACED).goTo("write-both");
   for (const id of ["n2", "n3"]) it.cluster.crash(id);
