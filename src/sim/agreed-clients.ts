@@ -55,13 +55,16 @@ export class AgreedClients {
     this.isStopped = true;
   }
 
-  /** Why the cell cannot be read now; undefined if it can. */
-  whyUnreadable(): string | undefined {
+  /**
+   * Why the cell cannot be read now; undefined if it can. The read may have to finish a change, which takes four round
+   * trips and two commits. Between distant datacenters with slow disks that exceeds the deadline of the clients.
+   */
+  whyUnreadable(deadlineMs: number): string | undefined {
     const { cluster } = this.host;
     const node = cluster.members[0] as NodeId;
     const before = this.longest;
     const name = `last agreed read at ${node}`;
-    const outcome = cluster.read(node, READ);
+    const outcome = cluster.read(node, { ...READ, deadlineMs });
     if (!outcome.ok) return `${name}: ${outcome.failure.kind}: ${outcome.failure.detail}`;
     this.check(name, historyIn(outcome.view), before);
     return undefined;

@@ -287,7 +287,7 @@ class Simulation {
     for (const reader of this.feedReaders) reader.calmDown();
     this.agreedClients?.stop();
     this.indexClients?.stop();
-    const whyUnsettled = () => this.operator?.whyUnsettled() ?? this.agreedClients?.whyUnreadable();
+    const whyUnsettled = () => this.operator?.whyUnsettled() ?? this.agreedClients?.whyUnreadable(LAST_DEADLINE_MS);
     const unsettled = this.failureAfter(cluster.clock.nowMs(), CHANGE_MS_MAX, whyUnsettled);
     if (unsettled !== undefined) return this.checker.violations[0] ?? unsettled;
     this.scrubWhereBitsFlippedBack();
