@@ -30,6 +30,8 @@ export interface Cell {
 /** The sound states that the owners of a cell store. */
 interface Stored extends Cell {
   readonly states: Uint8Array[];
+  /** The state on each disk, whether its node counts as an owner or not. */
+  readonly onDisks: Map<string, Uint8Array>;
 }
 
 interface Snapshot {
@@ -133,6 +135,9 @@ export class FeedMirror {
     // A cell in a cleared range may be stored, and count as deleted all the same.
     if (state === undefined || now === undefined || this.marked.has(bytesToMapKey(then.key))) return false;
     const atFirst = this.first.cells.get(nameOf(then));
+    // No disk that still has the cell has changed it since the first cursor, so it was the listing's to find.
+    if ([...then.onDisks].every(([node, held]) => equalBytes(held, atFirst?.onDisks.get(node) ?? NO_BYTES)))
+      return false;
     const isSame = (each: Uint8Array) => equalBytes(each, state);
     const isUnchanged = now.states.length > 0 && then.states.every(isSame) && now.states.every(isSame);
     const view = this.joinedView(then);
@@ -183,8 +188,9 @@ export class FeedMirror {
           this.marked.add(bytesToMapKey(cell.key));
           continue;
         }
-        const stored = cells.get(nameOf(cell)) ?? { ...cell, states: [] };
+        const stored: Stored = cells.get(nameOf(cell)) ?? { ...cell, states: [], onDisks: new Map() };
         cells.set(nameOf(cell), stored);
+        stored.onDisks.set(node, state);
         if (counts && member.ring.phase === "stable" && ownsAt(member.ring, row)) stored.states.push(state);
       }
     }
