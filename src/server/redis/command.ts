@@ -28,6 +28,8 @@ export interface KeyUse {
 }
 
 export const READS: KeyUse = { readsValue: true, needsReadRole: true, writes: false };
+/** The use of a read that the node makes for its own purposes. INFO counts hits and misses only for `READS`. */
+export const INSPECTS: KeyUse = { ...READS };
 /** The use of a command that changes the key as a whole, or its expiry. */
 export const REPLACES: KeyUse = { readsValue: false, needsReadRole: false, writes: true };
 /** The use of a command that replaces the key without regard to its old value. */

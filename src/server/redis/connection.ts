@@ -23,8 +23,10 @@ const UNBEGUN_BYTES_MAX = 64 * 1024;
 /** The system probes an idle connection after this time, so that those of lost clients end. */
 const KEEP_ALIVE_MS = 60_000;
 const RETRY_MS = 10;
+/** The commands that list keys. */
+const LISTINGS: ReadonlySet<string> = new Set(["SCAN", "KEYS", "DBSIZE", "FLUSHDB", "FLUSHALL"]);
 /** The commands that pass admission control, beside those on keys. */
-const OTHER_WORK: ReadonlySet<string> = new Set(["PUBLISH", "SCAN", "EXEC"]);
+const OTHER_WORK: ReadonlySet<string> = new Set(["PUBLISH", "EXEC", ...LISTINGS]);
 const OVERLOADED = new Refusal("TRYAGAIN this node is overloaded and did nothing");
 
 interface PendingReply {
@@ -33,6 +35,9 @@ interface PendingReply {
 }
 
 export class Connection {
+  readonly openedMs: number = performance.now();
+  lastCommandMs: number = this.openedMs;
+  lastCommand = "NULL";
   private readonly parser = new Parser();
   private readonly session: Session;
   private readonly pendingReplies: PendingReply[] = [];
@@ -59,6 +64,8 @@ export class Connection {
   ) {
     this.session = new Session(node, this, id);
     this.admissionQueue = node.admissionQueue;
+    node.counts.sessions.add(this.session);
+    socket.once("close", () => node.counts.sessions.delete(this.session));
     socket.setNoDelay(true).setTimeout(0).setKeepAlive(true, KEEP_ALIVE_MS);
     socket.on("data", (chunk: Buffer) => this.onData(chunk));
     socket.on("error", () => {});
@@ -85,6 +92,7 @@ export class Connection {
 
   onData(chunk: Buffer): void {
     if (this.isLeaving) return;
+    this.session.node.counts.inputBytes += chunk.length;
     this.parser.push(chunk);
     this.step();
   }
@@ -174,6 +182,8 @@ export class Connection {
       if (call.name === "EXEC") this.session.abortTransaction(refusal);
       return this.answer(refusal);
     }
+    this.lastCommand = call.name;
+    this.lastCommandMs = performance.now();
     const reply = this.session.run(call);
     if (reply instanceof Promise) {
       this.lane = lane;
@@ -181,6 +191,7 @@ export class Connection {
       return "begun";
     }
     if (isWork) this.exit(call);
+    this.session.node.counts.countAnswer(call.name, performance.now() - this.lastCommandMs);
     return this.answer(reply);
   }
 
@@ -245,14 +256,17 @@ export class Connection {
     const pending: PendingReply = { text: undefined };
     this.pendingReplies.push(pending);
     this.underWay++;
+    const { lastCommand: name, lastCommandMs: begunMs } = this;
     pending.text = this.encoded(await reply);
+    this.session.node.counts.countAnswer(name, performance.now() - begunMs);
     this.underWay--;
     if (admitted !== undefined) this.exit(admitted);
     this.schedule();
   }
 
   private encoded(reply: Reply): string {
-    const { protocol } = this.session;
+    const { protocol, node } = this.session;
+    if (reply instanceof Refusal) node.counts.errors++;
     try {
       return encodeReply(reply, protocol);
     } catch (thrown) {
@@ -273,6 +287,7 @@ export class Connection {
     pendingReplies.splice(0, count);
     this.pushedBytes = pendingReplies.length === 0 ? 0 : Math.max(0, this.pushedBytes - ready.length);
     if (count === 0 || !socket.writable) return count > 0;
+    this.session.node.counts.outputBytes += ready.length;
     socket.write(ready, "latin1");
     this.services.edge.backPressure.add(this);
     return true;
@@ -294,5 +309,5 @@ export class Connection {
 }
 
 function requestKindOf({ name }: Call): "write" | "many" {
-  return name === "SCAN" ? "many" : "write";
+  return LISTINGS.has(name) ? "many" : "write";
 }

@@ -20,6 +20,7 @@ import { editedJsonOf, lazyValueIn } from "./json-entries.js";
 import type { Target } from "./keyspace.js";
 import { FailureRefusal, type NodeRequests } from "./node-requests.js";
 import { asRefusal, Refusal, type Reply, sizeOf } from "./reply.js";
+import type { Statistics } from "./statistics.js";
 import { TimeSlices } from "./time-slices.js";
 
 /** The steps of a command or a transaction on one key. */
@@ -59,6 +60,7 @@ export class KeyChanges {
   constructor(
     private readonly requests: NodeRequests,
     private readonly edge: Pick<Edge, "limits" | "wallMs" | "node" | "meter" | "log">,
+    private readonly counts: Pick<Statistics, "countReads">,
   ) {
     const { meter, log } = edge;
     this.largeKeys = new LargeKeyWarnings({ meter, log, clock: { nowMs: () => performance.now() } });
@@ -78,6 +80,7 @@ export class KeyChanges {
         : this.work(target, view, jobs);
       try {
         if (write !== undefined && draft.needsWrite) await this.save(target, write, draft, view);
+        for (const { steps } of jobs.slice(0, replies.length)) this.counts.countReads(steps, draft);
         return replies.map((later) => later?.map((reply) => (typeof reply === "function" ? reply() : reply)));
       } catch (thrown) {
         if (!(thrown instanceof FailureRefusal && thrown.failure.kind === "unmet")) throw thrown;

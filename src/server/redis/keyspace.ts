@@ -62,6 +62,11 @@ export class Keyspace {
     this.rules = [...rules, ...defaults].map((rule) => ({ ...rule, prefix: entryNameOf(rule.prefix) }));
   }
 
+  /** The numbers of all databases, in ascending order. */
+  get databases(): number[] {
+    return [...new Set(this.rules.map(({ db }) => db))].sort((a, b) => a - b);
+  }
+
   /** Whether the databases that no rule names can be used. */
   get hasAllDatabases(): boolean {
     return this.edge.node.redisPeers.keysRefusal() === undefined;
@@ -113,11 +118,13 @@ export class Keyspace {
     throw unsupported(`the name of a channel is 1 to ${keyBytesMax} bytes of UTF-8 (keyBytesMax)`);
   }
 
-  /** The name in database `db` of a key that is stored in this bucket; undefined if it is no key of that database. */
-  nameIn(db: number, bucket: string, key: Uint8Array): string | undefined {
-    const parsed = parseStoredName(bytesToMapKey(key));
-    const isOwn = parsed?.db === this.markOf(db, bucket) && this.bucketOf(db, parsed.name) === bucket;
-    return isOwn ? parsed.name : undefined;
+  /** The names in database `db` of keys that are stored in this bucket. Keys of other databases are left out. */
+  namesIn(db: number, bucket: string, keys: readonly Uint8Array[]): string[] {
+    return keys.flatMap((key) => {
+      const parsed = parseStoredName(bytesToMapKey(key));
+      const isOwn = parsed?.db === this.markOf(db, bucket) && this.bucketOf(db, parsed.name) === bucket;
+      return isOwn ? parsed.name : [];
+    });
   }
 
   /** Finds where a key is stored. Throws a refusal if `command` cannot work in that bucket. */

@@ -131,7 +131,7 @@ export class NodeRequests {
 
   async list(
     bucket: string,
-    after: ListPosition,
+    after: ListPosition | undefined,
     keysMax: number,
     chosen: Level | undefined,
   ): Promise<Extract<ListOutcome, { ok: true }>> {

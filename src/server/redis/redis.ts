@@ -15,25 +15,23 @@ import { KeyQueue } from "./key-queue.js";
 import { Keyspace } from "./keyspace.js";
 import { NodeRequests } from "./node-requests.js";
 import { isRedis } from "./parser.js";
+import { Statistics } from "./statistics.js";
 
 export function redisProtocol(services: SharedServices): ExtraProtocol {
   const { edge } = services;
   const requests = new NodeRequests(edge);
+  const counts = new Statistics();
   const node = {
     edge,
     requests,
     keyspace: new Keyspace(edge),
-    queue: new KeyQueue(new KeyChanges(requests, edge), edge.limits),
+    queue: new KeyQueue(new KeyChanges(requests, edge, counts), edge.limits),
     admissionQueue: new Set<() => void>(),
-    counts: { open: 0, connections: 0, commands: 0 },
+    counts,
   };
   return {
     recognizes: isRedis,
     refusal: (sentence: string) => `-ERR ${sentence}\r\n`,
-    serve(socket: Socket) {
-      node.counts.open++;
-      socket.once("close", () => node.counts.open--);
-      return new Connection(socket, services, node, ++node.counts.connections);
-    },
+    serve: (socket: Socket) => new Connection(socket, services, node, ++counts.connections),
   };
 }

@@ -1,6 +1,7 @@
 /**
  * A session: what one connection has chosen and may do, and the way of its commands from their words to their replies.
  */
+import type { Socket } from "node:net";
 import type { Level, Limits } from "../../core/config/limits.js";
 import type { RequiredRole } from "../http/routes/route.js";
 import type { Edge } from "../http/server/edge.js";
@@ -24,6 +25,7 @@ import {
   status,
   unsupported,
 } from "./reply.js";
+import type { Statistics } from "./statistics.js";
 import { ABORTED, type Transaction } from "./transaction.js";
 
 /** What all sessions of a node share. */
@@ -34,12 +36,16 @@ export interface RedisNode {
   readonly queue: KeyQueue;
   /** The connections that wait for admission, the oldest first. Each entry is a function that tries again. */
   readonly admissionQueue: Set<() => void>;
-  /** What INFO reports: the connections that are open, and the connections and commands since the start. */
-  readonly counts: { open: number; connections: number; commands: number };
+  readonly counts: Statistics;
 }
 
 /** The connection, as commands use it. */
 interface Client {
+  readonly socket: Socket;
+  /** When the connection was opened and when its last command began, by `performance.now()`. */
+  readonly openedMs: number;
+  readonly lastCommandMs: number;
+  readonly lastCommand: string;
   push(message: Reply): void;
   /** Takes no more commands, and ends when those under way are answered. */
   leave(): void;
@@ -62,6 +68,7 @@ export class Session {
   protocol: Protocol = 2;
   db = 0;
   name = "";
+  readonly library = { name: "", version: "" };
   levels: Levels = DEFAULT_LEVELS;
   readonly choices = new RefusedChoices();
   /** The open transaction, from MULTI until EXEC is answered. */

@@ -44,7 +44,7 @@ test("commands on a node of its own", async (context) => {
       ["INCR r:k", /^-UNSUPPORTED INCR needs the type redis, and the bucket plain is a register/],
       ["EVAL return 0", /^-UNSUPPORTED EVAL is not supported: scripts/],
       ["LPUSH k v", /^-UNSUPPORTED LPUSH is not supported: lists/],
-      ["FLUSHALL", /use SCAN$/],
+      ["RANDOMKEY", /use SCAN$/],
       ["CONFIG SET a b", /^-UNSUPPORTED CONFIG SET is not supported/],
       ["SUBSCRIBE __keyevent@0__:expired", /^-UNSUPPORTED keyspace notifications/],
       ["nonsense\r\n+OK", "-ERR unknown command 'nonsense  +OK'"],
@@ -59,7 +59,7 @@ test("commands on a node of its own", async (context) => {
 
   await context.test("only what Redis refuses too has its code, which PHP turns into false", async () => {
     const refusedHere = [
-      ...["KEYS *", "RENAME a b", "JSON.GET k", "PUBSUB CHANNELS", "CLIENT KILL ID 1", "COMMAND GETKEYS GET k"],
+      ...["SWAPDB 0 1", "JSON.GET k", "PUBSUB CHANNELS", "CLIENT KILL ID 1", "COMMAND GETKEYS GET k"],
       ...[`GET ${"k".repeat(1025)}`, `PUBLISH c ${"m".repeat(2049)}`, "SETRANGE x:k 2048 v", "WAIT 5 0"],
     ];
     for (const command of refusedHere) await other.expect([command, /^-UNSUPPORTED /]);
@@ -89,7 +89,7 @@ test("commands on a node of its own", async (context) => {
       ["ZSCORE sum m", String(0.1 + 0.2 + 0.3)],
       ["INFO clients", /connected_clients:2\r/],
       ["COMMAND COUNT", /^1\d\d$/],
-      ["CLIENT INFO", /^id=1 name= db=0 /],
+      ["CLIENT INFO", /^id=1 .* name= .* db=0 /],
     );
     assert.match(String((await client.pipeline(["MULTI", "INFO", "EXEC"])).at(-1)), /redis_version/);
   });

@@ -2,16 +2,14 @@
  * Commands about the connection and the node: what clients send when they connect, and the choice of levels.
  */
 
-import { matchesGlob } from "../../../util/glob.js";
 import { ownersCount } from "../../http/query.js";
 import { integer, options, SYNTAX, wrongCount } from "../arguments.js";
 import type { Args, Commands } from "../command.js";
 import { DEFAULT_LEVELS, levelsIn } from "../levels.js";
-import { mapOf, OK, type Protocol, quoted, Refusal, type Reply, status, unsupported } from "../reply.js";
+import { mapOf, OK, type Protocol, Refusal, type Reply, status, unsupported } from "../reply.js";
 import type { Session } from "../session.js";
-
-/** The release of Redis whose commands these are. Libraries choose by it what they send. */
-const REDIS_VERSION = "7.0.0";
+import { CLIENT, checkedName } from "./client.js";
+import { REDIS_VERSION } from "./info.js";
 
 async function hello(session: Session, [version, ...rest]: readonly string[]): Promise<Reply> {
   if (version !== undefined && version !== "2" && version !== "3")
@@ -34,11 +32,6 @@ async function hello(session: Session, [version, ...rest]: readonly string[]): P
   return mapOf(Object.entries(facts));
 }
 
-function checkedName(name: string): string {
-  if (/^[!-~]{0,1024}$/.test(name)) return name;
-  throw new Refusal("ERR Client names cannot contain spaces, newlines or special characters.");
-}
-
 function ping(session: Session, [text, ...rest]: readonly string[]): Reply {
   if (rest.length > 0) throw wrongCount("PING");
   return session.isOnlySubscriber ? ["pong", text ?? ""] : (text ?? status("PONG"));
@@ -47,56 +40,6 @@ function ping(session: Session, [text, ...rest]: readonly string[]): Reply {
 function select(session: Session, [text]: Args): Reply {
   session.db = session.node.keyspace.databaseOf(text);
   return OK;
-}
-
-const OF_CLIENT = "CLIENT has ID, INFO, GETNAME, SETNAME and SETINFO here";
-/** Clients try the other subcommands, such as TRACKING, while they connect, and go on without them after `ERR`. */
-const UNSUPPORTED_OF_CLIENT: ReadonlySet<string> = new Set(
-  "LIST KILL PAUSE UNPAUSE REPLY UNBLOCK CACHING GETREDIR TRACKINGINFO".split(" "),
-);
-
-function client(session: Session, [subcommand, ...args]: Args): Reply {
-  const name = subcommand.toUpperCase();
-  if (name === "ID") return session.id;
-  if (name === "GETNAME") return session.name || null;
-  if (name === "INFO") return `id=${session.id} name=${session.name} db=${session.db} resp=${session.protocol}\n`;
-  if (UNSUPPORTED_OF_CLIENT.has(name)) throw unsupported(`CLIENT ${name} is not supported: ${OF_CLIENT}`);
-  if (name === "SETNAME" && args.length === 1) session.name = checkedName(args[0]);
-  else if (name !== "SETINFO") throw new Refusal(`ERR unknown subcommand ${quoted(subcommand)}: ${OF_CLIENT}`);
-  return OK;
-}
-
-function info({ node: { edge, counts } }: Session, wanted: readonly string[]): Reply {
-  const sections = {
-    Server: {
-      redis_version: REDIS_VERSION,
-      redis_mode: "standalone",
-      server_name: "murmurdb",
-      murmurdb_node: edge.node.self,
-      uptime_in_seconds: Math.floor(process.uptime()),
-    },
-    Clients: { connected_clients: counts.open, blocked_clients: 0 },
-    Memory: { used_memory: process.memoryUsage.rss(), maxmemory_policy: "noeviction" },
-    Persistence: { loading: 0 },
-    Stats: { total_connections_received: counts.connections, total_commands_processed: counts.commands },
-    Replication: { role: "master" },
-    Cluster: { cluster_enabled: 0 },
-  };
-  const names = wanted.map((name) => name.toLowerCase());
-  const isAll = names.length === 0 || names.some((name) => ["all", "default", "everything"].includes(name));
-  const shown = Object.entries(sections).filter(([name]) => isAll || names.includes(name.toLowerCase()));
-  const linesOf = (fields: object) => Object.entries(fields).map(([name, value]) => `${name}:${value}\r\n`);
-  return shown.map(([name, fields]) => `# ${name}\r\n${linesOf(fields).join("")}`).join("\r\n");
-}
-
-/** What tools ask for, in Redis' words: each write goes to a log on disk, and no key is dropped to make room. */
-const SETTINGS = { save: "", appendonly: "yes", maxmemory: "0", "maxmemory-policy": "noeviction" };
-
-function config(_session: Session, [subcommand, ...patterns]: Args): Reply {
-  if (subcommand.toUpperCase() !== "GET") {
-    throw unsupported(`CONFIG ${subcommand.slice(0, 20).toUpperCase()} is not supported: settings are in cluster.yaml`);
-  }
-  return mapOf(Object.entries(SETTINGS).filter(([name]) => patterns.some((each) => matchesGlob(each, name))));
 }
 
 /**
@@ -168,10 +111,8 @@ export const CONNECTION_COMMANDS: Commands = {
   QUIT: { arity: -1, run: doing((session) => session.client.leave()), ...ALWAYS },
   RESET: { arity: 1, run: reset, ...ALWAYS },
   SELECT: { arity: 2, run: select, inMulti: "queued" },
-  CLIENT: { arity: -2, run: client, inMulti: "queued" },
-  INFO: { arity: -1, run: info, inMulti: "queued" },
+  CLIENT,
   ROLE: { arity: 1, run: () => ["master", 0, []], inMulti: "queued" },
-  CONFIG: { arity: -2, run: config, inMulti: "queued" },
   READONLY: { arity: 1, run: readAt("ONE") },
   READWRITE: { arity: 1, run: readAt(undefined) },
   "MURMUR.LEVEL": { arity: -1, run: level },

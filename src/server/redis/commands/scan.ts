@@ -12,9 +12,8 @@ import { NO_BYTES } from "../../../util/bytes.js";
 import { matchesGlob } from "../../../util/glob.js";
 import { tokenOf } from "../../../util/hash.js";
 import { options } from "../arguments.js";
-import { type Args, READS, type SessionCommand } from "../command.js";
+import { type Args, INSPECTS, type SessionCommand } from "../command.js";
 import type { Draft } from "../draft.js";
-import type { Levels } from "../levels.js";
 import type { Reply } from "../reply.js";
 import type { Session } from "../session.js";
 import { countOf, cursorOf } from "./collections.js";
@@ -44,11 +43,16 @@ async function pageOf(session: Session, bucket: string, cursor: number, keysMax:
   return { bucket, keys, end: after === undefined ? END : cursorAt(after.token) };
 }
 
+/** The text with which all keys that match a pattern begin. */
+export function literalStart(pattern: string): string {
+  return /^[^*?[\\]*/.exec(pattern)?.[0] ?? "";
+}
+
 /** The buckets that may have keys which match. */
 function bucketsFor(session: Session, pattern: string): string[] {
   const { db, node } = session;
   const { sharedBucket } = node.keyspace;
-  const all = node.keyspace.bucketsWith(db, /^[^*?[\\]*/.exec(pattern)?.[0] ?? "");
+  const all = node.keyspace.bucketsWith(db, literalStart(pattern));
   // A token for the buckets that the rules give to a database can scan it, without a role for the shared bucket.
   const isOnlyRuled = db !== 0 && all.length > 1 && session.refusalOf("read", sharedBucket) !== undefined;
   return isOnlyRuled ? all.filter((bucket) => bucket !== sharedBucket) : all;
@@ -56,7 +60,7 @@ function bucketsFor(session: Session, pattern: string): string[] {
 
 async function scan(session: Session, [cursorText, ...rest]: Args): Promise<Reply> {
   const { keyspace, edge } = session.node;
-  const { db, levels } = session;
+  const { db } = session;
   session.checkChoices();
   const cursor = cursorOf(cursorText);
   const { MATCH: [pattern] = ["*"], COUNT: count, TYPE: type } = options(rest, { MATCH: 1, COUNT: 1, TYPE: 1 });
@@ -70,31 +74,39 @@ async function scan(session: Session, [cursorText, ...rest]: Args): Promise<Repl
   const pages = await Promise.all(buckets.map((bucket) => pageOf(session, bucket, cursor, keysMax)));
   const end = Math.min(END, ...pages.map((page) => page.end));
   const found = pages.map(({ bucket, keys }) => {
-    const names = keys
-      .filter((key) => cursorAt(orderedToken(tokenOf(key))) < end)
-      .flatMap((key) => keyspace.nameIn(db, bucket, key) ?? [])
-      .filter((name) => matchesGlob(pattern, name));
-    // A listing has the expired keys of an agreed bucket too, because their expiry is inside the value.
-    const isListed = type === undefined && keyspace.kindOf(bucket) !== "agreed";
-    return isListed ? names : keysWithValue(session, names, levels, type?.[0].toLowerCase());
+    const before = keys.filter((key) => cursorAt(orderedToken(tokenOf(key))) < end);
+    const names = keyspace.namesIn(db, bucket, before).filter((name) => matchesGlob(pattern, name));
+    return existing(session, bucket, names, type?.[0].toLowerCase());
   });
   return [String(end % END), (await Promise.all(found)).flat()];
 }
 
-/** The keys that have a value, of this type or any. */
-async function keysWithValue(
+/** Those of a bucket's listed keys that have a value, of this type or any. */
+export async function existing(
   session: Session,
+  bucket: string,
   names: string[],
-  levels: Levels,
   type: string | undefined,
 ): Promise<string[]> {
-  if (names.length === 0) return names;
-  const work = ({ value }: Draft) => Number(value !== undefined && (type ?? value.type) === value.type);
-  const steps = names.map((key) => ({ key, use: READS, work }));
-  const call = { name: "SCAN", levels, db: session.db, bytes: 0 };
-  const has = await session.perform({ steps, join: (replies) => replies }, call);
-  if (!Array.isArray(has)) throw has;
+  // A listing has the expired keys of an agreed bucket too, because their expiry is inside the value.
+  if (type === undefined && session.node.keyspace.kindOf(bucket) !== "agreed") return names;
+  const fits = ({ value }: Draft) => Number(value !== undefined && (type ?? value.type) === value.type);
+  const has = await inspect(session, session.db, names, fits);
   return names.filter((_, index) => has[index] === 1);
+}
+
+/** Reads each key by itself, and returns the numbers that `work` makes of them. */
+export async function inspect(
+  session: Session,
+  db: number,
+  names: readonly string[],
+  work: (draft: Draft) => number,
+): Promise<number[]> {
+  const steps = names.map((key) => ({ key, use: INSPECTS, work }));
+  const call = { name: "SCAN", levels: session.levels, db, bytes: 0 };
+  const numbers = await session.perform({ steps, join: (replies) => replies }, call);
+  if (!Array.isArray(numbers)) throw numbers;
+  return numbers;
 }
 
 export const SCAN: SessionCommand = { arity: -2, run: scan, lane: "alone" };

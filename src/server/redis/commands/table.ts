@@ -6,7 +6,9 @@ import type { Args, Command } from "../command.js";
 import { mapOf, quoted, Refusal, type Reply, unsupported } from "../reply.js";
 import { COMBINATIONS } from "./combinations.js";
 import { CONNECTION_COMMANDS } from "./connection.js";
+import { DATABASE_COMMANDS } from "./databases.js";
 import { HASH_COMMANDS } from "./hashes.js";
+import { INFO_COMMANDS } from "./info.js";
 import { KEY_COMMANDS } from "./keys.js";
 import { PUBSUB_COMMANDS } from "./pubsub.js";
 import { SCAN } from "./scan.js";
@@ -21,6 +23,7 @@ const COMMANDS: ReadonlyMap<string, Command> = new Map(
     ...STRING_COMMANDS,
     ...KEY_COMMANDS,
     SCAN,
+    ...DATABASE_COMMANDS,
     ...HASH_COMMANDS,
     ...SET_COMMANDS,
     ...SORTED_SET_COMMANDS,
@@ -28,6 +31,7 @@ const COMMANDS: ReadonlyMap<string, Command> = new Map(
     ...PUBSUB_COMMANDS,
     ...TRANSACTION_COMMANDS,
     ...CONNECTION_COMMANDS,
+    ...INFO_COMMANDS,
     SENTINEL,
     COMMAND: { arity: -1, run: (_session: unknown, args: Args) => describe(args) },
   }),
@@ -53,7 +57,7 @@ const REFUSED: Readonly<Record<string, string>> = {
     "RENAME RENAMENX COPY MOVE SMOVE MSETNX MSETEX SINTERSTORE SUNIONSTORE SDIFFSTORE ZUNIONSTORE ZINTERSTORE ZDIFFSTORE ZRANGESTORE ZMPOP SWAPDB",
   "read both strings, and compare them in your program": "LCS",
   "a sum of fractions depends on their order; count in whole units, such as cents": "INCRBYFLOAT HINCRBYFLOAT",
-  "it goes over all keys of all nodes in one step; use SCAN": "KEYS DBSIZE RANDOMKEY FLUSHDB FLUSHALL",
+  "no node has all keys; use SCAN": "RANDOMKEY",
   "only whole keys expire":
     "HEXPIRE HPEXPIRE HEXPIREAT HPEXPIREAT HPERSIST HTTL HPTTL HEXPIRETIME HPEXPIRETIME HGETEX HSETEX",
   "read the fields, and then delete them with HDEL": "HGETDEL",

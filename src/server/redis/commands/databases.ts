@@ -1,0 +1,135 @@
+/**
+ * Commands on all keys of a database: KEYS, DBSIZE, FLUSHDB and FLUSHALL.
+ *
+ * They go through the keys a page at a time, so other clients are served in between, and none of them is atomic. But
+ * they cover every key that exists from their beginning to their end, or else they fail.
+ */
+import { setTimeout as pause } from "node:timers/promises";
+import type { Level } from "../../../core/config/limits.js";
+import type { ListPosition } from "../../../core/coordinator/list.js";
+import { matchesGlob } from "../../../util/glob.js";
+import { ownersCount } from "../../http/query.js";
+import { SYNTAX } from "../arguments.js";
+import { type Args, type Commands, REPLACES, type Step } from "../command.js";
+import { replicasAt } from "../levels.js";
+import { FailureRefusal } from "../node-requests.js";
+import { asRefusal, checkReplyBytes, OK, Refusal, type Reply, sizeOf } from "../reply.js";
+import type { Session } from "../session.js";
+import { existing, literalStart } from "./scan.js";
+
+/** The most deletes that are under way at once. They share one deadline. */
+const DELETES_MAX = 128;
+/** The pauses before a failed request is repeated. The death of one node must not undo the work of minutes. */
+const PAUSES_MS: readonly number[] = [100, 400, 1600];
+
+async function withRetries<Result>({ node }: Session, request: () => Promise<Result>): Promise<Result> {
+  for (let tries = 0; ; tries++) {
+    if (node.edge.draining) throw new Refusal("TRYAGAIN this node is stopping");
+    try {
+      return await request();
+    } catch (thrown) {
+      if (!(thrown instanceof FailureRefusal) || tries === PAUSES_MS.length) throw thrown;
+      await pause(PAUSES_MS[tries]);
+    }
+  }
+}
+
+async function* pagesOf(
+  session: Session,
+  bucket: string,
+  level: Level | undefined,
+): AsyncGenerator<readonly Uint8Array[]> {
+  const { requests, edge } = session.node;
+  let after: ListPosition | undefined;
+  do {
+    session.allow("read", bucket);
+    const page = await withRetries(session, () => requests.list(bucket, after, edge.limits.listKeysMax, level));
+    yield page.keys;
+    after = page.next;
+  } while (after !== undefined);
+}
+
+/** The buckets in which these databases may have keys that begin with `start`. Throws unless all can be listed. */
+function bucketsOf(session: Session, databases: readonly number[], start: string): string[] {
+  const { keyspace } = session.node;
+  session.checkChoices();
+  const buckets = [...new Set(databases.flatMap((db) => keyspace.bucketsWith(db, start)))];
+  for (const bucket of buckets) {
+    session.allow("read", bucket);
+    keyspace.kindOf(bucket);
+  }
+  return buckets;
+}
+
+async function* matching(session: Session, pattern: string): AsyncGenerator<readonly string[]> {
+  const { db, levels, node } = session;
+  for (const bucket of bucketsOf(session, [db], literalStart(pattern))) {
+    for await (const page of pagesOf(session, bucket, levels.read)) {
+      const names = node.keyspace.namesIn(db, bucket, page).filter((name) => matchesGlob(pattern, name));
+      yield await withRetries(session, () => existing(session, bucket, names, undefined));
+    }
+  }
+}
+
+async function keys(session: Session, [pattern]: Args): Promise<Reply> {
+  const pages: (readonly string[])[] = [];
+  let bytes = 0;
+  for await (const names of matching(session, pattern)) {
+    bytes += sizeOf(names);
+    checkReplyBytes(bytes);
+    pages.push(names);
+  }
+  return pages.flat();
+}
+
+async function size(session: Session): Promise<Reply> {
+  let count = 0;
+  for await (const names of matching(session, "*")) count += names.length;
+  return count;
+}
+
+/** The level at which a listing sees every write that was acknowledged at the bucket's level. */
+function completeLevel({ node }: Session, bucket: string): Level {
+  const settings = node.edge.bucket(bucket);
+  return 2 * replicasAt(settings.consistency.write, settings) >= ownersCount(settings.replication) ? "QUORUM" : "ALL";
+}
+
+async function deleteAll(session: Session, db: number, names: readonly string[]): Promise<void> {
+  const remove = (key: string): Promise<unknown> => {
+    const step: Step = { key, use: REPLACES, work: (draft) => draft.edit({ kind: "delete" }) };
+    return session.submit(session.target(db, key, REPLACES, "FLUSHDB"), [step], { levels: session.levels, bytes: 0 });
+  };
+  for (let from = 0; from < names.length; from += DELETES_MAX) {
+    const some = names.slice(from, from + DELETES_MAX);
+    // All tries end before the answer. A later one could delete what the client writes next.
+    const outcomes = await Promise.allSettled(some.map((key) => withRetries(session, () => remove(key))));
+    for (const outcome of outcomes) if (outcome.status === "rejected") throw outcome.reason;
+  }
+}
+
+/** Deletes all keys of these databases. Even with ASYNC it answers only at the end, since the keys must be gone by then. */
+async function flush(session: Session, databases: readonly number[], args: readonly string[]): Promise<Reply> {
+  if (args.length > 1 || !/^A?SYNC$/i.test(args[0] ?? "SYNC")) throw SYNTAX;
+  const buckets = bucketsOf(session, databases, "");
+  for (const bucket of buckets) session.allow("write", bucket);
+  let hasBegun = false;
+  try {
+    for (const bucket of buckets) {
+      for await (const page of pagesOf(session, bucket, session.levels.read ?? completeLevel(session, bucket))) {
+        hasBegun = true;
+        for (const db of databases) await deleteAll(session, db, session.node.keyspace.namesIn(db, bucket, page));
+      }
+    }
+  } catch (thrown) {
+    if (!hasBegun) throw thrown;
+    throw new Refusal(`INCOMPLETE not all keys are deleted, so repeat the command: ${asRefusal(thrown).text}`);
+  }
+  return OK;
+}
+
+export const DATABASE_COMMANDS: Commands = {
+  KEYS: { arity: 2, run: keys, lane: "alone" },
+  DBSIZE: { arity: 1, run: size, lane: "alone" },
+  FLUSHDB: { arity: -1, run: (session, args) => flush(session, [session.db], args), lane: "alone" },
+  FLUSHALL: { arity: -1, run: (session, args) => flush(session, session.node.keyspace.databases, args), lane: "alone" },
+};
