@@ -23,7 +23,7 @@ interface Plan {
   readonly cells: number;
   readonly rounds: number;
   readonly roundMs: number;
-  /** How long Cassandra is under load before it is measured. MurmurDB needs a third of that. */
+  /** How long each store is under load before it is measured. */
   readonly warmUpMs: number;
   readonly flights: readonly number[];
 }
@@ -56,19 +56,17 @@ export function timelines(options: BenchOptions, findings: Findings): Promise<vo
       [`the latest ${PAGE}`]: (store) => store.latest("read"),
       append: (store) => store.append("appended", sortOf(appended++)),
     };
-    const prepared = async (store: Timelines, warmUpMs: number) => {
+    const prepared = async (store: Timelines) => {
       say(`filling and warming up ${store.name}`);
       await fill(store, plan.cells);
       for (const request of Object.values(requests)) {
-        await perSecond(() => request(store), Math.max(...plan.flights), warmUpMs / 2);
+        await perSecond(() => request(store), Math.max(...plan.flights), plan.warmUpMs / 2);
       }
       return store;
     };
-    const stores = [await prepared(await murmur(keep), plan.warmUpMs / 3)];
+    const stores = [await prepared(await murmur(keep))];
     if (options.tiny !== true) {
-      await findings.attempt("Cassandra", async () =>
-        stores.push(await prepared(await cassandra(keep, say), plan.warmUpMs)),
-      );
+      await findings.attempt("Cassandra", async () => stores.push(await prepared(await cassandra(keep, say))));
     }
     const rows: Row[] = [];
     for (const [name, request] of Object.entries(requests)) {
@@ -90,7 +88,7 @@ export function timelines(options: BenchOptions, findings: Findings): Promise<vo
 function planOf({ quick, tiny }: BenchOptions): Plan {
   if (tiny) return { cells: 40, rounds: 1, roundMs: 30, warmUpMs: 10, flights: [4] };
   if (quick) return { cells: 2000, rounds: 2, roundMs: 300, warmUpMs: 2000, flights: [1, 16] };
-  return { cells: 100_000, rounds: 3, roundMs: 500, warmUpMs: 20_000, flights: [1, 16, 64] };
+  return { cells: 100_000, rounds: 5, roundMs: 500, warmUpMs: 40_000, flights: [1, 16, 64] };
 }
 
 async function fill(store: Timelines, cells: number): Promise<void> {

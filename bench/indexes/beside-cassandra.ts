@@ -26,7 +26,7 @@ import { type Arm, anyBelow, type Finder, finderOf, INDEX, inTurns, QUERIES, typ
 export interface ComparisonPlan extends Omit<Rounds, "inFlight"> {
   readonly keys: number;
   readonly flights: readonly number[];
-  /** How long Cassandra is under each kind of load before it is measured. MurmurDB needs a third of that. */
+  /** How long each store is under each kind of load before it is measured. */
   readonly warmUpMs: number;
   readonly hasCassandra: boolean;
 }
@@ -37,7 +37,6 @@ type TableName = (typeof TABLES)[number];
 interface UserStore extends Finder {
   readonly name: string;
   readonly pids: readonly (number | undefined)[];
-  readonly warmUpMs: number;
   write(table: TableName, user: number, score: number): Promise<unknown>;
   /** Writes these users in one request, with their first scores. */
   fill(table: TableName, users: readonly number[]): Promise<unknown>;
@@ -54,10 +53,10 @@ const LABELS = ["request", "in flight"].map((name) => ({ name, isLabel: true }))
 export function besideCassandra(plan: ComparisonPlan, findings: Findings, say: Say): Promise<void> {
   return closingAfter(async (keep) => {
     const users = inOrderOfTokens(plan.keys);
-    const stores = [await filled(await murmur(keep, plan), users, say)];
+    const stores = [await filled(await murmur(keep), users, say)];
     if (plan.hasCassandra) {
       await findings.attempt("Cassandra", async () =>
-        stores.push(await filled(await cassandra(keep, plan, say), users, say)),
+        stores.push(await filled(await cassandra(keep, say), users, say)),
       );
     }
     findings.add(await queries(stores, plan, findings, say));
@@ -143,15 +142,15 @@ async function writes(
   return { title: "Writes a second, each of which changes the indexed field", columns: [...LABELS, ...figures], rows };
 }
 
-function armOf({ name, pids, warmUpMs }: UserStore, what: string, request: Arm["request"]) {
-  return { name: `${what} (${name})`, pids, warmUpMs, request };
+function armOf({ name, pids }: UserStore, what: string, request: Arm["request"]): Arm {
+  return { name: `${what} (${name})`, pids, request };
 }
 
-async function warmUp(arms: readonly ReturnType<typeof armOf>[], plan: ComparisonPlan, share = 1): Promise<void> {
-  for (const { request, warmUpMs } of arms) await perSecond(request, Math.max(...plan.flights), share * warmUpMs);
+async function warmUp(arms: readonly Arm[], plan: ComparisonPlan, share = 1): Promise<void> {
+  for (const { request } of arms) await perSecond(request, Math.max(...plan.flights), share * plan.warmUpMs);
 }
 
-async function murmur(keep: Keep, plan: ComparisonPlan): Promise<UserStore> {
+async function murmur(keep: Keep): Promise<UserStore> {
   const buckets = { indexed: { indexes: { [INDEX.name]: INDEX.fields } }, plain: {} };
   const cluster = await benchCluster(keep, { durability: "os", buckets });
   const db = keep(new MurmurClient({ nodes: cluster.urls }));
@@ -159,7 +158,6 @@ async function murmur(keep: Keep, plan: ComparisonPlan): Promise<UserStore> {
   return {
     name: "MurmurDB",
     pids: pidsOf(cluster),
-    warmUpMs: plan.warmUpMs / 3,
     ...finderOf(tables.indexed.index(INDEX.name)),
     write: (table, user, score) => tables[table].put(keyOf(user), userWith(score)),
     fill: (bucket, users) => {
@@ -169,7 +167,7 @@ async function murmur(keep: Keep, plan: ComparisonPlan): Promise<UserStore> {
   };
 }
 
-async function cassandra(keep: Keep, plan: ComparisonPlan, say: Say): Promise<UserStore> {
+async function cassandra(keep: Keep, say: Say): Promise<UserStore> {
   say("starting Cassandra");
   const { access, pids } = await startCassandra(keep, say);
   const driver = createRequire(join(access.folder, "package.json"))(access.client) as CassandraDriver;
@@ -195,7 +193,6 @@ async function cassandra(keep: Keep, plan: ComparisonPlan, say: Say): Promise<Us
   return {
     name: "Cassandra",
     pids,
-    warmUpMs: plan.warmUpMs,
     equal,
     range: (from, to) => found("score >= ? AND score < ?", [from, to]),
     write: (table, user, score) => {

@@ -48,7 +48,7 @@ function planOf({ quick, tiny }: BenchOptions): Plan {
     return { keys: 50, sizes: [30, 60], rounds: 1, roundMs: 30, warmUpMs: 10, flights: [4], hasCassandra: false };
   const plan = { rounds: 3, flights: [1, 16], hasCassandra: true };
   if (quick) return { ...plan, keys: 10_000, sizes: [10_000, 100_000], roundMs: 300, warmUpMs: 3000 };
-  return { ...plan, keys: 200_000, sizes: [10_000, 1_000_000], roundMs: 500, warmUpMs: 12_000 };
+  return { ...plan, keys: 200_000, sizes: [10_000, 1_000_000], rounds: 5, roundMs: 500, warmUpMs: 20_000 };
 }
 
 /** The same queries in two clusters, one at a time. */
