@@ -20,6 +20,7 @@ export interface JsonCall extends Partial<Pick<Call, "isIdempotent" | "clock" | 
   /** Further headers, as names and values in turn. */
   readonly headers?: readonly string[];
   readonly isWrite: boolean;
+  readonly isSmallPage?: HttpRequest["isSmallPage"];
   /** Whether the query has a parameter that came with release 0.3.0. A node that refuses it is passed over. */
   readonly hasNewParameter?: boolean;
   /** Why a part of the request is to be sent again; undefined: the answer is final. Default: each answer of 200 is. */
@@ -40,7 +41,13 @@ export function askAny(shared: ClientParts, call: JsonCall, bounds: CallBounds):
     const request: Call["request"] = (timeoutMs, repeatedMs) => {
       const body = call.body && utf8(call.body(timeoutMs, repeatedMs));
       const ofBody = body ? ["Content-Type", "application/json", "Content-Length", String(body.length)] : [];
-      return { method, path: call.path(timeoutMs), headers: [...headers, ...ofBody], body };
+      return {
+        method,
+        path: call.path(timeoutMs),
+        headers: [...headers, ...ofBody],
+        body,
+        isSmallPage: call.isSmallPage,
+      };
     };
     const take: Call["take"] = ({ status, body }, from, isUnknown) => {
       if (status === 400 && call.hasNewParameter) return refusalOfOldNode(body, from) ?? false;

@@ -6,10 +6,10 @@ import { askAny } from "./cluster-call.js";
 import { badRequest, errorOf, MurmurError, SiblingsError } from "./errors.js";
 import type { FindOptions, Found, FoundPage, Index } from "./index-types.js";
 import { kindOf } from "./json.js";
-import { badAnswer, checkLimit, checkTexts, queryOf, untilAborted } from "./listing.js";
+import { badAnswer, checkLimit, checkTexts, isSmallLimit, queryOf, untilAborted } from "./listing.js";
 import { checkOptions } from "./option-checks.js";
 import type { ClientParts } from "./shared.js";
-import { type Base64Value, severalOf, siblingOf, singleOf } from "./values.js";
+import { type Base64Value, contentsOf } from "./values.js";
 
 /** An item in the answer of a node. With several values, `siblings` has them all. */
 type ItemAnswer = Base64Value &
@@ -49,7 +49,8 @@ export class ClientIndex<Value> implements Index<Value> {
     const { shared, bucket } = this;
     const query = queryTextOf(options, after, levelOf("r", options, shared.levels));
     const path = (timeoutMs: number) => `/v1/buckets/${bucket}/indexes/${this.name}?${query}&timeout=${timeoutMs}ms`;
-    const { json, from } = await askAny(shared, { method: "GET", path, isWrite: false }, options).catch(explained);
+    const call = { method: "GET", path, isWrite: false, isSmallPage: isSmallLimit(options.limit) } as const;
+    const { json, from } = await askAny(shared, call, options).catch(explained);
     const answer = json as { items?: readonly ItemAnswer[]; next?: string | null };
     if (!Array.isArray(answer.items)) throw badAnswer("a page of a query", from.url, false);
     const items = answer.items.map(foundOf<Value>);
@@ -98,13 +99,17 @@ function explained(error: unknown): never {
 }
 
 function foundOf<Value>(item: ItemAnswer): Found<Value> {
-  const { key = "", key64, sort, context, siblings, fence } = item;
+  const { key = "", key64, sort, context, fence } = item;
+  const { value, values, siblings, contentType } = contentsOf<Value>(item);
   return {
     key,
+    value,
+    values,
+    siblings,
+    contentType,
+    context,
     ...(key64 !== undefined && { key64 }),
     ...(sort !== undefined && { sort }),
-    ...(siblings ? severalOf(siblings.map(siblingOf<Value>)) : singleOf<Value>(item)),
-    context,
     // Only the values of agreed buckets have a fencing token. Their context names one version.
     ...(fence !== undefined && { version: context }),
   };

@@ -19,7 +19,7 @@ import type {
   RangeOptions,
 } from "./options.js";
 import type { ClientParts } from "./shared.js";
-import { type Base64Value, innerValue, plainOf, severalOf, siblingOf, singleOf } from "./values.js";
+import { type Base64Value, contentsOf, innerValue, plainOf } from "./values.js";
 import { pause } from "./waiting.js";
 
 export async function listKeys(shared: ClientParts, bucket: string, options: KeysOptions): Promise<KeyPage> {
@@ -251,7 +251,15 @@ function askForCells(
   const path = (timeoutMs: number) => `${partitionPath(bucket, key)}?${query}&timeout=${timeoutMs}ms`;
   const owners = shared.knownNodes.ownersOf(bucket, key);
   const hasNewParameter = Boolean(prefix || page.reverse || page.count || page.clear);
-  return askAny(shared, { method, path, isWrite, owners, hasNewParameter }, options);
+  const isSmallPage = !isWrite && isSmallLimit(page.limit);
+  return askAny(shared, { method, path, isWrite, owners, hasNewParameter, isSmallPage }, options);
+}
+
+/** This is also the number of items that nodes put on a page by default. */
+const SMALL_PAGE_ITEMS_MAX = 100;
+
+export function isSmallLimit(limit: number | undefined): boolean {
+  return limit === undefined || limit <= SMALL_PAGE_ITEMS_MAX;
 }
 
 export function checkLimit(limit: number | undefined, items: "keys" | "cells" | "items"): void {
@@ -275,6 +283,7 @@ export function badAnswer(expected: string, node: string, mayHaveApplied: boolea
   return new MurmurError({ code: "bad-answer", detail, mayHaveApplied, node });
 }
 
-function cellOf<Value>({ sort, context, siblings, ...value }: CellAnswer): Cell<Value> {
-  return { sort, ...(siblings ? severalOf(siblings.map(siblingOf<Value>)) : singleOf<Value>(value)), context };
+function cellOf<Value>(cell: CellAnswer): Cell<Value> {
+  const { value, values, siblings, contentType } = contentsOf<Value>(cell);
+  return { sort: cell.sort, value, values, siblings, contentType, context: cell.context };
 }

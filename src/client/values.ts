@@ -223,6 +223,11 @@ export function severalOf<Value>(siblings: readonly Sibling<Value>[]): Contents<
   return { value: undefined, values: siblings.map(({ value }) => value), siblings, contentType: undefined };
 }
 
+/** The fields of a result for an item of a page, which has one value or `siblings`. */
+export function contentsOf<Value>(item: Base64Value & { readonly siblings?: readonly Base64Value[] }): Contents<Value> {
+  return item.siblings ? severalOf(item.siblings.map(siblingOf<Value>)) : singleOf<Value>(item);
+}
+
 export function siblingOf<Value>({ value, contentType }: Base64Value): Sibling<Value> {
   return { value: decodeValue(Buffer.from(value, "base64"), contentType) as Value, contentType };
 }

@@ -1,6 +1,7 @@
 /** The client's connections to a real HTTP server: they begin with HTTP, and change to frames. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
+import { MurmurClient } from "../../src/client/client.js";
 import { Endpoint, HEALTH } from "../../src/client/connection/endpoint.js";
 import type { HttpOutcome, HttpRequest, Sent } from "../../src/client/connection/messages.js";
 import { PendingRequest, Pool } from "../../src/client/connection/pool.js";
@@ -64,6 +65,23 @@ test("answers name the step once the cluster has changed, over HTTP and in frame
   assert.equal(stepOf(await new Promise((resolve) => pool.sendBulk(GET, resolve))), "8");
   edge.store.step = 1;
   pool.destroy();
+});
+
+test("small pages of cells and of queries go in frames, and large ones over HTTP", async (context) => {
+  const db = new MurmurClient({ nodes: [`http://127.0.0.1:${edge.server.port}`], limits: { framesAfter: 0 } });
+  context.after(() => db.close());
+  const { mock } = context.mock.method(Pool.prototype, "sendBulk");
+  // The node refuses these requests, since the bucket has neither cells nor an index. Only their way matters here.
+  const goesInFrame = async (page: Promise<unknown>) => {
+    await assert.rejects(page);
+    const sent = mock.calls.findLast(({ arguments: [{ path }] }) => path.startsWith("/v1/buckets/b/"));
+    return !(sent?.result instanceof PendingRequest);
+  };
+  const bucket = db.bucket("b");
+  await eventually(() => goesInFrame(bucket.range("k", { limit: 20 })));
+  await eventually(() => goesInFrame(bucket.index("i").find()));
+  assert.equal(await goesInFrame(bucket.range("k", { limit: 101 })), false);
+  assert.equal(await goesInFrame(bucket.index("i").find({ limit: 101 })), false);
 });
 
 test("a node is found to be back while its connection with frames is open", async () => {

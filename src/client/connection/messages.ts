@@ -10,6 +10,8 @@ export interface HttpRequest {
   /** The headers, as names and values in turn. `Host` is added. */
   readonly headers: readonly string[];
   readonly body: Uint8Array | undefined;
+  /** Whether it asks for a page of so few items that it may share the connection of the requests for single keys. */
+  readonly isSmallPage?: boolean | undefined;
 }
 
 export interface HttpAnswer {

@@ -66,8 +66,10 @@ export class Pool {
     return this.channel.send(question, done) ?? this.sendOverHttp(this.agent, question, done);
   }
 
-  /** Sends any other request, never in a frame. */
+  /** Sends any other request. Only that for a small page may go in a frame. */
   sendBulk(question: HttpRequest, done: (outcome: HttpOutcome) => void): Sent {
+    const framed = question.isSmallPage ? this.channel.send(question, done) : undefined;
+    if (framed !== undefined) return framed;
     return this.sendOverHttp(this.bulkAgent, { ...question, headers: [...BULK_HEADERS, ...question.headers] }, done);
   }
 

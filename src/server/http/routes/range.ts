@@ -177,9 +177,14 @@ function headerRefusal(headers: IncomingHttpHeaders): Problem | undefined {
 const NO_BODY = "a delete of cells has no body; choose the cells with the parameters from and to";
 
 /** A cell as JSON, with all its siblings if it has several. */
-function cellOf(address: Address, { sort, view }: LivingCell): unknown {
-  const [content, ...others] = view.contents.map(siblingOf);
-  const cell = { sort: asBuffer(sort).toString() };
-  const context = contextText({ ...address, sort }, view.context);
-  return others.length === 0 ? { ...cell, ...content, context } : { ...cell, siblings: [content, ...others], context };
+function cellOf({ bucket, key }: Address, { sort, view }: LivingCell): unknown {
+  const contents = view.contents.map(siblingOf);
+  const single = contents.length === 1 ? contents[0] : undefined;
+  return {
+    sort: asBuffer(sort).toString(),
+    contentType: single?.contentType,
+    value: single?.value,
+    siblings: single === undefined ? contents : undefined,
+    context: contextText({ bucket, key, sort }, view.context),
+  };
 }
