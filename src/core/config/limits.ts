@@ -266,6 +266,22 @@ const MERGE_LIMITS = {
   mergeHeapBytesMax: limit(64 * MIB, 8 * MIB, 4096 * MIB, "the memory of one merge function"),
 } as const;
 
+/** Limits of the Lua scripts of Redis' clients; see server/redis/scripts/scripts.ts. */
+const SCRIPT_LIMITS = {
+  scriptMsMax: limit(
+    SECOND_MS,
+    10,
+    MINUTE_MS,
+    "how long a Lua script may run; after that it is stopped, and changes nothing",
+  ),
+  scriptCacheBytesMax: limit(
+    16 * MIB,
+    64 * KIB,
+    1024 * MIB,
+    "the memory for the sources of Lua scripts; beyond it the least recently used are forgotten, and clients send them again",
+  ),
+} as const;
+
 /** Limits of writes to other datacenters; see core/coordinator/datacenter-relay.ts. */
 const RELAY_LIMITS = {
   relayPeersMin: limit(
@@ -323,7 +339,14 @@ const PUBSUB_LIMITS = {
   ),
 };
 
-export const LIMITS = { ...EDGE_LIMITS, ...CORE_LIMITS, ...RELAY_LIMITS, ...PUBSUB_LIMITS, ...MERGE_LIMITS } as const;
+export const LIMITS = {
+  ...EDGE_LIMITS,
+  ...CORE_LIMITS,
+  ...RELAY_LIMITS,
+  ...PUBSUB_LIMITS,
+  ...MERGE_LIMITS,
+  ...SCRIPT_LIMITS,
+} as const;
 
 /** The limits a node runs with, by name. */
 export type Limits = { readonly [Name in keyof typeof LIMITS]: number };

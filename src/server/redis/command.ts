@@ -47,6 +47,8 @@ export interface Step {
   readonly key: string;
   readonly use: KeyUse;
   readonly work: StepWork;
+  /** Is awaited right before `work`. A script runs here. If it rejects, nothing of its command or MULTI is written. */
+  readonly prepare?: (draft: Draft) => Promise<void>;
   /** The size of this step's value, in a command that writes several values. */
   readonly bytes?: number;
 }
@@ -79,6 +81,12 @@ export interface SessionCommand {
   readonly isOpen?: true;
   /** Set if a connection with subscriptions may send the command in RESP2. */
   readonly isForSubscribers?: true;
+}
+
+/** An entry whose arguments decide which kind of command it is: a script may have keys or none. */
+export interface VaryingCommand {
+  readonly arity: number;
+  forCall(session: Session, name: string, args: Args): Command;
 }
 
 export type Command = KeyCommand | SessionCommand;

@@ -79,6 +79,12 @@ export class Draft implements Editable {
     return this.edit(plain, plain.kind === "remove" ? toReply : () => toReply(answer.text));
   }
 
+  /** Takes the value that a script has made. An agreed key is written whole, so the edits need only show a change. */
+  replace(value: Value | undefined): void {
+    this.edit({ kind: "set", text: "", expiresAtMs: undefined, keepsExpiry: false, answersOld: false });
+    this.value = value;
+  }
+
   /**
    * Whether anything has to be written. Edits that have found nothing to change are not written alone. Together with
    * others they are, so that all see the same value.

@@ -46,6 +46,8 @@ const PAUSE_MS = 2;
 const LARGE_BYTES = 16 * 1024;
 /** No further job on a large collection joins those whose replies have so many bytes, since all are encoded in one turn. */
 const REPLIES_BYTES_MAX = 1024 * 1024;
+/** No further script joins jobs that have taken so long, since all run again if another node changes the key meanwhile. */
+const SCRIPTS_MS_MAX = 50;
 
 /** A draft, and for each job that has worked on it the replies of its steps. See `KeyChanges.make`. */
 interface Worked {
@@ -75,9 +77,10 @@ export class KeyChanges {
     const untilMs = performance.now() + this.edge.limits.requestDeadlineMs;
     for (let tries = 1; ; tries++) {
       const view = read === undefined ? UNREAD : await this.requests.read(target, read);
-      const { draft, replies } = isLargeCollection(view)
-        ? await this.workInSlices(target, view, jobs)
-        : this.work(target, view, jobs);
+      const { draft, replies } =
+        isLargeCollection(view) || jobs.some(hasScript)
+          ? await this.workInSlices(target, view, jobs)
+          : this.work(target, view, jobs);
       try {
         if (write !== undefined && draft.needsWrite) await this.save(target, write, draft, view);
         for (const { steps } of jobs.slice(0, replies.length)) this.counts.countReads(steps, draft);
@@ -102,10 +105,13 @@ export class KeyChanges {
     const draft = await this.slices.run(() => this.draftOf(target, view));
     const replies: Worked["replies"] = [];
     let bytes = 0;
+    const untilMs = performance.now() + SCRIPTS_MS_MAX;
     for (const job of jobs) {
-      if (bytes > REPLIES_BYTES_MAX) break;
+      const isLate = replies.length > 0 && hasScript(job) && performance.now() > untilMs;
+      if (bytes > REPLIES_BYTES_MAX || isLate) break;
       const own: DeferredReply[] | undefined = hasChanged(job, view, draft) ? undefined : [];
       for (const step of own === undefined ? [] : job.steps) {
+        await step.prepare?.(draft);
         const reply = await this.slices.run(() => runStep(step, draft));
         if (typeof reply !== "function") bytes += sizeOf(reply);
         own?.push(reply);
@@ -199,6 +205,10 @@ const ABSENT = { kind: "absent" } as const;
 
 function put({ contentType, value, expiresAtMs }: Content): Op {
   return { kind: "put", contentType, value, expiresAtMs };
+}
+
+function hasScript({ steps }: Job): boolean {
+  return steps.some(({ prepare }) => prepare !== undefined);
 }
 
 function isLargeCollection(view: View): boolean {

@@ -7,7 +7,7 @@ import { TransientMap } from "../../util/transient-map.js";
 import type { Job, KeyChanges } from "./key-changes.js";
 import type { Target } from "./keyspace.js";
 import { FailureRefusal } from "./node-requests.js";
-import { asRefusal, type Refusal, type Reply } from "./reply.js";
+import { asRefusal, JobRefusal, type Refusal, type Reply } from "./reply.js";
 
 interface Waiting {
   readonly job: Job;
@@ -84,8 +84,9 @@ export class KeyQueue {
     } catch (thrown) {
       const refusal = asRefusal(thrown);
       const isTooLarge = refusal instanceof FailureRefusal && refusal.failure.kind === "too-large";
-      // No command is refused for the size of the others.
-      if (isTooLarge && together.length > 1) for (const waiting of together) await this.run(target, [waiting]);
+      // No command is refused for the size of the others, or for a script of theirs.
+      if ((isTooLarge || refusal instanceof JobRefusal) && together.length > 1)
+        for (const waiting of together) await this.run(target, [waiting]);
       else for (const { reject } of together) reject(refusal);
       return [];
     }

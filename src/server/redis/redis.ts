@@ -15,6 +15,7 @@ import { KeyQueue } from "./key-queue.js";
 import { Keyspace } from "./keyspace.js";
 import { NodeRequests } from "./node-requests.js";
 import { isRedis } from "./parser.js";
+import { Scripts } from "./scripts/scripts.js";
 import { Statistics } from "./statistics.js";
 
 export function redisProtocol(services: SharedServices): ExtraProtocol {
@@ -26,12 +27,14 @@ export function redisProtocol(services: SharedServices): ExtraProtocol {
     requests,
     keyspace: new Keyspace(edge),
     queue: new KeyQueue(new KeyChanges(requests, edge, counts), edge.limits),
+    scripts: new Scripts(edge),
     admissionQueue: new Set<() => void>(),
     counts,
   };
   return {
     recognizes: isRedis,
     refusal: (sentence: string) => `-ERR ${sentence}\r\n`,
+    close: () => node.scripts.close(),
     serve: (socket: Socket) => new Connection(socket, services, node, ++counts.connections),
   };
 }

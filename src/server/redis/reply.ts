@@ -16,6 +16,9 @@ export class Refusal {
   constructor(readonly text: string) {}
 }
 
+/** Fails one whole command or transaction before anything is written, but not the others that share its draft. */
+export class JobRefusal extends Refusal {}
+
 /**
  * The code for what Redis would have done, and MurmurDB does not do. It must not be `ERR`: PHP's client turns that into
  * `false`, and frameworks then go on as if the command had been answered. No client repeats a command after this code.
@@ -74,6 +77,11 @@ function encodeAll(replies: readonly Reply[], protocol: Protocol): string {
 export function status(text: string): Reply {
   const line = `+${text}\r\n`;
   return new ProtocolReply(() => line);
+}
+
+/** A reply that is in the connection's protocol already. */
+export function alreadyEncoded(text: string): Reply {
+  return new ProtocolReply(() => text, [text]);
 }
 
 export const OK: Reply = status("OK");

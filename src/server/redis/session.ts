@@ -25,6 +25,7 @@ import {
   status,
   unsupported,
 } from "./reply.js";
+import type { Scripts } from "./scripts/scripts.js";
 import type { Statistics } from "./statistics.js";
 import { ABORTED, type Transaction } from "./transaction.js";
 
@@ -34,6 +35,7 @@ export interface RedisNode {
   readonly keyspace: Keyspace;
   readonly requests: NodeRequests;
   readonly queue: KeyQueue;
+  readonly scripts: Scripts;
   /** The connections that wait for admission, the oldest first. Each entry is a function that tries again. */
   readonly admissionQueue: Set<() => void>;
   readonly counts: Statistics;
@@ -133,14 +135,16 @@ export class Session {
     const isWith = all[0]?.toUpperCase() === "MURMUR.WITH";
     const { levels, rest: words } = isWith ? levelsIn(all.slice(1), this.levels) : { levels: this.levels, rest: all };
     const name = words[0]?.toUpperCase() ?? "";
-    const command = name === "" && isWith ? undefined : commandOf(name, words);
+    const args = words.slice(1) as never;
+    const entry = name === "" && isWith ? undefined : commandOf(name, words);
+    const command = entry !== undefined && "forCall" in entry ? entry.forCall(this, name, args) : entry;
     if (command === undefined || (isWith && ("run" in command || this.transaction !== undefined))) {
       throw new Refusal("ERR MURMUR.WITH takes levels and a command on keys, outside MULTI; see MURMUR.LEVEL");
     }
     const { transaction } = this;
     const queuedBytes = name === "EXEC" && transaction?.refusal === undefined ? (transaction?.bytes ?? 0) : 0;
     const db = transaction?.db ?? this.db;
-    return { name, command, args: words.slice(1) as never, levels, db, bytes: bytes + queuedBytes };
+    return { name, command, args, levels, db, bytes: bytes + queuedBytes };
   }
 
   /** Notes that a command was refused before it ran or was queued. That also aborts an open transaction. */

@@ -42,7 +42,7 @@ test("commands on a node of its own", async (context) => {
       ["SET k v", "+QUEUED"],
       ["EXEC", /^-EXECABORT/],
       ["INCR r:k", /^-UNSUPPORTED INCR needs the type redis, and the bucket plain is a register/],
-      ["EVAL return 0", /^-UNSUPPORTED EVAL is not supported: scripts/],
+      ["FCALL f 0", /^-UNSUPPORTED FCALL is not supported: there are no stored functions/],
       ["LPUSH k v", /^-UNSUPPORTED LPUSH is not supported: lists/],
       ["RANDOMKEY", /use SCAN$/],
       ["CONFIG SET a b", /^-UNSUPPORTED CONFIG SET is not supported/],

@@ -26,6 +26,8 @@ export interface ExtraProtocol {
   /** Encodes an error in this protocol, for a connection that is not served. */
   refusal(sentence: string): string;
   serve(socket: Socket): ExtraConnection;
+  /** Frees what the protocol holds, once its last connection has ended. */
+  close(): void;
 }
 
 export class ExtraConnections {
@@ -83,6 +85,14 @@ export class ExtraConnections {
 
   leave(): void {
     for (const connection of this.open.values()) connection?.leave();
+  }
+
+  /** Returns a callback that closes the protocol, and then calls `next`. */
+  closeBefore(next: () => void): () => void {
+    return () => {
+      this.extraProtocol?.close();
+      next();
+    };
   }
 
   destroy(): void {

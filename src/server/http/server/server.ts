@@ -174,7 +174,7 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
       subscriptions.close();
       for (const endWait of edge.waitingReaders.values()) endWait();
       edge.failures.close();
-      connections.drain((which) => tls?.close(which), onDrained);
+      connections.drain((which) => tls?.close(which), extraConnections.closeBefore(onDrained));
     },
   };
 }

@@ -2,8 +2,9 @@
  * The table of all commands, and of those that are refused by name.
  */
 import { wrongCount } from "../arguments.js";
-import type { Args, Command } from "../command.js";
+import type { Args, Command, VaryingCommand } from "../command.js";
 import { mapOf, quoted, Refusal, type Reply, unsupported } from "../reply.js";
+import { SCRIPT_COMMANDS } from "../scripts/commands.js";
 import { COMBINATIONS } from "./combinations.js";
 import { CONNECTION_COMMANDS } from "./connection.js";
 import { DATABASE_COMMANDS } from "./databases.js";
@@ -18,7 +19,7 @@ import { SORTED_SET_COMMANDS } from "./sorted-sets.js";
 import { STRING_COMMANDS } from "./strings.js";
 import { TRANSACTION_COMMANDS } from "./transactions.js";
 
-const COMMANDS: ReadonlyMap<string, Command> = new Map(
+const COMMANDS: ReadonlyMap<string, Command | VaryingCommand> = new Map(
   Object.entries({
     ...STRING_COMMANDS,
     ...KEY_COMMANDS,
@@ -29,6 +30,7 @@ const COMMANDS: ReadonlyMap<string, Command> = new Map(
     ...SORTED_SET_COMMANDS,
     ...COMBINATIONS,
     ...PUBSUB_COMMANDS,
+    ...SCRIPT_COMMANDS,
     ...TRANSACTION_COMMANDS,
     ...CONNECTION_COMMANDS,
     ...INFO_COMMANDS,
@@ -47,8 +49,7 @@ function describe([subcommand = ""]: readonly string[]): Reply {
 
 /** Names of commands, by the reason why they are refused. */
 const REFUSED: Readonly<Record<string, string>> = {
-  "scripts are not built yet; for locks use SET NX and DELIFEQ in an agreed bucket":
-    "EVAL EVALSHA EVAL_RO EVALSHA_RO SCRIPT FCALL FCALL_RO FUNCTION",
+  "there are no stored functions; send the code with EVAL": "FCALL FCALL_RO FUNCTION",
   "lists are not built yet":
     "LPUSH RPUSH LPUSHX RPUSHX LRANGE LLEN LINDEX LINSERT LSET LREM LTRIM LPOS LPOP RPOP LMPOP LMOVE RPOPLPUSH SORT SORT_RO",
   "no command waits for an element, and an element could be taken twice":
@@ -87,7 +88,7 @@ const OF_MODULE = /^(JSON|FT|TS|BF|CF|CMS|TOPK|TDIGEST)\.[A-Z_]{1,20}$/;
  * Finds the command for these words, whose first is `name` in upper case. Throws a refusal if there is none, or if the
  * number of words is wrong.
  */
-export function commandOf(name: string, words: readonly string[]): Command {
+export function commandOf(name: string, words: readonly string[]): Command | VaryingCommand {
   const command = COMMANDS.get(name);
   if (command !== undefined) {
     if (command.arity < 0 ? words.length < -command.arity : words.length !== command.arity) throw wrongCount(name);

@@ -1,0 +1,42 @@
+/**
+ * The messages between a node and its thread for scripts. A request has copies of the script's keys, and the thread keeps
+ * nothing. So a script that is stopped has changed nothing, and a request can be sent again to a new thread.
+ */
+import type { Content } from "../../../core/crdt/lattice.js";
+import type { Value } from "../../../core/crdt/redis-value.js";
+import { editedJsonOf, lazyValueIn } from "../json-entries.js";
+import type { Invocation } from "./interpreter.js";
+
+/** A string as it is, a collection as the JSON that is stored, or undefined for a key without a value. */
+export type SentValue = Value | Content | undefined;
+
+export interface ScriptRequest extends Invocation {
+  /** The value of each key, and the time by which it expires. */
+  readonly values: ReadonlyMap<string, { readonly value: SentValue; readonly nowMs: number }>;
+  /** What TIME answers. */
+  readonly nowUs: number;
+  readonly valueBytesMax: number;
+}
+
+export interface ScriptResult {
+  /** The reply in RESP. */
+  readonly reply: string;
+  readonly changed: ReadonlyMap<string, SentValue>;
+  /** The first warning that the script has logged. */
+  readonly warning: string | undefined;
+}
+
+/** The thread says `ready` or `missing` once, and then answers the requests in their order. */
+export type ThreadMessage =
+  | { readonly kind: "ready" }
+  | { readonly kind: "missing"; readonly reason: string }
+  | { readonly kind: "done"; readonly result: ScriptResult }
+  | { readonly kind: "refused"; readonly text: string };
+
+export function toSent(value: Value | undefined): SentValue {
+  return value === undefined || value.type === "string" ? value : editedJsonOf(value);
+}
+
+export function fromSent(sent: SentValue): Value | undefined {
+  return sent === undefined || "entries" in sent ? sent : lazyValueIn(sent);
+}

@@ -1,0 +1,149 @@
+/**
+ * The node's side of the thread for scripts. The first script starts the thread. A script that takes too long ends it,
+ * since nothing else can stop an endless loop, and those that waited behind it go to a new one.
+ */
+import type { Worker } from "node:worker_threads";
+import { entryNameOf } from "../../../core/crdt/encoding.js";
+import type { Edge } from "../../http/server/edge.js";
+import { ThreadFile } from "../../system/threads.js";
+import { JobRefusal, UNSUPPORTED } from "../reply.js";
+import type { ScriptRequest, ScriptResult, ThreadMessage } from "./messages.js";
+
+const THREAD = new ThreadFile(new URL("./worker.js", import.meta.url));
+const OPTIONS = { argv: [], execArgv: [], env: {}, resourceLimits: { maxOldGenerationSizeMb: 512 } };
+const INSTALL = "run npm install lua-redis-wasm@1.5.0 where murmurdb is installed, on every node";
+const START_MS_MAX = 30_000;
+/** After a thread could not start, scripts are refused for so long without another try. */
+const RETRY_MS = 3_000;
+/** The thread gets so many requests ahead, so that it need not wait for the node's event loop after each. */
+const SENT_MAX = 16;
+const WARNING_INTERVAL_MS = 10_000;
+
+interface Call {
+  readonly request: ScriptRequest;
+  readonly sinceMs: number;
+  readonly resolve: (result: ScriptResult) => void;
+  readonly reject: (refusal: JobRefusal) => void;
+}
+
+export class ScriptThread {
+  private worker: Worker | undefined;
+  private isReady = false;
+  private waiting: Call[] = [];
+  /** The calls that the thread has got. It works on the first. */
+  private readonly sent: Call[] = [];
+  /** The deadline of the thread's start, or of the running script. */
+  private timer: NodeJS.Timeout | undefined;
+  private unavailable: { readonly refusal: JobRefusal; readonly untilMs: number } | undefined;
+  private warnedMs = Number.NEGATIVE_INFINITY;
+
+  constructor(private readonly edge: Pick<Edge, "limits" | "log">) {}
+
+  /** Runs a script. Rejects if it could not run to its end; an error of the script itself is a reply. */
+  run(request: ScriptRequest): Promise<ScriptResult> {
+    return new Promise((resolve, reject) => {
+      const sinceMs = performance.now();
+      if (this.unavailable !== undefined && sinceMs < this.unavailable.untilMs) return reject(this.unavailable.refusal);
+      this.waiting.push({ request, sinceMs, resolve, reject });
+      this.advance();
+    });
+  }
+
+  close(): void {
+    this.refuseAll(undone("TRYAGAIN this node stops"), Number.POSITIVE_INFINITY);
+  }
+
+  private advance(): void {
+    if (!this.isReady) return this.startIfNeeded();
+    const { scriptMsMax, requestDeadlineMs } = this.edge.limits;
+    while (this.waiting.length > 0 && this.sent.length < SENT_MAX) {
+      const call = this.waiting.shift() as Call;
+      if (performance.now() - call.sinceMs > requestDeadlineMs + scriptMsMax) {
+        call.reject(undone("TRYAGAIN this node is busy with other scripts"));
+      } else {
+        this.sent.push(call);
+        this.worker?.postMessage(call.request);
+      }
+    }
+    if (this.sent.length > 0 && this.timer === undefined) {
+      this.setDeadline(scriptMsMax, `it ran for more than ${scriptMsMax} ms (scriptMsMax)`);
+    }
+  }
+
+  private startIfNeeded(): void {
+    if (this.waiting.length === 0 || this.timer !== undefined) return;
+    const worker: Worker | undefined = THREAD.start<ThreadMessage>(OPTIONS, {
+      onMessage: (message) => this.worker === worker && this.onMessage(message),
+      onEnd: (reason) =>
+        this.worker === worker && this.onBroken(/OOM/.test(reason) ? "it needs more than 64 MiB of memory" : reason),
+    });
+    this.worker = worker;
+    this.setDeadline(START_MS_MAX, "their thread took too long to start");
+  }
+
+  private setDeadline(afterMs: number, reason: string): void {
+    // If the node itself has stood still, the thread's answer is there already, and is read before the immediate.
+    const timer = setTimeout(() => setImmediate(() => this.timer === timer && this.onBroken(reason)), afterMs);
+    this.timer = timer;
+  }
+
+  private clearDeadline(): void {
+    clearTimeout(this.timer);
+    this.timer = undefined;
+  }
+
+  private onMessage(message: ThreadMessage): void {
+    this.clearDeadline();
+    switch (message.kind) {
+      case "missing":
+        return this.onBroken(`they need the package lua-redis-wasm, and ${message.reason}: ${INSTALL}`);
+      case "ready":
+        this.isReady = true;
+        break;
+      case "refused":
+        this.sent.shift()?.reject(undone(message.text));
+        break;
+      default:
+        if (message.result.warning !== undefined) this.warn(`a script warns: ${message.result.warning}`);
+        this.sent.shift()?.resolve(message.result);
+    }
+    this.advance();
+  }
+
+  private onBroken(reason: string): void {
+    const running = this.sent.shift();
+    const sentence = running
+      ? `the script ${running.request.sha} was stopped: ${reason}`
+      : `scripts cannot run: ${reason}`;
+    const refusal = undone(`${UNSUPPORTED} ${entryNameOf(sentence)}`);
+    this.warn(sentence);
+    if (running === undefined) return this.refuseAll(refusal, RETRY_MS);
+    running.reject(refusal);
+    this.endWorker();
+    this.advance();
+  }
+
+  private refuseAll(refusal: JobRefusal, forMs: number): void {
+    this.endWorker();
+    this.unavailable = { refusal, untilMs: performance.now() + forMs };
+    for (const { reject } of this.waiting.splice(0)) reject(refusal);
+  }
+
+  private endWorker(): void {
+    this.clearDeadline();
+    this.worker?.terminate().catch(() => {});
+    this.worker = undefined;
+    this.isReady = false;
+    this.waiting = [...this.sent.splice(0), ...this.waiting];
+  }
+
+  private warn(sentence: string): void {
+    if (performance.now() - this.warnedMs < WARNING_INTERVAL_MS) return;
+    this.warnedMs = performance.now();
+    this.edge.log.warn(sentence);
+  }
+}
+
+function undone(text: string): JobRefusal {
+  return new JobRefusal(`${text}; nothing was changed`);
+}

@@ -1,0 +1,49 @@
+/**
+ * The Lua scripts of a node. A script passes these files:
+ *
+ *   commands.ts        EVAL plans a step for each key, like any other command
+ *   scripts.ts         when the keys are read, copies of their drafts go to the thread, and the changed ones come back
+ *   script-thread.ts   it waits for the thread, which has a deadline
+ *   interpreter.ts     it runs, and script-run.ts answers its commands
+ *
+ * The drafts are written only if the keys are still as they were read. Otherwise the script runs again on new drafts.
+ */
+import type { Edge } from "../../http/server/edge.js";
+import type { Draft } from "../draft.js";
+import { alreadyEncoded, Refusal, type Reply } from "../reply.js";
+import type { Invocation } from "./interpreter.js";
+import { fromSent, toSent } from "./messages.js";
+import { ScriptCache } from "./script-cache.js";
+import { ScriptThread } from "./script-thread.js";
+
+export class Scripts {
+  readonly cache: ScriptCache;
+  private readonly thread: ScriptThread;
+  private lastUs = 0;
+
+  constructor(private readonly edge: Pick<Edge, "limits" | "log" | "wallMs">) {
+    this.cache = new ScriptCache(edge.limits);
+    this.thread = new ScriptThread(edge);
+  }
+
+  /** Runs a script on the drafts of its keys. If it rejects, the drafts are unchanged. */
+  async run(invocation: Invocation, drafts: ReadonlyMap<string, Draft>): Promise<Reply> {
+    const values = new Map(Array.from(drafts, ([key, { value, nowMs }]) => [key, { value: toSent(value), nowMs }]));
+    const { valueBytesMax } = this.edge.limits;
+    const { reply, changed } = await this.thread.run({ ...invocation, values, nowUs: this.nowUs(), valueBytesMax });
+    for (const [key, value] of changed) drafts.get(key)?.replace(fromSent(value));
+    if (reply.startsWith("-ERR Error compiling")) this.cache.delete(invocation.sha);
+    return reply.startsWith("-") ? new Refusal(reply.slice(1, -2)) : alreadyEncoded(reply);
+  }
+
+  close(): void {
+    this.thread.close();
+  }
+
+  /** Sliding windows use TIME as the name of an entry, so scripts in the same millisecond must get different times. */
+  private nowUs(): number {
+    const wallUs = Math.floor(this.edge.wallMs() * 1000);
+    this.lastUs = wallUs <= this.lastUs && this.lastUs - wallUs < 1000 ? this.lastUs + 1 : wallUs;
+    return this.lastUs;
+  }
+}
