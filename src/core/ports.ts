@@ -85,6 +85,7 @@ export const ABILITIES = [
   "survey", // core/rpc/survey-messages.ts
   "tls", // only nodes that have a certificate
   "tokens", // the message `sync-tokens`
+  "transactions", // the field `step` of `propose`, and agreed states with a slot, a bar or names of calls
   "unsettled-cells", // the field `unsettled` of a range's reply
 ] as const;
 export type Ability = (typeof ABILITIES)[number];

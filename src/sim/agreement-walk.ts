@@ -223,7 +223,7 @@ class WalkNode {
     const { acceptor, storage, cells } = this;
     acceptor.raiseFloor(Math.floor((this.wallMs - 2 * SKEW_MS - FLOOR_AGE_MS) * 1000), () => {});
     const keys = storage.scan(ALL_AGREEMENTS.from, ALL_AGREEMENTS.to, 10).map(({ key }) => key);
-    for (const row of acceptor.prune(keys)) settle(cells, row, DEADLINE_MS);
+    for (const row of acceptor.prune(keys)) settle(this.parts, cells, row, DEADLINE_MS);
   }
 }
 

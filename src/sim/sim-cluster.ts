@@ -290,7 +290,7 @@ export class SimCluster {
     return this.outcomeOf((done) => this.member(at).clear(request, done));
   }
 
-  private outcomeOf<Outcome>(ask: (done: (outcome: Outcome) => void) => void): Outcome {
+  protected outcomeOf<Outcome>(ask: (done: (outcome: Outcome) => void) => void): Outcome {
     let outcome: Outcome | undefined;
     ask((result) => {
       assert(outcome === undefined, "a request is answered exactly once");

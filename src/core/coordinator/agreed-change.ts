@@ -6,31 +6,12 @@
  * made and replaced, and only its id can tell.
  */
 
-import { unreachable } from "../../util/assert.js";
-import type { Limits } from "../config/limits.js";
-import { type Agreed, NO_VERSION, NOTHING } from "../crdt/agreed.js";
+import { type Agreed, NO_VERSION } from "../crdt/agreed.js";
 import { NO_CHANGES } from "../crdt/known-changes.js";
 import { compareStamps, type Stamp } from "../crdt/stamp.js";
-import type { Condition, Propose, ProposeReply } from "../rpc/agreement-messages.js";
-
-type Verdict =
-  | { readonly kind: "next"; readonly state: Agreed }
-  | { readonly kind: "same"; readonly status: ProposeReply["status"]; readonly version: Stamp };
-
-interface JudgingContext {
-  /** The stamp of the next state. */
-  readonly ballot: Stamp;
-  /** The time by which old ids are forgotten, in milliseconds since 1970. */
-  readonly nowMs: number;
-  readonly limits: Pick<Limits, "idKeptMs" | "keptIdsMax" | "requestDeadlineMsMax">;
-}
-
-/**
- * How many ids of a cell are kept for as long as `idKeptMs`; beyond that, an id is kept only while its request may
- * still be repeated. Each change writes all known ids again, and the client gives one to each write, so a busy key
- * would soon consist of them.
- */
-const OLD_IDS_MAX = 100;
+import type { Propose, ProposeReply } from "../rpc/agreement-messages.js";
+import { holds, type Judgement, type JudgingContext, OLD_IDS_MAX, UNTOUCHED, written } from "./agreed-rules.js";
+import { judgeStep, keptCalls } from "./transaction-change.js";
 
 /** A request that waits for its outcome. */
 export interface QueuedRequest {
@@ -70,10 +51,10 @@ export function judgeAll(
     const verdict = judge(state, request, moment);
     if (verdict.kind === "next") {
       state = verdict.state;
-      answers.set(waiting, { status: "done", version: request.version, state });
+      answers.set(waiting, { status: "done", version: request.version, ...verdict.answer, state });
       continue;
     }
-    const isReplaced = compareStamps(current?.version ?? NO_VERSION, request.version) > 0;
+    const isReplaced = request.step === undefined && compareStamps(current?.version ?? NO_VERSION, request.version) > 0;
     // Without an id, nobody can tell whether the change was made and replaced since.
     const status = isSent && request.id === undefined && isReplaced ? "unknown" : verdict.status;
     answers.set(waiting, { status, version: verdict.version, state });
@@ -81,13 +62,16 @@ export function judgeAll(
   return { state, answers };
 }
 
-function judge(current: Agreed | undefined, request: Omit<Propose, "kind">, moment: JudgingContext): Verdict {
+function judge(current: Agreed | undefined, request: Omit<Propose, "kind">, moment: JudgingContext): Judgement {
+  if (request.step !== undefined) return judgeStep(current ?? UNTOUCHED, request, request.step, moment);
   const { version, op, upTo, condition, id } = request;
   const present = current?.version ?? NO_VERSION;
-  const same = (status: ProposeReply["status"], made = present): Verdict => ({ kind: "same", status, version: made });
+  const same = (status: ProposeReply["status"], made = present): Judgement => ({ kind: "same", status, version: made });
   if (op !== undefined && compareStamps(present, version) === 0) return same("done");
   const known = id === undefined ? undefined : current?.known.find(id);
   if (known !== undefined) return known === "other-body" ? same("id-reused") : same("done", known.version);
+  // The answers above are about the past. All others depend on the value, which the lock's transaction may have replaced.
+  if (op !== undefined && current?.slot?.kind === "lock") return same("locked");
   const fence = request.fence ?? 0;
   if (request.fence !== undefined && fence < (current?.fence ?? 0)) return same("fenced");
   if (!holds(condition, current)) return same("unmet");
@@ -98,25 +82,12 @@ function judge(current: Agreed | undefined, request: Omit<Propose, "kind">, mome
   if (op.kind === "delete" && (isKept || (isGone && changesNothing))) return same("done");
   // The time alone is the fencing token, so two versions never share it.
   if (version.timeUs <= present.timeUs) return same("overtaken");
-  const content = op.kind === "put" ? { tombstone: false, contentType: op.contentType, value: op.value } : NOTHING;
-  const state = { ...content, stamp: moment.ballot, version, fence: Math.max(fence, current?.fence ?? 0) };
-  return { kind: "next", state: { ...state, known: knownAfter(current, request, moment) } };
-}
-
-function holds(condition: Condition, current: Agreed | undefined): boolean {
-  const hasValue = current?.tombstone === false;
-  switch (condition.kind) {
-    case "always":
-      return true;
-    case "absent":
-      return !hasValue;
-    case "present":
-      return hasValue;
-    case "versions":
-      return hasValue && condition.versions.some((each) => compareStamps(each, current.version) === 0);
-    default:
-      return unreachable(condition);
-  }
+  const state = {
+    ...written(current ?? UNTOUCHED, op, version, fence),
+    stamp: moment.ballot,
+    known: knownAfter(current, request, moment),
+  };
+  return { kind: "next", state: state.calls === undefined ? state : { ...state, calls: keptCalls(state, moment) } };
 }
 
 function knownAfter(current: Agreed | undefined, { id, version }: Omit<Propose, "kind">, moment: JudgingContext) {
@@ -132,7 +103,5 @@ function knownAfter(current: Agreed | undefined, { id, version }: Omit<Propose, 
 
 /** The state without a change, under a new ballot. */
 export function confirmed(current: Agreed | undefined, ballot: Stamp): Agreed {
-  return current === undefined
-    ? { ...NOTHING, stamp: ballot, version: NO_VERSION, fence: 0, known: NO_CHANGES }
-    : { ...current, stamp: ballot };
+  return current === undefined ? { ...UNTOUCHED, stamp: ballot } : { ...current, stamp: ballot };
 }

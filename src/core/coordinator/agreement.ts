@@ -6,22 +6,20 @@
  * or was left half done, and the read queues up behind it.
  *
  * A write goes to the first owner in preference order that is up, where the changes of the cell queue (agreed-cells.ts).
+ *
+ * Both wait for the lock of a transaction, and finish that if it takes too long (transaction-finish.ts).
  */
 
 import { RequestTime } from "../../util/request-time.js";
 import { type Agreed, agreed, contextOf, NO_VERSION } from "../crdt/agreed.js";
 import { highestTimeUs, lastStampOf } from "../crdt/causal-context.js";
+import { hasWaitingChange, type Lock, type Slot } from "../crdt/slot.js";
 import type { Stamp } from "../crdt/stamp.js";
 import type { NodeId } from "../ports.js";
-import type {
-  AgreedRequest,
-  AgreementAnswer,
-  AgreementReply,
-  Propose,
-  ProposeReply,
-} from "../rpc/agreement-messages.js";
+import type { AgreedRequest, AgreementAnswer, AgreementReply } from "../rpc/agreement-messages.js";
 import type { Refused } from "../rpc/messages.js";
 import type { AgreedCells } from "./agreed-cells.js";
+import { REFUSAL_DETAILS, unmetText } from "./agreed-rules.js";
 import {
   type CoordinatorParts,
   DATA_LOST_DETAIL,
@@ -38,36 +36,34 @@ import {
   type WriteOutcome,
   type WriteRequest,
 } from "./coordinator.js";
+import { ForwardedProposal, type ProposalEnd, READING, withAbleOwners } from "./forwarded-proposal.js";
 import { acceptorsOf, answerIn, latestOf, reasonOf } from "./proposer.js";
 import { type NoPlan, type Owner, type Plan, planFor, quorumOf } from "./quorum.js";
-import { QuorumRequest, ReplicaCalls } from "./quorum-request.js";
+import { QuorumRequest, type ReplicaCalls } from "./quorum-request.js";
+import { finish, SlotWaiter } from "./transaction-finish.js";
 
 /** Whether the changes of a bucket are agreed on. */
 export function isAgreed(parts: Pick<CoordinatorParts, "latticeOf">, bucket: string): boolean {
   return parts.latticeOf(bucket).tag === agreed.tag;
 }
 
-/** Brings a cell to a decided state, if it has one that is only accepted. */
-export function settle(cells: AgreedCells, row: Uint8Array, timeoutMs: number): void {
-  cells.propose({ ...READING, row, version: NO_VERSION, isRepeated: false, timeoutMs }, () => {});
+/** Brings a cell to a decided state, if it has one that is only accepted, and finishes the transaction in its slot. */
+export function settle(parts: CoordinatorParts, cells: AgreedCells, row: Uint8Array, timeoutMs: number): void {
+  cells.propose({ ...READING, row, version: NO_VERSION, isRepeated: false, timeoutMs }, ({ state }) => {
+    const slot = state === undefined ? undefined : agreed.decode(state)?.slot;
+    if (slot !== undefined) finish(parts, row, slot, new RequestTime(parts.clock, timeoutMs), () => {});
+  });
 }
 
 /** Where a cell lies. Owners that are not connected, or run an earlier release, count as down. */
 export function locateAgreed(parts: CoordinatorParts, address: Parameters<typeof locate>[1]): RowLocation {
-  const { row, owners, otherLayoutOwners } = locate(parts, address);
-  const ifAble = (owner: Owner) => ({ ...owner, alive: owner.alive && parts.canAgree(owner.node) });
-  return { row, owners: owners.map(ifAble), otherLayoutOwners: otherLayoutOwners?.map(ifAble) };
+  return withAbleOwners(parts, locate(parts, address));
 }
 
-const READING: AgreedRequest = {
-  op: undefined,
-  condition: { kind: "always" },
-  upTo: undefined,
-  fence: undefined,
-  id: undefined,
-};
-
-type AgreedReadRequest = Omit<ReadRequest, "readRepair">;
+interface AgreedReadRequest extends Omit<ReadRequest, "readRepair"> {
+  /** The wait of a read that has met a lock. */
+  readonly waiter?: SlotWaiter;
+}
 
 /** Makes a linearizable read. The plan must require at least a majority of all owners. */
 export function readAgreed(
@@ -115,7 +111,7 @@ export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
    * Plans the read anew. With more owners than before, a level such as TWO may be no majority any more, and becomes
    * QUORUM.
    */
-  protected beginAgain(again: RestartOptions): void {
+  protected beginAgain(again: RestartOptions & Pick<AgreedReadRequest, "waiter">): void {
     const { parts, request } = this;
     const place = locateAgreed(parts, request);
     const asked = planFor(request.level, place.owners, hereOf(parts));
@@ -144,138 +140,21 @@ export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
     }).begin();
   }
 
-  private answerWith(state: Agreed | undefined): void {
-    this.done({ ok: true, view: agreed.view(state, 0), replicas: this.calls.report(), repaired: [] });
-  }
-}
-
-interface ProposalInput {
-  readonly wanted: AgreedRequest;
-  readonly version: Stamp;
-  readonly level: ReadRequest["level"];
-  readonly deadlineMs: number;
-}
-
-type ProposalEnd =
-  | { readonly failure: Failure }
-  | (Omit<ProposeReply, "state"> & { readonly state: Agreed | undefined });
-
-/**
- * Forwards a change to one owner, which proposes it. If that owner refuses or goes down, the next one gets it. Both may
- * then be working on it: the version tells each whether the other has made the change.
- */
-class ForwardedProposal {
-  private readonly calls: ReplicaCalls;
-  private readonly candidates: NodeId[];
-  /** The owners that were asked and may still be working on the change. */
-  private readonly undecided = new Set<NodeId>();
-  private isRepeated = false;
-  private mayHaveApplied = false;
-  private detail = "";
-
-  constructor(
-    private readonly parts: CoordinatorParts,
-    private readonly place: RowLocation,
-    private readonly order: ProposalInput,
-    private readonly done: (end: ProposalEnd, calls: ReplicaCalls) => void,
-  ) {
-    this.candidates = place.owners.flatMap(({ node, alive }) => (alive ? [node] : []));
-    this.calls = new ReplicaCalls(parts, order.deadlineMs, () => this.fail("timeout"));
-  }
-
-  begin(): void {
-    this.askNext();
-  }
-
-  private askNext(): void {
-    const node = this.candidates.shift();
-    if (node === undefined) {
-      if (this.undecided.size === 0) this.fail("unavailable");
-      return;
-    }
-    // The owner has gone down since this request began. Asking it in vain would leave the outcome open.
-    if (!this.parts.isAlive(node)) return this.askNext();
-    const { wanted, version } = this.order;
-    const { remainingMs } = this.calls;
-    const isRepeated = this.isRepeated && wanted.op !== undefined;
-    this.undecided.add(node);
-    const propose: Propose = {
-      kind: "propose",
-      row: this.place.row,
-      version,
-      isRepeated,
-      timeoutMs: remainingMs,
-      ...wanted,
-    };
-    this.calls.ask(node, "first", propose, (reply) => this.onReply(node, reply));
-    this.watch(node);
-  }
-
-  /**
-   * Asks the next owner when this one goes down. While it is up it may have a long queue, and a second proposer would make
-   * that worse.
-   */
-  private watch(node: NodeId): void {
-    this.calls.after(this.parts.limits.mintRepeatAfterMs, () => {
-      if (!this.undecided.has(node)) return;
-      if (this.parts.isAlive(node) || this.parts.isDraining?.(node)) return this.watch(node);
-      this.isRepeated = true;
-      this.askNext();
+  private waitFor(lock: Lock): void {
+    const time = new RequestTime(this.parts.clock, this.calls.remainingMs);
+    const waiter = this.request.waiter ?? new SlotWaiter(this.parts, this.place.row, time);
+    waiter.wait(lock, (failure) => {
+      if (failure === undefined) this.beginAgain({ deadlineMs: time.remainingMs, waiter });
+      else this.done({ ok: false, failure });
     });
   }
 
-  private onReply(node: NodeId, reply: ProposeReply | Refused | undefined): void {
-    // No reply: the deadline ends the request.
-    if (reply === undefined || this.calls.isFinished) return;
-    if (reply.kind !== "refused" && reply.status === "timeout") {
-      this.mayHaveApplied ||= reply.mayHaveApplied;
-      this.undecided.delete(node);
-      this.detail = reply.detail;
-      return this.fail("timeout");
-    }
-    if (reply.kind === "refused" || reply.status === "failed") {
-      const hasTried = reply.kind !== "refused" && reply.mayHaveApplied;
-      this.mayHaveApplied ||= hasTried;
-      this.isRepeated ||= hasTried;
-      this.detail = reply.kind === "refused" ? `${node} refused (${reply.reason})` : reply.detail;
-      this.calls.setState(node, "failed");
-      this.undecided.delete(node);
-      return this.askNext();
-    }
-    const isSure = reply.status === "done" || (!this.isRepeated && this.undecided.size === 1);
-    if (reply.status === "unknown" || !isSure) {
-      this.mayHaveApplied = true;
-      return this.fail("timeout", UNKNOWN);
-    }
-    this.calls.finish();
-    this.done({ ...reply, state: stateIn(reply) }, this.calls);
+  private answerWith(state: Agreed | undefined): void {
+    const slot = state?.slot;
+    // Another lock than the one that was met has come during this read, so the value below it is new enough.
+    if (hasWaitingChange(slot) && this.request.waiter?.isWaitingFor(slot) !== false) return this.waitFor(slot);
+    this.done({ ok: true, view: agreed.view(state, 0), replicas: this.calls.report(), repaired: [] });
   }
-
-  private fail(kind: FailureKind, detail?: string): void {
-    const { owners } = this.place;
-    const required = quorumOf(owners.length);
-    const alive = owners.filter((owner) => owner.alive).length;
-    const isOpen = this.undecided.size > 0 || this.mayHaveApplied;
-    const waited = `no majority of the replicas reached consensus in ${Math.round(this.order.deadlineMs)} ms`;
-    const failure = {
-      kind: isOpen ? ("timeout" as const) : kind,
-      detail: detail ?? (this.detail === "" ? waited : `no majority of the replicas reached consensus: ${this.detail}`),
-      level: this.order.level,
-      required,
-      received: 0,
-      alive,
-      mayHaveApplied: isOpen,
-    };
-    this.calls.finish();
-    this.done({ failure: { ...failure, replicas: this.calls.report() } }, this.calls);
-  }
-}
-
-const UNKNOWN =
-  "a replica went down with this change, which may have been made and replaced since; send an Idempotency-Key to be sure";
-
-function stateIn({ state }: ProposeReply): Agreed | undefined {
-  return state === undefined ? undefined : agreed.decode(state);
 }
 
 /** How often a change gets a new version because the cell was changed meanwhile. */
@@ -336,6 +215,7 @@ function levelRefusal(parts: CoordinatorParts, { level }: WriteRequest, owners: 
 class AgreedWrite {
   private readonly time: RequestTime;
   private tries = 0;
+  private waiter: SlotWaiter | undefined;
 
   constructor(
     private readonly parts: CoordinatorParts,
@@ -379,8 +259,19 @@ class AgreedWrite {
       const order = { wanted: this.wanted, version, level: this.request.level, deadlineMs: this.time.remainingMs };
       new ForwardedProposal(this.parts, this.place, order, (end, calls) => {
         if ("failure" in end) this.done({ ok: false, failure: end.failure });
+        else if (end.status === "locked" && end.state?.slot !== undefined) this.waitFor(end.state.slot, version);
         else this.onDecided(end, calls);
       }).begin();
+    });
+  }
+
+  private waitFor(lock: Slot, version: Stamp): void {
+    // The deadline limits these tries.
+    this.tries = 0;
+    this.waiter ??= new SlotWaiter(this.parts, this.place.row, this.time, version);
+    this.waiter.wait(lock, (failure) => {
+      if (failure === undefined) this.send(Math.max(version.timeUs, lock.attempt.timeUs));
+      else this.done({ ok: false, failure });
     });
   }
 
@@ -394,7 +285,7 @@ class AgreedWrite {
       return this.send(present.timeUs);
     }
     const kind = status === "id-reused" || status === "fenced" ? status : "unmet";
-    const detail = kind === "unmet" ? unmetText(this.wanted, state) : DETAILS[kind];
+    const detail = kind === "unmet" ? unmetText(this.wanted.condition, state) : REFUSAL_DETAILS[kind];
     const failure = failureBeforeSending(kind, this.request.level, detail);
     this.done({ ok: false, failure: { ...failure, context: contextOf(present), replicas: calls.report() } });
   }
@@ -411,13 +302,3 @@ class AgreedWrite {
  */
 const UNSURE =
   "this change was sent before, and may have been made: read the key, or send an Idempotency-Key with each change";
-
-function unmetText({ condition }: AgreedRequest, state: Agreed | undefined): string {
-  if (state?.tombstone !== false) return "the key has no value";
-  return condition.kind === "absent" ? "the key has a value already" : "the key has another version now";
-}
-
-const DETAILS = {
-  fenced: "the key has seen a higher fencing token: another holder has the lock now",
-  "id-reused": "this Idempotency-Key was used for another operation on this key: use a new one",
-} as const;

@@ -25,6 +25,7 @@ import { encodeRow, orderedToken, partitionOfRow, placementOfRow } from "../repl
 import type { Topology } from "../ring/topology.js";
 import type { Condition } from "../rpc/agreement-messages.js";
 import type { Call } from "../rpc/rpc.js";
+import type { BackupHold } from "./backup-hold.js";
 import type { LostUpdates } from "./lost-updates.js";
 import type { Here, NoPlan, Owner, Plan } from "./quorum.js";
 import type { Attempt } from "./repeated-write.js";
@@ -58,6 +59,9 @@ export interface CoordinatorParts {
   /** The budget of memory for writes that may still become hints; see `PendingHintBytes` in hinted-handoff.ts. */
   readonly pendingHintBytes: { enter(bytes: number): boolean; leave(bytes: number): void };
   readonly lostUpdates: LostUpdates;
+  readonly backupHold: BackupHold;
+  /** The committed attempts of transactions whose locks this node is resolving; see transaction-finish.ts. */
+  readonly completing: Set<string>;
   readonly ring: Ring;
   readonly latticeOf: (bucket: string) => AnyLattice;
   readonly isAlive: (node: NodeId) => boolean;

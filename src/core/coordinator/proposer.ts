@@ -35,6 +35,7 @@ import type { Call } from "../rpc/rpc.js";
 import { confirmed, type JudgedBatch, judgeAll, type QueuedRequest, type RequestOutcome } from "./agreed-change.js";
 import type { CoordinatorParts } from "./coordinator.js";
 import { quorumOf } from "./quorum.js";
+import { outlineOf } from "./transaction-change.js";
 
 type Ring = Pick<CoordinatorParts["ring"], "step" | "topology" | "partitions" | "writeOwnerSetsOf">;
 
@@ -366,8 +367,7 @@ export class Proposer {
   private finish(answers: Answers, promised?: PromisedBallot): void {
     for (const waiting of this.waiting) {
       const { status, version, state } = answers.get(waiting) as RequestOutcome;
-      const isRead = waiting.request.op === undefined || status !== "done";
-      const bytes = isRead && state !== undefined ? agreed.encode(state) : undefined;
+      const bytes = state === undefined ? undefined : stateForReply(waiting, status, state);
       const outcome = { status, state: bytes, version, mayHaveApplied: status === "unknown", detail: "" };
       waiting.reply({ kind: "propose-reply", ...outcome });
     }
@@ -387,8 +387,20 @@ interface Sent extends JudgedBatch {
   readonly ballot: Stamp;
 }
 
+/** As much of a state as the sender of a request needs. */
+function stateForReply(
+  { request }: QueuedRequest,
+  status: RequestOutcome["status"],
+  state: Agreed,
+): Uint8Array | undefined {
+  if (request.step !== undefined || status === "locked") return agreed.encode(outlineOf(state));
+  return request.op === undefined || status !== "done" ? agreed.encode(state) : undefined;
+}
+
 /** Whether the state after this answer has the change, so that nobody else has to make it. */
 function isMade({ request }: QueuedRequest, answer: RequestOutcome | undefined): boolean {
+  // Most steps of transactions make no version, so each counts as a change.
+  if (request.step !== undefined) return true;
   return request.op !== undefined && answer?.status === "done" && compareStamps(answer.version, request.version) === 0;
 }
 

@@ -10,9 +10,11 @@
  *   one cell rise strictly, also over deletions.
  */
 import { MalformedBytes, NO_BYTES, Reader, textOf, utf8, Writer } from "../../util/bytes.js";
+import type { Ability } from "../ports.js";
 import { contextUpTo, EMPTY_CONTEXT } from "./causal-context.js";
 import { KNOWN_CHANGE_BYTES, KnownChanges, NO_CHANGES } from "./known-changes.js";
 import type { Lattice, View } from "./lattice.js";
+import { readSlot, type Slot, TRANSACTION_AGE_MS_MAX, writeSlot } from "./slot.js";
 import { compareStamps, readStamp, type Stamp, writeStamp } from "./stamp.js";
 
 export interface Agreed {
@@ -24,6 +26,15 @@ export interface Agreed {
   /** The highest fencing token that any change of the cell had, or 0 if none had one. */
   readonly fence: number;
   readonly known: KnownChanges;
+  /** The lock or the record of an unfinished transaction. */
+  readonly slot?: Slot | undefined;
+  /** The bar: no attempt whose version is at or before this time can commit with this cell as its first key. */
+  readonly barredUs?: number | undefined;
+  /**
+   * The names of the transactions that had this cell as their first key. A refused one has `NO_VERSION`. They are apart
+   * from `known`, so that a flood of single writes cannot displace them.
+   */
+  readonly calls?: KnownChanges | undefined;
 }
 
 /** The version of a cell that never had a value. Its state exists only if a majority has confirmed that. */
@@ -33,6 +44,15 @@ const TAG = 8;
 const IS_TOMBSTONE = 1;
 const HAS_FENCE = 2;
 const HAS_KNOWN = 4;
+const HAS_SLOT = 16;
+const HAS_BAR = 32;
+const HAS_CALLS = 64;
+/** The flags that all releases with agreed buckets know. */
+const FIRST_FLAGS = IS_TOMBSTONE | HAS_FENCE | HAS_KNOWN;
+const TRANSACTION_FLAGS = HAS_SLOT | HAS_BAR | HAS_CALLS;
+const ALL_FLAGS = FIRST_FLAGS | TRANSACTION_FLAGS;
+
+const NO_ABILITIES: readonly Ability[] = [];
 
 type State = Agreed | undefined;
 
@@ -62,15 +82,20 @@ export function contextOf(version: Stamp) {
 
 function encode(state: State): Uint8Array {
   if (state === undefined) throw new TypeError("bottom is not encoded");
-  const { stamp, version, tombstone, fence, known, value } = state;
+  const { stamp, version, tombstone, fence, known, value, slot, barredUs, calls = NO_CHANGES } = state;
   const contentType = utf8(state.contentType);
-  const writer = new Writer(64 + contentType.length + value.length + known.bytes.length);
+  const writer = new Writer(64 + contentType.length + value.length + known.bytes.length + calls.bytes.length);
   const flags = (tombstone ? IS_TOMBSTONE : 0) | (fence > 0 ? HAS_FENCE : 0) | (known.count > 0 ? HAS_KNOWN : 0);
-  writer.u8(TAG).u8(flags);
+  const transactionFlags =
+    (slot ? HAS_SLOT : 0) | (barredUs === undefined ? 0 : HAS_BAR) | (calls.count > 0 ? HAS_CALLS : 0);
+  writer.u8(TAG).u8(flags | transactionFlags);
   writeStamp(writer, stamp);
   writeStamp(writer, version);
   if (fence > 0) writer.u53(fence);
   if (known.count > 0) writer.varint(known.count).raw(known.bytes);
+  if (slot !== undefined) writeSlot(writer, slot);
+  if (barredUs !== undefined) writer.u53(barredUs);
+  if (calls.count > 0) writer.varint(calls.count).raw(calls.bytes);
   return writer.short(contentType).raw(value).finish();
 }
 
@@ -78,18 +103,41 @@ function decode(bytes: Uint8Array): State {
   const reader = new Reader(bytes);
   const tag = reader.u8();
   const flags = reader.u8();
-  if (tag !== TAG || flags > (IS_TOMBSTONE | HAS_FENCE | HAS_KNOWN)) throw new MalformedBytes("not an agreed register");
+  if (tag !== TAG || (flags & ~ALL_FLAGS) !== 0) throw new MalformedBytes("not an agreed register");
   const stamp = readStamp(reader);
   const version = readStamp(reader);
   const fence = flags & HAS_FENCE ? reader.u53() : 0;
   const known = flags & HAS_KNOWN ? readKnown(reader) : NO_CHANGES;
+  const ofTransactions = flags & TRANSACTION_FLAGS ? readTransactionFields(reader, flags) : undefined;
   const contentType = textOf(reader.short());
   const value = reader.rest();
   const tombstone = (flags & IS_TOMBSTONE) !== 0;
   if (contentType === undefined) throw new MalformedBytes("a content type that is not UTF-8");
   if (((flags & HAS_FENCE) !== 0) !== fence > 0) throw new MalformedBytes("a fencing token of 0");
   if (tombstone && contentType.length + value.length > 0) throw new MalformedBytes("a tombstone with a value");
-  return { stamp, version, tombstone, contentType, value, fence, known };
+  return { stamp, version, tombstone, contentType, value, fence, known, ...ofTransactions };
+}
+
+function readTransactionFields(reader: Reader, flags: number): Pick<Agreed, "slot" | "barredUs" | "calls"> {
+  return {
+    slot: flags & HAS_SLOT ? readSlot(reader) : undefined,
+    barredUs: flags & HAS_BAR ? reader.u53() : undefined,
+    calls: flags & HAS_CALLS ? readKnown(reader) : undefined,
+  };
+}
+
+/** The abilities that a release needs to read an encoded state of any type, which begins at `offset`. */
+export function abilitiesToRead(bytes: Uint8Array, offset: number): readonly Ability[] {
+  const flags = bytes[offset] === TAG ? (bytes[offset + 1] ?? 0) : 0;
+  return flags & TRANSACTION_FLAGS ? ["transactions"] : NO_ABILITIES;
+}
+
+function isDead(state: State, nowMs: number): boolean {
+  // The lock of a new key lies on a tombstone.
+  if (state?.tombstone !== true || state.slot !== undefined) return false;
+  if (state.barredUs !== undefined && nowMs <= state.barredUs / 1000 + TRANSACTION_AGE_MS_MAX) return false;
+  // A repeated delete or transaction must still find its id.
+  return [...state.known, ...(state.calls ?? [])].every(({ untilMs }) => untilMs <= nowMs);
 }
 
 function readKnown(reader: Reader): KnownChanges {
@@ -117,8 +165,7 @@ export const agreed: Lattice<State> = {
   seenBy: (_after, { stamp }) => contextUpTo(stamp),
   view,
   isAbsent: (state) => state?.tombstone === true,
-  // A repeated delete must still find its id.
-  isDead: (state, nowMs) => state?.tombstone === true && [...state.known].every(({ untilMs }) => untilMs <= nowMs),
+  isDead,
   lastStamp: (state) => state?.stamp,
   encode,
   decode,

@@ -5,7 +5,8 @@
  * it any more:
  *
  * 1. It finishes the agreed changes that it has begun as their proposer, and refuses further ones. Only then do
- *    coordinators turn to another proposer, because two proposers of one cell may lose track of a change.
+ *    coordinators turn to another proposer, because two proposers of one cell may lose track of a change. Before
+ *    that, its own transactions get a moment to free their keys.
  * 2. It sends `stopping` to its peers. They take it for down, so their new requests do without it.
  * 3. Each peer replies when the requests that it had begun before have ended.
  *
@@ -25,13 +26,16 @@ interface DrainParts {
   readonly rpc: Pick<Rpc, "call">;
   readonly peers: Pick<Peers, "others" | "isAlive" | "announceStop" | "gossipFor">;
   readonly agreedCells: Pick<AgreedCells, "drain" | "isIdle">;
+  readonly transactions: { readonly isIdle: boolean };
 }
 
 const CHECK_MS = 5;
+/** The share of the time that transactions may take. Other nodes finish those that are left. */
+const TRANSACTIONS_SHARE = 0.25;
 
 /** Drains this node, which is about to stop. `onDrained` comes once, after `timeoutMs` at the latest. */
 export function drain(parts: DrainParts, timeoutMs: number, onDrained: () => void): void {
-  const { world, limits, rpc, peers, agreedCells } = parts;
+  const { world, limits, rpc, peers, agreedCells, transactions } = parts;
   const time = new RequestTime(world.clock, timeoutMs);
   const waitUntil = (isDone: () => boolean, then: () => void) => {
     if (isDone() || time.elapsedMs >= timeoutMs) then();
@@ -45,14 +49,17 @@ export function drain(parts: DrainParts, timeoutMs: number, onDrained: () => voi
     if (world.transport.can?.(peer, "stopping") !== true) world.clock.after(limits.peerSilenceMsMax, onFinished);
     else rpc.call(peer, { kind: "stopping", gossip: peers.gossipFor(peer) }, time.remainingMs, onFinished);
   };
-  agreedCells.drain();
+  const announce = () => {
+    peers.announceStop();
+    const told = awaited();
+    for (const peer of told) tell(peer);
+    waitUntil(() => !awaited().some((peer) => told.includes(peer)), onDrained);
+  };
   waitUntil(
-    () => agreedCells.isIdle,
+    () => transactions.isIdle || time.elapsedMs >= timeoutMs * TRANSACTIONS_SHARE,
     () => {
-      peers.announceStop();
-      const told = awaited();
-      for (const peer of told) tell(peer);
-      waitUntil(() => !awaited().some((peer) => told.includes(peer)), onDrained);
+      agreedCells.drain();
+      waitUntil(() => agreedCells.isIdle, announce);
     },
   );
 }

@@ -11,6 +11,12 @@ import type { ChangesOutcome, ChangesRequest } from "../coordinator/feed-api.js"
 import type { FindOutcome, FindRequest } from "../coordinator/find.js";
 import type { ListOutcome, ListRequest } from "../coordinator/list.js";
 import type { RangeOutcome, RangeRequest } from "../coordinator/range.js";
+import type {
+  ReadTogetherOutcome,
+  ReadTogetherRequest,
+  TransactOutcome,
+  TransactRequest,
+} from "../coordinator/transaction-api.js";
 import type { MemberChange } from "../membership/peers.js";
 import type { RedisPeersApi } from "../membership/redis-peers.js";
 import type { NodeId } from "../ports.js";
@@ -56,6 +62,8 @@ export interface NodeApi {
   read(request: ReadRequest, done: (outcome: ReadOutcome) => void): void;
   write(request: WriteRequest, done: (outcome: WriteOutcome) => void): void;
   batch(request: BatchRequest, done: (outcome: BatchOutcome) => void): void;
+  transact(request: TransactRequest, done: (outcome: TransactOutcome) => void): void;
+  readTogether(request: ReadTogetherRequest, done: (outcome: ReadTogetherOutcome) => void): void;
   list(request: ListRequest, done: (outcome: ListOutcome) => void): void;
   range(request: RangeRequest, done: (outcome: RangeOutcome) => void): void;
   clear(request: ClearRequest, done: (outcome: WriteOutcome) => void): void;

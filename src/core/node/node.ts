@@ -14,7 +14,6 @@ import { readStateRecord } from "../cluster-log/records.js";
 import type { Features } from "../config/bucket-features.js";
 import type { ClusterConfig } from "../config/cluster.js";
 import { hedgeAfterMs } from "../config/hedge-policy.js";
-import type { Limits } from "../config/limits.js";
 import { type BatchOutcome, type BatchRequest, batch } from "../coordinator/batch.js";
 import { type ClearRequest, clear } from "../coordinator/clear.js";
 import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../coordinator/coordinator.js";
@@ -26,6 +25,12 @@ import type { LostUpdate } from "../coordinator/lost-updates.js";
 import { type RangeOutcome, type RangeRequest, range } from "../coordinator/range.js";
 import { wereClocksRight } from "../coordinator/repeated-write.js";
 import type { LatencyStatus } from "../coordinator/replica-latency.js";
+import type {
+  ReadTogetherOutcome,
+  ReadTogetherRequest,
+  TransactOutcome,
+  TransactRequest,
+} from "../coordinator/transaction-api.js";
 import { write } from "../coordinator/write.js";
 import type { MemberStatus } from "../membership/member-table.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
@@ -51,35 +56,11 @@ import { apiOf, openLog } from "./log-wiring.js";
 import type { MemberListener, NodeApi, SharedTokens } from "./node-api.js";
 import { PeerSurvey } from "./peer-survey.js";
 import { type ReplicaCopy, type ReplicasRequest, readReplicas } from "./replicas.js";
+import { type Usage, usageOf } from "./usage.js";
 import { type NodeOptions, type NodeParts, openParts } from "./wiring.js";
 
 const AWAITS_ALL_FILES =
   "it begins a few seconds after all members are up and have it in their cluster files; `murmur status` shows what differs";
-
-/** The size of one limited queue or cache. */
-interface Usage {
-  readonly name: string;
-  readonly amount: number;
-  readonly most: number;
-}
-
-/** The sizes of queues and caches, with their limits. The simulator checks them all the time. */
-function usageOf({ local, background, coordinators }: NodeParts, limits: Limits): readonly Usage[] {
-  const { hintDelivery, rowRepair, tombstoneCollection } = background;
-  // The last write before the limit is reached may exceed it.
-  const commitBytesMax = limits.pendingCommitBytesMax + Math.max(limits.stateBytesMax, limits.valueBytesMax);
-  const hints = hintDelivery
-    .describe()
-    .map(({ node, hints }) => ({ name: `hints for ${node}`, amount: hints, most: limits.hintRowsMax }));
-  return [
-    ...hints,
-    { name: "damaged rows that wait for repair", amount: rowRepair.pending, most: limits.healRowsPendingMax },
-    { name: "tombstones that wait for the second vote", amount: tombstoneCollection.waiting, most: limits.reapRowsMax },
-    { name: "recently collected rows", amount: local.collectedRows.count, most: limits.reapRowsMax },
-    { name: "bytes of increments", amount: coordinators.increments.pendingBytes, most: limits.incrementBytesMax },
-    { name: "bytes that wait for the disk", amount: local.replica.pending, most: commitBytesMax },
-  ];
-}
 
 /** The present state of this node, for its status and health reports. */
 interface NodeCondition {
@@ -242,6 +223,18 @@ export class Node implements NodeApi {
     this.serve(request, (begun, answer) => batch(many, begun, answer, increments), done);
   }
 
+  /** Makes all writes of a transaction or none; `done` comes exactly once. */
+  transact(request: TransactRequest, done: (outcome: TransactOutcome) => void): void {
+    this.parts.coordinators.hotKeys.recordAll(request.writes, "write");
+    this.serve(request, (begun, answer) => this.parts.coordinators.transactions.transact(begun, answer), done);
+  }
+
+  /** Reads several agreed keys as they were at one moment; `done` comes exactly once. */
+  readTogether(request: ReadTogetherRequest, done: (outcome: ReadTogetherOutcome) => void): void {
+    this.parts.coordinators.hotKeys.recordAll(request.keys, "read");
+    this.serve(request, (begun, answer) => this.parts.coordinators.transactions.read(begun, answer), done);
+  }
+
   /** Lists one page of a bucket's keys; `done` comes exactly once. */
   list(request: ListRequest, done: (outcome: ListOutcome) => void): void {
     this.serve(request, (begun, answer) => list(this.parts.coordinators.lists, begun, answer), done);
@@ -339,7 +332,7 @@ export class Node implements NodeApi {
   /** Goes on answering until no request at another node counts on this one, for `timeoutMs` at most. `stop` must follow. */
   drain(timeoutMs: number, onDrained: () => void): void {
     const { network, coordinators } = this.parts;
-    const parts = { ...network, world: this.world, limits: this.config.limits, agreedCells: coordinators.agreedCells };
+    const parts = { ...network, ...coordinators, world: this.world, limits: this.config.limits };
     this.turn.run(() => drain(parts, timeoutMs, () => this.turn.answer(onDrained)));
   }
 

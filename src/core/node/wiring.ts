@@ -13,6 +13,7 @@ import type { Limits } from "../config/limits.js";
 import { AgreedCells } from "../coordinator/agreed-cells.js";
 import { settle } from "../coordinator/agreement.js";
 import type { AskAllParts } from "../coordinator/ask-all.js";
+import { BackupHold } from "../coordinator/backup-hold.js";
 import { CircuitBreaker, withCircuitBreaker } from "../coordinator/circuit-breaker.js";
 import { CoalescedIncrements } from "../coordinator/coalesced-increments.js";
 import { CoalescedReads, type CoalescedReadsHost } from "../coordinator/coalesced-reads.js";
@@ -24,6 +25,7 @@ import { LostUpdates } from "../coordinator/lost-updates.js";
 import { withLateMerges } from "../coordinator/message-batching.js";
 import { type OwnAnswer, read } from "../coordinator/read.js";
 import { Latencies, withLatencyTracking } from "../coordinator/replica-latency.js";
+import { Transactions } from "../coordinator/transactions.js";
 import type { Actor } from "../crdt/stamp.js";
 import { MemberAbilities } from "../membership/member-abilities.js";
 import type { IncarnationStore } from "../membership/peer-incarnations.js";
@@ -157,7 +159,7 @@ export interface NodeParts {
 /** A subsystem is created from those before it. What it tells or asks a later one goes through `NodeBase.all`. */
 export function openParts(turn: Turn, ring: Ring, options: NodeOptions, host: NodeHost): NodeParts {
   const { config, self, newCluster, peerSettings, common } = options;
-  const derived = new DerivedWrites(turn.world.storage);
+  const derived = new DerivedWrites(turn.world.storage, (ability) => requiredAbilities.writesFor(ability));
   const world: World = { ...turn.world, storage: derived.storage };
   const others = othersAtStart(config, ring, options.hasLog === true);
   const isAlive = (peer: NodeId) => network.peers.isAlive(peer);
@@ -481,7 +483,7 @@ function openRepair(opened: Opened) {
     hasAgreedBuckets,
   );
   const settleCell = (row: Uint8Array): void =>
-    settle(all().coordinators.agreedCells, row, config.limits.requestDeadlineMs);
+    settle(all().coordinators.single, all().coordinators.agreedCells, row, config.limits.requestDeadlineMs);
   const agreementUpkeep = new AgreementUpkeep({ ...shared, settle: settleCell }, hasAgreedBuckets);
   const missesPromises = () => agreementJoin.isPending;
   const moves = new Moves({ ...shared, antiEntropy, hasAgreements: hasAgreedBuckets, missesPromises });
@@ -531,6 +533,7 @@ function openCoordinators({ node, incarnation, local, network }: Opened) {
   /** What the layers around a call to a replica share: see `call` below, where the first layer is the outermost. */
   const around = { self, clock, meter, random, limits, ring, isAlive, later };
   const replicaView = replicaViewOf({ self, clock, peers, breaker, isAwaitedBy: (peer) => host.isAwaitedBy(peer) });
+  const ofTransactions = { backupHold: new BackupHold(clock), completing: new Set<string>() };
   const partsWith = (latencies: Latencies): CoordinatorParts => ({
     self,
     clock,
@@ -554,6 +557,7 @@ function openCoordinators({ node, incarnation, local, network }: Opened) {
     clockSpreadMs: () => peers.skew.spreadMs,
     hasClockJumpedSince: (timeUs) => peers.jumps.mayHaveBeenAheadSince(timeUs),
     ...replicaView,
+    ...ofTransactions,
   });
   const datacenterOf = (peer: NodeId) => ring.datacenterOf(peer);
   const latencies = new Latencies(limits, datacenterOf);
@@ -579,6 +583,7 @@ function openCoordinators({ node, incarnation, local, network }: Opened) {
     increments,
     lostUpdates,
     agreedCells,
+    transactions: new Transactions(single, () => node.memberAbilities.lacking("transactions")),
     nodeOf,
   };
 }

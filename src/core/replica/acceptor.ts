@@ -23,6 +23,7 @@ import { MalformedBytes, Reader, Writer } from "../../util/bytes.js";
 import { each } from "../../util/each.js";
 import { type Agreed, agreed } from "../crdt/agreed.js";
 import type { AnyLattice } from "../crdt/registry.js";
+import { hasWaitingChange } from "../crdt/slot.js";
 import { compareStamps, readStamp, type Stamp, writeStamp } from "../crdt/stamp.js";
 import { type Row, type Storage, StorageDamage, type StorageError, type World, type Write } from "../ports.js";
 import type {
@@ -45,6 +46,8 @@ const RECORD_FORMAT = 1;
  * makes these.
  */
 const COPY_FORMAT = 2;
+/** Where the accepted state begins in an agreement: behind the format and the promised ballot. */
+export const ACCEPTED_OFFSET = 17;
 const LAST_ACTOR = 2n ** 64n - 1n;
 
 /** The storage keys of all agreements; `to` is the first key behind them. */
@@ -162,7 +165,7 @@ export class Acceptor {
 
   /**
    * Deletes the records below the floor whose state is in the row. Returns the rows with an accepted state that is old and
-   * not known to be decided: somebody has to settle them.
+   * not known to be decided, or with an old slot: somebody has to settle them.
    */
   prune(keys: readonly Uint8Array[]): Uint8Array[] {
     const undecided: Uint8Array[] = [];
@@ -182,7 +185,10 @@ export class Acceptor {
     try {
       const { promised, accepted } = this.read(row, "latest");
       if (promised.timeUs > this.floorUs) return "keep";
-      const decided = stampOf(this.rowState(row, "latest").accepted);
+      const inRow = this.rowState(row, "latest").accepted;
+      // Only this record leads upkeep to a transaction that nobody meets.
+      if (inRow?.slot !== undefined) return "settle";
+      const decided = stampOf(inRow);
       return compareStamps(stampOf(accepted), decided) <= 0 ? "delete" : "settle";
     } catch (error) {
       if (error instanceof StorageDamage || error instanceof MalformedBytes) return "keep";
@@ -381,13 +387,16 @@ function writeOf(row: Uint8Array, { promised, state, isCopy }: Agreement): Write
   return { key, value: encodeRecord(key, writer.finish()) };
 }
 
-/** Whether the record of an agreement has a state that is later than the decided one. Throws if either is damaged. */
+/**
+ * Whether a row may lack an acknowledged write: the record of its agreement has a later state, or the change of a
+ * transaction waits in it. Throws if either is damaged.
+ */
 export function isAheadOfRow(storage: Pick<Storage, "durable">, { key, value }: Row): boolean {
   const { accepted } = agreementIn(stateOfRecord(key, value));
   const row = rowOfAgreementKey(key);
   const record = storage.durable(row);
   const decided = record === undefined ? undefined : decoded(stateOfRecord(row, record));
-  return compareStamps(stampOf(accepted), stampOf(decided)) > 0;
+  return compareStamps(stampOf(accepted), stampOf(decided)) > 0 || hasWaitingChange(decided?.slot);
 }
 
 function agreementIn(bytes: Uint8Array): Agreement {

@@ -10,8 +10,9 @@
 
 import { equalBytes, MalformedBytes, NO_BYTES } from "../../util/bytes.js";
 import { DIGEST_BYTES } from "../../util/hash.js";
-import { type Storage, StorageDamage, type StorageError, type Write } from "../ports.js";
-import { acceptedStateIn, rowOfAgreementKey } from "./acceptor.js";
+import { abilitiesToRead } from "../crdt/agreed.js";
+import { type Ability, type Storage, StorageDamage, type StorageError, type Write } from "../ports.js";
+import { ACCEPTED_OFFSET, acceptedStateIn, rowOfAgreementKey } from "./acceptor.js";
 import { bucketOfRow, SPACE, stateOfRecord } from "./rows.js";
 
 export interface Deriver {
@@ -88,12 +89,28 @@ export class DerivedWrites {
   private readonly derivers: Deriver[] = [];
 
   /** The methods of `inner` must work without their object, as those of a turn's storage do. */
-  constructor(private readonly inner: Storage) {
-    this.storage = { ...inner, commit: (batch, onDone) => this.commit(batch, onDone) };
+  constructor(
+    private readonly inner: Storage,
+    /** See `RequiredAbilities.writesFor`. */
+    private readonly notesFor: (ability: Ability) => readonly Write[],
+  ) {
+    this.storage = { ...inner, commit: (batch, onDone) => this.commit(this.withNotes(batch), onDone) };
   }
 
   add(deriver: Deriver): void {
     this.derivers.push(deriver);
+  }
+
+  /** Adds the notes that keep earlier releases from opening a store with states that they cannot read. */
+  private withNotes(batch: readonly Write[]): readonly Write[] {
+    let needed: Set<Ability> | undefined;
+    for (const { key, value } of batch) {
+      if (value === undefined || (key[0] !== SPACE.rows && key[0] !== SPACE.agreements)) continue;
+      for (const ability of abilitiesToRead(value, DIGEST_BYTES + (key[0] === SPACE.rows ? 0 : ACCEPTED_OFFSET))) {
+        needed = (needed ?? new Set<Ability>()).add(ability);
+      }
+    }
+    return needed === undefined ? batch : [...batch, ...[...needed].flatMap(this.notesFor)];
   }
 
   private commit(batch: readonly Write[], onDone: (error?: StorageError) => void): void {

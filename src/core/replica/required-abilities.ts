@@ -2,7 +2,7 @@
  * The abilities that a release must have to use this store.
  *
  * Some records would be misread by earlier releases, or would become wrong if such a release wrote beside them. The first
- * such record is committed together with a note of its ability. The note gives the store format 4, which earlier releases
+ * such record is committed together with a note of its ability. The note gives the store a format that earlier releases
  * refuse to open, and from then on the node refuses peers that lack the ability. A store without a note keeps its format,
  * so a cluster that uses none of these features can go back to an earlier release.
  */
@@ -12,6 +12,14 @@ import { ownKey, ownRecord } from "./rows.js";
 
 /** The storage format of a store that requires any ability. */
 export const FORMAT_WITH_REQUIREMENTS = 4;
+/** The first release that opens format 4 ignores notes that it does not know, so later abilities need another format. */
+export const FORMAT_WITH_TRANSACTIONS = 5;
+const IN_FORMAT_4: readonly string[] = ["clear", "feed", "indexes"] satisfies Ability[];
+
+/** The lowest format that bars all releases without this ability. */
+export function formatFor(ability: string): 4 | 5 {
+  return IN_FORMAT_4.includes(ability) ? FORMAT_WITH_REQUIREMENTS : FORMAT_WITH_TRANSACTIONS;
+}
 
 /** The storage keys of the notes: `from`, followed by the name of an ability. `to` is `from` with its last letter raised. */
 export const REQUIREMENTS = { from: ownKey("requires"), to: ownKey("requiret") };
@@ -36,7 +44,7 @@ export class RequiredAbilities {
       return NO_WRITES;
     }
     this.onRequired(ability);
-    return [{ ...ownRecord(keyOf(ability), Uint8Array.of(1)), format: FORMAT_WITH_REQUIREMENTS }];
+    return [{ ...ownRecord(keyOf(ability), Uint8Array.of(1)), format: formatFor(ability) }];
   }
 }
 

@@ -9,6 +9,7 @@
 import { changeId, serial, stamp, VALUE_OPS } from "./codec-fields.js";
 import { message } from "./declaration.js";
 import {
+  added,
   bool,
   bytes,
   bytesOrNone,
@@ -72,14 +73,35 @@ const agreementAnswer = struct({
 const agreedRequest = {
   /** The change to make. A request without one only reads. */
   op: optional(variant("kind", VALUE_OPS)),
-  /** The condition of the change: none, or that the cell has no value, has a value, or has one of these versions. */
-  condition: variant("kind", { always: {}, absent: {}, present: {}, versions: { versions: list(stamp) } }),
+  /**
+   * The condition of the change: none, or that the cell has no value, has a value, or has a value with one of these
+   * versions. `unchanged` also matches the version of a cell without a value, and needs the ability `transactions`.
+   */
+  condition: variant("kind", {
+    always: {},
+    absent: {},
+    present: {},
+    versions: { versions: list(stamp) },
+    unchanged: { version: stamp },
+  }),
   /** The latest version that a delete may remove. Without it, the delete removes whatever is there. */
   upTo: optional(stamp),
   /** The request's fencing token, if it has one. */
   fence: optional(u53),
   id: optional(changeId),
 };
+
+/**
+ * A step of a transaction at one cell: see core/coordinator/transaction-change.ts. The version of its `propose` names the
+ * attempt, and the id names the call. `beganMs` is when the call was first sent.
+ */
+const step = variant("kind", {
+  lock: { beganMs: u53, first: bytes, since: stamp, patienceMs: milliseconds },
+  decide: { beganMs: u53, others: list(bytes) },
+  verdict: { beganMs: u53, refuses: bool },
+  resolve: { isCommitted: bool },
+  clear: {},
+});
 
 const agreementRecord = struct({ row: bytes, promised: stamp, accepted: bytesOrNone });
 
@@ -108,6 +130,8 @@ export const AGREEMENT_MESSAGES = {
     /** How long the sender waits. */
     timeoutMs: milliseconds,
     ...agreedRequest,
+    /** Needs the ability `transactions`. */
+    step: added(step),
   }),
   "propose-reply": message({ code: 36, lane: "small" }).of({
     /**
@@ -117,8 +141,29 @@ export const AGREEMENT_MESSAGES = {
      * - `overtaken`: not made, because the cell has a later version than the change would make.
      * - `unknown`: an earlier attempt may have been made, and replaced since.
      * - `timeout`, `failed`: too few owners took part; see `mayHaveApplied`.
+     * - `locked`: not made, because a transaction has the cell's slot.
+     *
+     * Only steps of transactions get the others:
+     * - `barred`: the attempt cannot commit any more. `call-refused`: no attempt of its call can.
+     * - `too-old`: the call began too long ago. `too-many-ids`: the cell has no room for its name.
+     * - `too-large`: the cell's value and the waiting one do not fit into a message together.
      */
-    status: oneOf(["done", "unmet", "fenced", "id-reused", "overtaken", "unknown", "timeout", "failed"]),
+    status: oneOf([
+      "done",
+      "unmet",
+      "fenced",
+      "id-reused",
+      "overtaken",
+      "unknown",
+      "timeout",
+      "failed",
+      "locked",
+      "barred",
+      "call-refused",
+      "too-old",
+      "too-many-ids",
+      "too-large",
+    ]),
     /**
      * The decided state of the cell after the request. It is undefined if there is none, if it is not known, or if the
      * change was made.
@@ -151,6 +196,7 @@ export type Proposal = TypeOf<typeof proposal>;
 export type AgreementAnswer = TypeOf<typeof agreementAnswer>;
 export type AgreementStatus = AgreementAnswer["status"];
 export type AgreedRequest = ValuesOf<typeof agreedRequest>;
+export type Step = TypeOf<typeof step>;
 export type Condition = AgreedRequest["condition"];
 export type AgreementRecord = TypeOf<typeof agreementRecord>;
 export type Prepare = MessageOf<"prepare">;

@@ -5,19 +5,25 @@
  *     2   the same, after the first change of its cluster: see `Write.format`
  *     3   rows(key, value) and large(id, key, value), pages of 4 KiB: see table.ts
  *     4   the tables of one of these, with records that earlier releases must not use: see core/replica/required-abilities.ts
+ *     5   the same, with records that the first release of format 4 must not use either
  *
  * A store keeps its tables until `murmur upgrade-store` copies it (upgrade.ts). Backups have the table of format 1: they are
  * written once and in order, so they gain nothing from the second table, and earlier releases can restore them.
  */
 import type Sqlite from "better-sqlite3";
-import { FORMAT_WITH_REQUIREMENTS, REQUIREMENTS } from "../../core/replica/required-abilities.js";
+import {
+  FORMAT_WITH_REQUIREMENTS,
+  FORMAT_WITH_TRANSACTIONS,
+  formatFor,
+  REQUIREMENTS,
+} from "../../core/replica/required-abilities.js";
 
 /** "MURM": marks the files of MurmurDB. */
 export const APPLICATION_ID = 0x4d55524d;
 export const FIRST_FORMAT = 1;
 export const NEW_STORE_FORMAT = 3;
 /** The highest format that this release opens. It is raised with every change that an older version cannot read. */
-export const NEWEST_FORMAT = FORMAT_WITH_REQUIREMENTS;
+export const NEWEST_FORMAT = FORMAT_WITH_TRANSACTIONS;
 
 const ROWS = "CREATE TABLE rows (key BLOB PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID";
 const LARGE = "CREATE TABLE large (id INTEGER PRIMARY KEY, key BLOB NOT NULL, value BLOB NOT NULL)";
@@ -31,18 +37,17 @@ export function raiseFormat(connection: Sqlite.Database, format: number): void {
   if (format > formatOf(connection)) connection.pragma(`user_version = ${format}`);
 }
 
-/** Gives a file format 4 if the rows that were copied into it require an ability. */
+/** Gives a file format 4 or 5 if the rows that were copied into it require an ability. */
 export function raiseFormatForRows(connection: Sqlite.Database): void {
-  const note = connection
-    .prepare("SELECT 1 FROM rows WHERE key >= ? AND key < ?")
-    .get(REQUIREMENTS.from, REQUIREMENTS.to);
-  if (note !== undefined) raiseFormat(connection, FORMAT_WITH_REQUIREMENTS);
+  const { from, to } = REQUIREMENTS;
+  const notes = connection.prepare("SELECT key FROM rows WHERE key >= ? AND key < ?").pluck().all(from, to) as Buffer[];
+  for (const key of notes) raiseFormat(connection, formatFor(key.subarray(from.length).toString()));
 }
 
-/** The format whose tables a file has. That is the file's own format, but for format 4, which has no tables of its own. */
+/** The format whose tables a file has. That is the file's own format, but for formats 4 and 5, which have no tables of their own. */
 export function tableFormatOf(connection: Sqlite.Database): number {
   const format = formatOf(connection);
-  if (format !== FORMAT_WITH_REQUIREMENTS) return format;
+  if (format < FORMAT_WITH_REQUIREMENTS) return format;
   const large = connection.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'large'").get();
   return large === undefined ? FIRST_FORMAT : NEW_STORE_FORMAT;
 }

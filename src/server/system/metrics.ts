@@ -154,6 +154,14 @@ const READS_AND_WRITES: Metrics = {
   murmur_agreement_reads_settled_total: counter(
     "Reads of agreed buckets that found a write under way, or left half done, and had it decided by consensus first.",
   ),
+  murmur_transaction_commits_total: counter("Transactions that this node has coordinated and committed."),
+  murmur_transaction_conflicts_total: counter("Attempts of transactions that did not commit because of other writes.", {
+    outcome: "refused: a condition did not hold; retried: the node began another attempt",
+  }),
+  murmur_transactions_finished_by_others_total: counter(
+    "Keys at which this node finished another request's transaction, which was abandoned, slow, or in the way of an older one.",
+    { outcome: "committed, aborted" },
+  ),
   murmur_updates_repeated_total: renamed(
     counter("Changes with an Idempotency-Key that were sent to another replica, because the first did not answer."),
     "murmur_mints_repeated_total",

@@ -162,6 +162,8 @@ export class FakeStore implements NodeApi, ReportSource {
     this.later(() => done(this.rangeOutcome));
   }
 
+  transact: NodeApi["transact"] = (_request, done) => this.later(() => done({ ok: true, context: EMPTY_CONTEXT }));
+  readTogether: NodeApi["readTogether"] = (_request, done) => this.later(() => done({ ok: true, views: [] }));
   clear: NodeApi["clear"] = (_request, done) =>
     this.later(() => done({ ok: true, context: EMPTY_CONTEXT, replicas: [] }));
   clusterLog: ReportSource["clusterLog"] = () => undefined;

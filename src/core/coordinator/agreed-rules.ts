@@ -1,0 +1,82 @@
+/**
+ * The rules that single changes of an agreed cell (agreed-change.ts) share with the steps of transactions
+ * (transaction-change.ts). Pure.
+ */
+
+import { unreachable } from "../../util/assert.js";
+import type { Limits } from "../config/limits.js";
+import { type Agreed, NO_VERSION, NOTHING } from "../crdt/agreed.js";
+import { NO_CHANGES } from "../crdt/known-changes.js";
+import type { Delete, Put } from "../crdt/operation.js";
+import { compareStamps, type Stamp } from "../crdt/stamp.js";
+import type { Condition, ProposeReply } from "../rpc/agreement-messages.js";
+
+export interface Answer {
+  readonly status: ProposeReply["status"];
+  readonly version: Stamp;
+}
+
+export type Judgement =
+  | {
+      readonly kind: "next";
+      readonly state: Agreed;
+      /** The answer, unless it is `done` with the version of the request. */
+      readonly answer?: Answer;
+    }
+  | ({ readonly kind: "same" } & Answer);
+
+export interface JudgingContext {
+  /** The stamp of the next state. */
+  readonly ballot: Stamp;
+  /** The time by which old ids are forgotten, in milliseconds since 1970. */
+  readonly nowMs: number;
+  readonly limits: Limits;
+}
+
+/**
+ * How many ids of a cell are kept for as long as `idKeptMs`; beyond that, an id is kept only while its request may
+ * still be repeated. Each change writes all known ids again, and the client gives one to each write, so a busy key
+ * would soon consist of them.
+ */
+export const OLD_IDS_MAX = 100;
+
+/** A cell that never had a state. */
+export const UNTOUCHED: Agreed = { ...NOTHING, stamp: NO_VERSION, version: NO_VERSION, fence: 0, known: NO_CHANGES };
+
+/** The state with another content. Its ballot, its ids, and all that transactions have left in it stay. */
+export function written(current: Agreed, op: Put | Delete, version: Stamp, fence: number): Agreed {
+  const content = op.kind === "put" ? { tombstone: false, contentType: op.contentType, value: op.value } : NOTHING;
+  return { ...current, ...content, version, fence: Math.max(fence, current.fence) };
+}
+
+/** The part of a state on which conditions depend. */
+export type Versioned = Pick<Agreed, "tombstone" | "version">;
+
+export function holds(condition: Condition, current: Versioned | undefined): boolean {
+  const hasValue = current?.tombstone === false;
+  switch (condition.kind) {
+    case "always":
+      return true;
+    case "absent":
+      return !hasValue;
+    case "present":
+      return hasValue;
+    case "versions":
+      return hasValue && condition.versions.some((each) => compareStamps(each, current.version) === 0);
+    case "unchanged":
+      return compareStamps(condition.version, current?.version ?? NO_VERSION) === 0;
+    default:
+      return unreachable(condition);
+  }
+}
+
+/** Why a condition does not hold, for people. */
+export function unmetText(condition: Condition, state: Versioned | undefined): string {
+  if (state?.tombstone !== false) return "the key has no value";
+  return condition.kind === "absent" ? "the key has a value already" : "the key has another version now";
+}
+
+export const REFUSAL_DETAILS = {
+  fenced: "the key has seen a higher fencing token: another holder has the lock now",
+  "id-reused": "this Idempotency-Key was used for another operation on this key: use a new one",
+} as const;

@@ -1,0 +1,113 @@
+/**
+ * Reads several agreed keys as they were at one moment.
+ *
+ * All keys are read in rounds. Each read is linearizable and versions only rise, so if two rounds find the same versions,
+ * the keys had them all between the two. Nothing is written unless the keys keep changing: then they are locked for the
+ * next rounds. The locks only keep writers away, and the result does not rely on them.
+ */
+
+import { bytesToMapKey } from "../../util/bytes.js";
+import { each } from "../../util/each.js";
+import type { RequestTime } from "../../util/request-time.js";
+import { DEFAULT_HEDGE } from "../config/cluster.js";
+import { NO_VERSION } from "../crdt/agreed.js";
+import { lastStampOf } from "../crdt/causal-context.js";
+import type { View } from "../crdt/lattice.js";
+import { compareStamps, type Stamp } from "../crdt/stamp.js";
+import type { Step } from "../rpc/agreement-messages.js";
+import type { ReadOutcome } from "./coordinator.js";
+import { read } from "./read.js";
+import {
+  type Attempt,
+  beginAttempt,
+  dropLocks,
+  failedWith,
+  type Item,
+  PATIENCE_MS,
+  sendWhenFree,
+  type TransactionParts,
+} from "./transaction.js";
+import type { ReadTogetherOutcome } from "./transaction-api.js";
+
+export type LocatedKey = Pick<Item, "address" | "row">;
+type Done = (outcome: ReadTogetherOutcome) => void;
+
+/** After so many rounds the keys are locked, or locked anew. */
+const ROUNDS_MAX = 3;
+
+export class ReadTogether {
+  /** The version of the first attempt to lock the keys. */
+  private since: Stamp | undefined;
+
+  constructor(
+    private readonly parts: TransactionParts,
+    private readonly keys: readonly LocatedKey[],
+    private readonly time: RequestTime,
+  ) {}
+
+  /** `done` is called exactly once. */
+  begin(done: Done): void {
+    this.readRounds(ROUNDS_MAX, undefined, (outcome) =>
+      outcome === undefined ? this.readLocked(done) : done(outcome),
+    );
+  }
+
+  /** The outcome is undefined if no two rounds agree. */
+  private readRounds(
+    rounds: number,
+    before: readonly View[] | undefined,
+    done: (outcome?: ReadTogetherOutcome) => void,
+  ): void {
+    const options = {
+      level: "QUORUM",
+      hedge: DEFAULT_HEDGE,
+      readRepair: true,
+      deadlineMs: this.time.remainingMs,
+    } as const;
+    each<LocatedKey, ReadOutcome>(
+      this.keys,
+      ({ address: { bucket, key, sort } }, onRead) => read(this.parts, { bucket, key, sort, ...options }, onRead),
+      (outcomes) => {
+        const failed = outcomes.find((outcome) => !outcome.ok);
+        if (failed !== undefined) return done(failed);
+        const views = outcomes.flatMap((outcome) => (outcome.ok ? outcome.view : []));
+        if (views.length <= 1 || haveSameVersions(views, before)) done({ ok: true, views });
+        else if (this.time.remainingMs <= 1) done(failedWith("timeout", "others changed these keys all the time"));
+        else if (rounds > 1) this.readRounds(rounds - 1, views, done);
+        else done();
+      },
+    );
+  }
+
+  private readLocked(done: Done): void {
+    const { parts, time } = this;
+    const keys = [...new Map(this.keys.map((key) => [bytesToMapKey(key.row), key])).values()];
+    const onLocked = (attempt: Attempt) =>
+      this.readRounds(ROUNDS_MAX, undefined, (outcome) => {
+        dropLocks(parts, attempt, keys);
+        if (outcome === undefined) this.readLocked(done);
+        else done(outcome);
+      });
+    const lockAll = (attempt: Attempt) => {
+      this.since ??= attempt.version;
+      const { since } = this;
+      const beganMs = Math.floor(parts.hybridClock.nowMs());
+      const patienceMs = Math.max(PATIENCE_MS, Math.ceil(time.elapsedMs));
+      const lock = ({ row }: LocatedKey, onEnd: (end: unknown) => void) => {
+        // This attempt never commits, so each key can give the verdict on its own lock.
+        const step: Step = { kind: "lock", first: row, beganMs, since, patienceMs };
+        sendWhenFree(parts, { row, attempt: attempt.version, step }, since, time, onEnd);
+      };
+      each(keys, lock, () => onLocked(attempt));
+    };
+    beginAttempt(parts, 0, time, lockAll, done);
+  }
+}
+
+export function versionOf({ context }: View): Stamp {
+  return lastStampOf(context) ?? NO_VERSION;
+}
+
+function haveSameVersions(views: readonly View[], before: readonly View[] | undefined): boolean {
+  return before?.every((view, index) => compareStamps(versionOf(view), versionOf(views[index] as View)) === 0) === true;
+}
