@@ -42,7 +42,7 @@ export interface PublishOutcome {
  * The methods that the HTTP and Redis servers use. They call them outside of turns, and are called back outside of
  * turns.
  */
-export type PubSubApi = Pick<PubSub, "publish" | "count" | "sendToInbox" | "subscribe" | "topics">;
+export type PubSubApi = Pick<PubSub, "publish" | "count" | "sendToInbox" | "keepInbox" | "subscribe" | "topics">;
 
 interface PubSubParts {
   readonly turn: Turn;
@@ -133,6 +133,11 @@ export class PubSub {
       byName.delete(name);
       this.patternBytes -= bytes;
     };
+  }
+
+  /** Opens an inbox for the life of the node. It is no client's, so it counts toward no limit and no metric. */
+  keepInbox(name: string, onMessage: Subscriber["onMessage"]): void {
+    this.subscribers.inbox.set(name, new Set([{ onMessage, onGap: () => {} }]));
   }
 
   /** The subscriptions at this node, by name. */

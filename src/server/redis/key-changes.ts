@@ -17,6 +17,7 @@ import type { Edge } from "../http/server/edge.js";
 import type { Step } from "./command.js";
 import { type DeferredReply, Draft } from "./draft.js";
 import { editedJsonOf, lazyValueIn } from "./json-entries.js";
+import { type KeyTurn, KeyTurns } from "./key-turns.js";
 import type { Target } from "./keyspace.js";
 import { FailureRefusal, type NodeRequests } from "./node-requests.js";
 import { asRefusal, Refusal, type Reply, sizeOf } from "./reply.js";
@@ -56,6 +57,7 @@ interface Worked {
 }
 
 export class KeyChanges {
+  readonly turns: KeyTurns;
   private readonly slices = new TimeSlices();
   private readonly largeKeys: LargeKeyWarnings;
 
@@ -65,6 +67,7 @@ export class KeyChanges {
     private readonly counts: Pick<Statistics, "countReads">,
   ) {
     const { meter, log } = edge;
+    this.turns = new KeyTurns(edge.node.pubsub, edge.limits);
     this.largeKeys = new LargeKeyWarnings({ meter, log, clock: { nowMs: () => performance.now() } });
   }
 
@@ -72,10 +75,17 @@ export class KeyChanges {
    * Runs jobs that all have the same levels. Returns for each job the replies of its steps, or undefined if its watched
    * key has changed. If the replies are large, only the first jobs are run, and the result is shorter than `jobs`.
    */
-  async make(target: Target, jobs: readonly Job[]): Promise<(Reply[] | undefined)[]> {
+  make(target: Target, jobs: readonly Job[]): Promise<(Reply[] | undefined)[]> {
+    if (target.kind !== "agreed" || jobs[0]?.write === undefined) return this.tryUntilMade(target, jobs);
+    const turn = this.turns.begin([target.id]);
+    return this.tryUntilMade(target, jobs, turn).finally(turn.end);
+  }
+
+  private async tryUntilMade(target: Target, jobs: readonly Job[], turn?: KeyTurn): Promise<(Reply[] | undefined)[]> {
     const { read, write } = jobs[0] as Job;
     const untilMs = performance.now() + this.edge.limits.requestDeadlineMs;
     for (let tries = 1; ; tries++) {
+      if (turn !== undefined) await turn.wait(tries > 1);
       const view = read === undefined ? UNREAD : await this.requests.read(target, read);
       const { draft, replies } =
         isLargeCollection(view) || jobs.some(hasScript)
