@@ -5,7 +5,7 @@
  * administrators learn more from the answer 405.
  */
 
-import { isBatch, splitTarget } from "./address.js";
+import { hasKeysInBody, splitTarget } from "./address.js";
 import { ROUTES } from "./routes/admin.js";
 import { parametersOf, patternOf, type RequiredRole, type Route } from "./routes/route.js";
 
@@ -22,8 +22,8 @@ export interface Permission {
 export function permissionFor(method: string | undefined, target: string): Permission | undefined {
   const isRead = method === "GET" || method === "HEAD";
   if (target.startsWith(DATA)) return { role: isRead ? "read" : "write", bucket: bucketAfter(target, DATA.length) };
-  // Each operation of a batch is checked against its bucket: see `Access.batchRefusal`.
-  if (isBatch(target)) return { role: "token", bucket: undefined };
+  // Each item of a batch or a transaction is checked against its bucket: see `Access.rolesRefusal`.
+  if (hasKeysInBody(target)) return { role: "token", bucket: undefined };
   const { path, queryText } = splitTarget(target);
   const routes = ROUTES.filter((_, index) => PATTERNS[index]?.test(path));
   if (routes.length === 0) return undefined;

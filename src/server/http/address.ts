@@ -84,6 +84,7 @@ export interface Address {
 const BUCKETS_PREFIX = "/v1/buckets/";
 const KEYS_SUFFIX = "/keys";
 export const BATCH_PATH = "/v1/batch";
+export const TRANSACTION_PATH = "/v1/transaction";
 const BUCKET_CHARACTERS_MAX = 64;
 export const BUCKET_NAME_EXPECTED = "a bucket's name is 1 to 64 of A-Z a-z 0-9 _ . -";
 
@@ -94,9 +95,14 @@ export function splitTarget(target: string): { readonly path: string; readonly q
   return { path: target.slice(0, queryAt), queryText: target.slice(queryAt + 1) };
 }
 
-/** Whether the target of a request line is that of a batch, whose body may be larger than a value. */
+/** Whether the target of a request line is that of a batch. */
 export function isBatch(target: string): boolean {
   return target === BATCH_PATH || target.startsWith(`${BATCH_PATH}?`);
+}
+
+/** Whether a request names its keys in its body, which may be larger than a value: a batch or a transaction. */
+export function hasKeysInBody(target: string): boolean {
+  return isBatch(target) || target === TRANSACTION_PATH || target.startsWith(`${TRANSACTION_PATH}?`);
 }
 
 /** The key of `/v1/buckets/{bucket}/keys/{key}` or its `keys64` form; undefined when the path has neither form. */

@@ -74,6 +74,7 @@ export function operations(): Operation[] {
 }
 
 export function bucketsOf({ path, body }: Operation): string[] {
+  if (path === "/v1/transaction") return ["agreed"];
   return path.includes("{bucket}") || body !== undefined ? Object.keys(BUCKETS) : ["register"];
 }
 
@@ -192,7 +193,11 @@ function bodyOf({ body }: Operation, bucket: string, key: string, fields: Readon
   const op = kind && CHANGES[kind];
   const item = { bucket, key, sort: isRow(bucket) ? SORT : undefined };
   const batch = { reads: [{ ...item }], writes: [{ ...item, ...(op ? { op } : { value: "dg==" }) }] };
-  const json = structuredClone(body?.properties?.writes === undefined ? (op ?? {}) : batch);
+  const transaction = Object.keys(fields).some((name) => name.startsWith("reads"))
+    ? { reads: batch.reads }
+    : { writes: batch.writes, checks: [{ ...item, key: "checked", ifAbsent: true }] };
+  const lists = body?.properties?.checks === undefined ? batch : transaction;
+  const json = structuredClone(body?.properties?.writes === undefined ? (op ?? {}) : lists);
   // The texts are put in as they are, because JSON.stringify cannot write all of them.
   for (const [index, name] of Object.keys(fields).entries()) setAt(json, name.split(STEP), `@${index}@`);
   return JSON.stringify(json).replace(/"@(\d+)@"/g, (_, index) => Object.values(fields)[index] as string);

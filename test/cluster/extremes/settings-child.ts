@@ -22,8 +22,8 @@ async function askAll(index: number): Promise<void> {
   const timeout = { in: "query", name: "timeout", text: "500ms" } as const;
   for (const operation of asked) {
     const hasTimeout = operation.parameters.some(({ name }) => name === timeout.name);
-    const isBatch = operation.path === "/v1/batch";
-    const inputs = isBatch ? [{ in: "body", name: "timeoutMs", text: "500" } as const] : hasTimeout ? [timeout] : [];
+    const isInBody = operation.body?.properties?.timeoutMs !== undefined;
+    const inputs = isInBody ? [{ in: "body", name: "timeoutMs", text: "500" } as const] : hasTimeout ? [timeout] : [];
     const isShort = nodes.config.limits.requestDeadlineMsMax < 500;
     const requests = bucketsOf(operation).map((bucket) => requestOf(operation, bucket, isShort ? [] : inputs));
     const statuses = await Promise.all(requests.map((request) => sender.overHttp(request)));

@@ -77,6 +77,7 @@ const ALLOWED: Readonly<Record<string, readonly (string | undefined)[]>> = {
   "get /v1/replicas/{bucket}/{key}": READERS,
   "get /v1/replicas64/{bucket}/{key}": READERS,
   "post /v1/batch": ALL,
+  "post /v1/transaction": ALL,
   // The roles of these depend on their channels: see test/client/pubsub.long.ts.
   "post /v1/publish": ALL,
   "get /v1/subscribe": ALL,
@@ -228,6 +229,18 @@ test("a batch needs a role for the bucket of each of its operations", async () =
   ] as const) {
     const answer = await ask(grant, "POST", "/v1/batch", body);
     assert.equal(answer.status, 403);
+    assert.match(String(answer.json.detail), new RegExp(`lacks the role ${missing};`));
+  }
+});
+
+test("a transaction needs a role for the bucket of each of its items", async () => {
+  const item = { bucket: "locks", key: "a" };
+  for (const [grant, body, missing] of [
+    ["read", { writes: [{ ...item, value: "MQ==" }] }, "write:locks"],
+    ["write:users", { checks: [{ ...item, ifAbsent: true }] }, "read:locks"],
+    ["write:users", { reads: [item] }, "read:locks"],
+  ] as const) {
+    const answer = await ask(grant, "POST", "/v1/transaction", JSON.stringify(body));
     assert.match(String(answer.json.detail), new RegExp(`lacks the role ${missing};`));
   }
 });

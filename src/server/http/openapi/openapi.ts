@@ -48,6 +48,7 @@ import {
   RANGE_SCHEMA,
   SIBLINGS_SCHEMA,
 } from "./schemas.js";
+import { transactionOperation } from "./transaction.js";
 
 export function openApi(version: string, limits: Limits): Json {
   return {
@@ -321,6 +322,7 @@ function manyPaths(limits: Limits): Json {
   };
   return {
     "/v1/batch": named("keys", { post: ["batch", post] }),
+    "/v1/transaction": named("keys", { post: ["transact", transactionOperation(limits, WRITE_PROBLEMS)] }),
     "/v1/buckets/{bucket}/keys": { parameters: [BUCKET], ...named("keys", { get: ["listKeys", get] }) },
   };
 }

@@ -215,13 +215,13 @@ const BATCH_ITEM = {
   },
 };
 
-function itemSchema(title: string, properties: object): object {
+export function itemSchema(title: string, properties: object): object {
   return { title, type: "object", required: ["bucket"], properties, additionalProperties: false };
 }
 
-/** The body of a batch. */
-export function batchSchema(limits: Limits): object {
-  const write = {
+/** The fields of a write in a batch. */
+export function writeFields(limits: Limits): Json {
+  return {
     ...ADDRESS,
     value: { type: "string", contentEncoding: "base64", description: "Required without op and delete." },
     op: opSchema(limits),
@@ -244,6 +244,10 @@ export function batchSchema(limits: Limits): object {
     },
     fence: { type: "integer", minimum: 0, description: "As the query parameter of a key. In agreed buckets." },
   };
+}
+
+/** The body of a batch. */
+export function batchSchema(limits: Limits): object {
   return {
     title: "Batch",
     type: "object",
@@ -251,7 +255,7 @@ export function batchSchema(limits: Limits): object {
     description: `At most ${limits.batchItemsMax} reads and writes, which run side by side. Each key may be written only once, but a counter may be incremented many times.`,
     properties: {
       reads: { type: "array", items: itemSchema("BatchRead", ADDRESS) },
-      writes: { type: "array", items: itemSchema("BatchWrite", write) },
+      writes: { type: "array", items: itemSchema("BatchWrite", writeFields(limits)) },
       r: LEVEL,
       w: LEVEL,
       timeoutMs: { type: "number", minimum: 1, maximum: limits.requestDeadlineMsMax },

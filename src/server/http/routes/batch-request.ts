@@ -204,9 +204,10 @@ function withPresentNames(fields: Fields): Fields {
   return Object.fromEntries(Object.entries(fields).map(([name, value]) => [FORMER_NAMES.get(name) ?? name, value]));
 }
 
-class BatchParser {
+/** Parses a whole batch, or single items for a transaction. */
+export class BatchParser {
   private readonly queries = new Map<string, KeyQuery>();
-  private readonly deadlineMs: number;
+  readonly deadlineMs: number;
   private readonly attempt: WriteRequest["attempt"];
   private readonly increments = new Increments();
 
@@ -278,7 +279,7 @@ class BatchParser {
     return items;
   }
 
-  private read(item: unknown, place: string): ReadRequest {
+  read(item: unknown, place: string): ReadRequest {
     const fields = fieldsOf(item, place);
     checkNames(place, fields, READ_FIELDS);
     const address = this.address(fields, place);
@@ -287,7 +288,7 @@ class BatchParser {
     return { bucket: address.bucket, key: address.key, sort, level, readRepair, hedge, deadlineMs: this.deadlineMs };
   }
 
-  private write(item: unknown, place: string): WriteRequest {
+  write(item: unknown, place: string): WriteRequest {
     const fields = fieldsOf(item, place);
     checkNames(place, fields, WRITE_FIELDS);
     const address = this.address(fields, place);

@@ -11,7 +11,7 @@
 import type { Limits } from "../../../core/config/limits.js";
 import type { Meter } from "../../../core/ports.js";
 import { parseDurationMs } from "../../../util/text.js";
-import { changesBucket, isBatch } from "../address.js";
+import { changesBucket, hasKeysInBody } from "../address.js";
 import { Problem } from "../problem.js";
 import type { HttpRequest, HttpResponse } from "./http-call.js";
 
@@ -101,7 +101,7 @@ export class Admission {
 
 /** The kind of a request, by its method and its raw path; undefined if it is not about data and is always accepted. */
 export function requestKindOf(method: string | undefined, target: string): RequestKind | undefined {
-  if (target.startsWith("/v1/batch")) return "many";
+  if (target.startsWith("/v1/batch") || target.startsWith("/v1/transaction")) return "many";
   if (!target.startsWith("/v1/buckets/")) return undefined;
   if (method !== "GET" && method !== "HEAD") return "write";
   // A bucket's name has no slash: what follows its first one is `keys`, `keys/…` or `keys64/…`.
@@ -170,7 +170,7 @@ export function holdMsOf(
   limits: Pick<Limits, "refusalHoldMsMax" | "requestDeadlineMs">,
 ): number {
   // The timeout of a batch is in its body, which is not read.
-  if (encoding !== undefined || Number(length) > DELAYED_BODY_BYTES_MAX || isBatch(target)) return 0;
+  if (encoding !== undefined || Number(length) > DELAYED_BODY_BYTES_MAX || hasKeysInBody(target)) return 0;
   const text = /[?&]timeout=([^&]*)/.exec(target)?.[1];
   const timeoutMs = text === undefined ? limits.requestDeadlineMs : (parseDurationMs(text) ?? 0);
   return Math.min(limits.refusalHoldMsMax, timeoutMs / 2);

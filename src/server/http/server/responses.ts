@@ -10,7 +10,7 @@ import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import type { Limits } from "../../../core/config/limits.js";
 import type { Meter } from "../../../core/ports.js";
-import { isBatch } from "../address.js";
+import { hasKeysInBody } from "../address.js";
 import type { Problem } from "../problem.js";
 import type { Edge } from "./edge.js";
 import { FramedAnswer, FramedRequest } from "./framed-call.js";
@@ -87,7 +87,7 @@ export function refuse(
   edge.meter.count("murmur_requests_refused_total", { code: problem.code });
   edge.failures.add(problem.code);
   const { batchBytesMax, valueBytesMax } = edge.limits;
-  const discardBytesMax = 2 * (isBatch(request.url as string) ? batchBytesMax : valueBytesMax);
+  const discardBytesMax = 2 * (hasKeysInBody(request.url as string) ? batchBytesMax : valueBytesMax);
   const isRead = request instanceof FramedRequest || (readBytes === 0 && endsWithin(request, discardBytesMax));
   if (isRead) sendProblem(edge, response, problem);
   else if (!response.destroyed) sendThenClose(edge, request, response, problem, discardBytesMax - readBytes);

@@ -28,6 +28,7 @@ import { handleKey } from "../routes/keys.js";
 import { handleList } from "../routes/list.js";
 import { handleRange } from "../routes/range.js";
 import { Subscriptions } from "../routes/subscriptions.js";
+import { handleTransaction } from "../routes/transaction.js";
 import type { Mergers } from "../sibling-answers.js";
 import { Survey } from "../survey/survey.js";
 import type { Access } from "./access.js";
@@ -84,7 +85,7 @@ export interface HttpServer {
 }
 
 /** The handlers of data, in the order of their use. Express would cost a batch more than its parsing does. */
-const HANDLERS = [handleKey, handleBatch, handleRange, handleFind, handleList, handleChanges];
+const HANDLERS = [handleKey, handleBatch, handleTransaction, handleRange, handleFind, handleList, handleChanges];
 
 const NOT_IN_FRAMES = new Problem("not-found", "requests in frames are for data only: send this one over HTTP");
 

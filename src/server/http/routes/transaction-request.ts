@@ -1,0 +1,144 @@
+/**
+ * The body of `POST /v1/transaction`. Its items have the form of a batch's, and the same code parses them.
+ *
+ *     {"writes": [{"bucket": "emails", "key": "ada@example.com", "value": "YWRh", "ifAbsent": true}],
+ *      "checks": [{"bucket": "teams", "key": "red", "ifVersion": "…"}]}
+ */
+import {
+  TRANSACTION_KEYS_MAX,
+  type TransactionCheck,
+  type TransactionKey,
+  type TransactionWrite,
+  type TransactRequest,
+} from "../../../core/coordinator/transaction-api.js";
+import { changeIdOf } from "../../../core/coordinator/update.js";
+import type { ChangeId } from "../../../core/crdt/operation.js";
+import { bytesToMapKey, utf8 } from "../../../util/bytes.js";
+import { isBucketName } from "../address.js";
+import {
+  catchRefusal,
+  checkNames,
+  type Fields,
+  fieldsOf,
+  JSON_TYPE,
+  parsedJson,
+  refusal,
+  refuseWith,
+} from "../operations.js";
+import { conditionOfItem } from "../preconditions.js";
+import { Problem } from "../problem.js";
+import { quoted } from "../query.js";
+import type { Edge } from "../server/edge.js";
+import { BatchParser } from "./batch-request.js";
+
+/** Either `reads` is empty, or both `writes` and `checks` are. */
+export interface ParsedTransaction extends TransactRequest {
+  readonly reads: readonly TransactionKey[];
+}
+
+const READ_FIELDS = ["bucket", "key", "key64", "sort"];
+const CHECK_FIELDS = [...READ_FIELDS, "ifAbsent", "ifVersion"];
+export const TRANSACTION_ITEM_FIELDS = {
+  reads: READ_FIELDS,
+  checks: CHECK_FIELDS,
+  writes: [...CHECK_FIELDS, "value", "contentType", "ttl", "delete", "fence"],
+} as const;
+
+type List = keyof typeof TRANSACTION_ITEM_FIELDS;
+
+const LISTS: readonly List[] = ["writes", "checks", "reads"];
+
+/** The transaction in `body`, or the first mistake in it. `idKey` is the request's `Idempotency-Key`. */
+export function parseTransaction(edge: Edge, body: Uint8Array, idKey: string | undefined): ParsedTransaction | Problem {
+  return catchRefusal(() => {
+    const fields = fieldsOf(parsedJson(body), "");
+    checkNames("", fields, [...LISTS, "timeoutMs", "firstAttempt"]);
+    checkLists(edge, fields);
+    const { timeoutMs, firstAttempt: isFirst = false } = fields;
+    if (typeof isFirst !== "boolean") throw refusal("firstAttempt", "takes true or false");
+    const parser = new BatchParser(edge, { timeoutMs }, { idKey: undefined });
+    const reads = itemsOf(edge, fields, "reads", (item, place) => parser.read(item, place));
+    // Without the field `op`, a write is a put or a delete.
+    const writes = itemsOf(edge, fields, "writes", (item, place) => parser.write(item, place) as TransactionWrite);
+    const checks = itemsOf(edge, fields, "checks", (item, place) => checkOf(edge, parser, item, place));
+    const id = idKey === undefined ? undefined : idOf(idKey, fields);
+    const transaction = { reads, writes, checks, id, isFirst, deadlineMs: parser.deadlineMs };
+    checkOnce(transaction);
+    return transaction;
+  });
+}
+
+function checkLists(edge: Edge, fields: Fields): void {
+  const given = LISTS.filter((list) => fields[list] !== undefined);
+  if (given.length === 0 || (given.length > 1 && given.includes("reads"))) {
+    throw refusal("", "a transaction has writes and checks, or reads alone");
+  }
+  let count = 0;
+  for (const list of given) {
+    const items = fields[list];
+    if (!Array.isArray(items)) throw refusal(list, "takes a list");
+    count += items.length;
+  }
+  // Each key counts as a request, so a transaction with more than `requestsPendingMax` could never be accepted.
+  const keysMax = Math.min(TRANSACTION_KEYS_MAX, edge.limits.requestsPendingMax);
+  if (count > keysMax) {
+    throw refuseWith(
+      new Problem("too-large", `a transaction has at most ${keysMax} keys or cells, and this one has ${count}`),
+    );
+  }
+}
+
+function itemsOf<Item>(edge: Edge, fields: Fields, list: List, parse: (item: Fields, place: string) => Item): Item[] {
+  return ((fields[list] ?? []) as readonly unknown[]).map((given, index) => {
+    const place = `${list}[${index}]`;
+    const item = fieldsOf(given, place);
+    if (typeof item.bucket === "string" && isBucketName(item.bucket)) checkAgreed(edge, item.bucket, place);
+    checkNames(place, item, TRANSACTION_ITEM_FIELDS[list]);
+    return parse(item, place);
+  });
+}
+
+function checkAgreed(edge: Edge, bucket: string, place: string): void {
+  const unknown = edge.unknownBucket(bucket);
+  if (unknown !== undefined) throw refuseWith(unknown);
+  if (edge.bucket(bucket).isAgreed) return;
+  const detail = `${place}: the bucket ${quoted(bucket)} is not agreed; transactions are for buckets with \`writes: agreed\``;
+  throw refuseWith(new Problem("type-mismatch", detail));
+}
+
+function checkOf(
+  edge: Edge,
+  parser: BatchParser,
+  { ifAbsent, ifVersion, ...address }: Fields,
+  place: string,
+): TransactionCheck {
+  const { bucket, key, sort } = parser.read(address, place);
+  const condition = conditionOfItem({ ifAbsent, ifVersion }, { bucket, key, sort }, edge.bucket(bucket), place);
+  if (condition instanceof Problem) throw refuseWith(condition);
+  if (condition === undefined) throw refusal(place, "a check needs a condition: ifVersion, or ifAbsent: true");
+  return { bucket, key, sort, condition };
+}
+
+/** The name of the call, with a hash of its items. The order of an item's fields does not change the hash. */
+function idOf(idKey: string, { writes = [], checks = [] }: Fields): ChangeId {
+  const value = utf8(JSON.stringify([writes, checks], [...TRANSACTION_ITEM_FIELDS.writes]));
+  return changeIdOf(idKey, { kind: "put", contentType: JSON_TYPE, value, expiresAtMs: undefined });
+}
+
+function checkOnce(transaction: ParsedTransaction): void {
+  const places = new Map<string, string>();
+  for (const list of LISTS) {
+    for (const [index, { bucket, key, sort }] of transaction[list].entries()) {
+      const name = JSON.stringify([bucket, bytesToMapKey(key), sort && bytesToMapKey(sort)]);
+      const place = `${list}[${index}]`;
+      const before = places.get(name);
+      if (before !== undefined) {
+        throw refusal(
+          place,
+          `the same key as ${before}; a transaction names a key once, and a write carries its own condition`,
+        );
+      }
+      places.set(name, place);
+    }
+  }
+}

@@ -1,0 +1,150 @@
+/**
+ * `POST /v1/transaction`: writes of several agreed keys, all or none, or reads of several at one moment.
+ *
+ * The answer is 200 with a result for each write or read, or 412 with the items whose conditions did not hold. As in a
+ * batch, each item counts as a request under way, and needs a role for its bucket.
+ */
+import type { IncomingHttpHeaders } from "node:http";
+import type { Failure } from "../../../core/coordinator/coordinator.js";
+import type { FailedItem, TransactionKey } from "../../../core/coordinator/transaction-api.js";
+import { highestTimeUs } from "../../../core/crdt/causal-context.js";
+import type { View } from "../../../core/crdt/lattice.js";
+import { splitTarget, TRANSACTION_PATH } from "../address.js";
+import { attemptOf, contextText, idKeyOf } from "../headers.js";
+import { JSON_TYPE, typeRefusal } from "../operations.js";
+import { conditionalWriteRefusal } from "../preconditions.js";
+import { badRequest, limitProblem, methodNotAllowed, Problem, problemOf } from "../problem.js";
+import { expectedBytes, readBody } from "../server/body.js";
+import type { Edge } from "../server/edge.js";
+import type { HttpRequest, HttpResponse } from "../server/http-call.js";
+import { refuse, sendProblem, sendText } from "../server/responses.js";
+import { siblingOf } from "../sibling-answers.js";
+import { type ParsedTransaction, parseTransaction } from "./transaction-request.js";
+import { bodyEncodingRefusal } from "./write-key.js";
+
+const US_PER_MS = 1000;
+
+/** Answers a transaction, now or later. False if the request has another path. */
+export function handleTransaction(edge: Edge, request: HttpRequest, response: HttpResponse): boolean {
+  if (splitTarget(request.url as string).path !== TRANSACTION_PATH) return false;
+  const problem = begin(edge, request, response);
+  if (problem !== undefined) refuse(edge, request, response, problem);
+  return true;
+}
+
+/** Begins the request, or returns why it is refused. */
+function begin(edge: Edge, request: HttpRequest, response: HttpResponse): Problem | undefined {
+  const { headers, method, url } = request;
+  if (method !== "POST") return methodNotAllowed(method, "POST");
+  if (url !== TRANSACTION_PATH)
+    return badRequest("a transaction takes no query parameters; its options are fields of its body");
+  const idKey = idKeyOf(headers);
+  if (idKey instanceof Problem) return idKey;
+  const attempt = attemptOf(headers, { repeatedMs: undefined });
+  if (attempt instanceof Problem) return attempt;
+  const beganMs = attempt && Math.floor(attempt.begunUs / US_PER_MS);
+  const bytesMax = edge.limits.batchBytesMax;
+  const bodyBytes = expectedBytes(headers, bytesMax);
+  const refusal = headerRefusal(headers) ?? edge.enter(bodyBytes);
+  if (refusal !== undefined) return refusal;
+  readBody(edge, request, response, { what: "a transaction", bytesMax }, (body) => {
+    if (body === undefined) return edge.leave(bodyBytes);
+    const parsed = admitted(edge, request, parseTransaction(edge, body, idKey));
+    if (!(parsed instanceof Problem)) return run(edge, response, { ...parsed, beganMs }, bodyBytes);
+    edge.leave(bodyBytes);
+    sendProblem(edge, response, parsed);
+  });
+  return undefined;
+}
+
+function headerRefusal(headers: IncomingHttpHeaders): Problem | undefined {
+  if (conditionalWriteRefusal(headers) !== undefined) {
+    return badRequest("a transaction has no conditions in its headers: give each item its own ifAbsent or ifVersion");
+  }
+  return bodyEncodingRefusal(headers) ?? typeRefusal(headers, "a transaction");
+}
+
+/** Checks the token's roles, and counts all items as requests under way. Until now the transaction has counted as one. */
+function admitted(edge: Edge, request: HttpRequest, parsed: ParsedTransaction | Problem): ParsedTransaction | Problem {
+  if (parsed instanceof Problem) return parsed;
+  return edge.access?.rolesRefusal(request, usesOf(parsed)) ?? edge.enter(0, requestsOf(parsed) - 1) ?? parsed;
+}
+
+/** What each item does in which bucket. A check tells something about its key, so it is a read. */
+function usesOf({
+  reads,
+  checks,
+  writes,
+}: ParsedTransaction): { readonly role: "read" | "write"; readonly bucket: string }[] {
+  return [
+    ...[...reads, ...checks].map(({ bucket }) => ({ role: "read", bucket }) as const),
+    ...writes.map(({ bucket }) => ({ role: "write", bucket }) as const),
+  ];
+}
+
+function requestsOf({ reads, checks, writes }: ParsedTransaction): number {
+  return Math.max(1, reads.length + checks.length + writes.length);
+}
+
+function run(edge: Edge, response: HttpResponse, transaction: ParsedTransaction, bodyBytes: number): void {
+  const { reads, writes, deadlineMs } = transaction;
+  const startedMs = performance.now();
+  const end = (result: string): void => {
+    edge.leave(bodyBytes, requestsOf(transaction));
+    const uses = usesOf(transaction);
+    for (const { role, bucket } of uses) edge.count(role, bucket, "QUORUM", result);
+    edge.timeBatch(
+      uses.map(({ bucket }) => bucket),
+      startedMs,
+    );
+  };
+  if (reads.length > 0) {
+    return edge.node.readTogether({ keys: reads, deadlineMs }, (outcome) => {
+      end(outcome.ok ? "ok" : outcome.failure.kind);
+      if (outcome.ok) sendValues(edge, response, reads, outcome.views);
+      else sendProblem(edge, response, problemOf(outcome.failure, []));
+    });
+  }
+  edge.node.transact(transaction, (outcome) => {
+    end(outcome.ok ? "ok" : outcome.failure.kind);
+    if (!outcome.ok) return sendFailure(edge, response, transaction, outcome.failure, outcome.failed ?? []);
+    const results = writes.map((write) => ({ status: 204, context: contextText(write, outcome.context) }));
+    sendText(edge, response, 200, JSON_TYPE, JSON.stringify({ results }));
+  });
+}
+
+function sendValues(
+  edge: Edge,
+  response: HttpResponse,
+  reads: readonly TransactionKey[],
+  views: readonly View[],
+): void {
+  const { batchAnswerBytesMax } = edge.limits;
+  const bytes = views.reduce((sum, { contents }) => sum + (contents[0]?.value.length ?? 0), 0);
+  if (bytes > batchAnswerBytesMax) {
+    const detail = `the values have ${bytes} bytes; the limit is ${batchAnswerBytesMax} (batchAnswerBytesMax), so read fewer keys`;
+    return sendProblem(edge, response, limitProblem("too-large", detail, { batchAnswerBytesMax }));
+  }
+  const results = views.map((view, index) => {
+    const [content] = view.contents;
+    if (content === undefined) return { status: 404, code: "not-found" };
+    const context = contextText(reads[index] as TransactionKey, view.context);
+    return { status: 200, ...siblingOf(content), context, fence: highestTimeUs(view.context) };
+  });
+  sendText(edge, response, 200, JSON_TYPE, JSON.stringify({ results }));
+}
+
+function sendFailure(
+  edge: Edge,
+  response: HttpResponse,
+  { id, isFirst, writes }: ParsedTransaction,
+  failure: Failure,
+  items: readonly FailedItem[],
+): void {
+  const problem = problemOf(failure, []);
+  if (problem.status !== 412) return sendProblem(edge, response, problem);
+  const failed = items.map(({ list, index, detail }) => ({ list, index, detail }));
+  const remembered = id !== undefined && !isFirst && writes.length > 0;
+  const body = JSON.stringify({ ...JSON.parse(problem.toJson()), failed, remembered });
+  sendText(edge, response, problem.status, "application/problem+json", body);
+}
