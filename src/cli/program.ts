@@ -31,6 +31,7 @@ import { addSetupCommands } from "./setup/declare.js";
 import { addSimulateCommand } from "./simulate/declare.js";
 import { addStoreCommands } from "./stores/declare.js";
 import { addTokenCommands } from "./token/declare.js";
+import { addTransactCommand } from "./transact/declare.js";
 
 /** The families of commands, in the order of `murmur --help`. */
 const FAMILIES = [
@@ -39,6 +40,7 @@ const FAMILIES = [
   addKeyCommands,
   addIndexCommands,
   addChangesCommand,
+  addTransactCommand,
   addLockCommand,
   addMonitoringCommands,
   addMaintenanceCommands,

@@ -50,6 +50,15 @@ import type { Bucket, BucketOptions, CallOptions, ClientStats, MurmurClientOptio
 import { RingLearner } from "./ring-learner.js";
 import type { BucketDescription } from "./ring-view.js";
 import type { Admission, ClientParts, Closable } from "./shared.js";
+import { transact } from "./transactions/requests.js";
+import { runTransaction } from "./transactions/transaction.js";
+import type {
+  TransactItems,
+  Transaction,
+  TransactionOptions,
+  TransactOptions,
+  TransactResult,
+} from "./transactions/types.js";
 import { type ClientWorld, REAL_WORLD } from "./world.js";
 
 export type {
@@ -137,6 +146,20 @@ export type {
   WriteResult,
 } from "./options.js";
 export type { BucketDescription } from "./ring-view.js";
+export type {
+  TransactItems,
+  Transaction,
+  TransactionCheck,
+  TransactionDelete,
+  TransactionDeleteOptions,
+  TransactionKey,
+  TransactionOptions,
+  TransactionPut,
+  TransactionPutOptions,
+  TransactionRead,
+  TransactOptions,
+  TransactResult,
+} from "./transactions/types.js";
 
 /** A call also checks whether to refresh the ring or to probe a node, but at most once in this time. */
 const CHECK_INTERVAL_MS = 20;
@@ -233,6 +256,35 @@ export class MurmurClient {
     options?: Omit<BatchOptions, "reads" | "writes">,
   ): Promise<BatchResult<Value>> {
     return runBatch(this.shared, checkedBatch(items, options)) as Promise<BatchResult<Value>>;
+  }
+
+  /**
+   * Runs `work` as one transaction over keys of agreed buckets, and resolves with its result. If another client changes
+   * what it has read, `work` runs again, so it should have no other effects. If it throws, nothing is written.
+   *
+   *     await db.transaction(async (tx) => {
+   *       const { value } = await tx.get('drafts', 'ada')
+   *       tx.put('posts', 'ada', value)
+   *       tx.delete('drafts', 'ada')
+   *     })
+   */
+  transaction<Result>(
+    work: (tx: Transaction) => Result | Promise<Result>,
+    options: TransactionOptions = {},
+  ): Promise<Result> {
+    return runTransaction(this.shared, work, options);
+  }
+
+  /**
+   * Makes all writes if all conditions hold, and otherwise none. The keys are in agreed buckets.
+   *
+   *     const { ok, failed } = await db.transact({
+   *       writes: [{ bucket: 'emails', key: 'ada@example.com', value: 'ada', ifAbsent: true }],
+   *       checks: [{ bucket: 'teams', key: 'red', version }],
+   *     })
+   */
+  transact(items: TransactItems, options: TransactOptions = {}): Promise<TransactResult> {
+    return transact(this.shared, items, options);
   }
 
   /**

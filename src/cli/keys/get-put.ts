@@ -190,7 +190,7 @@ export async function openForKey(bucket: string, key: string, options: CellOptio
 }
 
 /** A key, or a cell of it, for messages. */
-function keyLabel(bucket: string, key: string, sort: string | undefined): string {
+export function keyLabel(bucket: string, key: string, sort: string | undefined): string {
   return `${bucket}/${shown(key)}${sort === undefined ? "" : ` ${shown(sort)}`}`;
 }
 

@@ -26,6 +26,7 @@ async function startOld(context: TestContext, release: Release) {
     ...bucketsOf("old", hasAgreement, 3),
     ...bucketsOf("ours", hasAgreement, 3),
     ...bucketsOf("single", hasAgreement, 1),
+    ...(hasAgreement && ({ pairs: { type: "register", writes: "agreed" } } as const)),
   };
   const { cluster, nodes } = await createCluster({ buckets });
   context.after(() => cluster.stop());
@@ -75,6 +76,25 @@ async function assertOldOnesNamed({ url }: TestNode, nodes: readonly TestNode[],
   );
 }
 
+/** Creates two keys in one transaction through this node, and reads them. */
+async function transactAt({ url }: TestNode): Promise<unknown[]> {
+  const db = new MurmurClient({ nodes: [url], onlyGivenNodes: true, timeoutMs: 20_000, limits: { attemptsMax: 2 } });
+  const bucket = "pairs";
+  const keys = ["one of two", "two of two"];
+  try {
+    const { ok } = await db.transact({ writes: keys.map((key) => ({ bucket, key, value: 1, ifAbsent: true })) });
+    return [ok, ...(await db.transaction((tx) => tx.getMany(bucket, keys))).map(({ value }) => value)];
+  } finally {
+    await db.close();
+  }
+}
+
+/** Old nodes and upgraded ones both say what is missing. */
+async function assertNoTransactions(nodes: readonly TestNode[]): Promise<void> {
+  const refusal = { code: "unavailable", message: /upgrade|release/, mayHaveApplied: false };
+  await Promise.all(nodes.map((node) => assert.rejects(transactAt(node), refusal)));
+}
+
 for (const release of RELEASES) {
   describe(`the release ${release.commit}`, { skip: reasonToSkip(release) ?? false }, () => {
     test("its messages are read, and written again with the same bytes", async () => {
@@ -103,6 +123,7 @@ for (const release of RELEASES) {
         for (const program of programs) await program.check();
         await single.round();
         await assertOldOnesNamed(node, nodes, release);
+        if (release.hasAgreement && node.id === "n2") await assertNoTransactions(nodes);
         await Promise.all(nodes.map(assertAllUnderstood));
       }
       const run = (words: string) => murmur([...words.split(" "), "--node", cluster.urls[2] as string]);
@@ -113,7 +134,7 @@ for (const release of RELEASES) {
       assert.equal(stdout.match(/the log begins/g)?.length, 1, stdout);
       assert.equal((await run("bucket create tags --type set")).code, 0);
       context.diagnostic(programs.map(({ rounds, failures }) => `${rounds} rounds, ${failures} repeated`).join("; "));
-      if (release.hasLog) return;
+      if (release.hasLog) return assert.deepEqual(await transactAt(nodes[0] as TestNode), [true, 1, 1]);
       // From its first change on, the cluster cannot go back to a release without the log.
       await cluster.drain("n3");
       (nodes[2] as TestNode).launch = launch;

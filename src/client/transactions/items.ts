@@ -1,0 +1,83 @@
+/**
+ * Checks the items of a transaction, and encodes them as `POST /v1/transaction` takes them. Every unknown field is
+ * refused, because a misspelled condition would let the transaction commit when it should not.
+ */
+import { asBuffer } from "../../util/bytes.js";
+import { nearestName } from "../../util/text.js";
+import { checkBucket, checkKey, hasNoVersion, versionOf } from "../arguments.js";
+import { badRequest, MurmurError } from "../errors.js";
+import { type Base64Value, encodeInPlace } from "../values.js";
+import type { TransactItems, TransactionCheck, TransactionDelete, TransactionKey, TransactionPut } from "./types.js";
+
+export type SentCheck = Omit<TransactionCheck, "version">;
+
+export interface SentWrite extends SentCheck, Partial<Base64Value> {
+  readonly delete?: true;
+  readonly ttl?: string | undefined;
+  readonly fence?: number | undefined;
+}
+
+export interface SentItems {
+  readonly writes: readonly SentWrite[];
+  readonly checks: readonly SentCheck[];
+}
+
+const CHECK_FIELDS = ["bucket", "key", "sort", "version", "ifVersion", "ifAbsent"];
+const WRITE_FIELDS = [...CHECK_FIELDS, "value", "delete", "contentType", "ttl", "fence"];
+
+/** Throws a BadRequestError unless `given` is an object with only these fields. */
+export function checkFields(place: string, given: unknown, names: readonly string[]): void {
+  if (typeof given !== "object" || given === null || Array.isArray(given)) {
+    throw badRequest(`${place}: expected an object with ${names.join(", ")}`);
+  }
+  const unknown = Object.keys(given).find((name) => !names.includes(name));
+  if (unknown === undefined) return;
+  const nearest = nearestName(unknown, names);
+  const remedy = nearest === undefined ? `the fields are ${names.join(", ")}` : `did you mean ${nearest}?`;
+  throw badRequest(`${place}: unknown field ${JSON.stringify(unknown)}; ${remedy}`);
+}
+
+export function encodeItems(items: TransactItems): SentItems {
+  checkFields("the transaction", items, ["writes", "checks"]);
+  const { writes = [], checks = [] } = items;
+  if (!Array.isArray(writes) || !Array.isArray(checks)) throw badRequest("writes and checks are lists");
+  return {
+    writes: writes.map((write, index) => encodeWrite(write, `writes[${index}]`)),
+    checks: checks.map((check, index) => encodeCheck(check, `checks[${index}]`)),
+  };
+}
+
+export function checkedKey({ bucket, key, sort }: TransactionKey, place: string): TransactionKey {
+  try {
+    checkBucket(bucket);
+    checkKey(key);
+    if (sort !== undefined) checkKey(sort, "sort key");
+  } catch (error) {
+    throw error instanceof MurmurError ? badRequest(`${place}: ${error.detail}`) : error;
+  }
+  return sort === undefined ? { bucket, key } : { bucket, key, sort };
+}
+
+function encodeCheck(check: TransactionCheck, place: string, names: readonly string[] = CHECK_FIELDS): SentCheck {
+  checkFields(place, check, names);
+  return { ...checkedKey(check, place), ifAbsent: hasNoVersion(check) || check.ifAbsent, ifVersion: versionOf(check) };
+}
+
+export function encodeWrite(write: TransactionPut | TransactionDelete, place: string): SentWrite {
+  const item = encodeCheck(write, place, WRITE_FIELDS);
+  const { value, delete: isDelete, contentType, ttl, fence } = write as Partial<TransactionPut & TransactionDelete>;
+  if (typeof (isDelete ?? false) !== "boolean") throw badRequest(`${place}.delete takes true or false`);
+  if (isDelete === true) {
+    if ([value, contentType, ttl].every((field) => field === undefined)) return { ...item, delete: true, fence };
+    throw badRequest(`${place}: a delete has no value, contentType or ttl`);
+  }
+  if (value === undefined) throw badRequest(`${place} has no value; give it one, or delete the key`);
+  const encoded = encodeInPlace(value, contentType, `${place}.value`);
+  return {
+    ...item,
+    value: asBuffer(encoded.bytes).toString("base64"),
+    contentType: encoded.contentType,
+    ttl: typeof ttl === "number" ? `${ttl}ms` : ttl,
+    fence,
+  };
+}

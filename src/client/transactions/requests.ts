@@ -1,0 +1,126 @@
+/**
+ * The two uses of `POST /v1/transaction`: reading keys at one moment, and committing writes under conditions.
+ */
+import { utf8 } from "../../util/bytes.js";
+import { idempotencyKeyOf } from "../arguments.js";
+import { learnNow, parsedAnswer } from "../cluster-call.js";
+import { promised, UnavailableError } from "../errors.js";
+import { jsonOf } from "../json.js";
+import { begin, type Call, type CallBounds } from "../operation.js";
+import type { ClientParts } from "../shared.js";
+import type { Base64Value } from "../values.js";
+import { withRetries } from "../waiting.js";
+import { checkedKey, checkFields, encodeItems, type SentItems } from "./items.js";
+import type { TransactItems, TransactionKey, TransactOptions, TransactResult } from "./types.js";
+
+/** What a key holds. All fields are undefined if it has no value. */
+export interface Stored extends Partial<Base64Value> {
+  readonly version?: string;
+}
+
+/** The body of an answer: `results` with the status 200, or `failed` with 412. */
+interface Answer {
+  readonly code?: string;
+  /** Whether the refusal also holds for all other attempts. */
+  readonly remembered?: boolean;
+  readonly results?: readonly (Base64Value & { readonly status: number; readonly context: string })[];
+  readonly failed?: readonly { readonly list: keyof SentItems; readonly index: number }[];
+}
+
+interface Request {
+  readonly body: SentItems | { readonly reads: readonly TransactionKey[] };
+  readonly headers: readonly string[];
+  readonly isWrite: boolean;
+  readonly resultCount: number;
+  /** How often the name of the transaction may have been sent so far. */
+  attempts: number;
+}
+
+const US_PER_MS = 1000;
+
+export async function readTogether(
+  shared: ClientParts,
+  reads: readonly TransactionKey[],
+  bounds: CallBounds,
+): Promise<Stored[]> {
+  const request = { body: { reads }, headers: [], isWrite: false, resultCount: reads.length, attempts: 0 };
+  const { results = [] } = await withRetries(shared.world, bounds.signal, () => send(shared, request, bounds));
+  return results.map(({ status, value, contentType, context }) =>
+    status === 200 ? { value, contentType, version: context } : {},
+  );
+}
+
+export async function transact(
+  shared: ClientParts,
+  items: TransactItems,
+  options: TransactOptions,
+): Promise<TransactResult> {
+  checkFields("the options of transact", options, ["timeoutMs", "signal", "idempotencyKey"]);
+  return await commit(shared, encodeItems(items), options);
+}
+
+/** All attempts have the same name and the same beginning, so the transaction counts once, and each learns its outcome. */
+export async function commit(shared: ClientParts, items: SentItems, options: TransactOptions): Promise<TransactResult> {
+  const { writes } = items;
+  const isWrite = writes.length > 0;
+  const name = idempotencyKeyOf(options.idempotencyKey ?? true, shared.world.random) as string;
+  const headers = isWrite ? ["Idempotency-Key", name, ...(await beganHeader(shared, options))] : [];
+  // A name that the caller has chosen may have been sent by an earlier call.
+  const attempts = typeof options.idempotencyKey === "string" ? 1 : 0;
+  const request = { body: items, headers, isWrite, resultCount: writes.length, attempts };
+  const { results = [], failed } = await withRetries(shared.world, options.signal, () =>
+    send(shared, request, options),
+  );
+  if (failed === undefined) {
+    return {
+      ok: true,
+      versions: results.map(({ context }, index) => (writes[index]?.delete ? undefined : context)),
+      failed: [],
+    };
+  }
+  return {
+    ok: false,
+    versions: [],
+    failed: failed.map(({ list, index }) => checkedKey(items[list][index] as TransactionKey, list)),
+  };
+}
+
+/** A new client, and one that is far from the nodes, has no reading of the cluster's clock, and asks for one. */
+async function beganHeader(shared: ClientParts, bounds: CallBounds): Promise<string[]> {
+  const knownUs = shared.clock.nowUs();
+  if (knownUs !== undefined) return ["Murmur-Began", String(knownUs)];
+  const { clockMs } = await withRetries(shared.world, bounds.signal, () => learnNow(shared, bounds));
+  // Only nodes of release 0.1.0 do not tell their clock, and beside them every transaction is refused.
+  return clockMs === undefined ? [] : ["Murmur-Began", String(Math.floor(clockMs * US_PER_MS))];
+}
+
+function send(shared: ClientParts, sent: Request, bounds: CallBounds): Promise<Answer> {
+  const { body, headers, isWrite, resultCount } = sent;
+  return promised((resolve, onFailed) => {
+    // The object stays open for the fields of each attempt.
+    const head = jsonOf(body, "").slice(0, -1);
+    const request: Call["request"] = (timeoutMs) => {
+      sent.attempts++;
+      const bytes = utf8(`${head},"timeoutMs":${timeoutMs},"firstAttempt":${sent.attempts === 1}}`);
+      const ofBody = ["Content-Type", "application/json", "Content-Length", String(bytes.length)];
+      return { method: "POST", path: "/v1/transaction", headers: [...headers, ...ofBody], body: bytes };
+    };
+    const take: Call["take"] = ({ status, body: bytes }, { url: node }, mayHaveApplied) => {
+      if (status === 404) {
+        const detail = `${node} does not know transactions: upgrade all nodes to the release of this client`;
+        throw new UnavailableError({ code: "unavailable", detail, status, node, mayHaveApplied });
+      }
+      const answer: Answer = parsedAnswer(bytes) ?? {};
+      const isUnmet = answer.code === "precondition-failed" && Array.isArray(answer.failed);
+      if (isUnmet && isWrite && sent.attempts > 1 && answer.remembered !== true) {
+        const detail = "the first attempt was refused, but a later one may have committed";
+        return { code: "timeout", detail, mayHaveApplied: true, retryAfterMs: undefined, node };
+      }
+      const isResult = isUnmet || (status === 200 && answer.results?.length === resultCount);
+      if (isResult) resolve(answer);
+      return isResult;
+    };
+    const what = { kind: "bulk", isWrite, owners: [], mayHedge: false, isIdempotent: true, clock: undefined } as const;
+    begin(shared, { ...what, request, take, onFailed }, bounds);
+  });
+}

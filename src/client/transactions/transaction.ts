@@ -1,0 +1,194 @@
+/**
+ * `db.transaction`: optimistic concurrency control. The function holds no lock. Its writes are collected, and the versions
+ * that it has read become the conditions of one request. If one of them has changed, the function runs again.
+ */
+import { badRequest, MurmurError } from "../errors.js";
+import type { CallBounds } from "../operation.js";
+import { backoffMs } from "../retry.js";
+import type { ClientParts } from "../shared.js";
+import { siblingOf } from "../values.js";
+import { pause } from "../waiting.js";
+import { checkedKey, checkFields, encodeWrite, type SentCheck, type SentWrite } from "./items.js";
+import { commit, readTogether, type Stored } from "./requests.js";
+import type {
+  Transaction,
+  TransactionDeleteOptions,
+  TransactionKey,
+  TransactionOptions,
+  TransactionPutOptions,
+  TransactionRead,
+} from "./types.js";
+
+const RUNS_MAX = 100;
+
+export async function runTransaction<Result>(
+  shared: ClientParts,
+  work: (tx: Transaction) => Result | Promise<Result>,
+  options: TransactionOptions,
+): Promise<Result> {
+  if (typeof work !== "function")
+    throw badRequest("transaction takes a function; for lists of writes and checks, call transact");
+  checkFields("the options of transaction", options, ["timeoutMs", "signal", "runsMax"]);
+  const { runsMax = RUNS_MAX, timeoutMs, signal } = options;
+  if (typeof runsMax !== "number" || !(runsMax >= 1))
+    throw badRequest(`runsMax is a number from 1, not ${String(runsMax)}`);
+  if (signal?.aborted) throw signal.reason;
+  let expected: readonly TransactionKey[] = [];
+  for (let runs = 1; ; runs++) {
+    const run = new Run(shared, { timeoutMs, signal });
+    // With one moment's values of the keys of the last run, a function that only reads cannot lose to writers again.
+    await run.fetch(expected);
+    const [outcome] = await Promise.allSettled([(async () => work(run))()]);
+    // If the outcome of the commit is unknown, this throws, and the function does not run again.
+    if (await run.finish(outcome.status === "fulfilled")) {
+      if (outcome.status === "rejected") throw outcome.reason;
+      return outcome.value;
+    }
+    if (runs >= runsMax) {
+      const detail = `what the transaction had read was changed in each of its ${runs} runs (runsMax), so it has written nothing`;
+      throw new MurmurError({ code: "conflict", detail });
+    }
+    expected = run.keysRead();
+    await pause(shared.world, backoffMs(runs, shared.limits, shared.world.random), signal);
+  }
+}
+
+interface Fetched {
+  readonly address: TransactionKey;
+  readonly stored: Stored;
+  /** The number of the request that has read the key. The values of one request are those of one moment. */
+  readonly moment: number;
+}
+
+/** One run of the function. Its maps are keyed by `nameOf`. */
+class Run implements Transaction {
+  private readonly fetched = new Map<string, Fetched>();
+  /** Those of the fetched keys that the function has seen. */
+  private readonly seen = new Map<string, Fetched>();
+  private readonly writes = new Map<string, SentWrite>();
+  private moments = 0;
+  private readsUnderWay = 0;
+  private isOver = false;
+
+  constructor(
+    private readonly shared: ClientParts,
+    private readonly bounds: CallBounds,
+  ) {}
+
+  async get<Value>(
+    bucket: string,
+    key: string,
+    options: Pick<TransactionKey, "sort"> = {},
+  ): Promise<TransactionRead<Value>> {
+    checkFields("the options of tx.get", options, ["sort"]);
+    const [read] = await this.read<Value>([checkedKey({ bucket, key, sort: options.sort }, "tx.get")]);
+    return read as TransactionRead<Value>;
+  }
+
+  async getMany<Value>(
+    bucket: string,
+    keys: readonly (string | Omit<TransactionKey, "bucket">)[],
+  ): Promise<TransactionRead<Value>[]> {
+    if (!Array.isArray(keys)) throw badRequest("tx.getMany takes the name of a bucket and a list of keys");
+    const addresses = keys.map((key, index) => {
+      const place = `keys[${index}] of tx.getMany`;
+      const cell = typeof key === "object" ? key : { key };
+      checkFields(place, cell, ["key", "sort"]);
+      return checkedKey({ ...cell, bucket }, place);
+    });
+    return await this.read(addresses);
+  }
+
+  put(bucket: string, key: string, value: unknown, options: TransactionPutOptions = {}): void {
+    checkFields("the options of tx.put", options, ["sort", "contentType", "ttl", "fence"]);
+    this.write(encodeWrite({ ...options, bucket, key, value }, "tx.put"));
+  }
+
+  delete(bucket: string, key: string, options: TransactionDeleteOptions = {}): void {
+    checkFields("the options of tx.delete", options, ["sort", "fence"]);
+    this.write(encodeWrite({ ...options, bucket, key, delete: true }, "tx.delete"));
+  }
+
+  /** Reads those of the keys that this run has not read yet. Of two concurrent reads of a key, the first answer counts. */
+  async fetch(addresses: readonly TransactionKey[]): Promise<void> {
+    const byName = new Map(addresses.map((address) => [nameOf(address), address]));
+    const missing = [...byName].filter(([name]) => !this.fetched.has(name));
+    if (missing.length === 0) return;
+    const results = await readTogether(
+      this.shared,
+      missing.map(([, address]) => address),
+      this.bounds,
+    );
+    const moment = this.moments++;
+    for (const [index, [name, address]] of missing.entries()) {
+      if (!this.fetched.has(name)) this.fetched.set(name, { address, stored: results[index] as Stored, moment });
+    }
+  }
+
+  keysRead(): TransactionKey[] {
+    return [...this.seen.values()].map(({ address }) => address);
+  }
+
+  /**
+   * Commits the writes if the function has returned. Otherwise, or without writes, makes sure that the function has seen
+   * the values of one moment: its error or result may come from values that never existed together. False: it must run again.
+   */
+  async finish(hasReturned: boolean): Promise<boolean> {
+    this.isOver = true;
+    if (hasReturned && this.readsUnderWay > 0) {
+      throw badRequest(
+        "the function of a transaction has returned during a read, so nothing is written; await each tx.get",
+      );
+    }
+    const written = hasReturned ? this.writes : new Map<string, SentWrite>();
+    const moments = new Set([...this.seen.values()].map(({ moment }) => moment));
+    if (written.size === 0 && moments.size <= 1) return true;
+    const conditions = new Map([...this.seen].map(([name, fetched]) => [name, checkOf(fetched)]));
+    const writes = [...written].map(([name, write]) => ({ ...write, ...conditions.get(name) }));
+    const checks = [...conditions].flatMap(([name, check]) => (written.has(name) ? [] : check));
+    return (await commit(this.shared, { writes, checks }, this.bounds)).ok;
+  }
+
+  private async read<Value>(addresses: readonly TransactionKey[]): Promise<TransactionRead<Value>[]> {
+    this.checkOpen();
+    const ownWrites = addresses.map((address) => this.writes.get(nameOf(address)));
+    this.readsUnderWay++;
+    try {
+      await this.fetch(addresses.filter((_, index) => ownWrites[index] === undefined));
+    } finally {
+      this.readsUnderWay--;
+    }
+    return addresses.map((address, index) => decoded(ownWrites[index] ?? this.see(nameOf(address))));
+  }
+
+  private see(name: string): Stored {
+    const fetched = this.fetched.get(name) as Fetched;
+    this.seen.set(name, fetched);
+    return fetched.stored;
+  }
+
+  /** The last write of a key counts, but the fence of an earlier one still guards it. */
+  private write(write: SentWrite): void {
+    this.checkOpen();
+    const name = nameOf(write);
+    this.writes.set(name, { ...write, fence: write.fence ?? this.writes.get(name)?.fence });
+  }
+
+  private checkOpen(): void {
+    if (this.isOver) throw badRequest("this transaction has ended; use tx only until its function returns");
+  }
+}
+
+function nameOf({ bucket, key, sort }: TransactionKey): string {
+  return JSON.stringify([bucket, key, sort]);
+}
+
+function checkOf({ address, stored: { version } }: Fetched): SentCheck {
+  return version === undefined ? { ...address, ifAbsent: true } : { ...address, ifVersion: version };
+}
+
+/** Each read decodes anew, so the function may change the object that it gets. */
+function decoded<Value>({ value, contentType, version }: Stored): TransactionRead<Value> {
+  const found = value !== undefined && contentType !== undefined;
+  return { found, value: found ? (siblingOf({ value, contentType }).value as Value) : undefined, contentType, version };
+}

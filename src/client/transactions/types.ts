@@ -1,0 +1,115 @@
+/**
+ * The public types of transactions. Like those of options.ts, they use no library's types.
+ */
+import type { Abort } from "../options.js";
+
+/** A key, or a cell, of a bucket with `writes: agreed`. */
+export interface TransactionKey {
+  /** The name of the bucket. */
+  readonly bucket: string;
+  /** The key in that bucket. */
+  readonly key: string;
+  /** The sort key of a cell, in a bucket of type `row`. */
+  readonly sort?: string | undefined;
+}
+
+/** A key with the condition under which the transaction commits. A check must have a condition, and a write may. */
+export interface TransactionCheck extends TransactionKey {
+  /** The key must still have this version. Undefined means that it must have no value. */
+  readonly version?: string | undefined;
+  /** The name of `version` over HTTP. It means the same, except that undefined is no condition. */
+  readonly ifVersion?: string | undefined;
+  /** The key must have no value. */
+  readonly ifAbsent?: boolean | undefined;
+}
+
+/** Options of `tx.delete`. */
+export interface TransactionDeleteOptions extends Pick<TransactionKey, "sort"> {
+  /** The `token` of a lock. The transaction rejects with the code `fenced` if the key has seen a higher one. */
+  readonly fence?: number | undefined;
+}
+
+/** Options of `tx.put`. */
+export interface TransactionPutOptions extends TransactionDeleteOptions {
+  /** The content type to store, as for `put`. */
+  readonly contentType?: string | undefined;
+  /** The value expires after this time: `60s`, `12h`, or a number of milliseconds. */
+  readonly ttl?: string | number | undefined;
+}
+
+/** A put among the `writes` of `transact`. */
+export interface TransactionPut extends TransactionCheck, TransactionPutOptions {
+  /** A string is stored as text, a Uint8Array as bytes, anything else as JSON. */
+  readonly value: unknown;
+}
+
+/** A delete among the `writes` of `transact`. */
+export interface TransactionDelete extends TransactionCheck, TransactionDeleteOptions {
+  /** Marks this item as a delete. */
+  readonly delete: true;
+}
+
+/** What `transact` does. Both lists together have up to 100 keys or cells, and each of them only once. */
+export interface TransactItems {
+  /** The puts and deletes, of which all are made or none. */
+  readonly writes?: readonly (TransactionPut | TransactionDelete)[] | undefined;
+  /** The conditions on keys that are not written. */
+  readonly checks?: readonly TransactionCheck[] | undefined;
+}
+
+/** Options of `transact`. */
+export interface TransactOptions {
+  /** Milliseconds for each request. One that fails is tried up to three times. Default: the `timeoutMs` of the client. */
+  readonly timeoutMs?: number | undefined;
+  /** An AbortSignal that ends the call. The transaction may have committed. */
+  readonly signal?: Abort | undefined;
+  /** Names the transaction, so that you can repeat it with the same items and it counts once. Default: a random name. */
+  readonly idempotencyKey?: string | true | undefined;
+}
+
+/** Options of `transaction`. */
+export interface TransactionOptions extends Pick<TransactOptions, "timeoutMs" | "signal"> {
+  /** How often the function runs at most. If others were faster each time, the call rejects with the code `conflict`. Default: 100. */
+  readonly runsMax?: number | undefined;
+}
+
+/** The result of `transact`. */
+export interface TransactResult {
+  /** True if all writes were made. False if a condition did not hold, and then none was made. */
+  readonly ok: boolean;
+  /** The new version of each write, which is undefined for a delete. Empty unless `ok`. */
+  readonly versions: readonly (string | undefined)[];
+  /** The keys whose conditions were found not to hold. The conditions of others may not hold either. Empty if `ok`. */
+  readonly failed: readonly TransactionKey[];
+}
+
+/** What a transaction has read of a key. */
+export interface TransactionRead<Value = unknown> {
+  /** False when the key has no value. */
+  readonly found: boolean;
+  /** Parsed JSON, a string for `text/*`, else a Uint8Array. Undefined when the key has no value. */
+  readonly value: Value | undefined;
+  /** The content type of `value`. */
+  readonly contentType: string | undefined;
+  /** The version of `value`. Undefined when the key has no value, or this transaction has written it. */
+  readonly version: string | undefined;
+}
+
+/** What the function of `db.transaction` reads and writes with. It serves one run of that function. */
+export interface Transaction {
+  /** Reads a key, with what this transaction has written. The transaction commits only if nobody else changes the key. */
+  get<Value = unknown>(
+    bucket: string,
+    key: string,
+    options?: Pick<TransactionKey, "sort">,
+  ): Promise<TransactionRead<Value>>;
+  /** Reads several keys, or cells such as `{ key, sort }`, in one request. The results are in the same order. */
+  getMany<Value = unknown>(
+    bucket: string,
+    keys: readonly (string | Omit<TransactionKey, "bucket">)[],
+  ): Promise<TransactionRead<Value>[]>;
+  /** Notes a value, which is stored when the transaction commits. */
+  put(bucket: string, key: string, value: unknown, options?: TransactionPutOptions): void;
+  /** Notes that the key is deleted when the transaction commits. */
+  delete(bucket: string, key: string, options?: TransactionDeleteOptions): void;
+}

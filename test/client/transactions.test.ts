@@ -1,0 +1,208 @@
+/** Transactions through the client, the route and `murmur transact`, on a real node; lost answers, on fake ones. */
+import assert from "node:assert/strict";
+import { after, before, describe, type TestContext, test } from "node:test";
+import { MurmurClient, type TransactItems, type Transaction } from "../../src/client/client.js";
+import { murmur } from "../cli/harness.js";
+import { type OneNode, startOneNode } from "../one-node.js";
+import { FakeCluster, LONG_MS, problem, reply } from "./fake-cluster.js";
+
+const bucket = "accounts";
+
+describe("transactions on a node", () => {
+  let node: OneNode;
+  let db: MurmurClient;
+  before(async () => {
+    node = await startOneNode("buckets: { accounts: { writes: agreed }, lines: { type: row, writes: agreed } }");
+    db = node.db;
+  });
+  after(() => node.stop());
+
+  const valuesOf = (...keys: string[]) =>
+    Promise.all(keys.map(async (key) => (await db.bucket(bucket).get(key)).value));
+  const setAll = (value: number, ...keys: string[]) =>
+    db.transact({ writes: keys.map((key) => ({ bucket, key, value })) });
+
+  test("all writes are made or none, and the result names what failed", async () => {
+    const {
+      versions: [version],
+    } = await setAll(1, "team");
+    assert.equal(version, (await db.bucket(bucket).get("team")).version);
+    const signUp = (user: string, mail: string) =>
+      db.transact({
+        writes: [
+          { bucket, key: user, value: mail },
+          { bucket, key: mail, value: user, version: undefined },
+        ],
+        checks: [{ bucket, key: "team", version }],
+      });
+    assert.equal((await signUp("ada", "a@")).ok, true);
+    assert.deepEqual(await signUp("eve", "a@"), { ok: false, versions: [], failed: [{ bucket, key: "a@" }] });
+    await setAll(2, "team");
+    assert.deepEqual((await signUp("eve", "e@")).failed, [{ bucket, key: "team" }]);
+    assert.deepEqual(await valuesOf("ada", "a@", "eve", "e@"), ["a@", "ada", undefined, undefined]);
+    assert.equal((await db.transact({ writes: [] })).ok, true);
+  });
+
+  test("a call that is repeated under its name has the outcome of the first", async () => {
+    const create = (idempotencyKey: string, value = 1) =>
+      db.transact({ writes: [{ bucket, key: "once", value, ifAbsent: true }] }, { idempotencyKey });
+    const first = await create("made");
+    assert.equal((await create("refused")).ok, false);
+    await db.bucket(bucket).delete("once");
+    assert.deepEqual(await create("made"), first);
+    assert.equal((await create("refused")).ok, false);
+    await assert.rejects(create("made", 2), { code: "id-reused" });
+    assert.deepEqual(await valuesOf("once"), [undefined]);
+  });
+
+  test("concurrent transfers all count", async () => {
+    const transfer = async (tx: Transaction) => {
+      const [from, to] = await tx.getMany<number>(bucket, ["from", "to"]);
+      tx.put(bucket, "from", (from?.value ?? 0) - 1);
+      tx.put(bucket, "to", (to?.value ?? 0) + 1);
+    };
+    await Promise.all([1, 2, 3, 4].map(() => db.transaction(transfer)));
+    assert.deepEqual(await valuesOf("from", "to"), [-4, 4]);
+  });
+
+  test("the function reads its own writes, of cells too, and an error discards them", async () => {
+    await db.bucket("lines").put("order", "old", { sort: "1" });
+    const cells = ["1", "2"].map((sort) => ({ key: "order", sort }));
+    const read = async (tx: Transaction) => (await tx.getMany("lines", cells)).map(({ value }) => value);
+    const move = (tx: Transaction) => {
+      tx.delete("lines", "order", { sort: "1" });
+      tx.put("lines", "order", { n: 2 }, { sort: "2" });
+      return read(tx);
+    };
+    await assert.rejects(
+      db.transaction((tx) => move(tx).then(() => Promise.reject(new Error("mine")))),
+      /mine/,
+    );
+    assert.deepEqual(await db.transaction(read), ["old", undefined]);
+    assert.deepEqual(await db.transaction(move), [undefined, { n: 2 }]);
+    assert.deepEqual(await db.transaction(read), [undefined, { n: 2 }]);
+  });
+
+  for (const end of ["result", "error"]) {
+    test(`no ${end} comes from values that never existed together, however busy the writers are`, async () => {
+      let runs = 0;
+      await setAll(0, "left", "right");
+      const seen = await db.transaction(async (tx) => {
+        const left = await tx.get(bucket, "left");
+        await setAll(++runs, "left", "right");
+        const right = await tx.get(bucket, "right");
+        if (end === "error") assert.equal(left.value, right.value);
+        return [left.value, right.value];
+      });
+      assert.deepEqual([seen, runs], [[1, 1], 2]);
+    });
+  }
+
+  test("a key that was only read is a condition too, also when it had no value", async () => {
+    let runs = 0;
+    const work = async (tx: Transaction) => {
+      await tx.get(bucket, "watched");
+      await setAll(++runs, "watched");
+      tx.put(bucket, "skewed", 1);
+    };
+    await assert.rejects(db.transaction(work, { runsMax: 2 }), { code: "conflict", mayHaveApplied: false });
+    assert.deepEqual(await valuesOf("watched", "skewed"), [2, undefined]);
+  });
+
+  test("a lower fencing token is an error, and no reason to run again", async () => {
+    await db.bucket(bucket).put("guarded", 1, { fence: 7 });
+    await assert.rejects(
+      db.transaction((tx) => tx.put(bucket, "guarded", 2, { fence: 6 })),
+      { code: "fenced" },
+    );
+  });
+
+  test("a forgotten await commits nothing", async () => {
+    let late: Promise<void> = Promise.resolve();
+    const careless = (tx: Transaction) => {
+      tx.put(bucket, "half", 1);
+      late = tx.get(bucket, "other").then(() => tx.put(bucket, "other", 1));
+    };
+    await assert.rejects(db.transaction(careless), /await each tx.get/);
+    await assert.rejects(late, /has ended/);
+    assert.deepEqual(await valuesOf("half"), [undefined]);
+  });
+
+  test("the client and the route refuse a mistake with its place", async () => {
+    const address = { bucket, key: "never" };
+    const write = { ...address, value: "MQ==" };
+    const post = async (body: object) => {
+      const sent = { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body) };
+      return ((await (await fetch(`${node.url}/v1/transaction`, sent)).json()) as { detail: string }).detail;
+    };
+    const mistakes: [object, RegExp][] = [
+      [{ writes: [write, { ...write, bucket: "plain" }] }, /writes\[1\]: the bucket "plain" is not agreed/],
+      [{ writes: [{ ...write, ifAbsend: true }] }, /writes\[0\]: unknown field "ifAbsend"; did you mean ifAbsent/],
+      [{ writes: [{ ...write, context: "" }] }, /unknown field "context"/],
+      [{ writes: [write], check: [] }, /did you mean checks/],
+      [{ writes: [{ ...write, delete: true }] }, /writes\[0\].*a delete has no/],
+      [{ writes: [{ ...write, key: "" }] }, /writes\[0\]/],
+      [{ checks: [address] }, /checks\[0\]: a check needs a condition/],
+      [{ writes: [write], checks: [{ ...address, ifAbsent: true }] }, /checks\[0\]: the same key as writes\[0\]/],
+      [{ writes: Array(101).fill(write) }, /at most 100 keys/],
+    ];
+    for (const [items, message] of mistakes) {
+      await assert.rejects(db.transact(items as TransactItems), { name: "BadRequestError", message });
+      assert.match(await post(items), message);
+    }
+    assert.match(await post({ writes: [write], reads: [address] }), /or reads alone/);
+    assert.deepEqual(await valuesOf("never"), [undefined]);
+  });
+
+  test("murmur transact keeps the digits of values, and exits with 7 if a condition fails", async () => {
+    const run = (json: string) => murmur(["transact", "-", "--node", node.url, "--timeout", "20s"], json);
+    const create = '{"writes":[{"bucket":"accounts","key":"exact","value":{"id":1726275868403174266},"version":null}]}';
+    assert.equal((await run(create)).code, 0);
+    const again = await run(create);
+    assert.equal(again.code, 7);
+    assert.match(again.stderr, /does not hold for accounts\/exact/);
+    const { stdout } = await run('{"reads":[{"bucket":"accounts","key":"exact"}]}');
+    assert.match(stdout, /^accounts\/exact\t\S+\t\{"id":1726275868403174266\}\n$/);
+    for (const wrong of ["{", "[]", '{"writes":[1]}']) assert.equal((await run(wrong)).code, 2, wrong);
+  });
+});
+
+describe("transactions whose answers are lost", () => {
+  const writes = [{ bucket, key: "a", value: 1 }];
+
+  async function start(context: TestContext) {
+    const cluster = await FakeCluster.start(1);
+    cluster.clockMs = 1_000_000;
+    const db = new MurmurClient({ nodes: cluster.urls, timeoutMs: LONG_MS, limits: { attemptsMax: 2 } });
+    context.after(() => db.close().then(() => cluster.stop()));
+    return { db, node: cluster.node("n1") };
+  }
+
+  test("all attempts have one name and beginning, and the function does not run again", async (context) => {
+    const { db, node } = await start(context);
+    node.instead = (_, response) => problem(response, 504, "timeout", { mayHaveApplied: node.asked.length === 1 });
+    let runs = 0;
+    await assert.rejects(
+      db.transaction((tx) => tx.put(bucket, "a", ++runs)),
+      { code: "timeout", mayHaveApplied: true },
+    );
+    assert.equal(runs, 1);
+    const calls = new Set(node.asked.map(({ headers }) => `${headers["idempotency-key"]} ${headers["murmur-began"]}`));
+    assert.match([...calls].join(), /^[0-9a-f]{32} \d{10}$/);
+    assert.deepEqual(
+      node.asked.map(({ body }) => JSON.parse(String(body)).firstAttempt),
+      [true, false, false, false, false, false],
+    );
+  });
+
+  test("after a second attempt, only a refusal that is remembered is the outcome", async (context) => {
+    const { db, node } = await start(context);
+    node.instead = (_, response) => {
+      if (node.asked.length === 1) return problem(response, 504, "timeout", { mayHaveApplied: true });
+      if (node.asked.length === 2)
+        return problem(response, 412, "precondition-failed", { failed: [], remembered: false });
+      return reply(response, 200, { results: [{ status: 204, context: "v" }] });
+    };
+    assert.deepEqual(await db.transact({ writes }), { ok: true, versions: ["v"], failed: [] });
+  });
+});
