@@ -52,6 +52,10 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       purpose: "compare-and-set, beside ordinary writes and etcd",
       load: () => import("./compare-and-set/compare-and-set.js"),
     },
+    transactions: {
+      purpose: "transfers between two and ten keys, with and without contention, beside etcd",
+      load: () => import("./compare-and-set/transfers.js"),
+    },
     redis: {
       purpose: "SET, GET and INCR by redis-benchmark, singly and in pipelines, beside Redis",
       load: () => import("./redis/redis-benchmark.js"),

@@ -9,6 +9,7 @@ import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { Reader, utf8 } from "../../src/util/bytes.js";
 import type { Changer, End } from "./changer.js";
+import type { Account, Teller } from "./teller.js";
 
 const FRAME = { data: 0, headers: 1, settings: 4, ping: 6, goaway: 7, windowUpdate: 8 } as const;
 const ACK = 1;
@@ -29,12 +30,12 @@ const HEADERS = Buffer.concat([
   ),
 ]);
 
-export class EtcdConnection implements Changer {
+export class EtcdConnection implements Changer, Teller {
   private readonly socket: Socket;
   private received: Buffer = Buffer.alloc(0);
   private stream = -1;
-  private end: End | undefined;
-  private onEnd: ((end: End) => void) | undefined;
+  private answer: Buffer | undefined;
+  private onEnd: ((answer: Buffer | undefined) => void) | undefined;
 
   private constructor(port: number) {
     this.socket = connect({ host: "127.0.0.1", port });
@@ -57,10 +58,28 @@ export class EtcdConnection implements Changer {
 
   /** `version`: the `mod_revision` of the key. */
   change(key: string, version: string | undefined, value: string, onEnd: (end: End) => void): void {
+    const message = Buffer.concat([putIfUnchanged(key, version, value), bytesField(3, rangeOf(key))]);
+    this.call(message, (answer) => onEnd(answer === undefined ? { kind: "failed" } : endIn(answer)));
+  }
+
+  read(keys: readonly string[]): Promise<Account[] | undefined> {
+    const message = Buffer.concat(keys.map((key) => bytesField(2, rangeOf(key))));
+    return new Promise((resolve) => this.call(message, (answer) => resolve(answer && accountsIn(answer, keys))));
+  }
+
+  write(accounts: readonly Account[]): Promise<boolean | undefined> {
+    const message = Buffer.concat(
+      accounts.map(({ key, version, balance }) => putIfUnchanged(key, version, String(balance))),
+    );
+    return new Promise((resolve) => this.call(message, (answer) => resolve(answer && endIn(answer).kind === "made")));
+  }
+
+  /** Sends a TxnRequest. `onEnd` gets the TxnResponse. */
+  private call(message: Buffer, onEnd: (answer: Buffer | undefined) => void): void {
+    if (this.socket.destroyed) return onEnd(undefined);
     this.onEnd = onEnd;
-    this.end = undefined;
+    this.answer = undefined;
     this.stream += 2;
-    const message = transaction(key, Number(version ?? 0), value);
     const head = Buffer.alloc(MESSAGE_HEAD_BYTES);
     head.writeUInt32BE(message.length, 1);
     const headers = frame(FRAME.headers, END_HEADERS, this.stream, HEADERS);
@@ -88,7 +107,7 @@ export class EtcdConnection implements Changer {
     if (type === FRAME.settings && (flags & ACK) === 0) this.socket.write(frame(FRAME.settings, ACK, 0));
     if (type === FRAME.ping && (flags & ACK) === 0) this.socket.write(frame(FRAME.ping, ACK, 0, body));
     if (type === FRAME.goaway) this.socket.destroy();
-    if (type === FRAME.data && body.length > MESSAGE_HEAD_BYTES) this.end = endIn(body.subarray(MESSAGE_HEAD_BYTES));
+    if (type === FRAME.data && body.length > MESSAGE_HEAD_BYTES) this.answer = body.subarray(MESSAGE_HEAD_BYTES);
     if (type === FRAME.headers && (flags & END_STREAM) !== 0) this.finish();
   }
 
@@ -96,7 +115,7 @@ export class EtcdConnection implements Changer {
   private finish(): void {
     const { onEnd } = this;
     this.onEnd = undefined;
-    onEnd?.(this.end ?? { kind: "failed" });
+    onEnd?.(this.answer);
   }
 }
 
@@ -114,13 +133,19 @@ function text(word: string): Buffer {
   return Buffer.concat([Buffer.of(word.length), Buffer.from(word)]);
 }
 
-/** If the key has this revision, puts the value, otherwise reads the key. */
-function transaction(key: string, revision: number, value: string): Buffer {
+/** The fields of a TxnRequest that compare the revision of a key, and put its value if all comparisons hold. */
+function putIfUnchanged(key: string, version: string | undefined, value: string): Buffer {
+  const revision = Number(version ?? 0);
   const name = bytesField(1, utf8(key));
   const MOD = 2;
   const compare = Buffer.concat([numberField(2, MOD), bytesField(3, utf8(key)), numberField(6, revision)]);
   const put = bytesField(2, Buffer.concat([name, bytesField(2, utf8(value))]));
-  return Buffer.concat([bytesField(1, compare), bytesField(2, put), bytesField(3, bytesField(1, name))]);
+  return Buffer.concat([bytesField(1, compare), bytesField(2, put)]);
+}
+
+/** The RequestOp that reads a key. */
+function rangeOf(key: string): Buffer {
+  return bytesField(1, bytesField(1, utf8(key)));
 }
 
 function numberField(field: number, value: number): Buffer {
@@ -138,13 +163,16 @@ function varint(value: number): Buffer {
   return Buffer.of(...bytes, rest);
 }
 
-/** The fields of a message; of those with the same number the last. */
-function fieldsOf(bytes: Uint8Array): ReadonlyMap<number, number | Uint8Array> {
-  const fields = new Map<number, number | Uint8Array>();
+type Field = number | Uint8Array;
+
+/** The fields of a message that have this number. */
+function fieldsOf(bytes: Uint8Array, number: number): Field[] {
+  const fields: Field[] = [];
   const reader = new Reader(bytes);
   while (reader.remaining > 0) {
     const tag = varintIn(reader);
-    fields.set(Math.floor(tag / 8), tag % 8 === 2 ? reader.raw(varintIn(reader)) : varintIn(reader));
+    const field = tag % 8 === 2 ? reader.raw(varintIn(reader)) : varintIn(reader);
+    if (Math.floor(tag / 8) === number) fields.push(field);
   }
   return fields;
 }
@@ -161,13 +189,24 @@ function varintIn(reader: Reader): number {
   }
 }
 
+function inside(message: Field, path: readonly number[]): Field | undefined {
+  return path.reduce<Field | undefined>(
+    (found, number) => (found instanceof Uint8Array ? fieldsOf(found, number)[0] : undefined),
+    message,
+  );
+}
+
+/** The `mod_revision` and the `value` of each key that a TxnResponse has read. */
+function accountsIn(message: Uint8Array, keys: readonly string[]): Account[] {
+  return fieldsOf(message, 3).map((response, index) => {
+    const value = inside(response, [1, 2, 5]);
+    const balance = value instanceof Uint8Array ? Number(Buffer.from(value).toString()) : 0;
+    return { key: keys[index] as string, version: inside(response, [1, 2, 3])?.toString(), balance };
+  });
+}
+
 /** What a TxnResponse says: the revision of a made change is in its header, another one in the key that was read. */
 function endIn(message: Uint8Array): End {
-  const inside = (bytes: Uint8Array, path: readonly number[]) =>
-    path.reduce<number | Uint8Array | undefined>(
-      (found, field) => (found instanceof Uint8Array ? fieldsOf(found).get(field) : undefined),
-      bytes,
-    );
   if (inside(message, [2]) === 1) return { kind: "made", version: String(inside(message, [1, 3])) };
   return { kind: "refused", version: String(inside(message, [3, 1, 2, 3]) ?? 0) };
 }

@@ -1,6 +1,6 @@
 /**
  * A load generator that needs little CPU: HTTP/1.1 on plain sockets that stay open, one request at a time on each. Of
- * an answer it reads only the status and the headers.
+ * an answer it parses only the status and the length.
  *
  * node:http as a client needs more CPU than the server that it asks. On a machine with two cores, the bench would
  * measure the client.
@@ -13,7 +13,7 @@ import { connect as connectTls } from "node:tls";
 export class HttpConnection {
   private readonly socket: Socket;
   private partial: Buffer | undefined;
-  private onAnswer: ((status: number, head: string) => void) | undefined;
+  private onAnswer: ((status: number, head: string, body: string) => void) | undefined;
   private onLost: (error: Error) => void = () => {};
 
   private constructor(port: number, ca: Buffer | undefined) {
@@ -36,7 +36,11 @@ export class HttpConnection {
   }
 
   /** Sends a request, given as latin1 text. The last one must have been answered. */
-  ask(request: string, onAnswer: (status: number, head: string) => void, onLost: (error: Error) => void): void {
+  ask(
+    request: string,
+    onAnswer: (status: number, head: string, body: string) => void,
+    onLost: (error: Error) => void,
+  ): void {
     if (this.socket.destroyed) return onLost(new Error("a server closed a connection that was idle"));
     this.onAnswer = onAnswer;
     this.onLost = onLost;
@@ -59,7 +63,7 @@ export class HttpConnection {
     this.partial = undefined;
     const { onAnswer } = this;
     this.onAnswer = undefined;
-    onAnswer?.(Number(text.slice(9, 12)), text.slice(0, headEnd));
+    onAnswer?.(Number(text.slice(9, 12)), text.slice(0, headEnd), text.slice(headEnd + 4));
   }
 }
 
