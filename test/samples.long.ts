@@ -26,9 +26,11 @@ let cluster: TestCluster;
 /** The buckets of this repository's cluster.yaml. */
 const { buckets } = loadClusterFile(fileURLToPath(new URL("../../cluster.yaml", import.meta.url))) as ClusterConfig;
 const typed = [...buckets].map(([name, { type }]) => [name, { type }] as const);
+/** The buckets that docs/transactions.md tells its readers to create. */
+const agreed = ["accounts", "members", "emails"].map((name) => [name, { writes: "agreed" }] as const);
 
 before(async () => {
-  cluster = await startCluster({ buckets: Object.fromEntries(typed) });
+  cluster = await startCluster({ buckets: Object.fromEntries([...typed, ...agreed]) });
   mkdirSync(folder, { recursive: true });
   writeFileSync(join(folder, "murmur"), `#!/bin/sh\nexec "${process.execPath}" "${MAIN}" "$@"\n`, { mode: 0o755 });
   // For `npx murmur`, the real npx would first link this checkout into its cache.

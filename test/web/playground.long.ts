@@ -26,6 +26,7 @@ const ANSWERS: Readonly<Record<string, readonly RegExp[]>> = {
   doubt: [/is up$/, /is down/, /nothing but time/, /depends/],
   locks: [/after a second/, /^Ada/, /^Ben/],
   agreement: [/all five/, /exactly one/, /^only/],
+  transactions: [/^only/, /nobody/, /hers/],
   election: [/one elected/, /succeeds/, /learns/, /the three/],
 };
 /** A node's start takes long on a busy machine. */
@@ -234,7 +235,7 @@ describe("the playground", { skip }, () => {
         assert.match(outcome, /and so it was|a busy node does not hedge/);
       }
       await page.locator(".steps .value").waitFor();
-      if (["quorums", "cart", "hedging"].includes(name)) await tab.look(`lesson-${name}-end`);
+      if (["quorums", "cart", "hedging", "transactions"].includes(name)) await tab.look(`lesson-${name}-end`);
       assert.deepEqual(await lessonStates(), ["up", "up", "up", "up", "up"]);
       tab.assertQuiet();
     });

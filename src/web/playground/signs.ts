@@ -26,6 +26,7 @@ const SIGNS: Readonly<Record<string, readonly Stroke[]>> = {
   ],
   locks: [["", "M34 23v-6a12 12 0 0 1 24 0v6M28 23h36v24h-36z"], dot("lit", 46, 35, 4.5)],
   agreement: [["", "M20 42l26-31 26 31z"], dot("lit", 46, 11), dot("lit", 20, 42), dot("lit", 72, 42)],
+  transactions: [["", "M28 8h36a18 18 0 0 1 0 36h-36a18 18 0 0 1 0-36z"], dot("lit", 30, 26, 9), dot("lit", 62, 26, 9)],
   election: [
     ["", "M46 13L12 42M46 13L35 42M46 13l11 29"],
     dot("lit", 46, 13, 9),

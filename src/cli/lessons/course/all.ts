@@ -13,6 +13,7 @@ import { LOCKS } from "./locks.js";
 import { ONCE } from "./once.js";
 import { QUORUMS } from "./quorums.js";
 import { REPAIR } from "./repair.js";
+import { TRANSACTIONS } from "./transactions.js";
 
 export const LESSONS: readonly Lesson[] = [
   QUORUMS,
@@ -25,5 +26,6 @@ export const LESSONS: readonly Lesson[] = [
   DOUBT,
   LOCKS,
   AGREEMENT,
+  TRANSACTIONS,
   ELECTION,
 ];
