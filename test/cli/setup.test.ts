@@ -42,7 +42,7 @@ const changesOf = ({ nodes }: IssuedFiles) => nodes.map(({ change }) => change);
 
 test("init --hosts makes a folder for each host with which its node can start, and shows the token once", async () => {
   const folder = temporaryFolder();
-  const words = ["init", "--hosts", "db1,10.0.0.2,fd00::3", "--cluster", "shop"];
+  const words = ["init", "--hosts", "db1,10.0.0.2,fd00::3", "--cluster", "shop", "--redis", "exact"];
   const { code, stdout, stderr } = await murmurIn(folder, words);
   assert.equal(code, 0, stderr);
   assert.match(stderr, /scp -rp hosts\/fd00--3 '\[fd00::3\]:murmur'/);
@@ -52,6 +52,7 @@ test("init --hosts makes a folder for each host with which its node can start, a
     const config = read(path);
     assert.equal(config.cluster, "shop");
     assert.equal(config.buckets.get("redis")?.type, "redis");
+    assert.equal(config.buckets.get("redis-exact")?.isAgreed, true);
     assert.deepEqual(fileMistakes(config, path), []);
     const { cert, key } = readTlsFiles(config.security.tls as TlsFiles);
     assert.match(String(cert), /^-----BEGIN CERTIFICATE/);

@@ -59,6 +59,11 @@ export interface Plan {
   readonly join?: (replies: readonly Reply[]) => Reply;
   /** How refusals name the command, if an option decides which bucket it needs. An example is `SET NX`. */
   readonly name?: string;
+  /**
+   * Set if the steps depend on each other. On agreed keys they are one atomic change, which is tried again after a
+   * conflict. If their uses allow other keys, they run there one after the other, and the command needs the lane `alone`.
+   */
+  readonly isAtomic?: true;
 }
 
 /** The words after the command's name, or after its key. The command's arity makes sure that those it names are there. */
@@ -67,6 +72,8 @@ export type Args = readonly [string, string, string, ...string[]];
 export interface KeyCommand {
   /** The number of words, including the command's name. A negative arity means at least so many, as in Redis. */
   readonly arity: number;
+  /** Set if no other command of the connection may be under way at the same time. */
+  readonly lane?: "alone";
   plan(args: Args, name: string): Plan;
 }
 
@@ -115,7 +122,7 @@ export const STEPS_MAX = 256;
 
 export function laneOf({ command, args }: Call): Lane {
   // Later commands would overtake the keys that have not begun.
-  if ("plan" in command) return args.length > STEPS_MAX ? "alone" : "keys";
+  if ("plan" in command) return args.length > STEPS_MAX ? "alone" : (command.lane ?? "keys");
   return command.lane ?? "any";
 }
 
@@ -138,13 +145,13 @@ export function withReplyLimit(steps: readonly Step[]): readonly Step[] {
 }
 
 /** Makes the reply of a command from the replies of its steps. */
-export function joinReplies({ steps, join }: Plan, replies: readonly Reply[]): Reply {
+export function joinReplies({ steps, join, isAtomic }: Plan, replies: readonly Reply[]): Reply {
   const refusals = replies.filter((reply) => reply instanceof Refusal);
   const [first] = refusals;
   if (first === undefined) return join === undefined ? (replies[0] as Reply) : join(replies);
   const mayHaveApplied = (each: Refusal) => each instanceof FailureRefusal && each.failure.mayHaveApplied;
   const isPartly = steps.length > 1 && (refusals.length < steps.length || refusals.some(mayHaveApplied));
-  if (!isPartly || !steps[0]?.use.writes) return first;
+  if (isAtomic || !isPartly || !steps[0]?.use.writes) return first;
   return new Refusal(
     `INCOMPLETE ${refusals.length} of ${steps.length} keys failed, and the others are written: ${first.text}`,
   );

@@ -15,6 +15,8 @@ import { NOT_AN_INTEGER } from "./arguments.js";
 import { Refusal, type Reply, unsupported } from "./reply.js";
 
 const WRONG_TYPE = new Refusal("WRONGTYPE Operation against a key holding the wrong kind of value");
+/** What an entry takes in a message or in JSON, beside its name and its text. */
+const ENTRY_BYTES = 8;
 const NO_ENTRIES: ReadonlyEntries = new Map<string, string>();
 
 /** A reply, or one that is known when the edits are stored. */
@@ -63,6 +65,21 @@ export class Draft implements Editable {
   edit(edit: Edit, toReply: (text: string | undefined) => Reply = Number): () => Reply {
     if (edit.kind === "set") checkLength(edit.text.length, this.valueBytesMax);
     return this.add(edit, this.apply(edit), toReply);
+  }
+
+  /** Adds the edits that make the key a copy of `value`, with its expiry. A collection without entries deletes it. */
+  overwrite({ type, entries, expiresAtMs }: Value): void {
+    if (type === "string") {
+      this.edit({ kind: "set", text: entries.get("") as string, expiresAtMs, keepsExpiry: false, answersOld: false });
+      return;
+    }
+    const all = [...entries];
+    if (all.reduce((bytes, [name, text]) => bytes + name.length + text.length + ENTRY_BYTES, 0) > this.valueBytesMax) {
+      throw unsupported(`a collection that is written whole has at most ${this.valueBytesMax} bytes (valueBytesMax)`);
+    }
+    this.edit({ kind: "delete" });
+    if (all.length > 0) this.edit({ kind: "put", type, entries: all });
+    if (expiresAtMs !== undefined) this.edit({ kind: "expire", atMs: expiresAtMs, when: "always" });
   }
 
   /** Adds an edit whose effect depends on the present value. `toReply` is as in `edit`. */

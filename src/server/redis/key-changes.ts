@@ -9,7 +9,7 @@ import type { Level } from "../../core/config/limits.js";
 import { failureBeforeSending } from "../../core/coordinator/coordinator.js";
 import { EMPTY_CONTEXT, highestTimeUs, lastStampOf } from "../../core/crdt/causal-context.js";
 import { bytesOfView, type Content, USE_A_ROW, type View } from "../../core/crdt/lattice.js";
-import type { Op } from "../../core/crdt/operation.js";
+import type { Delete, Op, Put } from "../../core/crdt/operation.js";
 import { withRepeats } from "../../core/crdt/redis-dependent-edits.js";
 import { contentOf, stringValue, unlessExpired, VALUE_JSON, type Value } from "../../core/crdt/redis-value.js";
 import { LargeKeyWarnings } from "../../core/replica/large-keys.js";
@@ -40,7 +40,7 @@ export interface Job {
   readonly bytes: number;
 }
 
-const UNREAD: View = { contents: [], context: EMPTY_CONTEXT };
+export const UNREAD: View = { contents: [], context: EMPTY_CONTEXT };
 /** The longest pause before the first retry after another node has changed the key first. It grows with each try. */
 const PAUSE_MS = 2;
 /** The commands on a collection with more bytes than this run in time slices. */
@@ -58,7 +58,7 @@ interface Worked {
 
 export class KeyChanges {
   readonly turns: KeyTurns;
-  private readonly slices = new TimeSlices();
+  readonly slices: TimeSlices = new TimeSlices();
   private readonly largeKeys: LargeKeyWarnings;
 
   constructor(
@@ -137,7 +137,7 @@ export class KeyChanges {
     return versionIn(view, this.draftOf(target, view));
   }
 
-  private draftOf({ kind }: Target, { contents: [content], collection }: View): Draft {
+  draftOf({ kind }: Target, { contents: [content], collection }: View): Draft {
     const nowMs = Math.floor(this.edge.wallMs());
     const value = collection && "toValue" in collection ? collection.toValue() : content && lazyValueIn(content);
     if (content !== undefined && value === undefined) {
@@ -168,11 +168,16 @@ export class KeyChanges {
     draft.answers = withRepeats(edits, answers);
   }
 
-  /**
-   * Writes an agreed key if it is still as it was read. An agreed register has no expiry of its own, so the expiry is
-   * stored inside the value.
-   */
-  private saveAgreed(target: Target, level: Level, { value }: Draft, { contents, context }: View): Promise<unknown> {
+  /** Writes an agreed key if it is still as it was read. */
+  private saveAgreed(target: Target, level: Level, draft: Draft, { contents, context }: View): Promise<unknown> {
+    const op = this.agreedOp(target, draft);
+    const version = contents.length === 0 ? undefined : lastStampOf(context);
+    const condition = version === undefined ? ABSENT : { kind: "versions" as const, versions: [version] };
+    return this.requests.write(target, level, { op, context, condition });
+  }
+
+  /** The operation that stores a draft in an agreed bucket. The expiry is stored inside the value. */
+  agreedOp(target: Target, { value }: Draft): Put | Delete {
     const { valueBytesMax } = this.edge.limits;
     const isPlain = (value: Value) => value.type === "string" && value.expiresAtMs === undefined;
     const op = value === undefined ? DELETE : put(isPlain(value) ? contentOf(value) : editedJsonOf(value));
@@ -181,13 +186,11 @@ export class KeyChanges {
     if (bytes > valueBytesMax) {
       const remedy = isCollection ? `: ${USE_A_ROW}` : "";
       const detail = `the key would have ${bytes} bytes; an agreed one has at most ${valueBytesMax} (valueBytesMax)${remedy}`;
-      throw new FailureRefusal(failureBeforeSending("too-large", level, detail));
+      throw new FailureRefusal(failureBeforeSending("too-large", "QUORUM", detail));
     }
     const { bucket, key } = target;
     if (isCollection) this.largeKeys.check({ bucket, key, bytes, limitName: "valueBytesMax", bytesMax: valueBytesMax });
-    const version = contents.length === 0 ? undefined : lastStampOf(context);
-    const condition = version === undefined ? ABSENT : { kind: "versions" as const, versions: [version] };
-    return this.requests.write(target, level, { op, context, condition });
+    return op;
   }
 
   private saveRegister(target: Target, level: Level, draft: Draft, view: View): Promise<unknown> | undefined {
@@ -210,10 +213,10 @@ export class KeyChanges {
   }
 }
 
-const DELETE: Op = { kind: "delete" };
+const DELETE: Delete = { kind: "delete" };
 const ABSENT = { kind: "absent" } as const;
 
-function put({ contentType, value, expiresAtMs }: Content): Op {
+function put({ contentType, value, expiresAtMs }: Content): Put {
   return { kind: "put", contentType, value, expiresAtMs };
 }
 
@@ -231,7 +234,7 @@ function hasChanged({ watched }: Job, view: View, draft: Draft): boolean {
   return watched !== undefined && (draft.changes.length > 0 || watched !== versionIn(view, draft));
 }
 
-function runStep({ work }: Step, draft: Draft): DeferredReply {
+export function runStep({ work }: Step, draft: Draft): DeferredReply {
   try {
     return work(draft);
   } catch (thrown) {
@@ -240,6 +243,6 @@ function runStep({ work }: Step, draft: Draft): DeferredReply {
 }
 
 /** The version that WATCH compares. It includes whether the key has a value, because expiry counts as a change. */
-function versionIn({ context }: View, { value }: Draft): string {
+export function versionIn({ context }: View, { value }: Draft): string {
   return `${highestTimeUs(context)} ${value !== undefined}`;
 }

@@ -15,8 +15,19 @@ interface Waiting {
   readonly reject: (refusal: Refusal) => void;
 }
 
+/** The place of a change of several keys in the queue of one of them. */
+interface Turn {
+  readonly session: number;
+  /** Whether the change only reads, so that it may run beside others that do. */
+  readonly isShared: boolean;
+  /** Tells the change that this key is free. Resolves when the change has ended. */
+  readonly take: () => Promise<unknown>;
+}
+
+type Entry = Waiting | Turn;
+
 export class KeyQueue {
-  private readonly queues = new TransientMap<string, Waiting[]>();
+  private readonly queues = new TransientMap<string, Entry[]>();
 
   constructor(
     private readonly changes: KeyChanges,
@@ -28,35 +39,66 @@ export class KeyQueue {
    * Rejects if the key could not be read or written.
    */
   add(target: Target, job: Job): Promise<Reply[] | undefined> {
-    return new Promise((resolve, reject) => {
-      const queue = this.queues.get(target.id);
-      if (queue !== undefined) return void queue.push({ job, resolve, reject });
-      const first = [{ job, resolve, reject }];
-      this.queues.set(target.id, first);
-      // The rest of a pipeline may have more for this key.
-      queueMicrotask(() => this.work(target, first));
-    });
+    return new Promise((resolve, reject) => this.enqueue(target, { job, resolve, reject }));
+  }
+
+  /**
+   * Runs `change` when it is the first in the queues of all these keys, which must differ. It enters all queues at
+   * once, so two changes have the same order in each, and cannot wait for each other.
+   */
+  addToAll<Result>(
+    targets: readonly Target[],
+    turn: Omit<Turn, "take">,
+    change: () => Promise<Result>,
+  ): Promise<Result> {
+    const turnAt = (target: Target) =>
+      new Promise<void>((resolve) => {
+        const take = (): Promise<unknown> => {
+          resolve();
+          return result.catch(asRefusal);
+        };
+        this.enqueue(target, { ...turn, take });
+      });
+    const result: Promise<Result> = Promise.all(targets.map(turnAt)).then(change);
+    return result;
+  }
+
+  private enqueue(target: Target, entry: Entry): void {
+    const queue = this.queues.get(target.id);
+    if (queue !== undefined) return void queue.push(entry);
+    const first = [entry];
+    this.queues.set(target.id, first);
+    // The rest of a pipeline may have more for this key.
+    queueMicrotask(() => this.work(target, first));
   }
 
   versionOf(target: Target): Promise<string> {
     return this.changes.versionOf(target);
   }
 
-  private async work(target: Target, queue: Waiting[]): Promise<void> {
-    while (queue.length > 0) await this.run(target, this.takeAlike(queue));
+  private async work(target: Target, queue: Entry[]): Promise<void> {
+    for (let first = queue[0]; first !== undefined; first = queue[0]) {
+      if ("job" in first) await this.run(target, this.takeAlike(queue));
+      else await Promise.all(takeTurns(queue).map((turn) => turn.take()));
+    }
     this.queues.delete(target.id);
   }
 
   /**
    * Takes the first job, and all jobs with the same consistency levels. No job overtakes another of its own connection.
    */
-  private takeAlike(queue: Waiting[]): Waiting[] {
-    if (queue.length === 1) return queue.splice(0);
+  private takeAlike(queue: Entry[]): Waiting[] {
+    if (queue.length === 1) return queue.splice(0) as Waiting[];
     const { job: first } = queue[0] as Waiting;
     const taken: Waiting[] = [];
     const passed = new Set<number>();
     let bytes = 0;
     for (const waiting of queue.splice(0)) {
+      if (!("job" in waiting)) {
+        queue.push(waiting);
+        passed.add(waiting.session);
+        continue;
+      }
       const { job } = waiting;
       const isAlike = job.read === first.read && job.write === first.write && !passed.has(job.session);
       if (job === first || (isAlike && bytes + job.bytes <= this.limits.valueBytesMax)) {
@@ -91,4 +133,10 @@ export class KeyQueue {
       return [];
     }
   }
+}
+
+/** Takes the turn at the head of a queue, or all shared turns that follow each other there. */
+function takeTurns(queue: Entry[]): Turn[] {
+  const end = queue.findIndex((entry) => "job" in entry || !entry.isShared);
+  return queue.splice(0, end < 0 ? queue.length : Math.max(1, end)) as Turn[];
 }

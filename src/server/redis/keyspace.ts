@@ -35,10 +35,6 @@ export interface Target {
   readonly id: string;
 }
 
-export function isSameTarget(a: Target, b: Target): boolean {
-  return a.id === b.id;
-}
-
 const NO_DATABASE = "ERR DB index is out of range";
 
 /** The refusal of a database that will be there when all members of the cluster are upgraded. */

@@ -12,6 +12,13 @@ import type {
   WriteRequest,
 } from "../../core/coordinator/coordinator.js";
 import type { ListOutcome, ListPosition } from "../../core/coordinator/list.js";
+import type {
+  ReadTogetherOutcome,
+  TransactionCheck,
+  TransactionKey,
+  TransactionWrite,
+  TransactOutcome,
+} from "../../core/coordinator/transaction-api.js";
 import { entryNameOf } from "../../core/crdt/encoding.js";
 import type { View } from "../../core/crdt/lattice.js";
 import { resultOf } from "../http/routes/read-key.js";
@@ -25,6 +32,7 @@ const CODES: Partial<Record<Failure["kind"], string>> = {
   failed: "NOREPLICAS",
   timeout: "TRYAGAIN",
   overloaded: "TRYAGAIN",
+  "too-many-ids": "TRYAGAIN",
   "clock-skew": "TRYAGAIN",
   "disk-full": "MISCONF",
 };
@@ -127,6 +135,37 @@ export class NodeRequests {
     edge.record("write", bucket, level, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
     if (!outcome.ok) throw new FailureRefusal(outcome.failure);
     return outcome;
+  }
+
+  /** Reads the values that agreed keys have at one moment. */
+  async readTogether(targets: readonly Target[]): Promise<readonly View[]> {
+    const { node, limits } = this.edge;
+    const startedMs = performance.now();
+    const request = { keys: targets.map(({ bucket, key }) => ({ bucket, key })), deadlineMs: limits.requestDeadlineMs };
+    const outcome = await new Promise<ReadTogetherOutcome>((done) => node.readTogether(request, done));
+    this.recordAll("read", targets, outcome, startedMs);
+    if (!outcome.ok) throw new FailureRefusal(outcome.failure);
+    return outcome.views;
+  }
+
+  async transact(writes: readonly TransactionWrite[], checks: readonly TransactionCheck[]): Promise<void> {
+    const { node, limits } = this.edge;
+    const startedMs = performance.now();
+    const request = { writes, checks, deadlineMs: limits.requestDeadlineMs };
+    const outcome = await new Promise<TransactOutcome>((done) => node.transact(request, done));
+    this.recordAll("write", writes, outcome, startedMs);
+    if (!outcome.ok) throw new FailureRefusal(outcome.failure);
+  }
+
+  private recordAll(
+    operation: "read" | "write",
+    keys: readonly TransactionKey[],
+    outcome: ReadTogetherOutcome | TransactOutcome,
+    startedMs: number,
+  ): void {
+    for (const { bucket } of keys)
+      this.edge.count(operation, bucket, "QUORUM", outcome.ok ? "ok" : outcome.failure.kind);
+    this.edge.timeBatch(new Set(keys.map(({ bucket }) => bucket)), startedMs);
   }
 
   async list(

@@ -6,9 +6,12 @@
  *   session.ts       its entry in commands/ plans a step for each key; keyspace.ts finds their buckets
  *   key-queue.ts     steps on one key come together
  *   key-changes.ts   they work on a draft of the key, which node-requests.ts reads and writes
+ *
+ * several-keys.ts chooses how a command on several keys runs, and atomic-changes.ts makes a transaction of it.
  */
 import type { Socket } from "node:net";
 import type { ExtraProtocol, SharedServices } from "../http/server/extra-protocol.js";
+import { AtomicChanges } from "./atomic-changes.js";
 import { Connection } from "./connection.js";
 import { KeyChanges } from "./key-changes.js";
 import { KeyQueue } from "./key-queue.js";
@@ -22,11 +25,13 @@ export function redisProtocol(services: SharedServices): ExtraProtocol {
   const { edge } = services;
   const requests = new NodeRequests(edge);
   const counts = new Statistics();
+  const changes = new KeyChanges(requests, edge, counts);
   const node = {
     edge,
     requests,
     keyspace: new Keyspace(edge),
-    queue: new KeyQueue(new KeyChanges(requests, edge, counts), edge.limits),
+    queue: new KeyQueue(changes, edge.limits),
+    atomicChanges: new AtomicChanges(changes, requests, edge, counts),
     scripts: new Scripts(edge),
     admissionQueue: new Set<() => void>(),
     counts,

@@ -3,8 +3,10 @@
  */
 import type { Socket } from "node:net";
 import type { Level, Limits } from "../../core/config/limits.js";
+import { TRANSACTION_KEYS_MAX } from "../../core/coordinator/transaction-api.js";
 import type { RequiredRole } from "../http/routes/route.js";
 import type { Edge } from "../http/server/edge.js";
+import { type AtomicChange, type AtomicChanges, keysOf, mayWrite, TOO_LARGE, type Watched } from "./atomic-changes.js";
 import { RefusedChoices } from "./choices.js";
 import { type Call, joinReplies, type KeyUse, type Plan, STEPS_MAX, type Step, withReplyLimit } from "./command.js";
 import { commandOf } from "./commands/table.js";
@@ -26,6 +28,7 @@ import {
   unsupported,
 } from "./reply.js";
 import type { Scripts } from "./scripts/scripts.js";
+import { performOnSeveral } from "./several-keys.js";
 import type { Statistics } from "./statistics.js";
 import { ABORTED, type Transaction } from "./transaction.js";
 
@@ -35,6 +38,7 @@ export interface RedisNode {
   readonly keyspace: Keyspace;
   readonly requests: NodeRequests;
   readonly queue: KeyQueue;
+  readonly atomicChanges: AtomicChanges;
   readonly scripts: Scripts;
   /** The connections that wait for admission, the oldest first. Each entry is a function that tries again. */
   readonly admissionQueue: Set<() => void>;
@@ -75,7 +79,8 @@ export class Session {
   readonly choices = new RefusedChoices();
   /** The open transaction, from MULTI until EXEC is answered. */
   transaction: Transaction | undefined;
-  watch: { readonly target: Target; readonly version: string } | "refused" | undefined;
+  /** The keys that WATCH has named, or `refused` after a WATCH has failed. */
+  watch: readonly Watched[] | "refused" | undefined;
   /** The function that ends each subscription, by the name of its channel or pattern. */
   readonly subscriptions: Readonly<Record<TopicKind, Map<string, () => void>>> = {
     channel: new Map(),
@@ -180,7 +185,7 @@ export class Session {
     this.node.counts.commands++;
     this.node.edge.meter.count("murmur_redis_commands_total", { command: name });
     try {
-      const reply = "plan" in command ? this.perform(command.plan(args, name), call) : command.run(this, args);
+      const reply = "plan" in command ? this.runPlan(command.plan(args, name), call) : command.run(this, args);
       this.choices.note(name, args, undefined);
       return reply instanceof Promise ? reply.catch(asRefusal) : reply;
     } catch (thrown) {
@@ -189,11 +194,22 @@ export class Session {
     }
   }
 
+  private runPlan(plan: Plan, call: Call): Promise<Reply> {
+    return plan.steps.length > 1 ? performOnSeveral(this, plan, call) : this.perform(plan, call);
+  }
+
+  /** Finds the key of each step. Throws a refusal if any step is not allowed. */
+  targetsOf(plan: Plan, { name, db }: Pick<Call, "name" | "db">): Target[] {
+    const targets = plan.steps.map(({ key, use }) => this.target(db, key, use, plan.name ?? name));
+    for (const step of plan.steps) checkLength(step.bytes ?? 0, this.node.edge.limits.valueBytesMax);
+    return targets;
+  }
+
   /** Runs the steps of one command, key by key. No step runs if any of them is not allowed. */
-  async perform(plan: Plan, { name, levels, db, bytes }: Omit<Call, "command" | "args">): Promise<Reply> {
+  async perform(plan: Plan, call: Omit<Call, "command" | "args">): Promise<Reply> {
+    const { levels, bytes } = call;
     const steps = withReplyLimit(plan.steps);
-    const targets = steps.map(({ key, use }) => this.target(db, key, use, plan.name ?? name));
-    for (const step of steps) checkLength(step.bytes ?? 0, this.node.edge.limits.valueBytesMax);
+    const targets = this.targetsOf(plan, call);
     const take = (step: Step, index: number) =>
       this.submit(targets[index] as Target, [step], { levels, bytes: steps.length === 1 ? bytes : (step.bytes ?? 0) });
     if (steps.length === 1) return joinReplies(plan, (await take(steps[0] as Step, 0)) ?? []);
@@ -251,11 +267,35 @@ export class Session {
     if (kind === "agreed" && (write ?? watched) !== undefined) read = "QUORUM";
     else if (read !== undefined && WEAK.includes(read) && write !== undefined && write !== "ANY") read = write;
     const replies = this.node.queue.add(target, { steps, read, write, watched, session: this.id, bytes });
-    if (write !== undefined) {
-      this.noteReplicas(replicasAt(write, settings));
-      replies.catch(() => this.noteReplicas(1));
-    }
+    if (write !== undefined) this.noteWrite(replicasAt(write, settings), replies);
     return replies;
+  }
+
+  /**
+   * Runs steps as one atomic change. If there are several keys, all must be agreed. Resolves to the reply of each step,
+   * or to undefined if a watched key has changed.
+   */
+  async changeAtomically(change: AtomicChange, call: Pick<Call, "levels" | "bytes">): Promise<Reply[] | undefined> {
+    const keys = keysOf(change);
+    if (keys[0] === undefined) return [];
+    if (keys.length === 1) return this.submit(keys[0], withReplyLimit(change.steps), call, change.watched[0]?.version);
+    if (keys.length > TRANSACTION_KEYS_MAX) throw TOO_LARGE;
+    const writes = mayWrite(change);
+    const { write = "QUORUM" } = call.levels;
+    if (writes && write !== "QUORUM") {
+      throw unsupported(
+        `a change of several keys is decided by a majority of their replicas; use QUORUM, not ${write}`,
+      );
+    }
+    const { queue, atomicChanges } = this.node;
+    const replies = queue.addToAll(keys, { session: this.id, isShared: !writes }, () => atomicChanges.make(change));
+    if (writes) this.noteWrite(Math.min(...keys.map(({ settings }) => replicasAt(write, settings))), replies);
+    return replies;
+  }
+
+  private noteWrite(replicas: number, outcome: Promise<unknown>): void {
+    this.noteReplicas(replicas);
+    outcome.catch(() => this.noteReplicas(1));
   }
 
   private noteReplicas(replicas: number): void {

@@ -4,15 +4,20 @@
  * What cannot run is refused when it is queued, and again by EXEC. EXEC alone would be too late: PHP's client takes any
  * answer to it for a list of replies, and waits for these until its socket times out.
  */
+
+import { EXACT_LINE } from "../../core/config/cluster.js";
+import { TRANSACTION_KEYS_MAX } from "../../core/coordinator/transaction-api.js";
+import { TOO_LARGE } from "./atomic-changes.js";
 import { type Call, DECIDES, type Plan, type Step } from "./command.js";
-import { isSameTarget, type Target } from "./keyspace.js";
+import type { Target } from "./keyspace.js";
 import { asRefusal, Refusal, unsupported } from "./reply.js";
 import type { Session } from "./session.js";
 
 const CROSS_SLOT = "CROSSSLOT Keys in request don't hash to the same slot:";
-export const ONE_KEY: Refusal = new Refusal(`${CROSS_SLOT} WATCH and its transaction have one key`);
+const ONLY_EXACT = `unless all its keys are exact, by the line ${EXACT_LINE} in cluster.yaml`;
+export const ONE_KEY: Refusal = new Refusal(`${CROSS_SLOT} a transaction with WATCH has one key, ${ONLY_EXACT}`);
 const SEVERAL_KEYS = new Refusal(
-  `${CROSS_SLOT} a transaction has one key; with redis: { multi: ordered } in cluster.yaml several run as a pipeline`,
+  `${CROSS_SLOT} a transaction has one key, ${ONLY_EXACT}; with redis: { multi: ordered } others run as a pipeline`,
 );
 export const ABORTED: Refusal = new Refusal("EXECABORT Transaction discarded because of previous errors.");
 
@@ -32,16 +37,25 @@ export class Transaction {
   refusal: Refusal | undefined;
   /** The database of the next command. */
   db: number;
-  /** The watched key, or else the first one. */
-  target: Target | undefined;
-  hasSeveralKeys = false;
+  /** The steps of all queued commands, and the key of each. */
+  readonly steps: Step[] = [];
+  readonly targets: Target[] = [];
+  /** The ids of all keys, with the watched ones. */
+  private readonly ids: Set<string>;
+  private areAllExact: boolean;
   private hasRead = false;
   /** The first write that follows a read. */
   private lateWrite: { readonly key: string; readonly db: number } | undefined;
 
   constructor(private readonly session: Session) {
     this.db = session.db;
-    this.target = typeof session.watch === "object" ? session.watch.target : undefined;
+    this.ids = new Set(typeof session.watch === "object" ? session.watch.map(({ target }) => target.id) : []);
+    this.areAllExact = session.node.keyspace.isExact;
+  }
+
+  /** Whether the commands cannot be one change, because they have several keys that are not all exact. */
+  get isPipeline(): boolean {
+    return this.ids.size > 1 && !this.areAllExact;
   }
 
   /** Queues a call, or throws a refusal. */
@@ -70,15 +84,17 @@ export class Transaction {
     this.queued.push({ call, plan });
   }
 
-  private addStep({ key, use }: Step, name: string): void {
+  private addStep(step: Step, name: string): void {
+    const { key, use } = step;
     const { session, db } = this;
     const target = session.target(db, key, use, name);
-    this.target ??= target;
-    if (!isSameTarget(target, this.target)) {
-      if (session.watch !== undefined) throw ONE_KEY;
-      if (!session.node.keyspace.isMultiOrdered) throw SEVERAL_KEYS;
-      this.hasSeveralKeys = true;
-    }
+    this.steps.push(step);
+    this.targets.push(target);
+    this.ids.add(target.id);
+    this.areAllExact &&= target.kind === "agreed";
+    if (this.isPipeline && session.watch !== undefined) throw ONE_KEY;
+    if (this.isPipeline && !session.node.keyspace.isMultiOrdered) throw SEVERAL_KEYS;
+    if (this.ids.size > TRANSACTION_KEYS_MAX && session.watch !== undefined) throw TOO_LARGE;
     if (!use.writes) this.hasRead = true;
     else if (this.hasRead) this.lateWrite ??= { key, db };
   }

@@ -258,3 +258,14 @@ test("rules that cannot work are mistakes of the cluster file", () => {
   assert.match(mistakeOf('{ keys: "a*", bucket: a }, { keys: "ab*", bucket: b }'), /rules\[0\] takes them all/);
   assert.equal(mistakeOf('{ keys: "ab*", bucket: b }, { keys: "a*", bucket: a }, { db: 1, bucket: c }'), "");
 });
+
+test("exact keys need their bucket to be agreed, and to themselves", () => {
+  const mistakeOf = (lines: string) =>
+    JSON.stringify(
+      parseClusterFile(`cluster: c\nnodes: [{ id: n1, host: 127.0.0.1, http: 1, peer: 2 }]\n${lines}`, "cluster.yaml"),
+    );
+  assert.match(mistakeOf("redis: exact"), /such as \{ keys: exact \}/);
+  assert.match(mistakeOf("redis: { keys: exact }\nbuckets: { redis-exact: { type: redis } }"), /with writes: agreed/);
+  assert.match(mistakeOf("redis: { keys: exact, rules: [{ db: 1, bucket: redis-exact }] }"), /would share their keys/);
+  assert.match(mistakeOf("redis: { keys: exact, rules: [{ db: 1, bucket: redis }] }"), /expected another bucket/);
+});

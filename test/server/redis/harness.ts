@@ -149,7 +149,9 @@ export async function nodeFor(context: TestContext, more = "") {
     "cluster.yaml",
   );
   assert.ok(!Array.isArray(config), JSON.stringify(config));
-  const options = { config, id: "n1", dataDir: folder, newCluster: false, log: { info: () => {}, warn: () => {} } };
+  const warnings: string[] = [];
+  const log = { info: () => {}, warn: (sentence: string) => void warnings.push(sentence) };
+  const options = { config, id: "n1", dataDir: folder, newCluster: false, log };
   const outcome = await new Promise<StartOutcome>((resolve) => startNode(options, resolve));
   assert.ok(outcome.ok, JSON.stringify(outcome));
   const clients: RawClient[] = [];
@@ -168,5 +170,5 @@ export async function nodeFor(context: TestContext, more = "") {
     clients.push(client);
     return client;
   };
-  return { port, url: outcome.running.httpUrl, open, stop };
+  return { port, url: outcome.running.httpUrl, open, stop, warnings };
 }

@@ -1,9 +1,23 @@
 /**
- * Unions, intersections and differences of sets and sorted sets. Each key is read by itself, and they are combined here.
+ * Unions, intersections and differences of sets and sorted sets. The keys are read whole, and combined at this node.
  */
+
+import { TRANSACTION_KEYS_MAX } from "../../../core/coordinator/transaction-api.js";
 import { byScore } from "../../../core/crdt/redis-ranking.js";
+import { scoreText } from "../../../core/crdt/redis-value.js";
 import { integer, parseDouble, SYNTAX } from "../arguments.js";
-import { type Commands, type KeyCommand, onEachKey, READS, type StepWork } from "../command.js";
+import { TOO_LARGE } from "../atomic-changes.js";
+import {
+  type Commands,
+  DECIDES,
+  type KeyCommand,
+  onEachKey,
+  type Plan,
+  READS,
+  type Step,
+  type StepWork,
+} from "../command.js";
+import type { Draft } from "../draft.js";
 import { Refusal, type Reply, setOf } from "../reply.js";
 import { withScores } from "./sorted-sets.js";
 
@@ -16,8 +30,8 @@ const AGGREGATES: Readonly<Record<string, Aggregate>> = { SUM: (a, b) => a + b |
 
 /** Reads the members and their scores. The members of a plain set count with the score 1. */
 const scoresOf =
-  (takesSorted: boolean): StepWork =>
-  (draft) => [...draft.entries(takesSorted && draft.value?.type !== "set" ? "zset" : "set")];
+  (takesSorted: boolean) =>
+  (draft: Draft): Reply => [...draft.entries(takesSorted && draft.value?.type !== "set" ? "zset" : "set")];
 
 function combined(
   operation: Operation,
@@ -71,24 +85,76 @@ function optionsOf(words: string[], keys: number, known: readonly string[]) {
   return given;
 }
 
+/** Parses the number of keys, the keys, and the options after them. */
+function countedKeys(
+  [number = "", ...words]: readonly string[],
+  name: string,
+  takesSorted: boolean,
+  known: readonly string[],
+) {
+  const tooFew = `at least 1 input key is needed for '${name.toLowerCase()}' command`;
+  const count = numberOf(number, 1, takesSorted ? tooFew : "numkeys should be greater than 0");
+  if (count > words.length)
+    throw takesSorted ? SYNTAX : new Refusal("ERR Number of keys can't be greater than number of args");
+  return { keys: words.slice(0, count), ...optionsOf(words.slice(count), count, known) };
+}
+
 /**
  * Declares a command whose first argument is the number of its keys. If it has the option LIMIT, it answers a count.
  */
 const counted = (operation: Operation, takesSorted: boolean, known: readonly string[]): KeyCommand => ({
   arity: -3,
-  plan([number, ...words], name) {
-    const tooFew = `at least 1 input key is needed for '${name.toLowerCase()}' command`;
-    const count = numberOf(number, 1, takesSorted ? tooFew : "numkeys should be greater than 0");
-    if (count > words.length)
-      throw takesSorted ? SYNTAX : new Refusal("ERR Number of keys can't be greater than number of args");
-    const { weights, aggregate, hasScores, limit } = optionsOf(words.slice(count), count, known);
+  plan(args, name) {
+    const { keys, weights, aggregate, hasScores, limit } = countedKeys(args, name, takesSorted, known);
     const join = (read: readonly Reply[]) => {
       const scores = combined(operation, read, weights, aggregate);
       if (known.includes("LIMIT")) return Math.min(scores.size, limit || scores.size);
       const entries = [...scores].sort(byScore);
       return hasScores ? withScores(entries) : entries.map(([member]) => member);
     };
-    return { steps: words.slice(0, count).map((key) => ({ key, use: READS, work: scoresOf(takesSorted) })), join };
+    return { steps: keys.map((key) => ({ key, use: READS, work: scoresOf(takesSorted) })), join };
+  },
+});
+
+/** Plans a command that stores the combination of `keys` in `destination`, and answers its size. */
+function planStore(
+  type: "set" | "zset",
+  destination: string,
+  keys: readonly string[],
+  combine: (read: readonly Reply[]) => Scores,
+): Plan {
+  if (keys.length > TRANSACTION_KEYS_MAX) throw TOO_LARGE;
+  const sources: Draft[] = [];
+  const opens = keys.map((key, index): Step => {
+    const work: StepWork = (draft) => {
+      sources[index] = draft;
+      return 0;
+    };
+    return { key, use: { ...READS, needs: "agreement" }, work };
+  });
+  const store: StepWork = (draft) => {
+    const entries = new Map<string, string>();
+    for (const [member, score] of combine(sources.map(scoresOf(type === "zset")))) {
+      entries.set(member, type === "set" ? "" : scoreText(score));
+    }
+    draft.overwrite({ type, entries, expiresAtMs: undefined });
+    return entries.size;
+  };
+  const steps = [...opens, { key: destination, use: DECIDES, work: store }];
+  return { steps, isAtomic: true, join: (replies) => replies.at(-1) as Reply };
+}
+
+const storeOfSets = (operation: Operation): KeyCommand => ({
+  arity: -3,
+  plan: ([destination, ...keys]) =>
+    planStore("set", destination, keys, (read) => combined(operation, read, [], Math.min)),
+});
+
+const storeOfSorted = (operation: Operation, known: readonly string[]): KeyCommand => ({
+  arity: -4,
+  plan([destination, ...args], name) {
+    const { keys, weights, aggregate } = countedKeys(args, name, true, known);
+    return planStore("zset", destination, keys, (read) => combined(operation, read, weights, aggregate));
   },
 });
 
@@ -103,4 +169,10 @@ export const COMBINATIONS: Commands = {
   ZINTER: counted("inter", true, WEIGHTED),
   ZDIFF: counted("diff", true, ["WITHSCORES"]),
   ZINTERCARD: counted("inter", true, ["LIMIT"]),
+  SUNIONSTORE: storeOfSets("union"),
+  SINTERSTORE: storeOfSets("inter"),
+  SDIFFSTORE: storeOfSets("diff"),
+  ZUNIONSTORE: storeOfSorted("union", ["WEIGHTS", "AGGREGATE"]),
+  ZINTERSTORE: storeOfSorted("inter", ["WEIGHTS", "AGGREGATE"]),
+  ZDIFFSTORE: storeOfSorted("diff", []),
 };

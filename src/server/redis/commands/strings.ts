@@ -15,6 +15,7 @@ import {
   READS,
   REPLACES,
   reading,
+  type Step,
   type StepWork,
 } from "../command.js";
 import { checkLength, type DeferredReply, type Draft } from "../draft.js";
@@ -88,6 +89,25 @@ function planDeleteIf([key, ...rest]: readonly string[]): Plan {
   return { steps: [{ key: key as string, use: condition === undefined ? REPLACES : DECIDES, work }] };
 }
 
+/** Plans MSETNX: one step for each key looks whether it exists, and then one for each key writes it. */
+function planSetAllIfAbsent(args: Args, name: string): Plan {
+  const given = pairs(args, wrongCount(name));
+  let maySet = true;
+  const looks = given.map(([key, text], index): Step => {
+    const work: StepWork = (draft) => {
+      const wereAbsent = index === 0 || maySet;
+      maySet = wereAbsent && draft.value === undefined && text.length <= draft.valueBytesMax;
+      checkLength(text.length, draft.valueBytesMax);
+      return 0;
+    };
+    return { key, use: DECIDES, work };
+  });
+  const writes = given.map(
+    ([key, text]): Step => ({ key, use: DECIDES, work: (draft) => (maySet ? set(draft, text) : 0) }),
+  );
+  return { steps: [...looks, ...writes], isAtomic: true, join: () => Number(maySet) };
+}
+
 /** Replaces the string, keeps its expiry, and answers the new length. */
 function rewrite(draft: Draft, text: string): DeferredReply {
   set(draft, text, { ...PLAIN, keepsExpiry: true });
@@ -151,6 +171,7 @@ export const STRING_COMMANDS: Commands = {
       join: ok,
     }),
   },
+  MSETNX: { arity: -3, plan: planSetAllIfAbsent },
   INCR: onKey(2, EDITS, () => add("1")),
   DECR: onKey(2, EDITS, () => add("-1")),
   INCRBY: onKey(3, EDITS, ([by]) => add(int64(by))),

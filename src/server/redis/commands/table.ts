@@ -11,6 +11,7 @@ import { DATABASE_COMMANDS } from "./databases.js";
 import { HASH_COMMANDS } from "./hashes.js";
 import { INFO_COMMANDS } from "./info.js";
 import { KEY_COMMANDS } from "./keys.js";
+import { MOVES } from "./moves.js";
 import { PUBSUB_COMMANDS } from "./pubsub.js";
 import { SCAN } from "./scan.js";
 import { SENTINEL } from "./sentinel.js";
@@ -23,6 +24,7 @@ const COMMANDS: ReadonlyMap<string, Command | VaryingCommand> = new Map(
   Object.entries({
     ...STRING_COMMANDS,
     ...KEY_COMMANDS,
+    ...MOVES,
     SCAN,
     ...DATABASE_COMMANDS,
     ...HASH_COMMANDS,
@@ -54,8 +56,9 @@ const REFUSED: Readonly<Record<string, string>> = {
     "LPUSH RPUSH LPUSHX RPUSHX LRANGE LLEN LINDEX LINSERT LSET LREM LTRIM LPOS LPOP RPOP LMPOP LMOVE RPOPLPUSH SORT SORT_RO",
   "no command waits for an element, and an element could be taken twice":
     "BLPOP BRPOP BLMPOP BLMOVE BRPOPLPUSH BZPOPMIN BZPOPMAX BZMPOP",
-  "it changes several keys in one step, and these lie on different nodes":
-    "RENAME RENAMENX COPY MOVE SMOVE MSETNX MSETEX SINTERSTORE SUNIONSTORE SDIFFSTORE ZUNIONSTORE ZINTERSTORE ZDIFFSTORE ZRANGESTORE ZMPOP SWAPDB",
+  "a command works within one database": "MOVE SWAPDB",
+  "use SET with EX for each key, in a MULTI": "MSETEX",
+  "use ZRANGE and ZADD, or ZPOPMIN and ZPOPMAX": "ZRANGESTORE ZMPOP",
   "read both strings, and compare them in your program": "LCS",
   "a sum of fractions depends on their order; count in whole units, such as cents": "INCRBYFLOAT HINCRBYFLOAT",
   "no node has all keys; use SCAN": "RANDOMKEY",

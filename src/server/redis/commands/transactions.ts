@@ -1,9 +1,11 @@
 /**
- * MULTI, EXEC and WATCH. The commands of one key are one change. Different keys lie on different nodes, and nothing
- * changes them in one step.
+ * MULTI, EXEC and WATCH. The commands of a transaction are one change if they have one key, or only exact keys.
  */
-import { type Args, type Call, type Commands, joinReplies, type Lane, laneOf, withReplyLimit } from "../command.js";
-import { isSameTarget, type Target } from "../keyspace.js";
+
+import { TRANSACTION_KEYS_MAX } from "../../../core/coordinator/transaction-api.js";
+import { keysOf, TOO_LARGE, type Watched } from "../atomic-changes.js";
+import { type Args, type Call, type Commands, joinReplies, type Lane, laneOf } from "../command.js";
+import type { Target } from "../keyspace.js";
 import { asRefusal, NO_ARRAY, OK, Refusal, type Reply } from "../reply.js";
 import type { Session } from "../session.js";
 import { ABORTED, ONE_KEY, Transaction } from "../transaction.js";
@@ -22,13 +24,18 @@ function discard(session: Session): Reply {
 
 async function watch(session: Session, keys: Args): Promise<Reply> {
   if (session.transaction !== undefined) throw new Refusal("ERR WATCH inside MULTI is not allowed");
-  const earlier = session.watch;
+  const earlier = session.watch ?? [];
   // Some programs do not wait for this answer. Their EXEC must not run unwatched.
   session.watch = "refused";
   const targets = keys.map((key) => session.target(session.db, key, WATCHING, "WATCH"));
-  const target = typeof earlier === "object" ? earlier.target : (targets[0] as Target);
-  if (!targets.every((each) => isSameTarget(each, target))) throw ONE_KEY;
-  session.watch = earlier ?? { target, version: await session.node.queue.versionOf(target) };
+  if (earlier === "refused") return OK;
+  const { keyspace, queue } = session.node;
+  const all = keysOf({ targets, watched: earlier });
+  if (all.length > 1 && !keyspace.isExact) throw ONE_KEY;
+  if (all.length > TRANSACTION_KEYS_MAX) throw TOO_LARGE;
+  const watchedOf = async (target: Target): Promise<Watched> =>
+    earlier.find((each) => each.target.id === target.id) ?? { target, version: await queue.versionOf(target) };
+  session.watch = await Promise.all(all.map(watchedOf));
   return OK;
 }
 
@@ -54,17 +61,21 @@ async function exec(session: Session): Promise<Reply> {
 
 async function run(session: Session, transaction: Transaction): Promise<Reply> {
   const { watch, levels } = session;
-  const { queued, target, bytes, refusal } = transaction;
+  const { queued, steps, targets, bytes, refusal } = transaction;
   if (refusal !== undefined || watch === "refused") throw refusal ?? ABORTED;
   const calls = queued.map(({ call }) => call);
-  if (transaction.hasSeveralKeys) return inOrder(session, calls);
+  if (transaction.isPipeline) return inOrder(session, calls);
   transaction.checkAsOneChange();
-  const steps = withReplyLimit(
-    queued.flatMap(({ plan }) => (plan === undefined || plan instanceof Refusal ? [] : plan.steps)),
-  );
   // The token may have been revoked since the commands were queued.
-  if (target !== undefined) for (const { use } of steps) session.allowUse(use, target.bucket);
-  const replies = target ? await session.submit(target, steps, { levels, bytes }, watch?.version) : [];
+  for (const [index, { use }] of steps.entries()) session.allowUse(use, (targets[index] as Target).bucket);
+  const change = { steps, targets, watched: watch ?? [] };
+  const replies = await session.changeAtomically(change, { levels, bytes }).catch(asRefusal);
+  // Many clients send a MULTI for each pipeline, also to load thousands of keys.
+  if (replies === TOO_LARGE && watch === undefined) {
+    session.node.atomicChanges.warnNotAtomic("MULTI");
+    return inOrder(session, calls);
+  }
+  if (replies instanceof Refusal) throw replies;
   if (replies === undefined) return NO_ARRAY;
   let taken = 0;
   // Commands without keys run last, so that a message is published only if the change is made.
